@@ -19661,11 +19661,17 @@ webhooks:
   - expression: '!has(object.metadata.deletionTimestamp)'
     name: not-terminating
   - expression: object.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind
-      in ['LeaderWorkerSet', 'Pod'])
+      in ['LeaderWorkerSet', 'Pod']) || (request.options.?fieldManager.orValue('')
+      != '' && oldObject.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind
+      in ['LeaderWorkerSet', 'Pod']))
     name: runs-groups
   - expression: request.options.?fieldManager.orValue('') != 'lws' || object.metadata.?labels[?'leaderworkerset.sigs.k8s.io/template-revision-hash']
       == oldObject.metadata.?labels[?'leaderworkerset.sigs.k8s.io/template-revision-hash']
-    name: not-a-rollout
+      || object.spec.?strategy.?type.orValue('') == 'Recreate' || (object.spec.?updateStrategy.?type.orValue('')
+      == 'RollingUpdate' && object.spec.updateStrategy.?rollingUpdate.?partition.orValue(0)
+      < oldObject.spec.replicas && object.spec.updateStrategy.?rollingUpdate.?partition.orValue(0)
+      < int(object.metadata.?annotations[?'leaderworkerset.sigs.k8s.io/replicas'].orValue('0')))
+    name: not-a-paced-rollout
   name: vworkload.kb.io
   objectSelector:
     matchExpressions:

@@ -47,8 +47,8 @@ webhooks:
   sideEffects: None
 # Raises the partition when a client edits the pod template of a leader StatefulSet, and keeps other
 # webhooks from changing a pod template when the controller scales. It must also match updates that
-# leave the template unchanged so far, or it would not be reinvoked after those webhooks. It can fail
-# open, because vworkload.kb.io checks the result.
+# leave the template unchanged so far, to undo edits of the update strategy and to be reinvoked
+# after those webhooks. It can fail open, because vworkload.kb.io checks every new template.
 - name: mstatefulset.kb.io
   admissionReviewVersions: [v1]
   clientConfig:
@@ -112,12 +112,20 @@ webhooks:
   - {name: not-terminating, expression: '!has(object.metadata.deletionTimestamp)'}
   - name: runs-groups
     expression: >-
-      object.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind in ['LeaderWorkerSet', 'Pod'])
-  - name: not-a-rollout
+      object.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind in ['LeaderWorkerSet', 'Pod']) ||
+      (request.options.?fieldManager.orValue('') != '' &&
+      oldObject.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind in ['LeaderWorkerSet', 'Pod']))
+  # A controller's new revision is exempt, unless its strategy would replace groups at once.
+  - name: not-a-paced-rollout
     expression: >-
       request.options.?fieldManager.orValue('') != 'lws' ||
       object.metadata.?labels[?'leaderworkerset.sigs.k8s.io/template-revision-hash'] ==
-      oldObject.metadata.?labels[?'leaderworkerset.sigs.k8s.io/template-revision-hash']
+      oldObject.metadata.?labels[?'leaderworkerset.sigs.k8s.io/template-revision-hash'] ||
+      object.spec.?strategy.?type.orValue('') == 'Recreate' ||
+      (object.spec.?updateStrategy.?type.orValue('') == 'RollingUpdate' &&
+      object.spec.updateStrategy.?rollingUpdate.?partition.orValue(0) < oldObject.spec.replicas &&
+      object.spec.updateStrategy.?rollingUpdate.?partition.orValue(0) <
+      int(object.metadata.?annotations[?'leaderworkerset.sigs.k8s.io/replicas'].orValue('0')))
   rules:
   - {apiGroups: [apps], apiVersions: [v1], operations: [UPDATE], resources: [statefulsets, deployments], scope: '*'}
   sideEffects: None

@@ -175,6 +175,18 @@ async fn edits_of_every_workload_are_paced_reverted_or_denied() -> Result<()> {
     on_shared_cluster(async |ctx| {
         create_sets(ctx).await?;
         let since = ctx.history_position();
+        let unpaced = json!({"spec": {
+            "template": {"metadata": {"annotations": {"a": "b"}}},
+            "strategy": {"rollingUpdate": {"maxUnavailable": "100%"}},
+        }});
+        let stored = ctx.patch(Kind::Deployment, "hash", unpaced).await?;
+        assert_eq!(stored.at("/spec/strategy/rollingUpdate/maxUnavailable"), 1);
+        wait_for_pods(ctx, 6, |pod| {
+            let is_edited = pod.label(label::NAME) == Some("hash") && pod.is_leader();
+            !is_edited || pod.annotation("a") == Some("b")
+        })
+        .await?;
+
         // This is what Reloader does when a Secret changes.
         let reload = "set env statefulset,deployment --all RELOADED=1";
         let denial = ctx.kubectl_line(reload).await.expect_err("workers changed");

@@ -14,12 +14,15 @@
 //! request. Such a webhook can run before or after ours, so mutation asks to be reinvoked, and
 //! validation checks the final object. The same happens to the garbage collector when it orphans a
 //! child, so that change is undone too.
+//!
+//! The update strategy of the leaders enforces the budget, so only the controller may loosen it,
+//! and a new template is denied if the strategy that it would be stored with does not pace it.
 
 use json_patch::jsonptr::Pointer;
 use json_patch::{AddOperation, Patch, PatchOperation, RemoveOperation};
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::{
-    FIELD_MANAGER, PATCH_FIELD_MANAGER, annotation, ds_annotation, ds_label, label,
+    FIELD_MANAGER, GROUP_READY, PATCH_FIELD_MANAGER, annotation, ds_annotation, ds_label, label,
 };
 use serde_json::{Value, json};
 
@@ -34,7 +37,10 @@ const LWS_TEMPLATES: [&str; 2] = [
     "/spec/leaderWorkerTemplate/workerTemplate",
 ];
 const DS_ROLES: &str = "/spec/roles";
-const UPDATE_STRATEGY: &str = "/spec/updateStrategy/type";
+const READINESS_GATES: &str = "/spec/template/spec/readinessGates";
+const DEPLOYMENT_STRATEGY: &str = "/spec/strategy";
+const STS_STRATEGY: &str = "/spec/updateStrategy";
+const STS_STRATEGY_TYPE: &str = "/spec/updateStrategy/type";
 const ROLLING_UPDATE: &str = "/spec/updateStrategy/rollingUpdate";
 
 /// An update of a StatefulSet, a Deployment or a set.
@@ -52,19 +58,52 @@ pub struct ObjectUpdate<'a> {
 impl ObjectUpdate<'_> {
     /// Returns the patch for a StatefulSet or Deployment, or `None` if nothing changes.
     pub fn mutate_workload(self) -> Option<Patch> {
+        let mut operations = Vec::new();
         if !self.changes(TEMPLATE) {
+            operations.extend(self.keep_strategy());
+        } else if self.intends_template() {
+            operations.extend(self.pace_edit());
+        } else {
+            operations.push(self.undo(TEMPLATE));
+            operations.extend(self.keep_strategy());
+        }
+        if operations.is_empty() {
             return None;
         }
+        Some(Patch(operations))
+    }
+
+    /// Returns the operation that keeps an update with the stored template from speeding up a
+    /// rollout, whether one is in progress or starts later.
+    fn keep_strategy(self) -> Option<PatchOperation> {
+        controller_name(self.old, Kind::LeaderWorkerSet)?;
+        // Any strategy is an improvement on `Recreate`.
+        if recreates(self.old) {
+            return None;
+        }
+        // The controller never asks for `Recreate`. A denial would block its scaling.
+        if self.is_by_controller() && !recreates(self.new) {
+            return None;
+        }
+        if self.changes(DEPLOYMENT_STRATEGY) {
+            return Some(self.undo(DEPLOYMENT_STRATEGY));
+        }
+        if partition(self.new) < partition(self.old) {
+            return Some(self.undo(STS_STRATEGY));
+        }
+        None
+    }
+
+    /// Returns the operation that keeps another client's edit of the leaders' template within the
+    /// budget.
+    fn pace_edit(self) -> Option<PatchOperation> {
         if self.is_by_controller() {
-            if self.has_new_revision() || self.restores_template() || self.retires_workers() {
-                return None;
-            }
-            return Some(Patch(vec![self.undo(TEMPLATE)]));
+            return None;
         }
-        if self.orphans_child_of(Kind::LeaderWorkerSet) || self.orphans_child_of(Kind::Pod) {
-            return Some(Patch(vec![self.undo(TEMPLATE)]));
+        self.owner(Kind::LeaderWorkerSet)?;
+        if is_deployment(self.old) {
+            return self.keep_strategy();
         }
-        controller_name(self.new, Kind::LeaderWorkerSet)?;
         if !self.releases_leaders() {
             return None;
         }
@@ -72,7 +111,7 @@ impl ObjectUpdate<'_> {
         let mut rolling_update = raw(self.new, ROLLING_UPDATE).clone();
         let partition = json!({"partition": raw(self.old, "/spec/replicas")});
         json_patch::merge(&mut rolling_update, &partition);
-        Some(Patch(vec![set(ROLLING_UPDATE, rolling_update)]))
+        Some(set(ROLLING_UPDATE, rolling_update))
     }
 
     /// Validates the update of a StatefulSet or Deployment.
@@ -85,27 +124,63 @@ impl ObjectUpdate<'_> {
         }
         // A partition cannot delay the restart of workers, because a group is unready while its
         // StatefulSet has an update pending.
-        if let Some(leader) = controller_name(self.new, Kind::Pod) {
+        if let Some(leader) = self.owner(Kind::Pod) {
             return Err(format!(
                 "the request or a mutating webhook changes the pod template of a worker \
                  StatefulSet, which would bypass the rollout budget; edit or restart the \
                  LeaderWorkerSet to replace all groups, or delete pod {leader} to replace this one"
             ));
         }
-        if controller_name(self.new, Kind::LeaderWorkerSet).is_none() {
+        if self.owner(Kind::LeaderWorkerSet).is_none() {
             return Ok(());
         }
         if !self.is_by_controller() {
             let groups = annotation_of(self.old, annotation::REPLICAS);
             self.check_own_budget(groups.and_then(|groups| groups.parse().ok()))?;
-        } else if self.has_new_revision() {
+        }
+        if replicas(self.old) == 0 {
             return Ok(());
         }
-        if self.releases_leaders() {
+        if is_deployment(self.old) {
+            self.check_deployment()
+        } else {
+            self.check_partition()
+        }
+    }
+
+    /// Fails if the leader Deployment would not pace its new template by whole groups.
+    fn check_deployment(self) -> Result<(), String> {
+        let cause = if recreates(self.new) {
+            "while spec.strategy.type is Recreate"
+        } else if self.is_by_controller() {
+            return Ok(());
+        } else if self.changes(DEPLOYMENT_STRATEGY) {
+            "together with spec.strategy"
+        } else if has_group_gate(self.old) && !has_group_gate(self.new) {
+            "and removes the readiness gate that waits for the workers"
+        } else {
+            return Ok(());
+        };
+        Err(format!(
+            "the request or a mutating webhook changes the pod template {cause}, which would \
+             bypass the rollout budget; set the budget in the LeaderWorkerSet, and exclude this \
+             Deployment from webhooks and policies that make such a change"
+        ))
+    }
+
+    /// Fails if the leader StatefulSet would replace leaders as soon as it has its new template.
+    fn check_partition(self) -> Result<(), String> {
+        let releases_leaders = if self.is_by_controller() && self.has_new_revision() {
+            self.releases_desired_leaders()
+        } else {
+            self.releases_leaders()
+        };
+        if releases_leaders {
             return Err(
                 "the request or a mutating webhook changes the pod template while the partition is \
                  below the replicas, which would bypass the rollout budget; exclude this \
-                 StatefulSet from webhooks that change it on every update"
+                 StatefulSet from webhooks and policies that change its update strategy, or its \
+                 template on every update"
                     .to_owned(),
             );
         }
@@ -171,10 +246,37 @@ impl ObjectUpdate<'_> {
     /// Returns whether the StatefulSet controller would replace an existing pod by itself. It is
     /// false for a Deployment.
     fn releases_leaders(self) -> bool {
-        let number = |value: &Value| value.as_i64().unwrap_or_default();
-        let partition = raw(raw(self.new, ROLLING_UPDATE), "/partition");
-        raw(self.new, UPDATE_STRATEGY) == "RollingUpdate"
-            && number(partition) < number(raw(self.old, "/spec/replicas"))
+        partition(self.new) < replicas(self.old)
+    }
+
+    /// Returns whether a new revision releases more than the leaders above the replicas of the set.
+    /// Neither our controller nor upstream's asks for that.
+    fn releases_desired_leaders(self) -> bool {
+        // The controller adds a missing revision label without starting a rollout.
+        let labels = raw(self.old, "/metadata/labels");
+        if labels.get(label::REVISION).is_none() {
+            return false;
+        }
+        let desired = annotation_of(self.new, annotation::REPLICAS);
+        let desired: Option<i64> = desired.and_then(|groups| groups.parse().ok());
+        partition(self.new) < replicas(self.old).min(desired.unwrap_or_default())
+    }
+
+    /// Returns whether the client means to change the template of a workload.
+    fn intends_template(self) -> bool {
+        if self.is_by_controller() {
+            return self.has_new_revision() || self.restores_template() || self.retires_workers();
+        }
+        !self.orphans_child_of(Kind::LeaderWorkerSet) && !self.orphans_child_of(Kind::Pod)
+    }
+
+    /// Returns the name of the workload's controller of this kind, even if the update removes it:
+    /// the pods still run groups. Only the garbage collector is exempt, so that deletions finish.
+    fn owner(&self, kind: Kind) -> Option<&str> {
+        if self.orphans_child_of(kind) {
+            return None;
+        }
+        controller_name(self.new, kind).or(controller_name(self.old, kind))
     }
 
     fn is_by_controller(self) -> bool {
@@ -204,7 +306,7 @@ impl ObjectUpdate<'_> {
     fn retires_workers(self) -> bool {
         self.is_by_controller()
             && controller_name(self.new, Kind::Pod).is_some()
-            && raw(self.new, UPDATE_STRATEGY) == "OnDelete"
+            && raw(self.new, STS_STRATEGY_TYPE) == "OnDelete"
     }
 
     fn changes(self, pointer: &str) -> bool {
@@ -226,6 +328,35 @@ fn set(pointer: &'static str, value: Value) -> PatchOperation {
         path: Pointer::from_static(pointer).to_buf(),
         value,
     })
+}
+
+/// Tells a Deployment from a StatefulSet, whose update strategy the API server always sets.
+fn is_deployment(workload: &Value) -> bool {
+    workload.pointer(STS_STRATEGY).is_none()
+}
+
+fn recreates(deployment: &Value) -> bool {
+    raw(deployment, "/spec/strategy/type") == "Recreate"
+}
+
+fn has_group_gate(deployment: &Value) -> bool {
+    let gates = raw(deployment, READINESS_GATES).as_array();
+    let mut gates = gates.into_iter().flatten();
+    gates.any(|gate| raw(gate, "/conditionType") == GROUP_READY)
+}
+
+/// Returns the lowest ordinal that the StatefulSet controller replaces by itself. It is `i64::MAX`
+/// under `OnDelete` and for a Deployment.
+fn partition(workload: &Value) -> i64 {
+    if raw(workload, STS_STRATEGY_TYPE) != "RollingUpdate" {
+        return i64::MAX;
+    }
+    let partition = raw(raw(workload, ROLLING_UPDATE), "/partition");
+    partition.as_i64().unwrap_or_default()
+}
+
+fn replicas(workload: &Value) -> i64 {
+    raw(workload, "/spec/replicas").as_i64().unwrap_or_default()
 }
 
 /// Returns the normalized fields of a LeaderWorkerSet whose change starts a rollout.

@@ -32,6 +32,28 @@ fn stateful_set(owner: &str) -> Value {
     merged(deployment(owner), &strategy(rolling))
 }
 
+fn partition_at(partition: i64) -> Value {
+    strategy(json!({"type": "RollingUpdate", "rollingUpdate": {"partition": partition}}))
+}
+
+fn max_unavailable(limit: Value) -> Value {
+    let rolling = json!({"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": limit}});
+    json!({"spec": {"strategy": rolling}})
+}
+
+fn recreate() -> Value {
+    json!({"spec": {"strategy": {"type": "Recreate", "rollingUpdate": null}}})
+}
+
+fn leader_deployment() -> Value {
+    merged(deployment("LeaderWorkerSet"), &max_unavailable(json!(1)))
+}
+
+fn with_new_revision(workload: &Value) -> Value {
+    let labels = json!({"metadata": {"labels": {label::REVISION: "b"}}});
+    merged(edited(workload), &labels)
+}
+
 fn edited(workload: &Value) -> Value {
     let edit = json!({"spec": {"template": template("v2")}});
     merged(workload.clone(), &edit)
@@ -87,7 +109,7 @@ fn edit_by_another_client_raises_the_partition() {
         ),
         (on_delete, None),
         (json!({"spec": {"template": template("v1")}}), Some(0)),
-        (owned_by("Other"), Some(0)),
+        (owned_by("Other"), Some(3)),
     ] {
         let stored = admit(merged(edited(&old), &change), &old, OTHER).unwrap();
         let found = raw(&stored, ROLLING_UPDATE)["partition"].as_i64();
@@ -113,12 +135,13 @@ fn controller_changes_a_template_only_if_it_intends_to() {
     let new_revision = json!({"metadata": {"labels": {label::REVISION: "b"}}});
     let restored = json!({"metadata": {"annotations": {annotation::TEMPLATE_RESTORED: "1/2"}}});
     let leaders = deployment("LeaderWorkerSet");
+    let held = merged(stateful_set("LeaderWorkerSet"), &partition_at(3));
     for (old, change, image) in [
         (stateful_set("LeaderWorkerSet"), json!({}), "v1"),
         (stateful_set("Pod"), json!({}), "v1"),
         (leaders.clone(), json!({}), "v1"),
         (merged(leaders.clone(), &restored), json!({}), "v1"),
-        (stateful_set("LeaderWorkerSet"), new_revision, "v2"),
+        (held, new_revision, "v2"),
         (leaders, restored, "v2"),
     ] {
         for field_manager in [FIELD_MANAGER, PATCH_FIELD_MANAGER] {
@@ -141,6 +164,125 @@ fn only_the_controller_may_edit_workers_under_on_delete() {
         let stored = admit(merged(edited(&old), &on_delete), &old, field_manager).ok();
         let found = stored.map(|stored| raw(&stored, TEMPLATE).clone());
         assert_eq!(found, image.map(template), "{owner} {field_manager}");
+    }
+}
+
+#[test]
+fn another_client_cannot_change_the_strategy_of_a_leader_deployment() {
+    let old = leader_deployment();
+    let orphaned = merged(old.clone(), &json!({"metadata": {"ownerReferences": null}}));
+    for change in [max_unavailable(json!("100%")), recreate()] {
+        for rest in [old.clone(), edited(&old), edited(&orphaned)] {
+            let new = merged(rest.clone(), &change);
+            assert_eq!(admit(new, &old, OTHER), Ok(rest), "{change}");
+        }
+        let escaped = merged(edited(&old), &change);
+        let denial = update(&escaped, &old, OTHER).validate_workload();
+        assert!(denial.unwrap_err().contains("spec.strategy"), "{change}");
+        let foreign = merged(old.clone(), &owned_by("Other"));
+        let new = merged(edited(&foreign), &change);
+        assert_eq!(admit(new.clone(), &foreign, OTHER), Ok(new));
+    }
+}
+
+#[test]
+fn template_is_never_stored_with_the_recreate_strategy() {
+    let rolling = leader_deployment();
+    let forced = merged(rolling.clone(), &recreate());
+    let empty = merged(forced.clone(), &json!({"spec": {"replicas": 0}}));
+    for (old, new, field_manager, is_denied) in [
+        (&rolling, with_new_revision(&forced), FIELD_MANAGER, true),
+        (&forced, with_new_revision(&forced), FIELD_MANAGER, true),
+        (&forced, edited(&forced), OTHER, true),
+        (&forced, edited(&rolling), OTHER, true),
+        (&forced, rolling.clone(), OTHER, false),
+        (&forced, with_new_revision(&rolling), FIELD_MANAGER, false),
+        (&empty, with_new_revision(&forced), FIELD_MANAGER, false),
+    ] {
+        let expected = if is_denied { None } else { Some(new.clone()) };
+        assert_eq!(admit(new, old, field_manager).ok(), expected, "{old}");
+    }
+}
+
+#[test]
+fn controller_scales_and_sets_limits_but_never_switches_to_recreate() {
+    let old = leader_deployment();
+    let scaled = merged(old.clone(), &json!({"spec": {"replicas": 8}}));
+    let loosened = merged(scaled.clone(), &max_unavailable(json!(5)));
+    for (new, stored) in [
+        (merged(scaled.clone(), &recreate()), &scaled),
+        (merged(edited(&scaled), &recreate()), &scaled),
+        (loosened.clone(), &loosened),
+        (with_new_revision(&loosened), &with_new_revision(&loosened)),
+    ] {
+        assert_eq!(admit(new, &old, FIELD_MANAGER).as_ref(), Ok(stored));
+    }
+}
+
+#[test]
+fn only_the_controller_lowers_the_partition() {
+    let on_delete = strategy(json!({"type": "OnDelete", "rollingUpdate": null}));
+    let dropped = strategy(json!({"rollingUpdate": null}));
+    for (before, change, field_manager, is_undone) in [
+        (partition_at(2), partition_at(0), OTHER, true),
+        (partition_at(2), dropped, OTHER, true),
+        (on_delete.clone(), partition_at(0), OTHER, true),
+        (partition_at(2), partition_at(3), OTHER, false),
+        (partition_at(2), on_delete.clone(), OTHER, false),
+        (partition_at(2), partition_at(0), FIELD_MANAGER, false),
+        (on_delete, partition_at(0), FIELD_MANAGER, false),
+    ] {
+        let old = merged(stateful_set("LeaderWorkerSet"), &before);
+        let new = merged(old.clone(), &change);
+        let expected = if is_undone { old.clone() } else { new.clone() };
+        assert_eq!(admit(new, &old, field_manager), Ok(expected), "{change}");
+    }
+}
+
+#[test]
+fn new_revision_is_denied_if_it_releases_a_desired_leader() {
+    let old = stateful_set("LeaderWorkerSet");
+    let on_delete = strategy(json!({"type": "OnDelete", "rollingUpdate": null}));
+    for (desired, change, is_denied) in [
+        ("3", partition_at(3), false),
+        ("2", partition_at(2), false),
+        ("5", partition_at(3), false),
+        ("0", partition_at(0), false),
+        ("3", on_delete, false),
+        ("3", partition_at(2), true),
+        ("3", strategy(json!({"rollingUpdate": null})), true),
+    ] {
+        let scaled = json!({"metadata": {"annotations": {annotation::REPLICAS: desired}}});
+        let new = merged(merged(with_new_revision(&old), &scaled), &change);
+        let verdict = admit(new, &old, FIELD_MANAGER);
+        assert_eq!(verdict.is_err(), is_denied, "{desired} {change}");
+    }
+    let unlabeled = merged(old.clone(), &json!({"metadata": {"labels": null}}));
+    let new = with_new_revision(&old);
+    assert_eq!(admit(new.clone(), &unlabeled, FIELD_MANAGER), Ok(new));
+}
+
+#[test]
+fn removing_the_owner_does_not_exempt_an_edit_of_workers() {
+    let old = stateful_set("Pod");
+    let orphaned = json!({"metadata": {"ownerReferences": null}});
+    let new = merged(edited(&old), &orphaned);
+    assert!(admit(new.clone(), &old, OTHER).is_err());
+    assert_eq!(update(&new, &old, "").validate_workload(), Ok(()));
+}
+
+#[test]
+fn only_the_controller_removes_the_group_readiness_gate() {
+    let pod = json!({"spec": {"readinessGates": [{"conditionType": GROUP_READY}]}});
+    let ungated = leader_deployment();
+    let old = merged(ungated.clone(), &json!({"spec": {"template": pod}}));
+    let denial = admit(ungated.clone(), &old, OTHER).unwrap_err();
+    assert!(denial.contains("readiness gate"), "{denial}");
+    for (new, field_manager) in [
+        (edited(&old), OTHER),
+        (with_new_revision(&ungated), FIELD_MANAGER),
+    ] {
+        assert_eq!(admit(new.clone(), &old, field_manager), Ok(new));
     }
 }
 
