@@ -190,6 +190,15 @@ impl Meta {
         self.has_finalizer("orphan")
     }
 
+    /// Returns whether the object is terminating, and only finalizers of other programs keep it.
+    /// The garbage collector leaves its dependents alone for as long as that lasts.
+    pub fn stalls_collection(&self) -> bool {
+        self.is_terminating()
+            && !self.finalizers.is_empty()
+            && !self.has_finalizer("foregroundDeletion")
+            && !self.orphans_dependents()
+    }
+
     /// Returns whether the object has no owner and is not being deleted.
     pub fn is_adoptable(&self) -> bool {
         !self.has_owners && !self.is_terminating()

@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodCondition, PodStatus, 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 use kube::ResourceExt;
 use lws_api::leaderworkerset::{GroupIdentity, StartupPolicy, SubdomainPolicy};
-use lws_api::names::{EXHAUSTED_FINALIZER, GROUP_READY, REPLACEMENT_GATE, annotation};
+use lws_api::names::{EXHAUSTED_FINALIZER, GROUP_READY, REPLACEMENT_GATE, annotation, label};
 use lws_core::controllers::disruption::{BUDGET_MANAGED, DISRUPTION_PROTECTED};
 use lws_core::model;
 use lws_core::model::{Lws, Meta, state};
@@ -17,7 +17,9 @@ use lws_core::resources::service::shared_selector;
 use lws_core::status::conditions::{NODE_LOST, REPLICA_FAILURE, find_true};
 use lws_core::status::progress::DEADLINE_EXCEEDED;
 
-use super::report::{Snapshot, is_controlled_by, is_leader, is_ready, node_name, warnings};
+use super::report::{
+    Snapshot, is_controlled_by, is_leader, is_ready, label_value, node_name, warnings,
+};
 
 /// Prefix of Kueue's scheduling gates.
 const KUEUE_GATES: &str = "kueue.x-k8s.io/";
@@ -31,6 +33,7 @@ pub fn lws(snapshot: &Snapshot) -> Vec<String> {
     if snapshot.lws.metadata.deletion_timestamp.is_some() {
         reasons.push("the LeaderWorkerSet is being deleted".to_owned());
     }
+    reasons.extend(kept_by_finalizer("LeaderWorkerSet", &snapshot.lws.metadata));
     if let Some(condition) = find_true(snapshot.conditions(), NODE_LOST) {
         reasons.push(condition.message.clone());
     }
@@ -43,6 +46,9 @@ pub fn lws(snapshot: &Snapshot) -> Vec<String> {
             .as_ref()
             .map(|found| ("Deployment", &found.metadata)),
     };
+    if let Some((kind, meta)) = workload {
+        reasons.extend(kept_by_finalizer(kind, meta));
+    }
     match workload {
         Some((kind, meta)) if !is_controlled_by(meta, &snapshot.lws.metadata) => {
             reasons.push(name_conflict(kind, meta))
@@ -133,8 +139,11 @@ fn has_missing_leaders(snapshot: &Snapshot) -> bool {
 
 /// Explains why a group is stopped or is missing pods.
 pub fn group(snapshot: &Snapshot, index: &str, pods: &[&Pod], size: usize) -> Vec<String> {
+    let mut reasons = Vec::new();
+    reasons.extend(held_worker_sts(snapshot, index));
     let Some(leader) = pods.iter().find(|pod| is_leader(pod)) else {
-        return vec!["no leader pod".to_owned()];
+        reasons.push("no leader pod".to_owned());
+        return reasons;
     };
     let meta = Meta::filtered(&leader.metadata);
     if state::is_exhausted(&meta) {
@@ -144,7 +153,6 @@ pub fn group(snapshot: &Snapshot, index: &str, pods: &[&Pod], size: usize) -> Ve
             snapshot.lws.namespace().unwrap_or_default()
         )];
     }
-    let mut reasons = Vec::new();
     if state::is_recreate_pending(&meta) {
         reasons.push("failed; will be recreated after the restart backoff".to_owned());
     }
@@ -154,11 +162,49 @@ pub fn group(snapshot: &Snapshot, index: &str, pods: &[&Pod], size: usize) -> Ve
     reasons
 }
 
+/// Names the finalizers that keep the deleted worker StatefulSet of a group.
+fn held_worker_sts(snapshot: &Snapshot, index: &str) -> Option<String> {
+    let name = snapshot.lws.name_any();
+    snapshot
+        .stateful_sets
+        .iter()
+        .map(|sts| &sts.metadata)
+        .filter(|meta| label_value(meta, label::NAME) == name)
+        .filter(|meta| label_value(meta, label::GROUP_INDEX) == index)
+        .find_map(|meta| kept_by_finalizer("StatefulSet", meta))
+}
+
+/// Names the finalizers of a terminating object, if only those of other programs remain.
+fn kept_by_finalizer(kind: &str, meta: &ObjectMeta) -> Option<String> {
+    if !Meta::filtered(meta).stalls_collection() {
+        return None;
+    }
+    let name = meta.name.as_deref()?;
+    let finalizers = meta.finalizers.as_ref()?.join(", ");
+    Some(format!(
+        "{kind} {name} is terminating, and kept by the finalizer {finalizers}"
+    ))
+}
+
+/// Returns whether another group will take this leader's index. A Hash key is never reused.
+fn will_be_recreated(snapshot: &Snapshot, leader: &Pod) -> bool {
+    let lws = &snapshot.lws;
+    let index = label_value(&leader.metadata, label::GROUP_INDEX).parse::<i32>();
+    lws.metadata.deletion_timestamp.is_none()
+        && lws.spec.group_identity() == GroupIdentity::Ordinal
+        && index.is_ok_and(|index| index < lws.spec.replicas())
+}
+
 /// Explains why a group has fewer pods than its size.
 fn missing_workers(snapshot: &Snapshot, leader: &Pod) -> String {
     let name = leader.name_any();
     if leader.metadata.deletion_timestamp.is_some() {
-        return "the leader is terminating; the group will be recreated".to_owned();
+        let outcome = if will_be_recreated(snapshot, leader) {
+            "will be recreated"
+        } else {
+            "is being removed"
+        };
+        return format!("the leader is terminating; the group {outcome}");
     }
     match worker_sts(snapshot, leader) {
         Some(workers) if is_controlled_by(&workers.metadata, &leader.metadata) => {

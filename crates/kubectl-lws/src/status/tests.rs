@@ -274,6 +274,32 @@ fn finds_the_worker_stateful_set_with_hash_identity() {
 }
 
 #[test]
+fn names_the_finalizer_that_keeps_a_worker_stateful_set() {
+    let mut snapshot = healthy();
+    snapshot.stateful_sets[1].metadata = from_json(json!({
+        "name": "llm-0", "labels": {label::NAME: "llm", label::GROUP_INDEX: "0"},
+        "deletionTimestamp": "1970-01-01T00:00:00Z", "finalizers": ["example.com/hold"],
+    }));
+    for pods in [vec![leader(unready())], vec![]] {
+        snapshot.pods = pods;
+        assert_reason(
+            &snapshot,
+            "StatefulSet llm-0 is terminating, and kept by the finalizer example.com/hold",
+        );
+    }
+}
+
+#[test]
+fn group_that_was_scaled_away_is_not_said_to_be_recreated() {
+    let mut snapshot = healthy();
+    let terminating = json!({"metadata": {"deletionTimestamp": "1970-01-01T00:00:00Z"}});
+    snapshot.pods = vec![leader(terminating)];
+    assert_reason(&snapshot, "the group will be recreated");
+    snapshot.lws.spec.replicas = Some(0);
+    assert_reason(&snapshot, "the group is being removed");
+}
+
+#[test]
 fn explains_why_leaders_are_missing() {
     let mut snapshot = healthy();
     snapshot.pods.clear();
