@@ -203,6 +203,46 @@ async fn workers_stop_while_a_finalizer_keeps_their_stopped_leader() -> Result<(
 }
 
 #[tokio::test]
+async fn workers_stop_while_a_finalizer_keeps_their_stateful_set() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.wait_for_garbage_collector().await?;
+        for (name, identity) in SETS {
+            ctx.create_and_wait(LwsBuilder::new(name, 2, 2).identity(identity))
+                .await?;
+            let worker_sets: Vec<String> = {
+                let state = ctx.state();
+                let workers = state.pods_of(name).filter(|pod| !pod.is_leader());
+                workers
+                    .filter_map(|pod| pod.name().strip_suffix("-1"))
+                    .map(str::to_owned)
+                    .collect()
+            };
+            assert_eq!(worker_sets.len(), 2);
+            let set_finalizers = async |finalizers: &[&str]| -> Result<()> {
+                for sts in &worker_sets {
+                    let patch = json!({"metadata": {"finalizers": finalizers}});
+                    ctx.patch(Kind::StatefulSet, sts, patch).await?;
+                }
+                Ok(())
+            };
+            set_finalizers(&["example.com/hold"]).await?;
+            ctx.scale(name, 1).await?;
+            ctx.wait_for("the removed group has no pod", |state| {
+                state.pods_of(name).count() == 2
+            })
+            .await?;
+            ctx.delete(Kind::Lws, name).await?;
+            ctx.wait_for("no pod remains", |state| state.pods_of(name).count() == 0)
+                .await?;
+            set_finalizers(&[]).await?;
+            ctx.wait_for_deletion(name).await?;
+        }
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
 async fn background_delete_leaves_nothing() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create_and_wait(LwsBuilder::new("demo", 2, 2)).await?;

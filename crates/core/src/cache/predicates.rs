@@ -117,6 +117,7 @@ pub(super) fn is_routine_status_update(delta: &Delta<StatefulSet>) -> bool {
             sts.metadata_hash,
             meta.generation,
             is_terminating,
+            meta.stalls_collection(),
             sts.is_ready(),
             sts.has_one_revision(),
         )

@@ -16,14 +16,16 @@
 //!
 //! `rules` selects the action of `failurePolicy` for a failure, and `exhausted` handles a group
 //! that may not be recreated. A group that keeps its pods gets its `upkeep`, which includes its
-//! `children` and its `readiness_gate`. `snapshot`, `context`, `failure` and `steps` hold what
-//! these modules share. See `docs/design/failure-handling.md`.
+//! `children` and its `readiness_gate`. `held` finishes a deletion that a finalizer of another
+//! program stalls. `snapshot`, `context`, `failure` and `steps` hold what these modules share. See
+//! `docs/design/failure-handling.md`.
 
 mod children;
 mod context;
 mod detect;
 mod exhausted;
 mod failure;
+mod held;
 mod node_loss;
 mod readiness_gate;
 mod reconcile;

@@ -73,6 +73,10 @@ pub enum Reason {
     ParallelTermination,
     /// The leader's containers have stopped, and only a finalizer of another program keeps it.
     LeaderStopped,
+    /// A finalizer of another program keeps a deleted object, whose pods must stop all the same.
+    OwnerHeld,
+    /// A stopped leader waits only for a StatefulSet that a finalizer of another program keeps.
+    WorkerStsHeld,
     /// The finalizer that kept the pods after `maxGroupRestarts` was exceeded is removed.
     GroupReleased,
     /// The restart counts of deleted groups or revisions are removed.

@@ -395,6 +395,9 @@ fn check_pod(
             Ok(())
         }
         Some(Reason::GroupSplit) => Ok(()),
+        Some(Reason::WorkerStsHeld) if commit.before.as_deref().is_some_and(is_terminating) => {
+            Ok(())
+        }
         Some(Reason::NodeLost)
             if has_lost_node(store, |member| {
                 history.former_leader_of(member).as_deref() == Some(uid(pod))

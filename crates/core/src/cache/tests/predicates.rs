@@ -90,7 +90,9 @@ fn worker_sts_status_triggers_only_when_readiness_changes() {
     assert!(is_triggered(with_available(2).version(3)), "ready");
     assert!(is_triggered(with_available(1).version(4)), "unready again");
     let terminating_sts = with_available(1).version(5).terminating();
-    assert!(is_triggered(terminating_sts), "terminating");
+    assert!(is_triggered(terminating_sts.clone()), "terminating");
+    let held = terminating_sts.metadata(serde_json::json!({"finalizers": ["example.com/hold"]}));
+    assert!(is_triggered(held.version(6)), "kept by another program");
 }
 
 #[test]

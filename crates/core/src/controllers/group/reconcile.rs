@@ -7,11 +7,12 @@ use lws_api::names::label;
 use super::context::{GroupContext, Timers};
 use super::exhausted::Exhausted;
 use super::failure::{FailureKind, PodFailure, RecordedFailure, status_entry};
+use super::held::StalledDeletion;
 use super::readiness_gate::GateUpdate;
 use super::respond::Response;
 use super::snapshot::GroupSnapshot;
 use super::verdict::{Assessment, GroupVerdict, assess};
-use super::{exhausted, node_loss, readiness_gate, recreate, respond, steps};
+use super::{exhausted, held, node_loss, readiness_gate, recreate, respond, steps};
 use crate::cache::Cache;
 use crate::model::{Kind, ObjectKey, Uid};
 use crate::plan::ownership::check_owner;
@@ -61,6 +62,7 @@ pub fn plan(snapshot: &GroupSnapshot, now: Timestamp) -> GroupPlan {
         handled_tombstones,
     } = assess(snapshot, &mut timers);
     let stuck_pods = node_loss::stuck_pods(snapshot, &mut timers);
+    let stalled = held::stalled_deletions(snapshot, &mut timers);
     let failure = recent_failure(snapshot, &verdict, now);
     let creates_workers_for = match &verdict {
         GroupVerdict::Keep(group, upkeep) if upkeep.children.creates_workers() => {
@@ -75,6 +77,7 @@ pub fn plan(snapshot: &GroupSnapshot, now: Timestamp) -> GroupPlan {
         ..Plan::default()
     };
     emit(snapshot, verdict, now, &mut plan);
+    plan.steps.extend(stalled.iter().map(StalledDeletion::step));
     plan.steps.extend(node_loss::remove(&stuck_pods));
     GroupPlan {
         plan,

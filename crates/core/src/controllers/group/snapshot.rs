@@ -55,6 +55,8 @@ pub struct GroupSnapshot {
     pub pods_with_worker_names: Vec<(u32, Arc<Pod>)>,
     /// The StatefulSets that control any of the pods above.
     pub controllers: Vec<Arc<StatefulSet>>,
+    /// The terminating ones among them whose dependents could include a PersistentVolumeClaim.
+    pub terminating_with_claims: Vec<Uid>,
     /// The Service named after the leader's subdomain.
     pub service: Option<Arc<Service>>,
     /// The Node that the leader is bound to.
@@ -99,6 +101,12 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<GroupSnapshot> {
         observe_leader(leader, cache, &mut snapshot);
     }
     snapshot.controllers = controllers(&snapshot, cache);
+    snapshot.terminating_with_claims = snapshot
+        .controllers
+        .iter()
+        .filter(|sts| sts.meta.is_terminating() && cache.endangers_claims(sts))
+        .map(|sts| sts.meta.uid.clone())
+        .collect();
     Some(snapshot)
 }
 

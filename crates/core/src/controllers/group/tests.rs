@@ -5,6 +5,7 @@ mod failure_scenarios;
 mod failures;
 mod fixture;
 mod hash;
+mod held;
 mod malformed_objects;
 mod membership;
 mod node_loss;

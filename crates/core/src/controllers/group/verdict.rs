@@ -159,8 +159,8 @@ pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> As
 ///
 /// An [`Exhausted`] group has its leader deleted too, but is replaced only once it is released. The
 /// remaining deletions of pods clean up: [`node_loss::remove`] finishes those that are stuck on a
-/// lost node, and the LeaderWorkerSet controller deletes ownerless workers that no leader can
-/// adopt.
+/// lost node, [`held`](super::held) those that a finalizer stalls, and the LeaderWorkerSet
+/// controller deletes ownerless workers that no leader can adopt.
 fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'a> {
     // 1. A Hash leader has exited for good.
     if group.leader.is_terminal() && group.lws.spec.group_identity() == GroupIdentity::Hash {

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::label;
 use serde_json::{Map, Value, json};
 
@@ -12,6 +13,7 @@ use super::context::LwsContext;
 use super::leader_workload::WorkloadOwnership;
 use super::revisions::is_adoptable;
 use super::snapshot::LwsSnapshot;
+use crate::controllers::claim_retention::is_deleted_with;
 use crate::controllers::stored_revisions::eligible;
 use crate::model::identity::parse_ordinal;
 use crate::model::membership::is_leader;
@@ -47,6 +49,39 @@ pub(super) fn reconcile(context: &LwsContext<'_>, builder: &mut LwsPlanBuilder<'
         builder.require_current_spec();
         builder.push(correction.purpose(Purpose::LwsChild).warn_on_failure(lws));
     }
+}
+
+/// Deletes the leader workload of a DisaggregatedSet's deleted child while a finalizer of another
+/// program keeps the child, whose last groups would otherwise run on beside their replacements.
+///
+/// This is the deletion that the garbage collector would make, so leaders still stop first.
+pub(super) fn stop_held_child(snapshot: &LwsSnapshot) -> Option<Step> {
+    let lws = &*snapshot.lws;
+    let is_child = lws
+        .meta
+        .controller_of_kind(Kind::DisaggregatedSet)
+        .is_some();
+    if !is_child || !lws.meta.stalls_collection() {
+        return None;
+    }
+    let workload = snapshot.leader_workload()?.meta;
+    if !workload.is_controlled_by(&lws.meta.uid) || workload.is_terminating() {
+        return None;
+    }
+    if snapshot
+        .claims
+        .iter()
+        .any(|claim| is_deleted_with(lws, claim))
+    {
+        return None;
+    }
+    let kind = match lws.spec.group_identity() {
+        GroupIdentity::Ordinal => Kind::StatefulSet,
+        GroupIdentity::Hash => Kind::Deployment,
+    };
+    // The cached workload may still show an owner that has orphaned it.
+    let intent = Intent::delete_unchanged(kind, workload);
+    Some(Step::new(Reason::OwnerHeld, intent))
 }
 
 /// Removes what the upstream controller (kubernetes-sigs/lws) copied from the LWS: the claim

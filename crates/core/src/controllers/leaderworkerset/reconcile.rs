@@ -27,10 +27,14 @@ use crate::status::progress::time_left;
 /// Returns the writes that move a LeaderWorkerSet one step towards its spec.
 pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
     let lws = &*snapshot.lws;
-    // Whether the pods are deleted or orphaned is up to the garbage collector. If it deletes the
-    // leaders, the group controller applies `podTerminationPolicy`.
+    // Whether the pods are deleted or orphaned is up to the garbage collector, unless a finalizer
+    // stalls it. Once the leaders are deleted, the group controller applies `podTerminationPolicy`.
     if lws.meta.is_terminating() {
-        return LwsPlan::default();
+        let steps = ownership::stop_held_child(snapshot).into_iter().collect();
+        return LwsPlan::without_status(Plan {
+            steps,
+            ..Plan::default()
+        });
     }
     if lws.unsupported.is_undecodable() {
         return LwsPlan::without_status(report_undecodable(lws, now));

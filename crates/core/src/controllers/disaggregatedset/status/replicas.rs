@@ -180,6 +180,10 @@ fn count(
     sub_role: Option<&str>,
     now: Timestamp,
 ) -> Option<ReportedCounts> {
+    // The groups of such a child stop, but its status no longer changes.
+    if child.lws.meta.stalls_collection() {
+        return Some(ReportedCounts::default());
+    }
     // Groups of an old revision lose their sub-role label before they stop, but still count for the
     // role.
     let is_old = !snapshot.is_target(child);

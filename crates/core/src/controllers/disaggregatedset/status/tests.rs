@@ -238,6 +238,20 @@ fn sub_roles_assigned_condition_is_removed_with_the_sub_roles() {
 }
 
 #[test]
+fn deleted_child_that_only_another_program_keeps_is_not_counted() {
+    let spec = json!({"roles": [role("a", json!({"scaling": {"mode": "External"}}))]});
+    let mut held = ready("old", "a", 1);
+    let meta = &mut std::sync::Arc::make_mut(&mut held.lws).meta;
+    meta.deletion_timestamp = Some(NOW);
+    meta.finalizers = ["example.com/hold"].into_iter().collect();
+    let children = vec![held, ready("new", "a", 2)];
+    let observed = snapshot(ds_with("pd", spec, json!({})), children);
+    let leaf = LeafKey::new("a", None);
+    let status = scaler_status(&observed, &leaf, &scaler("pd", "a", "", 2), NOW);
+    assert_eq!(status.replicas, 2);
+}
+
+#[test]
 fn scaler_status_counts_all_revisions_and_selects_leaders() {
     let spec = json!({"roles": [role("a", json!({"scaling": {"mode": "External"}}))]});
     let children = vec![ready("old", "a", 1), ready("new", "a", 2)];

@@ -12,7 +12,10 @@ use serde_json::{Value, json};
 use super::fixture::{Replicas, as_stored, reconcile, running, without_children};
 use crate::controllers::leaderworkerset::LwsSnapshot;
 use crate::plan::ownership::leader_selector;
-use crate::testing::{cached_map, controlled_by, decode, demo, demo_with, merged, stateful_set};
+use crate::testing::{
+    cached_map, controlled_by, decode, deletes_only_if_unchanged, demo, demo_with, deployment,
+    leader_claim, leader_sts, merged, stateful_set,
+};
 
 /// Returns an LWS whose name is taken by a StatefulSet.
 fn with_sts(metadata: Value, selector: Value) -> LwsSnapshot {
@@ -138,6 +141,50 @@ fn terminating_lws_leaves_its_pods_to_the_garbage_collector() {
             assert!(writes.is_empty(), "{finalizer} {identity}: {writes:?}");
         }
     }
+}
+
+/// Returns a DisaggregatedSet's deleted child that has these finalizers and its leader workload.
+fn deleted_child(identity: &str, finalizers: &[&str]) -> LwsSnapshot {
+    let lws = demo()
+        .spec(json!({"groupIdentity": identity}))
+        .controlled_by("DisaggregatedSet", "pd", "pd-uid")
+        .metadata(json!({"finalizers": finalizers}))
+        .terminating();
+    let mut snapshot = without_children(lws.build());
+    snapshot.leader_sts = Some(Arc::new(leader_sts("demo").build()));
+    snapshot.deployment = Some(Arc::new(deployment("demo").build()));
+    snapshot
+}
+
+#[test]
+fn deleted_child_stops_its_groups_while_only_another_program_keeps_it() {
+    let other = "example.com/other";
+    for (identity, kind) in [("Ordinal", "StatefulSet"), ("Hash", "Deployment")] {
+        let result = reconcile(&deleted_child(identity, &[other]));
+        assert_eq!(result.writes(), [format!("delete {kind} owner_held")]);
+        assert!(deletes_only_if_unchanged(&result.plan.plan.steps[0]));
+        for finalizer in ["orphan", "foregroundDeletion"] {
+            let result = reconcile(&deleted_child(identity, &[other, finalizer]));
+            assert!(result.writes().is_empty(), "{identity} {finalizer}");
+        }
+    }
+}
+
+#[test]
+fn deleted_child_keeps_a_workload_that_is_orphaned_or_terminating_or_owns_a_claim() {
+    let held = || deleted_child("Ordinal", &["example.com/other"]);
+    for sts in [
+        leader_sts("demo").orphaned(),
+        leader_sts("demo").terminating(),
+    ] {
+        let mut snapshot = held();
+        snapshot.leader_sts = Some(Arc::new(sts.build()));
+        assert!(reconcile(&snapshot).writes().is_empty());
+    }
+    let mut snapshot = held();
+    let claim = leader_claim("demo").controlled_by("StatefulSet", "demo", "leaders");
+    snapshot.claims = vec![Arc::new(claim.build())];
+    assert!(reconcile(&snapshot).writes().is_empty());
 }
 
 #[test]
