@@ -90,10 +90,26 @@ impl<'a> From<&'a Deployment> for LeaderWorkload<'a> {
     }
 }
 
+/// The annotations of a leader template that stand for optional fields of its revision.
+const OPTIONAL_ANNOTATIONS: [&str; 4] = [
+    annotation::EXCLUSIVE_TOPOLOGY,
+    annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY,
+    annotation::SUBGROUP_SIZE,
+    annotation::SUBDOMAIN_POLICY,
+];
+
 impl LeaderWorkload<'_> {
     /// Returns whether the stored pod template matches `template`, ignoring server defaults. An
     /// unknown template is assumed to match, which avoids a needless rollout.
     pub fn matches_template(&self, template: &Value) -> bool {
+        // The stored template may have more fields, but nothing else adds these.
+        let annotations = template.pointer("/metadata/annotations");
+        for key in OPTIONAL_ANNOTATIONS {
+            let is_desired = annotations.is_some_and(|desired| desired.get(key).is_some());
+            if self.template_annotations.get(key).is_some() && !is_desired {
+                return false;
+            }
+        }
         let normalize = |template: &Value| normalize(&json!({"leaderTemplate": template}));
         self.template
             .is_none_or(|stored| includes(&normalize(&stored.unpack()), &normalize(template)))

@@ -14,6 +14,7 @@ use super::fixture::{
     steady_state, two_ready_groups,
 };
 use crate::controllers::leaderworkerset::LwsSnapshot;
+use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::plan::executor::Request;
 use crate::plan::outcome::ErrorKind;
 use crate::testing::{StepExt, default_lws, demo_with, failure, rejecting};
@@ -65,6 +66,21 @@ fn deleted_revision_is_recreated_without_a_rollout() {
         )]
     );
     assert_eq!(result.written_sts(), Replicas(2).partition(0));
+}
+
+#[test]
+fn removed_setting_gets_a_new_key_even_if_the_revision_is_missing() {
+    for spec in [
+        json!({"placementPolicy": {"type": "ExclusiveTopology", "topology": "rack"}}),
+        json!({"leaderWorkerTemplate": {"subGroupPolicy": {"subGroupSize": 3}}}),
+        json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}),
+    ] {
+        let mut snapshot = two_ready_groups(demo_with(json!({"spec": spec})));
+        snapshot.revisions.clear();
+        snapshot.lws = Arc::new(default_lws());
+        let context = LwsContext::new(&snapshot).unwrap();
+        assert_eq!(context.revision.key, key_of(&snapshot.lws), "{spec}");
+    }
 }
 
 #[test]
