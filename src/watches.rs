@@ -98,12 +98,7 @@ pub fn start_gang_scheduling(
     runtime: &Arc<SharedRuntime>,
     recorder: &EventRecorder,
 ) -> JoinSet<()> {
-    let mut watches = Watches {
-        client,
-        runtime,
-        recorder,
-        tasks: JoinSet::new(),
-    };
+    let mut watches = Watches::new(client, runtime, recorder);
     let labeled = || watcher::Config::default().labels(label::NAME);
     match provider {
         SchedulerProvider::Kubernetes => {
@@ -141,12 +136,7 @@ pub fn start_priority_classes(
     runtime: &Arc<SharedRuntime>,
     recorder: &EventRecorder,
 ) -> JoinSet<()> {
-    let mut watches = Watches {
-        client,
-        runtime,
-        recorder,
-        tasks: JoinSet::new(),
-    };
+    let mut watches = Watches::new(client, runtime, recorder);
     watches.add(
         Watched::PriorityClass,
         watcher::Config::default(),
@@ -165,12 +155,7 @@ pub fn start(
 ) -> JoinSet<()> {
     let all = watcher::Config::default;
     let labeled = || all().labels(label::NAME);
-    let mut watches = Watches {
-        client,
-        runtime,
-        recorder,
-        tasks: JoinSet::new(),
-    };
+    let mut watches = Watches::new(client, runtime, recorder);
     watches.add(
         Kind::LeaderWorkerSet,
         all(),
@@ -274,7 +259,20 @@ struct Watches<'a> {
     tasks: JoinSet<()>,
 }
 
-impl Watches<'_> {
+impl<'a> Watches<'a> {
+    fn new(
+        client: &'a Client,
+        runtime: &'a Arc<SharedRuntime>,
+        recorder: &'a EventRecorder,
+    ) -> Self {
+        Self {
+            client,
+            runtime,
+            recorder,
+            tasks: JoinSet::new(),
+        }
+    }
+
     /// Spawns a watch. `convert` builds the cached form of an object, and `apply` stores it.
     fn add<K, U, T>(
         &mut self,
