@@ -13,17 +13,36 @@ const LOG_THRESHOLD: Duration = Duration::from_secs(1);
 
 /// A FIFO lock for each namespace.
 #[derive(Debug, Default)]
-pub struct NamespaceLocks(Mutex<BTreeMap<String, Weak<AsyncMutex<()>>>>);
+pub struct NamespaceLocks(PerNamespace<AsyncMutex<()>>);
 
 impl NamespaceLocks {
     /// Waits for the lock of `namespace`.
     pub fn lock(&self, namespace: &str) -> impl Future<Output = OwnedMutexGuard<()>> + use<> {
-        let mut locks = self.0.lock();
-        locks.retain(|_, lock| lock.strong_count() > 0);
-        let entry = locks.entry(namespace.to_owned()).or_default();
-        let lock = entry.upgrade().unwrap_or_default();
-        *entry = Arc::downgrade(&lock);
-        lock.lock_owned()
+        self.0
+            .get_or_insert_with(namespace, AsyncMutex::default)
+            .lock_owned()
+    }
+}
+
+/// One `T` per namespace, which is dropped when nothing uses it any more.
+#[derive(Debug)]
+pub(crate) struct PerNamespace<T>(Mutex<BTreeMap<String, Weak<T>>>);
+
+impl<T> Default for PerNamespace<T> {
+    fn default() -> Self {
+        Self(Mutex::default())
+    }
+}
+
+impl<T> PerNamespace<T> {
+    /// Returns the value that `namespace` is using, or else a new one.
+    pub(crate) fn get_or_insert_with(&self, namespace: &str, new: impl FnOnce() -> T) -> Arc<T> {
+        let mut values = self.0.lock();
+        values.retain(|_, value| value.strong_count() > 0);
+        let entry = values.entry(namespace.to_owned()).or_default();
+        let value = entry.upgrade().unwrap_or_else(|| Arc::new(new()));
+        *entry = Arc::downgrade(&value);
+        value
     }
 }
 

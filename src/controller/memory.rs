@@ -3,11 +3,11 @@
 //! A reconcile holds several unpacked copies of its templates until its last request is answered.
 //! Without a limit, one large set would multiply that by the number of workers.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 
-use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use crate::limiter::PerNamespace;
 
 /// The size up to which a reconcile needs no reservation. Typical templates are below it.
 pub(super) const UNRESERVED_BYTES: usize = 128 << 10;
@@ -16,7 +16,7 @@ const NAMESPACE_BYTES: usize = 4 << 20;
 
 /// The reservations of each namespace, in the unpacked bytes of the templates being reconciled.
 #[derive(Debug, Default)]
-pub struct MemoryReservations(Mutex<BTreeMap<Arc<str>, Weak<Semaphore>>>);
+pub struct MemoryReservations(PerNamespace<Semaphore>);
 
 impl MemoryReservations {
     /// Waits until `bytes` are free in `namespace`, and holds them until the result is dropped.
@@ -26,20 +26,11 @@ impl MemoryReservations {
         bytes: usize,
     ) -> Option<OwnedSemaphorePermit> {
         let permits = bytes.min(NAMESPACE_BYTES).try_into().ok()?;
+        let semaphore = self
+            .0
+            .get_or_insert_with(namespace, || Semaphore::new(NAMESPACE_BYTES));
         // Fails only for a closed semaphore, and none is ever closed.
-        let reserved = self.semaphore(namespace).acquire_many_owned(permits);
-        reserved.await.ok()
-    }
-
-    fn semaphore(&self, namespace: &Arc<str>) -> Arc<Semaphore> {
-        let mut semaphores = self.0.lock();
-        semaphores.retain(|_, semaphore| semaphore.strong_count() > 0);
-        let entry = semaphores.entry(namespace.clone()).or_default();
-        let semaphore = entry
-            .upgrade()
-            .unwrap_or_else(|| Arc::new(Semaphore::new(NAMESPACE_BYTES)));
-        *entry = Arc::downgrade(&semaphore);
-        semaphore
+        semaphore.acquire_many_owned(permits).await.ok()
     }
 }
 
