@@ -1,11 +1,11 @@
 //! Derives from a snapshot what every step of a reconcile depends on: the ownership of the leader
 //! workload, the rollout limits and the current revision.
 
-use lws_api::leaderworkerset::{GroupIdentity, PodTerminationPolicy};
+use lws_api::leaderworkerset::PodTerminationPolicy;
 use lws_api::names::label;
 use serde_json::Value;
 
-use super::leader_workload::{LeaderWorkload, WorkloadOwnership};
+use super::leader_workload::{LeaderWorkload, WorkloadOwnership, workload_kind};
 use super::limits::{InvalidLimit, RolloutLimits};
 use super::revisions::{self, CurrentRevision, RevisionObject};
 use super::snapshot::LwsSnapshot;
@@ -44,10 +44,7 @@ impl<'a> LwsContext<'a> {
     /// Classifies the leader workload and selects the revision.
     pub fn new(snapshot: &'a LwsSnapshot) -> Result<Self, Blocked> {
         let lws = &*snapshot.lws;
-        let kind = match lws.spec.group_identity() {
-            GroupIdentity::Ordinal => Kind::StatefulSet,
-            GroupIdentity::Hash => Kind::Deployment,
-        };
+        let kind = workload_kind(lws);
         let workload = WorkloadOwnership::classify(lws, snapshot.leader_workload())
             .ok_or(Blocked::Leftover)?;
         let limits = RolloutLimits::from_spec(&lws.spec).map_err(Blocked::InvalidLimit)?;

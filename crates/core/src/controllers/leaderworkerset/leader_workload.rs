@@ -1,11 +1,12 @@
 //! A common view of the StatefulSet or Deployment that runs the leader pods.
 
 use jiff::Timestamp;
+use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{GROUP_READY, annotation};
 use lws_api::packed::Packed;
 use serde_json::{Value, json};
 
-use crate::model::{CompactMap, Deployment, Lws, Meta, StatefulSet, Uid, state};
+use crate::model::{CompactMap, Deployment, Kind, Lws, Meta, StatefulSet, Uid, state};
 use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::ownership::{Ownership, classify, controller, is_orphan};
 use crate::revision::normalize;
@@ -87,6 +88,14 @@ impl<'a> From<&'a Deployment> for LeaderWorkload<'a> {
             metadata_hash: deployment.metadata_hash,
             needs_managed_fields_upgrade: deployment.needs_managed_fields_upgrade,
         }
+    }
+}
+
+/// Returns the kind of the leader workload of `lws`.
+pub(super) fn workload_kind(lws: &Lws) -> Kind {
+    match lws.spec.group_identity() {
+        GroupIdentity::Ordinal => Kind::StatefulSet,
+        GroupIdentity::Hash => Kind::Deployment,
     }
 }
 

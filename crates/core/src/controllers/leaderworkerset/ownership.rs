@@ -3,14 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::label;
 use serde_json::{Map, Value, json};
 
 use super::builder::LwsPlanBuilder;
 use super::claims;
 use super::context::LwsContext;
-use super::leader_workload::WorkloadOwnership;
+use super::leader_workload::{WorkloadOwnership, workload_kind};
 use super::revisions::is_adoptable;
 use super::snapshot::LwsSnapshot;
 use crate::controllers::claim_retention::is_deleted_with;
@@ -75,12 +74,8 @@ pub(super) fn stop_held_child(snapshot: &LwsSnapshot) -> Option<Step> {
     {
         return None;
     }
-    let kind = match lws.spec.group_identity() {
-        GroupIdentity::Ordinal => Kind::StatefulSet,
-        GroupIdentity::Hash => Kind::Deployment,
-    };
     // The cached workload may still show an owner that has orphaned it.
-    let intent = Intent::delete_unchanged(kind, workload);
+    let intent = Intent::delete_unchanged(workload_kind(lws), workload);
     Some(Step::new(Reason::OwnerHeld, intent))
 }
 
