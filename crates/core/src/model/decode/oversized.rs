@@ -53,7 +53,7 @@ pub(super) fn shrink<'a>(
     Ok(serde_json::to_string(&shrunk)?.into())
 }
 
-/// What remains of a top-level field.
+/// A top-level field without the parts that were dropped.
 #[derive(serde::Serialize)]
 #[serde(untagged)]
 enum Section<'a> {
