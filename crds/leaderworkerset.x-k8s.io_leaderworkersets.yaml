@@ -68,6 +68,48 @@ spec:
           spec:
             description: Desired state of the LeaderWorkerSet.
             properties:
+              capacityPolicy:
+                description: >-
+                  Placement of groups on a cluster that is full or has faulty nodes (extension).
+                  A change applies without a rollout.
+                properties:
+                  avoidNodes:
+                    description: >-
+                      Makes new pods prefer other nodes to one on which groups keep failing. Disabled
+                      if unset.
+                    properties:
+                      afterFailures:
+                        description: Number of failures that must begin on a node within forSeconds. Defaults to 2.
+                        format: int32
+                        maximum: 10
+                        minimum: 1
+                        type: integer
+                      forSeconds:
+                        description: Seconds for which a failure counts against its node. Defaults to 1800.
+                        format: int32
+                        maximum: 2147483647
+                        minimum: 1
+                        type: integer
+                    type: object
+                  holdNodesSeconds:
+                    description: >-
+                      Seconds for which the nodes of a group that fails or is updated are reserved
+                      for its replacement, against pods of equal or lower priority. Best effort. Disabled
+                      if unset.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: 1
+                    type: integer
+                  schedulingDeadlineSeconds:
+                    description: >-
+                      Seconds that a group may hold nodes while one of its pods is unschedulable. It
+                      can then be recreated, so that another such group in the namespace gets the
+                      nodes. Set it above the time to provision a node. Unlimited if unset.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: 1
+                    type: integer
+                type: object
               disruptionPolicy:
                 description: >-
                   Limits how many groups evictions, such as those of a node drain, can disrupt at

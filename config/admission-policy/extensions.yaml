@@ -43,6 +43,7 @@ spec:
   - name: extensions
     expression: >-
       [
+        'capacityPolicy',
         'disruptionPolicy',
         'failurePolicy',
         'minReadySeconds',

@@ -12,6 +12,7 @@ use serde_json::Value;
 ///
 /// `config/admission-policy/extensions.yaml` repeats this list.
 pub const EXTENSIONS: &[&str] = &[
+    "capacityPolicy",
     "disruptionPolicy",
     "failurePolicy",
     "minReadySeconds",

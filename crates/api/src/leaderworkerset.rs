@@ -17,6 +17,7 @@
 //! ```
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
@@ -24,6 +25,7 @@ use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::capacity::{AvoidNodes, CapacityPolicy};
 use crate::dry_run::DryRunFailure;
 use crate::failure::{FailurePolicy, MAX_RECENT_FAILURES, RecentFailure};
 use crate::names::annotation::{EXCLUSIVE_TOPOLOGY, SUBGROUP_EXCLUSIVE_TOPOLOGY};
@@ -177,6 +179,10 @@ pub struct LeaderWorkerSetSpec {
     /// (extension). The controller creates a PodDisruptionBudget for it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disruption_policy: Option<DisruptionPolicy>,
+    /// Placement of groups on a cluster that is full or has faulty nodes (extension). A change
+    /// applies without a rollout.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub capacity_policy: Option<CapacityPolicy>,
     /// Seconds that all pods of a group must be ready before it counts as available (extension).
     /// Defaults to 0.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -243,6 +249,21 @@ impl LeaderWorkerSetSpec {
     /// Returns `minReadySeconds`, or 0 if it is absent or negative.
     pub fn min_ready_seconds(&self) -> i32 {
         self.min_ready_seconds.unwrap_or(0).max(0)
+    }
+
+    /// Returns `capacityPolicy.schedulingDeadlineSeconds`, if it is set.
+    pub fn scheduling_deadline(&self) -> Option<Duration> {
+        self.capacity_policy.as_ref()?.scheduling_deadline()
+    }
+
+    /// Returns `capacityPolicy.holdNodesSeconds`, if it is set.
+    pub fn hold_nodes(&self) -> Option<Duration> {
+        self.capacity_policy.as_ref()?.hold_nodes()
+    }
+
+    /// Returns `capacityPolicy.avoidNodes`, if it is set.
+    pub fn avoid_nodes(&self) -> Option<&AvoidNodes> {
+        self.capacity_policy.as_ref()?.avoid_nodes.as_ref()
     }
 
     /// Returns `maxUnavailable` in groups or as a percentage, by default 1.

@@ -7,6 +7,7 @@
     reason = "false positive for printer columns of the same type"
 )]
 
+pub mod capacity;
 pub mod crd;
 pub mod disaggregatedset;
 pub mod dry_run;

@@ -2,6 +2,7 @@
 //!
 //! The rules take an `LwsView`, so they also validate the roles of a DisaggregatedSet.
 
+mod capacity_policy;
 mod claims;
 mod defaults;
 mod disruption;
@@ -130,6 +131,7 @@ fn check_spec(
     claims::check(new, old, errors);
     disruption::check(&new.spec, true, errors);
     failure_policy::check(new, errors);
+    capacity_policy::check(new, errors);
     subgroups::check(new, errors);
     restarts::check(new.template(), errors);
     identity::check(new, errors);
@@ -194,6 +196,7 @@ pub(super) fn validate_role(lws: &LwsView<'_>, context: RoleContext<'_>) -> Erro
     disruption::check(&lws.spec, context.is_static, &mut errors);
     subgroups::check(lws, &mut errors);
     failure_policy::check(lws, &mut errors);
+    capacity_policy::check(lws, &mut errors);
     claims::check(lws, None, &mut errors);
     restarts::check(lws.template(), &mut errors);
     identity::check(lws, &mut errors);

@@ -89,6 +89,14 @@ fn lws_fields_have_limits_and_defaults() {
             json!({"type": "integer", "format": "int32", "maximum": i32::MAX}),
         ),
         (
+            "spec.capacityPolicy.schedulingDeadlineSeconds",
+            json!({"type": "integer", "format": "int32", "minimum": 1, "maximum": i32::MAX}),
+        ),
+        (
+            "spec.capacityPolicy.avoidNodes.afterFailures",
+            json!({"type": "integer", "format": "int32", "minimum": 1, "maximum": 10}),
+        ),
+        (
             "spec.scheduling.disruptionMode.single",
             json!({"type": "object"}),
         ),

@@ -247,6 +247,10 @@ fn applies_leaderworkerset_rules_to_roles() {
             vec![at("leaderWorkerTemplate.restartBackoff.baseSeconds: Invalid value")],
         ),
         (
+            spec(json!({"capacityPolicy": {"holdNodesSeconds": 0}})),
+            vec![at("capacityPolicy.holdNodesSeconds: Invalid value")],
+        ),
+        (
             spec(json!({"groupReplacementPolicy": "Immediate"})),
             vec![at("groupReplacementPolicy: Invalid value")],
         ),

@@ -1,5 +1,6 @@
 //! Tests of LeaderWorkerSet defaulting and validation.
 
+mod capacity_policy;
 mod claims;
 mod defaults;
 mod failure_policy;

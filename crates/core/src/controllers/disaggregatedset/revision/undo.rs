@@ -110,6 +110,7 @@ fn with_live_fields(stored: LeaderWorkerSetSpec, live: LeaderWorkerSetSpec) -> L
     LeaderWorkerSetSpec {
         replicas: live.replicas,
         rollout_strategy: live.rollout_strategy,
+        capacity_policy: live.capacity_policy,
         disruption_policy: live.disruption_policy,
         min_ready_seconds: live.min_ready_seconds,
         progress_deadline_seconds: live.progress_deadline_seconds,

@@ -334,6 +334,21 @@ fn restart_and_replacement_settings_are_patched_in_place() {
 }
 
 #[test]
+fn capacity_policy_is_patched_in_place() {
+    let policy = json!({"capacityPolicy": {"schedulingDeadlineSeconds": 60, "avoidNodes": {}}});
+    let with = nginx(policy.clone(), json!({}));
+    let without = nginx(json!({}), json!({}));
+    for (ds, running, expected) in [
+        (&with, &without, policy),
+        (&without, &with, json!({"capacityPolicy": null})),
+    ] {
+        let plan = planned(&snapshot(ds.clone(), children_at(running, HASH))).plan;
+        let patches: Vec<Value> = plan.steps.iter().map(Step::body).collect();
+        assert_eq!(patches, [json!({"spec": expected})]);
+    }
+}
+
+#[test]
 fn disruption_policy_is_added_and_removed_in_place() {
     let policy = json!({"maxUnavailable": 1});
     let with = |policy: &Value| {

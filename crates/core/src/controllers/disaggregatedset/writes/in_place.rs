@@ -63,7 +63,7 @@ fn limits_patch_if_changed(
     Some(limits_patch(resolved))
 }
 
-/// Returns the patch for the restart, failure, disruption and replacement policies, if
+/// Returns the patch for the restart, failure, disruption, capacity and replacement policies, if
 /// they differ.
 fn policies_patch(role: &LeaderWorkerSetSpec, child: &LeaderWorkerSetSpec) -> Option<Value> {
     // Admission rejects restart settings on an old child whose policy never recreates groups.
@@ -78,6 +78,7 @@ fn policies_patch(role: &LeaderWorkerSetSpec, child: &LeaderWorkerSetSpec) -> Op
     let [mut current, desired] = [child, role].map(|spec| {
         let template = &spec.leader_worker_template;
         let mut synced = LeaderWorkerSetSpec {
+            capacity_policy: spec.capacity_policy.clone(),
             disruption_policy: spec.disruption_policy.clone(),
             ..Default::default()
         };
