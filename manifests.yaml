@@ -19128,6 +19128,12 @@ rules:
   - watch
 - apiGroups:
   - ""
+  resources:
+  - resourcequotas
+  verbs:
+  - list
+- apiGroups:
+  - ""
   - events.k8s.io
   resources:
   - events

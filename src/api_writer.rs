@@ -137,6 +137,7 @@ fn verb(request: &Request) -> &'static str {
     match request {
         Request::Create { .. } => "create",
         Request::DryRun { .. } => "dry-run",
+        Request::ListQuotas { .. } => "list the quotas for",
         Request::Read { .. } => "get",
         Request::Apply { .. } => "apply",
         Request::Patch { .. } | Request::MergeStatus { .. } => "patch",

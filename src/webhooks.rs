@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kube::Client;
-use lws_core::admission::eviction;
+use lws_core::admission::{eviction, reservation};
 use lws_core::model::Capabilities;
 use lws_webhook::certs::{
     CertObserver, CertSource, CertStore, CertificateError, Lifetimes, RotatorConfig,
 };
-use lws_webhook::{Admission, Evictions, Probe, Server, ServerError, Tls};
+use lws_webhook::{Admission, Evictions, LeaderPolicy, Probe, Server, ServerError, Tls};
 use tokio::sync::watch;
 
 use crate::config::Configuration;
@@ -106,9 +106,13 @@ impl Webhooks {
         let admission = Admission::new(self.capabilities, metrics.admission.clone(), move |key| {
             runtime.read(|runtime| {
                 let cache = runtime.cache();
-                cache
-                    .lws(key)
-                    .is_some_and(|lws| cache.has_disruption_policy(lws))
+                let Some(lws) = cache.lws(key) else {
+                    return LeaderPolicy::default();
+                };
+                LeaderPolicy {
+                    has_disruption_policy: cache.has_disruption_policy(lws),
+                    reservation: reservation::denial(lws, cache, jiff::Timestamp::now()),
+                }
             })
         });
         let evictions = Evictions::new(client.clone(), metrics.admission.clone(), move |request| {

@@ -38,6 +38,10 @@ rules:
 - apiGroups: [""]
   resources: [persistentvolumeclaims]
   verbs: [delete, get, list, patch, watch]
+# Before a rollout, checks that one group of the new template can fit into the quotas at all.
+- apiGroups: [""]
+  resources: [resourcequotas]
+  verbs: [list]
 - apiGroups: ["", events.k8s.io]
   resources: [events]
   verbs: [create, get, list, patch, update, watch]

@@ -41,6 +41,10 @@ pub(super) fn encode(request: &Request) -> Result<http::Request<Vec<u8>>, tower:
             JSON,
             to_vec(body)?,
         ),
+        Request::ListQuotas { target } => {
+            let path = format!("/api/v1/namespaces/{}/resourcequotas", target.key.namespace);
+            (Method::GET, path, JSON, Vec::new())
+        }
         Request::Read { target } => (Method::GET, object_path(target)?, JSON, Vec::new()),
         Request::Apply { target, body } => (
             Method::PATCH,

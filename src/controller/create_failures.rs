@@ -14,6 +14,7 @@ use kube::{Api, Client};
 use lws_core::cache::Triggers;
 use lws_core::controllers::leaderworkerset::CreateFailure;
 use lws_core::model::{Kind, Lws, ObjectKey, Uid};
+use lws_core::plan::denial::ApiDenial;
 use lws_core::status::conditions::{REPLICA_FAILURE, find_true};
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
@@ -47,6 +48,8 @@ struct Lookup {
     /// The latest message by the UID of the owner that lacks a child.
     messages: Arc<Mutex<BTreeMap<Uid, String>>>,
     refresh: Option<AbortOnDropHandle<()>>,
+    /// Whether the last lookup found a failure.
+    was_failing: bool,
 }
 
 impl Lookup {
@@ -85,6 +88,7 @@ impl CreateFailures {
             backoff: GRACE_PERIOD,
             messages: Arc::default(),
             refresh: None,
+            was_failing: false,
         });
         if is_first && find_true(&lws.status.conditions, REPLICA_FAILURE).is_some() {
             // The manager has restarted. Wait for the events, so that the status update does not
@@ -104,6 +108,12 @@ impl CreateFailures {
                 Some(CreateFailure::new(kind, message))
             })
         };
+        if lookup.was_failing && failure.is_none() {
+            // In a rollout under a quota, each step fails for other owners than the one before.
+            lookup.backoff = GRACE_PERIOD;
+            lookup.next_refresh = lookup.next_refresh.min(now + GRACE_PERIOD);
+        }
+        lookup.was_failing = failure.is_some();
         self.lookups.lock().insert(lws.key().clone(), lookup);
         failure
     }
@@ -151,6 +161,8 @@ async fn list(client: Client, namespace: &str) -> BTreeMap<Uid, String> {
     events
         .into_iter()
         .filter_map(|event| Some((event.owner?, event.message?)))
+        // That denial is intended, and would hide the failure that led to it.
+        .filter(|(_, message)| ApiDenial::from_message(message) != ApiDenial::CapacityReserved)
         .collect()
 }
 

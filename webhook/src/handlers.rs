@@ -7,7 +7,7 @@ use kube::core::admission::{
 use kube::core::{DynamicObject, Status};
 use lws_api::json_size::JsonSize;
 use lws_core::admission::template_edit::ObjectUpdate;
-use lws_core::admission::{disaggregatedset, lws, pod, write_back};
+use lws_core::admission::{disaggregatedset, lws, pod, reservation, write_back};
 use lws_core::model::{Capabilities, ObjectKey, decode};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -23,8 +23,17 @@ const MAX_REVIEW_BYTES: usize = 2 * MAX_OBJECT_BYTES + (1 << 20);
 const MAX_MESSAGE_CHARS: usize = 16 << 10;
 const MAX_WARNINGS: usize = 64;
 
-/// Returns whether the LeaderWorkerSet with this key has a `disruptionPolicy`. It may block.
-pub(crate) type PolicyLookup = dyn Fn(&ObjectKey) -> bool + Send + Sync;
+/// What the cache says about a new leader of one LeaderWorkerSet.
+#[derive(Debug, Default)]
+pub struct LeaderPolicy {
+    /// Whether a `disruptionPolicy` applies to it.
+    pub has_disruption_policy: bool,
+    /// The [denial](reservation::denial) while capacity is reserved for another group.
+    pub reservation: Option<String>,
+}
+
+/// Looks up the [`LeaderPolicy`] of a LeaderWorkerSet.
+pub(crate) type PolicyLookup = dyn Fn(&ObjectKey) -> LeaderPolicy + Send + Sync;
 
 /// An endpoint of the admission server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::EnumIter, strum::IntoStaticStr)]
@@ -72,7 +81,7 @@ impl Webhook {
         self,
         body: &[u8],
         capabilities: &Capabilities,
-        has_disruption_policy: &PolicyLookup,
+        policy_of: &PolicyLookup,
         metrics: &Metrics,
     ) -> Result<Vec<u8>, Box<Status>> {
         let size = JsonSize::estimate(body);
@@ -108,14 +117,7 @@ impl Webhook {
                 "expected an AdmissionReview of admission.k8s.io/v1",
             ));
         }
-        let response = self.admit(
-            &request,
-            &object,
-            &old,
-            capabilities,
-            has_disruption_policy,
-            metrics,
-        )?;
+        let response = self.admit(&request, &object, &old, capabilities, policy_of, metrics)?;
         self.log(&request, &response);
         Ok(encode(response))
     }
@@ -126,7 +128,7 @@ impl Webhook {
         object: &Value,
         old: &Value,
         capabilities: &Capabilities,
-        has_disruption_policy: &PolicyLookup,
+        policy_of: &PolicyLookup,
         metrics: &Metrics,
     ) -> Result<AdmissionResponse, Box<Status>> {
         let mut response = AdmissionResponse::from(request);
@@ -177,12 +179,18 @@ impl Webhook {
             }
             Self::MutatePod if old.is_none() => {
                 let namespace = request.namespace.as_deref().unwrap_or_default();
+                let policy = pod::led_lws(object, namespace)
+                    .map_or_else(LeaderPolicy::default, |lws| policy_of(&lws));
+                if let Some(message) = policy.reservation
+                    && reservation::applies_to(object)
+                {
+                    return Ok(deny(response, "metadata", message));
+                }
                 let request = pod::PodRequest {
                     pod: object,
                     namespace,
                     random: random()?,
-                    has_disruption_policy: pod::led_lws(object, namespace)
-                        .is_some_and(|lws| has_disruption_policy(&lws)),
+                    has_disruption_policy: policy.has_disruption_policy,
                 };
                 match pod::mutate(&request, capabilities) {
                     Ok(patch) => patch,

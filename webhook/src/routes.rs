@@ -21,7 +21,8 @@ use tracing::{error, info};
 use crate::body::BodyReader;
 use crate::capacity::{CapacityPool, Owner, Reservation};
 use crate::handlers::{
-    PolicyLookup, Webhook, bad_request, encode, internal_error, overloaded, status_response,
+    LeaderPolicy, PolicyLookup, Webhook, bad_request, encode, internal_error, overloaded,
+    status_response,
 };
 use crate::metrics::Metrics;
 use crate::server::Peer;
@@ -38,7 +39,7 @@ const MIN_REQUEST_BYTES: usize = BUFFER_BYTES / (Admission::MAX_CONNECTIONS * 3 
 /// The admission endpoints and the resources that they share.
 pub struct Admission {
     capabilities: watch::Receiver<Capabilities>,
-    has_disruption_policy: Arc<PolicyLookup>,
+    policy_of: Arc<PolicyLookup>,
     metrics: Metrics,
     buffers: Arc<CapacityPool>,
     workers: Workers,
@@ -49,15 +50,15 @@ impl Admission {
     pub const MAX_CONNECTIONS: usize = 512;
 
     /// Creates the endpoints. Each request uses the latest value of `capabilities`.
-    /// `has_disruption_policy` looks a LeaderWorkerSet up in the cache, on a blocking thread.
+    /// `policy_of` looks a LeaderWorkerSet up in the cache, on a blocking thread.
     pub fn new(
         capabilities: watch::Receiver<Capabilities>,
         metrics: Metrics,
-        has_disruption_policy: impl Fn(&ObjectKey) -> bool + Send + Sync + 'static,
+        policy_of: impl Fn(&ObjectKey) -> LeaderPolicy + Send + Sync + 'static,
     ) -> Self {
         Self {
             capabilities,
-            has_disruption_policy: Arc::new(has_disruption_policy),
+            policy_of: Arc::new(policy_of),
             metrics,
             buffers: CapacityPool::new(BUFFER_BYTES),
             workers: Workers::new(),
@@ -154,7 +155,7 @@ impl Admission {
 
         // The thread owns the permit, because it keeps running if the client disconnects.
         let (capabilities, metrics) = (*self.capabilities.borrow(), self.metrics.clone());
-        let lookup = self.has_disruption_policy.clone();
+        let lookup = self.policy_of.clone();
         let handler = move || {
             (
                 webhook.handle(&body, &capabilities, &*lookup, &metrics),

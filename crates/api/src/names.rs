@@ -70,6 +70,9 @@ pub mod annotation {
     /// On the leader workload: changes whenever the controller submits the pod template again
     /// without a new revision.
     pub const TEMPLATE_RESTORED: &str = "leaderworkerset.sigs.k8s.io/template-restored";
+    /// A time, on a StatefulSet or Deployment whose pods cannot be created. Each change makes its
+    /// controller try again.
+    pub const CREATE_RETRY: &str = "leaderworkerset.sigs.k8s.io/create-retry";
     /// `true`, set by the user on a LeaderWorkerSet or DisaggregatedSet: new pod templates roll out
     /// without a dry-run pod creation.
     pub const SKIP_DRY_RUN: &str = "leaderworkerset.sigs.k8s.io/skip-template-dry-run";

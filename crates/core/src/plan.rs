@@ -13,6 +13,7 @@ mod intervention;
 pub(crate) mod metadata_patch;
 pub mod outcome;
 pub mod ownership;
+pub mod quota;
 mod reason;
 mod requirement;
 pub(crate) mod scheduling_gate;

@@ -5,5 +5,6 @@ pub mod conditions;
 pub mod history;
 pub(crate) mod patch;
 pub mod progress;
+pub mod reservation;
 pub mod template_check;
 mod unsupported;

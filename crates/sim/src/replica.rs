@@ -275,12 +275,14 @@ impl ManagerState {
         self.reconciles.push(running);
     }
 
-    /// Performs the next action of a reconcile, and returns whether it sent a request.
+    /// Performs the next action of a reconcile, and returns whether it sent a request. `over_quota`
+    /// holds the UIDs of the workloads that have a `FailedCreate` event about the quota.
     pub fn send(
         &mut self,
         index: usize,
         now: Duration,
         at: Timestamp,
+        over_quota: &BTreeSet<String>,
         check: &mut impl FnMut(Decision<'_>),
     ) -> bool {
         let running = &mut self.reconciles[index];
@@ -290,7 +292,8 @@ impl ManagerState {
                 return true;
             }
             NextAction::PlanStatus => {
-                running.reconcile.plan_status(None);
+                let failure = running.create_failure(self.runtime.cache(), over_quota);
+                running.reconcile.plan_status(failure);
                 running.mutate_and_check(Phase::Status, self.mutation, at, check);
             }
             NextAction::Finish => {

@@ -86,6 +86,7 @@ pub fn suite(name: &str) -> Vec<Scenario> {
         "rollouts" => rollouts::scenarios(),
         "min_ready" => min_ready::scenarios(),
         "budgets" => budgets::scenarios(),
+        "full_cluster" => budgets::full_cluster_scenarios(),
         "ownership" => ownership::scenarios(),
         "write_back" => write_back::scenarios(),
         "other_writers" => other_writers::scenarios(),

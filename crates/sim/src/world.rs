@@ -15,6 +15,7 @@ mod gangs;
 mod groups;
 mod managers;
 mod nodes;
+mod quota;
 mod setup;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -141,6 +142,8 @@ pub struct World {
     wait_until: Duration,
     /// The number of failed creates and the end of the backoff, by StatefulSet or ReplicaSet.
     failed_creates: BTreeMap<Key, (u32, Duration)>,
+    /// The UIDs of the workloads that have a `FailedCreate` event about the quota.
+    over_quota: BTreeSet<String>,
     /// The actor that is chosen less often while the `slow` fault is active.
     slow_actor: Actor,
     /// Number of versions by which the next manager's initial LISTs are stale.
@@ -196,6 +199,7 @@ impl World {
             last_write: Duration::ZERO,
             wait_until: Duration::ZERO,
             failed_creates: BTreeMap::new(),
+            over_quota: BTreeSet::new(),
             slow_actor,
             initial_list_lag: 0,
             active_faults: ActiveFaults::default(),

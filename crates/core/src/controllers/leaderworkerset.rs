@@ -14,8 +14,9 @@
 //!    [`limits`] and the current revision, which [`revisions`] selects.
 //! 3. [`ordinal`] and `hash` decide how far a rollout advances, one for each `groupIdentity`.
 //! 4. `ownership`, `claims`, `template_check`, `scheduling` and `children` are the steps that both
-//!    identities share. They append to the plan in `builder`. `stored_template` and `overruled`
-//!    deal with what other clients and webhooks do to the leader workload.
+//!    identities share. They append to the plan in `builder`. So do `reservation` and
+//!    `create_retry`, which act only while groups wait for capacity. `stored_template` and
+//!    `overruled` deal with what other clients and webhooks do to the leader workload.
 //! 5. `status` reports the result, from the `output` of planning and a `summary` of the groups.
 //!
 //! [`history`] serves `kubectl lws rollout history` and `undo`, and takes no part in a reconcile.
@@ -24,6 +25,7 @@ mod builder;
 mod children;
 mod claims;
 pub(crate) mod context;
+mod create_retry;
 mod events;
 pub(crate) mod hash;
 pub mod history;
@@ -34,6 +36,7 @@ mod output;
 mod overruled;
 mod ownership;
 mod reconcile;
+mod reservation;
 pub mod revisions;
 mod scheduling;
 mod snapshot;

@@ -286,6 +286,12 @@ impl<'a> GroupView<'a> {
             .is_some_and(|size| count(workers.iter()) == size.saturating_sub(1))
     }
 
+    /// Returns whether the group is *placed*: all its pods exist and have a node, so it needs no
+    /// further capacity. `workers` are the pods that it [owns](Self::owns_worker).
+    pub fn is_placed(self, workers: &[Arc<Pod>]) -> bool {
+        self.has_all_workers(workers) && self.pods(workers).all(|pod| !pod.node.is_empty())
+    }
+
     /// Returns whether `pod` has one of the names that the group's workers get. Unlike
     /// [`owns_worker`](Self::owns_worker), this also holds for a worker of a previous leader.
     pub fn has_worker_name(self, pod: &Pod) -> bool {

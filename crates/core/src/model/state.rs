@@ -42,6 +42,7 @@
 //! | Leader workload | `replicas` | [`applied_replicas`] | LWS | LWS | The previous count is unknown |
 //! | Leader workload | `rollout-baseline-replicas` | [`rollout_baseline`] | LWS | LWS | No rollout has recorded one |
 //! | Leader workload | `template-restored` | [`restored_generation`] | LWS | LWS, webhook | The template was never restored |
+//! | Leader workload, worker StatefulSet | `create-retry` | [`encode_create_retry`] | LWS | LWS | The next retry is due |
 //! | ControllerRevision | `placement-recorded` | [`records_placement`] | LWS | LWS, group | The data may omit the placement |
 //! | ControllerRevision | `change-cause` | [`Revision::change_cause`](super::Revision::change_cause) | LWS, DS | LWS, DS, plugin | The change has no description |
 //! | Claim | `delete-when-scaled` | [`is_deleted_when_scaled`] | LWS | LWS, DS | A scale-down keeps the claim |
@@ -49,6 +50,7 @@
 //! | LeaderWorkerSet | `group-restart-counts` | [`RestartCounts`] | group, LWS | group, LWS, plugin | Missing: no restarts. Invalid: an error, and no group is recreated under a budget or backoff |
 //! | LeaderWorkerSet | `group-restart-charged-leaders` | [`RestartCounts`] | group, LWS | group | One restart may be counted twice |
 //! | LeaderWorkerSet | `status.recentFailures` | `state::recent_failures` | LWS | LWS, plugin | The list starts empty |
+//! | LeaderWorkerSet | Condition `CapacityReserved` | `status::reservation` | LWS | LWS, webhook | No capacity is reserved |
 //! | Child, ControllerRevision | `content-hash` | [`content_hash`] | DS | DS | A child's revision label is its hash |
 //! | Child | `initial-replicas` | [`initial_replicas`] | DS | DS, LWS | DS uses `spec.replicas`; a scale-down deletes no claim |
 //! | Child | `subrole-replicas`, `initial-subrole-replicas`, `subrole-plan`, `subrole-scale-plan` | `disaggregatedset::sub_roles` | DS | DS | Missing: no sub-roles or no plan. Invalid: an error |
@@ -82,10 +84,10 @@ pub use self::group::{
 };
 pub use self::ignored_restarts::IgnoredRestarts;
 pub use self::leaderworkerset::{
-    applied_replicas, copy_restoration, encode_applied_replicas, encode_deleted_when_scaled,
-    encode_records_placement, encode_restoration, encode_rollout_baseline, encode_template_labeled,
-    is_deleted_when_scaled, is_template_labeled, records_placement, restored_generation,
-    rollout_baseline,
+    applied_replicas, copy_restoration, encode_applied_replicas, encode_create_retry,
+    encode_deleted_when_scaled, encode_records_placement, encode_restoration,
+    encode_rollout_baseline, encode_template_labeled, is_deleted_when_scaled, is_template_labeled,
+    records_placement, restored_generation, rollout_baseline,
 };
 pub use self::pod_template::{
     encode_exclusive_topology, encode_group_size, encode_hash_identity, encode_leader_address,

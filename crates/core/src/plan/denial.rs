@@ -6,6 +6,11 @@
 //! module is the only place that knows the wording. Callers classify a message when it arrives,
 //! and decide on the result.
 
+use crate::model::Quantity;
+
+/// The words with which the pod webhook denies a leader while capacity is reserved.
+pub(crate) const CAPACITY_RESERVED: &str = "capacity is reserved for a group of";
+
 /// The reason for which the API server refused a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ApiDenial {
@@ -16,6 +21,10 @@ pub enum ApiDenial {
     MissingPermission,
     /// The object would exceed a ResourceQuota.
     QuotaExceeded,
+    /// The object alone is above the hard limit of a ResourceQuota, so no deletion makes it fit.
+    AboveHardLimit,
+    /// The pod webhook holds back a new leader until another group has its pods.
+    CapacityReserved,
     /// The usage of a ResourceQuota has not been calculated yet.
     QuotaUnknown,
     /// An admission webhook has side effects, so the request cannot be a dry run.
@@ -39,7 +48,13 @@ impl ApiDenial {
         } else if message.contains("cannot create resource") {
             Self::MissingPermission
         } else if message.contains("exceeded quota:") {
-            Self::QuotaExceeded
+            if is_above_hard_limit(message) {
+                Self::AboveHardLimit
+            } else {
+                Self::QuotaExceeded
+            }
+        } else if message.contains(CAPACITY_RESERVED) {
+            Self::CapacityReserved
         } else if message.contains("status unknown for quota:") {
             Self::QuotaUnknown
         } else if message.contains("does not support dry run") {
@@ -57,7 +72,10 @@ impl ApiDenial {
 
     /// Returns whether the request exceeded a quota.
     pub fn exceeds_quota(self) -> bool {
-        matches!(self, Self::QuotaExceeded | Self::OtherQuotaExceeded)
+        matches!(
+            self,
+            Self::QuotaExceeded | Self::AboveHardLimit | Self::OtherQuotaExceeded
+        )
     }
 
     /// Returns whether this denial of a dry run indicates an error in the pod template.
@@ -68,13 +86,30 @@ impl ApiDenial {
             // A ResourceQuota is checked after all other admission, and the pods of the old
             // revision still use it.
             Self::QuotaExceeded | Self::QuotaUnknown => false,
+            Self::CapacityReserved => false,
             Self::MalformedApply
+            | Self::AboveHardLimit
             | Self::Invalid
             | Self::OtherQuotaExceeded
             | Self::MissingDependency
             | Self::Other => true,
         }
     }
+}
+
+/// Reads `requested: a=1,b=2, used: a=0,b=0, limited: a=4,b=1` from the denial of a ResourceQuota.
+fn is_above_hard_limit(message: &str) -> bool {
+    let amounts = |field: &str| {
+        let (_, rest) = message.split_once(field).unwrap_or_default();
+        let (list, _) = rest.split_once(", ").unwrap_or((rest, ""));
+        list.split(',').filter_map(|entry| {
+            let (resource, amount) = entry.split_once('=')?;
+            Some((resource, Quantity::parse(&amount.into())?.nanos()?))
+        })
+    };
+    amounts(", requested: ").any(|(resource, requested)| {
+        amounts(", limited: ").any(|(limited, limit)| limited == resource && requested > limit)
+    })
 }
 
 /// The part of an admission webhook in a failed request. It is independent of the [`ApiDenial`],
@@ -143,6 +178,16 @@ mod tests {
                 r#"pods "a" is forbidden: exceeded quota: gpus"#,
                 ApiDenial::QuotaExceeded,
                 false,
+            ),
+            (
+                "exceeded quota: q, requested: a=2,b=1Gi, used: a=1,b=1Gi, limited: a=2,b=1Gi",
+                ApiDenial::QuotaExceeded,
+                false,
+            ),
+            (
+                "exceeded quota: q, requested: a=2,b=1Gi, used: a=1,b=0, limited: a=2,b=1G",
+                ApiDenial::AboveHardLimit,
+                true,
             ),
             (
                 "status unknown for quota: gpus",

@@ -36,6 +36,11 @@ pub enum Request {
         /// The complete object.
         body: Arc<Value>,
     },
+    /// A LIST of ResourceQuotas.
+    ListQuotas {
+        /// An object in the namespace.
+        target: Target,
+    },
     /// A GET of one object.
     Read {
         /// The object to read from the API server, bypassing the cache.
@@ -86,6 +91,7 @@ impl Request {
         match self {
             Self::Create { target, .. }
             | Self::DryRun { target, .. }
+            | Self::ListQuotas { target }
             | Self::Read { target }
             | Self::Apply { target, .. }
             | Self::Patch { target, .. }
@@ -104,12 +110,16 @@ impl Request {
             Self::Patch { .. } | Self::MergeStatus { .. } | Self::DryRun { .. } => true,
             // The response to a DELETE can be a `Status`.
             Self::Read { .. } | Self::Apply { .. } | Self::Delete { .. } => false,
+            Self::ListQuotas { .. } => false,
         }
     }
 
     /// Returns whether the request can change stored objects.
     pub fn is_write(&self) -> bool {
-        !matches!(self, Self::Read { .. } | Self::DryRun { .. })
+        !matches!(
+            self,
+            Self::Read { .. } | Self::ListQuotas { .. } | Self::DryRun { .. }
+        )
     }
 }
 
@@ -269,6 +279,16 @@ impl Executor {
             Intent::Verify { requirement, .. } if !requirement.is_met_by(Some(&object)) => {
                 return self.handle_unmet_requirement(step);
             }
+            Intent::CheckQuotas { usage, .. } => {
+                if let Some(message) = usage.exceeded_limit(&object) {
+                    let failure = Failure {
+                        kind: ErrorKind::Rejected,
+                        message,
+                        retry_after: None,
+                    };
+                    return self.fail_with_event(step, failure, Some(ApiDenial::AboveHardLimit));
+                }
+            }
             Intent::DryRun { .. } | Intent::Verify { .. } => {}
         }
         self.outcome.events.extend(step.on_success.iter().cloned());
@@ -347,6 +367,8 @@ impl Executor {
             Intent::DryRun { .. } if !denial.is_template_error() => {
                 return self.handle_success(step, Value::Null);
             }
+            // The dry runs have still checked each pod against the quotas.
+            Intent::CheckQuotas { .. } => return self.handle_success(step, Value::Null),
             Intent::Create { target, .. } if denial.exceeds_quota() => {
                 self.over_quota.push(target.kind);
             }
@@ -564,6 +586,7 @@ fn conflicting_version(intent: &Intent) -> Option<Written> {
 fn request(intent: Intent) -> Request {
     match intent {
         Intent::Verify { target, .. } => Request::Read { target },
+        Intent::CheckQuotas { target, .. } => Request::ListQuotas { target },
         Intent::DryRun { target, body, .. } => Request::DryRun { target, body },
         Intent::Create {
             target,

@@ -8,6 +8,7 @@ use serde_json::{Map, Value};
 use super::Requirement;
 use super::events::Event;
 use super::ownership::ExpectedController;
+use super::quota::GroupUsage;
 use crate::model::{Kind, Meta, Pod, Target, Uid};
 
 /// The API operation of one step: a write, or a check that precedes one. It can take several
@@ -35,6 +36,14 @@ pub enum Intent {
         /// The warning to record if the manager may not create the object. The step then succeeds,
         /// because that says nothing about the object.
         on_unauthorized: Box<Event>,
+    },
+    /// LIST of the ResourceQuotas of a namespace. The step is rejected like a dry run if one of them
+    /// can never admit the group. It succeeds if the manager may not list them.
+    CheckQuotas {
+        /// The leader of the group.
+        target: Target,
+        /// The usage of the whole group.
+        usage: GroupUsage,
     },
     /// GET. If the requirement is not met, the step's failure event and error policy apply, but the
     /// reconcile is not retried.
@@ -230,6 +239,7 @@ impl Intent {
     pub fn target(&self) -> &Target {
         match self {
             Self::Create { target, .. }
+            | Self::CheckQuotas { target, .. }
             | Self::DryRun { target, .. }
             | Self::Verify { target, .. }
             | Self::Apply { target, .. }

@@ -124,6 +124,12 @@ pub enum Reason {
     PodGroupObsolete,
     /// The workers of a group do not join the PodGroup of their leader.
     GroupSplit,
+    /// An incomplete group makes room for the one that capacity is reserved for.
+    GroupDisplaced,
+    /// A scaled-down group is removed, because its StatefulSet waits to create a pod first.
+    GroupScaledDown,
+    /// The controller of a StatefulSet is asked to retry the creation of a pod.
+    CreateRetried,
     /// A rollout replaces an old group that the StatefulSet controller would not reach.
     GroupBlocksRollout,
 }

@@ -275,6 +275,9 @@ fn ready_child(revision: &str, role: &RoleTarget) -> ChildSummary {
         counts: Some(ReplicaCounts::all_ready(groups)),
         is_unscheduled: false,
         has_unschedulable_pod: false,
+        has_loading_group: false,
+        has_partial_group: false,
+        has_exiting_pod: false,
         sub_role_state: counts
             .non_empty()
             .map(|counts| Ok(SubRoleState::all_ready(counts.clone(), counts))),

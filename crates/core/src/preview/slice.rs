@@ -88,6 +88,7 @@ pub fn from_steady_state(before: &[u64], roles: Vec<RoleState>) -> SliceRollout 
         ],
         shared_children: Vec::new(),
         is_rollback: false,
+        is_at_standstill: false,
     }
 }
 

@@ -35,7 +35,7 @@ impl Requests {
     ///
     /// Values that admission adds, such as the defaults of a LimitRange or the overhead of a
     /// RuntimeClass, are not in the template and do not count.
-    fn for_pod(template: &PodTemplate) -> Self {
+    pub fn for_pod(template: &PodTemplate) -> Self {
         let mut total = Self::for_containers(template);
         let pod_level = template.spec_field("resources").unwrap_or_default();
         // A pod-level limit is the default only for what no container requests, and for huge pages,
@@ -88,6 +88,22 @@ impl Requests {
     /// Returns the number of different resources.
     pub fn resource_count(&self) -> usize {
         self.0.len()
+    }
+
+    /// Formats the quantities.
+    pub fn into_strings(self) -> BTreeMap<String, String> {
+        self.0
+            .into_iter()
+            .map(|(resource, quantity)| (resource, quantity.to_string()))
+            .collect()
+    }
+
+    /// Lists the extended resources that are requested, such as `nvidia.com/gpu`.
+    pub fn extended_resources(&self) -> impl Iterator<Item = &str> {
+        self.0
+            .iter()
+            .filter(|(resource, quantity)| resource.contains('/') && quantity.nanos() > Some(0))
+            .map(|(resource, _)| resource.as_str())
     }
 
     /// Parses a resource list. Invalid entries are skipped, because the API server rejects the pod.

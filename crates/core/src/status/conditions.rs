@@ -4,6 +4,8 @@
 //! unobserved or it has a true `Reconciling` or `Stalled` condition. By convention these
 //! conditions are present only while they are true.
 
+use std::sync::Arc;
+
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
@@ -17,6 +19,8 @@ pub const RECONCILING: &str = "Reconciling";
 pub const STALLED: &str = "Stalled";
 /// A child object cannot be created or updated.
 pub const REPLICA_FAILURE: &str = "ReplicaFailure";
+/// The reason of [`REPLICA_FAILURE`] if an object cannot be created.
+pub const FAILED_CREATE: &str = "FailedCreate";
 /// A ResourceQuota rejects a pod or another child object. [`REPLICA_FAILURE`] is then true as well,
 /// but its transition time may be that of an earlier failure.
 pub const QUOTA_EXCEEDED: &str = "QuotaExceeded";
@@ -39,6 +43,18 @@ impl ConditionDetail {
         truncate(&mut message);
         let reason = reason.to_owned();
         Self { reason, message }
+    }
+}
+
+/// Returns the end of a message that names the first few unready groups by their `leaders`. It is
+/// empty if there is none.
+pub(crate) fn waiting_for(leaders: &[Arc<str>]) -> String {
+    match leaders.split_at_checked(3) {
+        _ if leaders.is_empty() => String::new(),
+        Some((named, rest @ [_, ..])) => {
+            format!("; not ready: {} and {} more", named.join(", "), rest.len())
+        }
+        _ => format!("; not ready: {}", leaders.join(", ")),
     }
 }
 

@@ -12,6 +12,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, Owne
 use lws_api::dry_run::DryRunFailure;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{annotation, label};
+use lws_api::template::PodTemplate;
 use serde_json::{Value, json};
 
 use crate::model::identity::group_key;
@@ -20,11 +21,13 @@ use crate::plan::denial::ApiDenial;
 use crate::plan::events::{Action, Event, Reference};
 use crate::plan::outcome::{Outcome, StepResult};
 use crate::plan::ownership::controller_reference;
+use crate::plan::quota::GroupUsage;
 use crate::plan::{FailedWrite, Intent, OnError, Purpose, Reason, Step, WriteId};
 use crate::resources::group_size;
 use crate::resources::leader_deployment::leader_deployment;
 use crate::resources::leader_sts::{LeaderSts, leader_sts};
 use crate::resources::leader_template::LeaderTemplate;
+use crate::resources::requests::Requests;
 use crate::resources::worker_sts::{WorkerSts, worker_sts};
 use crate::status::conditions::{ConditionDetail, STALLED, find_true};
 
@@ -85,14 +88,38 @@ pub(crate) fn is_skipped(object: &Meta) -> bool {
 pub(crate) fn steps(set: impl Into<Reference>, lws: &Lws, revision: &str) -> Vec<Step> {
     let note = format!("Revision {revision} is rolled out without a complete dry run");
     let warning = Event::warning(set, "DryRunForbidden", Action::Ignore, note);
-    let step = |(target, body)| {
-        let intent = Intent::dry_run(target, body, warning.clone());
+    let dry_runs = objects(lws, revision)
+        .into_iter()
+        .map(|(target, body)| Intent::dry_run(target, body, warning.clone()));
+    let leader = lws.key().sibling(&format!("{}-0", lws.key().name));
+    let quotas = Intent::CheckQuotas {
+        target: Target::new(Kind::Pod, leader),
+        usage: group_usage(lws),
+    };
+    let step = |intent| {
         Step::new(Reason::TemplateChanged, intent)
             .purpose(Purpose::TemplateCheck)
             .context(prefix(revision))
             .on_error(OnError::SkipToStatus)
     };
-    objects(lws, revision).into_iter().map(step).collect()
+    dry_runs.chain([quotas]).map(step).collect()
+}
+
+/// Returns what one group of `lws` counts against a ResourceQuota. The dry run of a pod cannot show
+/// that each pod fits but their sum does not.
+pub fn group_usage(lws: &Lws) -> GroupUsage {
+    let template = &lws.spec.leader_worker_template;
+    let [leader_class, worker_class] = [template.leader_template(), &template.worker_template]
+        .map(PodTemplate::priority_class_name);
+    let priority_class = match leader_class {
+        Some(class) if leader_class == worker_class => Some(class.to_owned()),
+        _ => None,
+    };
+    GroupUsage {
+        pods: group_size(&lws.spec),
+        requests: Requests::for_group(&lws.spec).into_strings(),
+        priority_class,
+    }
 }
 
 fn prefix(revision: &str) -> String {

@@ -127,6 +127,7 @@ pub struct SliceModel {
     /// The old revisions, newest first.
     pub old: Vec<Vec<ReplicaCounts>>,
     pub is_rollback: bool,
+    pub is_at_standstill: bool,
     /// The role whose replicas come from a scaler.
     external: Option<usize>,
     has_target: bool,
@@ -147,6 +148,7 @@ impl SliceModel {
             roles: desired.as_ref().iter().map(role).collect(),
             old: Vec::new(),
             is_rollback: false,
+            is_at_standstill: false,
             external: None,
             has_target: false,
         }
@@ -218,6 +220,12 @@ impl SliceModel {
         self
     }
 
+    /// Leaves no group that is loading or terminating.
+    pub fn at_standstill(mut self) -> Self {
+        self.is_at_standstill = true;
+        self
+    }
+
     /// Leaves every pod of the target without a node.
     pub fn unscheduled(mut self) -> Self {
         for role in &mut self.roles {
@@ -261,6 +269,7 @@ impl SliceModel {
             old: self.old.clone(),
             shared_children: Vec::new(),
             is_rollback: self.is_rollback,
+            is_at_standstill: self.is_at_standstill,
         };
         if let (Some(index), ScaleDownPolicy::Deferred) = (self.external, self.policy) {
             let old_replicas = rollout.old_replicas(index);
@@ -358,6 +367,10 @@ pub fn release() -> ReplicaStep {
 
 pub fn bootstrap() -> ReplicaStep {
     step_of_kind(StepKind::Bootstrap)
+}
+
+pub fn make_room() -> ReplicaStep {
+    step_of_kind(StepKind::MakeRoom)
 }
 
 pub fn fallback() -> ReplicaStep {

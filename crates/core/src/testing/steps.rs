@@ -42,6 +42,7 @@ fn verb(step: &Step) -> &'static str {
         Intent::Apply { .. } => "apply",
         Intent::Patch { .. } => "patch",
         Intent::DryRun { .. } => "dry-run",
+        Intent::CheckQuotas { .. } => "check-quotas",
         Intent::Verify { .. } => "verify",
         Intent::SetCondition { .. } => "condition",
         Intent::Delete { .. } => "delete",
@@ -66,7 +67,9 @@ impl StepExt for Step {
             | Intent::Apply { body, .. } => (**body).clone(),
             Intent::Patch { body, .. } => body.clone(),
             Intent::SetCondition { condition, .. } => condition.clone(),
-            Intent::Delete { .. } | Intent::Verify { .. } => Value::Null,
+            Intent::Delete { .. } | Intent::Verify { .. } | Intent::CheckQuotas { .. } => {
+                Value::Null
+            }
         }
     }
 }

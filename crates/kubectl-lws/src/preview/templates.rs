@@ -1,12 +1,13 @@
 //! Checks pod templates with the dry runs that the controller makes before a rollout.
 
 use anyhow::Result;
-use kube::api::{Api, ApiResource, GroupVersionKind};
+use k8s_openapi::api::core::v1::ResourceQuota;
+use kube::api::{Api, ApiResource, GroupVersionKind, ListParams};
 use lws_core::model::Lws;
 use lws_core::plan::denial::ApiDenial;
 use lws_core::resources::child_lws::{ChildLimits, ChildLws, child_lws};
 use lws_core::status::template_check;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::fetch::create;
 use super::report::{ds, lws};
@@ -46,6 +47,16 @@ pub async fn check(
             if !warnings.contains(&warning) {
                 warnings.push(warning);
             }
+        }
+        // Like the controller, do without this check if the quotas cannot be read.
+        let quotas = Api::<ResourceQuota>::namespaced(cluster.client.clone(), &lws.key().namespace);
+        if let Ok(list) = quotas.list(&ListParams::default()).await
+            && let Some(message) =
+                template_check::group_usage(&lws).exceeded_limit(&json!({"items": list.items}))
+        {
+            return Ok(Some(format!(
+                "the cluster rejects a pod template: {message}"
+            )));
         }
     }
     Ok(None)

@@ -15,6 +15,7 @@ use crate::actors::kubelet::{self, Event};
 use crate::actors::workload::{controller_ref, ordinal};
 use crate::actors::{controller, is_ready, label, number, owners, uid};
 use crate::apiserver::{Deletion, Key, Kind, Store, is_terminating, str_at};
+use crate::invariants::objects::elements;
 
 const CLIENT: &str = "child-controller";
 
@@ -110,7 +111,8 @@ fn workload_operations(key: &Key, child: &Value, sts: &Value, store: &Store) -> 
 pub fn kubelet(key: &Key, pod: &Value, has_room: bool) -> Result<Option<Event>, Operation> {
     match kubelet::next(pod) {
         Some(Event::Bind) if !has_room => {
-            let is_marked = pod.pointer("/status/conditions/0/reason").is_some();
+            let is_marked =
+                elements(&pod["status"]["conditions"]).any(|c| c["type"] == "PodScheduled");
             if is_marked {
                 Ok(None)
             } else {
@@ -164,7 +166,10 @@ pub fn perform(store: &mut Store, key: &Key, operation: Operation, is_bound: boo
         Operation::MarkUnschedulable(pod) => {
             let condition = json!({"type": "PodScheduled", "status": "False", "reason": "Unschedulable",
                 "lastTransitionTime": now.to_string()});
-            let patch = json!({"status": {"phase": "Pending", "conditions": [condition]}});
+            let all: Vec<_> = elements(&child["status"]["conditions"])
+                .chain([&condition])
+                .collect();
+            let patch = json!({"status": {"phase": "Pending", "conditions": all}});
             store.patch_status(CLIENT, &pod, &patch)
         }
     };

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::sync::Arc;
 
+use lws_api::names::annotation::CREATE_RETRY;
 use serde_json::{Value, json};
 
 use super::workload::{adopt, controller_ref, hash, selects, update_status};
@@ -219,6 +220,7 @@ impl Sync<'_> {
         };
         self.sync_revision(key, new)
             .or_else(|| self.copy_min_ready(key, new))
+            .or_else(|| self.copy_create_retry(key, new))
             .or_else(|| self.scale_new(key, new))
             .or_else(|| self.scale_down_old(new))
     }
@@ -229,6 +231,16 @@ impl Sync<'_> {
         (new["spec"]["minReadySeconds"] != *desired).then(|| {
             let patch =
                 json!({"metadata": {"uid": uid(new)}, "spec": {"minReadySeconds": desired}});
+            Write::Patch(key.clone(), patch)
+        })
+    }
+
+    /// Kubernetes copies all annotations to the new ReplicaSet. Only this one has an effect there.
+    fn copy_create_retry(&self, key: &Key, new: &Value) -> Option<Write> {
+        let desired = annotation(self.deployment, CREATE_RETRY);
+        (!desired.is_empty() && annotation(new, CREATE_RETRY) != desired).then(|| {
+            let patch =
+                json!({"metadata": {"uid": uid(new), "annotations": {CREATE_RETRY: desired}}});
             Write::Patch(key.clone(), patch)
         })
     }

@@ -34,20 +34,7 @@ struct Sync<'a> {
 /// Returns the next write for a StatefulSet. `feature_gate` enables `MaxUnavailableStatefulSet`.
 pub fn next(store: &Store, key: &Key, feature_gate: bool) -> Option<Write> {
     let sts = store.get(key)?;
-    let update = format!("{}-{}", key.name, hash(&sts["spec"]["template"]));
-    let revisions = revisions(store, key, sts);
-    let stored = str_at(sts, "/status/currentRevision").unwrap_or_default();
-    // A terminating StatefulSet keeps `currentRevision` even after that revision is deleted.
-    let is_known = revisions.keys().any(|revision| *revision.name == *stored)
-        || (is_terminating(sts) && !stored.is_empty());
-    let sync = Sync {
-        key,
-        sts,
-        pods: pods(store, key, sts),
-        current: if is_known { stored } else { &update }.to_owned(),
-        revisions,
-        update,
-    };
+    let sync = Sync::new(store, key, sts);
     let write = if is_terminating(sts) {
         None
     } else {
@@ -68,6 +55,23 @@ pub fn next(store: &Store, key: &Key, feature_gate: bool) -> Option<Write> {
         }
         write => write.or_else(|| sync.status()),
     }
+}
+
+/// Returns the possible next writes on a cluster that can deny pods. A denied pod does not block the
+/// status update, but it does block the deletion of the pods above `replicas`.
+pub fn next_if_creates_fail(store: &Store, key: &Key, feature_gate: bool) -> Vec<Write> {
+    let (Some(sts), Some(write)) = (store.get(key), next(store, key, feature_gate)) else {
+        return Vec::new();
+    };
+    let sync = Sync::new(store, key, sts);
+    let missing = sync.ordinals().find(|n| !sync.pods.contains_key(n));
+    let is_surplus = |pod: &Key| ordinal(key, pod).is_some_and(|n| !sync.ordinals().contains(&n));
+    let create = match (write, missing) {
+        (Write::Delete(pod, _), Some(missing)) if is_surplus(&pod) => sync.create(store, missing),
+        (Write::Create(pod, body), _) if pod.kind == Kind::Pod => Write::Create(pod, body),
+        (write, _) => return vec![write],
+    };
+    [create].into_iter().chain(sync.status()).collect()
 }
 
 fn is_update_unobserved(sts: &Value) -> bool {
@@ -98,6 +102,25 @@ fn revisions<'a>(store: &'a Store, key: &Key, sts: &Value) -> BTreeMap<&'a Key, 
 
 fn is_available(pod: &Value) -> bool {
     is_ready(pod) && !is_terminating(pod)
+}
+
+impl<'a> Sync<'a> {
+    fn new(store: &'a Store, key: &'a Key, sts: &'a Value) -> Self {
+        let update = format!("{}-{}", key.name, hash(&sts["spec"]["template"]));
+        let revisions = revisions(store, key, sts);
+        let stored = str_at(sts, "/status/currentRevision").unwrap_or_default();
+        // A terminating StatefulSet keeps `currentRevision` even after that revision is deleted.
+        let is_known = revisions.keys().any(|revision| *revision.name == *stored)
+            || (is_terminating(sts) && !stored.is_empty());
+        Self {
+            key,
+            sts,
+            pods: pods(store, key, sts),
+            current: if is_known { stored } else { &update }.to_owned(),
+            revisions,
+            update,
+        }
+    }
 }
 
 impl Sync<'_> {

@@ -133,6 +133,8 @@ pub enum UserAction {
     StopManager,
     /// Changes the capacity of the nodes.
     SetCapacity(NodeCapacity),
+    /// Changes the number of pods that the ResourceQuota admits.
+    SetQuota(usize),
     /// Enables the autoscaler and sets the number of groups that the load needs.
     SetLoad(i64),
     /// Rejects all pod creations for a while.

@@ -29,6 +29,8 @@ fn dispatch(store: &mut Store, by: &'static str, request: &Request) -> Response 
     match request {
         Request::Create { body, .. } => create(store, by, key, (**body).clone()),
         Request::DryRun { body, .. } => dry_run(store, &key, (**body).clone()),
+        // The simulated quota is no object.
+        Request::ListQuotas { .. } => Ok(Arc::new(json!({"items": []}))),
         Request::Read { .. } => store.read(&key),
         Request::Apply { body, .. } => store.admit_apply(by, &key, body, admission),
         Request::Patch {

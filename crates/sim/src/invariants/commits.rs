@@ -394,6 +394,8 @@ fn check_pod(
         {
             Ok(())
         }
+        Some(Reason::GroupDisplaced) if has_unready_member(store, history, pod) => Ok(()),
+        Some(Reason::GroupScaledDown) if is_above_replicas(store, pod) => Ok(()),
         Some(Reason::GroupSplit) => Ok(()),
         Some(Reason::WorkerStsHeld) if commit.before.as_deref().is_some_and(is_terminating) => {
             Ok(())
@@ -424,6 +426,25 @@ fn check_pod(
             commit.key
         )),
     }
+}
+
+/// Returns whether a pod of a leader's group is missing or unready.
+fn has_unready_member(store: &Store, history: &History, leader: &Value) -> bool {
+    let ready = store
+        .list(Kind::Pod)
+        .filter(|(_, pod)| is_ready(pod) && history.leader_of(pod).as_deref() == Some(uid(leader)));
+    (ready.count() as i64) < group_size(leader)
+}
+
+/// Returns whether the StatefulSet of a leader has been scaled to below its index.
+fn is_above_replicas(store: &Store, leader: &Value) -> bool {
+    let index = label(leader, labels::GROUP_INDEX).parse::<i64>();
+    store.list(Kind::StatefulSet).any(|(_, sts)| {
+        controller_uid(leader) == Some(uid(sts))
+            && index
+                .as_ref()
+                .is_ok_and(|index| *index >= number(sts, "/spec/replicas"))
+    })
 }
 
 /// Returns whether a selected pod was ever on a node that has been unreachable.

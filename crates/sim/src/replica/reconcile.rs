@@ -3,11 +3,14 @@
 //! A reconcile reads a [`Snapshot`] of the cache and computes a plan, which is a list of writes
 //! ([`Step`]s).
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
 use lws_api::names::label;
+use lws_core::cache::Cache;
+use lws_core::controllers::leaderworkerset::{CreateFailure, incomplete_owners};
 use lws_core::controllers::{disaggregatedset, group, leaderworkerset};
 use lws_core::model::ObjectKey;
 use lws_core::plan::Step;
@@ -90,6 +93,23 @@ impl RunningReconcile {
             Snapshot::DisaggregatedSet(snapshot) => Some(snapshot),
             Snapshot::LeaderWorkerSet(_) | Snapshot::Group(_) => None,
         }
+    }
+
+    /// Returns the failure that the manager would find among the events of the namespace.
+    pub(super) fn create_failure(
+        &self,
+        cache: &Cache,
+        over_quota: &BTreeSet<String>,
+    ) -> Option<CreateFailure> {
+        let Snapshot::LeaderWorkerSet(snapshot) = &self.snapshot else {
+            return None;
+        };
+        if over_quota.is_empty() {
+            return None;
+        }
+        let mut owners = incomplete_owners(snapshot, cache).into_iter();
+        let (_, kind) = owners.find(|(uid, _)| over_quota.contains(uid.as_str()))?;
+        Some(CreateFailure::new(kind, "exceeded quota: pods".to_owned()))
     }
 
     /// Lets the injected bug change the steps that were just planned, and passes them to `check`.

@@ -31,6 +31,14 @@ impl Pool {
         }
     }
 
+    fn with_surge(rng: &mut Rng, sizes: &[i64]) -> Self {
+        Self {
+            replicas: rng.choose(sizes),
+            surge: rng.choose(&[1, 1, 2, 3]),
+            unavailable: rng.choose(&[1, 1, 2]),
+        }
+    }
+
     fn min_available(&self) -> i64 {
         self.replicas - self.unavailable
     }
@@ -62,15 +70,19 @@ impl Rollout {
     /// Builds a DisaggregatedSet with the roles `a` and `b`. In a third of the runs, the real
     /// controllers run its LeaderWorkerSets instead of a simplified model.
     fn disaggregated_set(rng: &mut Rng, pools: [Pool; 2]) -> Self {
-        let roles = ["a", "b"].into_iter().zip(pools);
-        let roles = roles
-            .map(|(name, pool)| Role::new(name, pool.replicas, (pool.surge, pool.unavailable)));
-        let mut manifest = DsSpec::new(roles.collect::<Vec<_>>()).manifest();
         let (children, size, identity) = match rng.u64(..6) {
             0 => (ChildMode::Real, 2, "Ordinal"),
             1 => (ChildMode::Real, 2, "Hash"),
             _ => (ChildMode::Modeled, 1, "Ordinal"),
         };
+        Self::ds_with(pools, children, size, identity)
+    }
+
+    fn ds_with(pools: [Pool; 2], children: ChildMode, size: i64, identity: &str) -> Self {
+        let roles = ["a", "b"].into_iter().zip(pools);
+        let roles = roles
+            .map(|(name, pool)| Role::new(name, pool.replicas, (pool.surge, pool.unavailable)));
+        let mut manifest = DsSpec::new(roles.collect::<Vec<_>>()).manifest();
         for role in manifest["spec"]["roles"].as_array_mut().unwrap() {
             role["spec"]["leaderWorkerTemplate"]["size"] = json!(size);
             role["spec"]["groupIdentity"] = json!(identity);
@@ -101,6 +113,61 @@ impl Rollout {
         let pods = usize::try_from(groups * self.size).unwrap();
         self.case.setup.capacity = rng.choose(&[Capacity::Nodes(pods), Capacity::Quota(pods)]);
         self
+    }
+
+    /// Builds a LeaderWorkerSet with surge whose budget also lets a group go.
+    fn lws_with_surge(rng: &mut Rng, size: i64) -> Self {
+        let pool = Pool::with_surge(rng, &[2, 3, 4]);
+        let spec = LwsSpec::new(pool.replicas, size);
+        let spec = if rng.random_bool(0.2) {
+            spec.limits("50%", pool.unavailable)
+        } else {
+            spec.limits(pool.surge, pool.unavailable)
+        };
+        let case = Case::lws(if rng.random_bool(0.5) {
+            spec.hash()
+        } else {
+            spec
+        })
+        .with(|setup| setup.max_unavailable_gate = rng.random_bool(0.5))
+        .termination_seconds(2)
+        .then([UntilAvailable])
+        .check(all_updated);
+        Self {
+            pools: vec![pool],
+            size,
+            case,
+        }
+    }
+
+    /// Builds a DisaggregatedSet whose LeaderWorkerSets are run by the real controllers.
+    fn ds_with_real_children(rng: &mut Rng, pools: [Pool; 2], size: i64) -> Self {
+        let identity = rng.choose(&["Ordinal", "Hash"]);
+        let mut rollout = Self::ds_with(pools, ChildMode::Real, size, identity);
+        rollout.case = rollout.case.check(all_updated);
+        rollout
+    }
+
+    /// Limits the nodes or the quota to groups of `size` pods without surge, with fewer spare pods
+    /// than a group has. Half of the runs have faults.
+    fn without_spare_capacity(mut self, rng: &mut Rng, size: i64) -> Self {
+        let groups: i64 = self.pools.iter().map(|pool| pool.replicas).sum();
+        let spare = rng.choose(&[0, 0, self.size - 1]);
+        let pods = usize::try_from(groups * size + spare).unwrap();
+        self.case.setup.capacity = rng.choose(&[Capacity::Nodes(pods), Capacity::Quota(pods)]);
+        if rng.random_bool(0.5) {
+            self = self.with_faults();
+            self.case.setup.fault_steps = 4_000;
+        }
+        self
+    }
+
+    /// Returns the manifest of the DisaggregatedSet.
+    fn manifest(&mut self) -> &mut Value {
+        let Create(_, manifest) = &mut self.case.setup.user_actions[0] else {
+            panic!("the case has no DisaggregatedSet");
+        };
+        manifest
     }
 
     /// Turns the two roles into sub-roles of one role.
@@ -213,6 +280,101 @@ fn scenario(name: &str, seeds: u64, generate: fn(&mut Rng) -> Rollout) -> Scenar
             .clone()
             .check(move |world| rollout.check_max_unavailable(world))
     })
+}
+
+/// Changes the image, the replicas and the size of a LeaderWorkerSet in one edit.
+fn reshape(replicas: i64, size: i64) -> UserAction {
+    let patch = LwsSpec(json!({"replicas": replicas})).template(json!({"size": size}));
+    Edit(patch.image("v2").0)
+}
+
+/// The suite `full_cluster`: a rollout whose end state fits finishes if its budget lets a group go.
+pub fn full_cluster_scenarios() -> Vec<Scenario> {
+    vec![
+        scenario("lws_surge", 24, |rng| {
+            let size = rng.choose(&[2, 3]);
+            Rollout::lws_with_surge(rng, size)
+                .without_spare_capacity(rng, size)
+                .then([image("v2")])
+        }),
+        scenario("lws_more_and_smaller_groups", 12, |rng| {
+            let rollout = Rollout::lws_with_surge(rng, 4).without_spare_capacity(rng, 4);
+            let replicas = 2 * rollout.pools[0].replicas;
+            rollout.then([reshape(replicas, 2)])
+        }),
+        scenario("lws_larger_groups", 12, |rng| {
+            let rollout = Rollout::lws_with_surge(rng, 2).without_spare_capacity(rng, 3);
+            let replicas = rollout.pools[0].replicas;
+            rollout.then([reshape(replicas, 3)])
+        }),
+        scenario("lws_with_enough_room", 4, |rng| {
+            let mut rollout = Rollout::lws_with_surge(rng, 3);
+            let pool = rollout.pools[0];
+            let pods = usize::try_from(3 * (pool.replicas + pool.surge.max(2))).unwrap();
+            rollout.case.setup.capacity =
+                rng.choose(&[Capacity::Nodes(pods), Capacity::Quota(pods)]);
+            rollout.case = rollout.case.check(|world| {
+                let mut statuses = commits(world, Kind::LeaderWorkerSet);
+                let reserves =
+                    statuses.any(|lws| lws.object.to_string().contains("CapacityReserved"));
+                ensure(!reserves, "capacity was reserved")
+            });
+            rollout.then([image("v2")])
+        }),
+        // After ten minutes, the workload controllers would wait for as long again.
+        Scenario::random("quota_is_raised", [4, 40], |rng| {
+            let spec = LwsSpec::new(2, 2);
+            Case::lws(if rng.random_bool(0.5) {
+                spec.hash()
+            } else {
+                spec
+            })
+            .with(|setup| setup.capacity = Capacity::Quota(rng.choose(&[0, 1, 3])))
+            .then([Wait(700), SetQuota(4)])
+            .check(serving_pods(4))
+            .check(|world| {
+                let pods = commits(world, Kind::Pod).filter(|pod| pod.change == Change::Added);
+                let start = world.store.log()[0].at;
+                let last = pods.map(|pod| pod.at.duration_since(start).as_secs()).max();
+                at_most("seconds until the last pod exists", last, Some(780))
+            })
+        }),
+        scenario("ds_surge", 16, |rng| {
+            let pools = [(); 2].map(|()| Pool::with_surge(rng, &[2, 3]));
+            let size = rng.choose(&[1, 2, 3]);
+            Rollout::ds_with_real_children(rng, pools, size)
+                .without_spare_capacity(rng, size)
+                .then([images("v2")])
+        }),
+        scenario("ds_sub_roles_surge", 6, |rng| {
+            let pools = [(); 2].map(|()| Pool::with_surge(rng, &[2]));
+            Rollout::ds_with_real_children(rng, pools, 2)
+                .into_sub_roles()
+                .without_spare_capacity(rng, 2)
+                .then([images("v2")])
+        }),
+        scenario("ds_slices_surge", 4, |rng| {
+            let pools = [(); 2].map(|()| Pool::with_surge(rng, &[2]));
+            let mut rollout = Rollout::ds_with_real_children(rng, pools, 2);
+            rollout.manifest()["spec"]["slices"] = json!(2);
+            rollout.without_spare_capacity(rng, 4).then([images("v2")])
+        }),
+        scenario("ds_more_and_smaller_groups", 8, |rng| {
+            let pools = [(); 2].map(|()| Pool {
+                surge: rng.choose(&[0, 1]),
+                ..Pool::with_surge(rng, &[1, 2])
+            });
+            let mut rollout = Rollout::ds_with_real_children(rng, pools, 4);
+            let mut roles = rollout.manifest()["spec"]["roles"].clone();
+            for role in roles.as_array_mut().unwrap() {
+                let patch = LwsSpec(json!({"replicas": 2 * number(role, "/spec/replicas")}));
+                let patch = patch.template(json!({"size": 2})).image("v2");
+                json_patch::merge(&mut role["spec"], &patch.0);
+            }
+            let edit = AdmittedPatch(ds_user::key(), json!({"spec": {"roles": roles}}));
+            rollout.without_spare_capacity(rng, 4).then([edit])
+        }),
+    ]
 }
 
 pub fn scenarios() -> Vec<Scenario> {

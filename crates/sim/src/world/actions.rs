@@ -189,7 +189,11 @@ impl World {
             let action = Action::Write("namespace-controller", write);
             actions.push((action, Actor::GarbageCollector));
         }
+        let has_room = self.setup.capacity.can_bind_pod(&self.store);
         for (key, pod) in self.store.list(Kind::Pod) {
+            if let Err(mark) = child_lws::kubelet(key, pod, has_room) {
+                actions.push((Action::Child(key.clone(), mark), Actor::Kubelet));
+            }
             // The gang scheduler binds pods itself.
             let binds = |event: &Event| *event == Event::Bind && self.setup.gangs.is_some();
             if let Some(event) = kubelet::next(pod).filter(|event| !binds(event)) {
@@ -207,10 +211,14 @@ impl World {
         let mut actions = Vec::new();
         let mut add =
             |actor, by: &'static str, write| actions.push((Action::Write(by, write), actor));
-        for write in
-            keys(Kind::StatefulSet).filter_map(|key| stateful_set::next(store, key, feature_gate))
-        {
-            add(Actor::StatefulSets, "statefulset-controller", write);
+        for key in keys(Kind::StatefulSet) {
+            let writes = match self.setup.capacity {
+                Capacity::Unlimited => Vec::from_iter(stateful_set::next(store, key, feature_gate)),
+                _ => stateful_set::next_if_creates_fail(store, key, feature_gate),
+            };
+            for write in writes {
+                add(Actor::StatefulSets, "statefulset-controller", write);
+            }
         }
         if deployments {
             for write in keys(Kind::Deployment).filter_map(|key| deployment::next(store, key)) {
@@ -260,8 +268,7 @@ impl World {
             }
             // Backoff delays only pods. An updated StatefulSet gets its new revision immediately.
             Action::Write(_, Write::Create(key, pod) | Write::Generate(key, pod)) => {
-                key.kind == Kind::Pod
-                    && (!capacity.can_create_pod(&self.store) || self.is_backing_off(key, pod))
+                key.kind == Kind::Pod && self.is_backing_off(key, pod)
             }
             _ => false,
         }

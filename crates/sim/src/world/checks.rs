@@ -18,6 +18,7 @@ impl World {
     pub(super) fn check_commits(&mut self, context: &WriteContext) -> Result<(), Violation> {
         while let Some(commit) = self.store.log().get(self.checked_commits).cloned() {
             self.checked_commits += 1;
+            self.retry_after_change(&commit);
             if commit.key.kind != Kind::Lease {
                 self.last_write = self.now;
             }

@@ -7,6 +7,7 @@ use lws_api::names::label as names;
 use serde_json::{Value, json};
 
 use super::{NODES, World, wall_time};
+use crate::actors::capacity::Capacity;
 use crate::actors::kubelet::Event;
 use crate::actors::user::UserAction;
 use crate::actors::{Write, controller, go_client, kubelet, label, number, uid, user};
@@ -21,7 +22,8 @@ impl World {
             Write::Create(key, body) if key.kind != Kind::ReplicaSet => {
                 let workload = workload_key(&key, &body);
                 let body = self.add_queue_gate(body);
-                let is_rejected = rejects_pods && key.kind == Kind::Pod;
+                let is_rejected =
+                    key.kind == Kind::Pod && (rejects_pods || self.denies_pod(&key, &body));
                 let is_created =
                     !is_rejected && api::create(&mut self.store, by, key.clone(), body).is_ok();
                 if !is_created && !is_rejected {
@@ -31,8 +33,9 @@ impl World {
             }
             Write::Generate(key, body) => {
                 let workload = workload_key(&key, &body);
-                let is_created =
-                    !rejects_pods && api::generate(&mut self.store, by, &key, body).is_ok();
+                let is_created = !rejects_pods
+                    && !self.denies_pod(&key, &body)
+                    && api::generate(&mut self.store, by, &key, body).is_ok();
                 self.update_backoff(workload, is_created);
             }
             // A failed write is recomputed from the new state in a later step.
@@ -184,6 +187,7 @@ impl World {
             UserAction::FailRequests(seconds) => self.active_faults.requests_fail = after(seconds),
             UserAction::SetLoad(groups) => self.set_load(groups),
             UserAction::SetCapacity(pods) => super::gangs::set_capacity(&mut self.store, &pods),
+            UserAction::SetQuota(pods) => self.setup.capacity = Capacity::Quota(pods),
             UserAction::EditDs(edit) => {
                 if let Some((key, patch)) = edit.patch(&self.store) {
                     self.user_patch(&key, &patch);

@@ -28,7 +28,8 @@ mod suites {
 
     suite_tests! {
         ordinal, hash, disruption, failure_policy, gang, managers, node_loss, ds, ds_safe_rollouts,
-        ds_steps, rollouts, min_ready, budgets, ownership, other_writers, write_back, crashes
+        ds_steps, rollouts, min_ready, budgets, full_cluster, ownership, other_writers, write_back,
+        crashes
     }
 
     #[test]

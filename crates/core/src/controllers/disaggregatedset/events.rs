@@ -74,6 +74,19 @@ pub(super) fn availability_fallback(
     Event::warning(ds, "AvailabilityFallback", Action::ReleaseCapacity, message)
 }
 
+pub(super) fn making_room(ds: &Ds, slice: u32, drained: &[String], withdrawn: &[String]) -> Event {
+    let (groups, roles) = if withdrawn.is_empty() {
+        ("old", drained)
+    } else {
+        ("additional new", withdrawn)
+    };
+    let message = format!(
+        "Slice {slice}: new pods find no room, so {groups} groups are removed for: {}",
+        roles.join(", ")
+    );
+    Event::warning(ds, "MakingRoom", Action::ReleaseCapacity, message)
+}
+
 pub(super) fn drain_blocked(ds: &Ds, slice: u32, reason: &str) -> Event {
     let message = format!("Slice {slice}: {reason}");
     Event::normal(ds, "RevisionDrainBlocked", Action::Wait, message)

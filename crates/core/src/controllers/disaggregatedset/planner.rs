@@ -4,6 +4,7 @@
 //! keeps no state between steps. `docs/design/disaggregatedset.md` has worked examples.
 
 mod bounds;
+mod capacity;
 mod check;
 mod drain;
 mod rename;
@@ -54,6 +55,7 @@ pub fn decide(rollout: &SliceRollout) -> Result<RolloutDecision, Violation> {
             .or_else(|| first(step::trim))
             .or_else(|| first(step::release))
             .or_else(|| first(step::bootstrap))
+            .or_else(|| first(capacity::make_room))
             .or_else(|| first(step::fallback))
     } else if !selection::has_final_counts(rollout) {
         selection::finish_target(rollout)

@@ -30,6 +30,8 @@ pub struct Observation {
     pub is_stale: bool,
     /// The earliest time at which a pod became unschedulable or was rejected by a quota.
     pub unschedulable_since: Option<Timestamp>,
+    /// The latest end of a grace period among the terminating pods.
+    pub terminating_until: Option<Timestamp>,
 }
 
 impl Observation {
@@ -147,6 +149,10 @@ pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
             (Some(pod), Some(quota)) => Some(pod.min(quota)),
             (pod, quota) => pod.or(quota),
         },
+        terminating_until: cache
+            .pods_of(child.key())
+            .filter_map(|pod| pod.meta.deletion_timestamp)
+            .max(),
         groups,
         replicas,
         is_stale: false,

@@ -3,6 +3,7 @@
 use super::children::WorkloadWrite;
 use super::hash::status::HashStatusInput;
 use super::ordinal::status::OrdinalStatusInput;
+use super::reservation::ReservationUpdate;
 use crate::model::Uid;
 use crate::plan::Plan;
 use crate::scheduling::condition::SchedulingStatus;
@@ -42,6 +43,8 @@ pub(crate) struct LwsStatusInput {
     pub workload: Option<WorkloadWrite>,
     /// The input of the scheduling condition, if `spec.scheduling` is set.
     pub scheduling: Option<SchedulingStatus>,
+    /// The change of the condition `CapacityReserved`.
+    pub reservation: ReservationUpdate,
 }
 
 /// The part of the status input that depends on the group identity.

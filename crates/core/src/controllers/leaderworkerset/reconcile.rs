@@ -11,12 +11,15 @@ use lws_api::leaderworkerset::GroupIdentity;
 use super::builder::{LEFTOVER_REQUEUE_DELAY, LwsPlanBuilder};
 use super::children::WorkloadWrite;
 use super::context::{Blocked, LwsContext};
+use super::create_retry::CreateRetry;
 use super::hash::writes::HashRollout;
 use super::ordinal::writes::OrdinalRollout;
 use super::output::{GroupStatusInput, LwsPlan, LwsStatusInput};
 use super::snapshot::LwsSnapshot;
 use super::template_check::TemplateVerdict;
-use super::{children, ordinal, overruled, ownership, revisions, scheduling, template_check};
+use super::{
+    children, ordinal, overruled, ownership, reservation, revisions, scheduling, template_check,
+};
 use crate::model::{Kind, Lws, Target};
 use crate::plan::{Intent, Plan, PlanError, Precondition, Reason, Step};
 use crate::scheduling::GangReadiness;
@@ -52,8 +55,11 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
         None => None,
     };
     let verdict = template_check::assess(rejection.as_ref(), reverted.as_ref());
+    let reservation = reservation::assess(snapshot, now);
 
     let mut builder = LwsPlanBuilder::new(&lws.meta);
+    // This comes first, because a retry changes the StatefulSets that it confirms.
+    reservation.emit(&mut builder);
     let emitted = match verdict {
         TemplateVerdict::FollowSpec | TemplateVerdict::Retry => {
             emit(&context, &rollout, &mut builder, now)
@@ -85,6 +91,7 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
         group_input: rollout.status_input(&context),
         workload: emitted.workload,
         scheduling: emitted.scheduling,
+        reservation: reservation.update(),
     };
     LwsPlan {
         plan: builder.finish(),
@@ -132,19 +139,24 @@ fn emit(
         LeaderRollout::Hash(_) => None,
     };
 
+    let retry = CreateRetry::decide(snapshot, now);
+
     // The gang scheduling objects must exist before the pods that refer to them.
     let (readiness, scheduling) = scheduling::prepare_gangs(context, builder, next_step, now);
     let workload = match (readiness, rollout) {
         (GangReadiness::Blocked, _) => None,
         (GangReadiness::Ready(pod_group), LeaderRollout::Ordinal(rollout)) => {
-            Some(rollout.write_leaders(context, builder, pod_group.as_ref(), now))
+            Some(rollout.write_leaders(context, builder, pod_group.as_ref(), retry.as_ref(), now))
         }
         (GangReadiness::Ready(pod_group), LeaderRollout::Hash(rollout)) => {
-            Some(rollout.write_leaders(context, builder, pod_group.as_ref(), now))
+            Some(rollout.write_leaders(context, builder, pod_group.as_ref(), retry.as_ref(), now))
         }
     };
 
     children::reconcile_disruption_budget(context, builder);
+    if let Some(retry) = &retry {
+        retry.emit(builder);
+    }
     Emitted {
         workload,
         scheduling,

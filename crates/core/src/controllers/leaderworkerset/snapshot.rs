@@ -1,6 +1,7 @@
 //! Collects the cached objects that a LeaderWorkerSet (LWS) reconcile reads.
 
 mod availability;
+pub(super) mod contention;
 mod node_loss;
 pub(super) mod retention;
 
@@ -11,6 +12,7 @@ use lws_api::failure::RecentFailure;
 use lws_api::leaderworkerset::GroupIdentity;
 
 use self::availability::Availability;
+use self::contention::Contention;
 use self::node_loss::NodeLoss;
 use self::retention::Retention;
 use super::leader_workload::{Applied, LeaderWorkload, TemplateHashes};
@@ -58,6 +60,8 @@ pub struct LwsSnapshot {
     pub leaders: Vec<Arc<Pod>>,
     /// The effect of `minReadySeconds` on the groups.
     pub availability: Availability,
+    /// The groups and workloads that wait for capacity.
+    pub contention: Contention,
     /// StatefulSets that are labeled with the LWS's name, by name.
     pub stateful_sets: BTreeMap<Arc<str>, Arc<StatefulSet>>,
     /// ControllerRevisions that are labeled with the LWS's name, by name.
@@ -127,6 +131,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<LwsSnapshot> {
         pdbs: DisruptionBudgets::for_lws(&lws, cache),
         orphans: LwsOrphans::observe(key, cache),
         availability: Availability::observe(&lws, &leaders, cache),
+        contention: Contention::observe(&lws, cache),
         leaders,
         stateful_sets,
         revisions: cache.revisions_of(key).cloned().collect(),

@@ -180,6 +180,9 @@ fn desired_status(
         recent_failures::merge(&update.status.recent_failures, &snapshot.failures);
     let conditions = &mut update.status.conditions;
     health::set_conditions(conditions, summary, lws.meta.generation, now);
+    status_input
+        .reservation
+        .apply(conditions, lws.meta.generation, now);
     let scheduling_event = match &status_input.scheduling {
         Some(input) => input.update_condition(lws, &results.gang_prerequisites, conditions, now),
         None => None,

@@ -1,5 +1,7 @@
 //! The summary of a LeaderWorkerSet's groups, and the conditions that it can ask for.
 
+use std::sync::Arc;
+
 use jiff::Timestamp;
 use lws_api::dry_run::DryRunFailure;
 use lws_api::progress::RolloutProgress;
@@ -33,6 +35,8 @@ pub(crate) struct StatusSummary {
     pub failure: Option<ConditionDetail>,
     /// A ResourceQuota rejects a pod or another child.
     pub exceeds_quota: bool,
+    /// The leaders of the updated groups that are not ready, while old groups wait for them.
+    pub awaited: Vec<Arc<str>>,
     /// The next `status.dryRunFailure`.
     pub dry_run_failure: Option<DryRunFailure>,
     /// The reason that the desired state cannot be reached without user action.

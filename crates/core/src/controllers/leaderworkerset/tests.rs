@@ -2,6 +2,7 @@
 
 mod blocked;
 pub(crate) mod fixture;
+mod full_cluster;
 mod history;
 mod malformed_objects;
 mod missing_revision;

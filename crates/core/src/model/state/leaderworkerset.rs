@@ -1,5 +1,6 @@
 //! The state on the leader workload, ControllerRevisions and claims of a LeaderWorkerSet.
 
+use jiff::Timestamp;
 use lws_api::names::annotation;
 
 use super::Annotation;
@@ -77,4 +78,9 @@ pub fn is_template_labeled(claim: &Meta) -> bool {
 /// Encodes [`is_template_labeled`].
 pub fn encode_template_labeled() -> Annotation {
     (annotation::TEMPLATE_LABELED, "true".to_owned())
+}
+
+/// Encodes the time at which a workload's controller was asked to retry the creation of its pods.
+pub fn encode_create_retry(time: Timestamp) -> Annotation {
+    (annotation::CREATE_RETRY, time.to_string())
 }

@@ -82,6 +82,9 @@ fn child(revision: i64, role: &str, counts: ReplicaCounts) -> ChildSummary {
         counts: Some(counts),
         is_unscheduled: false,
         has_unschedulable_pod: false,
+        has_loading_group: false,
+        has_partial_group: false,
+        has_exiting_pod: false,
         sub_role_state: None,
     }
 }

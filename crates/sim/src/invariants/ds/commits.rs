@@ -40,6 +40,9 @@ pub fn check_commit(
     if commit.key.kind == Kind::PersistentVolumeClaim {
         crate::invariants::claims::check_deletion(store, commit)?;
     }
+    if context.reason == Some(Reason::GroupDisplaced) && commit.key.kind == Kind::Pod {
+        history.displaced.insert(uid(&commit.object).to_owned());
+    }
     check_leader_stops_first(store, history, commit)?;
     let Some(snapshot) = context.ds_snapshot.as_deref().filter(|_| by_manager) else {
         record(history, commit);
@@ -77,7 +80,7 @@ pub fn check_commit(
 }
 
 /// Checks that no worker stops while its leader exists and may still be serving requests. Runs with
-/// pod failures or manual edits are exempt.
+/// pod failures or manual edits are exempt, and so is an incomplete group that is displaced.
 fn check_leader_stops_first(
     store: &Store,
     history: &History,
@@ -104,6 +107,7 @@ fn check_leader_stops_first(
     };
     match owner(pod, Kind::StatefulSet).and_then(|(_, workers)| owner(workers, Kind::Pod)) {
         Some((_, leader)) if is_held(leader) => Ok(()),
+        Some((_, leader)) if history.displaced.contains(uid(leader)) => Ok(()),
         Some((leader, _)) => {
             Invariant::LeaderStopsFirst.fail(format!("{} stops while {leader} exists", commit.key))
         }
@@ -325,7 +329,11 @@ fn check_update(
         let message = format!("{key} was patched from a stale snapshot");
         return Invariant::Preconditions.fail(message);
     }
-    let may_shrink = is_old || !is_rolling || is_immediate || is_new_role || has_sub_roles(child);
+    // Added groups can be withdrawn on a full cluster. `promises` checks how far.
+    let mut observations = snapshot.observations.values().flatten();
+    let lacks_capacity = observations.any(|observed| observed.unschedulable_since.is_some());
+    let is_excused = is_immediate || is_new_role || lacks_capacity;
+    let may_shrink = is_old || !is_rolling || is_excused || has_sub_roles(child);
     if (to > from && is_old) || (to < from && !may_shrink) {
         return Invariant::RolesAdvanceTogether.fail(format!("{key} changed from {from} to {to}"));
     }

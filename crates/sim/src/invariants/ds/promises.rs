@@ -9,13 +9,14 @@ use crate::invariants::Violation;
 
 type Promise = fn(&RolloutStep) -> Result<(), Violation>;
 
-const PROMISES: [Promise; 8] = [
+const PROMISES: [Promise; 9] = [
     old_revisions_shrink_one_at_a_time,
     old_revisions_keep_all_roles_or_none,
     roles_keep_their_floor,
     roles_stay_within_their_ceiling,
     availability_fallback_gives_up_one_group,
     bootstrap_surge_adds_one_group,
+    room_is_made_only_for_pods_that_lack_it,
     roles_drain_in_proportion,
     scale_downs_are_deferred,
 ];
@@ -133,9 +134,17 @@ fn bootstrap_surge_adds_one_group(step: &RolloutStep) -> Result<(), Violation> {
     Ok(())
 }
 
+/// `MakingRoom` occurs only after new pods have lacked capacity for a minute.
+fn room_is_made_only_for_pods_that_lack_it(step: &RolloutStep) -> Result<(), Violation> {
+    if step.makes_room && !step.lacks_capacity {
+        return RoleLimits.fail("MakingRoom although new pods do not lack capacity");
+    }
+    Ok(())
+}
+
 /// No role of an old revision is scaled down [far ahead](is_far_ahead) of the others. The
 /// exceptions are groups above `replicas + maxSurge`, and a single group that makes room when
-/// [waiting would not help](has_nothing_to_wait_for).
+/// [waiting would not help](has_nothing_to_wait_for) or with `MakingRoom`.
 fn roles_drain_in_proportion(step: &RolloutStep) -> Result<(), Violation> {
     let is_stuck = step
         .roles
@@ -151,7 +160,7 @@ fn roles_drain_in_proportion(step: &RolloutStep) -> Result<(), Violation> {
                 0 => 0,
                 replicas => step.replicas(role).before - (replicas + role.max_surge),
             };
-            let exempt = surplus.max(is_stuck.into());
+            let exempt = surplus.max((is_stuck || step.makes_room).into());
             if old.groups(role).replicas.removed() > exempt && is_far_ahead(old, role) {
                 return RolesAdvanceTogether.fail(format!("{} drains too far ahead", role.name));
             }
@@ -162,7 +171,7 @@ fn roles_drain_in_proportion(step: &RolloutStep) -> Result<(), Violation> {
 
 /// The new revision does not shrink during a rollout, unless a role was scaled down with
 /// `scaleDownDuringRollout: Immediate`. If all roles are renamed, one may also give up groups so
-/// that the others can start.
+/// that the others can start. `MakingRoom` withdraws only groups that were added to the old ones.
 fn scale_downs_are_deferred(step: &RolloutStep) -> Result<(), Violation> {
     let is_kept = |role: &Role| role.replicas > 0 && step.running().any(|old| old.has(role));
     if step.added_roles().next().is_some() && !step.roles.iter().any(is_kept) {
@@ -171,20 +180,36 @@ fn scale_downs_are_deferred(step: &RolloutStep) -> Result<(), Violation> {
     for role in &step.roles {
         let new = step.new.groups(role).replicas;
         let is_requested = step.scales_down_immediately && new.before > role.replicas;
-        if new.removed() > 0 && !is_requested {
+        let is_withdrawn =
+            step.makes_room && step.replicas(role).after >= size_in_place(step, role);
+        if new.removed() > 0 && !is_requested && !is_withdrawn {
             return RolesAdvanceTogether.fail(format!("{} loses new groups", role.name));
         }
     }
     Ok(())
 }
 
-/// Returns the groups that a role keeps available: `replicas - maxUnavailable`.
+/// Returns the smaller of a role's old and new size.
+fn size_in_place(step: &RolloutStep, role: &Role) -> i64 {
+    let old_sizes = step.running().map(|old| old.groups(role).full_size);
+    old_sizes.max().unwrap_or(0).min(role.replicas)
+}
+
+/// Returns the size that `maxUnavailable` refers to. With `MakingRoom`, a scale-up does not count.
+fn protected_size(step: &RolloutStep, role: &Role) -> i64 {
+    match size_in_place(step, role) {
+        size @ 1.. if step.makes_room => size,
+        _ => role.replicas,
+    }
+}
+
+/// Returns the groups that a role keeps available: its [`protected_size`] less `maxUnavailable`.
 ///
 /// For a role that a rename removes, `replicas` is the part of its old size that the added roles
 /// have yet to replace. Other removed roles have no floor.
 fn floor(step: &RolloutStep, role: &Role) -> i64 {
     if role.replicas > 0 {
-        return role.replicas - role.max_unavailable;
+        return protected_size(step, role) - role.max_unavailable;
     }
     let Some(old) = step.drained().find(|old| step.renames(old)) else {
         return 0;
@@ -219,7 +244,7 @@ fn falls_below(step: &RolloutStep, role: &Role, limit: i64) -> bool {
 fn allows_outage(step: &RolloutStep) -> bool {
     let is_covered = |old: &Revision, role: &Role| {
         if role.replicas > 0 {
-            role.max_unavailable >= role.replicas
+            role.max_unavailable >= protected_size(step, role)
         } else {
             step.announces_fallback
                 && max_unavailable_of_removed(step, role) >= old.groups(role).full_size

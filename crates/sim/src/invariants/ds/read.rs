@@ -154,6 +154,7 @@ pub fn rollout_step(
         lacks_capacity,
         announces_bootstrap: has_warning(events, "BootstrapSurge", slice),
         announces_fallback: has_warning(events, "AvailabilityFallback", slice),
+        makes_room: has_warning(events, "MakingRoom", slice),
     })
 }
 

@@ -17,6 +17,8 @@ pub(super) struct Bounds {
     pub allows_outage: bool,
     /// The progress of a rename; `None` if there is none, or if it is finished.
     pub rename: Option<Rename>,
+    /// The number of roles that are [owed room](RoleBounds::is_owed_room).
+    pub owed_roles: usize,
 }
 
 /// The limits of one role, and its groups in all revisions.
@@ -84,6 +86,7 @@ impl Bounds {
         }
         Self {
             allows_outage: allows_outage(&rows),
+            owed_roles: rows.iter().filter(|row| row.is_owed_room(rename)).count(),
             rows,
             rename,
         }
@@ -139,6 +142,29 @@ impl RoleBounds {
     /// Returns the replicas of all revisions.
     pub fn total_replicas(&self) -> u64 {
         self.old_replicas + self.target.replicas
+    }
+
+    /// Checks whether the role is starved although it has freed room for another group, or has no
+    /// group yet, without which the target cannot serve.
+    pub fn is_owed_room(&self, rename: Option<Rename>) -> bool {
+        self.role.is_unschedulable && self.target.committed < self.freed(rename).max(1)
+    }
+
+    /// Returns how many groups of the target take the place of drained ones.
+    pub fn freed(&self, rename: Option<Rename>) -> u64 {
+        match (rename, self.rename_part) {
+            (Some(rename), RenamePart::Successor) => rename.freed_plus_surge(RoleState {
+                max_surge: 0,
+                ..self.role
+            }),
+            _ if self.old_size == 0 => self.role.desired,
+            _ => self.size_in_place().saturating_sub(self.old_replicas),
+        }
+    }
+
+    /// Returns the role's groups in a rollout [in place](super::capacity).
+    pub fn size_in_place(&self) -> u64 {
+        self.old_size.min(self.role.desired)
     }
 
     /// Checks whether the role has groups above its ceiling and cannot schedule its new pods.

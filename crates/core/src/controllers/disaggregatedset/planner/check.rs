@@ -8,7 +8,7 @@ use std::iter::zip;
 use super::bounds::{Bounds, RoleBounds};
 use super::state::{ReplicaStep, SliceRollout, StepKind};
 use super::window::Window;
-use super::{drain, scale_down, scale_up, step};
+use super::{capacity, drain, scale_down, scale_up, step};
 
 /// An invariant that a step breaks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -69,10 +69,12 @@ struct StepChecker<'a> {
 
 impl<'a> StepChecker<'a> {
     fn new(rollout: &'a SliceRollout, step: &'a ReplicaStep, strictness: Strictness) -> Self {
-        let mut bounds = Bounds::new(rollout, step.active);
-        if step.kind == StepKind::Fallback {
-            bounds = step::fallback_bounds(bounds);
-        }
+        let bounds = Bounds::new(rollout, step.active);
+        let bounds = match step.kind {
+            StepKind::Fallback => step::fallback_bounds(bounds),
+            StepKind::MakeRoom => capacity::in_place(bounds),
+            _ => bounds,
+        };
         Self {
             rollout,
             step,
@@ -117,7 +119,9 @@ impl<'a> StepChecker<'a> {
         self.target().all(|(row, count)| {
             let lowest = scale_down::scaled_down(self.rollout.policy, row)
                 .min(scale_down::trimmed(&self.bounds, row));
-            count >= lowest
+            let is_withdrawn = self.step.kind == StepKind::MakeRoom
+                && count >= capacity::withdrawn(&self.bounds, row);
+            count >= lowest || is_withdrawn
         })
     }
 
@@ -150,7 +154,7 @@ impl<'a> StepChecker<'a> {
     fn drains_within_window(&self) -> bool {
         let window = drain::window(&self.bounds, &self.step.old);
         let released = match self.step.kind {
-            StepKind::Release => 1,
+            StepKind::Release | StepKind::MakeRoom => 1,
             _ => 0,
         };
         self.old().all(|(row, count)| {
@@ -177,7 +181,11 @@ impl<'a> StepChecker<'a> {
             .target()
             .map(|(row, count)| count.min(row.target.replicas))
             .collect();
-        drain::is_safe(&Bounds::for_target(self.rollout), &shrunk)
+        let as_active = match self.step.kind {
+            StepKind::MakeRoom => capacity::in_place(Bounds::for_target(self.rollout)),
+            _ => Bounds::for_target(self.rollout),
+        };
+        drain::is_safe(&as_active, &shrunk)
     }
 
     fn matches_kind(&self) -> bool {
@@ -188,6 +196,7 @@ impl<'a> StepChecker<'a> {
             (StepKind::Fallback, Strictness::Full) => {
                 only_drains && step::frees_capacity(&self.bounds, &self.step.old)
             }
+            (StepKind::MakeRoom, _) => self.rollout.is_at_standstill && !self.grows(),
             (StepKind::Bootstrap, _) => !self.drains() && !self.shrinks(),
             (StepKind::GrowOnly, _) => self.bounds.rows.iter().all(|row| row.old_replicas == 0),
         }

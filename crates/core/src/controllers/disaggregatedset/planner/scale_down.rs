@@ -27,15 +27,23 @@ pub(super) fn towards(
     bounds: &Bounds,
     goal: impl Fn(&RoleBounds) -> u64,
 ) -> Option<Vec<u64>> {
+    within(&Bounds::for_target(rollout), bounds, goal)
+}
+
+/// Is like [`towards`], with the floors of `as_active`, which is based on [`Bounds::for_target`].
+pub(super) fn within(
+    as_active: &Bounds,
+    bounds: &Bounds,
+    goal: impl Fn(&RoleBounds) -> u64,
+) -> Option<Vec<u64>> {
     let goals: Vec<u64> = bounds.rows.iter().map(goal).collect();
     if goals == bounds.target_replicas() {
         return None;
     }
-    let as_active = Bounds::for_target(rollout);
-    let counts: Vec<u64> = zip(goals, drain::lowest_safe(&as_active))
+    let counts: Vec<u64> = zip(goals, drain::lowest_safe(as_active))
         .map(|(goal, lowest)| goal.max(lowest))
         .collect();
-    if !drain::is_safe(&as_active, &counts) {
+    if !drain::is_safe(as_active, &counts) {
         return None;
     }
     Some(counts)

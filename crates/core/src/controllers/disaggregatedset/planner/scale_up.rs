@@ -3,6 +3,7 @@
 use std::iter::zip;
 
 use super::bounds::{Bounds, RoleBounds};
+use super::capacity;
 use super::rename::RenamePart;
 use super::window::Window;
 
@@ -74,6 +75,7 @@ fn allowed_replicas(bounds: &Bounds, row: &RoleBounds, largest: u64) -> u64 {
     role.desired
         .min(below_ceiling)
         .min(paced)
+        .min(capacity::growth_limit(bounds, row).unwrap_or(u64::MAX))
         .max(row.target.replicas)
 }
 

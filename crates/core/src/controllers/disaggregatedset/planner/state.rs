@@ -24,6 +24,9 @@ pub struct SliceRollout {
     pub shared_children: Vec<SharedChild>,
     /// The target was created before one of the old revisions, so the user has returned to it.
     pub is_rollback: bool,
+    /// No group of the target is loading and no pod is about to exit, so waiting helps only if the
+    /// cluster grows.
+    pub is_at_standstill: bool,
 }
 
 impl SliceRollout {
@@ -64,6 +67,8 @@ pub struct RoleState {
     /// Every pod of the target exists and none is bound to a node, so removing groups discards no
     /// startup progress.
     pub is_unscheduled: bool,
+    /// A group of the target holds capacity although it lacks pods or nodes.
+    pub has_partial_group: bool,
     /// Groups of the target. Its full size is `desired`, whatever `initial` records.
     pub target: ReplicaCounts,
 }
@@ -224,6 +229,9 @@ pub enum StepKind {
     Release,
     /// Adds one group above `maxSurge`, because no old group can be drained safely.
     Bootstrap,
+    /// Drains old groups or withdraws added ones, because new pods find no room. The floor of a
+    /// growing role is based on its old size.
+    MakeRoom,
     /// Drains one group beyond `maxUnavailable`, because new pods cannot be scheduled.
     Fallback,
     /// Scales the target to its full size once no old replicas remain.

@@ -127,7 +127,11 @@ pub(super) fn fallback(rollout: &SliceRollout, active: usize) -> Option<ReplicaS
 /// groups.
 pub(super) fn fallback_bounds(mut bounds: Bounds) -> Bounds {
     let may_lose_all_groups = |row: &RoleBounds| match row.rename_part {
-        RenamePart::Replaced(role) => row.active.replicas > 0 && role.size <= role.max_unavailable,
+        // The rename measures the role only in the revisions that it applies to, and the active one
+        // may have more groups of it.
+        RenamePart::Replaced(role) => {
+            row.active.replicas > 0 && role.size.max(row.baseline) <= role.max_unavailable
+        }
         RenamePart::Unaffected | RenamePart::Successor => false,
     };
     if !bounds.allows_outage && bounds.rows.iter().any(may_lose_all_groups) {
@@ -260,6 +264,15 @@ mod tests {
         // The second role allows an outage already.
         let slice = SliceModel::desired([0, 1, 3]).old(ready([1, 1, 0]).baseline([1, 1, 0]));
         assert_eq!(fallback_floors(&slice), (vec![0, 0, 1], true));
+    }
+
+    #[test]
+    fn fallback_allows_no_outage_for_a_role_that_is_small_only_in_another_revision() {
+        // The newer revision has both the removed and the added role, so only the older is renamed.
+        let slice = SliceModel::desired([0, 4])
+            .old(ready([4, 4]).baseline([4, 4]))
+            .old(ready([1, 0]).baseline([1, 0]));
+        assert_eq!(fallback_floors(&slice), (vec![0, 2], false));
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 mod deadlocks;
 mod examples;
+mod full_cluster;
 mod mid_rollout_changes;
 mod properties;
 mod readiness;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use jiff::Timestamp;
+use lws_api::leaderworkerset::StartupPolicy;
 use lws_api::names::ds_label;
 
 use crate::model::availability::available_at;
@@ -44,6 +45,19 @@ impl ChildGroup {
             || self
                 .available_at(min_ready_seconds)
                 .is_some_and(|time| time <= now)
+    }
+
+    /// Checks whether the group needs no further capacity for now: it is
+    /// [placed](GroupView::is_placed), or its workers wait for a leader that has a node.
+    pub fn has_capacity(&self, policy: StartupPolicy) -> bool {
+        let view = self.view();
+        let awaits_leader = self.workers.is_empty() && view.waits_for_leader(policy);
+        view.is_placed(&self.workers) || (awaits_leader && !self.leader.node.is_empty())
+    }
+
+    /// Checks whether a pod has a node, or counts against a quota that keeps others from existing.
+    pub fn holds_capacity(&self, exceeds_quota: bool) -> bool {
+        exceeds_quota || self.pods().any(|pod| !pod.node.is_empty())
     }
 
     /// Returns whether the group is [active](GroupView::is_active).

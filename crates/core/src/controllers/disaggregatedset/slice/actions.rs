@@ -146,6 +146,13 @@ pub enum SliceEvent {
         /// The roles that grow, as `role` or `role/subRole`.
         roles: Vec<String>,
     },
+    /// The step removes groups because new pods find no room.
+    MakingRoom {
+        /// The roles of an old revision that shrink, as `role` or `role/subRole`.
+        drained: Vec<String>,
+        /// The roles of the target that shrink.
+        withdrawn: Vec<String>,
+    },
     /// The step exceeds `maxUnavailable` to free capacity for unschedulable pods.
     AvailabilityFallback {
         /// The old revision that is scaled down.

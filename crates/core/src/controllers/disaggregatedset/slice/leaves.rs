@@ -91,6 +91,11 @@ pub(super) fn planner_input(
         old,
         shared_children,
         is_rollback: revisions.is_rollback(),
+        is_at_standstill: !slice.children.iter().any(|child| child.has_exiting_pod)
+            && !revisions
+                .target
+                .values()
+                .any(|child| child.has_loading_group),
     })
 }
 
@@ -118,6 +123,8 @@ impl RolloutLeaf<'_> {
             is_unschedulable: is_starting
                 && self.target.is_some_and(|child| child.has_unschedulable_pod),
             is_unscheduled: self.target.is_some_and(|child| child.is_unscheduled),
+            has_partial_group: is_starting
+                && self.target.is_some_and(|child| child.has_partial_group),
             target,
         })
     }

@@ -239,6 +239,10 @@ impl<'a> RolloutWrites<'a> {
             (StepKind::Bootstrap, _) => self.events.push(SliceEvent::BootstrapSurge {
                 roles: growth.leaves,
             }),
+            (StepKind::MakeRoom, _) => self.events.push(SliceEvent::MakingRoom {
+                drained: drain.leaves,
+                withdrawn: growth.leaves,
+            }),
             (StepKind::Fallback, Some(old)) => self.events.push(SliceEvent::AvailabilityFallback {
                 revision: old.revision.clone(),
                 roles: drain.leaves,

@@ -56,6 +56,12 @@ pub struct ChildSummary {
     pub is_unscheduled: bool,
     /// A pod has been unschedulable or over quota for at least 60 seconds.
     pub has_unschedulable_pod: bool,
+    /// A group has all the capacity that it needs for now, but is not committed yet.
+    pub has_loading_group: bool,
+    /// A group holds capacity although it lacks pods or nodes.
+    pub has_partial_group: bool,
+    /// A pod is terminating, and is not stuck in that state.
+    pub has_exiting_pod: bool,
     /// Sub-role state; `None` if the child neither has nor needs sub-roles.
     pub sub_role_state: Option<Result<SubRoleState, SubRoleCountsError>>,
 }
@@ -75,6 +81,9 @@ impl ChildSummary {
             counts: None,
             is_unscheduled: false,
             has_unschedulable_pod: false,
+            has_loading_group: false,
+            has_partial_group: false,
+            has_exiting_pod: false,
             sub_role_state: None,
         }
     }

@@ -1,5 +1,7 @@
 //! Derives the conditions of a DisaggregatedSet from its counts and its children.
 
+use std::sync::Arc;
+
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use lws_api::disaggregatedset::{ReplicaStatus, Role};
@@ -12,7 +14,7 @@ use crate::controllers::disaggregatedset::targets::{DesiredRole, unresolved};
 use crate::controllers::disaggregatedset::timing;
 use crate::plan::batch::truncate_messages;
 use crate::status::conditions::{
-    self, ConditionDetail, NODE_LOST, RECONCILING, REPLICA_FAILURE, STALLED, find_true,
+    self, ConditionDetail, NODE_LOST, RECONCILING, REPLICA_FAILURE, STALLED, find_true, waiting_for,
 };
 use crate::status::progress::exceeded;
 
@@ -52,7 +54,7 @@ impl DsHealth {
         let stalled = stalled.or_else(|| child_condition(snapshot, STALLED));
         let child_failure = child_condition(snapshot, REPLICA_FAILURE);
         // Matching counts do not complete a rollout while it is stalled or a child fails.
-        let pending = pending(entries, desired)
+        let pending = pending(snapshot, entries, desired)
             .or_else(|| awaiting_min_ready(snapshot, entries))
             .or_else(|| stalled.clone())
             .or_else(|| child_failure.clone());
@@ -152,7 +154,11 @@ fn all_roles_ready() -> ConditionDetail {
 }
 
 /// Explains why the group counts do not match the spec. Returns `None` if they do.
-fn pending(entries: &[ReplicaStatus], desired: &[DesiredRole]) -> Option<ConditionDetail> {
+fn pending(
+    snapshot: &DsSnapshot,
+    entries: &[ReplicaStatus],
+    desired: &[DesiredRole],
+) -> Option<ConditionDetail> {
     let unresolved = unresolved(desired);
     if !unresolved.is_empty() {
         let roles = unresolved.join(", ");
@@ -174,8 +180,26 @@ fn pending(entries: &[ReplicaStatus], desired: &[DesiredRole]) -> Option<Conditi
     })?;
     Some(ConditionDetail::new(
         "RolloutInProgress",
-        format!("Waiting for {roles}"),
+        format!(
+            "Waiting for {roles}{}",
+            waiting_for(&awaited_groups(snapshot))
+        ),
     ))
+}
+
+/// Lists the leaders of the target's groups that are not ready, if an old revision waits for them.
+fn awaited_groups(snapshot: &DsSnapshot) -> Vec<Arc<str>> {
+    if !snapshot.has_old_children() {
+        return Vec::new();
+    }
+    let children = snapshot.children.list.iter();
+    children
+        .filter(|child| child.revision() == snapshot.target.revision)
+        .filter_map(|child| snapshot.observation(child))
+        .flat_map(|observed| &observed.groups)
+        .filter(|group| group.is_active() && !group.is_ready)
+        .map(|group| group.leader.key().name.clone())
+        .collect()
 }
 
 /// Names the roles whose groups have not all been ready for `minReadySeconds`.

@@ -18,6 +18,7 @@ use crate::controllers::disaggregatedset::sub_roles::{SubRoleCountsError, SubRol
 use crate::controllers::disaggregatedset::targets::RoleTarget;
 use crate::controllers::disaggregatedset::timing::{is_slice_soaking, is_soaking};
 use crate::plan::batch::CreateBatch;
+use crate::status::conditions::{QUOTA_EXCEEDED, find_true};
 
 /// The time for which a pod must be unschedulable before a rollout may exceed `maxUnavailable`.
 const UNSCHEDULABLE_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
@@ -111,12 +112,27 @@ fn summarize(snapshot: &DsSnapshot, child: &DsChild, now: Timestamp) -> ChildSum
             .unready_tail(child.lws.spec.group_identity())
             .into(),
     });
+    let policy = child.lws.spec.startup_policy();
+    let exceeds_quota = find_true(&child.lws.status.conditions, QUOTA_EXCEEDED).is_some();
+    let (loading, waiting): (Vec<_>, Vec<_>) = observation
+        .iter()
+        .flat_map(|observed| &observed.groups)
+        .filter(|group| group.is_active() && !group.leader.is_exhausted())
+        .filter(|group| !group.is_ready || is_soaking(snapshot, child, group, now))
+        .partition(|group| group.has_capacity(policy));
     ChildSummary {
         counts,
         is_deletion_blocked: snapshot.claims.block_deletion(child),
         is_unscheduled: known.is_some_and(Observation::is_unscheduled),
         has_unschedulable_pod: unschedulable_since
             .is_some_and(|since| now.duration_since(since) >= UNSCHEDULABLE_TIMEOUT),
+        has_loading_group: !loading.is_empty(),
+        has_partial_group: waiting
+            .iter()
+            .any(|group| group.holds_capacity(exceeds_quota)),
+        has_exiting_pod: observation
+            .and_then(|observed| observed.terminating_until)
+            .is_some_and(|until| now.duration_since(until) < UNSCHEDULABLE_TIMEOUT),
         sub_role_state: sub_role_state(snapshot, child, now),
         ..ChildSummary::new(child)
     }

@@ -130,6 +130,9 @@ impl<'a> DsWrites<'a> {
                 events::initial_replicas_missing(ds, child, value, *replicas)
             }
             SliceEvent::BootstrapSurge { roles } => events::bootstrap_surge(ds, slice, roles),
+            SliceEvent::MakingRoom { drained, withdrawn } => {
+                events::making_room(ds, slice, drained, withdrawn)
+            }
             SliceEvent::AvailabilityFallback { revision, roles } => {
                 events::availability_fallback(ds, slice, revision, roles)
             }

@@ -14,6 +14,7 @@ use super::status::HashStatusInput;
 use crate::controllers::leaderworkerset::builder::{LwsPlanBuilder, write_restart_counts};
 use crate::controllers::leaderworkerset::children::{self, WorkloadWrite};
 use crate::controllers::leaderworkerset::context::LwsContext;
+use crate::controllers::leaderworkerset::create_retry::CreateRetry;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::leaderworkerset::stored_template::TemplateWrite;
 use crate::model::{Kind, Pod, PodGroupRef, state};
@@ -98,6 +99,7 @@ impl<'a> HashRollout<'a> {
         context: &LwsContext<'_>,
         builder: &mut LwsPlanBuilder<'_>,
         pod_group: Option<&PodGroupRef>,
+        retry: Option<&CreateRetry<'_>>,
         now: Timestamp,
     ) -> WorkloadWrite {
         let leaders = context.leader_template(pod_group);
@@ -114,6 +116,9 @@ impl<'a> HashRollout<'a> {
             deployment.is_some_and(|stored| context.lws.spec.replicas() < stored.replicas);
         // During a rollout, the limits decide how many old groups the Deployment removes.
         let removes_groups = scales_down || self.baseline.is_some();
+        if let Some(retry) = retry {
+            retry.mark_leader_workload(&mut desired);
+        }
         let template = TemplateWrite::decide(context, &desired, now);
         let verdict = children::assess_workload(context, desired, template, now);
         let workload =

@@ -13,6 +13,7 @@ use crate::controllers::leaderworkerset::builder::{LwsPlanBuilder, write_restart
 use crate::controllers::leaderworkerset::children::{self, WorkloadWrite};
 use crate::controllers::leaderworkerset::claims;
 use crate::controllers::leaderworkerset::context::LwsContext;
+use crate::controllers::leaderworkerset::create_retry::CreateRetry;
 use crate::controllers::leaderworkerset::leader_workload::{WorkloadOwnership, record_baseline};
 use crate::controllers::leaderworkerset::overruled::{self, UPDATE_STRATEGY};
 use crate::controllers::leaderworkerset::stored_template::TemplateWrite;
@@ -70,6 +71,7 @@ impl<'a> OrdinalRollout<'a> {
         context: &LwsContext<'_>,
         builder: &mut LwsPlanBuilder<'_>,
         pod_group: Option<&PodGroupRef>,
+        retry: Option<&CreateRetry<'_>>,
         now: Timestamp,
     ) -> WorkloadWrite {
         let mut desired = leader_sts(&LeaderSts {
@@ -104,6 +106,9 @@ impl<'a> OrdinalRollout<'a> {
         let removes_groups = self.current.is_some_and(|current| {
             next.replicas < current.replicas || next.partition < current.partition
         });
+        if let Some(retry) = retry {
+            retry.mark_leader_workload(&mut desired);
+        }
         let verdict = children::assess_workload(context, desired, template, now);
         // Delete leaders only once the StatefulSet is known to have this step's template and
         // strategy. Otherwise they could be recreated from the old template.

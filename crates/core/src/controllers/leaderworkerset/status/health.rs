@@ -1,6 +1,7 @@
 //! Explains why a LeaderWorkerSet does not reach its desired state.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -17,8 +18,8 @@ use crate::plan::events::{Action, Event};
 use crate::plan::{FailedWrite, Purpose};
 use crate::resources::affinity::leader_topology;
 use crate::status::conditions::{
-    ConditionDetail, QUOTA_EXCEEDED, RECONCILING, REPLICA_FAILURE, STALLED, find_true,
-    set_or_remove,
+    ConditionDetail, FAILED_CREATE, QUOTA_EXCEEDED, RECONCILING, REPLICA_FAILURE, STALLED,
+    find_true, set_or_remove, waiting_for,
 };
 
 /// Adds failed writes, and exhausted and unschedulable groups to `summary`.
@@ -44,6 +45,7 @@ pub(super) fn diagnose(
         .iter()
         .filter(|pod| pod.is_unschedulable())
         .count();
+    summary.awaited = awaited_groups(snapshot, revision_key);
     let other_failure = snapshot.create_failure.as_ref();
     // A write of this reconcile is more recent than the event of another controller.
     summary.failure = match reported_write {
@@ -51,7 +53,7 @@ pub(super) fn diagnose(
             let message = format!("{}: {}", write.event.note, write.error);
             Some(ConditionDetail::new(write.event.reason, message))
         }
-        None => other_failure.map(|failure| ConditionDetail::new("FailedCreate", &failure.message)),
+        None => other_failure.map(|failure| ConditionDetail::new(FAILED_CREATE, &failure.message)),
     };
     summary.exceeds_quota = failed_writes
         .iter()
@@ -72,6 +74,30 @@ pub(super) fn diagnose(
     {
         summary.stalled = exhausted(snapshot, revision_key, summary.desired);
     }
+}
+
+/// Lists the updated groups that are not ready, if an old group has yet to be replaced.
+fn awaited_groups(snapshot: &LwsSnapshot, revision_key: &str) -> Vec<Arc<str>> {
+    let (updated, old): (Vec<_>, Vec<_>) = snapshot
+        .leaders
+        .iter()
+        .filter(|leader| !GroupView::of_leader(leader).is_recreating())
+        .partition(|leader| leader.meta.label(label::REVISION) == revision_key);
+    if old.is_empty() {
+        return Vec::new();
+    }
+    let is_ready = |leader: &Pod| {
+        if leader.is_hash() {
+            return GroupView::of_leader(leader).is_ready_in_deployment();
+        }
+        let workers = snapshot.stateful_sets.get(&leader.key().name);
+        GroupView::new(leader, workers.map(Arc::as_ref)).is_ready()
+    };
+    updated
+        .into_iter()
+        .filter(|leader| !is_ready(leader))
+        .map(|leader| leader.key().name.clone())
+        .collect()
 }
 
 /// Selects the failed write for the `ReplicaFailure` condition.
@@ -166,6 +192,7 @@ fn reconciling(summary: &StatusSummary) -> Option<ConditionDetail> {
     if summary.available < ready {
         counts.push_str(&format!(", {} available", summary.available));
     }
+    counts.push_str(&waiting_for(&summary.awaited));
     Some(ConditionDetail::new(activity.reason, counts))
 }
 
@@ -193,7 +220,10 @@ pub fn incomplete_owners(snapshot: &LwsSnapshot, cache: &Cache) -> BTreeMap<Uid,
         .stateful_sets
         .values()
         .filter(|workload| {
-            workload.status.replicas < workload.replicas && !workload.meta.is_terminating()
+            let lacks_leaders =
+                workload.key() == snapshot.lws.key() && snapshot.contention.lacks_leaders;
+            (lacks_leaders || workload.status.replicas < workload.replicas)
+                && !workload.meta.is_terminating()
         })
         .map(|workload| &workload.meta.uid);
     let mut running: BTreeMap<&Uid, usize> = BTreeMap::new();

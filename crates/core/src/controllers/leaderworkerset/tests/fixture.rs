@@ -52,6 +52,7 @@ pub(crate) fn without_children(lws: Lws) -> LwsSnapshot {
         orphans: Default::default(),
         leaders: Vec::new(),
         availability: Default::default(),
+        contention: Default::default(),
         stateful_sets: Default::default(),
         revisions: Vec::new(),
         applied: None,
@@ -323,6 +324,7 @@ fn stub_response(snapshot: &LwsSnapshot, request: &Request) -> Value {
         | Request::Patch { body, .. }
         | Request::MergeStatus { body, .. } => body.clone(),
         Request::Read { .. } | Request::DryRun { .. } | Request::Delete { .. } => json!({}),
+        Request::ListQuotas { .. } => json!({"items": []}),
     };
     let identity = json!({"metadata": {"name": &*request.target().key.name, "namespace": "ns", "resourceVersion": "99"}});
     json_patch::merge(&mut object, &identity);

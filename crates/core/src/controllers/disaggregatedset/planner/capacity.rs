@@ -1,0 +1,102 @@
+//! Continues a rollout whose new groups find no room, within the limits that the user has set.
+//!
+//! Surge and a scale-up add groups before old ones go. On a full cluster they can take the room
+//! that another role has freed for itself, or wait for room that only their own old groups hold.
+//! A rollout *in place* has neither problem: each role keeps the smaller of its old and its new
+//! size until its old groups are gone. The steps here move a starved rollout towards that one.
+
+use super::bounds::{Bounds, RoleBounds};
+use super::state::{ReplicaStep, SliceRollout, StepKind};
+use super::{drain, scale_down};
+
+/// Frees capacity for the target, in the way that costs least.
+pub(super) fn make_room(rollout: &SliceRollout, active: usize) -> Option<ReplicaStep> {
+    let is_observed = !rollout
+        .old
+        .iter()
+        .flatten()
+        .any(|old| old.has_unobserved_write());
+    let is_starved = rollout.roles.iter().any(|role| role.is_unschedulable);
+    if !rollout.is_at_standstill || !is_starved || !is_observed {
+        return None;
+    }
+    let bounds = in_place(Bounds::new(rollout, Some(active)));
+    let step = |old, target| ReplicaStep {
+        kind: StepKind::MakeRoom,
+        active: Some(active),
+        old,
+        target,
+    };
+    if let Some(old) = drain_replaced_group(&bounds) {
+        return Some(step(old, bounds.target_replicas()));
+    }
+    let as_active = in_place(Bounds::for_target(rollout));
+    if let Some(target) = scale_down::within(&as_active, &bounds, |row| withdrawn(&bounds, row))
+        && target != bounds.target_replicas()
+    {
+        return Some(step(bounds.active_replicas(), target));
+    }
+    // This differs from an ordinary drain only if a role grows. With 1 old group and 2 desired, the
+    // floor was 1, although each new group may need half of what the old one holds.
+    let old = drain::next_replicas(rollout, &bounds);
+    if old == bounds.active_replicas() {
+        return None;
+    }
+    Some(step(old, bounds.target_replicas()))
+}
+
+/// Bases the floor of each growing role on its old size, as a LeaderWorkerSet does. A percentage
+/// was resolved against the new size, so no more than one group is given up.
+pub(super) fn in_place(mut bounds: Bounds) -> Bounds {
+    for row in &mut bounds.rows {
+        if row.old_size == 0 || row.role.desired <= row.old_size {
+            continue;
+        }
+        let floor = row.old_size - row.role.max_unavailable.min(1);
+        row.floor = row.floor.min(floor);
+        if floor == 0 && row.baseline > 0 && row.role.is_unschedulable {
+            bounds.allows_outage = true;
+        }
+    }
+    bounds
+}
+
+/// Drains one old group of a role that has more ready groups than it would have in place, even if
+/// that role is ahead of the others.
+fn drain_replaced_group(bounds: &Bounds) -> Option<Vec<u64>> {
+    for (index, row) in bounds.rows.iter().enumerate() {
+        // The revision stops serving with the last group of a role.
+        if row.total_ready <= row.size_in_place() || row.active.replicas <= 1 {
+            continue;
+        }
+        let mut old = bounds.active_replicas();
+        *old.get_mut(index)? -= 1;
+        if drain::is_safe(bounds, &old) {
+            return Some(old);
+        }
+    }
+    None
+}
+
+/// Returns the size to which a role of the target shrinks, to give up room that another is owed.
+///
+/// Groups that are pending hold nothing. They stay, so that a node autoscaler sees them.
+pub(super) fn withdrawn(bounds: &Bounds, row: &RoleBounds) -> u64 {
+    match growth_limit(bounds, row) {
+        Some(limit) if row.target.committed > limit || row.role.has_partial_group => {
+            limit.min(row.target.replicas)
+        }
+        Some(_) | None => row.target.replicas,
+    }
+}
+
+/// Returns the most replicas that a role of the target gets while another role is owed room, or
+/// `None` if no other is. Without this limit, withdrawn groups would come back at once.
+pub(super) fn growth_limit(bounds: &Bounds, row: &RoleBounds) -> Option<u64> {
+    if bounds.owed_roles <= usize::from(row.is_owed_room(bounds.rename)) || row.role.desired == 0 {
+        return None;
+    }
+    // A role that may lose no group cannot advance without one surge group.
+    let needed_surge = u64::from(row.role.max_unavailable == 0);
+    Some((row.freed(bounds.rename) + needed_surge).max(1))
+}

@@ -1,0 +1,110 @@
+//! Rollouts whose new groups find no room.
+
+use std::iter::zip;
+
+use fastrand::Rng;
+
+use crate::controllers::disaggregatedset::planner::RolloutDecision::{self, Blocked};
+use crate::controllers::disaggregatedset::planner::StepKind;
+use crate::testing::slice::{SliceModel, make_room, ready, replicas};
+
+#[test]
+fn only_old_group_makes_room_for_several_smaller_ones_if_the_budget_lets_it_go() {
+    let slice = SliceModel::desired([2, 2])
+        .old(ready([1, 1]).baseline([1, 1]))
+        .target(replicas([1, 1]));
+    let starved = slice.clone().unschedulable_role(0).unschedulable_role(1);
+    assert_eq!(
+        starved.clone().at_standstill().next_step(),
+        make_room().old([0, 0]).target([1, 1])
+    );
+    for waits in [
+        slice.at_standstill(),
+        starved.clone(),
+        starved.at_standstill().surge_only(1),
+    ] {
+        assert_eq!(waits.decision(), Blocked, "{waits:?}");
+    }
+}
+
+#[test]
+fn surge_group_gives_back_the_room_that_another_role_freed() {
+    let with_target = |target| {
+        SliceModel::desired([3, 3])
+            .max_surge(1)
+            .old(ready([2, 2]))
+            .target(target)
+            .unschedulable_role(1)
+            .at_standstill()
+    };
+    assert_eq!(
+        with_target(replicas([2, 2]).ready([2, 0])).next_step(),
+        make_room().old([2, 2]).target([1, 2])
+    );
+    let withdrawn = with_target(replicas([1, 2]).ready([1, 0]));
+    assert_eq!(withdrawn.decision(), Blocked, "it does not come back");
+    let pending = with_target(replicas([2, 2]).ready([1, 0]).unready_at_the_end());
+    assert_eq!(pending.decision(), Blocked, "a node autoscaler sees it");
+}
+
+/// All roles change their number of groups and the size of each group by the same factors.
+#[test]
+fn rollout_whose_end_state_fits_finishes_within_its_budget() {
+    for seed in 0..2_000 {
+        let mut rng = Rng::with_seed(seed);
+        let (old_cost, new_cost, before, after) =
+            [(2, 2, 1, 1), (2, 1, 1, 2), (1, 2, 2, 1), (2, 3, 1, 1)][rng.usize(..4)];
+        let roles = Vec::from_iter((0..rng.usize(1..=3)).map(|_| (rng.u64(1..=5), rng.u64(1..=4))));
+        let sizes = |factor: u64| Vec::from_iter(roles.iter().map(|(size, _)| size * factor));
+        let cost = |counts: &[u64], factor: u64| -> u64 {
+            zip(counts, &roles)
+                .map(|(count, (_, cost))| count * cost * factor)
+                .sum()
+        };
+        let capacity = cost(&sizes(after), new_cost) + rng.u64(..3);
+        let mut slice = SliceModel::template_change(sizes(before)).scaled_to(sizes(after));
+        for role in &mut slice.roles {
+            (role.max_surge, role.max_unavailable) = (rng.u64(..=3), rng.u64(1..=2));
+        }
+        let floors = Vec::from_iter(zip(&slice.roles, sizes(before)).map(|(role, before)| {
+            before
+                .min(role.desired)
+                .saturating_sub(role.max_unavailable)
+        }));
+        let start = slice.clone();
+        for steps in 0.. {
+            assert!(steps < 300, "seed {seed}: {start:?} loops at {slice:?}");
+            let old = Vec::from_iter(slice.old[0].iter().map(|old| old.replicas));
+            let new = Vec::from_iter(slice.roles.iter().map(|role| role.target.ready));
+            for (floor, (old, new)) in zip(&floors, zip(&old, &new)) {
+                assert!(old + new >= *floor, "seed {seed}: {slice:?}");
+            }
+            // One of the pending groups that fit gets its pods.
+            let free = capacity - cost(&old, old_cost) - cost(&new, new_cost);
+            let fits = |index: &usize| {
+                slice.roles[*index].is_starting() && roles[*index].1 * new_cost <= free
+            };
+            let placed = rng.choice(Vec::from_iter((0..roles.len()).filter(fits)));
+            slice.is_at_standstill = placed.is_none();
+            for role in &mut slice.roles {
+                role.target.unready_tail = role.target.unready;
+                role.is_unschedulable =
+                    role.is_starting() && (placed.is_none() || role.is_unschedulable);
+            }
+            match (slice.decision(), placed) {
+                (RolloutDecision::Complete, _) => break,
+                (RolloutDecision::Step(step), _) => {
+                    assert_ne!(step.kind, StepKind::Fallback, "seed {seed}: {slice:?}");
+                    slice.apply(&step);
+                }
+                (_, Some(index)) => {
+                    let target = &mut slice.roles[index].target;
+                    target.set_ready(target.ready + 1);
+                }
+                (_, None) => {
+                    panic!("seed {seed}: {start:?} of {roles:?} in {capacity} stops at {slice:?}")
+                }
+            }
+        }
+    }
+}

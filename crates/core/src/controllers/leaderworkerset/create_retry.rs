@@ -1,0 +1,131 @@
+//! Helps the StatefulSet and ReplicaSet controllers along while they cannot create pods.
+//!
+//! After a rejected pod, they back off for up to 1000 seconds, and they do not notice that a
+//! ResourceQuota has room again. Any change of their object ends that wait.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+use serde_json::Value;
+
+use super::builder::LwsPlanBuilder;
+use super::snapshot::LwsSnapshot;
+use crate::model::state::{self, Annotation};
+use crate::model::{Kind, Pod, StatefulSet, Target};
+use crate::plan::batch::BATCH_SIZE;
+use crate::plan::metadata_patch::MetadataPatch;
+use crate::plan::{Intent, OnError, Precondition, Reason, Step, Subresource};
+use crate::status::conditions::{FAILED_CREATE, REPLICA_FAILURE, find_true};
+
+/// Seconds between retries in a rollout, in which old groups free capacity step by step.
+const ROLLOUT_INTERVAL: u32 = 10;
+/// Seconds between retries otherwise.
+const INTERVAL: u32 = 60;
+/// The number of StatefulSets above which the interval grows, to bound the rate of requests.
+const WORKLOADS_PER_INTERVAL: usize = 10;
+
+/// The workloads of a LeaderWorkerSet that wait for a rejected pod.
+pub(crate) struct CreateRetry<'a> {
+    /// The start of the current interval. It is the same in each reconcile of that interval, so no
+    /// workload is written twice.
+    stamp: Annotation,
+    until_next: Duration,
+    lacks_leaders: bool,
+    worker_sets: Vec<&'a StatefulSet>,
+    /// The leader StatefulSet with the leaders above its replicas, if there are any. Its controller
+    /// deletes none of them while it fails to create one, although that one may need their quota.
+    surplus: Option<(&'a StatefulSet, Vec<&'a Pod>)>,
+}
+
+impl<'a> CreateRetry<'a> {
+    /// Returns `None` unless a pod is missing and pods are known to be rejected.
+    pub fn decide(snapshot: &'a LwsSnapshot, now: Timestamp) -> Option<Self> {
+        let (lws, contention) = (&*snapshot.lws, &snapshot.contention);
+        let has_reservation = !contention.reservations.is_empty();
+        let failure = find_true(&lws.status.conditions, REPLICA_FAILURE);
+        if !has_reservation && failure.is_none_or(|failure| failure.reason != FAILED_CREATE) {
+            return None;
+        }
+        let worker_sets: Vec<&StatefulSet> = contention
+            .contenders
+            .iter()
+            .filter(|group| group.lws.meta.uid == lws.meta.uid && group.incomplete_since.is_some())
+            .filter_map(|group| group.worker_sts.as_deref())
+            .collect();
+        if worker_sets.is_empty() && !contention.lacks_leaders {
+            return None;
+        }
+        let base = if contention.is_rolling || has_reservation {
+            ROLLOUT_INTERVAL
+        } else {
+            INTERVAL
+        };
+        let factor = worker_sets.len().div_ceil(WORKLOADS_PER_INTERVAL).max(1);
+        let interval = i64::from(base.saturating_mul(u32::try_from(factor).ok()?));
+        let elapsed = now.as_second().rem_euclid(interval);
+        let start = Timestamp::from_second(now.as_second() - elapsed).ok()?;
+        Some(Self {
+            stamp: state::encode_create_retry(start),
+            until_next: Duration::from_secs((interval - elapsed).unsigned_abs()),
+            lacks_leaders: contention.lacks_leaders,
+            worker_sets,
+            surplus: surplus_leaders(snapshot),
+        })
+    }
+
+    /// Annotates the desired leader workload. A Deployment copies that to its new ReplicaSet.
+    pub fn mark_leader_workload(&self, desired: &mut Value) {
+        if self.lacks_leaders {
+            json_patch::merge(desired, &self.patch());
+        }
+    }
+
+    /// Annotates the worker StatefulSets, and deletes the surplus leaders.
+    pub fn emit(&self, builder: &mut LwsPlanBuilder<'_>) {
+        builder.requeue_after(self.until_next);
+        let due = self
+            .worker_sets
+            .iter()
+            .filter(|sts| !state::is_stored(&sts.meta, &self.stamp));
+        for sts in due.take(BATCH_SIZE) {
+            let target = Target::of(Kind::StatefulSet, &sts.meta);
+            let intent = Intent::patch(target, Precondition::same_object(&sts.meta), self.patch());
+            builder.push(Step::new(Reason::CreateRetried, intent).on_error(OnError::Continue));
+        }
+        let Some((sts, leaders)) = &self.surplus else {
+            return;
+        };
+        let step =
+            |intent| Step::new(Reason::GroupScaledDown, intent).on_error(OnError::SkipToStatus);
+        // A StatefulSet that was scaled up again needs these leaders.
+        let confirm = Intent::assert_unchanged(Kind::StatefulSet, &sts.meta, Subresource::Status);
+        builder.push(step(confirm));
+        for leader in leaders.iter().take(BATCH_SIZE) {
+            builder.push(step(Intent::delete_unchanged(Kind::Pod, &leader.meta)));
+        }
+    }
+
+    fn patch(&self) -> Value {
+        MetadataPatch::annotations([self.stamp.clone()]).body()
+    }
+}
+
+fn surplus_leaders(snapshot: &LwsSnapshot) -> Option<(&StatefulSet, Vec<&Pod>)> {
+    let sts = snapshot.leader_sts.as_deref()?;
+    if !snapshot.contention.lacks_leaders || !sts.meta.is_controlled_by(&snapshot.lws.meta.uid) {
+        return None;
+    }
+    let replicas = u32::try_from(sts.replicas).ok()?;
+    let leaders: Vec<&Pod> = snapshot
+        .leaders
+        .iter()
+        .map(|leader| &**leader)
+        .filter(|leader| leader.meta.is_controlled_by(&sts.meta.uid))
+        .filter(|leader| !leader.meta.is_terminating())
+        .filter(|leader| leader.meta.group_index() >= Some(replicas))
+        .collect();
+    if leaders.is_empty() {
+        return None;
+    }
+    Some((sts, leaders))
+}

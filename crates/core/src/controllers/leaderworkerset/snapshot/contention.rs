@@ -1,0 +1,174 @@
+//! Finds the groups and workloads that wait for capacity.
+
+use std::sync::Arc;
+
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use lws_api::leaderworkerset::GroupIdentity;
+use lws_api::names::{REPLACEMENT_GATE, ds_label};
+
+use crate::cache::Cache;
+use crate::controllers::leaderworkerset::summary::UPDATING;
+use crate::model::{GroupView, Lws, Pod, StatefulSet};
+use crate::resources::requests::Requests;
+use crate::status::conditions::find_true;
+use crate::status::reservation::{CAPACITY_RESERVED, peers};
+
+/// The competition for capacity among the groups of a LeaderWorkerSet (LWS) and its [`peers`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Contention {
+    /// The LWS or one of its peers is in a rollout.
+    pub(crate) is_rolling: bool,
+    /// The leader workload has yet to create a leader.
+    pub(crate) lacks_leaders: bool,
+    /// The peers that have the condition `CapacityReserved`, whether it is true or false.
+    pub(crate) reservations: Vec<(Arc<Lws>, Condition)>,
+    /// The contenders of all peers. Empty if the LWS itself has none.
+    pub(crate) contenders: Vec<Contender>,
+    /// The latest end of a grace period among the pods of the peers, which then free capacity. Only
+    /// set with several contenders or a reservation.
+    pub(crate) terminating_until: Option<Timestamp>,
+}
+
+/// A group that takes capacity as soon as any is free, because it is not
+/// [placed](GroupView::is_placed).
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Contender {
+    pub lws: Arc<Lws>,
+    pub leader: Arc<Pod>,
+    pub worker_sts: Option<Arc<StatefulSet>>,
+    /// Its existing pods, which count against a ResourceQuota.
+    pub pods: usize,
+    /// Its pods that have a node, without a leader that [holds nothing](leader_competes).
+    pub bound: usize,
+    /// The creation time of its worker StatefulSet, if that has yet to create a pod.
+    pub incomplete_since: Option<Timestamp>,
+    /// The earliest time at which one of its pods became unschedulable.
+    pub unschedulable_since: Option<Timestamp>,
+}
+
+impl Contention {
+    pub(crate) fn observe(lws: &Arc<Lws>, cache: &Cache) -> Self {
+        let peers = peers(lws, cache);
+        let mut reservations = Vec::new();
+        for peer in &peers {
+            let conditions = &peer.status.conditions;
+            if let Some(found) = conditions.iter().find(|c| c.type_ == CAPACITY_RESERVED) {
+                reservations.push((Arc::clone(peer), found.clone()));
+            }
+        }
+        let mut contenders = contenders_of(lws, cache);
+        if !contenders.is_empty() {
+            for peer in peers.iter().filter(|peer| peer.meta.uid != lws.meta.uid) {
+                contenders.extend(contenders_of(peer, cache));
+            }
+        }
+        let mut terminating_until = None;
+        if contenders.len() > 1 || !reservations.is_empty() {
+            terminating_until = peers
+                .iter()
+                .flat_map(|peer| cache.pods_of(peer.key()))
+                .filter_map(|pod| pod.meta.deletion_timestamp)
+                .max();
+        }
+        Self {
+            is_rolling: peers.iter().any(|peer| is_rolling(peer, lws, cache)),
+            lacks_leaders: lacks_leaders(lws, cache),
+            reservations,
+            contenders,
+            terminating_until,
+        }
+    }
+}
+
+/// Returns whether `peer` has old or surge groups, or another DisaggregatedSet revision than `lws`.
+fn is_rolling(peer: &Lws, lws: &Lws, cache: &Cache) -> bool {
+    let leader_sts = cache.stateful_set(peer.key());
+    find_true(&peer.status.conditions, UPDATING.kind).is_some()
+        || leader_sts.is_some_and(|sts| sts.replicas > peer.spec.replicas())
+        || peer.meta.label(ds_label::REVISION) != lws.meta.label(ds_label::REVISION)
+}
+
+/// Compares the leaders with the replicas of their workload. The status of a StatefulSet is no
+/// substitute, because it also counts the pods above its replicas.
+fn lacks_leaders(lws: &Lws, cache: &Cache) -> bool {
+    let leaders = cache.leaders_of(lws.key());
+    let (existing, replicas) = match lws.spec.group_identity() {
+        GroupIdentity::Ordinal => {
+            let sts = cache.stateful_set(lws.key());
+            let replicas = sts.map_or(0, |sts| i64::from(sts.replicas));
+            let indexes = leaders.filter_map(|leader| leader.meta.group_index());
+            let existing = indexes.filter(|index| i64::from(*index) < replicas);
+            (existing.count(), replicas)
+        }
+        GroupIdentity::Hash => {
+            let replica_sets = cache.replica_sets_of(lws.key());
+            let active = leaders.filter(|leader| GroupView::of_leader(leader).is_active());
+            let replicas = replica_sets.map(|owner| i64::from(owner.replicas));
+            (active.count(), replicas.sum())
+        }
+    };
+    i64::try_from(existing).is_ok_and(|existing| existing < replicas)
+}
+
+fn contenders_of(lws: &Arc<Lws>, cache: &Cache) -> Vec<Contender> {
+    let mut contenders = Vec::new();
+    let mut counts_leaders = None;
+    for leader in cache.leaders_of(lws.key()) {
+        let group = cache.group_view(leader);
+        if group.is_ready() || !may_contend(leader, group) || !cache.is_member(lws, leader) {
+            continue;
+        }
+        let workers = cache.workers_of(group);
+        if group.is_placed(&workers) {
+            continue;
+        }
+        let (bound, unbound): (Vec<_>, Vec<_>) = workers
+            .iter()
+            .chain([leader])
+            .partition(|pod| !pod.node.is_empty());
+        let counts_leader = *counts_leaders.get_or_insert_with(|| leader_competes(lws));
+        let incomplete_since = match group.worker_sts() {
+            Some(sts) if !group.has_all_workers(&workers) => sts.meta.creation_timestamp,
+            _ => None,
+        };
+        contenders.push(Contender {
+            lws: lws.clone(),
+            leader: leader.clone(),
+            worker_sts: group.worker_sts().and(cache.worker_sts_of(leader)).cloned(),
+            pods: bound.len() + unbound.len(),
+            bound: bound
+                .iter()
+                .filter(|pod| counts_leader || !pod.is_leader())
+                .count(),
+            incomplete_since,
+            unschedulable_since: unbound
+                .iter()
+                .filter_map(|pod| pod.unschedulable_since)
+                .min(),
+        });
+    }
+    contenders
+}
+
+/// Returns whether the group asks for capacity now.
+fn may_contend(leader: &Pod, group: GroupView<'_>) -> bool {
+    // Deleting a failed group would bypass its restart budget or backoff.
+    let has_failed = leader.is_terminal() || leader.is_exhausted() || leader.is_recreate_pending();
+    // A queue such as Kueue admits whole groups.
+    let is_queued = leader.gates.iter().any(|gate| &**gate != REPLACEMENT_GATE);
+    // With `startupPolicy: LeaderReady`, the leader may be loading.
+    let awaits_leader = !leader.node.is_empty() && group.lacks_worker_sts();
+    !(group.is_terminating() || has_failed || is_queued || awaits_leader)
+}
+
+/// Returns whether a leader takes room that a worker could use. One without the accelerator of the
+/// workers does not, so deleting it would only hide its pending workers from a node autoscaler.
+fn leader_competes(lws: &Lws) -> bool {
+    let template = &lws.spec.leader_worker_template;
+    let leader = Requests::for_pod(template.leader_template());
+    let worker = Requests::for_pod(&template.worker_template);
+    worker
+        .extended_resources()
+        .all(|needed| leader.extended_resources().any(|held| held == needed))
+}

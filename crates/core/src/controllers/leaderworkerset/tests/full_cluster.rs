@@ -1,0 +1,226 @@
+//! Reservations and retries while the groups of a rollout wait for capacity.
+//!
+//! A group is a word with one letter per pod, leader first: `b` is bound, `u` is unschedulable and
+//! `-` is missing. All pods have been in that state since [`NOW`].
+
+use std::sync::Arc;
+
+use lws_api::names::annotation;
+use serde_json::{Value, json};
+
+use super::fixture::{Reconciled, reconcile_at, running};
+use crate::admission::reservation::{applies_to, denial};
+use crate::cache::Cache;
+use crate::controllers::leaderworkerset::snapshot::contention::Contention;
+use crate::model::Pod;
+use crate::plan::Reason;
+use crate::testing::{
+    Builder, CacheExt, NOW, at, default_lws, demo, key, leader, leader_sts, worker, worker_sts,
+};
+
+const ROLLING: (&str, &str, &str) = ("UpdateInProgress", "True", "GroupsUpdating");
+const OVER_QUOTA: (&str, &str, &str) = ("QuotaExceeded", "True", "QuotaExceeded");
+const FAILING: (&str, &str, &str) = ("ReplicaFailure", "True", "FailedCreate");
+const RESERVED: (&str, &str, &str) = ("CapacityReserved", "True", "GroupsCompete");
+const TIMED_OUT: (&str, &str, &str) = ("CapacityReserved", "False", "TimedOut");
+
+/// Builds the cache of `demo`, which has `conditions` since [`NOW`].
+fn cluster(groups: &str, conditions: &[(&str, &str, &str)]) -> Cache {
+    let condition = |(kind, status, reason): &(&str, &str, &str)| json!({"type": kind, "status": status, "reason": reason, "message": "", "lastTransitionTime": NOW});
+    let mut cache = Cache::default();
+    cache.put(
+        demo().status(json!({"conditions": Value::from_iter(conditions.iter().map(condition))})),
+    );
+    cache.put(leader_sts("demo").replicas(2));
+    for (group, pods) in groups.split(' ').enumerate() {
+        if !pods.starts_with('-') {
+            cache.put(worker_sts("demo", group).replicas(2).created_at(NOW));
+        }
+        for (index, letter) in (0..).zip(pods.chars()) {
+            let pod = match index {
+                0 => leader("demo", group).controlled_by("StatefulSet", "demo", "demo-sts"),
+                _ => worker("demo", group, index),
+            };
+            match letter {
+                'b' => drop(cache.put(pod.size(3).on_node("node"))),
+                'u' => drop(cache.put(unschedulable(pod.size(3)))),
+                _ => {}
+            }
+        }
+    }
+    cache
+}
+
+fn unschedulable(pod: Builder<Pod>) -> Builder<Pod> {
+    pod.condition(json!({"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "lastTransitionTime": NOW}))
+}
+
+fn reconcile(cache: &Cache, seconds: i64) -> Reconciled {
+    let lws = cache.lws(&key("demo")).unwrap();
+    let mut snapshot = running(default_lws(), (2, 0), "nn");
+    Arc::make_mut(&mut snapshot.lws).status = lws.status.clone();
+    snapshot.contention = Contention::observe(lws, cache);
+    snapshot.leader_sts = cache.stateful_set(lws.key()).cloned();
+    snapshot.leaders = cache.leaders_of(lws.key()).cloned().collect();
+    reconcile_at(&snapshot, seconds, |_| None)
+}
+
+/// Returns the kind and name of the objects that are written for `reason`.
+fn written(result: &Reconciled, reason: Reason) -> Vec<String> {
+    let steps = result.plan.plan.steps.iter();
+    steps
+        .filter(|step| step.reason == reason)
+        .map(|step| step.intent.target())
+        .map(|target| format!("{} {}", target.kind.name(), target.key.name))
+        .collect()
+}
+
+fn reserves(result: &Reconciled) -> bool {
+    result.condition("CapacityReserved").as_deref() == Some("True GroupsCompete")
+}
+
+#[test]
+fn capacity_is_reserved_only_for_groups_of_a_rollout_that_block_each_other() {
+    for (groups, conditions, seconds, expected) in [
+        ("bb- b--", vec![ROLLING, OVER_QUOTA], 10, true),
+        ("bb- b--", vec![ROLLING, OVER_QUOTA], 9, false),
+        ("bb- b--", vec![ROLLING], 60, false),
+        ("bb- b--", vec![OVER_QUOTA], 60, false),
+        ("bb- ---", vec![ROLLING, OVER_QUOTA], 60, false),
+        ("bb- bbb", vec![ROLLING, OVER_QUOTA], 60, false),
+        ("bbu buu", vec![ROLLING], 30, true),
+        ("bbu buu", vec![ROLLING], 29, false),
+        // The pending group holds nothing, and a node autoscaler must see it.
+        ("bbu uuu", vec![ROLLING], 600, false),
+        ("bbu buu", vec![ROLLING, TIMED_OUT], 119, false),
+        ("bbu buu", vec![ROLLING, TIMED_OUT], 120, true),
+    ] {
+        let result = reconcile(&cluster(groups, &conditions), seconds);
+        assert_eq!(
+            reserves(&result),
+            expected,
+            "{groups} {conditions:?} {seconds}"
+        );
+        assert!(written(&result, Reason::GroupDisplaced).is_empty());
+    }
+}
+
+#[test]
+fn reservation_waits_for_a_terminating_pod_unless_it_is_stuck() {
+    let mut cache = cluster("bbu buu", &[ROLLING]);
+    cache.put(worker("demo", 7, 1).terminating_at(at(100)));
+    assert!(!reserves(&reconcile(&cache, 100)));
+    assert!(reserves(&reconcile(&cache, 120)));
+}
+
+#[test]
+fn reservation_displaces_only_the_other_groups_that_are_not_placed() {
+    let result = reconcile(&cluster("buu bbu bbb uuu", &[ROLLING, RESERVED]), 30);
+    assert_eq!(
+        written(&result, Reason::GroupDisplaced),
+        [
+            "StatefulSet demo-0",
+            "Pod demo-0",
+            "StatefulSet demo-3",
+            "Pod demo-3"
+        ]
+    );
+}
+
+#[test]
+fn failed_or_queued_group_is_not_displaced() {
+    let other = || leader("demo", 1).size(3);
+    for leader in [
+        other().exhausted(),
+        other().phase("Failed"),
+        other().terminating(),
+        other().scheduling_gates(&["kueue.x-k8s.io/admission"]),
+    ] {
+        let mut cache = cluster("bb- b--", &[ROLLING, RESERVED]);
+        cache.put(leader);
+        assert!(written(&reconcile(&cache, 15), Reason::GroupDisplaced).is_empty());
+    }
+}
+
+#[test]
+fn reservation_ends_once_the_group_is_placed_or_its_time_is_up() {
+    for (groups, seconds, expected) in [
+        ("bbb", 15, "False Released"),
+        ("bb-", 49, "True GroupsCompete"),
+        ("bb-", 50, "False TimedOut"),
+        ("bbu", 30, "False TimedOut"),
+    ] {
+        let result = reconcile(&cluster(groups, &[ROLLING, RESERVED]), seconds);
+        assert_eq!(
+            result.condition("CapacityReserved").unwrap(),
+            expected,
+            "{groups} {seconds}"
+        );
+    }
+}
+
+#[test]
+fn only_a_leader_with_a_controller_is_denied_and_only_during_a_reservation() {
+    let controlled = leader("demo", 1).controlled_by("StatefulSet", "demo", "demo-sts");
+    assert!(applies_to(&controlled.json()));
+    assert!(!applies_to(&leader("demo", 1).json()));
+    for (condition, seconds, is_denied) in [
+        (RESERVED, 599, true),
+        (RESERVED, 600, false),
+        (TIMED_OUT, 0, false),
+    ] {
+        let cache = cluster("bb-", &[condition]);
+        assert_eq!(
+            denial(cache.lws(&key("demo")).unwrap(), &cache, at(seconds)).is_some(),
+            is_denied
+        );
+    }
+}
+
+#[test]
+fn workloads_are_asked_to_retry_once_per_interval_while_pods_are_rejected() {
+    let retried =
+        |cache: &Cache, seconds| written(&reconcile(cache, seconds), Reason::CreateRetried);
+    assert!(retried(&cluster("bb- ---", &[]), 61).is_empty());
+    let mut cache = cluster("bb- ---", &[FAILING]);
+    assert_eq!(retried(&cache, 61), ["StatefulSet demo-0"]);
+    let leaders = reconcile(&cache, 61).body("StatefulSet");
+    assert_eq!(
+        leaders["metadata"]["annotations"][annotation::CREATE_RETRY],
+        at(60).to_string()
+    );
+
+    let workers = worker_sts("demo", 0).replicas(2).created_at(NOW);
+    cache.put(workers.annotation(annotation::CREATE_RETRY, at(60)));
+    assert!(retried(&cache, 119).is_empty());
+    assert_eq!(retried(&cache, 120), ["StatefulSet demo-0"]);
+}
+
+#[test]
+fn scaled_down_group_is_deleted_only_while_its_stateful_set_cannot_create_a_leader() {
+    let deleted = |groups, conditions: &[_]| {
+        written(
+            &reconcile(&cluster(groups, conditions), 0),
+            Reason::GroupScaledDown,
+        )
+    };
+    assert_eq!(
+        deleted("--- bbb bbb", &[FAILING]),
+        ["StatefulSet demo", "Pod demo-2"]
+    );
+    assert!(deleted("--- bbb bbb", &[]).is_empty());
+    assert!(deleted("bb- bbb bbb", &[FAILING]).is_empty());
+}
+
+#[test]
+fn status_names_the_updated_groups_that_old_ones_wait_for() {
+    for (groups, end) in [("nO", "1 ready; not ready: demo-0"), ("nN", "1 ready")] {
+        let result = reconcile_at(&running(default_lws(), (2, 0), groups), 0, |_| None);
+        let conditions = result.conditions();
+        let reconciling = conditions.iter().find(|c| c.type_ == "Reconciling");
+        assert!(
+            reconciling.unwrap().message.ends_with(end),
+            "{reconciling:?}"
+        );
+    }
+}

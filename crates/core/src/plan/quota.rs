@@ -1,0 +1,144 @@
+//! Finds a ResourceQuota that can never admit a whole group, however much of it is freed.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+use crate::model::Quantity;
+
+/// The least that the pods of one group count against a ResourceQuota.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct GroupUsage {
+    /// The number of pods.
+    pub pods: u32,
+    /// The sum of their requests, as quantities by resource name.
+    pub requests: BTreeMap<String, String>,
+    /// The `priorityClassName` of the pods, if all of them name the same one.
+    pub priority_class: Option<String>,
+}
+
+impl GroupUsage {
+    /// Describes a hard limit that the group alone exceeds. `quotas` is a ResourceQuotaList.
+    pub fn exceeded_limit(&self, quotas: &Value) -> Option<String> {
+        let quotas = quotas.get("items")?.as_array()?;
+        for quota in quotas.iter().filter(|quota| self.is_in_scope(quota)) {
+            let hard = quota.pointer("/spec/hard").and_then(Value::as_object);
+            for (resource, limit) in hard.into_iter().flatten() {
+                if let Some(needed) = self.amount_of(resource)
+                    && let Some(limit) = Quantity::parse(limit)
+                    && let (Some(needed_nanos), Some(limit_nanos)) = (needed.nanos(), limit.nanos())
+                    && needed_nanos > limit_nanos
+                {
+                    let name = quota.pointer("/metadata/name")?.as_str()?;
+                    return Some(format!(
+                        "one group needs {resource}={needed}, but ResourceQuota {name} allows {limit} in total"
+                    ));
+                }
+            }
+        }
+        None
+    }
+
+    /// Returns the usage of a key of `spec.hard`, or `None` if it is unknown.
+    fn amount_of(&self, key: &str) -> Option<Quantity> {
+        if key == "pods" || key == "count/pods" {
+            return Quantity::parse(&self.pods.into());
+        }
+        let resource = match key.split_once('.') {
+            // A limit is never below the request.
+            Some(("requests" | "limits", resource)) => resource,
+            // Kubernetes counts an extended resource only under its prefixed name.
+            _ if key.contains('/') => return None,
+            _ => key,
+        };
+        if key.starts_with("limits.") && !["cpu", "memory"].contains(&resource) {
+            return None;
+        }
+        Quantity::parse(&self.requests.get(resource)?.as_str().into())
+    }
+
+    /// Returns whether the quota is sure to count all pods of the group.
+    fn is_in_scope(&self, quota: &Value) -> bool {
+        let list = |pointer| {
+            quota
+                .pointer(pointer)
+                .and_then(Value::as_array)
+                .into_iter()
+                .flatten()
+        };
+        // The pods of a StatefulSet or Deployment have no `activeDeadlineSeconds`.
+        list("/spec/scopes").all(|scope| scope == "NotTerminating")
+            && list("/spec/scopeSelector/matchExpressions").all(|term| self.matches(term))
+    }
+
+    fn matches(&self, term: &Value) -> bool {
+        let text = |field| term.get(field).and_then(Value::as_str);
+        let lists = |class: &str| {
+            let values = term.get("values").and_then(Value::as_array);
+            values.is_some_and(|values| values.iter().any(|value| value == class))
+        };
+        match (text("scopeName"), text("operator"), &self.priority_class) {
+            (Some("NotTerminating"), _, _) | (Some("PriorityClass"), Some("Exists"), Some(_)) => {
+                true
+            }
+            (Some("PriorityClass"), Some("In"), Some(class)) => lists(class),
+            (Some("PriorityClass"), Some("NotIn"), Some(class)) => !lists(class),
+            _ => false,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_a_limit_that_is_sure_to_count_the_group_rejects_it() {
+        let usage = GroupUsage {
+            pods: 3,
+            requests: [("memory", "3Gi"), ("nvidia.com/gpu", "12")]
+                .map(|(resource, amount)| (resource.to_owned(), amount.to_owned()))
+                .into(),
+            priority_class: Some("serving".to_owned()),
+        };
+        let for_class = |operator: &str| {
+            let term =
+                json!({"scopeName": "PriorityClass", "operator": operator, "values": ["serving"]});
+            json!({"hard": {"pods": "2"}, "scopeSelector": {"matchExpressions": [term]}})
+        };
+        for (spec, is_exceeded) in [
+            (
+                json!({"hard": {"pods": "3", "requests.nvidia.com/gpu": "12", "cpu": "0"}}),
+                false,
+            ),
+            (json!({"hard": {"pods": "2"}}), true),
+            (json!({"hard": {"count/pods": "2"}}), true),
+            (json!({"hard": {"requests.nvidia.com/gpu": "11"}}), true),
+            (
+                json!({"hard": {"nvidia.com/gpu": "1", "limits.nvidia.com/gpu": "1"}}),
+                false,
+            ),
+            (json!({"hard": {"memory": "3G"}}), true),
+            (json!({"hard": {"limits.memory": "2Gi"}}), true),
+            (
+                json!({"hard": {"pods": "2"}, "scopes": ["NotTerminating"]}),
+                true,
+            ),
+            (
+                json!({"hard": {"pods": "2"}, "scopes": ["BestEffort"]}),
+                false,
+            ),
+            (for_class("In"), true),
+            (for_class("NotIn"), false),
+        ] {
+            let quotas = json!({"items": [{"metadata": {"name": "team"}, "spec": spec}]});
+            assert_eq!(
+                usage.exceeded_limit(&quotas).is_some(),
+                is_exceeded,
+                "{spec}"
+            );
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! The denial of pods by a ResourceQuota or a reservation, and the retries that follow it.
+
+use lws_api::names::annotation::CREATE_RETRY;
+use lws_api::names::label::NAME;
+use lws_core::admission::pod::led_lws;
+use lws_core::admission::reservation;
+use lws_core::cache::Triggers;
+use lws_core::model::ObjectKey;
+use serde_json::Value;
+
+use super::World;
+use crate::actors::capacity::Capacity;
+use crate::actors::{annotation, label, number};
+use crate::apiserver::{Commit, Key};
+use crate::invariants::objects::controller_uid;
+
+impl World {
+    /// Returns whether admission denies a pod. A quota leaves a `FailedCreate` event.
+    pub(super) fn denies_pod(&mut self, key: &Key, pod: &Value) -> bool {
+        if self.setup.capacity == Capacity::Unlimited && self.setup.gangs.is_none() {
+            return false;
+        }
+        if self.is_reserved_for_another(key, pod) {
+            return true;
+        }
+        if self.setup.capacity.can_create_pod(&self.store) {
+            return false;
+        }
+        self.over_quota
+            .extend(controller_uid(pod).map(str::to_owned));
+        // The manager polls for such events while a pod is missing.
+        for manager in self.processes.iter_mut().flatten() {
+            let triggers = Triggers {
+                lws: [ObjectKey::new(&key.namespace, label(pod, NAME))].into(),
+                ..Triggers::default()
+            };
+            manager.runtime.enqueue(triggers, self.now);
+        }
+        true
+    }
+
+    /// Asks the webhook of a manager, whose cache may be stale.
+    fn is_reserved_for_another(&self, key: &Key, pod: &Value) -> bool {
+        let Some(manager) = self.processes.iter().flatten().next() else {
+            return false;
+        };
+        let cache = manager.runtime.cache();
+        let lws = led_lws(pod, &key.namespace).and_then(|lws| cache.lws(&lws));
+        lws.is_some_and(|lws| reservation::denial(lws, cache, self.manager_clock()).is_some())
+    }
+
+    /// Lets a workload that is backing off try again if `commit` is meant to cause that. Kubernetes
+    /// reacts to more changes, but no rollout should depend on them.
+    pub(super) fn retry_after_change(&mut self, commit: &Commit) {
+        if self.setup.capacity == Capacity::Unlimited && self.setup.gangs.is_none() {
+            return;
+        }
+        let Some((_, until)) = self.failed_creates.get_mut(&commit.key) else {
+            return;
+        };
+        let generation = |workload: &Value| number(workload, "/metadata/generation");
+        let is_changed = commit.before.as_ref().is_none_or(|before| {
+            generation(before) != generation(&commit.object)
+                || annotation(before, CREATE_RETRY) != annotation(&commit.object, CREATE_RETRY)
+        });
+        if is_changed {
+            *until = self.now;
+        }
+    }
+}
