@@ -22,6 +22,8 @@ pub struct SliceSimulation {
     pub min_serving: Vec<u64>,
     /// Indexes of the roles whose `maxUnavailable` lets the whole slice stop serving.
     pub outage_roles: Vec<usize>,
+    /// Indexes of the roles that grow from one group, which stops if the new ones find no room.
+    pub outage_roles_if_full: Vec<usize>,
     /// Groups that the rollout needs at its peak beyond the slice's size and `maxSurge`.
     pub extra_groups: u64,
 }
@@ -46,6 +48,7 @@ pub fn simulate(mut rollout: SliceRollout) -> SliceSimulation {
         steps: Vec::new(),
         min_serving: serving(&rollout),
         outage_roles: outage_roles(&rollout),
+        outage_roles_if_full: outage_roles_if_full(&rollout),
         extra_groups: 0,
     };
     if !simulation.outage_roles.is_empty() {
@@ -123,6 +126,23 @@ fn outage_roles(rollout: &SliceRollout) -> Vec<usize> {
         .iter()
         .enumerate()
         .filter(|(index, role)| role.may_lose_all_groups() && rollout.old_replicas(*index) > 0)
+        .map(|(index, _)| index)
+        .collect()
+}
+
+/// Returns the roles whose only old group a [`StepKind::MakeRoom`] step may stop.
+fn outage_roles_if_full(rollout: &SliceRollout) -> Vec<usize> {
+    let old_size = |index: usize| {
+        let counts = rollout.old.iter().filter_map(|old| old.get(index));
+        counts
+            .filter(|old| old.replicas > 0)
+            .map(|old| old.baseline())
+            .max()
+    };
+    zip(0.., &rollout.roles)
+        .filter(|(index, role)| {
+            role.desired > 1 && role.max_unavailable > 0 && old_size(*index) == Some(1)
+        })
         .map(|(index, _)| index)
         .collect()
 }

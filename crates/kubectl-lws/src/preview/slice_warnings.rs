@@ -14,7 +14,7 @@ pub fn warnings(previews: &[SlicePreview]) -> Vec<String> {
         else {
             continue;
         };
-        warnings.extend(outage(preview, rollout));
+        warnings.extend(outage(preview, rollout).or_else(|| outage_if_full(preview, rollout)));
         if rollout.extra_groups > 0 {
             warnings.push(format!(
                 "slice {} needs capacity for {} more group(s) than replicas and maxSurge allow; \
@@ -53,6 +53,16 @@ fn outage(preview: &SlicePreview, rollout: &SliceSimulation) -> Option<String> {
     Some(format!(
         "gap in serving: slice {} {when} until every role has a ready new group; to keep \
          serving, set maxUnavailable: 0 and maxSurge: 1 on {roles} (needs spare capacity)",
+        preview.slice
+    ))
+}
+
+/// Describes the outage that occurs only if the new groups need the room of the old ones.
+fn outage_if_full(preview: &SlicePreview, rollout: &SliceSimulation) -> Option<String> {
+    let role = preview.roles.get(*rollout.outage_roles_if_full.first()?)?;
+    Some(format!(
+        "possible gap in serving: if the new groups of slice {} find no room, the only old group \
+         of {role} is stopped; to wait for capacity instead, set maxUnavailable: 0 and maxSurge: 1",
         preview.slice
     ))
 }
@@ -109,6 +119,13 @@ mod tests {
         assert_eq!(warnings(large, large, NO_SURGE), "");
         assert_eq!(warnings(small, [("a", 1), ("c", 6)], SURGE_ONLY), "");
         assert_eq!(warnings(large, [("a", 0), ("b", 0)], NO_SURGE), "");
+    }
+
+    #[test]
+    fn role_that_grows_from_one_group_may_stop_serving_on_a_full_cluster() {
+        let (before, after) = ([("a", 2), ("b", 1)], [("a", 2), ("b", 2)]);
+        assert!(warnings(before, after, NO_SURGE).contains("the only old group of b"));
+        assert_eq!(warnings(before, after, SURGE_ONLY), "");
     }
 
     #[test]
