@@ -29,6 +29,7 @@ mod builders;
 mod cluster;
 mod context;
 mod foreign_webhook;
+mod gpus;
 mod kueue;
 mod object;
 mod scrape;
@@ -46,6 +47,7 @@ pub use context::{
     on_own_cluster_in, on_own_cluster_with, on_shared_cluster, run_exclusively, wait_for,
 };
 pub use foreign_webhook::ForeignWebhook;
+pub use gpus::{GPU, Shape};
 pub use kueue::{Kueue, QUEUE, TOPOLOGY_QUEUE, is_admitted};
 pub use lws_testenv::{Request, TestEnv};
 pub use object::{Kind, Object};

@@ -1,4 +1,6 @@
 //! Tests that share one cluster and one manager. Each runs in its own namespace.
+//!
+//! The scenarios in `capacity` are also run on a dedicated cluster, whose manager is killed.
 
 mod lws {
     mod admission;
@@ -34,6 +36,10 @@ mod ds {
     mod rollout_limits;
     mod sub_roles;
     mod validation;
+}
+
+mod capacity {
+    mod yields;
 }
 
 mod gang {

@@ -41,6 +41,8 @@ impl Counter {
             Intervention::Backoff => return Self::Backoffs,
             Intervention::Exhaustion => return Self::Exhaustions,
             Intervention::RecreationOfSplitGang => ("UpgradeSplit", "gang_split"),
+            Intervention::YieldToCompetitor => ("Yield", "competitor"),
+            Intervention::YieldOfDomain => ("Yield", "domain_too_small"),
             Intervention::RecreationAfterNodeLoss => ("NodeLost", "node_lost"),
             Intervention::RecreationAfterFailure(kind)
             | Intervention::RecreationAfterLeaderExit(kind) => {

@@ -31,8 +31,10 @@ const VERSION_VARIABLE: &str = "LWS_KUBERNETES";
 const CLUSTER: &str = "e2e";
 /// The module of the shared-cluster tests that forms the suite `operations`.
 const OPERATIONS_TESTS: &str = "operations::";
-/// The module whose ignored tests belong to the suite `scale`. All other ignored tests of the shared
-/// cluster need the newest Kubernetes.
+/// The module whose ignored tests form the suite `capacity`.
+const CAPACITY_TESTS: &str = "capacity::";
+/// The module whose ignored tests belong to the suite `scale`. All remaining ignored tests of the
+/// shared cluster need the newest Kubernetes.
 const SCALE_TESTS_ON_SHARED_CLUSTER: &str = "ds::rollout::";
 /// Modules of the shared-cluster tests that run on every version of Kubernetes.
 const SMOKE_TESTS: [&str; 10] = [
@@ -90,6 +92,8 @@ enum Suite {
     Failover,
     /// Rollouts of 100 and 200 groups, and the manager's memory with a tenant's large objects.
     Scale,
+    /// Repeated runs of `capacityPolicy` on full nodes, on the oldest and newest Kubernetes.
+    Capacity,
     /// The suites e2e and operations on Kubernetes 1.37, and part of them on 1.35 and 1.36.
     KubernetesVersions,
     /// Admission of groups by a real Kueue.
@@ -202,6 +206,7 @@ impl Suite {
             Self::NewestKubernetes => report.step("e2e on the newest Kubernetes", |report| {
                 let mut tests = e2e(&["shared_cluster", "conformance"])?;
                 tests.args(["--ignored", "--skip", SCALE_TESTS_ON_SHARED_CLUSTER]);
+                tests.args(["--skip", CAPACITY_TESTS]);
                 on_shared_cluster(report, newest, &mut tests)
             }),
             Self::Dedicated => report.step("e2e on dedicated clusters", |report| {
@@ -236,6 +241,19 @@ impl Suite {
                     ]);
                     on_shared_cluster(report, newest, &mut tests)
                 });
+            }
+            Self::Capacity => {
+                for version in [Kubernetes::V1_34, newest] {
+                    report.step(
+                        &format!("capacity on Kubernetes {}", version.name()),
+                        |report| {
+                            let mut tests = e2e(&["shared_cluster"])?;
+                            // Each test runs many scenarios at once.
+                            tests.args(["--ignored", CAPACITY_TESTS, "--test-threads=1"]);
+                            on_shared_cluster(report, version, &mut tests)
+                        },
+                    );
+                }
             }
             Self::KubernetesVersions => {
                 for version in [Kubernetes::V1_35, Kubernetes::V1_36, newest] {

@@ -111,7 +111,7 @@ spec:
         summary: "{{ $labels.namespace }}/{{ $labels.name }} has had unready groups for 30 minutes."
         description: "{{ $value | humanize }} groups are ready. Run `kubectl lws status {{ $labels.name }} -n {{ $labels.namespace }}` for the cause."
     - alert: LeaderWorkerSetGroupsRecreated
-      expr: sum by (namespace, name) (increase(lws_group_recreations_total[30m])) > 5
+      expr: sum by (namespace, name) (increase(lws_group_recreations_total{reason!="Yield"}[30m])) > 5
       labels: {severity: warning}
       annotations:
         summary: "Groups of {{ $labels.namespace }}/{{ $labels.name }} are failing repeatedly."

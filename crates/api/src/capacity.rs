@@ -1,10 +1,13 @@
-//! The capacity policy of a LeaderWorkerSet. It is an extension, which kubernetes-sigs/lws does not
-//! have.
+//! The capacity policy of a LeaderWorkerSet and its state in the status. Both are extensions, which
+//! kubernetes-sigs/lws does not have.
 
 use std::time::Duration;
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+
+use crate::schema::is_zero;
 
 /// Placement of groups on a cluster that is full or has faulty nodes.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
@@ -68,6 +71,56 @@ impl AvoidNodes {
     pub fn period(&self) -> Duration {
         positive_seconds(self.for_seconds).unwrap_or(Duration::from_secs(1800))
     }
+}
+
+/// The maximum length of `status.yields.groups`.
+pub const MAX_YIELDED_GROUPS: usize = 100;
+/// The maximum length of `status.yields.avoidedDomains`.
+pub const MAX_AVOIDED_DOMAINS: usize = 32;
+
+/// The groups that gave up their nodes because of schedulingDeadlineSeconds.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase", default)]
+pub struct YieldStatus {
+    /// Groups that yield in the current round. Their replacements are not scheduled until no
+    /// further group in the namespace can yield, which ends the round.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = MAX_YIELDED_GROUPS), extend("x-kubernetes-list-type" = "atomic"))]
+    pub groups: Vec<YieldedGroup>,
+    /// Number of consecutive rounds during which no group was completed. Each doubles the time from
+    /// releaseTime to the next yield.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub unsuccessful_rounds: i32,
+    /// Time at which the last round ended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub release_time: Option<Time>,
+    /// Topology domains that were too small for a group with exclusive placement. Its replacement
+    /// prefers the others.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = MAX_AVOIDED_DOMAINS), extend("x-kubernetes-list-type" = "atomic"))]
+    pub avoided_domains: Vec<String>,
+}
+
+/// A group that gives up its nodes.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase", default)]
+pub struct YieldedGroup {
+    /// Index of the group, or its key with groupIdentity Hash.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub group: String,
+    /// UID of its leader pod.
+    #[serde(rename = "leaderUID", skip_serializing_if = "String::is_empty")]
+    pub leader_uid: String,
+    /// Leader pod of a group that can use the nodes. Absent if the group leaves a topology domain
+    /// that is too small.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub competitor: Option<String>,
+    /// Time of the decision.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time: Option<Time>,
+    /// Time at which its pods had left their nodes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub vacated_time: Option<Time>,
 }
 
 fn positive_seconds(seconds: Option<i32>) -> Option<Duration> {

@@ -25,7 +25,7 @@ use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::capacity::{AvoidNodes, CapacityPolicy};
+use crate::capacity::{AvoidNodes, CapacityPolicy, YieldStatus};
 use crate::dry_run::DryRunFailure;
 use crate::failure::{FailurePolicy, MAX_RECENT_FAILURES, RecentFailure};
 use crate::names::annotation::{EXCLUSIVE_TOPOLOGY, SUBGROUP_EXCLUSIVE_TOPOLOGY};
@@ -665,6 +665,10 @@ pub struct LeaderWorkerSetStatus {
     /// Present while the dry run of the template in the spec fails (extension).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dry_run_failure: Option<DryRunFailure>,
+    /// Groups that gave up their nodes because of capacityPolicy.schedulingDeadlineSeconds
+    /// (extension).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub yields: Option<YieldStatus>,
 }
 
 #[cfg(test)]

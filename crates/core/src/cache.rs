@@ -18,6 +18,7 @@ mod predicates;
 mod ready_workers;
 mod scheduling;
 mod triggers;
+mod unschedulable;
 
 #[cfg(test)]
 mod tests;
@@ -43,6 +44,7 @@ pub use self::pods::{CachedGroup, TOMBSTONE_TTL, Tombstone};
 use self::scheduling::Gangs;
 pub use self::scheduling::{PodGroups, PriorityClasses};
 pub use self::triggers::Triggers;
+use self::unschedulable::ContestedNamespaces;
 use crate::model::{
     ControllerRef, Deployment, Ds, GroupView, Kind, Lws, Meta, Node, ObjectKey, Pod, ReplicaSet,
     Revision, RoleScaler, Service, StatefulSet, Target, Uid, VolumeClaim, membership,
@@ -403,12 +405,15 @@ impl Cache {
     pub fn apply_leader_worker_sets(&mut self, change: Change<Lws>) -> Triggers {
         self.record_latest_version(Kind::LeaderWorkerSet, &change);
         let mut triggers = Triggers::default();
+        let mut contested = ContestedNamespaces::new();
         for delta in deltas(&self.leader_worker_sets, change) {
             replace(&mut self.leader_worker_sets, &delta);
             update_index(&mut self.children_by_ds, &delta, Meta::ds_key);
             self.forget_evictions(&delta);
             self.trigger_for_lws(&delta, &mut triggers);
+            self.trigger_for_yields(&delta, &mut triggers, &mut contested);
         }
+        self.trigger_contestants(&contested, &mut triggers);
         triggers
     }
 
@@ -534,6 +539,7 @@ impl Cache {
         self.record_latest_version(Kind::Pod, &change);
         let mut triggers = Triggers::default();
         let mut waiting = triggers::WaitingGroups::default();
+        let mut contested = ContestedNamespaces::new();
         for delta in deltas(&self.pods.objects, change) {
             let sts_owner = delta.deletion().and_then(|pod| self.sts_owner(pod));
             self.pods.apply(&delta, sts_owner);
@@ -546,7 +552,9 @@ impl Cache {
             self.index_ready_worker(&delta, &mut triggers);
             self.trigger_for_lost_pod(&delta, &mut triggers);
             self.trigger_for_pod(&delta, &mut triggers, &mut waiting);
+            self.trigger_for_placement(&delta, &mut triggers, &mut contested);
         }
+        self.trigger_contestants(&contested, &mut triggers);
         self.trigger_waiting(waiting, &mut triggers);
         triggers
     }

@@ -9,6 +9,7 @@
 //! `docs/README.md` defines the API's terms, and `docs/design/disaggregatedset.md` those of
 //! DisaggregatedSet rollouts: child, target and drain.
 
+pub(crate) mod capacity;
 mod claims;
 mod commits;
 mod convergence;
@@ -89,6 +90,8 @@ pub enum Invariant {
     MaxSurge,
     /// Every group at or above the user's partition is eventually updated.
     RolloutCompletes,
+    /// With `schedulingDeadlineSeconds`, as many groups serve as the nodes can hold.
+    GroupsThatFitServe,
     /// Every pod joins its own group's PodGroup, which exists and has the right size.
     GangMembership,
     /// The Workload and the PodGroups match `spec.scheduling`.

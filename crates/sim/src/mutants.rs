@@ -83,6 +83,10 @@ pub enum Mutant {
     ExtraGroup,
     /// Never lowers the partition below 1.
     SkipsLastGroup,
+    /// Never deletes a group that should yield.
+    NeverYields,
+    /// Trusts the cache that a group that yields is still partial.
+    YieldsWithoutChecks,
     /// Creates workers without a PodGroup reference.
     WorkersLeaveGang,
     /// Uses the basic scheduling policy instead of the gang policy.
@@ -294,8 +298,11 @@ fn drops(mutant: Mutant, step: &Step) -> bool {
         | (KeepsControllerRevisions, Reason::RevisionObsolete)
         | (NeverRecreates, Reason::GroupFailed)
         | (SkipsCountInheritance, Reason::CountInherited)
+        | (NeverYields, Reason::GroupYields)
         | (KeepsPodGroups, Reason::PodGroupObsolete) => true,
-        (SkipsRestartCount, Reason::GroupFailed) => is_patch,
+        (SkipsRestartCount, Reason::GroupFailed) | (YieldsWithoutChecks, Reason::GroupYields) => {
+            is_patch
+        }
         _ => false,
     }
 }

@@ -238,12 +238,13 @@ impl ManagerState {
     }
 
     /// Dequeues a key, computes its writes and passes them to `check`. `now` is the monotonic time,
-    /// and `at` the wall clock.
+    /// `at` the wall clock, and `store_version` the version of the API server.
     pub fn dequeue(
         &mut self,
         controller: Controller,
         now: Duration,
         at: Timestamp,
+        store_version: u64,
         check: &mut impl FnMut(Decision<'_>),
     ) {
         let key = match self.runtime.get(controller, now) {
@@ -267,6 +268,7 @@ impl ManagerState {
             request_state: RequestState::Idle,
             request: 0,
             pod_watch_version: self.pod_watch_version(),
+            store_version,
             slow_until: Duration::ZERO,
             reconcile: reconcile::plan(snapshot.clone(), self.mutation, at),
             snapshot,

@@ -45,6 +45,7 @@ mod other_writers;
 mod ownership;
 mod rollouts;
 mod write_back;
+mod yields;
 
 pub use case::{Case, Scenario};
 
@@ -90,6 +91,7 @@ pub fn suite(name: &str) -> Vec<Scenario> {
         "ownership" => ownership::scenarios(),
         "write_back" => write_back::scenarios(),
         "other_writers" => other_writers::scenarios(),
+        "yields" => yields::scenarios(),
         "crashes" => crashes::scenarios(),
         "more_crashes" => crashes::more_scenarios(),
         _ => panic!("unknown suite {name:?}"),

@@ -178,6 +178,9 @@ impl World {
             store.set_admission(GangConfig::capabilities());
             gangs::set_capacity(&mut store, &config.capacity);
         }
+        if let Some(capacity) = &setup.node_capacity {
+            gangs::set_capacity(&mut store, capacity);
+        }
         let mut rng = Rng::new(setup.seed);
         let slow_actor = rng.choose(setup.actors());
         Self {

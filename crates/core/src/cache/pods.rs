@@ -95,6 +95,7 @@ fn has_same_index_keys(old: &Pod, new: &Pod) -> bool {
         && a.finalizers == b.finalizers
         && old.gates == new.gates
         && old.node == new.node
+        && old.is_unschedulable() == new.is_unschedulable()
 }
 
 /// All pods and their indexes.
@@ -115,6 +116,8 @@ pub(super) struct Pods {
     /// *Retained* groups, by LeaderWorkerSet: they are [exhausted](Pod::is_exhausted), and a
     /// finalizer keeps one of their pods.
     pub(super) retained: Index<ObjectKey>,
+    /// Groups with an [unschedulable](Pod::is_unschedulable) pod, by LeaderWorkerSet.
+    pub(super) unschedulable: Index<ObjectKey>,
     /// Pods by node name.
     pub(super) by_node: Index<Box<str>>,
 }
@@ -183,6 +186,9 @@ impl Pods {
         }
         if pod.is_leader() && pod.is_recreate_pending() {
             self.in_backoff.edit(edit, &lws_key, &group);
+        }
+        if pod.is_unschedulable() {
+            self.unschedulable.edit(edit, &lws_key, &group);
         }
         let index = pod.meta.label(label::GROUP_INDEX);
         self.by_group_index

@@ -17,7 +17,8 @@
 //!    identities share. They append to the plan in `builder`. So do `reservation` and
 //!    `create_retry`, which act only while groups wait for capacity. `stored_template` and
 //!    `overruled` deal with what other clients and webhooks do to the leader workload.
-//! 5. `status` reports the result, from the `output` of planning and a `summary` of the groups.
+//! 5. `yielding` chooses the partial groups that give up their nodes.
+//! 6. `status` reports the result, from the `output` of planning and a `summary` of the groups.
 //!
 //! [`history`] serves `kubectl lws rollout history` and `undo`, and takes no part in a reconcile.
 
@@ -44,6 +45,7 @@ mod status;
 mod stored_template;
 mod summary;
 mod template_check;
+mod yielding;
 
 pub use leader_workload::{Applied, Overruled, TemplateHashes};
 pub use output::LwsPlan;

@@ -12,6 +12,10 @@ use super::state::recent_failures::truncate;
 use super::{Meta, ObjectKey, PodConditions, state, wire};
 
 const DEFAULT_GRACE_PERIOD_SECONDS: u32 = 30;
+/// The number of characters that are kept of the scheduler's message.
+const MAX_SCHEDULER_MESSAGE_CHARS: usize = 300;
+/// The size of the largest preferred node affinity that is kept.
+const MAX_NODE_PREFERENCES_BYTES: usize = 4096;
 
 /// The stage of a pod's lifecycle, from `status.phase`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
@@ -65,6 +69,10 @@ pub struct Pod {
     pub node: Box<str>,
     /// Names of `spec.schedulingGates`.
     pub gates: Box<[Box<str>]>,
+    /// The terms of the preferred node affinity as a JSON list, or an empty string if there are
+    /// none. To save memory, this is `None` unless the pod [is gated](Self::is_gated) and the list
+    /// is small. Only a gated pod can be given more terms.
+    pub node_preferences: Option<Box<str>>,
     /// `spec.schedulingGroup.podGroupName`, empty if absent.
     pub scheduling_group: Box<str>,
     /// Whether `spec.readinessGates` lists `group-ready`, which keeps the pod unready until the
@@ -89,6 +97,8 @@ pub struct Pod {
     pub unschedulable_since: Option<jiff::Timestamp>,
     /// Condition `PodScheduled` is False for a reason other than a scheduling gate.
     pub scheduling_failed: bool,
+    /// The start of that condition's message, empty unless scheduling has failed.
+    pub scheduler_message: Box<str>,
     /// The status of the `group-ready` condition, or `None` if it was never set. The readiness gate
     /// is *open* while this is `Some(true)`, and otherwise *closed*.
     pub group_ready: Option<bool>,
@@ -160,6 +170,11 @@ impl Pod {
         state::is_recreate_pending(&self.meta)
     }
 
+    /// Returns whether the pod is assigned to a node.
+    pub fn is_bound(&self) -> bool {
+        !self.node.is_empty()
+    }
+
     /// Returns whether the scheduler has tried and failed to place this pod.
     pub fn is_unschedulable(&self) -> bool {
         self.phase == Phase::Pending && self.scheduling_failed && !self.meta.is_terminating()
@@ -220,6 +235,7 @@ impl From<wire::WirePod> for Pod {
         let condition = |kind: &str| reported(kind).filter(|c| c.status == "True");
         let mut conditions = status.conditions.iter().flatten();
         let unscheduled = conditions.find(|c| c.type_ == "PodScheduled" && c.status == "False");
+        let failure = unscheduled.filter(|c| c.reason.as_deref() != Some("SchedulingGated"));
         let disruption = condition("DisruptionTarget").and_then(|c| c.reason.clone());
         Self {
             restarts: restarts(&spec, &status),
@@ -233,6 +249,7 @@ impl From<wire::WirePod> for Pod {
                 == Some(0),
             meta: pod.metadata.meta,
             requests_tpus: requests_tpus(&spec),
+            node_preferences: node_preferences(&spec),
             hostname: spec.hostname.unwrap_or_default().into(),
             subdomain: spec.subdomain.unwrap_or_default().into(),
             node: spec.node_name.unwrap_or_default().into(),
@@ -255,9 +272,13 @@ impl From<wire::WirePod> for Pod {
             unschedulable_since: unscheduled
                 .filter(|c| c.reason.as_deref() == Some("Unschedulable"))
                 .and_then(|c| Some(c.last_transition_time.as_ref()?.0)),
-            scheduling_failed: reported("PodScheduled").is_some_and(|c| {
-                c.status == "False" && c.reason.as_deref() != Some("SchedulingGated")
-            }),
+            scheduling_failed: failure.is_some(),
+            scheduler_message: failure
+                .and_then(|c| c.message.as_deref())
+                .unwrap_or_default()
+                .chars()
+                .take(MAX_SCHEDULER_MESSAGE_CHARS)
+                .collect(),
             group_ready: reported(GROUP_READY).map(|c| c.status == "True"),
             conditions: PodConditions::new(status.conditions.as_deref().unwrap_or_default()),
             grace_period_seconds: spec
@@ -290,6 +311,20 @@ fn claims(meta: &Meta, spec: &wire::PodSpec) -> Box<[Box<str>]> {
         }
     }
     names.into()
+}
+
+fn node_preferences(spec: &wire::PodSpec) -> Option<Box<str>> {
+    let mut gates = spec.scheduling_gates.iter().flatten();
+    if !gates.any(|gate| gate.name == REPLACEMENT_GATE) {
+        return None;
+    }
+    let affinity = spec.affinity.as_ref();
+    let terms = affinity.and_then(|it| it.node_affinity.as_ref()?.preferred.as_ref());
+    let text = terms.map_or("", |terms| terms.get());
+    if text.len() > MAX_NODE_PREFERENCES_BYTES {
+        return None;
+    }
+    Some(text.into())
 }
 
 fn phase(text: Option<&str>) -> Phase {

@@ -51,6 +51,7 @@
 //! | LeaderWorkerSet | `group-restart-charged-leaders` | [`RestartCounts`] | group, LWS | group | One restart may be counted twice |
 //! | LeaderWorkerSet | `status.recentFailures` | `state::recent_failures` | LWS | LWS, plugin | The list starts empty |
 //! | LeaderWorkerSet | Condition `CapacityReserved` | `status::reservation` | LWS | LWS, webhook | No capacity is reserved |
+//! | LeaderWorkerSet | `status.yields` | [`yields`] | LWS | LWS, group, plugin | No group yields, and no successor is held |
 //! | Child, ControllerRevision | `content-hash` | [`content_hash`] | DS | DS | A child's revision label is its hash |
 //! | Child | `initial-replicas` | [`initial_replicas`] | DS | DS, LWS | DS uses `spec.replicas`; a scale-down deletes no claim |
 //! | Child | `subrole-replicas`, `initial-subrole-replicas`, `subrole-plan`, `subrole-scale-plan` | `disaggregatedset::sub_roles` | DS | DS | Missing: no sub-roles or no plan. Invalid: an error |
@@ -70,6 +71,7 @@ mod pod_template;
 pub(crate) mod recent_failures;
 mod restart_counts;
 mod worker_record;
+pub mod yields;
 
 use lws_api::names::{annotation, ds_annotation};
 
@@ -138,6 +140,7 @@ pub fn is_stored(object: &Meta, (key, value): &Annotation) -> bool {
 /// | `ignored-restarts` | The first item of the list |
 /// | `group-failure` | The JSON field `leader` |
 /// | `worker-uids` | The annotation `worker-uids-leader`, since upstream defines the value's format |
+/// | An entry of `status.yields.groups` | The field `leaderUID` |
 /// | An entry of `group-restart-counts` | The same key in `group-restart-charged-leaders`, as a digest |
 ///
 /// In the last case the count outlives the pod. Only the fact that it includes this pod is bound.

@@ -66,6 +66,21 @@ pub struct PodSpec {
     pub(super) scheduling_group: Option<core::PodSchedulingGroup>,
     pub(super) containers: Option<Vec<Container>>,
     pub(super) init_containers: Option<Vec<Container>>,
+    pub(super) affinity: Option<Affinity>,
+}
+
+/// The decoded fields of a pod's affinity.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Affinity {
+    pub(super) node_affinity: Option<NodeAffinity>,
+}
+
+/// The decoded fields of a pod's node affinity.
+#[derive(Clone, Debug, Default, Deserialize)]
+pub struct NodeAffinity {
+    #[serde(rename = "preferredDuringSchedulingIgnoredDuringExecution")]
+    pub(super) preferred: Option<Box<RawValue>>,
 }
 
 /// The decoded fields of a pod's volume.

@@ -130,6 +130,8 @@ pub enum Reason {
     GroupScaledDown,
     /// The controller of a StatefulSet is asked to retry the creation of a pod.
     CreateRetried,
+    /// A partial group gives up its nodes.
+    GroupYields,
     /// A rollout replaces an old group that the StatefulSet controller would not reach.
     GroupBlocksRollout,
 }

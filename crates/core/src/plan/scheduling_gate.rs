@@ -3,10 +3,12 @@
 //! The group controller decides this with `groupIdentity: Ordinal`. The LeaderWorkerSet controller
 //! decides it with `Hash`, where only some of the waiting leaders may start.
 
+use jiff::Timestamp;
 use k8s_openapi::api::core::v1::PodSchedulingGate;
 use lws_api::names::{REPLACEMENT_GATE, annotation};
 use serde_json::{Value, json};
 
+use crate::model::state::{self, yields};
 use crate::model::{Kind, Lws, Pod};
 use crate::plan::events::{Action, Event};
 use crate::plan::{Intent, Reason, Step};
@@ -16,8 +18,15 @@ pub(crate) const COST_WHILE_GATED: &str = "-100";
 
 /// Builds the step that removes the gate and its deletion cost. The patch replaces the whole list
 /// of gates, so it needs a resourceVersion precondition.
-pub(crate) fn remove_gate(lws: &Lws, leader: &Pod) -> Step {
-    let intent = Intent::patch_unchanged(Kind::Pod, &leader.meta, without_gate(leader));
+///
+/// This is the last moment at which the leader's node affinity can change, so the same patch steers
+/// it away from the topology domains that were too small for its predecessors.
+pub(crate) fn remove_gate(lws: &Lws, leader: &Pod, now: Timestamp) -> Step {
+    let mut patch = without_gate(leader);
+    if let Some(affinity) = avoiding(leader, yields::avoided_domains(lws, now)) {
+        json_patch::merge(&mut patch, &json!({"spec": {"affinity": affinity}}));
+    }
+    let intent = Intent::patch_unchanged(Kind::Pod, &leader.meta, patch);
     let note = format!("Leader pod {} admitted for scheduling", leader.key().name);
     let event = new_event(lws, leader, "GroupReplacementAdmitted", note);
     Step::new(Reason::GateRemoved, intent).event_on_success(event)
@@ -34,6 +43,22 @@ pub(crate) fn deferred(lws: &Lws, leader: &Pod, groups: usize) -> Event {
 
 fn new_event(lws: &Lws, leader: &Pod, reason: &'static str, note: String) -> Event {
     Event::normal(lws, reason, Action::Update, note).related(leader)
+}
+
+/// Returns the merge patch of `spec.affinity` that makes a leader with exclusive placement prefer
+/// other domains. It replaces the whole list of terms, so it is `None` if those are not cached.
+fn avoiding(leader: &Pod, domains: &[String]) -> Option<Value> {
+    if domains.is_empty() {
+        return None;
+    }
+    let key = state::exclusive_topology(&leader.meta)?;
+    let mut terms: Vec<Value> = match leader.node_preferences.as_deref()? {
+        "" => Vec::new(),
+        text => serde_json::from_str(text).ok()?,
+    };
+    let elsewhere = json!({"key": key, "operator": "NotIn", "values": domains});
+    terms.push(json!({"weight": 100, "preference": {"matchExpressions": [elsewhere]}}));
+    Some(json!({"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": terms}}))
 }
 
 fn without_gate(leader: &Pod) -> Value {

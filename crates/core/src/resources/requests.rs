@@ -50,6 +50,18 @@ impl Requests {
         total
     }
 
+    /// Iterates over the extended resources, such as `nvidia.com/gpu`, with their amounts. Those
+    /// are always whole numbers.
+    pub fn extended(&self) -> impl Iterator<Item = (&str, u64)> {
+        self.0.iter().filter_map(|(name, quantity)| {
+            let amount = u64::try_from(quantity.nanos()? / 1_000_000_000).ok()?;
+            if amount == 0 || !name.contains('/') || name.contains("kubernetes.io/") {
+                return None;
+            }
+            Some((name.as_str(), amount))
+        })
+    }
+
     /// Returns the most that the containers of a pod request at any one time.
     fn for_containers(template: &PodTemplate) -> Self {
         let mut total = Self::default();
@@ -96,14 +108,6 @@ impl Requests {
             .into_iter()
             .map(|(resource, quantity)| (resource, quantity.to_string()))
             .collect()
-    }
-
-    /// Lists the extended resources that are requested, such as `nvidia.com/gpu`.
-    pub fn extended_resources(&self) -> impl Iterator<Item = &str> {
-        self.0
-            .iter()
-            .filter(|(resource, quantity)| resource.contains('/') && quantity.nanos() > Some(0))
-            .map(|(resource, _)| resource.as_str())
     }
 
     /// Parses a resource list. Invalid entries are skipped, because the API server rejects the pod.

@@ -26,6 +26,8 @@ pub const FAILED_CREATE: &str = "FailedCreate";
 pub const QUOTA_EXCEEDED: &str = "QuotaExceeded";
 /// Pods are on nodes that are not ready.
 pub const NODE_LOST: &str = "NodeLost";
+/// The reason of `Progressing` while the scheduler cannot place a pod.
+pub const UNSCHEDULABLE: &str = "GroupUnschedulable";
 
 /// The reason and message of a condition.
 #[derive(Clone, Debug, PartialEq, Eq)]

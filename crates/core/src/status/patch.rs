@@ -6,6 +6,7 @@
 use std::num::{NonZeroI32, NonZeroI64};
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use lws_api::capacity::YieldStatus;
 use lws_api::disaggregatedset::{DisaggregatedSetStatus, RoleStatus};
 use lws_api::dry_run::DryRunFailure;
 use lws_api::failure::RecentFailure;
@@ -23,6 +24,7 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
         conditions: Option<&'a Vec<Condition>>,
         rollout_progress: Option<Value>,
         dry_run_failure: Option<Value>,
+        yields: Option<Value>,
         ready_replicas: Option<NonZeroI32>,
         available_replicas: Option<NonZeroI32>,
         updated_replicas: Option<NonZeroI32>,
@@ -43,11 +45,13 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
         hpa_pod_selector,
         observed_generation,
         recent_failures,
+        yields,
     } = status;
     status_patch(LwsStatusPatch {
         conditions: non_empty(conditions),
         rollout_progress: rollout_progress.as_ref().map(progress_patch),
         dry_run_failure: dry_run_failure.as_ref().map(dry_run_failure_patch),
+        yields: yields.as_ref().map(yields_patch),
         ready_replicas: NonZeroI32::new(*ready_replicas),
         available_replicas: NonZeroI32::new(*available_replicas),
         updated_replicas: NonZeroI32::new(*updated_replicas),
@@ -135,6 +139,15 @@ fn dry_run_failure_patch(failure: &DryRunFailure) -> Value {
         "revision": failure.revision,
         "invalid": failure.invalid,
         "firstErrorTime": failure.first_error_time,
+    })
+}
+
+fn yields_patch(yields: &YieldStatus) -> Value {
+    json!({
+        "groups": non_empty(&yields.groups),
+        "unsuccessfulRounds": NonZeroI32::new(yields.unsuccessful_rounds),
+        "releaseTime": yields.release_time,
+        "avoidedDomains": non_empty(&yields.avoided_domains),
     })
 }
 

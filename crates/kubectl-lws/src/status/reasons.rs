@@ -11,10 +11,11 @@ use lws_api::leaderworkerset::{GroupIdentity, StartupPolicy, SubdomainPolicy};
 use lws_api::names::{EXHAUSTED_FINALIZER, GROUP_READY, REPLACEMENT_GATE, annotation, label};
 use lws_core::controllers::disruption::{BUDGET_MANAGED, DISRUPTION_PROTECTED};
 use lws_core::model;
+use lws_core::model::state::yields;
 use lws_core::model::{Lws, Meta, state};
 use lws_core::plan::denial::{ApiDenial, WebhookFailure};
 use lws_core::resources::service::shared_selector;
-use lws_core::status::conditions::{NODE_LOST, REPLICA_FAILURE, find_true};
+use lws_core::status::conditions::{NODE_LOST, REPLICA_FAILURE, UNSCHEDULABLE, find_true};
 use lws_core::status::progress::DEADLINE_EXCEEDED;
 
 use super::report::{
@@ -72,9 +73,35 @@ pub fn lws(snapshot: &Snapshot) -> Vec<String> {
     {
         reasons.push(condition.message.clone());
     }
+    if let Some(condition) = find_true(snapshot.conditions(), "Progressing")
+        && condition.reason == UNSCHEDULABLE
+    {
+        reasons.push(condition.message.clone());
+    }
+    reasons.extend(yielding(snapshot));
     reasons.extend(service_conflict(snapshot));
     reasons.extend(ignored_disruption_policy(snapshot.conditions()));
     reasons
+}
+
+/// Explains which groups have yielded their nodes, or why none does for now.
+fn yielding(snapshot: &Snapshot) -> Option<String> {
+    let lws = Lws::from(snapshot.lws.clone());
+    let held: Vec<_> = yields::held(&lws, snapshot.now)
+        .map(|yielded| yielded.group.as_str())
+        .collect();
+    if !held.is_empty() {
+        return Some(format!(
+            "group(s) {} yielded their nodes; their replacements are gated until no other group can yield",
+            held.join(", ")
+        ));
+    }
+    let end = yields::backoff_end(&lws, snapshot.now)?;
+    Some(format!(
+        "yielding completed no group in the last {} round(s); no group yields for {}s",
+        yields::read(&lws)?.unsuccessful_rounds,
+        end.duration_since(snapshot.now).as_secs()
+    ))
 }
 
 /// Explains that another Service has the name that the shared headless Service needs.
@@ -341,6 +368,9 @@ fn gated(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
     let names: Vec<&str> = gates.iter().map(|gate| gate.name.as_str()).collect();
     let first = *names.first()?;
     Some(match first {
+        REPLACEMENT_GATE if holds_successors(snapshot) => {
+            "gated: waiting until other groups have used the nodes that were yielded".to_owned()
+        }
         REPLACEMENT_GATE => match pod_group_failure(snapshot) {
             Some(failure) => format!(
                 "gated: waiting for the replaced group to terminate, or for its PodGroup: {failure}"
@@ -352,6 +382,15 @@ fn gated(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
         }
         _ => format!("gated by {}", names.join(", ")),
     })
+}
+
+fn holds_successors(snapshot: &Snapshot) -> bool {
+    let yields = snapshot
+        .lws
+        .status
+        .as_ref()
+        .and_then(|it| it.yields.as_ref());
+    yields.is_some_and(|yields| !yields.groups.is_empty())
 }
 
 /// Explains why a pod without scheduling gates is not bound to a node.

@@ -112,6 +112,36 @@ NAME            READY   STATUS    REVISION   RESTARTS   NODE
 }
 
 #[test]
+fn explains_partial_groups_and_yields() {
+    let with_status = |status: Value| {
+        let mut snapshot = healthy();
+        snapshot.lws.spec.capacity_policy = from_json(json!({"schedulingDeadlineSeconds": 60}));
+        snapshot.lws.status = from_json(status);
+        snapshot
+    };
+    let time = "1970-01-01T00:01:00Z";
+    let mut held = with_status(json!({"yields": {"groups": [{"group": "0", "time": time}]}}));
+    let gates = json!([{"name": REPLACEMENT_GATE}]);
+    held.pods = vec![leader(merged(
+        unready(),
+        json!({"spec": {"schedulingGates": gates}}),
+    ))];
+    assert_reason(&held, "group(s) 0 yielded their nodes");
+    assert_reason(
+        &held,
+        "gated: waiting until other groups have used the nodes",
+    );
+    let backoff = json!({"yields": {"unsuccessfulRounds": 1, "releaseTime": time}});
+    assert_reason(&with_status(backoff), "no group yields for 80s");
+    let partial = json!({"type": "Progressing", "status": "True", "reason": "GroupUnschedulable",
+        "message": "1 of them hold room", "lastTransitionTime": time});
+    assert_reason(
+        &with_status(json!({"conditions": [partial]})),
+        "1 of them hold room",
+    );
+}
+
+#[test]
 fn explains_why_a_pod_is_not_ready() {
     let waiting = |reason: &str, message: &str| {
         let status = json!({"name": "c", "image": "registry/engine:1", "imageID": "", "ready": false, "restartCount": 3,

@@ -107,10 +107,13 @@ fn are_gates_true(pod: &Value) -> bool {
         .all(|gate| is_condition_true(pod, gate["conditionType"].as_str().unwrap_or_default()))
 }
 
-/// Returns the kubelet's conditions followed by the existing readiness gate conditions.
+/// Returns the kubelet's conditions followed by those of the readiness gates and the scheduler.
 fn with_conditions(pod: &Value, own: &[(&str, bool)], now: Timestamp) -> Vec<Value> {
     let is_gate = |kind: &Value| gates(pod).any(|gate| gate["conditionType"] == *kind);
-    let others = conditions(pod).filter(|c| is_gate(&c["type"])).cloned();
+    let is_binding = |c: &Value| c["type"] == "PodScheduled" && c["status"] == "True";
+    let others = conditions(pod)
+        .filter(|c| is_gate(&c["type"]) || is_binding(c))
+        .cloned();
     let own = own.iter().map(|(kind, is_true)| {
         let status_text = if *is_true { "True" } else { "False" };
         let unchanged = conditions(pod).find(|c| c["type"] == *kind && c["status"] == status_text);

@@ -1,4 +1,5 @@
-//! The scheduler's filters for node selectors and required pod affinity and anti-affinity.
+//! The scheduler's filters for node selectors and required pod affinity and anti-affinity, and its
+//! score for preferred node affinity.
 
 use serde_json::Value;
 
@@ -50,16 +51,31 @@ pub fn fits(store: &Store, key: &Key, node: &str) -> bool {
         })
 }
 
+/// Returns the sum of the weights of a pod's preferred node affinity terms that a node matches.
+pub fn preference(pod: &Value, node: &Value) -> i64 {
+    let affinity = &pod["spec"]["affinity"]["nodeAffinity"];
+    let terms = affinity["preferredDuringSchedulingIgnoredDuringExecution"].as_array();
+    let matching = terms.into_iter().flatten();
+    matching
+        .filter(|term| matches(&term["preference"], node))
+        .filter_map(|term| term["weight"].as_i64())
+        .sum()
+}
+
 fn terms<'a>(pod: &'a Value, kind: &str) -> impl Iterator<Item = &'a Value> {
     let terms = pod["spec"]["affinity"][kind][REQUIRED].as_array();
     terms.into_iter().flatten()
 }
 
 fn selects(term: &Value, pod: &Value) -> bool {
-    let expressions = term["labelSelector"]["matchExpressions"].as_array();
+    matches(&term["labelSelector"], pod)
+}
+
+fn matches(selector: &Value, object: &Value) -> bool {
+    let expressions = selector["matchExpressions"].as_array();
     expressions.into_iter().flatten().all(|expression| {
         let name = expression["key"].as_str().unwrap_or_default();
-        let value = &pod["metadata"]["labels"][name];
+        let value = &object["metadata"]["labels"][name];
         let values = expression["values"].as_array();
         let is_listed = values.is_some_and(|values| values.contains(value));
         match expression["operator"].as_str() {

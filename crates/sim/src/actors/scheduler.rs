@@ -1,14 +1,17 @@
-//! The gang scheduler of Kubernetes 1.37, on nodes with limited capacity.
+//! The scheduler of Kubernetes 1.37, on nodes with limited capacity.
 //!
-//! A scheduling cycle reserves nodes for at least `minCount` pods of a PodGroup, or for none. The
-//! pods are then bound one at a time.
+//! [`next_without_gangs`] places pods one at a time, and reports those that fit nowhere.
+//!
+//! In [`next`], a scheduling cycle reserves nodes for at least `minCount` pods of a PodGroup, or
+//! for none. The pods are then bound one at a time.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::{Write, label, number, uid};
+use super::{Write, label, number, placement, uid};
 use crate::apiserver::gang::PROTECTION_FINALIZER;
 use crate::apiserver::{Key, Kind, Store, finalizers, is_terminating, str_at, value_at};
 
@@ -25,6 +28,10 @@ pub enum Operation {
     Reserve(Option<String>, Vec<(String, String)>),
     /// Binds a pod to its reserved node.
     Bind(Key, String),
+    /// Binds a pod without a reservation, and sets its condition `PodScheduled`.
+    Place(Key, String),
+    /// Reports in `PodScheduled` that no node fits a pod.
+    Reject(Key),
     /// Updates the status of a PodGroup.
     UpdateStatus(Key, Value),
 }
@@ -100,7 +107,54 @@ impl Reservations {
     }
 }
 
-/// Returns the possible next steps.
+/// Returns the possible next steps in a cluster without gangs. Any pod may be next, and may get any
+/// of the nodes that it prefers most.
+pub fn next_without_gangs(store: &Store) -> Vec<Operation> {
+    let reservations = Reservations::default();
+    let nodes = nodes(store, &reservations);
+    let mut operations = Vec::new();
+    for (key, pod) in store.list(Kind::Pod) {
+        if !is_candidate(pod, &reservations) {
+            continue;
+        }
+        let scored: Vec<(i64, &str)> = nodes
+            .iter()
+            .filter(|node| node.free > 0 && placement::fits(store, key, node.name))
+            .map(|node| (placement::preference(pod, node.object), node.name))
+            .collect();
+        let Some(best) = scored.iter().map(|(score, _)| *score).max() else {
+            if !is_unschedulable(pod) {
+                operations.push(Operation::Reject(key.clone()));
+            }
+            continue;
+        };
+        for (_, node) in scored.into_iter().filter(|(score, _)| *score == best) {
+            operations.push(Operation::Place(key.clone(), node.to_owned()));
+        }
+    }
+    operations
+}
+
+fn is_unschedulable(pod: &Value) -> bool {
+    let mut conditions = pod["status"]["conditions"].as_array().into_iter().flatten();
+    conditions.any(|condition| condition["reason"] == "Unschedulable")
+}
+
+/// Returns the status patch that sets `PodScheduled` and keeps the other conditions of a pod.
+pub fn scheduled_status(pod: &Value, now: Timestamp) -> Value {
+    let mut scheduled =
+        json!({"type": "PodScheduled", "status": "True", "lastTransitionTime": now.to_string()});
+    if node_name(pod).is_none() {
+        scheduled["status"] = json!("False");
+        scheduled["reason"] = json!("Unschedulable");
+        scheduled["message"] = json!("0/3 nodes are available.");
+    }
+    let stored = pod["status"]["conditions"].as_array().into_iter().flatten();
+    let others = stored.filter(|condition| condition["type"] != "PodScheduled");
+    json!({"status": {"conditions": Vec::from_iter(others.chain([&scheduled]))}})
+}
+
+/// Returns the possible next steps in a cluster with gang scheduling.
 pub fn next(store: &Store, reservations: &Reservations) -> Vec<Operation> {
     let mut operations = Vec::new();
     for (key, pod) in store.list(Kind::Pod) {
@@ -256,8 +310,6 @@ pub fn finalizer_removals(store: &Store) -> Vec<Write> {
 
 #[cfg(test)]
 mod tests {
-    use jiff::Timestamp;
-
     use super::*;
 
     /// Builds one node per capacity, in pods. Each node is its own rack.
@@ -295,6 +347,7 @@ mod tests {
         while let Some(first) = next(store, &reservations).into_iter().next() {
             match first {
                 Operation::Reserve(_, placements) => reservations.add(placements),
+                Operation::Place(..) | Operation::Reject(_) => unreachable!("only without gangs"),
                 Operation::Bind(key, node) => {
                     let body = json!({"spec": {"nodeName": node}});
                     store.patch("scheduler", &key, &body).unwrap();

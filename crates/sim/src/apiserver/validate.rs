@@ -83,7 +83,8 @@ fn revision(old: Option<&Value>, new: &Value) -> Option<&'static str> {
     (old?["data"] != new["data"]).then_some("data: field is immutable")
 }
 
-/// Allows only changes to images, the node, tolerations and scheduling gates.
+/// Allows only changes to images, the node, tolerations and scheduling gates, and to the preferred
+/// node affinity of a gated pod.
 fn pod(old: Option<&Value>, new: &Value) -> Option<&'static str> {
     let comparable = |pod: &Value| {
         let mut spec = pod["spec"].clone();
@@ -93,6 +94,10 @@ fn pod(old: Option<&Value>, new: &Value) -> Option<&'static str> {
         }
         for name in ["nodeName", "schedulingGates", "tolerations"] {
             spec[name] = Value::Null;
+        }
+        if old.is_some_and(|old| old["spec"]["schedulingGates"].get(0).is_some()) {
+            spec["affinity"]["nodeAffinity"]["preferredDuringSchedulingIgnoredDuringExecution"] =
+                Value::Null;
         }
         spec
     };

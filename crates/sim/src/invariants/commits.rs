@@ -36,6 +36,8 @@ pub struct WriteContext {
     pub observed_revision: Option<String>,
     /// The version of the pod watch when the snapshot was taken.
     pub pod_watch_version: u64,
+    /// The version of the API server at that time.
+    pub store_version: u64,
     /// The snapshot, if a DisaggregatedSet was reconciled.
     pub ds_snapshot: Option<Arc<lws_core::controllers::disaggregatedset::DsSnapshot>>,
 }
@@ -400,6 +402,8 @@ fn check_pod(
         Some(Reason::WorkerStsHeld) if commit.before.as_deref().is_some_and(is_terminating) => {
             Ok(())
         }
+        // `capacity::check_commit` has verified the reason.
+        Some(Reason::GroupYields) => Ok(()),
         Some(Reason::NodeLost)
             if has_lost_node(store, |member| {
                 history.former_leader_of(member).as_deref() == Some(uid(pod))

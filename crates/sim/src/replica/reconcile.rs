@@ -63,6 +63,8 @@ pub struct RunningReconcile {
     pub request: u64,
     /// The version of the pod watch when the snapshot was taken.
     pub pod_watch_version: u64,
+    /// The version of the API server at that time.
+    pub store_version: u64,
     /// The end of the injected latency.
     pub slow_until: Duration,
     /// The unmutated snapshot, against which invariants are checked.

@@ -194,8 +194,7 @@ impl World {
             if let Err(mark) = child_lws::kubelet(key, pod, has_room) {
                 actions.push((Action::Child(key.clone(), mark), Actor::Kubelet));
             }
-            // The gang scheduler binds pods itself.
-            let binds = |event: &Event| *event == Event::Bind && self.setup.gangs.is_some();
+            let binds = |event: &Event| *event == Event::Bind && self.setup.has_scheduler();
             if let Some(event) = kubelet::next(pod).filter(|event| !binds(event)) {
                 actions.push((Action::Kubelet(key.clone(), event), Actor::Kubelet));
             }

@@ -9,8 +9,10 @@ use super::{World, wall_time};
 use crate::actors::{label, uid};
 use crate::apiserver::{Change, Commit, Kind, is_terminating};
 use crate::invariants::objects::{controller_uid, lws_of};
-use crate::invariants::{Invariant, Violation, WriteContext, check_commit, check_converged};
-use crate::invariants::{ds, failure_policy, gang};
+use crate::invariants::{
+    Invariant, Violation, WriteContext, check_commit, check_converged, check_deletions,
+};
+use crate::invariants::{capacity, ds, failure_policy, gang};
 use crate::replica::ManagerState;
 
 impl World {
@@ -25,6 +27,7 @@ impl World {
             if self.setup.standalone {
                 continue;
             }
+            capacity::check_commit(&self.store, &commit, context)?;
             if let Some(ds) = self.setup.ds {
                 self.check_ds_commit(&ds, &commit, context)?;
                 continue;
@@ -62,14 +65,21 @@ impl World {
         if let Some((key, _)) = namespaces.find(|(_, namespace)| is_terminating(namespace)) {
             return Invariant::DeletionCompletes.fail(format!("{key} is still terminating"));
         }
+        let lacks_room = self.setup.node_capacity.is_some() && capacity::lacks_room(&self.store);
+        if self.setup.node_capacity.is_some() {
+            capacity::check_converged(&self.store)?;
+        }
         if let Some(ds) = &self.setup.ds {
-            return ds::check_converged(&self.store, &self.ds_history, ds.may_stall);
+            return ds::check_converged(&self.store, &self.ds_history, ds.may_stall || lacks_room);
         }
         let processes = self.processes.iter().enumerate();
         let active = processes.filter(|(_, manager)| manager.as_ref().is_some_and(|m| m.is_active));
         let active = active.map(|(index, _)| index).collect();
         if self.setup.gangs.is_some() {
             return gang::check_converged(&self.store, &self.gang_history, &self.history, &active);
+        }
+        if lacks_room {
+            return check_deletions(&self.store, &self.history, &active);
         }
         check_converged(&self.store, &self.history, &active)
     }

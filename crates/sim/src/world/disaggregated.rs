@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use super::{Action, Actor, ChildMode, DsConfig, World};
+use crate::actors::kubelet::Event;
 use crate::actors::{child_lws, ds_user};
 use crate::apiserver::{Cascade, Commit, Kind};
 use crate::invariants::ds;
@@ -27,6 +28,7 @@ impl World {
         let has_room = self.setup.capacity.can_bind_pod(&self.store);
         for (key, pod) in self.store.list(Kind::Pod) {
             match child_lws::kubelet(key, pod, has_room) {
+                Ok(Some(Event::Bind)) if self.setup.node_capacity.is_some() => {}
                 Ok(Some(event)) => {
                     actions.push((Action::Kubelet(key.clone(), event), Actor::Kubelet))
                 }
@@ -35,6 +37,7 @@ impl World {
             }
         }
         actions.extend(self.garbage_collector_actions());
+        actions.extend(self.scheduler_actions());
         actions
     }
 

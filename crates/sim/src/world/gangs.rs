@@ -1,11 +1,11 @@
-//! Actions, faults and checks of runs with gang scheduling.
+//! The actions of the scheduler, and the faults and checks of runs with gang scheduling.
 
 use serde_json::json;
 
 use super::{Action, Actor, NODES, World};
-use crate::actors::external_edits;
 use crate::actors::scheduler::{self, Operation};
 use crate::actors::user::{self, NodeCapacity, UserAction};
+use crate::actors::{Write, external_edits};
 use crate::apiserver::{Commit, Key, Kind, Store};
 use crate::invariants::gang;
 use crate::invariants::{Violation, WriteContext};
@@ -23,6 +23,12 @@ pub(super) fn set_capacity(store: &mut Store, capacity: &NodeCapacity) {
 
 impl World {
     pub(super) fn scheduler_actions(&self) -> Vec<(Action, Actor)> {
+        if self.setup.node_capacity.is_some() {
+            let steps = scheduler::next_without_gangs(&self.store).into_iter();
+            return steps
+                .map(|step| (Action::Schedule(step), Actor::Kubelet))
+                .collect();
+        }
         if self.setup.gangs.is_none() {
             return Vec::new();
         }
@@ -54,8 +60,23 @@ impl World {
                 self.reservations.prune(&self.store);
                 response
             }
+            Operation::Place(key, node) => {
+                let _ = self
+                    .store
+                    .patch(by, &key, &json!({"spec": {"nodeName": node}}));
+                return self.report_scheduling(&key);
+            }
+            Operation::Reject(key) => return self.report_scheduling(&key),
             Operation::UpdateStatus(key, status) => self.store.patch_status(by, &key, &status),
         };
+    }
+
+    /// Sets the condition `PodScheduled` of a pod that the scheduler has just tried to place.
+    fn report_scheduling(&mut self, key: &Key) {
+        if let Some(pod) = self.store.get(key) {
+            let status = scheduler::scheduled_status(pod, self.store.now());
+            self.write("scheduler", Write::Status(key.clone(), status));
+        }
     }
 
     /// Sets the node capacity that applies once fault injection has ended.

@@ -186,7 +186,7 @@ impl World {
         let (now, at) = (self.now, self.manager_clock());
         let mut result = Ok(());
         if let Some(Some(manager)) = self.processes.get_mut(index) {
-            manager.dequeue(controller, now, at, &mut |decision| {
+            manager.dequeue(controller, now, at, self.store.version(), &mut |decision| {
                 if !self.setup.standalone {
                     result = check_decision(&mut self.ds_history, &decision);
                 }
@@ -301,6 +301,7 @@ impl World {
         let reconcile = self.reconcile(index, position);
         let observed_revision = reconcile.observed_revision().map(str::to_owned);
         let pod_watch_version = reconcile.pod_watch_version;
+        let store_version = reconcile.store_version;
         let ds_snapshot = reconcile.ds_snapshot().cloned();
         let step = reconcile.step();
         let reason = step.map(|step| step.reason);
@@ -339,6 +340,7 @@ impl World {
             planned_uid,
             observed_revision,
             pod_watch_version,
+            store_version,
             ds_snapshot,
         })
     }

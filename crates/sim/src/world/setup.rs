@@ -39,6 +39,9 @@ pub struct Setup {
     pub gated_from: Option<i64>,
     /// Limit on the number of pods.
     pub capacity: Capacity,
+    /// The number of pods that each node can hold, in a cluster without gangs. The scheduler then
+    /// respects node selectors and affinity, and reports the pods that fit nowhere.
+    pub node_capacity: Option<NodeCapacity>,
     /// Runs the real leader election. Otherwise the simulator chooses the active manager.
     pub election: bool,
     /// Runs and checks the DisaggregatedSet controller.
@@ -72,6 +75,7 @@ impl Default for Setup {
             termination_seconds: 0,
             gated_from: None,
             capacity: Capacity::Unlimited,
+            node_capacity: None,
             election: false,
             ds: None,
             hash_identity: false,
@@ -87,6 +91,11 @@ impl Default for Setup {
 impl Setup {
     fn needs_all_controllers(&self) -> bool {
         self.standalone || self.pdbs || (self.ds.is_some() && self.claims)
+    }
+
+    /// Returns whether the scheduler binds pods. Otherwise the kubelet actor does.
+    pub(super) fn has_scheduler(&self) -> bool {
+        self.gangs.is_some() || self.node_capacity.is_some()
     }
 
     /// Returns the controllers that the run needs.

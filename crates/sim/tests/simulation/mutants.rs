@@ -47,6 +47,8 @@ const DETECTIONS: &[(Mutant, Invariant, &str)] = &[
     (ExtraGroup, MaxSurge, "ordinal/rollout"),
     (ExtraGroup, MaxSurge, "hash/rollout_without_surge"),
     (SkipsLastGroup, RolloutCompletes, "ordinal/rollout"),
+    (NeverYields, GroupsThatFitServe, "yields/ordinal_leader_ready"),
+    (YieldsWithoutChecks, JustifiedPodDeletion, "yields/ordinal_room_appears_while_the_pod_watch_stalls"),
     (WorkersLeaveGang, GangMembership, "gang/second_group_waits_for_capacity"),
     (IgnoresGangPolicy, SchedulingObjects, "gang/min_count_follows_size"),
     (KeepsPodGroups, PodGroupLifetime, "gang/pod_groups_follow_scaling"),

@@ -6,6 +6,8 @@ mod scheduling_gate;
 mod service;
 mod workers;
 
+use jiff::Timestamp;
+
 use self::obstacle::Obstacle;
 use self::service::ServiceWrite;
 pub(super) use self::workers::Workers;
@@ -87,13 +89,13 @@ impl GroupChildren<'_> {
     }
 
     /// Adds the writes, and the events and errors that report an obstacle.
-    pub(super) fn emit(self, group: &GroupContext<'_>, plan: &mut Plan) {
+    pub(super) fn emit(self, group: &GroupContext<'_>, now: Timestamp, plan: &mut Plan) {
         plan.events.extend(self.gang_warning);
         for preparation in self.preparations {
             plan.steps.push(match preparation {
                 Preparation::Service(write) => write.step(group),
                 Preparation::PodGroup(step) => *step,
-                Preparation::RemoveSchedulingGate => remove_gate(group.lws, group.leader),
+                Preparation::RemoveSchedulingGate => remove_gate(group.lws, group.leader, now),
             });
         }
         match self.workers {

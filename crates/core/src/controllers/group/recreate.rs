@@ -1,16 +1,21 @@
 //! The writes that take a group down. They delete the leader with foreground propagation, which
 //! keeps it until its workers are gone.
 
+use jiff::Timestamp;
+use lws_api::capacity::YieldedGroup;
 use serde_json::json;
 
 use super::context::GroupContext;
 use super::failure::{FailureKind, PodFailure, RecordedFailure};
 use super::node_loss::LostPod;
 use super::steps;
-use crate::model::{Kind, Pod};
+use crate::model::state::yields;
+use crate::model::{GroupView, Kind, Pod};
 use crate::plan::events::{Action, Event};
+use crate::plan::ownership::check_owner;
 use crate::plan::{
     Intent, Intervention, OnError, PodFailureCause, PodFailureKind, Propagation, Reason, Step,
+    Subresource,
 };
 
 /// A reason to recreate a group to which neither `maxGroupRestarts` nor the backoff applies.
@@ -23,6 +28,24 @@ pub(super) enum Recreation<'a> {
     NodeLost(LostPod<'a>),
     /// The workers join another gang than their leader, as those of older upstream releases did.
     SplitGang,
+    /// The group is partial, and its LeaderWorkerSet has chosen it to give up its nodes.
+    Yield {
+        entry: &'a YieldedGroup,
+        /// A member that no node has room for.
+        unplaced: &'a Pod,
+    },
+}
+
+/// Returns the yield that the status of the LeaderWorkerSet asks for, unless the group has found
+/// room or may not yield for another reason by now.
+pub(super) fn due_yield<'a>(group: &GroupContext<'a>, now: Timestamp) -> Option<Recreation<'a>> {
+    let entry = yields::due(group.lws, &group.leader.meta, now)?;
+    let members: Vec<_> = group.members().collect();
+    if !GroupView::of_leader(group.leader).may_yield(&members) {
+        return None;
+    }
+    let unplaced = GroupView::unplaced_member(&members)?;
+    Some(Recreation::Yield { entry, unplaced })
 }
 
 impl Recreation<'_> {
@@ -31,7 +54,7 @@ impl Recreation<'_> {
         match self {
             Self::LeaderTerminated => Some(terminal_cause(group)),
             Self::NodeLost(lost) => Some(lost.cause()),
-            Self::SplitGang => None,
+            Self::SplitGang | Self::Yield { .. } => None,
         }
     }
 
@@ -63,8 +86,38 @@ impl Recreation<'_> {
                 let event = group.event("RecreateGroup", Action::Delete, note);
                 delete_group(group, Intervention::RecreationOfSplitGang, event, None)
             }
+            Self::Yield { entry, unplaced } => yield_nodes(group, entry, unplaced),
         }
     }
+}
+
+/// Recreates a partial group. A stale cache could hide that the policy was removed, or that the
+/// group has become whole and ready, so both are checked first.
+fn yield_nodes(group: &GroupContext<'_>, entry: &YieldedGroup, unplaced: &Pod) -> Vec<Step> {
+    let (intervention, purpose) = match &entry.competitor {
+        Some(leader) => (
+            Intervention::YieldToCompetitor,
+            format!("free its nodes for other partial groups, such as that of {leader}"),
+        ),
+        None => (
+            Intervention::YieldOfDomain,
+            "try another topology domain".to_owned(),
+        ),
+    };
+    let note = format!(
+        "Pod {} is unschedulable, deleted leader pod {} so that group {} can {purpose}",
+        unplaced.key().name,
+        group.leader.key().name,
+        group.index()
+    );
+    let event = group.event("GroupYielded", Action::Delete, note);
+    let is_unplaced = Intent::assert_unchanged(Kind::Pod, &unplaced.meta, Subresource::None);
+    let mut steps = vec![
+        check_owner(Kind::LeaderWorkerSet, &group.lws.meta),
+        Step::new(Reason::GroupYields, is_unplaced),
+    ];
+    steps.extend(delete_group(group, intervention, event, None));
+    steps
 }
 
 fn terminal_cause(group: &GroupContext<'_>) -> PodFailureCause {

@@ -17,3 +17,4 @@ mod scheduling;
 mod stale_policy;
 mod volcano;
 mod worker_uids;
+mod yields;

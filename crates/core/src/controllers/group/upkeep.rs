@@ -112,7 +112,7 @@ impl Upkeep<'_> {
         if self.has_postponed_failure {
             plan.events.extend(unschedulable_member(group));
         }
-        self.children.emit(group, plan);
+        self.children.emit(group, now, plan);
         if let Some(gates) = self.gates {
             plan.steps.extend(gates.steps(now));
         }

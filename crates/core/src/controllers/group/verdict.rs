@@ -8,7 +8,7 @@ use super::children::{self, Workers};
 use super::context::{GroupContext, Timers};
 use super::exhausted::{self, Exhausted};
 use super::failure::{FailureKind, PodFailure, RecordedFailure};
-use super::recreate::Recreation;
+use super::recreate::{self, Recreation};
 use super::respond::{self, Response};
 use super::snapshot::GroupSnapshot;
 use super::upkeep::{self, Upkeep};
@@ -140,7 +140,7 @@ pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> As
 ///   [`respond::choose`] may delay the recreation or stop the group instead. Under a
 ///   `failurePolicy`, cases 4 and 5 only record the failure, and the next reconcile finds it as
 ///   case 2.
-/// - Cases 1, 3 and 6 are a [`Recreation`], which neither waits nor counts as a restart, and
+/// - Cases 1, 3, 6 and 7 are a [`Recreation`], which neither waits nor counts as a restart, and
 ///   applies under every `restartPolicy`.
 ///
 /// Either way, [`delete_group`](super::recreate::delete_group) deletes the leader, and the leader's
@@ -200,7 +200,12 @@ fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'
         return assess_failure(group, failure, handled, timers);
     }
 
-    // 6. The workers wait in another gang than their leader, so neither can become complete.
+    // 6. The group is partial beyond `capacityPolicy.schedulingDeadlineSeconds`, and yields.
+    if let Some(recreation) = recreate::due_yield(&group, timers.now) {
+        return GroupVerdict::Recreate(group, recreation).handling(handled);
+    }
+
+    // 7. The workers wait in another gang than their leader, so neither can become complete.
     let children = children::assess(&group, timers);
     if matches!(children.workers, Workers::InAnotherGang) {
         return GroupVerdict::Recreate(group, Recreation::SplitGang).handling(handled);

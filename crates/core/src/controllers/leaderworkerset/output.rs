@@ -1,5 +1,7 @@
 //! The result of planning, which the status stage combines with the outcome of the writes.
 
+use lws_api::capacity::YieldStatus;
+
 use super::children::WorkloadWrite;
 use super::hash::status::HashStatusInput;
 use super::ordinal::status::OrdinalStatusInput;
@@ -45,6 +47,8 @@ pub(crate) struct LwsStatusInput {
     pub scheduling: Option<SchedulingStatus>,
     /// The change of the condition `CapacityReserved`.
     pub reservation: ReservationUpdate,
+    /// The next `status.yields`.
+    pub yields: Option<YieldStatus>,
 }
 
 /// The part of the status input that depends on the group identity.

@@ -19,6 +19,7 @@ use super::snapshot::LwsSnapshot;
 use super::template_check::TemplateVerdict;
 use super::{
     children, ordinal, overruled, ownership, reservation, revisions, scheduling, template_check,
+    yielding,
 };
 use crate::model::{Kind, Lws, Target};
 use crate::plan::{Intent, Plan, PlanError, Precondition, Reason, Step};
@@ -74,7 +75,11 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
             emitted
         }
     };
-    if let Some(delay) = next_timer(snapshot, now) {
+    let yielding = yielding::assess(lws, &snapshot.capacity, now);
+    for delay in [next_timer(snapshot, now), yielding.requeue_after]
+        .into_iter()
+        .flatten()
+    {
         builder.requeue_after(delay);
     }
     if let Some(delay) = overruled::requeue_delay(&context, now) {
@@ -92,6 +97,7 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
         workload: emitted.workload,
         scheduling: emitted.scheduling,
         reservation: reservation.update(),
+        yields: yielding.status,
     };
     LwsPlan {
         plan: builder.finish(),
@@ -122,7 +128,7 @@ fn emit(
     match rollout {
         LeaderRollout::Ordinal(_) => builder.warn(ordinal::groups::mislabeled_leaders(snapshot)),
         // Failed groups are replaced even if the dry run or the revision below fails.
-        LeaderRollout::Hash(rollout) => rollout.admit_leaders(context, builder),
+        LeaderRollout::Hash(rollout) => rollout.admit_leaders(context, builder, now),
     }
 
     // Nothing is stored for a new template before the API server has accepted it.

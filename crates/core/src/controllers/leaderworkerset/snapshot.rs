@@ -1,6 +1,7 @@
 //! Collects the cached objects that a LeaderWorkerSet (LWS) reconcile reads.
 
 mod availability;
+pub(super) mod capacity;
 pub(super) mod contention;
 mod node_loss;
 pub(super) mod retention;
@@ -12,6 +13,7 @@ use lws_api::failure::RecentFailure;
 use lws_api::leaderworkerset::GroupIdentity;
 
 use self::availability::Availability;
+use self::capacity::CapacitySnapshot;
 use self::contention::Contention;
 use self::node_loss::NodeLoss;
 use self::retention::Retention;
@@ -40,6 +42,8 @@ pub struct LwsSnapshot {
     pub replica_sets: BTreeSet<Uid>,
     /// The pods on nodes that are not ready.
     pub node_loss: NodeLoss,
+    /// The groups that the scheduler cannot place, and their competitors.
+    pub capacity: CapacitySnapshot,
     /// All pods, except those stuck terminating because a node is not ready. Empty unless a leader
     /// with `groupIdentity: Hash` has a scheduling gate.
     pub pods: Vec<Arc<Pod>>,
@@ -119,6 +123,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<LwsSnapshot> {
                 .collect()
         },
         node_loss,
+        capacity: CapacitySnapshot::observe(&lws, cache),
         leaders_with_service: gated
             .into_iter()
             .filter(|leader| has_own_service(leader, cache))

@@ -5,6 +5,7 @@
 
 pub(super) mod health;
 mod results;
+mod unschedulable;
 pub(super) mod update;
 
 use std::collections::BTreeSet;
@@ -178,6 +179,7 @@ fn desired_status(
     let mut update = build_status(lws, summary, is_observed, now);
     update.status.recent_failures =
         recent_failures::merge(&update.status.recent_failures, &snapshot.failures);
+    update.status.yields.clone_from(&status_input.yields);
     let conditions = &mut update.status.conditions;
     health::set_conditions(conditions, summary, lws.meta.generation, now);
     status_input

@@ -29,8 +29,8 @@ pub(crate) struct StatusSummary {
     pub conditions: Vec<DesiredCondition>,
     /// The rollout is complete, so old revisions can be deleted.
     pub is_update_done: bool,
-    /// Leaders that the scheduler cannot place, surge groups included.
-    pub unschedulable: usize,
+    /// Describes the groups that the scheduler cannot place, surge groups included.
+    pub unschedulable: Option<String>,
     /// The reason that a child cannot be created or updated.
     pub failure: Option<ConditionDetail>,
     /// A ResourceQuota rejects a pod or another child.

@@ -40,7 +40,11 @@ pub fn check_commit(
     if commit.key.kind == Kind::PersistentVolumeClaim {
         crate::invariants::claims::check_deletion(store, commit)?;
     }
-    if context.reason == Some(Reason::GroupDisplaced) && commit.key.kind == Kind::Pod {
+    if matches!(
+        context.reason,
+        Some(Reason::GroupDisplaced | Reason::GroupYields)
+    ) && commit.key.kind == Kind::Pod
+    {
         history.displaced.insert(uid(&commit.object).to_owned());
     }
     check_leader_stops_first(store, history, commit)?;

@@ -1,5 +1,6 @@
 //! Keeps the scheduling gate of a leader with `groupIdentity: Ordinal` until the previous group
-//! with its index is gone, so that the two do not compete for capacity.
+//! with its index is gone, so that the two do not compete for capacity. If that group
+//! has yielded, the gate also stays until other groups have taken its nodes.
 
 use std::time::Duration;
 
@@ -8,6 +9,7 @@ use lws_api::leaderworkerset::GroupIdentity;
 use super::obstacle::Obstacle;
 use crate::controllers::group::context::{GroupContext, Timers};
 use crate::model::membership::is_worker;
+use crate::model::state::yields;
 use crate::model::{Pod, StatefulSet, state};
 use crate::plan::ownership::{Ownership, classify};
 use crate::plan::scheduling_gate;
@@ -21,6 +23,11 @@ pub(super) fn check_removable(
         GroupIdentity::Ordinal => {}
         // The LeaderWorkerSet controller removes these gates, because it must consider all groups.
         GroupIdentity::Hash => return Err(Obstacle::Pending),
+    }
+    if yields::holds(group.lws, &group.leader.meta, timers.now) {
+        // The release triggers a reconcile, but the expiry of the hold does not.
+        timers.requeue(Duration::from_secs(60));
+        return Err(Obstacle::Pending);
     }
     if has_predecessor(group) {
         timers.requeue(Duration::from_secs(10));

@@ -28,6 +28,8 @@ pub(super) struct ReplacementInput<'a> {
     pub min_ready: usize,
     /// Determines whether a replacement waits until the group it replaces is gone.
     pub policy: GroupReplacementPolicy,
+    /// The keys of the groups that have yielded, and whose successors are held.
+    pub yielded: &'a [&'a str],
 }
 
 /// The decision about one gated leader.
@@ -35,7 +37,8 @@ pub(super) struct ReplacementInput<'a> {
 pub(super) enum GateDecision {
     /// Remove the gate.
     Admit,
-    /// Keep the gate: the leader is outdated and about to be deleted, or has no free slot.
+    /// Keep the gate: the leader is outdated and about to be deleted, has no free slot, or succeeds
+    /// a group that has yielded.
     Hold,
     /// Keep the gate until other groups are gone.
     Defer {
@@ -47,8 +50,9 @@ pub(super) enum GateDecision {
 /// Returns a decision for each gated leader, in order of priority. A leader is admitted if:
 ///
 /// 1. its revision is current, or the rollout still depends on old groups,
-/// 2. its ReplicaSet has a free slot, and
-/// 3. it does not have to wait for another group to release its resources.
+/// 2. its ReplicaSet has a free slot,
+/// 3. it does not have to wait for another group to release its resources, and
+/// 4. it is not held as the successor of a group that has yielded.
 ///
 /// For example, with 4 replicas and `PostTermination`, 2 groups run, 1 is terminating and 2 leaders
 /// are gated. Both have a slot. The terminating group holds back one of them, so the older leader
@@ -62,11 +66,12 @@ pub(super) fn decide<'a>(input: &ReplacementInput<'a>) -> Vec<(&'a Arc<Pod>, Gat
     // leader from the end of the queue. The others, such as those of a scale-up, need not wait.
     let blocking = blocking_groups(input);
     let free = ranked.len().saturating_sub(blocking);
+    let unheld = free.saturating_sub(held_successors(input));
     ranked
         .into_iter()
         .enumerate()
         .map(|(rank, (leader, slot))| {
-            let decision = if slot == Slot::None {
+            let decision = if slot == Slot::None || (unheld..free).contains(&rank) {
                 GateDecision::Hold
             } else if rank < free {
                 GateDecision::Admit
@@ -161,6 +166,18 @@ fn blocking_groups(input: &ReplacementInput<'_>) -> usize {
             terminating_groups(input.pods) + surplus_groups(input)
         }
     }
+}
+
+/// Counts the yielded groups that have a successor and are not among the [`blocking_groups`].
+fn held_successors(input: &ReplacementInput<'_>) -> usize {
+    let mut replaced: BTreeSet<&str> = input.yielded.iter().copied().collect();
+    for pod in input.pods {
+        let is_live_leader = pod.is_leader() && LeaderState::from_pod(pod).is_live();
+        if is_live_leader || input.policy == GroupReplacementPolicy::PostTermination {
+            replaced.remove(pod.meta.label(label::GROUP_INDEX));
+        }
+    }
+    replaced.len()
 }
 
 /// Counts the groups that are about to be deleted.

@@ -17,6 +17,7 @@ use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::controllers::leaderworkerset::create_retry::CreateRetry;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::leaderworkerset::stored_template::TemplateWrite;
+use crate::model::state::yields;
 use crate::model::{Kind, Pod, PodGroupRef, state};
 use crate::plan::batch::{BATCH_SIZE, NEXT_BATCH_DELAY};
 use crate::plan::ownership::check_owner;
@@ -66,9 +67,17 @@ impl<'a> HashRollout<'a> {
     /// The group controller cannot do this, because groups are reconciled concurrently and could
     /// each take the same free slot. Reconciles of one LWS are serialized, and each waits until the
     /// cache has observed the writes of the previous one.
-    pub fn admit_leaders(&self, context: &LwsContext<'_>, builder: &mut LwsPlanBuilder<'_>) {
+    pub fn admit_leaders(
+        &self,
+        context: &LwsContext<'_>,
+        builder: &mut LwsPlanBuilder<'_>,
+        now: Timestamp,
+    ) {
+        let yielded: Vec<_> = yields::held(context.lws, now)
+            .map(|it| it.group.as_str())
+            .collect();
         let mut admitted = Vec::new();
-        for (leader, decision) in decide(&self.replacement_input(context)) {
+        for (leader, decision) in decide(&self.replacement_input(context, &yielded)) {
             match decision {
                 GateDecision::Admit if admitted.len() >= BATCH_SIZE => {
                     builder.requeue_after(NEXT_BATCH_DELAY);
@@ -88,7 +97,7 @@ impl<'a> HashRollout<'a> {
         // This must succeed before a gate is removed, or the group would start with a count of 0.
         update_restart_counts(context, builder, &admitted);
         for leader in admitted {
-            let step = scheduling_gate::remove_gate(context.lws, leader);
+            let step = scheduling_gate::remove_gate(context.lws, leader, now);
             builder.push(step.on_error(OnError::Continue));
         }
     }
@@ -127,7 +136,11 @@ impl<'a> HashRollout<'a> {
         workload
     }
 
-    fn replacement_input<'s>(&self, context: &LwsContext<'s>) -> ReplacementInput<'s> {
+    fn replacement_input<'s>(
+        &self,
+        context: &LwsContext<'s>,
+        yielded: &'s [&'s str],
+    ) -> ReplacementInput<'s> {
         let deployment = context.workload.owned();
         let groups = |number: u32| usize::try_from(number).unwrap_or(usize::MAX);
         ReplacementInput {
@@ -139,6 +152,7 @@ impl<'a> HashRollout<'a> {
             // keeps one more old group for each.
             min_ready: groups(self.floor).saturating_add(self.unconfirmed.len()),
             policy: context.lws.spec.group_replacement_policy(),
+            yielded,
         }
     }
 }

@@ -169,6 +169,6 @@ fn leader_competes(lws: &Lws) -> bool {
     let leader = Requests::for_pod(template.leader_template());
     let worker = Requests::for_pod(&template.worker_template);
     worker
-        .extended_resources()
-        .all(|needed| leader.extended_resources().any(|held| held == needed))
+        .extended()
+        .all(|(needed, _)| leader.extended().any(|(held, _)| held == needed))
 }

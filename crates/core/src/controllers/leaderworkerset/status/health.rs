@@ -7,6 +7,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::names::label;
 
+use super::unschedulable;
 use crate::cache::Cache;
 use crate::controllers::leaderworkerset::snapshot::{LwsSnapshot, ReportedWrite};
 use crate::controllers::leaderworkerset::summary::{
@@ -40,11 +41,7 @@ pub(super) fn diagnose(
     failed_writes: &[FailedWrite],
     reported_write: Option<&ReportedWrite>,
 ) {
-    summary.unschedulable = snapshot
-        .leaders
-        .iter()
-        .filter(|pod| pod.is_unschedulable())
-        .count();
+    summary.unschedulable = unschedulable::describe(&snapshot.lws, &snapshot.capacity.pending);
     summary.awaited = awaited_groups(snapshot, revision_key);
     let other_failure = snapshot.create_failure.as_ref();
     // A write of this reconcile is more recent than the event of another controller.

@@ -10,10 +10,8 @@ use crate::controllers::leaderworkerset::summary::{
 };
 use crate::model::Lws;
 use crate::plan::events::{Action, Event};
-use crate::status::conditions::{ConditionDetail, announce, put};
+use crate::status::conditions::{ConditionDetail, UNSCHEDULABLE, announce, put};
 use crate::status::progress::{DEADLINE_EXCEEDED, set_not_progressing};
-
-const UNSCHEDULABLE: &str = "GroupUnschedulable";
 
 /// The desired status and the events to emit once it is written.
 #[derive(Clone, Debug, PartialEq)]
@@ -49,13 +47,10 @@ pub(crate) fn build_status(
                     detail.message,
                 ));
             }
-        } else if *condition == PROGRESSING && summary.unschedulable > 0 {
-            warnings.extend(set_unschedulable(
-                &mut conditions,
-                lws,
-                summary.unschedulable,
-                now,
-            ));
+        } else if *condition == PROGRESSING
+            && let Some(message) = &summary.unschedulable
+        {
+            warnings.extend(set_unschedulable(&mut conditions, lws, message, now));
         } else {
             changed |= set_condition(&mut conditions, *condition, generation, now);
         }
@@ -68,6 +63,7 @@ pub(crate) fn build_status(
     let status = LeaderWorkerSetStatus {
         available_replicas: summary.available,
         recent_failures: lws.status.recent_failures.clone(),
+        yields: lws.status.yields.clone(),
         conditions,
         rollout_progress: summary.progress.clone(),
         dry_run_failure: summary.dry_run_failure.clone(),
@@ -121,15 +117,14 @@ fn set_condition(
     put(conditions, new)
 }
 
-/// Reports unschedulable groups in `Progressing`. Returns a warning if their number changed.
+/// Reports unschedulable groups in `Progressing`. Returns a warning if the message changed.
 fn set_unschedulable(
     conditions: &mut Vec<Condition>,
     lws: &Lws,
-    count: usize,
+    message: &str,
     now: Timestamp,
 ) -> Option<Event> {
-    let message = format!("The leader pods of {count} group(s) cannot be scheduled");
-    let detail = ConditionDetail::new(UNSCHEDULABLE, &message);
+    let detail = ConditionDetail::new(UNSCHEDULABLE, message);
     if !announce(
         conditions,
         PROGRESSING.kind,

@@ -44,6 +44,7 @@ pub(crate) fn without_children(lws: Lws) -> LwsSnapshot {
         replica_sets: Default::default(),
         pods: Vec::new(),
         node_loss: Default::default(),
+        capacity: Default::default(),
         leaders_with_service: Default::default(),
         service: None,
         claims: Vec::new(),

@@ -12,12 +12,13 @@ use super::fixture::{
     Replicas, add_group, converged, key_of, reconcile, reconcile_at, reconcile_with, running,
     steady_state, store_status, two_ready_groups,
 };
+use crate::cache::Cache;
 use crate::controllers::leaderworkerset::ordinal::groups::{self, OrdinalGroup};
-use crate::controllers::leaderworkerset::{CreateFailure, LwsSnapshot, plan, plan_status};
+use crate::controllers::leaderworkerset::{CreateFailure, LwsSnapshot, observe, plan, plan_status};
 use crate::model::{Kind, Phase, Pod, StatefulSet};
 use crate::plan::outcome::{Outcome, StepResult};
 use crate::status::conditions::find_true;
-use crate::testing::{NOW, StepExt, cached_map, default_lws, demo, pod, rejecting};
+use crate::testing::{CacheExt, NOW, StepExt, cached_map, default_lws, demo, pod, rejecting};
 
 fn groups_of(snapshot: &LwsSnapshot) -> Vec<OrdinalGroup> {
     groups::groups(snapshot, &key_of(&snapshot.lws), |_| false)
@@ -267,6 +268,10 @@ fn unschedulable_leaders_are_reported_whenever_their_number_changes() {
             leader.phase = Phase::Pending;
             leader.scheduling_failed = true;
         }
+        let mut cache = Cache::default();
+        cache.put(&snapshot.lws);
+        cache.relist(&snapshot.leaders);
+        snapshot.capacity = observe(snapshot.lws.key(), &cache).unwrap().capacity;
         let result = reconcile(&snapshot);
         let steps = result.status_plan.steps.iter();
         let events = steps.flat_map(|step| &step.on_success);

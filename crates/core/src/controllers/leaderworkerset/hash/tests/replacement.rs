@@ -32,6 +32,7 @@ fn decide_by_name(
         max_groups: replicas + 1,
         min_ready: replicas.saturating_sub(2),
         policy,
+        yielded: &[],
     };
     let mut decisions: Vec<_> = decide(&input)
         .into_iter()
@@ -141,11 +142,44 @@ fn leader_removed_from_its_replica_set_is_replaced() {
             max_groups: 3,
             min_ready: 2,
             policy: PostTermination,
+            yielded: &[],
         };
         decide(&input)[0].1
     };
     assert_eq!(decision(detached.shared()), GateDecision::Admit);
     assert_eq!(decision(admitted("c")), GateDecision::Hold);
+}
+
+#[test]
+fn each_yielded_group_holds_back_one_leader() {
+    use GateDecision::{Admit, Defer, Hold};
+    let (live, leaving) = (admitted("yielded"), terminating("yielded"));
+    let gated = [gated("first", 1), gated("second", 2)];
+    for (policy, yielded_leader, expected) in [
+        (PostTermination, Some(&live), [Admit, Admit]),
+        (
+            PostTermination,
+            Some(&leaving),
+            [Admit, Defer { groups: 1 }],
+        ),
+        (PostTermination, None, [Admit, Hold]),
+        (Immediate, Some(&live), [Admit, Admit]),
+        (Immediate, Some(&leaving), [Admit, Hold]),
+        (Immediate, None, [Admit, Hold]),
+    ] {
+        let pods: Vec<_> = gated.iter().chain(yielded_leader).cloned().collect();
+        let input = ReplacementInput {
+            pods: &pods,
+            revision: REVISION,
+            replicas: 4,
+            max_groups: 4,
+            min_ready: 3,
+            policy,
+            yielded: &["yielded"],
+        };
+        let decisions: Vec<_> = decide(&input).into_iter().map(|(_, it)| it).collect();
+        assert_eq!(decisions, expected, "{policy:?} {yielded_leader:?}");
+    }
 }
 
 #[test]
@@ -169,6 +203,7 @@ fn failed_old_group_is_replaced_while_the_rollout_is_stuck() {
             max_groups: 4,
             min_ready: 3,
             policy: PostTermination,
+            yielded: &[],
         };
         assert_eq!(
             decide(&input)[0].1,

@@ -1,0 +1,66 @@
+//! Describes the groups that the scheduler cannot place.
+
+use std::collections::BTreeMap;
+
+use crate::controllers::leaderworkerset::snapshot::capacity::{ExtendedRequests, PendingGroup};
+use crate::model::Lws;
+
+/// Returns the message of `GroupUnschedulable`, or `None` if no group is `pending`. It has the
+/// scheduler's reason for one pod, what partial groups hold, and the remedy.
+pub(super) fn describe(lws: &Lws, pending: &[PendingGroup]) -> Option<String> {
+    let mut pods = pending.iter().flat_map(PendingGroup::members);
+    let pod = pods.find(|pod| pod.is_unschedulable())?;
+    let reason = match pod.scheduler_message.trim_end_matches('.') {
+        "" => "the scheduler gave no reason",
+        message => message,
+    };
+    let mut message = format!(
+        "{} group(s) cannot be scheduled. Pod {}: {reason}",
+        pending.len(),
+        pod.key().name
+    );
+    let partial: Vec<_> = pending.iter().filter(|group| group.is_partial()).collect();
+    if !partial.is_empty() {
+        message.push_str(&format!(
+            ". {} of them hold {} without serving. {}",
+            partial.len(),
+            holdings(lws, &partial),
+            remedy(lws)
+        ));
+    }
+    Some(message)
+}
+
+/// Formats the bound pods and their extended resources, as in `3 pod(s) with 24 nvidia.com/gpu`.
+fn holdings(lws: &Lws, partial: &[&PendingGroup]) -> String {
+    let mut requests = ExtendedRequests::new(lws);
+    let mut resources: BTreeMap<String, u64> = BTreeMap::new();
+    for group in partial {
+        for (name, share) in requests.shares(group).unwrap_or_default() {
+            let sum = resources.entry(name).or_default();
+            *sum = sum.saturating_add(share.held);
+        }
+    }
+    let amounts: Vec<_> = resources
+        .iter()
+        .filter(|(_, held)| **held > 0)
+        .map(|(name, held)| format!("{held} {name}"))
+        .collect();
+    let pods: u64 = partial.iter().map(|group| group.share(1, 1).held).sum();
+    if amounts.is_empty() {
+        return format!("room for {pods} pod(s)");
+    }
+    format!("room for {pods} pod(s) with {}", amounts.join(", "))
+}
+
+fn remedy(lws: &Lws) -> &'static str {
+    if lws.spec.scheduling.is_some() {
+        "Add capacity, or schedule each group as one gang"
+    } else if lws.spec.scheduling_deadline().is_some() {
+        "They yield after schedulingDeadlineSeconds if that can complete a group. Otherwise add \
+         capacity or reduce the replicas"
+    } else {
+        "Add capacity, or set capacityPolicy.schedulingDeadlineSeconds so that such groups yield \
+         to each other"
+    }
+}

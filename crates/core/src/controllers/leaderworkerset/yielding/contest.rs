@@ -1,0 +1,330 @@
+//! Decides which partial group of a namespace yields next.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use jiff::Timestamp;
+use lws_api::capacity::MAX_YIELDED_GROUPS;
+
+use crate::controllers::leaderworkerset::snapshot::capacity::{
+    Contestant, ExtendedRequests, PendingGroup, Share, YieldStage,
+};
+use crate::model::state::yields;
+use crate::model::{Lws, Pod, Uid};
+use crate::status::reservation;
+
+/// The time that the scheduler gets to use free room, unless the deadline is shorter. By default,
+/// kube-scheduler retries a pod within 10 seconds.
+const SETTLE_TIME: Duration = Duration::from_secs(15);
+
+/// The next step for all groups of a namespace that take part in yielding.
+#[derive(Debug)]
+pub(super) enum YieldVerdict<'a> {
+    /// A group yields now.
+    Yield(Choice<'a>),
+    /// A yield is in progress or imminent, so successors stay held.
+    Wait { until: Timestamp },
+    /// No yield is possible, so no successor is held.
+    Release {
+        /// The next end of a deadline or of a backoff.
+        recheck_at: Option<Timestamp>,
+    },
+}
+
+/// The group that yields.
+#[derive(Debug)]
+pub(super) struct Choice<'a> {
+    pub set: &'a Lws,
+    pub group: &'a PendingGroup,
+    /// The leader of a group that the yield can help to complete, or `None` if the group leaves a
+    /// topology domain that is too small. The scheduler decides who gets the room.
+    pub competitor: Option<&'a Pod>,
+}
+
+/// Decides the next step from stored objects alone, so every one of `sets` gets the same verdict.
+pub(super) fn decide(sets: &[Contestant], now: Timestamp) -> YieldVerdict<'_> {
+    // One group yields at a time, because its room may be enough for all others.
+    if let Some(until) = unfinished_yield(sets, now) {
+        return YieldVerdict::Wait { until };
+    }
+
+    // A rollout is clearing room for one of its groups, which a yield could delete as well.
+    if sets
+        .iter()
+        .any(|set| reservation::held_since(&set.lws, now).is_some())
+    {
+        let until = after(now, SETTLE_TIME);
+        return YieldVerdict::Wait { until };
+    }
+
+    // Groups that start together reach their deadlines moments apart. Waiting for the last of them
+    // keeps that accident from choosing the one that yields.
+    let (competitors, later): (Vec<_>, Vec<_>) = partial_groups(sets, now)
+        .into_iter()
+        .partition(|it| it.deadline <= after(now, settle_time(it.set)));
+    let Some(choice) = leaves_domain(&competitors).or_else(|| makes_room(&competitors)) else {
+        let deadlines = later.iter().map(|group| group.deadline);
+        let backoffs = sets
+            .iter()
+            .filter_map(|set| yields::backoff_end(&set.lws, now));
+        return YieldVerdict::Release {
+            recheck_at: deadlines.chain(backoffs).min(),
+        };
+    };
+
+    // While the scheduler is binding pods, such as to new nodes, no yield may be needed at all.
+    let deadlines = competitors.iter().map(|group| group.deadline);
+    match deadlines.chain(quiet_at(sets, now)).max() {
+        Some(until) if until > now => YieldVerdict::Wait { until },
+        _ => YieldVerdict::Yield(choice),
+    }
+}
+
+/// Returns the time until which an earlier yield is waited for, or `None` if all have finished.
+fn unfinished_yield(sets: &[Contestant], now: Timestamp) -> Option<Timestamp> {
+    let is_room_wanted = sets.iter().any(|set| !set.pending.is_empty());
+    let mut ends = Vec::new();
+    for set in sets {
+        for (group, stage) in set.held(now) {
+            let Some(timeout) = yields::timeout(group, now) else {
+                continue;
+            };
+            match (stage, &group.vacated_time) {
+                (YieldStage::Vacated, _) if !is_room_wanted => {}
+                (YieldStage::Vacated, Some(vacated)) => {
+                    ends.push(after(vacated.0, settle_time(set)).min(timeout));
+                }
+                // A watch event normally ends these waits.
+                _ => ends.push(timeout),
+            }
+        }
+    }
+    ends.into_iter().filter(|end| *end > now).max()
+}
+
+/// Returns, for each recent binding of a pod in a pending group, when the scheduler has had time
+/// for the rest of that group.
+fn quiet_at(sets: &[Contestant], now: Timestamp) -> Vec<Timestamp> {
+    let mut times = Vec::new();
+    for set in sets {
+        let pods = set.pending.iter().flat_map(PendingGroup::members);
+        let bindings = pods.filter_map(|pod| pod.conditions.scheduled_at());
+        // A time far in the future would stop all yields.
+        let plausible = bindings.filter(|time| *time <= after(now, SETTLE_TIME));
+        times.extend(plausible.map(|time| after(time, settle_time(set))));
+    }
+    times
+}
+
+/// A partial group of a set that takes part in yielding.
+struct Competitor<'a> {
+    set: &'a Contestant,
+    group: &'a PendingGroup,
+    /// The time from which it competes.
+    deadline: Timestamp,
+    /// Whether its set is neither in backoff nor holds too many successors.
+    can_yield: bool,
+    shares: BTreeMap<Pool<'a>, Share>,
+}
+
+/// Something that groups compete for.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Pool<'a> {
+    /// An extended resource, such as `nvidia.com/gpu`.
+    Resource(String),
+    /// The places for the pods of one [`family`], if they request no extended resource.
+    Pods(&'a Uid),
+}
+
+fn partial_groups(sets: &[Contestant], now: Timestamp) -> Vec<Competitor<'_>> {
+    let is_round_open = sets.iter().any(|set| set.held(now).next().is_some());
+    let mut competitors = Vec::new();
+    for set in sets {
+        let can_yield = yields::backoff_end(&set.lws, now).is_none()
+            && set.held(now).count() < MAX_YIELDED_GROUPS;
+        let mut requests = ExtendedRequests::new(&set.lws);
+        for group in &set.pending {
+            // A group that could not be deleted in time is not chosen again in the same round.
+            let is_listed = set
+                .held(now)
+                .any(|(yielded, _)| yields::is_about(yielded, &group.leader.meta));
+            if group.may_yield()
+                && !is_listed
+                && let Some(deadline) = deadline(set, group, is_round_open)
+                && let Some(resources) = requests.shares(group)
+            {
+                competitors.push(Competitor {
+                    set,
+                    group,
+                    deadline,
+                    can_yield,
+                    shares: pools(&set.lws, group, resources),
+                });
+            }
+        }
+    }
+    competitors
+}
+
+/// Returns when a group has been partial for `schedulingDeadlineSeconds`.
+///
+/// During a round, the time that a group waited without any node counts too. If it takes part of
+/// the freed room, the held successors would otherwise wait for another whole deadline.
+fn deadline(set: &Contestant, group: &PendingGroup, is_round_open: bool) -> Option<Timestamp> {
+    let members = group.members();
+    let mut start = members
+        .iter()
+        .filter_map(|pod| pod.unschedulable_since)
+        .min()?;
+    let bindings = members.iter().filter_map(|it| it.conditions.scheduled_at());
+    if !is_round_open && let Some(first_binding) = bindings.min() {
+        start = start.max(first_binding);
+    }
+    Some(after(start, yields::deadline(&set.lws)?))
+}
+
+fn pools<'a>(
+    lws: &'a Lws,
+    group: &PendingGroup,
+    resources: BTreeMap<String, Share>,
+) -> BTreeMap<Pool<'a>, Share> {
+    // No pod of another group can enter an exclusive group's domain, so a yield of another group
+    // frees nothing that it could use.
+    if group.domain.is_some() {
+        return BTreeMap::new();
+    }
+    if resources.is_empty() {
+        return BTreeMap::from([(Pool::Pods(family(lws)), group.share(1, 1))]);
+    }
+    resources
+        .into_iter()
+        .map(|(name, share)| (Pool::Resource(name), share))
+        .collect()
+}
+
+/// Returns the UID of the DisaggregatedSet that controls `lws`, or else its own.
+fn family(lws: &Lws) -> &Uid {
+    match &lws.meta.controller_ref {
+        Some(owner) if lws.meta.ds_key().is_some() => &owner.uid,
+        _ => &lws.meta.uid,
+    }
+}
+
+/// Chooses a group with exclusive placement. Its leader was placed without regard to the workers,
+/// so it yields even without a competitor.
+fn leaves_domain<'a>(competitors: &[Competitor<'a>]) -> Option<Choice<'a>> {
+    let chosen = competitors
+        .iter()
+        .filter(|it| it.can_yield && it.group.domain.is_some())
+        .min_by_key(|it| it.deadline)?;
+    Some(Choice {
+        set: &chosen.set.lws,
+        group: chosen.group,
+        competitor: None,
+    })
+}
+
+/// Chooses a group in the first pool whose competitors together hold enough to complete one.
+fn makes_room<'a>(competitors: &[Competitor<'a>]) -> Option<Choice<'a>> {
+    let mut pools: BTreeMap<&Pool<'a>, Vec<Stake<'_, 'a>>> = BTreeMap::new();
+    for competitor in competitors {
+        for (pool, share) in &competitor.shares {
+            pools.entry(pool).or_default().push(Stake {
+                competitor,
+                share: *share,
+            });
+        }
+    }
+    pools.values().find_map(|stakes| choose(stakes))
+}
+
+/// The share of one competitor in one pool.
+struct Stake<'c, 'a> {
+    competitor: &'c Competitor<'a>,
+    share: Share,
+}
+
+impl<'a> Stake<'_, 'a> {
+    fn leader(&self) -> &'a Pod {
+        &self.competitor.group.leader
+    }
+
+    /// Returns the amount that a yield would free.
+    fn offer(&self) -> u64 {
+        if self.competitor.can_yield {
+            self.share.held
+        } else {
+            0
+        }
+    }
+
+    /// Orders groups by what their deletion loses. A younger one has pulled less of its images.
+    fn cost(&self) -> impl Ord + use<'a> {
+        let leader = self.leader();
+        let age = Reverse((leader.meta.creation_timestamp, leader.key()));
+        (self.share.held, age)
+    }
+}
+
+/// Chooses the group that holds least, among those without which another can be completed.
+///
+/// For example, four groups of 3 pods hold 2, 2, 1 and 1 nodes. One of the last two yields. If its
+/// node completes the first group, the two that remain hold 2 and 1, and the last yields too.
+fn choose<'a>(stakes: &[Stake<'_, 'a>]) -> Option<Choice<'a>> {
+    let offered = stakes.iter().map(Stake::offer).fold(0, u64::saturating_add);
+    let mut completable: Vec<_> = stakes
+        .iter()
+        .filter(|it| (1..=offered.saturating_sub(it.offer())).contains(&it.share.missing))
+        .collect();
+    completable.sort_by_key(|it| it.share.missing);
+    let protected = protected(stakes);
+    let mut donors: Vec<_> = stakes.iter().filter(|it| it.offer() > 0).collect();
+    donors.sort_by_key(|it| (protected.contains(&it.leader().meta.uid), it.cost()));
+    donors.into_iter().find_map(|donor| {
+        let mut leaders = completable.iter().map(|it| it.leader());
+        let competitor = leaders.find(|leader| leader.meta.uid != donor.leader().meta.uid)?;
+        Some(Choice {
+            set: &donor.competitor.set.lws,
+            group: donor.competitor.group,
+            competitor: Some(competitor),
+        })
+    })
+}
+
+/// Returns the leaders of the groups that yield last.
+///
+/// A DisaggregatedSet serves only if every role has a whole group. A role without one therefore
+/// keeps its most advanced group while its DisaggregatedSet has another to give up.
+fn protected<'a>(stakes: &[Stake<'_, 'a>]) -> BTreeSet<&'a Uid> {
+    let mut most_advanced: BTreeMap<&Uid, &Stake<'_, 'a>> = BTreeMap::new();
+    for stake in stakes.iter().filter(|it| it.competitor.set.is_starved_role) {
+        let role = &stake.competitor.set.lws.meta.uid;
+        let best = most_advanced.entry(role).or_insert(stake);
+        if stake.cost() > best.cost() {
+            *best = stake;
+        }
+    }
+    let needed: BTreeSet<_> = most_advanced
+        .values()
+        .map(|it| &it.leader().meta.uid)
+        .collect();
+    let has_spare: BTreeSet<_> = stakes
+        .iter()
+        .filter(|it| it.offer() > 0 && !needed.contains(&it.leader().meta.uid))
+        .map(|it| family(&it.competitor.set.lws))
+        .collect();
+    most_advanced
+        .values()
+        .filter(|it| has_spare.contains(family(&it.competitor.set.lws)))
+        .map(|it| &it.leader().meta.uid)
+        .collect()
+}
+
+fn settle_time(set: &Contestant) -> Duration {
+    yields::deadline(&set.lws).map_or(SETTLE_TIME, |deadline| deadline.min(SETTLE_TIME))
+}
+
+fn after(start: Timestamp, delay: Duration) -> Timestamp {
+    start.checked_add(delay).unwrap_or(Timestamp::MAX)
+}

@@ -1,0 +1,383 @@
+//! A group is written as the number of its pods that are bound, starting with the leader. The
+//! others are unschedulable. All of that happened at second [`START`]. The deadline is 60 seconds.
+
+use lws_api::names::{annotation, ds_label};
+use serde_json::{Value, json};
+
+use super::*;
+use crate::cache::Cache;
+use crate::controllers::leaderworkerset::observe;
+use crate::controllers::leaderworkerset::tests::fixture::reconcile;
+use crate::model::Pod;
+use crate::resources::revision::revision_data;
+use crate::testing::{
+    Builder, CacheExt, at, controller_revision, key, leader, lws, node, secs, worker, worker_sts,
+};
+
+const START: i64 = 1000;
+const OVERDUE: i64 = START + 60;
+const GPU: &str = "nvidia.com/gpu";
+
+/// Starts a set of groups of 3 pods with one GPU each.
+fn set(name: &str) -> Builder<Lws> {
+    let policy = json!({"capacityPolicy": {"schedulingDeadlineSeconds": 60}});
+    requesting(lws(name).size(3).spec(policy), json!({GPU: 1}))
+}
+
+fn requesting(set: Builder<Lws>, limits: Value) -> Builder<Lws> {
+    let containers = json!([{"name": "c", "resources": {"limits": limits}}]);
+    let template = json!({"workerTemplate": {"spec": {"containers": containers}}});
+    set.spec(json!({"leaderWorkerTemplate": template}))
+}
+
+fn role(set: Builder<Lws>) -> Builder<Lws> {
+    set.label(ds_label::NAME, "ds")
+        .controlled_by("DisaggregatedSet", "ds", "ds-uid")
+}
+
+fn member(set: &str, group: usize, index: u32) -> Builder<Pod> {
+    let pod = match index {
+        0 => leader(set, group).controlled_by("StatefulSet", set, "leaders"),
+        _ => worker(set, group, index),
+    };
+    pod.revision("r").size(3)
+}
+
+fn bound(pod: Builder<Pod>, second: i64) -> Builder<Pod> {
+    let time = at(second).to_string();
+    pod.on_node("n")
+        .condition(json!({"type": "PodScheduled", "status": "True", "lastTransitionTime": time}))
+}
+
+fn unschedulable(pod: Builder<Pod>) -> Builder<Pod> {
+    pod.condition(
+        json!({"type": "PodScheduled", "status": "False", "reason": "Unschedulable",
+        "message": "0/6 nodes are available.", "lastTransitionTime": at(START).to_string()}),
+    )
+}
+
+#[derive(Default)]
+struct Namespace {
+    cache: Cache,
+    sets: Vec<String>,
+}
+
+impl Namespace {
+    fn of(set: Builder<Lws>, groups: &[u32]) -> Self {
+        Self::default().and(set, groups)
+    }
+
+    fn and(mut self, set: Builder<Lws>, groups: &[u32]) -> Self {
+        let set = set.replicas(u32::try_from(groups.len()).unwrap()).build();
+        let (name, size) = (set.key().name.to_string(), set.spec.size().unsigned_abs());
+        self.cache.put(
+            controller_revision(&name, 1)
+                .of_lws(&name)
+                .revision("r")
+                .controlled_by("LeaderWorkerSet", &name, set.meta.uid.as_str())
+                .patch(json!({"data": revision_data(&set.spec)})),
+        );
+        self.cache.put(set);
+        for (group, bound_pods) in groups.iter().enumerate() {
+            self.cache.put(worker_sts(&name, group));
+            for index in 0..size {
+                let pod = member(&name, group, index).size(size);
+                self.cache.put(if index < *bound_pods {
+                    bound(pod, START)
+                } else {
+                    unschedulable(pod)
+                });
+            }
+        }
+        self.sets.push(name);
+        self
+    }
+
+    /// Changes the stored LeaderWorkerSet, and returns the keys that this enqueues.
+    fn edit(&mut self, set: &str, change: impl FnOnce(&mut Lws)) -> crate::cache::Triggers {
+        let mut stored = Lws::clone(self.cache.lws(&key(set)).unwrap());
+        change(&mut stored);
+        self.cache.put(stored)
+    }
+
+    fn assess(&self, set: &str, second: i64) -> Yielding {
+        let snapshot = observe(&key(set), &self.cache).unwrap();
+        assess(&snapshot.lws, &snapshot.capacity, at(second))
+    }
+
+    /// Stores the verdict of every set, all from the same state. Returns the listed groups.
+    fn reconcile(&mut self, second: i64) -> Vec<String> {
+        let sets = self.sets.clone();
+        let verdicts: Vec<_> = sets.iter().map(|set| self.assess(set, second)).collect();
+        let mut listed = Vec::new();
+        for (set, verdict) in sets.iter().zip(verdicts) {
+            let groups = verdict.status.iter().flat_map(|status| &status.groups);
+            listed.extend(groups.map(|entry| format!("{set}-{}", entry.group)));
+            self.edit(set, |lws| lws.status.yields = verdict.status);
+        }
+        listed
+    }
+
+    fn status(&self, set: &str) -> Option<YieldStatus> {
+        self.cache.lws(&key(set)).unwrap().status.yields.clone()
+    }
+
+    fn remove_group(&mut self, set: &str, group: usize) {
+        for index in 0..3 {
+            self.cache.delete(member(set, group, index));
+        }
+    }
+}
+
+#[test]
+fn group_that_holds_least_yields_if_another_can_be_completed() {
+    for (groups, expected) in [
+        (vec![2, 2, 1, 1], vec!["a-3"]),
+        (vec![1, 2], vec!["a-0"]),
+        (vec![1, 1, 1], vec!["a-2"]),
+        (vec![3, 2, 2, 0], vec!["a-2"]),
+        (vec![1, 1], vec![]),
+        (vec![3, 2], vec![]),
+        (vec![2, 0], vec![]),
+    ] {
+        let mut namespace = Namespace::of(set("a"), &groups);
+        assert_eq!(namespace.reconcile(OVERDUE), expected, "{groups:?}");
+    }
+}
+
+#[test]
+fn yield_must_be_able_to_complete_another_group() {
+    // The small group holds least, but the large one lacks more than that.
+    let mut namespace = Namespace::of(set("small").size(2), &[1]).and(set("large").size(8), &[4]);
+    assert_eq!(namespace.reconcile(OVERDUE), ["large-0"]);
+}
+
+#[test]
+fn groups_compete_only_if_both_opted_in_and_want_the_same_resource() {
+    let plain = |name| requesting(set(name), json!({"cpu": 1}));
+    let without_policy = set("b").spec(json!({"capacityPolicy": null}));
+    let with_two = requesting(set("b"), json!({"example.com/nic": 1, GPU: 1}));
+    for (a, b, competes) in [
+        (set("a"), set("b"), true),
+        (set("a"), with_two, true),
+        (role(plain("a")), role(plain("b")), true),
+        (plain("a"), plain("b"), false),
+        (set("a"), plain("b"), false),
+        (
+            set("a"),
+            requesting(set("b"), json!({"amd.com/gpu": 1})),
+            false,
+        ),
+        (set("a"), without_policy, false),
+        (set("a"), set("b").spec(json!({"scheduling": {}})), false),
+        (set("a"), set("b").terminating(), false),
+    ] {
+        for (own, other, least) in [(1, 2, "a-0"), (2, 1, "b-0")] {
+            let mut namespace = Namespace::of(a.clone(), &[own]).and(b.clone(), &[other]);
+            let expected = if competes { vec![least] } else { vec![] };
+            assert_eq!(namespace.reconcile(OVERDUE), expected, "{a:?} {b:?}");
+        }
+    }
+}
+
+#[test]
+fn gated_failed_and_gang_scheduled_groups_do_not_compete() {
+    let first = || bound(member("a", 1, 0), START);
+    let last = || unschedulable(member("a", 1, 2));
+    for pod in [
+        last().scheduling_gates(&["kueue.x-k8s.io/admission"]),
+        last().in_pod_group("gang"),
+        last().annotation(annotation::VOLCANO_GROUP_NAME, "gang"),
+        last().terminating(),
+        last().phase("Failed"),
+        first().terminating(),
+        first().exhausted(),
+        first().annotation(annotation::GROUP_RECREATE_PENDING, "now"),
+        first().orphaned(),
+        first().revision("missing"),
+    ] {
+        let mut namespace = Namespace::of(set("a"), &[2, 1]);
+        namespace.cache.put(pod.clone());
+        assert!(namespace.reconcile(OVERDUE).is_empty(), "{pod:?}");
+    }
+}
+
+#[test]
+fn deadline_starts_with_the_first_binding_and_waits_for_the_scheduler() {
+    let mut namespace = Namespace::of(set("a"), &[2, 1]);
+    assert_eq!(
+        namespace.assess("a", START + 5).requeue_after,
+        Some(secs(55))
+    );
+    assert!(namespace.reconcile(OVERDUE - 1).is_empty());
+    namespace.cache.put(bound(member("a", 1, 0), START + 30));
+    assert!(namespace.reconcile(OVERDUE + 29).is_empty());
+    namespace.cache.put(bound(member("a", 1, 1), OVERDUE + 25));
+    assert!(namespace.reconcile(OVERDUE + 39).is_empty());
+    assert_eq!(namespace.reconcile(OVERDUE + 40), ["a-1"]);
+}
+
+#[test]
+fn no_group_yields_while_a_rollout_reserves_capacity() {
+    let reserved = json!({"type": "CapacityReserved", "status": "True", "reason": "GroupsCompete",
+        "message": "", "lastTransitionTime": at(START).to_string()});
+    let rolling = set("a").status(json!({"conditions": [reserved]}));
+    let mut namespace = Namespace::of(rolling, &[2]).and(set("b"), &[1]);
+    assert!(namespace.reconcile(OVERDUE).is_empty());
+    namespace.edit("a", |a| a.status.conditions.clear());
+    assert_eq!(namespace.reconcile(OVERDUE), ["b-0"]);
+}
+
+#[test]
+fn role_without_a_whole_group_keeps_one() {
+    for (prefill, decode, expected) in [
+        (vec![3, 2], vec![1], "prefill-1"),
+        (vec![2, 2], vec![1], "prefill-1"),
+        (vec![2], vec![1], "decode-0"),
+        (vec![3, 2], vec![3, 1], "decode-1"),
+    ] {
+        let mut namespace =
+            Namespace::of(role(set("prefill")), &prefill).and(role(set("decode")), &decode);
+        assert_eq!(namespace.reconcile(OVERDUE), [expected]);
+    }
+}
+
+#[test]
+fn groups_yield_one_at_a_time_and_are_released_together() {
+    let mut namespace = Namespace::of(set("a"), &[2, 1]).and(set("b"), &[2, 1]);
+    assert_eq!(namespace.reconcile(OVERDUE), ["b-1"]);
+    assert_eq!(namespace.reconcile(OVERDUE + 1), ["b-1"]);
+    let leaving = bound(member("b", 1, 0), START).terminating();
+    namespace.cache.put(leaving);
+    assert_eq!(namespace.reconcile(OVERDUE + 100), ["b-1"]);
+
+    namespace.remove_group("b", 1);
+    namespace.cache.put(bound(member("a", 0, 2), OVERDUE + 101));
+    assert_eq!(namespace.reconcile(OVERDUE + 101), ["b-1"]);
+    assert_eq!(namespace.reconcile(OVERDUE + 115), ["b-1"]);
+    assert_eq!(namespace.reconcile(OVERDUE + 116), ["a-1", "b-1"]);
+
+    namespace.remove_group("a", 1);
+    namespace.cache.put(bound(member("b", 0, 2), OVERDUE + 117));
+    assert!(namespace.reconcile(OVERDUE + 117).is_empty());
+    assert_eq!((namespace.status("a"), namespace.status("b")), (None, None));
+}
+
+#[test]
+fn yield_is_withdrawn_if_the_group_finds_room_first() {
+    let mut namespace = Namespace::of(set("a"), &[2, 2]);
+    assert_eq!(namespace.reconcile(OVERDUE), ["a-1"]);
+    namespace.cache.put(bound(member("a", 1, 2), OVERDUE));
+    assert!(namespace.reconcile(OVERDUE).is_empty());
+    assert_eq!(namespace.status("a"), None);
+}
+
+#[test]
+fn successor_is_released_if_the_yield_is_stuck_or_pointless() {
+    let changes: [(fn(&mut Namespace), i64); 4] = [
+        // The leader is never deleted.
+        (|_| {}, 600),
+        (
+            |it| drop(it.cache.put(bound(member("b", 0, 0), START).terminating())),
+            600,
+        ),
+        (
+            |it| drop(it.edit("b", |b| b.spec.capacity_policy = None)),
+            1,
+        ),
+        (
+            |it| {
+                it.remove_group("b", 0);
+                it.remove_group("a", 0);
+            },
+            1,
+        ),
+    ];
+    for (change, seconds) in changes {
+        let mut namespace = Namespace::of(set("a"), &[2]).and(set("b"), &[1]);
+        assert_eq!(namespace.reconcile(OVERDUE), ["b-0"]);
+        change(&mut namespace);
+        let listed = namespace.reconcile(OVERDUE + seconds);
+        assert!(!listed.contains(&"b-0".to_owned()), "{listed:?}");
+    }
+}
+
+#[test]
+fn rounds_that_help_nobody_back_off_exponentially() {
+    let mut namespace = Namespace::of(set("a"), &[2, 1]);
+    let mut now = OVERDUE;
+    for delay in [120, 240, 480, 960, 1920, 3600, 3600] {
+        assert_eq!(namespace.reconcile(now), ["a-1"]);
+        namespace.remove_group("a", 1);
+        namespace.reconcile(now);
+        assert!(namespace.reconcile(now + 15).is_empty());
+        // The successor takes the node back.
+        namespace.cache.put(bound(member("a", 1, 0), now + 15));
+        for index in [1, 2] {
+            namespace.cache.put(unschedulable(member("a", 1, index)));
+        }
+        now += 15 + delay;
+        assert!(namespace.reconcile(now - 1).is_empty(), "{delay}");
+    }
+    for (group, index) in [(0, 2), (1, 1), (1, 2)] {
+        namespace.cache.put(bound(member("a", group, index), now));
+    }
+    namespace.reconcile(now);
+    assert_eq!(namespace.status("a"), None);
+}
+
+#[test]
+fn exclusive_group_yields_alone_and_tries_each_domain_in_turn() {
+    let mut namespace = Namespace::of(set("a"), &[1]);
+    let mut now = OVERDUE;
+    for (rack, avoided) in [
+        ("r1", vec!["r1"]),
+        ("r2", vec!["r1", "r2"]),
+        ("r1", vec!["r1"]),
+    ] {
+        namespace.cache.put(node("n").label("rack", rack));
+        let first = member("a", 0, 0).annotation(annotation::EXCLUSIVE_TOPOLOGY, "rack");
+        namespace.cache.put(bound(first, START));
+        namespace.cache.put(unschedulable(member("a", 0, 1)));
+        assert_eq!(namespace.reconcile(now), ["a-0"]);
+        namespace.remove_group("a", 0);
+        assert!(namespace.reconcile(now).is_empty());
+        assert_eq!(namespace.status("a").unwrap().avoided_domains, avoided);
+        now += 3600;
+    }
+}
+
+#[test]
+fn changes_of_one_set_enqueue_its_competitors() {
+    let mut namespace = Namespace::of(set("a"), &[2])
+        .and(set("b"), &[1])
+        .and(set("whole"), &[3]);
+    let expected = [key("a"), key("b")].into();
+    let triggers = namespace.cache.put(bound(member("a", 0, 2), START));
+    assert_eq!(triggers.lws, expected);
+    let triggers = namespace.edit("a", |a| a.spec.capacity_policy = None);
+    assert_eq!(triggers.lws, expected);
+}
+
+#[test]
+fn recorded_yield_enqueues_its_group() {
+    let mut namespace = Namespace::of(set("a"), &[2, 1]);
+    let status = namespace.assess("a", OVERDUE).status;
+    let triggers = namespace.edit("a", |a| a.status.yields = status);
+    assert_eq!(triggers.groups, [key("a-1")].into());
+}
+
+#[test]
+fn unschedulable_workers_are_reported_with_what_their_groups_hold() {
+    let without_policy = set("a").spec(json!({"capacityPolicy": null}));
+    let namespace = Namespace::of(requesting(without_policy, json!({GPU: 8})), &[3, 2, 1, 0]);
+    let conditions = reconcile(&observe(&key("a"), &namespace.cache).unwrap()).conditions();
+    let progressing = conditions.iter().find(|it| it.type_ == "Progressing");
+    assert_eq!(progressing.unwrap().reason, "GroupUnschedulable");
+    assert_eq!(
+        progressing.unwrap().message,
+        "3 group(s) cannot be scheduled. Pod a-1-2: 0/6 nodes are available. 2 of them hold room \
+         for 3 pod(s) with 24 nvidia.com/gpu without serving. Add capacity, or set \
+         capacityPolicy.schedulingDeadlineSeconds so that such groups yield to each other"
+    );
+}

@@ -1,0 +1,101 @@
+//! The promises to users whose nodes cannot hold all of their groups.
+
+use std::collections::BTreeMap;
+
+use lws_api::names::{annotation as annotations, label as labels};
+use lws_core::plan::Reason;
+use serde_json::Value;
+
+use super::objects::{group_size, is_serving, lws_of};
+use super::{Invariant, Violation, WriteContext};
+use crate::actors::scheduler::{is_live, node_name, pod_capacity};
+use crate::actors::{annotation, is_leader, label, uid};
+use crate::apiserver::{Commit, Kind, Store};
+
+/// Checks that no ready group, and no group of a set without a deadline, is deleted for capacity.
+///
+/// No client can make a deletion depend on another object. So it is enough that the conditions held
+/// on the API server at some point of the reconcile, but not that a stale cache showed them.
+pub fn check_commit(
+    store: &Store,
+    commit: &Commit,
+    context: &WriteContext,
+) -> Result<(), Violation> {
+    if context.reason != Some(Reason::GroupYields) || context.planned_uid.is_none() {
+        return Ok(());
+    }
+    let versions = |kind: Kind| {
+        let later = store.since(context.store_version);
+        let replaced = later
+            .filter(move |commit| commit.key.kind == kind)
+            .filter_map(|commit| commit.before.as_deref());
+        store
+            .list(kind)
+            .map(|(_, object)| &**object)
+            .chain(replaced)
+    };
+    let is_member = |pod: &Value| group_of(pod) == group_of(&commit.object);
+    if !versions(Kind::Pod).any(|pod| is_member(pod) && node_name(pod).is_none()) {
+        return Invariant::JustifiedPodDeletion
+            .fail(format!("{} yields although its group is whole", commit.key));
+    }
+    if let Some(lws) = lws_of(store, commit)
+        && !versions(Kind::LeaderWorkerSet).any(|it| uid(it) == uid(lws) && has_deadline(it))
+    {
+        return Invariant::JustifiedPodDeletion
+            .fail(format!("{} yields without a deadline", commit.key));
+    }
+    Ok(())
+}
+
+/// Returns whether a pod is waiting for a node.
+pub fn lacks_room(store: &Store) -> bool {
+    let mut pods = store.list(Kind::Pod);
+    pods.any(|(_, pod)| is_live(pod) && node_name(pod).is_none())
+}
+
+/// Checks that no successor stays held, and that as many groups serve as fit.
+///
+/// The latter is promised if all sets have a deadline, and their groups have one size and can use
+/// any node.
+pub fn check_converged(store: &Store) -> Result<(), Violation> {
+    let sets = || store.list(Kind::LeaderWorkerSet);
+    if let Some((key, _)) = sets().find(|(_, lws)| lws["status"]["yields"]["groups"].is_array()) {
+        return Invariant::Converges.fail(format!("{key} still holds successors"));
+    }
+    let pods = store.list(Kind::Pod).map(|(_, pod)| &**pod);
+    let leaders: Vec<&Value> = pods.filter(|pod| is_leader(pod)).collect();
+    let Some(size) = leaders.first().map(|leader| group_size(leader)) else {
+        return Ok(());
+    };
+    let is_interchangeable = |leader: &&Value| {
+        group_size(leader) == size && annotation(leader, annotations::EXCLUSIVE_TOPOLOGY).is_empty()
+    };
+    if !sets().all(|(_, lws)| has_deadline(lws)) || !leaders.iter().all(is_interchangeable) {
+        return Ok(());
+    }
+    let room: i64 = store.list(Kind::Node).map(|(_, it)| pod_capacity(it)).sum();
+    let fit = leaders.len().min(usize::try_from(room / size).unwrap_or(0));
+    let serving = serving_groups(store);
+    if serving < fit {
+        return Invariant::GroupsThatFitServe.fail(format!("{serving} groups serve, {fit} fit"));
+    }
+    Ok(())
+}
+
+/// Counts the groups all of whose pods serve.
+pub fn serving_groups(store: &Store) -> usize {
+    let mut missing = BTreeMap::new();
+    for (_, pod) in store.list(Kind::Pod).filter(|(_, pod)| is_serving(pod)) {
+        *missing.entry(group_of(pod)).or_insert(group_size(pod)) -= 1;
+    }
+    missing.values().filter(|pods| **pods == 0).count()
+}
+
+fn group_of(pod: &Value) -> (&str, &str) {
+    (label(pod, labels::NAME), label(pod, labels::GROUP_INDEX))
+}
+
+fn has_deadline(lws: &Value) -> bool {
+    lws["spec"]["capacityPolicy"]["schedulingDeadlineSeconds"].is_number()
+}

@@ -1,0 +1,116 @@
+//! Nodes with GPUs for one test, and sets that run on them.
+
+use std::collections::BTreeMap;
+
+use anyhow::Result;
+use futures::future::try_join_all;
+use lws_api::names::{annotation, label};
+use serde_json::{Value, json};
+
+use crate::{DsBuilder, Kind, LwsBuilder, NamespaceState, Object, RESERVED_TAINT, TestContext};
+
+/// The extended resource of the nodes that [`TestContext::add_gpu_nodes`] adds.
+pub const GPU: &str = "nvidia.com/gpu";
+/// The node label whose value is the namespace of the test that added the node.
+const POOL: &str = "e2e.lws/pool";
+
+/// A way to run groups.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Shape {
+    /// A LeaderWorkerSet with `groupIdentity: Ordinal`.
+    Ordinal,
+    /// A LeaderWorkerSet with `groupIdentity: Hash`.
+    Hash,
+    /// A DisaggregatedSet with Hash roles.
+    Disaggregated,
+}
+
+impl Shape {
+    /// All shapes.
+    pub const ALL: [Self; 3] = [Self::Ordinal, Self::Hash, Self::Disaggregated];
+
+    /// Builds a set with the name and the spec of `lws`. A DisaggregatedSet splits the replicas
+    /// between the roles `decode` and `prefill`, and omits the latter if it would have none.
+    pub fn build(self, lws: LwsBuilder) -> Value {
+        match self {
+            Self::Ordinal => lws.json(),
+            Self::Hash => lws.identity("Hash").json(),
+            Self::Disaggregated => {
+                let mut ds = DsBuilder::new(lws.name(), &[]);
+                let spec = lws.identity("Hash").json()["spec"].take();
+                let total = spec["replicas"].as_i64().unwrap_or(1);
+                for (role, replicas) in [("decode", total - total / 2), ("prefill", total / 2)] {
+                    if replicas > 0 {
+                        ds = ds
+                            .role(role, json!({"spec": spec}))
+                            .role(role, json!({"spec": {"replicas": replicas}}));
+                    }
+                }
+                ds.into()
+            }
+        }
+    }
+}
+
+impl TestContext {
+    /// Runs a scenario `times` times in every shape, all at once. Each run has its own namespace,
+    /// and so its own pool of nodes.
+    pub async fn for_every_shape(
+        &self,
+        times: usize,
+        scenario: impl AsyncFn(&Self, Shape) -> Result<()>,
+    ) -> Result<()> {
+        let scenario = &scenario;
+        let runs = Shape::ALL
+            .repeat(times)
+            .into_iter()
+            .map(|shape| self.in_new_namespace(async move |ctx| scenario(ctx, shape).await));
+        try_join_all(runs).await.map(drop)
+    }
+
+    /// Adds `count` nodes with `gpus` GPUs each to the test's own pool, and returns their names.
+    /// Their `rack` label has the value `rack`, which must be new for each call.
+    pub async fn add_gpu_nodes(&self, rack: &str, count: usize, gpus: u32) -> Result<Vec<String>> {
+        let mut names = Vec::new();
+        for index in 0..count {
+            let name = format!("{}-{rack}-{index}", self.namespace());
+            let labels = json!({
+                "type": "kwok",
+                "kubernetes.io/hostname": name,
+                "rack": rack,
+                POOL: self.namespace(),
+            });
+            self.add_node_with(&name, labels, json!({GPU: gpus.to_string()}))
+                .await?;
+            names.push(name);
+        }
+        Ok(names)
+    }
+
+    /// Returns a pod template that needs `gpus` GPUs of the test's own pool.
+    pub fn gpu_pod(&self, gpus: u32) -> Value {
+        let resources = json!({"limits": {GPU: gpus.to_string()}});
+        json!({"spec": {
+            "nodeSelector": {POOL: self.namespace()},
+            "tolerations": [{"key": RESERVED_TAINT, "operator": "Exists"}],
+            "containers": [{"name": "c", "image": "nginx:1.27", "resources": resources}],
+        }})
+    }
+}
+
+impl NamespaceState {
+    /// Returns the pods of each group in the namespace all of whose pods are ready.
+    pub fn serving_groups(&self) -> Vec<Vec<&Object>> {
+        let mut groups: BTreeMap<_, Vec<&Object>> = BTreeMap::new();
+        for pod in self.all(Kind::Pod) {
+            if pod.is_ready() && !pod.is_terminating() {
+                let group = (pod.label(label::NAME), pod.label(label::GROUP_INDEX));
+                groups.entry(group).or_default().push(pod);
+            }
+        }
+        let is_whole = |pods: &Vec<&Object>| {
+            pods[0].annotation(annotation::SIZE) == Some(pods.len().to_string().as_str())
+        };
+        groups.into_values().filter(is_whole).collect()
+    }
+}

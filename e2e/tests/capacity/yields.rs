@@ -1,0 +1,285 @@
+//! Partial groups yield to each other, with the real scheduler.
+//!
+//! Each scenario is a function of the [`Shape`]. The suite `e2e` runs the main ones once, and the
+//! suite `capacity` runs all of them in every shape.
+//!
+//! Every pod needs one GPU, and every node has one. Fixtures and terms are defined in [`lws_e2e`].
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use anyhow::Result;
+use kube::api::{Api, DynamicObject, ListParams};
+use lws_api::names::{REPLACEMENT_GATE, ds_label};
+use lws_e2e::{
+    Kind, LwsBuilder, NamespaceState, Shape, TestContext, Verb, on_own_cluster, on_shared_cluster,
+    wait_for,
+};
+use serde_json::json;
+
+const DEADLINE: Duration = Duration::from_secs(3);
+/// Many runs share two cores.
+const TIMEOUT: Duration = Duration::from_secs(240);
+
+fn set(ctx: &TestContext, name: &str, replicas: i64, size: i64) -> LwsBuilder {
+    let policy = json!({"schedulingDeadlineSeconds": DEADLINE.as_secs()});
+    LwsBuilder::new(name, replicas, size)
+        .pod(ctx.gpu_pod(1))
+        .spec(json!({"capacityPolicy": policy}))
+}
+
+fn exclusive(lws: LwsBuilder) -> LwsBuilder {
+    lws.spec(json!({"placementPolicy": {"type": "ExclusiveTopology", "topology": "rack"}}))
+}
+
+async fn wait_for_serving(ctx: &TestContext, groups: usize) -> Result<()> {
+    let holds = |state: &NamespaceState| {
+        let mut pods = state.all(Kind::Pod);
+        state.serving_groups().len() == groups
+            && !pods.any(|pod| pod.is_terminating() || pod.has_scheduling_gate(REPLACEMENT_GATE))
+    };
+    let description = format!("{groups} groups serve and no successor is held");
+    ctx.wait_for_within(TIMEOUT, &description, holds).await
+}
+
+/// Waits until `count` pods are unschedulable.
+async fn wait_for_unschedulable(ctx: &TestContext, count: usize) -> Result<()> {
+    let holds = |state: &NamespaceState| {
+        let pods = state.all(Kind::Pod);
+        let conditions = pods.filter_map(|pod| pod.condition_entry("PodScheduled"));
+        conditions
+            .filter(|it| it["reason"] == "Unschedulable")
+            .count()
+            == count
+    };
+    let description = format!("{count} pods are unschedulable");
+    ctx.wait_for_within(TIMEOUT, &description, holds).await
+}
+
+fn serving_uids(state: &NamespaceState) -> BTreeSet<String> {
+    let pods = state.serving_groups().into_iter().flatten();
+    pods.map(|pod| pod.uid().to_owned()).collect()
+}
+
+fn deleted_leaders(state: &NamespaceState) -> usize {
+    let changes = state.history().iter();
+    changes
+        .filter(|it| it.kind == Kind::Pod && it.verb == Verb::Deleted && it.object.is_leader())
+        .count()
+}
+
+/// 4 groups of 3 start on 6 nodes, and later get 6 more.
+async fn groups_that_fit_serve(ctx: &TestContext, shape: Shape) -> Result<()> {
+    ctx.add_gpu_nodes("a", 6, 1).await?;
+    let lws = set(ctx, "llm", 4, 3).group(json!({"maxGroupRestarts": 0}));
+    let manifest = shape.build(lws);
+    // The webhook is down while the manager restarts.
+    wait_for("the set is created", async || {
+        Ok(ctx.create(manifest.clone()).await.is_ok())
+    })
+    .await?;
+    wait_for_serving(ctx, 2).await?;
+    wait_for_unschedulable(ctx, 6).await?;
+    let first = serving_uids(&ctx.state());
+    println!("{shape:?}: {} yields", deleted_leaders(&ctx.state()));
+
+    ctx.add_gpu_nodes("b", 6, 1).await?;
+    wait_for_serving(ctx, 4).await?;
+    let state = ctx.state();
+    assert!(serving_uids(&state).is_superset(&first));
+    for lws in state.versions(Kind::Lws) {
+        assert!(lws.at("/status/recentFailures").is_null(), "{}", lws.name());
+    }
+    Ok(())
+}
+
+/// The leaders of two sets take both nodes before a worker exists.
+async fn one_of_two_sets_serves(ctx: &TestContext, shape: Shape) -> Result<()> {
+    for name in ["a", "b"] {
+        let lws = set(ctx, name, 1, 2).spec(json!({"startupPolicy": "LeaderReady"}));
+        ctx.create(shape.build(lws.manual_readiness())).await?;
+    }
+    ctx.add_gpu_nodes("a", 2, 1).await?;
+    let bound = |state: &NamespaceState| -> Vec<String> {
+        let pods = state.all(Kind::Pod).filter(|pod| pod.is("PodScheduled"));
+        pods.map(|pod| pod.name().to_owned()).collect()
+    };
+    ctx.wait_for("both leaders are bound", |state| bound(state).len() == 2)
+        .await?;
+    let leaders = bound(&ctx.state());
+    for leader in &leaders {
+        ctx.make_ready(leader).await?;
+    }
+    ctx.wait_for_event("Normal", "GroupYielded", "such as that of")
+        .await?;
+    let worker = |state: &NamespaceState| {
+        let mut pods = state.all(Kind::Pod);
+        let found = pods.find(|pod| pod.is("PodScheduled") && !pod.is_leader());
+        found.map(|pod| pod.name().to_owned())
+    };
+    ctx.wait_for("a worker is bound", |state| worker(state).is_some())
+        .await?;
+    let name = worker(&ctx.state()).unwrap_or_default();
+    ctx.make_ready(&name).await?;
+    wait_for_unschedulable(ctx, 1).await?;
+    let state = ctx.state();
+    assert_eq!(deleted_leaders(&state), 1);
+    Ok(())
+}
+
+async fn nothing_yields_with_enough_room(ctx: &TestContext, shape: Shape) -> Result<()> {
+    ctx.add_gpu_nodes("a", 4, 1).await?;
+    ctx.create(shape.build(set(ctx, "llm", 2, 2))).await?;
+    wait_for_serving(ctx, 2).await?;
+    ctx.wait_for_idle(DEADLINE * 2).await?;
+    let state = ctx.state();
+    assert_eq!(deleted_leaders(&state), 0);
+    let mut sets = state.versions(Kind::Lws);
+    assert!(sets.all(|lws| lws.at("/status/yields/groups").is_null()));
+    Ok(())
+}
+
+/// Without the policy, a partial group is only reported. With it, the group moves.
+async fn exclusive_group_leaves_a_small_rack(ctx: &TestContext, shape: Shape) -> Result<()> {
+    ctx.add_gpu_nodes("small", 2, 1).await?;
+    // The template's own preference would lead every successor back.
+    let small = json!({"key": "rack", "operator": "In", "values": ["small"]});
+    let preferred = json!([{"weight": 10, "preference": {"matchExpressions": [small]}}]);
+    let affinity =
+        json!({"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": preferred}});
+    let lws = exclusive(set(ctx, "llm", 1, 3)).pod(json!({"spec": {"affinity": affinity}}));
+    ctx.create(shape.build(lws.clone().spec(json!({"capacityPolicy": null}))))
+        .await?;
+    let report = "1 of them hold room for 2 pod(s) with 2 nvidia.com/gpu";
+    ctx.wait_for_event("Warning", "GroupUnschedulable", report)
+        .await?;
+    ctx.wait_for_event(
+        "Warning",
+        "GroupUnschedulable",
+        "Insufficient nvidia.com/gpu",
+    )
+    .await?;
+    let large = ctx.add_gpu_nodes("large", 3, 1).await?;
+    ctx.wait_for_idle(DEADLINE * 2).await?;
+    assert_eq!(deleted_leaders(&ctx.state()), 0);
+
+    let kind = match shape {
+        Shape::Ordinal | Shape::Hash => Kind::Lws,
+        Shape::Disaggregated => Kind::DisaggregatedSet,
+    };
+    let patch = json!({"spec": shape.build(lws)["spec"]});
+    ctx.patch(kind, "llm", patch).await?;
+    wait_for_serving(ctx, 1).await?;
+    let state = ctx.state();
+    assert_eq!(deleted_leaders(&state), 1);
+    for pod in state.all(Kind::Pod) {
+        assert!(
+            large
+                .iter()
+                .any(|node| node == pod.str_at("/spec/nodeName"))
+        );
+    }
+    let revisions: BTreeSet<_> = state
+        .versions(Kind::Lws)
+        .map(|lws| lws.label(ds_label::REVISION))
+        .collect();
+    assert_eq!(revisions.len(), 1, "the policy starts no rollout");
+    Ok(())
+}
+
+async fn retries_back_off_if_no_rack_fits(ctx: &TestContext, shape: Shape) -> Result<()> {
+    ctx.add_gpu_nodes("a", 1, 1).await?;
+    ctx.add_gpu_nodes("b", 1, 1).await?;
+    ctx.create(shape.build(exclusive(set(ctx, "llm", 1, 2))))
+        .await?;
+    // Returns the stored time of the end of a round, and that of the next yield.
+    let pause = |state: &NamespaceState, rounds: u32| {
+        state.versions(Kind::Lws).find_map(|lws| {
+            let yields = lws.at("/status/yields");
+            if yields["unsuccessfulRounds"] != rounds {
+                return None;
+            }
+            let time = |value: &serde_json::Value| value.as_str()?.parse::<jiff::Timestamp>().ok();
+            Some((
+                time(&yields["releaseTime"])?,
+                time(&yields["groups"][0]["time"])?,
+            ))
+        })
+    };
+    for rounds in [1, 2] {
+        let description = format!("a yield follows {rounds} unsuccessful round(s)");
+        ctx.wait_for(&description, |state| pause(state, rounds).is_some())
+            .await?;
+        let (released, yielded) = pause(&ctx.state(), rounds).expect("it was observed");
+        assert!(yielded >= released + DEADLINE * 2_u32.pow(rounds));
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn as_many_groups_serve_as_fit() -> Result<()> {
+    on_shared_cluster(async |ctx| groups_that_fit_serve(ctx, Shape::Disaggregated).await).await
+}
+
+#[tokio::test]
+async fn sets_stop_blocking_each_other() -> Result<()> {
+    on_shared_cluster(async |ctx| one_of_two_sets_serves(ctx, Shape::Hash).await).await
+}
+
+#[tokio::test]
+async fn exclusive_group_moves_to_a_rack_that_fits() -> Result<()> {
+    on_shared_cluster(async |ctx| exclusive_group_leaves_a_small_rack(ctx, Shape::Ordinal).await)
+        .await
+}
+
+#[tokio::test]
+#[ignore = "suite capacity: runs each scenario in every shape"]
+async fn every_shape_yields_only_when_it_helps() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        tokio::try_join!(
+            ctx.for_every_shape(1, one_of_two_sets_serves),
+            ctx.for_every_shape(1, nothing_yields_with_enough_room),
+            ctx.for_every_shape(1, exclusive_group_leaves_a_small_rack),
+            ctx.for_every_shape(1, retries_back_off_if_no_rack_fits),
+        )
+        .map(drop)
+    })
+    .await
+}
+
+#[tokio::test]
+#[ignore = "suite capacity: 30 runs"]
+async fn as_many_groups_serve_as_fit_in_every_run() -> Result<()> {
+    on_shared_cluster(async |ctx| ctx.for_every_shape(10, groups_that_fit_serve).await).await
+}
+
+#[tokio::test]
+#[ignore = "suite capacity: 30 runs on a cluster of their own"]
+async fn as_many_groups_serve_as_fit_although_the_manager_is_killed() -> Result<()> {
+    on_own_cluster("yields", async |ctx| {
+        // Without leader election, a new manager need not wait for the Lease to expire.
+        let restart = || {
+            ctx.env().kill_manager()?;
+            let config = json!({"leaderElection": {"leaderElect": false}});
+            ctx.env().start_manager_configured(config)
+        };
+        let kill_during_yields = async {
+            let sets = Kind::Lws.resource();
+            let sets: Api<DynamicObject> = Api::all_with(ctx.client(), &sets);
+            for _ in 0..3 {
+                wait_for("a group yields", async || {
+                    let list = sets.list(&ListParams::default()).await?;
+                    let mut statuses = list.iter().map(|lws| &lws.data["status"]);
+                    Ok(statuses.any(|status| status["yields"]["groups"].is_array()))
+                })
+                .await?;
+                restart()?;
+                tokio::time::sleep(Duration::from_secs(2)).await;
+            }
+            anyhow::Ok(())
+        };
+        let runs = ctx.for_every_shape(10, groups_that_fit_serve);
+        tokio::try_join!(runs, kill_during_yields).map(drop)
+    })
+    .await
+}
