@@ -29,6 +29,7 @@ use crate::capacity::{AvoidNodes, CapacityPolicy, YieldStatus};
 use crate::dry_run::DryRunFailure;
 use crate::failure::{FailurePolicy, MAX_RECENT_FAILURES, RecentFailure};
 use crate::names::annotation::{EXCLUSIVE_TOPOLOGY, SUBGROUP_EXCLUSIVE_TOPOLOGY};
+use crate::node_hold::NodeHold;
 use crate::placement::GroupPlacement;
 use crate::progress::RolloutProgress;
 pub use crate::scheduling::*;
@@ -669,6 +670,10 @@ pub struct LeaderWorkerSetStatus {
     /// (extension).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub yields: Option<YieldStatus>,
+    /// Nodes that capacityPolicy.holdNodesSeconds reserves, by the UID of the replaced leader pod
+    /// (extension).
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub node_holds: BTreeMap<String, NodeHold>,
 }
 
 #[cfg(test)]

@@ -42,6 +42,9 @@ pub mod label {
     pub const SUBGROUP_INDEX: &str = "leaderworkerset.sigs.k8s.io/subgroup-index";
     /// 40 hex characters that identify the subgroup of a pod.
     pub const SUBGROUP_KEY: &str = "leaderworkerset.sigs.k8s.io/subgroup-key";
+    /// Name of the LeaderWorkerSet, on a placeholder pod that reserves a node for it. The [`NAME`]
+    /// label of that pod is empty. An extension.
+    pub const PLACEHOLDER_FOR: &str = "leaderworkerset.sigs.k8s.io/placeholder-for";
     /// Identifies the ReplicaSet of a Deployment's pod. Set by Kubernetes.
     pub const POD_TEMPLATE_HASH: &str = "pod-template-hash";
     /// Identifies the StatefulSet revision of a pod. Set by Kubernetes.
@@ -121,6 +124,8 @@ pub mod annotation {
     /// On a pod: the container restarts that matched an `Ignore` rule of the `failurePolicy`. An
     /// extension.
     pub const IGNORED_RESTARTS: &str = "leaderworkerset.sigs.k8s.io/ignored-restarts";
+    /// On a placeholder pod: the UID of the pod whose node it reserves. An extension.
+    pub const REPLACED_POD: &str = "leaderworkerset.sigs.k8s.io/replaced-pod";
     /// The unit of Kubernetes gang scheduling, as in [`super::label::SCHEDULING_LEVEL`].
     pub const WORKLOAD_AWARE_SCHEDULING: &str =
         "leaderworkerset.sigs.k8s.io/workload-aware-scheduling";
@@ -232,6 +237,8 @@ pub mod ds_env {
 pub const EXHAUSTED_FINALIZER: &str = "leaderworkerset.sigs.k8s.io/group-restart-budget-cleanup";
 /// Scheduling gate that holds a leader until the group it replaces is deleted.
 pub const REPLACEMENT_GATE: &str = "leaderworkerset.sigs.k8s.io/group-replacement";
+/// Scheduling gate of a placeholder pod. It is never removed.
+pub const PLACEHOLDER_GATE: &str = "leaderworkerset.sigs.k8s.io/placeholder";
 /// Readiness gate that keeps a pod unready until the rest of its group is ready.
 pub const GROUP_READY: &str = "leaderworkerset.sigs.k8s.io/group-ready";
 /// Extended resource of TPU pods.

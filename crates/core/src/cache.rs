@@ -11,6 +11,7 @@ mod change;
 mod deleted_worker_sts;
 mod disruption;
 mod index;
+mod node_holds;
 mod nodes;
 mod ownership;
 mod pods;
@@ -83,6 +84,7 @@ pub struct Cache {
     scalers: Objects<RoleScaler>,
     scalers_by_ds: Index<ObjectKey>,
     pods: Pods,
+    holds: node_holds::HoldIndexes,
     worker_sts_deletions: DeletionsByLeader,
     gangs: Gangs,
     disruptions: disruption::Disruptions,
@@ -316,7 +318,13 @@ impl Cache {
     pub fn all_keys(&self) -> Triggers {
         Triggers {
             lws: self.leader_worker_sets.keys().cloned().collect(),
-            groups: self.pods.groups.keys().cloned().collect(),
+            groups: self
+                .pods
+                .groups
+                .keys()
+                .chain(self.stray_placeholders())
+                .cloned()
+                .collect(),
             ds: self.disaggregated_sets.keys().cloned().collect(),
             ..Triggers::default()
         }
@@ -410,6 +418,7 @@ impl Cache {
             replace(&mut self.leader_worker_sets, &delta);
             update_index(&mut self.children_by_ds, &delta, Meta::ds_key);
             self.forget_evictions(&delta);
+            self.index_holder(&delta, &mut triggers);
             self.trigger_for_lws(&delta, &mut triggers);
             self.trigger_for_yields(&delta, &mut triggers, &mut contested);
         }
@@ -541,22 +550,37 @@ impl Cache {
         let mut waiting = triggers::WaitingGroups::default();
         let mut contested = ContestedNamespaces::new();
         for delta in deltas(&self.pods.objects, change) {
-            let sts_owner = delta.deletion().and_then(|pod| self.sts_owner(pod));
-            self.pods.apply(&delta, sts_owner);
-            self.gangs.index_member(&delta);
-            self.record_eviction(&delta);
-            if let Some(old) = delta.deletion() {
-                self.worker_sts_deletions.forget(&old.meta.uid);
+            self.trigger_holders(&delta, &mut triggers, &mut waiting);
+            if delta.versions().any(|pod| pod.placeholder_for().is_some()) {
+                self.apply_placeholder(&delta, &mut triggers, &mut waiting);
+            } else {
+                self.apply_member(&delta, &mut triggers, &mut waiting);
             }
-            self.index_orphan(Kind::Pod, &delta, &mut triggers);
-            self.index_ready_worker(&delta, &mut triggers);
-            self.trigger_for_lost_pod(&delta, &mut triggers);
-            self.trigger_for_pod(&delta, &mut triggers, &mut waiting);
             self.trigger_for_placement(&delta, &mut triggers, &mut contested);
         }
         self.trigger_contestants(&contested, &mut triggers);
         self.trigger_waiting(waiting, &mut triggers);
         triggers
+    }
+
+    /// Applies the change of a pod that is not a placeholder.
+    fn apply_member(
+        &mut self,
+        delta: &Delta<Pod>,
+        triggers: &mut Triggers,
+        waiting: &mut triggers::WaitingGroups,
+    ) {
+        let sts_owner = delta.deletion().and_then(|pod| self.sts_owner(pod));
+        self.pods.apply(delta, sts_owner);
+        self.gangs.index_member(delta);
+        self.record_eviction(delta);
+        if let Some(old) = delta.deletion() {
+            self.worker_sts_deletions.forget(&old.meta.uid);
+        }
+        self.index_orphan(Kind::Pod, delta, triggers);
+        self.index_ready_worker(delta, triggers);
+        self.trigger_for_lost_pod(delta, triggers);
+        self.trigger_for_pod(delta, triggers, waiting);
     }
 
     /// Removes the tombstone of pod `uid` after a reconcile of `group` has handled it successfully.

@@ -11,6 +11,7 @@ pub mod disruption;
 pub mod group;
 mod hash_leaders;
 pub mod leaderworkerset;
+mod node_hold;
 mod stored_revisions;
 #[cfg(test)]
 mod tests;

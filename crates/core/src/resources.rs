@@ -12,6 +12,7 @@ pub(crate) mod ds_revision;
 pub mod leader_deployment;
 pub mod leader_sts;
 pub mod leader_template;
+pub(crate) mod placeholder;
 mod pod_template;
 pub(crate) mod requests;
 pub mod revision;

@@ -10,7 +10,7 @@ use lws_api::leaderworkerset::GroupIdentity;
 
 use crate::cache::{Cache, leader_name};
 use crate::model::identity::parse_ordinal;
-use crate::model::{GroupView, Kind, Lws, ObjectKey, Pod, Uid};
+use crate::model::{DRAIN_TAINTS, GroupView, Kind, Lws, ObjectKey, Pod, Uid};
 use crate::plan::ownership::has_foreign_workload;
 
 /// The pod age up to which an eviction may be a retry that was meant for the previous pod of the
@@ -18,11 +18,6 @@ use crate::plan::ownership::has_foreign_workload;
 const RETRY_WINDOW: SignedDuration = SignedDuration::from_secs(30);
 /// The time past its grace period after which a terminating pod counts as stuck.
 const STUCK_AFTER: SignedDuration = SignedDuration::from_secs(30);
-const DRAIN_TAINTS: [&str; 3] = [
-    "node.kubernetes.io/unschedulable",
-    "ToBeDeletedByClusterAutoscaler",
-    "karpenter.sh/disrupted",
-];
 
 /// An eviction to admit.
 #[derive(Clone, Debug)]

@@ -17,7 +17,8 @@
 //!    identities share. They append to the plan in `builder`. So do `reservation` and
 //!    `create_retry`, which act only while groups wait for capacity. `stored_template` and
 //!    `overruled` deal with what other clients and webhooks do to the leader workload.
-//! 5. `yielding` chooses the partial groups that give up their nodes.
+//! 5. `yielding` chooses the partial groups that give up their nodes, and `holds` keeps the nodes
+//!    of replaced groups.
 //! 6. `status` reports the result, from the `output` of planning and a `summary` of the groups.
 //!
 //! [`history`] serves `kubectl lws rollout history` and `undo`, and takes no part in a reconcile.
@@ -30,6 +31,7 @@ mod create_retry;
 mod events;
 pub(crate) mod hash;
 pub mod history;
+mod holds;
 pub(crate) mod leader_workload;
 pub mod limits;
 pub mod ordinal;

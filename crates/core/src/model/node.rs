@@ -1,8 +1,15 @@
-//! Nodes, of which only the labels and the `Ready` condition are read.
+//! Nodes, of which only the labels, the `Ready` condition and the signs of a drain are read.
 
 use jiff::Timestamp;
 
 use super::{CompactMap, Meta, wire};
+
+/// The taints with which `kubectl drain` and node autoscalers mark a node that they empty.
+pub(crate) const DRAIN_TAINTS: [&str; 3] = [
+    "node.kubernetes.io/unschedulable",
+    "ToBeDeletedByClusterAutoscaler",
+    "karpenter.sh/disrupted",
+];
 
 /// The cached fields of a Node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -11,6 +18,8 @@ pub struct Node {
     pub meta: Meta,
     /// The `Ready` condition.
     pub state: NodeState,
+    /// Whether the node is marked unschedulable, or tainted for a drain.
+    pub is_cordoned: bool,
 }
 
 /// The `Ready` condition of a node, with the time of its last transition.
@@ -49,7 +58,11 @@ impl From<wire::WireNode> for Node {
         let conditions = node.status.and_then(|status| status.conditions);
         let ready = conditions.iter().flatten().find(|c| c.type_ == "Ready");
         let since = ready.and_then(|c| Some(c.last_transition_time.as_ref()?.0));
+        let spec = node.spec.unwrap_or_default();
+        let mut taints = spec.taints.iter().flatten();
         Self {
+            is_cordoned: spec.unschedulable == Some(true)
+                || taints.any(|taint| DRAIN_TAINTS.contains(&taint.key.as_str())),
             meta: Meta {
                 annotations: CompactMap::default(),
                 ..Meta::all(&node.metadata.object_meta)

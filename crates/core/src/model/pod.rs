@@ -67,6 +67,10 @@ pub struct Pod {
     pub subdomain: Box<str>,
     /// `spec.nodeName`, empty while unscheduled.
     pub node: Box<str>,
+    /// `status.nominatedNodeName` while the pod is unscheduled, otherwise empty. The scheduler
+    /// tries this node first, and counts the pod against it when it places pods of equal or lower
+    /// priority.
+    pub nominated_node: Box<str>,
     /// Names of `spec.schedulingGates`.
     pub gates: Box<[Box<str>]>,
     /// The terms of the preferred node affinity as a JSON list, or an empty string if there are
@@ -149,6 +153,24 @@ impl Pod {
         self.gates
             .iter()
             .any(|gate| gate.as_ref() == REPLACEMENT_GATE)
+    }
+
+    /// Returns whether the pod has a scheduling gate that another controller removes, if any does.
+    pub fn has_foreign_gate(&self) -> bool {
+        self.gates
+            .iter()
+            .any(|gate| gate.as_ref() != REPLACEMENT_GATE)
+    }
+
+    /// Returns the key of the LeaderWorkerSet that this pod is labeled as a *placeholder* for: a
+    /// pod that is never scheduled, and reserves the node that it is
+    /// [nominated](Self::nominated_node) to. It is a member of no group.
+    pub fn placeholder_for(&self) -> Option<ObjectKey> {
+        let name = self.meta.labels.get(label::PLACEHOLDER_FOR)?;
+        if !self.node.is_empty() || !self.meta.label(label::NAME).is_empty() {
+            return None;
+        }
+        Some(self.key().sibling(name))
     }
 
     /// Returns the name of the pod's Volcano PodGroup, or an empty string.
@@ -252,6 +274,14 @@ impl From<wire::WirePod> for Pod {
             node_preferences: node_preferences(&spec),
             hostname: spec.hostname.unwrap_or_default().into(),
             subdomain: spec.subdomain.unwrap_or_default().into(),
+            nominated_node: match spec.node_name.as_deref() {
+                None | Some("") => status
+                    .nominated_node_name
+                    .as_deref()
+                    .unwrap_or_default()
+                    .into(),
+                Some(_) => Box::default(),
+            },
             node: spec.node_name.unwrap_or_default().into(),
             gates: spec
                 .scheduling_gates

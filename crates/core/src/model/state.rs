@@ -43,12 +43,14 @@
 //! | Leader workload | `rollout-baseline-replicas` | [`rollout_baseline`] | LWS | LWS | No rollout has recorded one |
 //! | Leader workload | `template-restored` | [`restored_generation`] | LWS | LWS, webhook | The template was never restored |
 //! | Leader workload, worker StatefulSet | `create-retry` | [`encode_create_retry`] | LWS | LWS | The next retry is due |
+//! | Placeholder | `replaced-pod` | [`replaced_pod`] | group, LWS | group, LWS | The replaced pod has left its node |
 //! | ControllerRevision | `placement-recorded` | [`records_placement`] | LWS | LWS, group | The data may omit the placement |
 //! | ControllerRevision | `change-cause` | [`Revision::change_cause`](super::Revision::change_cause) | LWS, DS | LWS, DS, plugin | The change has no description |
 //! | Claim | `delete-when-scaled` | [`is_deleted_when_scaled`] | LWS | LWS, DS | A scale-down keeps the claim |
 //! | Claim | `template-labeled` | [`is_template_labeled`] | LWS | LWS | The claim gets the labels of its template |
 //! | LeaderWorkerSet | `group-restart-counts` | [`RestartCounts`] | group, LWS | group, LWS, plugin | Missing: no restarts. Invalid: an error, and no group is recreated under a budget or backoff |
 //! | LeaderWorkerSet | `group-restart-charged-leaders` | [`RestartCounts`] | group, LWS | group | One restart may be counted twice |
+//! | LeaderWorkerSet | `status.nodeHolds` | `controllers::node_hold` | group, LWS | group, LWS, plugin | No node is held |
 //! | LeaderWorkerSet | `status.recentFailures` | `state::recent_failures` | LWS | LWS, plugin | The list starts empty |
 //! | LeaderWorkerSet | Condition `CapacityReserved` | `status::reservation` | LWS | LWS, webhook | No capacity is reserved |
 //! | LeaderWorkerSet | `status.yields` | [`yields`] | LWS | LWS, group, plugin | No group yields, and no successor is held |
@@ -67,6 +69,7 @@ mod disaggregatedset;
 mod group;
 mod ignored_restarts;
 mod leaderworkerset;
+mod placeholder;
 mod pod_template;
 pub(crate) mod recent_failures;
 mod restart_counts;
@@ -91,6 +94,7 @@ pub use self::leaderworkerset::{
     encode_rollout_baseline, encode_template_labeled, is_deleted_when_scaled, is_template_labeled,
     records_placement, restored_generation, rollout_baseline,
 };
+pub use self::placeholder::{encode_replaced_pod, replaced_pod};
 pub use self::pod_template::{
     encode_exclusive_topology, encode_group_size, encode_hash_identity, encode_leader_address,
     encode_leader_name, encode_leader_requests_tpus, encode_own_service,

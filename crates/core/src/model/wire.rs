@@ -40,7 +40,7 @@ pub struct PartialObject<K, S, T> {
 /// A pod as it is decoded, before its conversion into the cached [`Pod`](super::Pod).
 pub type WirePod = PartialObject<core::Pod, PodSpec, PodStatus>;
 /// A Node as it is decoded, before its conversion into the cached [`Node`](super::Node).
-pub type WireNode = PartialObject<core::Node, IgnoredAny, NodeStatus>;
+pub type WireNode = PartialObject<core::Node, core::NodeSpec, NodeStatus>;
 /// A StatefulSet as it is decoded, before its conversion into the cached
 /// [`StatefulSet`](super::StatefulSet).
 pub type WireStatefulSet =
@@ -113,6 +113,7 @@ pub struct Container {
 pub struct PodStatus {
     pub(super) phase: Option<String>,
     pub(super) reason: Option<String>,
+    pub(super) nominated_node_name: Option<String>,
     pub(super) conditions: Option<Vec<core::PodCondition>>,
     pub(super) container_statuses: Option<Vec<ContainerStatus>>,
     pub(super) init_container_statuses: Option<Vec<ContainerStatus>>,

@@ -137,6 +137,8 @@ enum State {
     UpgradingBeforeApply,
     /// The `managedFields` are upgraded after a create.
     UpgradingAfterCreate,
+    /// This patch gives a created object the status in its manifest.
+    SettingStatus(Value),
 }
 
 /// A list of steps in execution.
@@ -195,6 +197,11 @@ impl Executor {
                 subresource: Subresource::None,
                 body: managed_fields_patch(self.upgrading.as_ref().unwrap_or(&Value::Null)),
             },
+            (State::SettingStatus(body), _) => Request::Patch {
+                target,
+                subresource: Subresource::Status,
+                body: body.clone(),
+            },
         };
         Some(request)
     }
@@ -232,12 +239,13 @@ impl Executor {
                 self.expect_version(&step, &object);
                 self.state = State::Sent;
             }
-            (State::UpgradingAfterCreate, Ok(object)) => {
+            (State::UpgradingAfterCreate | State::SettingStatus(_), Ok(object)) => {
                 self.expect_version(&step, &object);
                 self.advance();
             }
             // A failed upgrade after a create is retried before the next apply.
             (State::UpgradingAfterCreate, Err(_)) => self.advance(),
+            (_, Err(failure)) if step.on_error.is_tolerant() => self.tolerate(&step, failure),
             (_, Err(failure)) => self.handle_failure(&step, failure),
         }
         self.skip_creates_over_quota();
@@ -292,7 +300,7 @@ impl Executor {
             Intent::DryRun { .. } | Intent::Verify { .. } => {}
         }
         self.outcome.events.extend(step.on_success.iter().cloned());
-        match step.intent {
+        match &step.intent {
             Intent::Create {
                 upgrade_managed_fields: true,
                 ..
@@ -300,6 +308,12 @@ impl Executor {
                 self.record(StepResult::Performed(object.clone()));
                 self.upgrading = Some(object);
                 self.state = State::UpgradingAfterCreate;
+            }
+            Intent::Create { body, .. } if body.get("status").is_some() => {
+                let created = Precondition::same_object(&metadata(&object));
+                let patch = json!({"status": body.get("status")});
+                self.state = State::SettingStatus(with_precondition(patch, &created));
+                self.record(StepResult::Performed(object));
             }
             // A plan can verify hundreds of a tenant's objects, each of which can be large.
             Intent::Verify { .. } => {
@@ -352,6 +366,42 @@ impl Executor {
                 self.fail_with_event(step, failure, None)
             }
         }
+    }
+
+    /// Handles the failure of an optional step, which never becomes that of the reconcile.
+    fn tolerate(&mut self, step: &Step, failure: Failure) {
+        let result = match (&step.intent, failure.kind) {
+            (
+                Intent::Delete {
+                    target,
+                    precondition,
+                    ..
+                },
+                ErrorKind::NotFound,
+            ) => {
+                self.expect_deletion(target, &precondition.uid);
+                return self.advance();
+            }
+            // The existing object may be anyone's, so it does not get the status.
+            (_, ErrorKind::AlreadyExists) => return self.advance(),
+            (_, ErrorKind::NotFound | ErrorKind::Conflict | ErrorKind::NamespaceTerminating) => {
+                return self.apply_error_policy(step);
+            }
+            (_, ErrorKind::Rejected) => {
+                let denial = ApiDenial::from_message(&failure.message);
+                StepResult::Rejected(denial, failure.message.clone())
+            }
+            (_, ErrorKind::Throttled | ErrorKind::Unknown) => {
+                StepResult::Failed(failure.message.clone())
+            }
+        };
+        if let Some(event) = &step.on_failure {
+            self.outcome
+                .events
+                .push(event.clone().with_error(&failure.message));
+        }
+        self.record(result);
+        self.apply_error_policy(step);
     }
 
     fn handle_rejection(&mut self, step: &Step, failure: Failure) {
@@ -477,8 +527,8 @@ impl Executor {
         match step.on_error {
             OnError::Stop => self.stop(),
             OnError::SkipToStatus => self.position = self.steps.len(),
-            OnError::Continue => self.advance(),
-            OnError::SkipBatch => {
+            OnError::Continue | OnError::Tolerate => self.advance(),
+            OnError::SkipBatch | OnError::TolerateAndSkipBatch => {
                 self.advance();
                 while self.step().is_some_and(|next| next.batch == step.batch) {
                     self.advance();

@@ -96,7 +96,7 @@ impl Outcome {
     /// Returns the one of the executed `steps` that [`Self::failure`] belongs to.
     pub(crate) fn first_failed<'a>(&'a self, steps: &'a [Step]) -> Option<&'a Step> {
         self.results_of(steps)
-            .find(|(_, result)| result.error().is_some())
+            .find(|(step, result)| result.error().is_some() && !step.on_error.is_tolerant())
             .map(|(step, _)| step)
     }
 }

@@ -84,8 +84,16 @@ pub enum Reason {
     /// With `groupIdentity: Hash`, a replacement group inherits the restart count of a deleted
     /// group.
     CountInherited,
-    /// The scheduling gate of a leader is removed.
+    /// The scheduling gate of a leader or worker is removed.
     GateRemoved,
+    /// A group is about to be replaced, and its nodes are recorded and reserved.
+    NodesHeld,
+    /// A pod of a replacement group takes over the reservation of its node.
+    NodeHandedOver,
+    /// The reservation of a node has no purpose any more.
+    NodeReleased,
+    /// A pod is missing, and placeholders may use the quota that it needs.
+    QuotaNeeded,
     /// The workers of a group became ready, or no longer are.
     GroupReadyDiffers,
     /// The workers of a ready group appear unready, which is checked against the API server.

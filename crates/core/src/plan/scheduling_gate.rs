@@ -2,6 +2,9 @@
 //!
 //! The group controller decides this with `groupIdentity: Ordinal`. The LeaderWorkerSet controller
 //! decides it with `Hash`, where only some of the waiting leaders may start.
+//!
+//! The workers of a group for which nodes are held have the same gate, until each has taken over
+//! the reservation of its node.
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::PodSchedulingGate;
@@ -9,9 +12,9 @@ use lws_api::names::{REPLACEMENT_GATE, annotation};
 use serde_json::{Value, json};
 
 use crate::model::state::{self, yields};
-use crate::model::{Kind, Lws, Pod};
+use crate::model::{Kind, Lws, Pod, Target};
 use crate::plan::events::{Action, Event};
-use crate::plan::{Intent, Reason, Step};
+use crate::plan::{Intent, Precondition, Reason, Step};
 
 /// The pod deletion cost that makes a ReplicaSet scale down the leaders with this gate first.
 pub(crate) const COST_WHILE_GATED: &str = "-100";
@@ -30,6 +33,22 @@ pub(crate) fn remove_gate(lws: &Lws, leader: &Pod, now: Timestamp) -> Step {
     let note = format!("Leader pod {} admitted for scheduling", leader.key().name);
     let event = new_event(lws, leader, "GroupReplacementAdmitted", note);
     Step::new(Reason::GateRemoved, intent).event_on_success(event)
+}
+
+/// Builds the step that removes the gate of a worker.
+pub(crate) fn remove_worker_gate(worker: &Pod) -> Step {
+    // Gates cannot be added to a pod, so removing the only one is right in any state of the pod.
+    let precondition = if worker.has_foreign_gate() {
+        Precondition::unchanged(&worker.meta)
+    } else {
+        Precondition::same_object(&worker.meta)
+    };
+    let target = Target::of(Kind::Pod, &worker.meta);
+    let body = json!({"spec": {"schedulingGates": other_gates(worker)}});
+    Step::new(
+        Reason::GateRemoved,
+        Intent::patch(target, precondition, body),
+    )
 }
 
 /// Builds the event for a leader that waits for terminating groups.
@@ -61,16 +80,18 @@ fn avoiding(leader: &Pod, domains: &[String]) -> Option<Value> {
     Some(json!({"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": terms}}))
 }
 
-fn without_gate(leader: &Pod) -> Value {
-    let others: Vec<_> = leader
-        .gates
+fn other_gates(pod: &Pod) -> Vec<PodSchedulingGate> {
+    pod.gates
         .iter()
         .filter(|gate| gate.as_ref() != REPLACEMENT_GATE)
         .map(|gate| PodSchedulingGate {
             name: gate.to_string(),
         })
-        .collect();
-    let spec = json!({"schedulingGates": others});
+        .collect()
+}
+
+fn without_gate(leader: &Pod) -> Value {
+    let spec = json!({"schedulingGates": other_gates(leader)});
     if leader.meta.annotation(annotation::POD_DELETION_COST) == COST_WHILE_GATED {
         json!({"metadata": {"annotations": {annotation::POD_DELETION_COST: null}}, "spec": spec})
     } else {

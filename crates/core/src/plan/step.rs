@@ -147,6 +147,18 @@ pub enum OnError {
     Continue,
     /// Skip the remaining steps of this batch and continue with the next batch.
     SkipBatch,
+    /// Continue with the next step. The step is optional: neither its failure nor a conflict fails
+    /// the reconcile or causes a retry.
+    Tolerate,
+    /// Like [`Self::Tolerate`], but skip the remaining steps of this batch.
+    TolerateAndSkipBatch,
+}
+
+impl OnError {
+    /// Returns whether the reconcile succeeds even if the step does not.
+    pub fn is_tolerant(self) -> bool {
+        matches!(self, Self::Tolerate | Self::TolerateAndSkipBatch)
+    }
 }
 
 /// The role of a step whose result affects the status.
@@ -168,6 +180,9 @@ pub enum Purpose {
     GangPodGroup,
     /// Checks a new template with a dry run.
     TemplateCheck,
+    /// Checks with a dry run whether a ResourceQuota has room for a missing pod. If not,
+    /// placeholders are deleted.
+    QuotaCheck,
     /// Patches the annotations of a DisaggregatedSet. The status patch needs the resourceVersion of
     /// the response.
     DsAnnotations,

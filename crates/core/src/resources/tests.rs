@@ -51,6 +51,7 @@ fn build_worker_sts(lws: &Lws, leader: &Pod, topology: Option<(&str, &str)>) -> 
         leader,
         topology,
         pod_group: None,
+        is_gated: false,
     })
 }
 
@@ -208,6 +209,7 @@ fn workers_use_the_revision_of_their_leader() {
         leader: &leader(),
         topology: None,
         pod_group: None,
+        is_gated: false,
     });
     assert_eq!(built["spec"]["replicas"], 4);
     assert_eq!(

@@ -46,6 +46,8 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
         observed_generation,
         recent_failures,
         yields,
+        // Each hold is patched on its own, because several reconciles write them.
+        node_holds: _,
     } = status;
     status_patch(LwsStatusPatch {
         conditions: non_empty(conditions),

@@ -9,11 +9,13 @@ use super::exhausted::Exhausted;
 use super::failure::{FailureKind, PodFailure, RecordedFailure, status_entry};
 use super::held::StalledDeletion;
 use super::readiness_gate::GateUpdate;
+use super::recreate::Recreation;
 use super::respond::Response;
 use super::snapshot::GroupSnapshot;
 use super::verdict::{Assessment, GroupVerdict, assess};
-use super::{exhausted, held, node_loss, readiness_gate, recreate, respond, steps};
+use super::{exhausted, held, holds, node_loss, readiness_gate, recreate, respond, steps};
 use crate::cache::Cache;
+use crate::controllers::node_hold::Reservation;
 use crate::model::{Kind, ObjectKey, Uid};
 use crate::plan::ownership::check_owner;
 use crate::plan::{Intervention, Plan, PlanError, Reason};
@@ -63,6 +65,7 @@ pub fn plan(snapshot: &GroupSnapshot, now: Timestamp) -> GroupPlan {
     } = assess(snapshot, &mut timers);
     let stuck_pods = node_loss::stuck_pods(snapshot, &mut timers);
     let stalled = held::stalled_deletions(snapshot, &mut timers);
+    let releases = holds::releases(snapshot, &mut timers);
     let failure = recent_failure(snapshot, &verdict, now);
     let creates_workers_for = match &verdict {
         GroupVerdict::Keep(group, upkeep) if upkeep.children.creates_workers() => {
@@ -76,6 +79,10 @@ pub fn plan(snapshot: &GroupSnapshot, now: Timestamp) -> GroupPlan {
         requeue_after: timers.requeue_after(),
         ..Plan::default()
     };
+    // These come first, so that no failure of another write keeps a worker gated.
+    for release in &releases {
+        plan.steps.extend(release.steps());
+    }
     emit(snapshot, verdict, now, &mut plan);
     plan.steps.extend(stalled.iter().map(StalledDeletion::step));
     plan.steps.extend(node_loss::remove(&stuck_pods));
@@ -121,7 +128,12 @@ fn emit(snapshot: &GroupSnapshot, verdict: GroupVerdict<'_>, now: Timestamp, pla
                 .extend(respond::record_failure(&group, &failure, now));
         }
         GroupVerdict::Respond(group, response) => emit_response(&group, response, now, plan),
-        GroupVerdict::Recreate(group, recreation) => plan.steps.extend(recreation.steps(&group)),
+        GroupVerdict::Recreate(group, recreation) => {
+            if matches!(recreation, Recreation::NodeLost(_)) {
+                emit_reservation(holds::after_node_loss(&group, now), plan);
+            }
+            plan.steps.extend(recreation.steps(&group));
+        }
         GroupVerdict::Keep(group, upkeep) => upkeep.emit(&group, now, plan),
     }
 }
@@ -134,6 +146,7 @@ fn emit_response(group: &GroupContext<'_>, response: Response, now: Timestamp, p
             if let Some(counts) = counts {
                 plan.steps.push(respond::store_counts(group, &counts));
             }
+            emit_reservation(holds::after_failure(group, &cause, now), plan);
             let intervention = Intervention::RecreationAfterFailure(cause.kind.clone());
             plan.steps
                 .extend(recreate::after_failure(group, cause, intervention));
@@ -157,6 +170,12 @@ fn emit_response(group: &GroupContext<'_>, response: Response, now: Timestamp, p
             plan.errors.push(error);
             emit_gates(readiness_gate::assess(group, false), now, plan);
         }
+    }
+}
+
+fn emit_reservation(reservation: Option<Reservation<'_>>, plan: &mut Plan) {
+    if let Some(reservation) = reservation {
+        plan.steps.extend(reservation.steps(1));
     }
 }
 

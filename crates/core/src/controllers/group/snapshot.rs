@@ -6,6 +6,7 @@ use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::label;
 
 use crate::cache::{Cache, LostNodes, Tombstone, WorkerStsDeletions};
+use crate::controllers::node_hold::NodeHolds;
 use crate::controllers::stored_revisions::by_key;
 use crate::model::{
     CompactMap, ControllerRef, Deployment, GroupView, Kind, Lws, Meta, Node, ObjectKey, Pod,
@@ -65,13 +66,25 @@ pub struct GroupSnapshot {
     pub lost_nodes: LostNodes,
     /// The gang scheduling objects of this group.
     pub gangs: GangSnapshot,
+    /// The holds that this group has started, has claimed or could claim.
+    pub holds: NodeHolds,
+    /// A placeholder that has the key of this reconcile, and is orphaned or terminating.
+    pub stray_placeholder: Option<Arc<Pod>>,
 }
 
 /// Takes a snapshot of the group whose leader pod is `key`. Returns `None` if the group has neither
 /// pods nor tombstones.
 pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<GroupSnapshot> {
-    let group = cache.group(key)?;
-    let leader = cache.pod(key).filter(|pod| pod.is_leader());
+    let stray_placeholder = cache.stray_placeholder(key).cloned();
+    let Some(group) = cache.group(key) else {
+        return stray_placeholder.map(|stray| GroupSnapshot {
+            stray_placeholder: Some(stray),
+            ..GroupSnapshot::default()
+        });
+    };
+    let leader = cache
+        .pod(key)
+        .filter(|pod| pod.is_leader() && pod.placeholder_for().is_none());
     let mut workers: Vec<_> = group.workers(cache).cloned().collect();
     workers.sort_by_cached_key(|pod| (worker_index(pod), pod.key().clone()));
     let tombstones: Vec<_> = group
@@ -90,6 +103,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<GroupSnapshot> {
         lost_nodes: cache.lost_nodes(pods),
         workers,
         tombstones,
+        stray_placeholder,
         ..GroupSnapshot::default()
     };
     if let Some(lws_key) = &lws_key {
@@ -136,6 +150,7 @@ fn observe_leader(leader: &Arc<Pod>, cache: &Cache, snapshot: &mut GroupSnapshot
     if let Some(lws) = &snapshot.lws {
         snapshot.revision = revision(lws, leader, cache);
         snapshot.gangs = GangSnapshot::observe_group(lws, leader, cache);
+        snapshot.holds = NodeHolds::of_group(lws, leader, snapshot.pods_with_index.iter(), cache);
     }
 }
 

@@ -9,6 +9,7 @@
 //! - [`restart_counts`]: which restart counts they inherit.
 
 pub(crate) mod baseline;
+mod departures;
 mod min_ready;
 mod replacement;
 mod restart_counts;

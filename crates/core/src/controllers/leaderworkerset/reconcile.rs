@@ -13,13 +13,14 @@ use super::children::WorkloadWrite;
 use super::context::{Blocked, LwsContext};
 use super::create_retry::CreateRetry;
 use super::hash::writes::HashRollout;
+use super::holds::quota::QuotaCheck;
 use super::ordinal::writes::OrdinalRollout;
 use super::output::{GroupStatusInput, LwsPlan, LwsStatusInput};
 use super::snapshot::LwsSnapshot;
 use super::template_check::TemplateVerdict;
 use super::{
-    children, ordinal, overruled, ownership, reservation, revisions, scheduling, template_check,
-    yielding,
+    children, holds, ordinal, overruled, ownership, reservation, revisions, scheduling,
+    template_check, yielding,
 };
 use crate::model::{Kind, Lws, Target};
 use crate::plan::{Intent, Plan, PlanError, Precondition, Reason, Step};
@@ -31,22 +32,35 @@ use crate::status::progress::time_left;
 /// Returns the writes that move a LeaderWorkerSet one step towards its spec.
 pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
     let lws = &*snapshot.lws;
+    let mut builder = LwsPlanBuilder::new(&lws.meta);
+    // Holds come first, so that nothing below can keep a node reserved or a leader gated.
+    let hold_verdicts = holds::review::review(snapshot, now);
+    holds::writes::emit(snapshot, &hold_verdicts, &mut builder, now);
+
     // Whether the pods are deleted or orphaned is up to the garbage collector, unless a finalizer
     // stalls it. Once the leaders are deleted, the group controller applies `podTerminationPolicy`.
     if lws.meta.is_terminating() {
-        let steps = ownership::stop_held_child(snapshot).into_iter().collect();
-        return LwsPlan::without_status(Plan {
-            steps,
-            ..Plan::default()
-        });
+        if let Some(step) = ownership::stop_held_child(snapshot) {
+            builder.push(step);
+        }
+        return LwsPlan::without_status(builder.finish());
     }
     if lws.unsupported.is_undecodable() {
-        return LwsPlan::without_status(report_undecodable(lws, now));
+        builder.append(report_undecodable(lws, now));
+        return LwsPlan::without_status(builder.finish());
     }
     let context = match LwsContext::new(snapshot) {
         Ok(context) => context,
-        Err(blocked) => return LwsPlan::without_status(wait(blocked)),
+        Err(blocked) => {
+            builder.append(wait(blocked));
+            return LwsPlan::without_status(builder.finish());
+        }
     };
+    holds::start::after_deletion(&context, &mut builder, now);
+    let quota_check = QuotaCheck::decide(snapshot, &hold_verdicts, now);
+    if let Some(check) = &quota_check {
+        builder.push(check.dry_run(lws));
+    }
 
     // Decide the next rollout step, and whether the template of the spec may be used.
     let rollout = LeaderRollout::decide(&context, now);
@@ -58,8 +72,7 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
     let verdict = template_check::assess(rejection.as_ref(), reverted.as_ref());
     let reservation = reservation::assess(snapshot, now);
 
-    let mut builder = LwsPlanBuilder::new(&lws.meta);
-    // This comes first, because a retry changes the StatefulSets that it confirms.
+    // This precedes the rollout, because a retry changes the StatefulSets that it confirms.
     reservation.emit(&mut builder);
     let emitted = match verdict {
         TemplateVerdict::FollowSpec | TemplateVerdict::Retry => {
@@ -98,6 +111,7 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
         scheduling: emitted.scheduling,
         reservation: reservation.update(),
         yields: yielding.status,
+        quota_check,
     };
     LwsPlan {
         plan: builder.finish(),

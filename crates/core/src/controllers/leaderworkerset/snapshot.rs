@@ -3,6 +3,7 @@
 mod availability;
 pub(super) mod capacity;
 pub(super) mod contention;
+pub(super) mod holds;
 mod node_loss;
 pub(super) mod retention;
 
@@ -15,6 +16,7 @@ use lws_api::leaderworkerset::GroupIdentity;
 use self::availability::Availability;
 use self::capacity::CapacitySnapshot;
 use self::contention::Contention;
+use self::holds::HoldSnapshot;
 use self::node_loss::NodeLoss;
 use self::retention::Retention;
 use super::leader_workload::{Applied, LeaderWorkload, TemplateHashes};
@@ -84,6 +86,8 @@ pub struct LwsSnapshot {
     pub create_failure: Option<CreateFailure>,
     /// The gang scheduling provider and its objects, if `spec.scheduling` is set.
     pub gangs: GangSnapshot,
+    /// The state of `capacityPolicy.holdNodesSeconds`.
+    pub holds: HoldSnapshot,
 }
 
 impl LwsSnapshot {
@@ -137,6 +141,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<LwsSnapshot> {
         orphans: LwsOrphans::observe(key, cache),
         availability: Availability::observe(&lws, &leaders, cache),
         contention: Contention::observe(&lws, cache),
+        holds: HoldSnapshot::observe(&lws, &leaders, cache),
         leaders,
         stateful_sets,
         revisions: cache.revisions_of(key).cloned().collect(),

@@ -7,6 +7,7 @@ use jiff::Timestamp;
 use lws_api::names::label;
 
 use super::baseline::{apply_baseline, baseline, restored_groups};
+use super::departures::HashDepartures;
 use super::min_ready;
 use super::replacement::{GateDecision, ReplacementInput, decide};
 use super::restart_counts::{inherit, prune};
@@ -17,6 +18,7 @@ use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::controllers::leaderworkerset::create_retry::CreateRetry;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::leaderworkerset::stored_template::TemplateWrite;
+use crate::controllers::node_hold::POLL_INTERVAL;
 use crate::model::state::yields;
 use crate::model::{Kind, Pod, PodGroupRef, state};
 use crate::plan::batch::{BATCH_SIZE, NEXT_BATCH_DELAY};
@@ -77,8 +79,10 @@ impl<'a> HashRollout<'a> {
             .map(|it| it.group.as_str())
             .collect();
         let mut admitted = Vec::new();
-        for (leader, decision) in decide(&self.replacement_input(context, &yielded)) {
+        let is_delayed = |leader: &Pod| context.snapshot.holds.holds.delays(leader, now);
+        for (leader, decision) in decide(&self.replacement_input(context, &yielded), is_delayed) {
             match decision {
+                GateDecision::Admit if is_delayed(leader) => builder.requeue_after(POLL_INTERVAL),
                 GateDecision::Admit if admitted.len() >= BATCH_SIZE => {
                     builder.requeue_after(NEXT_BATCH_DELAY);
                 }
@@ -119,7 +123,9 @@ impl<'a> HashRollout<'a> {
             Some(_) => &self.unconfirmed,
             None => &[],
         };
-        min_ready::apply(&mut desired, context.snapshot, unconfirmed, now);
+        let departures = HashDepartures::decide(context, self.baseline.and(Some(self.floor)), now);
+        let delay = departures.delay_seconds;
+        min_ready::apply(&mut desired, context.snapshot, unconfirmed, delay, now);
         let deployment = context.snapshot.deployment.as_ref();
         let scales_down =
             deployment.is_some_and(|stored| context.lws.spec.replicas() < stored.replicas);
@@ -130,6 +136,7 @@ impl<'a> HashRollout<'a> {
         }
         let template = TemplateWrite::decide(context, &desired, now);
         let verdict = children::assess_workload(context, desired, template, now);
+        departures.emit(context, verdict.needs_write(), builder, now);
         let workload =
             children::write_workload(context, builder, verdict, Vec::new(), removes_groups);
         children::ensure_service(context, builder);

@@ -62,6 +62,7 @@ pub(crate) fn without_children(lws: Lws) -> LwsSnapshot {
         failures: Vec::new(),
         create_failure: None,
         gangs: Default::default(),
+        holds: Default::default(),
     }
 }
 

@@ -34,7 +34,7 @@ fn decide_by_name(
         policy,
         yielded: &[],
     };
-    let mut decisions: Vec<_> = decide(&input)
+    let mut decisions: Vec<_> = decide(&input, |_| false)
         .into_iter()
         .map(|(leader, decision)| (leader.key().name.to_string(), decision))
         .collect();
@@ -144,7 +144,7 @@ fn leader_removed_from_its_replica_set_is_replaced() {
             policy: PostTermination,
             yielded: &[],
         };
-        decide(&input)[0].1
+        decide(&input, |_| false)[0].1
     };
     assert_eq!(decision(detached.shared()), GateDecision::Admit);
     assert_eq!(decision(admitted("c")), GateDecision::Hold);
@@ -177,7 +177,10 @@ fn each_yielded_group_holds_back_one_leader() {
             policy,
             yielded: &["yielded"],
         };
-        let decisions: Vec<_> = decide(&input).into_iter().map(|(_, it)| it).collect();
+        let decisions: Vec<_> = decide(&input, |_| false)
+            .into_iter()
+            .map(|(_, it)| it)
+            .collect();
         assert_eq!(decisions, expected, "{policy:?} {yielded_leader:?}");
     }
 }
@@ -206,7 +209,7 @@ fn failed_old_group_is_replaced_while_the_rollout_is_stuck() {
             yielded: &[],
         };
         assert_eq!(
-            decide(&input)[0].1,
+            decide(&input, |_| false)[0].1,
             decision,
             "new group ready: {is_new_ready}"
         );

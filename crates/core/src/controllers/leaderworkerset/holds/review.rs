@@ -1,0 +1,246 @@
+//! Decides about each hold of a LeaderWorkerSet (LWS): who claims it, and when it ends.
+//!
+//! Only this controller assigns holds, because the reconciles of one LWS are serialized.
+
+use std::sync::Arc;
+
+use jiff::{SignedDuration, Timestamp};
+use lws_api::names::label;
+
+use crate::controllers::hash_leaders::age;
+use crate::controllers::leaderworkerset::limits::RolloutLimits;
+use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
+use crate::controllers::leaderworkerset::snapshot::holds::final_replicas;
+use crate::controllers::node_hold::{HeldRank, ObservedHold, is_live};
+use crate::model::Pod;
+
+/// The time within which the predecessor must start to terminate. A hold starts before Kubernetes
+/// acts on a rollout step, and a Deployment can choose another group than expected.
+const START_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
+
+/// The decision about one hold.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum HoldVerdict<'a> {
+    /// The hold waits for its successor, which Kubernetes creates as soon as it can.
+    AwaitSuccessor,
+    /// The hold waits for a successor that a later step of the rollout adds.
+    AwaitRollout,
+    /// This leader claims the hold.
+    Claim(&'a Pod),
+    /// The successor has yet to be scheduled completely.
+    HandOver,
+    End(HoldEnd),
+}
+
+/// The reason why a hold ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum HoldEnd {
+    /// Every pod of the successor that has a held rank is scheduled.
+    Scheduled,
+    /// The policy was removed or no longer applies.
+    Disabled,
+    /// `holdNodesSeconds` has passed.
+    Expired,
+    /// The predecessor keeps running.
+    NotReplaced,
+    /// The successor has failed, and its own hold includes these nodes.
+    Superseded,
+    /// No node is left, or the exclusive domain has lost one.
+    NodesUnusable,
+    /// A pod of the successor is unschedulable in spite of its nomination. It may need the nodes of
+    /// the other placeholders.
+    DoesNotFit,
+    /// No group replaces the predecessor, as after a scale-down.
+    NoSuccessor,
+}
+
+/// Returns the verdict about each hold, oldest first.
+pub(crate) fn review(
+    snapshot: &LwsSnapshot,
+    now: Timestamp,
+) -> Vec<(&ObservedHold, HoldVerdict<'_>)> {
+    let mut verdicts = Vec::new();
+    let mut unclaimed = Vec::new();
+    for hold in &snapshot.holds.holds.list {
+        if let Some(end) = end_of(snapshot, hold, now) {
+            verdicts.push((hold, HoldVerdict::End(end)));
+        } else if hold.successor.is_some() {
+            verdicts.push((hold, HoldVerdict::HandOver));
+        } else {
+            unclaimed.push(hold);
+        }
+    }
+    if unclaimed.is_empty() {
+        return verdicts;
+    }
+    // A hold that needs one particular leader chooses first.
+    unclaimed.sort_by_key(|hold| hold.index.is_none());
+    let mut vacancies = Vacancies::new(snapshot, now);
+    for hold in unclaimed {
+        verdicts.push((hold, vacancies.assign(snapshot, hold, now)));
+    }
+    verdicts
+}
+
+/// Returns why a hold ends, apart from the lack of a successor.
+fn end_of(snapshot: &LwsSnapshot, hold: &ObservedHold, now: Timestamp) -> Option<HoldEnd> {
+    let holds = &snapshot.holds.holds;
+    if holds.period.is_none() {
+        return Some(HoldEnd::Disabled);
+    }
+    if is_scheduled(hold) {
+        return Some(HoldEnd::Scheduled);
+    }
+    if holds.is_expired(hold, now) {
+        return Some(HoldEnd::Expired);
+    }
+    if hold.predecessor().is_some_and(is_live) && now.duration_since(hold.since()) > START_TIMEOUT {
+        return Some(HoldEnd::NotReplaced);
+    }
+    if hold.successor.is_none()
+        && let Some(claim) = &hold.record.successor
+        && snapshot.lws.status.node_holds.contains_key(&claim.uid)
+    {
+        return Some(HoldEnd::Superseded);
+    }
+    let is_exclusive = snapshot.lws.spec.placement_policy.is_some();
+    let has_lost_node = |rank: &HeldRank| !rank.node.is_empty() && !rank.is_usable;
+    if !hold.ranks.iter().any(|rank| rank.is_usable)
+        || (is_exclusive && hold.ranks.iter().any(has_lost_node))
+    {
+        return Some(HoldEnd::NodesUnusable);
+    }
+    let does_not_fit = |rank: &HeldRank| {
+        let Some(pod) = &rank.successor else {
+            return false;
+        };
+        // A pod that does not wait for its predecessor is unschedulable until its handover, and
+        // keeps that condition until the scheduler tries again.
+        let has_had_its_turn = holds.waits
+            || (hold.is_vacated(now)
+                && rank.placeholder.is_none()
+                && pod.nominated_node != rank.node);
+        pod.is_unschedulable() && has_had_its_turn
+    };
+    if hold.ranks.iter().any(does_not_fit) {
+        return Some(HoldEnd::DoesNotFit);
+    }
+    None
+}
+
+fn is_scheduled(hold: &ObservedHold) -> bool {
+    let Some(leader) = &hold.successor else {
+        return false;
+    };
+    (0..leader.group_size().unwrap_or(1))
+        .zip(&hold.ranks)
+        .all(|(_, rank)| {
+            rank.successor
+                .as_ref()
+                .is_some_and(|pod| !pod.node.is_empty())
+        })
+}
+
+/// The groups that an LWS has yet to start, and that have no hold.
+struct Vacancies<'a> {
+    /// The gated leaders, oldest first, which is the order in which they are admitted.
+    leaders: Vec<&'a Pod>,
+    /// The number of leaders that are missing from `spec.replicas`.
+    missing: usize,
+    /// The number of further leaders that a rollout can add: up to the final size of the role in a
+    /// DisaggregatedSet, and otherwise up to `maxSurge`.
+    planned: usize,
+}
+
+impl<'a> Vacancies<'a> {
+    fn new(snapshot: &'a LwsSnapshot, now: Timestamp) -> Self {
+        let lws = &*snapshot.lws;
+        let has_hold = |leader: &Pod| lws.status.node_holds.contains_key(leader.meta.uid.as_str());
+        let mut staying: Vec<&Pod> = snapshot
+            .leaders
+            .iter()
+            .map(Arc::as_ref)
+            .filter(|leader| leader.is_exhausted() || (is_live(leader) && !has_hold(leader)))
+            .collect();
+        staying.sort_by_cached_key(|leader| age(leader));
+        let replicas = usize::try_from(lws.spec.replicas()).unwrap_or_default();
+        let revision = |leader: &Pod| leader.meta.label(label::REVISION).to_owned();
+        let first = snapshot.leaders.first().map(|leader| revision(leader));
+        let is_rolling = snapshot
+            .leaders
+            .iter()
+            .any(|leader| Some(revision(leader)) != first);
+        let most = match RolloutLimits::from_spec(&lws.spec) {
+            Ok(limits) if is_rolling => usize::try_from(limits.max_replicas()).unwrap_or(replicas),
+            _ => final_replicas(lws),
+        };
+        let missing = replicas.saturating_sub(staying.len());
+        let planned = most.saturating_sub(replicas.max(staying.len()));
+        staying.retain(|leader| {
+            leader.is_gated()
+                && is_live(leader)
+                && !leader.has_foreign_gate()
+                && snapshot.holds.holds.claimed_by(leader, now).is_none()
+        });
+        Self {
+            leaders: staying,
+            missing,
+            planned,
+        }
+    }
+
+    /// Gives an unclaimed hold the best vacancy that is left.
+    fn assign(
+        &mut self,
+        snapshot: &LwsSnapshot,
+        hold: &ObservedHold,
+        now: Timestamp,
+    ) -> HoldVerdict<'a> {
+        if let Some(leader) = self.take_leader(hold) {
+            return HoldVerdict::Claim(leader);
+        }
+        if let Some(index) = hold.index {
+            let is_taken = snapshot.leaders.iter().any(|leader| {
+                leader.meta.group_index() == Some(index)
+                    && leader.meta.uid.as_str() != hold.id
+                    && (is_live(leader) || leader.is_exhausted())
+            });
+            if is_taken || i64::from(index) >= i64::from(snapshot.lws.spec.replicas()) {
+                return HoldVerdict::End(HoldEnd::NoSuccessor);
+            }
+            self.missing = self.missing.saturating_sub(1);
+            return HoldVerdict::AwaitSuccessor;
+        }
+        if self.missing > 0 {
+            self.missing -= 1;
+            return HoldVerdict::AwaitSuccessor;
+        }
+        // The next step of a rollout may wait for the very pod that needs these nodes.
+        let is_needed = snapshot.holds.has_unschedulable_pod && hold.is_vacated(now);
+        // An old revision of a DisaggregatedSet never grows again.
+        let is_drained = hold.record.source.is_none() && snapshot.lws.meta.ds_key().is_some();
+        if self.planned == 0 || is_needed || is_drained {
+            return HoldVerdict::End(HoldEnd::NoSuccessor);
+        }
+        self.planned -= 1;
+        HoldVerdict::AwaitRollout
+    }
+
+    /// Removes the leader that claims `hold`. One that is nominated to the hold's first node has
+    /// precedence, because a manager has stopped between the handover and the record of its claim.
+    fn take_leader(&mut self, hold: &ObservedHold) -> Option<&'a Pod> {
+        let node = &hold.ranks.first()?.node;
+        let (position, _) = self
+            .leaders
+            .iter()
+            .enumerate()
+            .filter(|(_, leader)| hold.is_open_to(leader))
+            .min_by_key(|(_, leader)| {
+                (
+                    leader.nominated_node != *node,
+                    !leader.nominated_node.is_empty(),
+                )
+            })?;
+        Some(self.leaders.remove(position))
+    }
+}

@@ -1,0 +1,223 @@
+//! Starts the holds of groups that a rollout replaces, or whose leader someone else has deleted.
+
+use std::sync::Arc;
+
+use jiff::{SignedDuration, Timestamp};
+use lws_api::leaderworkerset::GroupIdentity;
+use lws_api::names::{ds_label, label};
+
+use crate::controllers::leaderworkerset::builder::LwsPlanBuilder;
+use crate::controllers::leaderworkerset::context::LwsContext;
+use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
+use crate::controllers::leaderworkerset::snapshot::holds::OtherRevision;
+use crate::controllers::node_hold::{Departure, Reservation, has_surge, is_live};
+use crate::controllers::stored_revisions::{by_key, restore};
+use crate::model::{Lws, Pod, state};
+use crate::revision::ds_hash;
+
+/// How far the clock of the API server may be ahead of the manager's.
+const CLOCK_SKEW: SignedDuration = SignedDuration::from_secs(5);
+
+/// Appends the reservations for the groups of `leaders`, which the next write removes.
+pub(crate) fn before_removal(
+    context: &LwsContext<'_>,
+    leaders: &[&Pod],
+    builder: &mut LwsPlanBuilder<'_>,
+    now: Timestamp,
+) {
+    let leaders: Vec<_> = leaders.iter().map(|leader| (*leader, now)).collect();
+    reserve(context, &leaders, builder);
+}
+
+/// Appends the reservations for groups that have started to terminate without a hold. A user may
+/// have deleted the leader, or a Deployment may have chosen another group than expected.
+pub(crate) fn after_deletion(
+    context: &LwsContext<'_>,
+    builder: &mut LwsPlanBuilder<'_>,
+    now: Timestamp,
+) {
+    let snapshot = context.snapshot;
+    let Some(period) = snapshot.holds.holds.period else {
+        return;
+    };
+    let recent = -CLOCK_SKEW..SignedDuration::try_from(period / 2).unwrap_or_default();
+    let mut leaders = Vec::new();
+    for leader in &snapshot.leaders {
+        // The group controller deletes in the foreground, and has decided about the hold itself.
+        if leader.meta.has_finalizer("foregroundDeletion") || is_recorded(snapshot, leader) {
+            continue;
+        }
+        // A hold that has ended must not start again while the group is still terminating.
+        if let Some(deleted) = deletion_time(leader)
+            && recent.contains(&now.duration_since(deleted))
+        {
+            leaders.push((&**leader, deleted));
+        }
+    }
+    reserve(context, &leaders, builder);
+}
+
+/// Returns when a pod was deleted, assuming that it got its usual grace period.
+fn deletion_time(pod: &Pod) -> Option<Timestamp> {
+    let grace_period = SignedDuration::from_secs(pod.grace_period_seconds.into());
+    pod.meta.deletion_timestamp?.checked_sub(grace_period).ok()
+}
+
+/// Returns whether this set or another revision has a hold for the group of `leader`.
+pub(crate) fn is_recorded(snapshot: &LwsSnapshot, leader: &Pod) -> bool {
+    has_hold(&snapshot.lws, leader)
+        || snapshot
+            .holds
+            .other_revisions
+            .iter()
+            .any(|other| has_hold(&other.lws, leader))
+}
+
+fn has_hold(lws: &Lws, leader: &Pod) -> bool {
+    lws.status.node_holds.contains_key(leader.meta.uid.as_str())
+}
+
+/// Appends a reservation for each leader whose group has a successor, starting at the given time.
+fn reserve(
+    context: &LwsContext<'_>,
+    leaders: &[(&Pod, Timestamp)],
+    builder: &mut LwsPlanBuilder<'_>,
+) {
+    let snapshot = context.snapshot;
+    if leaders.is_empty() || snapshot.holds.holds.period.is_none() {
+        return;
+    }
+    let mut own = Holder::own(context, leaders);
+    let mut target = Holder::target_revision(snapshot);
+    for &(leader, since) in leaders {
+        let holder = if own.has_vacancy_for(context, leader) {
+            &mut own
+        } else {
+            match &mut target {
+                Some(target) if target.vacancies > 0 || has_hold(target.lws, leader) => target,
+                _ => continue,
+            }
+        };
+        let Some(members) = whole_group(snapshot, leader) else {
+            continue;
+        };
+        let revision = leader.meta.label(label::REVISION);
+        let Some(Ok(spec)) = by_key(&snapshot.revisions, &snapshot.lws.meta.uid, revision)
+            .map(|revision| restore(&snapshot.lws, revision))
+        else {
+            continue;
+        };
+        let departure = Departure {
+            lws: &snapshot.lws,
+            spec: &spec,
+            leader,
+            members,
+            vacant_nodes: Vec::new(),
+            unusable_nodes: &snapshot.holds.holds.unusable_nodes,
+            since,
+        };
+        let Some(reservation) = Reservation::decide(holder.lws, holder.placeholders, &departure)
+        else {
+            continue;
+        };
+        if !has_hold(holder.lws, leader) {
+            let Some(room) = holder.room.checked_sub(reservation.size()) else {
+                continue;
+            };
+            holder.room = room;
+            holder.vacancies = holder.vacancies.saturating_sub(1);
+        }
+        // The record changes the resourceVersion, so a later check of the spec would fail.
+        builder.require_current_spec();
+        for step in reservation.steps(builder.new_batch()) {
+            builder.push(step);
+        }
+    }
+}
+
+/// Returns the pods of a group if all are scheduled, and no one has evicted or stopped it.
+fn whole_group<'a>(snapshot: &'a LwsSnapshot, leader: &'a Pod) -> Option<Vec<&'a Pod>> {
+    let workers = snapshot.holds.workers.get(&leader.meta.uid)?;
+    let mut members = vec![leader];
+    members.extend(workers.iter().map(Arc::as_ref));
+    let is_whole = u32::try_from(members.len()).ok() == leader.group_size()
+        && members
+            .iter()
+            .all(|pod| !pod.node.is_empty() && !pod.conditions.is_disrupted());
+    if !is_whole || leader.is_exhausted() {
+        return None;
+    }
+    Some(members)
+}
+
+/// A LeaderWorkerSet that can create successors.
+struct Holder<'a> {
+    lws: &'a Lws,
+    placeholders: &'a [Arc<Pod>],
+    /// The number of groups that it has yet to start, and for which it holds no nodes.
+    vacancies: usize,
+    /// See [`Reservation::room`].
+    room: usize,
+}
+
+impl<'a> Holder<'a> {
+    /// Describes the reconciled set as it is once the `leaving` groups are gone.
+    fn own(context: &LwsContext<'a>, leaving: &[(&Pod, Timestamp)]) -> Self {
+        let (snapshot, lws) = (context.snapshot, &*context.snapshot.lws);
+        let holds = &snapshot.holds.holds.list;
+        let is_same = |one: &Pod, other: &Pod| one.meta.uid == other.meta.uid;
+        let is_successor = |leader: &Pod| {
+            let mut successors = holds.iter().filter_map(|hold| hold.successor.as_ref());
+            successors.any(|successor| is_same(successor, leader))
+        };
+        let staying = snapshot.leaders.iter().filter(|leader| {
+            (leader.is_exhausted() || (is_live(leader) && !leader.is_gated()))
+                && !has_hold(lws, leader)
+                && !is_successor(leader)
+                && !leaving.iter().any(|(other, _)| is_same(other, leader))
+        });
+        let replicas = usize::try_from(context.limits.desired_replicas).unwrap_or_default();
+        Self {
+            lws,
+            placeholders: &snapshot.holds.placeholders,
+            vacancies: replicas.saturating_sub(staying.count() + holds.len()),
+            room: Reservation::room(lws),
+        }
+    }
+
+    /// Returns whether the reconciled set itself replaces the group of `leader`.
+    fn has_vacancy_for(&self, context: &LwsContext<'_>, leader: &Pod) -> bool {
+        match self.lws.spec.group_identity() {
+            GroupIdentity::Ordinal => leader
+                .meta
+                .group_index()
+                .is_some_and(|index| index < context.limits.desired_replicas),
+            GroupIdentity::Hash => {
+                // With surge, the replacement of an old group has started elsewhere, or waits for
+                // these nodes already.
+                let is_old = leader.meta.label(label::REVISION) != context.revision.key;
+                has_hold(self.lws, leader)
+                    || (self.vacancies > 0 && !(is_old && has_surge(self.lws)))
+            }
+        }
+    }
+
+    /// Finds the set to which a DisaggregatedSet moves the groups of this one, without surge.
+    fn target_revision(snapshot: &'a LwsSnapshot) -> Option<Self> {
+        let hash = ds_hash::hash(&snapshot.holds.ds.as_ref()?.spec.roles);
+        let is_target = |other: &&OtherRevision| {
+            let meta = &other.lws.meta;
+            state::content_hash(meta).unwrap_or(meta.label(ds_label::REVISION)) == hash
+        };
+        let target = snapshot.holds.other_revisions.iter().find(is_target)?;
+        if has_surge(&target.lws) {
+            return None;
+        }
+        Some(Self {
+            lws: &target.lws,
+            placeholders: &target.placeholders,
+            vacancies: target.vacancies,
+            room: Reservation::room(&target.lws),
+        })
+    }
+}

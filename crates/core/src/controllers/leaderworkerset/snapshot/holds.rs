@@ -1,0 +1,105 @@
+//! What a LeaderWorkerSet (LWS) needs to start, assign and end its
+//! [holds](crate::controllers::node_hold).
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use jiff::Timestamp;
+use lws_api::names::ds_label;
+
+use crate::cache::Cache;
+use crate::controllers::node_hold::{NodeHolds, is_live, other_revisions};
+use crate::model::{Ds, Lws, Pod, Uid, state};
+
+/// The state of `holdNodesSeconds`. It is empty for an LWS that has never used it.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct HoldSnapshot {
+    pub(crate) holds: NodeHolds,
+    /// The placeholders that the LWS controls.
+    pub(crate) placeholders: Vec<Arc<Pod>>,
+    /// The workers of each leader, by its UID.
+    pub(crate) workers: BTreeMap<Uid, Vec<Arc<Pod>>>,
+    /// The creation time of each ReplicaSet.
+    pub(crate) replica_sets: BTreeMap<Uid, Option<Timestamp>>,
+    /// Whether a pod of the LWS, or of its slice of a DisaggregatedSet, is unschedulable. It is only
+    /// observed while there is a hold.
+    pub(crate) has_unschedulable_pod: bool,
+    /// The DisaggregatedSet, if it has `other_revisions` of this role.
+    pub(crate) ds: Option<Arc<Ds>>,
+    pub(crate) other_revisions: Vec<OtherRevision>,
+}
+
+/// The LWS of another revision of the same role, which can get the nodes of this one.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct OtherRevision {
+    pub lws: Arc<Lws>,
+    /// The groups that it has yet to start in this rollout, and for which it holds no nodes.
+    pub vacancies: usize,
+    pub placeholders: Vec<Arc<Pod>>,
+}
+
+impl HoldSnapshot {
+    pub(crate) fn observe(lws: &Lws, leaders: &[Arc<Pod>], cache: &Cache) -> Self {
+        let mut snapshot = Self {
+            holds: NodeHolds::of_set(lws, cache.pods_of(lws.key()), cache),
+            placeholders: cache.placeholders_of(lws).cloned().collect(),
+            ..Self::default()
+        };
+        if snapshot.holds.period.is_none() {
+            return snapshot;
+        }
+        for leader in leaders {
+            let workers = cache.workers_of(cache.group_view(leader));
+            snapshot.workers.insert(leader.meta.uid.clone(), workers);
+        }
+        snapshot.replica_sets = cache
+            .replica_sets_of(lws.key())
+            .map(|rs| (rs.meta.uid.clone(), rs.meta.creation_timestamp))
+            .collect();
+        snapshot.has_unschedulable_pod =
+            !snapshot.holds.list.is_empty() && has_unschedulable_pod(lws, cache);
+        snapshot.other_revisions = other_revisions(lws, cache)
+            .map(|other| OtherRevision {
+                lws: other.clone(),
+                vacancies: vacancies(other, cache),
+                placeholders: cache.placeholders_of(other).cloned().collect(),
+            })
+            .collect();
+        if !snapshot.other_revisions.is_empty()
+            && let Some(key) = lws.meta.ds_key()
+        {
+            snapshot.ds = cache.disaggregated_set(&key).cloned();
+        }
+        snapshot
+    }
+}
+
+/// Returns the number of groups that an LWS has at the end of its DisaggregatedSet's rollout.
+pub(crate) fn final_replicas(lws: &Lws) -> usize {
+    let replicas = u32::try_from(lws.spec.replicas()).unwrap_or_default();
+    let planned = state::initial_replicas(&lws.meta).unwrap_or_default();
+    usize::try_from(replicas.max(planned)).unwrap_or(usize::MAX)
+}
+
+fn vacancies(lws: &Lws, cache: &Cache) -> usize {
+    let holds = &lws.status.node_holds;
+    let has_hold = |leader: &Pod| {
+        let mut claims = holds.values().filter_map(|hold| hold.successor.as_ref());
+        claims.any(|claim| claim.uid == leader.meta.uid.as_str())
+    };
+    let started = cache
+        .leaders_of(lws.key())
+        .filter(|leader| is_live(leader) && !leader.is_gated() && !has_hold(leader));
+    final_replicas(lws).saturating_sub(started.count() + holds.len())
+}
+
+fn has_unschedulable_pod(lws: &Lws, cache: &Cache) -> bool {
+    let is_affected = |set: &Lws| cache.pods_of(set.key()).any(|pod| pod.is_unschedulable());
+    let Some(ds) = lws.meta.ds_key() else {
+        return is_affected(lws);
+    };
+    cache
+        .children_of(&ds)
+        .filter(|child| child.meta.label(ds_label::SLICE) == lws.meta.label(ds_label::SLICE))
+        .any(|child| is_affected(child))
+}

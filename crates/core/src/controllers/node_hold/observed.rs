@@ -1,0 +1,329 @@
+//! The holds of a LeaderWorkerSet, joined with the pods and nodes that they refer to.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use jiff::{SignedDuration, Timestamp};
+use lws_api::leaderworkerset::{GroupIdentity, GroupReplacementPolicy};
+use lws_api::names::{ds_label, label};
+use lws_api::node_hold::NodeHold;
+
+use crate::cache::Cache;
+use crate::model::membership::worker_ordinal_of;
+use crate::model::node_hold::hold_period;
+use crate::model::{IntOrPercent, Lws, Pod, state};
+use crate::resources::placeholder::placeholder_name;
+
+/// The time past its grace period after which a successor no longer waits for a pod.
+const STUCK_AFTER: SignedDuration = SignedDuration::from_secs(30);
+/// The age up to which a new leader waits for an old revision to record the hold that is meant for
+/// it. A DisaggregatedSet scales both revisions at almost the same time.
+const DRAIN_WAIT: SignedDuration = SignedDuration::from_secs(10);
+/// How far the start of a hold may lie in the future, because another manager's clock is ahead.
+const MAX_CLOCK_SKEW: SignedDuration = SignedDuration::from_secs(60);
+
+/// The state of `holdNodesSeconds` for a LeaderWorkerSet or one of its groups.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct NodeHolds {
+    /// See [`hold_period`].
+    pub(crate) period: Option<Duration>,
+    /// The holds, oldest first.
+    pub(crate) list: Vec<ObservedHold>,
+    /// The nodes of the observed pods that must not be held.
+    pub(crate) unusable_nodes: BTreeSet<Box<str>>,
+    /// Whether a successor stays gated until its predecessor has left the nodes.
+    pub(crate) waits: bool,
+    /// Whether an old revision of the role is about to lose a group and record a hold for this set.
+    expects_drain: bool,
+}
+
+/// One entry of `status.nodeHolds`.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct ObservedHold {
+    /// The key of the entry: the UID of the predecessor's leader.
+    pub id: String,
+    pub record: NodeHold,
+    pub ranks: Vec<HeldRank>,
+    /// The leader that has claimed the hold. If it is deleted, the next one can claim it.
+    pub successor: Option<Arc<Pod>>,
+    /// Whether the successor's worker StatefulSet exists, so that its pods are due.
+    pub expects_workers: bool,
+    /// The index that the successor must have, with `groupIdentity: Ordinal`.
+    pub index: Option<u32>,
+}
+
+/// The node of one rank of a hold.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct HeldRank {
+    /// The name of the node, or an empty string.
+    pub node: Box<str>,
+    /// Whether the node is neither missing, lost, cordoned nor avoided.
+    pub is_usable: bool,
+    /// The replaced pod, while it occupies the node.
+    pub predecessor: Option<Arc<Pod>>,
+    pub placeholder: Option<Arc<Pod>>,
+    /// The placeholders of other holds in the namespace whose replaced pods still occupy this node.
+    /// The scheduler counts each of those twice, so the successor may not fit.
+    pub neighbors: Vec<Arc<Pod>>,
+    /// The successor's pod of this rank.
+    pub successor: Option<Arc<Pod>>,
+}
+
+impl NodeHolds {
+    /// Observes all holds of a set, and the nodes of `pods`.
+    pub(crate) fn of_set<'a>(
+        lws: &Lws,
+        pods: impl Iterator<Item = &'a Arc<Pod>>,
+        cache: &Cache,
+    ) -> Self {
+        Self::observe(lws, pods, true, cache, |_, _| true)
+    }
+
+    /// Observes the holds in which the group of `leader` has or can get a part, and the nodes of
+    /// `pods`.
+    pub(crate) fn of_group<'a>(
+        lws: &Lws,
+        leader: &Pod,
+        pods: impl Iterator<Item = &'a Arc<Pod>>,
+        cache: &Cache,
+    ) -> Self {
+        let uid = leader.meta.uid.as_str();
+        // The LeaderWorkerSet controller removes the gates of Hash leaders.
+        let is_waiting = leader.is_gated() && !leader.is_hash();
+        let has_index = |record: &NodeHold| record.group == leader.meta.label(label::GROUP_INDEX);
+        Self::observe(lws, pods, is_waiting, cache, |id, record| {
+            id == uid
+                || record.successor.as_ref().is_some_and(|own| own.uid == uid)
+                || (is_waiting && (record.source.is_some() || has_index(record)))
+        })
+    }
+
+    fn observe<'a>(
+        lws: &Lws,
+        pods: impl Iterator<Item = &'a Arc<Pod>>,
+        has_gated_leader: bool,
+        cache: &Cache,
+        is_relevant: impl Fn(&str, &NodeHold) -> bool,
+    ) -> Self {
+        let mut holds = Self::default();
+        for (id, record) in &lws.status.node_holds {
+            if is_relevant(id, record) {
+                holds.list.push(ObservedHold::new(lws, id, record, cache));
+            }
+        }
+        holds.list.sort_by_key(ObservedHold::since);
+        holds.period = hold_period(lws);
+        if holds.period.is_none() {
+            return holds;
+        }
+        holds.waits = lws.spec.group_replacement_policy() != GroupReplacementPolicy::Immediate;
+        holds.unusable_nodes = pods
+            .filter(|pod| !pod.node.is_empty() && !is_usable(lws, &pod.node, cache))
+            .map(|pod| pod.node.clone())
+            .collect();
+        holds.expects_drain = has_gated_leader
+            && !has_surge(lws)
+            && other_revisions(lws, cache).any(|other| has_surplus(other, cache));
+        holds
+    }
+
+    /// Returns whether a new leader must keep its scheduling gate, because it has yet to claim a
+    /// hold or its nodes are not free.
+    pub(crate) fn delays(&self, leader: &Pod, now: Timestamp) -> bool {
+        if self.period.is_none() || leader.has_foreign_gate() {
+            return false;
+        }
+        if let Some(hold) = self.claimed_by(leader, now) {
+            let awaits_handover = hold
+                .ranks
+                .first()
+                .is_some_and(|rank| rank.placeholder.is_some());
+            return self.waits && (awaits_handover || hold.is_blocked(now));
+        }
+        let is_new = |created| now.duration_since(created) < DRAIN_WAIT;
+        self.active(now).any(|hold| hold.is_open_to(leader))
+            || (self.expects_drain && leader.meta.creation_timestamp.is_some_and(is_new))
+    }
+
+    /// Returns the hold that `leader` has claimed, unless its time is up.
+    pub(crate) fn claimed_by(&self, leader: &Pod, now: Timestamp) -> Option<&ObservedHold> {
+        self.active(now).find(|hold| {
+            let successor = hold.successor.as_ref();
+            successor.is_some_and(|successor| successor.meta.uid == leader.meta.uid)
+        })
+    }
+
+    fn active(&self, now: Timestamp) -> impl Iterator<Item = &ObservedHold> {
+        self.list
+            .iter()
+            .filter(move |hold| !self.is_expired(hold, now))
+    }
+
+    /// Returns whether the time of a hold is up. Without a period, that of every hold is.
+    pub(crate) fn is_expired(&self, hold: &ObservedHold, now: Timestamp) -> bool {
+        let Some(period) = self.period else {
+            return true;
+        };
+        let age = now.duration_since(hold.since());
+        age < -MAX_CLOCK_SKEW || Duration::try_from(age).is_ok_and(|age| age >= period)
+    }
+}
+
+impl ObservedHold {
+    fn new(lws: &Lws, id: &str, record: &NodeHold, cache: &Cache) -> Self {
+        let successor = record.successor.as_ref().and_then(|claim| {
+            cache
+                .pod(&lws.key().sibling(&claim.name))
+                .filter(|leader| leader.meta.uid.as_str() == claim.uid && is_live(leader))
+        });
+        let mut pods = BTreeMap::new();
+        let mut expects_workers = false;
+        if let Some(leader) = successor {
+            let group = cache.group_view(leader);
+            expects_workers = group.worker_sts().is_some();
+            pods.insert(0, leader.clone());
+            for worker in cache.workers_of(group) {
+                if let Some(rank) = worker_ordinal_of(leader, &worker)
+                    && is_live(&worker)
+                {
+                    pods.insert(rank, worker);
+                }
+            }
+        }
+        let is_own = |placeholder: &Pod| {
+            let replaced = state::replaced_pod(&placeholder.meta);
+            record.nodes.iter().any(|node| node.pod_uid == replaced)
+        };
+        let mut ranks = Vec::new();
+        for (rank, node) in (0..).zip(&record.nodes) {
+            let key = lws.key().sibling(&placeholder_name(lws, id, rank));
+            let placeholder = cache.pod(&key).filter(|pod| {
+                pod.meta.is_controlled_by(&lws.meta.uid)
+                    && pod.placeholder_for().is_some()
+                    && !pod.meta.is_terminating()
+            });
+            let neighbors = cache.placeholders_on(&node.name).filter(|other| {
+                let replaced = state::replaced_pod(&other.meta);
+                other.key().namespace == key.namespace
+                    && !other.meta.is_terminating()
+                    && !is_own(other)
+                    && cache.occupant(&node.name, replaced).is_some()
+            });
+            ranks.push(HeldRank {
+                node: node.name.as_str().into(),
+                is_usable: is_usable(lws, &node.name, cache),
+                predecessor: cache.occupant(&node.name, &node.pod_uid).cloned(),
+                placeholder: placeholder.cloned(),
+                neighbors: neighbors.cloned().collect(),
+                successor: pods.remove(&rank),
+            });
+        }
+        let keeps_index =
+            lws.spec.group_identity() == GroupIdentity::Ordinal && record.source.is_none();
+        Self {
+            id: id.to_owned(),
+            record: record.clone(),
+            ranks,
+            successor: successor.cloned(),
+            expects_workers,
+            index: if keeps_index {
+                record.group.parse().ok()
+            } else {
+                None
+            },
+        }
+    }
+
+    /// Returns the start of the hold. One without a start has expired.
+    pub fn since(&self) -> Timestamp {
+        self.record
+            .since
+            .as_ref()
+            .map_or(Timestamp::UNIX_EPOCH, |time| time.0)
+    }
+
+    /// Returns whether the hold is unclaimed, and `leader` could claim it.
+    pub fn is_open_to(&self, leader: &Pod) -> bool {
+        self.successor.is_none()
+            && self
+                .index
+                .is_none_or(|index| leader.meta.group_index() == Some(index))
+    }
+
+    /// Returns the leader of the predecessor, while it occupies its node.
+    pub fn predecessor(&self) -> Option<&Pod> {
+        self.ranks.first()?.predecessor.as_deref()
+    }
+
+    /// Returns whether the predecessor has left all usable nodes, or cannot be waited for. One stuck
+    /// pod is enough for that, because the workers may be deleted only after their leader.
+    pub fn is_vacated(&self, now: Timestamp) -> bool {
+        let is_stuck = |pod: &Arc<Pod>| {
+            let deadline = pod.meta.deletion_timestamp;
+            deadline.is_some_and(|deadline| now.duration_since(deadline) > STUCK_AFTER)
+        };
+        self.ranks
+            .iter()
+            .all(|rank| !rank.is_usable || rank.predecessor.is_none())
+            || self
+                .ranks
+                .iter()
+                .any(|rank| rank.predecessor.as_ref().is_some_and(is_stuck))
+    }
+
+    /// Returns whether the successor may not fit on its nodes yet.
+    pub fn is_blocked(&self, now: Timestamp) -> bool {
+        !self.is_vacated(now) || self.ranks.iter().any(HeldRank::has_neighbors)
+    }
+}
+
+impl HeldRank {
+    /// Returns whether the successor has yet to be placed on a node that has `neighbors`.
+    pub fn has_neighbors(&self) -> bool {
+        let is_placed = self
+            .successor
+            .as_ref()
+            .is_some_and(|pod| !pod.node.is_empty());
+        self.is_usable && !is_placed && !self.neighbors.is_empty()
+    }
+}
+
+fn is_usable(_lws: &Lws, node: &str, cache: &Cache) -> bool {
+    cache.accepts_pods(node)
+}
+
+/// Returns whether a pod runs or is expected to.
+pub(crate) fn is_live(pod: &Pod) -> bool {
+    !pod.meta.is_terminating() && !pod.is_terminal()
+}
+
+/// Returns whether a rollout of the set may add groups before it removes any.
+pub(crate) fn has_surge(lws: &Lws) -> bool {
+    !IntOrPercent::parse(&lws.spec.max_surge()).is_some_and(IntOrPercent::is_zero)
+}
+
+/// Returns the LeaderWorkerSets of the other revisions of the same DisaggregatedSet, slice and role.
+pub(crate) fn other_revisions<'a>(
+    lws: &'a Lws,
+    cache: &'a Cache,
+) -> impl Iterator<Item = &'a Arc<Lws>> {
+    let is_same = move |other: &Lws, key| other.meta.label(key) == lws.meta.label(key);
+    lws.meta
+        .ds_key()
+        .into_iter()
+        .flat_map(move |ds| cache.children_of(&ds))
+        .filter(move |other| {
+            other.meta.uid != lws.meta.uid
+                && other.meta.controller_ref.is_some()
+                && other.meta.controller_ref == lws.meta.controller_ref
+                && is_same(other, ds_label::SLICE)
+                && is_same(other, ds_label::ROLE)
+        })
+}
+
+/// Returns whether a set has been scaled down, and the groups that it loses are not deleted yet.
+fn has_surplus(lws: &Lws, cache: &Cache) -> bool {
+    let live = cache.leaders_of(lws.key()).filter(|leader| is_live(leader));
+    live.count() > usize::try_from(lws.spec.replicas()).unwrap_or_default()
+}
