@@ -17,6 +17,7 @@ mod decisions;
 pub mod ds;
 pub(crate) mod failure_policy;
 pub mod gang;
+pub mod holds;
 pub(crate) mod objects;
 mod status;
 pub(crate) mod updated;
@@ -116,6 +117,8 @@ pub enum Invariant {
     SliceIsolation,
     /// The `initial-replicas` annotation of an old revision never changes.
     InitialReplicas,
+    /// Only a set with `holdNodesSeconds` gets placeholders, and none outlives its hold.
+    PlaceholderLifetime,
     /// When a rollout or scale-down removes a group, the workers outlive their leader.
     LeaderStopsFirst,
 }

@@ -87,6 +87,8 @@ pub enum Mutant {
     NeverYields,
     /// Trusts the cache that a group that yields is still partial.
     YieldsWithoutChecks,
+    /// Never deletes a placeholder that no successor takes over.
+    KeepsPlaceholders,
     /// Creates workers without a PodGroup reference.
     WorkersLeaveGang,
     /// Uses the basic scheduling policy instead of the gang policy.
@@ -299,6 +301,7 @@ fn drops(mutant: Mutant, step: &Step) -> bool {
         | (NeverRecreates, Reason::GroupFailed)
         | (SkipsCountInheritance, Reason::CountInherited)
         | (NeverYields, Reason::GroupYields)
+        | (KeepsPlaceholders, Reason::NodeReleased)
         | (KeepsPodGroups, Reason::PodGroupObsolete) => true,
         (SkipsRestartCount, Reason::GroupFailed) | (YieldsWithoutChecks, Reason::GroupYields) => {
             is_patch

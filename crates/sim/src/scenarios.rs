@@ -37,6 +37,7 @@ mod failure_policy;
 mod gang;
 mod generators;
 mod hash;
+mod holds;
 mod managers;
 mod min_ready;
 mod node_loss;
@@ -92,6 +93,7 @@ pub fn suite(name: &str) -> Vec<Scenario> {
         "write_back" => write_back::scenarios(),
         "other_writers" => other_writers::scenarios(),
         "yields" => yields::scenarios(),
+        "holds" => holds::scenarios(),
         "crashes" => crashes::scenarios(),
         "more_crashes" => crashes::more_scenarios(),
         _ => panic!("unknown suite {name:?}"),

@@ -22,7 +22,7 @@ use std::time::Duration;
 
 pub use self::observed::NodeHolds;
 pub(super) use self::observed::{HeldRank, ObservedHold, has_surge, is_live, other_revisions};
-pub(super) use self::reserve::{Departure, Reservation};
+pub(super) use self::reserve::{Departure, NewHold};
 
 /// The interval at which a hold is checked again. It depends on the time, on nodes and on the pods
 /// of other sets, and lasts only while a group is replaced.

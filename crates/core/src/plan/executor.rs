@@ -382,7 +382,10 @@ impl Executor {
                 self.expect_deletion(target, &precondition.uid);
                 return self.advance();
             }
-            // The existing object may be anyone's, so it does not get the status.
+            (Intent::Create { .. }, ErrorKind::AlreadyExists) if self.state == State::Sent => {
+                self.state = State::ReadingExisting;
+                return;
+            }
             (_, ErrorKind::AlreadyExists) => return self.advance(),
             (_, ErrorKind::NotFound | ErrorKind::Conflict | ErrorKind::NamespaceTerminating) => {
                 return self.apply_error_policy(step);
@@ -450,6 +453,14 @@ impl Executor {
         let meta = metadata(&object);
         let ownership = classify(&meta, controller);
         match (on_already_exists, ownership) {
+            // An earlier create was interrupted. The existing object may have been edited since, so
+            // it does not get the status. The next plan sees it in the cache, and can replace it.
+            (_, Ownership::Owned) if !meta.is_terminating() && lacks_status(&object, body) => {
+                self.stop_on_conflict()
+            }
+            (_, Ownership::Leftover | Ownership::Foreign) if step.on_error.is_tolerant() => {
+                self.advance()
+            }
             (OnAlreadyExists::AcceptIfSameData { .. }, Ownership::Owned)
                 if object.get("data") == body.get("data") =>
             {
@@ -594,6 +605,13 @@ impl Executor {
         self.outcome.stopped = true;
         self.position = self.steps.len();
     }
+}
+
+/// Returns whether a field in the status of `manifest` is missing from `object`.
+fn lacks_status(object: &Value, manifest: &Value) -> bool {
+    let fields = manifest.get("status").and_then(Value::as_object);
+    let stored = object.get("status").unwrap_or(&Value::Null);
+    fields.is_some_and(|fields| fields.keys().any(|name| stored.get(name).is_none()))
 }
 
 fn already_exists(message: String) -> Failure {

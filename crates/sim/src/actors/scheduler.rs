@@ -109,6 +109,9 @@ impl Reservations {
 
 /// Returns the possible next steps in a cluster without gangs. Any pod may be next, and may get any
 /// of the nodes that it prefers most.
+///
+/// A pod gets its nominated node if it fits there. Until it is bound, it counts against that node
+/// for other pods of equal or lower priority, even while it is gated.
 pub fn next_without_gangs(store: &Store) -> Vec<Operation> {
     let reservations = Reservations::default();
     let nodes = nodes(store, &reservations);
@@ -119,8 +122,15 @@ pub fn next_without_gangs(store: &Store) -> Vec<Operation> {
         }
         let scored: Vec<(i64, &str)> = nodes
             .iter()
-            .filter(|node| node.free > 0 && placement::fits(store, key, node.name))
-            .map(|node| (placement::preference(pod, node.object), node.name))
+            .filter(|node| node.free > nominations_against(store, pod, node.name))
+            .filter(|node| placement::fits(store, key, node.name))
+            .map(|node| {
+                if nominated_node(pod) == Some(node.name) {
+                    (i64::MAX, node.name)
+                } else {
+                    (placement::preference(pod, node.object), node.name)
+                }
+            })
             .collect();
         let Some(best) = scored.iter().map(|(score, _)| *score).max() else {
             if !is_unschedulable(pod) {
@@ -135,12 +145,32 @@ pub fn next_without_gangs(store: &Store) -> Vec<Operation> {
     operations
 }
 
+/// Returns the node that an unbound pod is nominated to.
+pub fn nominated_node(pod: &Value) -> Option<&str> {
+    match node_name(pod) {
+        Some(_) => None,
+        None => pod["status"]["nominatedNodeName"].as_str(),
+    }
+}
+
+/// Counts the other pods for which `pod` must leave room on a node.
+fn nominations_against(store: &Store, pod: &Value, node: &str) -> i64 {
+    let priority = |pod: &Value| number(pod, "/spec/priority");
+    let others = store.list(Kind::Pod).filter(|(_, other)| {
+        nominated_node(other) == Some(node)
+            && uid(other) != uid(pod)
+            && priority(other) >= priority(pod)
+    });
+    i64::try_from(others.count()).unwrap_or(i64::MAX)
+}
+
 fn is_unschedulable(pod: &Value) -> bool {
     let mut conditions = pod["status"]["conditions"].as_array().into_iter().flatten();
     conditions.any(|condition| condition["reason"] == "Unschedulable")
 }
 
-/// Returns the status patch that sets `PodScheduled` and keeps the other conditions of a pod.
+/// Returns the status patch that sets `PodScheduled` and keeps the other conditions of a pod. Every
+/// attempt to place a pod ends its nomination.
 pub fn scheduled_status(pod: &Value, now: Timestamp) -> Value {
     let mut scheduled =
         json!({"type": "PodScheduled", "status": "True", "lastTransitionTime": now.to_string()});
@@ -151,7 +181,8 @@ pub fn scheduled_status(pod: &Value, now: Timestamp) -> Value {
     }
     let stored = pod["status"]["conditions"].as_array().into_iter().flatten();
     let others = stored.filter(|condition| condition["type"] != "PodScheduled");
-    json!({"status": {"conditions": Vec::from_iter(others.chain([&scheduled]))}})
+    let conditions = Vec::from_iter(others.chain([&scheduled]));
+    json!({"status": {"conditions": conditions, "nominatedNodeName": null}})
 }
 
 /// Returns the possible next steps in a cluster with gang scheduling.

@@ -12,7 +12,7 @@ use crate::invariants::objects::{controller_uid, lws_of};
 use crate::invariants::{
     Invariant, Violation, WriteContext, check_commit, check_converged, check_deletions,
 };
-use crate::invariants::{capacity, ds, failure_policy, gang};
+use crate::invariants::{capacity, ds, failure_policy, gang, holds};
 use crate::replica::ManagerState;
 
 impl World {
@@ -25,6 +25,11 @@ impl World {
                 self.last_write = self.now;
             }
             if self.setup.standalone {
+                continue;
+            }
+            // A placeholder is in no group, so the invariants of groups do not apply to it.
+            if holds::is_placeholder(&commit.object) {
+                holds::check_commit(&self.store, &commit, self.setup.fault_steps == 0)?;
                 continue;
             }
             capacity::check_commit(&self.store, &commit, context)?;
@@ -65,6 +70,7 @@ impl World {
         if let Some((key, _)) = namespaces.find(|(_, namespace)| is_terminating(namespace)) {
             return Invariant::DeletionCompletes.fail(format!("{key} is still terminating"));
         }
+        holds::check_converged(&self.store)?;
         let lacks_room = self.setup.node_capacity.is_some() && capacity::lacks_room(&self.store);
         if self.setup.node_capacity.is_some() {
             capacity::check_converged(&self.store)?;

@@ -29,7 +29,7 @@ mod suites {
     suite_tests! {
         ordinal, hash, disruption, failure_policy, gang, managers, node_loss, ds, ds_safe_rollouts,
         ds_steps, rollouts, min_ready, budgets, full_cluster, ownership, other_writers, write_back,
-        yields, crashes
+        yields, holds, crashes
     }
 
     #[test]

@@ -49,6 +49,7 @@ const DETECTIONS: &[(Mutant, Invariant, &str)] = &[
     (SkipsLastGroup, RolloutCompletes, "ordinal/rollout"),
     (NeverYields, GroupsThatFitServe, "yields/ordinal_leader_ready"),
     (YieldsWithoutChecks, JustifiedPodDeletion, "yields/ordinal_room_appears_while_the_pod_watch_stalls"),
+    (KeepsPlaceholders, PlaceholderLifetime, "holds/ordinal_time_is_up"),
     (WorkersLeaveGang, GangMembership, "gang/second_group_waits_for_capacity"),
     (IgnoresGangPolicy, SchedulingObjects, "gang/min_count_follows_size"),
     (KeepsPodGroups, PodGroupLifetime, "gang/pod_groups_follow_scaling"),

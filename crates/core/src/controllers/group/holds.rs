@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use super::context::{GroupContext, Timers};
 use super::snapshot::GroupSnapshot;
 use crate::controllers::node_hold::{
-    Departure, HeldRank, POLL_INTERVAL, Reservation, steps as hold_steps,
+    Departure, HeldRank, NewHold, POLL_INTERVAL, steps as hold_steps,
 };
 use crate::model::Pod;
 use crate::model::identity::parse_ordinal;
@@ -22,7 +22,7 @@ pub(super) fn after_failure<'a>(
     group: &'a GroupContext<'_>,
     cause: &'a PodFailureCause,
     now: Timestamp,
-) -> Option<Reservation<'a>> {
+) -> Option<NewHold<'a>> {
     if matches!(cause.kind, PodFailureKind::Disrupted(_))
         || group.members().any(|pod| pod.conditions.is_disrupted())
     {
@@ -40,7 +40,7 @@ pub(super) fn after_failure<'a>(
 pub(super) fn after_node_loss<'a>(
     group: &'a GroupContext<'_>,
     now: Timestamp,
-) -> Option<Reservation<'a>> {
+) -> Option<NewHold<'a>> {
     reserve(group, None, now)
 }
 
@@ -48,7 +48,7 @@ fn reserve<'a>(
     group: &'a GroupContext<'_>,
     deleted: Option<(u32, &'a str)>,
     now: Timestamp,
-) -> Option<Reservation<'a>> {
+) -> Option<NewHold<'a>> {
     let holds = &group.snapshot.holds;
     // Without the revision, the size of the pods is unknown.
     if holds.period.is_none() || group.snapshot.revision.is_none() {
@@ -76,7 +76,7 @@ fn reserve<'a>(
         unusable_nodes: &holds.unusable_nodes,
         since: now,
     };
-    Reservation::decide(group.lws, &existing, &departure)
+    NewHold::decide(group.lws, &existing, &departure)
 }
 
 /// A write that a pod needs whatever the state of its group, even if its LeaderWorkerSet is gone.

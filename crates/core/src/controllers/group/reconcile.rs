@@ -15,7 +15,7 @@ use super::snapshot::GroupSnapshot;
 use super::verdict::{Assessment, GroupVerdict, assess};
 use super::{exhausted, held, holds, node_loss, readiness_gate, recreate, respond, steps};
 use crate::cache::Cache;
-use crate::controllers::node_hold::Reservation;
+use crate::controllers::node_hold::NewHold;
 use crate::model::{Kind, ObjectKey, Uid};
 use crate::plan::ownership::check_owner;
 use crate::plan::{Intervention, Plan, PlanError, Reason};
@@ -130,7 +130,7 @@ fn emit(snapshot: &GroupSnapshot, verdict: GroupVerdict<'_>, now: Timestamp, pla
         GroupVerdict::Respond(group, response) => emit_response(&group, response, now, plan),
         GroupVerdict::Recreate(group, recreation) => {
             if matches!(recreation, Recreation::NodeLost(_)) {
-                emit_reservation(holds::after_node_loss(&group, now), plan);
+                emit_hold(holds::after_node_loss(&group, now), plan);
             }
             plan.steps.extend(recreation.steps(&group));
         }
@@ -146,7 +146,7 @@ fn emit_response(group: &GroupContext<'_>, response: Response, now: Timestamp, p
             if let Some(counts) = counts {
                 plan.steps.push(respond::store_counts(group, &counts));
             }
-            emit_reservation(holds::after_failure(group, &cause, now), plan);
+            emit_hold(holds::after_failure(group, &cause, now), plan);
             let intervention = Intervention::RecreationAfterFailure(cause.kind.clone());
             plan.steps
                 .extend(recreate::after_failure(group, cause, intervention));
@@ -173,9 +173,9 @@ fn emit_response(group: &GroupContext<'_>, response: Response, now: Timestamp, p
     }
 }
 
-fn emit_reservation(reservation: Option<Reservation<'_>>, plan: &mut Plan) {
-    if let Some(reservation) = reservation {
-        plan.steps.extend(reservation.steps(1));
+fn emit_hold(hold: Option<NewHold<'_>>, plan: &mut Plan) {
+    if let Some(hold) = hold {
+        plan.steps.extend(hold.steps(1));
     }
 }
 

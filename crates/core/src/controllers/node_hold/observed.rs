@@ -19,7 +19,7 @@ use crate::resources::placeholder::placeholder_name;
 const STUCK_AFTER: SignedDuration = SignedDuration::from_secs(30);
 /// The age up to which a new leader waits for an old revision to record the hold that is meant for
 /// it. A DisaggregatedSet scales both revisions at almost the same time.
-const DRAIN_WAIT: SignedDuration = SignedDuration::from_secs(10);
+const DRAIN_WAIT: SignedDuration = SignedDuration::from_secs(60);
 /// How far the start of a hold may lie in the future, because another manager's clock is ahead.
 const MAX_CLOCK_SKEW: SignedDuration = SignedDuration::from_secs(60);
 
@@ -36,6 +36,9 @@ pub struct NodeHolds {
     pub(crate) waits: bool,
     /// Whether an old revision of the role is about to lose a group and record a hold for this set.
     expects_drain: bool,
+    /// The creation time of the newest placeholder that belongs to no hold. The pod watch can be
+    /// ahead of that of the LeaderWorkerSets, so the hold may be about to appear.
+    unrecorded_since: Option<Timestamp>,
 }
 
 /// One entry of `status.nodeHolds`.
@@ -119,12 +122,14 @@ impl NodeHolds {
         }
         holds.waits = lws.spec.group_replacement_policy() != GroupReplacementPolicy::Immediate;
         holds.unusable_nodes = pods
-            .filter(|pod| !pod.node.is_empty() && !is_usable(lws, &pod.node, cache))
+            .filter(|pod| !pod.node.is_empty() && !cache.accepts_pods(&pod.node))
             .map(|pod| pod.node.clone())
             .collect();
-        holds.expects_drain = has_gated_leader
-            && !has_surge(lws)
-            && other_revisions(lws, cache).any(|other| has_surplus(other, cache));
+        if has_gated_leader {
+            holds.expects_drain = !has_surge(lws)
+                && other_revisions(lws, cache).any(|other| has_surplus(other, cache));
+            holds.unrecorded_since = newest_unrecorded(lws, cache);
+        }
         holds
     }
 
@@ -143,6 +148,9 @@ impl NodeHolds {
         }
         let is_new = |created| now.duration_since(created) < DRAIN_WAIT;
         self.active(now).any(|hold| hold.is_open_to(leader))
+            || self
+                .unrecorded_since
+                .is_some_and(|since| !self.has_passed(since, now))
             || (self.expects_drain && leader.meta.creation_timestamp.is_some_and(is_new))
     }
 
@@ -162,10 +170,14 @@ impl NodeHolds {
 
     /// Returns whether the time of a hold is up. Without a period, that of every hold is.
     pub(crate) fn is_expired(&self, hold: &ObservedHold, now: Timestamp) -> bool {
+        self.has_passed(hold.since(), now)
+    }
+
+    fn has_passed(&self, since: Timestamp, now: Timestamp) -> bool {
         let Some(period) = self.period else {
             return true;
         };
-        let age = now.duration_since(hold.since());
+        let age = now.duration_since(since);
         age < -MAX_CLOCK_SKEW || Duration::try_from(age).is_ok_and(|age| age >= period)
     }
 }
@@ -212,7 +224,7 @@ impl ObservedHold {
             });
             ranks.push(HeldRank {
                 node: node.name.as_str().into(),
-                is_usable: is_usable(lws, &node.name, cache),
+                is_usable: cache.accepts_pods(&node.name),
                 predecessor: cache.occupant(&node.name, &node.pod_uid).cloned(),
                 placeholder: placeholder.cloned(),
                 neighbors: neighbors.cloned().collect(),
@@ -289,10 +301,6 @@ impl HeldRank {
     }
 }
 
-fn is_usable(_lws: &Lws, node: &str, cache: &Cache) -> bool {
-    cache.accepts_pods(node)
-}
-
 /// Returns whether a pod runs or is expected to.
 pub(crate) fn is_live(pod: &Pod) -> bool {
     !pod.meta.is_terminating() && !pod.is_terminal()
@@ -326,4 +334,14 @@ pub(crate) fn other_revisions<'a>(
 fn has_surplus(lws: &Lws, cache: &Cache) -> bool {
     let live = cache.leaders_of(lws.key()).filter(|leader| is_live(leader));
     live.count() > usize::try_from(lws.spec.replicas()).unwrap_or_default()
+}
+
+fn newest_unrecorded(lws: &Lws, cache: &Cache) -> Option<Timestamp> {
+    let nodes = lws.status.node_holds.values().flat_map(|hold| &hold.nodes);
+    let recorded: BTreeSet<_> = nodes.map(|node| node.pod_uid.as_str()).collect();
+    cache
+        .placeholders_of(lws)
+        .filter(|placeholder| !recorded.contains(state::replaced_pod(&placeholder.meta)))
+        .filter_map(|placeholder| placeholder.meta.creation_timestamp)
+        .max()
 }

@@ -42,7 +42,7 @@ pub(crate) struct Departure<'a> {
 }
 
 /// The writes that start a hold, or complete one that was interrupted.
-pub(crate) struct Reservation<'a> {
+pub(crate) struct NewHold<'a> {
     /// The LeaderWorkerSet that will create the successor.
     holder: &'a Lws,
     leader: &'a Pod,
@@ -58,7 +58,7 @@ struct NewPlaceholder {
     incomplete: Option<Arc<Pod>>,
 }
 
-impl<'a> Reservation<'a> {
+impl<'a> NewHold<'a> {
     /// Decides whether `holder` holds the nodes of a group. `existing` includes the placeholders
     /// that an earlier attempt has created.
     pub fn decide(holder: &'a Lws, existing: &[Arc<Pod>], group: &Departure<'a>) -> Option<Self> {
@@ -181,7 +181,7 @@ impl<'a> Reservation<'a> {
 fn nodes_by_rank(holder: &Lws, group: &Departure<'_>) -> Option<Vec<HeldNode>> {
     let size = usize::try_from(group_size(group.spec)).ok()?;
     let id = group.leader.meta.uid.as_str();
-    if size > Reservation::room(holder) && !holder.status.node_holds.contains_key(id) {
+    if size > NewHold::room(holder) && !holder.status.node_holds.contains_key(id) {
         return None;
     }
     let mut nodes = vec![HeldNode::default(); size];

@@ -29,10 +29,12 @@ pub(super) fn check_lws_plan(
         }
     }
     let deletes_pod = |step: &&Step| {
-        let is_pod = step.intent.target().kind == Kind::Pod;
+        let target = step.intent.target();
+        let mut placeholders = snapshot.holds.all_placeholders();
         // `invariants::commits` verifies that a pod that is deleted as an obsolete orphan is a
         // worker without an owner, and that a displaced group is not ready.
-        is_pod
+        target.kind == Kind::Pod
+            && !placeholders.any(|placeholder| *placeholder.key() == target.key)
             && !matches!(step.reason, Reason::OrphanObsolete | Reason::GroupDisplaced)
             && matches!(step.intent, Intent::Delete { .. })
     };

@@ -43,7 +43,7 @@ impl<'a> HashDepartures<'a> {
     /// `None` without a rollout.
     pub fn decide(context: &LwsContext<'a>, floor: Option<u32>, now: Timestamp) -> Self {
         let snapshot = context.snapshot;
-        if snapshot.holds.holds.period.is_none() {
+        if snapshot.holds.state.period.is_none() {
             return Self::default();
         }
         let count = |groups: u32| usize::try_from(groups).unwrap_or(usize::MAX);

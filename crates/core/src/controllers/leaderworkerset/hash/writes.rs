@@ -79,7 +79,7 @@ impl<'a> HashRollout<'a> {
             .map(|it| it.group.as_str())
             .collect();
         let mut admitted = Vec::new();
-        let is_delayed = |leader: &Pod| context.snapshot.holds.holds.delays(leader, now);
+        let is_delayed = |leader: &Pod| context.snapshot.holds.state.delays(leader, now);
         for (leader, decision) in decide(&self.replacement_input(context, &yielded), is_delayed) {
             match decision {
                 GateDecision::Admit if is_delayed(leader) => builder.requeue_after(POLL_INTERVAL),

@@ -61,7 +61,7 @@ pub(crate) fn review(
 ) -> Vec<(&ObservedHold, HoldVerdict<'_>)> {
     let mut verdicts = Vec::new();
     let mut unclaimed = Vec::new();
-    for hold in &snapshot.holds.holds.list {
+    for hold in &snapshot.holds.state.list {
         if let Some(end) = end_of(snapshot, hold, now) {
             verdicts.push((hold, HoldVerdict::End(end)));
         } else if hold.successor.is_some() {
@@ -84,7 +84,7 @@ pub(crate) fn review(
 
 /// Returns why a hold ends, apart from the lack of a successor.
 fn end_of(snapshot: &LwsSnapshot, hold: &ObservedHold, now: Timestamp) -> Option<HoldEnd> {
-    let holds = &snapshot.holds.holds;
+    let holds = &snapshot.holds.state;
     if holds.period.is_none() {
         return Some(HoldEnd::Disabled);
     }
@@ -180,7 +180,7 @@ impl<'a> Vacancies<'a> {
             leader.is_gated()
                 && is_live(leader)
                 && !leader.has_foreign_gate()
-                && snapshot.holds.holds.claimed_by(leader, now).is_none()
+                && snapshot.holds.state.claimed_by(leader, now).is_none()
         });
         Self {
             leaders: staying,

@@ -10,7 +10,7 @@ use crate::controllers::leaderworkerset::builder::LwsPlanBuilder;
 use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::leaderworkerset::snapshot::holds::OtherRevision;
-use crate::controllers::node_hold::{Departure, Reservation, has_surge, is_live};
+use crate::controllers::node_hold::{Departure, NewHold, has_surge, is_live};
 use crate::controllers::stored_revisions::{by_key, restore};
 use crate::model::{Lws, Pod, state};
 use crate::revision::ds_hash;
@@ -37,7 +37,7 @@ pub(crate) fn after_deletion(
     now: Timestamp,
 ) {
     let snapshot = context.snapshot;
-    let Some(period) = snapshot.holds.holds.period else {
+    let Some(period) = snapshot.holds.state.period else {
         return;
     };
     let recent = -CLOCK_SKEW..SignedDuration::try_from(period / 2).unwrap_or_default();
@@ -84,7 +84,7 @@ fn reserve(
     builder: &mut LwsPlanBuilder<'_>,
 ) {
     let snapshot = context.snapshot;
-    if leaders.is_empty() || snapshot.holds.holds.period.is_none() {
+    if leaders.is_empty() || snapshot.holds.state.period.is_none() {
         return;
     }
     let mut own = Holder::own(context, leaders);
@@ -113,15 +113,14 @@ fn reserve(
             leader,
             members,
             vacant_nodes: Vec::new(),
-            unusable_nodes: &snapshot.holds.holds.unusable_nodes,
+            unusable_nodes: &snapshot.holds.state.unusable_nodes,
             since,
         };
-        let Some(reservation) = Reservation::decide(holder.lws, holder.placeholders, &departure)
-        else {
+        let Some(hold) = NewHold::decide(holder.lws, holder.placeholders, &departure) else {
             continue;
         };
         if !has_hold(holder.lws, leader) {
-            let Some(room) = holder.room.checked_sub(reservation.size()) else {
+            let Some(room) = holder.room.checked_sub(hold.size()) else {
                 continue;
             };
             holder.room = room;
@@ -129,7 +128,7 @@ fn reserve(
         }
         // The record changes the resourceVersion, so a later check of the spec would fail.
         builder.require_current_spec();
-        for step in reservation.steps(builder.new_batch()) {
+        for step in hold.steps(builder.new_batch()) {
             builder.push(step);
         }
     }
@@ -156,7 +155,7 @@ struct Holder<'a> {
     placeholders: &'a [Arc<Pod>],
     /// The number of groups that it has yet to start, and for which it holds no nodes.
     vacancies: usize,
-    /// See [`Reservation::room`].
+    /// See [`NewHold::room`].
     room: usize,
 }
 
@@ -164,7 +163,7 @@ impl<'a> Holder<'a> {
     /// Describes the reconciled set as it is once the `leaving` groups are gone.
     fn own(context: &LwsContext<'a>, leaving: &[(&Pod, Timestamp)]) -> Self {
         let (snapshot, lws) = (context.snapshot, &*context.snapshot.lws);
-        let holds = &snapshot.holds.holds.list;
+        let holds = &snapshot.holds.state.list;
         let is_same = |one: &Pod, other: &Pod| one.meta.uid == other.meta.uid;
         let is_successor = |leader: &Pod| {
             let mut successors = holds.iter().filter_map(|hold| hold.successor.as_ref());
@@ -181,7 +180,7 @@ impl<'a> Holder<'a> {
             lws,
             placeholders: &snapshot.holds.placeholders,
             vacancies: replicas.saturating_sub(staying.count() + holds.len()),
-            room: Reservation::room(lws),
+            room: NewHold::room(lws),
         }
     }
 
@@ -217,7 +216,7 @@ impl<'a> Holder<'a> {
             lws: &target.lws,
             placeholders: &target.placeholders,
             vacancies: target.vacancies,
-            room: Reservation::room(&target.lws),
+            room: NewHold::room(&target.lws),
         })
     }
 }

@@ -1,1 +1,394 @@
+//! The verdicts about a hold of `demo`, which has 2 groups of 2 pods and holds nodes for 600 s.
+//!
+//! At second 0, group 1 has left the nodes `a` and `b`. Each has a placeholder.
 
+use lws_api::names::{annotation, label};
+use serde_json::{Value, json};
+
+use super::review::{HoldEnd, HoldVerdict, review};
+use crate::cache::Cache;
+use crate::controllers::{group, leaderworkerset};
+use crate::model::{Kind, Lws, Pod};
+use crate::plan::{Reason, Step};
+use crate::resources::placeholder::{placeholder, placeholder_name};
+use crate::testing::*;
+
+const ID: &str = "old-leader";
+
+fn holder() -> Builder<Lws> {
+    let nodes = json!([{"name": "a", "podUID": ID}, {"name": "b", "podUID": "old-worker"}]);
+    demo()
+        .size(2)
+        .spec(json!({"capacityPolicy": {"holdNodesSeconds": 600}}))
+        .status(
+            json!({"nodeHolds": {ID: {"group": "1", "since": NOW.to_string(), "nodes": nodes}}}),
+        )
+}
+
+fn with_hold(lws: Builder<Lws>, patch: Value) -> Builder<Lws> {
+    lws.status(json!({"nodeHolds": {ID: patch}}))
+}
+
+fn claimed() -> Builder<Lws> {
+    with_hold(
+        holder(),
+        json!({"successor": {"name": "demo-1", "uid": "demo-1-pod"}}),
+    )
+}
+
+fn successor() -> Builder<Pod> {
+    leader("demo", 1).size(2).hostname("demo-1")
+}
+
+fn predecessor() -> Builder<Pod> {
+    successor().uid(ID).on_node("a")
+}
+
+fn stand_in(rank: u32) -> Builder<Pod> {
+    let lws = default_lws();
+    let (node, replaced) = [("a", ID), ("b", "old-worker")][rank as usize];
+    let template = &lws.spec.leader_worker_template.worker_template;
+    let name = placeholder_name(&lws, ID, rank);
+    Builder::from_json(placeholder(&lws, &name, template, replaced))
+        .uid(&name)
+        .created_at(NOW)
+        .status(json!({"nominatedNodeName": node}))
+}
+
+fn cluster(lws: Builder<Lws>, pods: impl IntoIterator<Item = Builder<Pod>>) -> Cache {
+    let mut cache = Cache::default();
+    cache.put(lws);
+    cache.relist([node("a"), node("b")]);
+    cache.relist([stand_in(0), stand_in(1)].into_iter().chain(pods));
+    cache
+}
+
+fn verdict(cache: &Cache, second: i64) -> String {
+    let snapshot = leaderworkerset::observe(&key("demo"), cache).unwrap();
+    match review(&snapshot, at(second))[0].1 {
+        HoldVerdict::Claim(leader) => format!("Claim({})", leader.key().name),
+        HoldVerdict::End(end) => format!("{end:?}"),
+        other => format!("{other:?}"),
+    }
+}
+
+fn lws_steps(cache: &Cache, second: i64) -> Vec<Step> {
+    let snapshot = leaderworkerset::observe(&key("demo"), cache).unwrap();
+    leaderworkerset::plan(&snapshot, at(second)).plan.steps
+}
+
+fn group_steps(cache: &Cache, name: &str, second: i64) -> Vec<Step> {
+    let snapshot = group::observe(&key(name), cache).unwrap();
+    group::plan(&snapshot, at(second)).plan.steps
+}
+
+/// Describes the writes to pods, without the dry runs of a new template. A placeholder is named by
+/// its rank, as in `hold-0`.
+fn pod_writes(steps: &[Step]) -> Vec<String> {
+    let to_pods = steps
+        .iter()
+        .filter(|step| step.intent.target().kind == Kind::Pod)
+        .filter(|step| step.reason != Reason::TemplateChanged);
+    to_pods
+        .map(|step| {
+            let name = &step.intent.target().key.name;
+            let name = name
+                .get(5..11)
+                .filter(|part| part.starts_with("hold"))
+                .unwrap_or(name);
+            let body = step.body();
+            match (&body["status"], &body["spec"]["schedulingGates"]) {
+                _ if step.reason == Reason::QuotaNeeded => "check quota".to_owned(),
+                _ if body.is_null() => format!("delete {name}"),
+                (Value::Object(status), _) => {
+                    format!("nominate {name} {}", status["nominatedNodeName"])
+                }
+                (_, Value::Array(_)) => format!("ungate {name}"),
+                _ => format!("check {name}"),
+            }
+        })
+        .collect()
+}
+
+fn unschedulable(pod: Builder<Pod>) -> Builder<Pod> {
+    pod.condition(json!({"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}))
+}
+
+#[test]
+#[rustfmt::skip]
+fn hold_is_claimed_or_ends() {
+    let spec = |patch| holder().spec(patch);
+    let hash = || holder().hash_identity();
+    let running = |name: &str| leader("demo", name).hash_identity();
+    let drained = |planned: u32| {
+        let lws = hash().replicas(1).annotation("disaggregatedset.x-k8s.io/initial-replicas", planned);
+        with_hold(lws, json!({"source": "old"}))
+    };
+    let queued = successor().scheduling_gates(&["kueue.x-k8s.io/admission"]);
+    for (name, lws, pods, second, expected) in [
+        ("no leader yet", holder(), vec![], 599, "AwaitSuccessor"),
+        ("time is up", holder(), vec![], 600, "Expired"),
+        ("start in the future", holder(), vec![], -61, "Expired"),
+        ("policy removed", spec(json!({"capacityPolicy": null})), vec![], 0, "Disabled"),
+        ("set deleted", holder().terminating(), vec![], 0, "Disabled"),
+        ("Kueue", holder().label("kueue.x-k8s.io/queue-name", "q"), vec![], 0, "Disabled"),
+        ("scaled down", holder().replicas(1), vec![], 0, "NoSuccessor"),
+        ("gated leader", holder(), vec![successor().gated()], 0, "Claim(demo-1)"),
+        ("other index", holder(), vec![leader("demo", 0).gated()], 0, "AwaitSuccessor"),
+        ("admitted leader", holder(), vec![successor()], 0, "NoSuccessor"),
+        ("foreign gate", holder(), vec![queued], 0, "NoSuccessor"),
+        ("about to be replaced", holder(), vec![predecessor()], 30, "AwaitSuccessor"),
+        ("not replaced", holder(), vec![predecessor()], 31, "NotReplaced"),
+        ("terminating", holder(), vec![predecessor().terminating()], 31, "AwaitSuccessor"),
+        ("no worker yet", claimed(), vec![successor().on_node("a")], 0, "HandOver"),
+        ("smaller successor", claimed(), vec![successor().size(1).on_node("a")], 0, "Scheduled"),
+        ("unschedulable", claimed(), vec![unschedulable(successor())], 0, "DoesNotFit"),
+        ("successor replaced", claimed(), vec![successor().uid("next").gated()], 0, "Claim(demo-1)"),
+        ("any Hash leader", hash(), vec![running("x"), running("y").gated()], 0, "Claim(demo-y)"),
+        ("Hash leader missing", hash(), vec![running("x")], 0, "AwaitSuccessor"),
+        ("Hash scale-down", hash().replicas(1), vec![running("x")], 0, "NoSuccessor"),
+        ("role will grow", drained(2), vec![running("x")], 0, "AwaitRollout"),
+        ("role is complete", drained(1), vec![running("x")], 0, "NoSuccessor"),
+        ("role needs the nodes", drained(2), vec![unschedulable(running("x"))], 0, "NoSuccessor"),
+    ] {
+        assert_eq!(verdict(&cluster(lws, pods), second), expected, "{name}");
+    }
+}
+
+#[test]
+fn unusable_node_is_released_and_ends_an_exclusive_hold() {
+    let exclusive = json!({"placementPolicy": {"type": "ExclusiveTopology", "topology": "rack"}});
+    for unusable in [
+        node("b").spec(json!({"unschedulable": true})),
+        node("b")
+            .spec(json!({"taints": [{"key": "karpenter.sh/disrupted", "effect": "NoSchedule"}]})),
+        node("b").ready_status("Unknown", NOW),
+    ] {
+        let mut cache = cluster(claimed(), [successor().on_node("a")]);
+        cache.delete(stand_in(0));
+        cache.put(unusable);
+        assert_eq!(pod_writes(&lws_steps(&cache, 0)), ["delete hold-1"]);
+        cache.put(claimed().spec(exclusive.clone()));
+        assert_eq!(verdict(&cache, 0), format!("{:?}", HoldEnd::NodesUnusable));
+    }
+}
+
+#[test]
+fn leader_is_nominated_before_its_placeholder_is_deleted_and_its_claim_is_stored() {
+    let steps = lws_steps(&cluster(holder(), [successor().gated()]), 0);
+    assert_eq!(
+        pod_writes(&steps[..2]),
+        [r#"nominate demo-1 "a""#, "delete hold-0"]
+    );
+    assert_eq!(
+        steps[2].body()["status"]["nodeHolds"][ID]["successor"]["uid"],
+        "demo-1-pod"
+    );
+}
+
+#[test]
+fn leader_is_nominated_without_a_placeholder() {
+    let mut cache = cluster(holder(), []);
+    cache.relist([successor().gated()]);
+    assert_eq!(
+        pod_writes(&lws_steps(&cache, 0)),
+        [r#"nominate demo-1 "a""#]
+    );
+}
+
+#[test]
+#[rustfmt::skip]
+fn leader_waits_only_for_its_claim_and_its_nodes() {
+    let old_worker = || pod("old").uid("old-worker").on_node("b").terminating();
+    let neighbor = || stand_in(1).name("other").uid("other").annotation(annotation::REPLACED_POD, "x-pod");
+    let unrecorded = || holder().status(json!({"nodeHolds": null}));
+    let immediate = claimed().spec(json!({"groupReplacementPolicy": "Immediate"}));
+    for (name, lws, others, second, expected) in [
+        ("unclaimed", holder(), vec![], 0, true),
+        ("unclaimed, time is up", holder(), vec![], 600, false),
+        ("record not cached yet", unrecorded(), vec![], 0, true),
+        ("placeholder cannot be deleted", unrecorded(), vec![], 600, false),
+        ("handed over", claimed(), vec![], 0, false),
+        ("old worker", claimed(), vec![old_worker()], 30, true),
+        ("stuck old worker", claimed(), vec![old_worker()], 31, false),
+        ("exited old worker", claimed(), vec![old_worker().phase("Succeeded")], 0, false),
+        ("Immediate", immediate, vec![old_worker()], 0, false),
+        ("policy removed", claimed().spec(json!({"capacityPolicy": null})), vec![old_worker()], 0, false),
+        ("neighbor counts twice", claimed(), vec![neighbor(), pod("x").on_node("b")], 0, true),
+        ("neighbor has left", claimed(), vec![neighbor()], 0, false),
+        ("other namespace", claimed(), vec![neighbor().namespace("o"), pod("x").on_node("b")], 0, false),
+    ] {
+        let mut cache = cluster(lws, others);
+        cache.put(successor().gated());
+        cache.delete(stand_in(0));
+        let holds = leaderworkerset::observe(&key("demo"), &cache).unwrap().holds.state;
+        assert_eq!(holds.delays(&successor().gated().build(), at(second)), expected, "{name}");
+    }
+}
+
+#[test]
+fn neighbor_loses_a_shared_node_unless_it_is_replaced_at_the_same_time() {
+    for (created, expected) in [(10, vec![]), (11, vec!["delete other"])] {
+        let neighbor = stand_in(1)
+            .name("other")
+            .uid("other")
+            .label(label::PLACEHOLDER_FOR, "other")
+            .annotation(annotation::REPLACED_POD, "x-pod")
+            .created_at(at(created));
+        let mut cache = cluster(
+            claimed(),
+            [successor().gated(), neighbor, pod("x").on_node("b")],
+        );
+        cache.delete(stand_in(0));
+        assert_eq!(pod_writes(&lws_steps(&cache, 20)), expected);
+    }
+}
+
+#[test]
+fn gated_worker_is_always_released() {
+    let handover = vec![
+        r#"nominate demo-1-1 "b""#,
+        "delete hold-1",
+        "ungate demo-1-1",
+    ];
+    let gated = || worker("demo", 1, 1).size(2).gated();
+    let with_other_gate = gated().scheduling_gates(&[lws_api::names::REPLACEMENT_GATE, "other"]);
+    let without_policy = claimed().spec(json!({"capacityPolicy": null}));
+    for (name, lws, worker, second, expected) in [
+        ("handover", claimed(), gated(), 0, handover),
+        (
+            "time is up",
+            claimed(),
+            gated(),
+            600,
+            vec!["ungate demo-1-1"],
+        ),
+        (
+            "policy removed",
+            without_policy,
+            gated(),
+            0,
+            vec!["ungate demo-1-1"],
+        ),
+        (
+            "set orphaned",
+            lws("other"),
+            gated(),
+            0,
+            vec!["ungate demo-1-1"],
+        ),
+        (
+            "foreign gate",
+            claimed(),
+            with_other_gate,
+            0,
+            vec!["ungate demo-1-1"],
+        ),
+    ] {
+        let mut cache = cluster(lws, [successor().on_node("a"), worker]);
+        cache.put(worker_sts("demo", 1));
+        let steps = group_steps(&cache, "demo-1", second);
+        assert_eq!(pod_writes(&steps), expected, "{name}");
+        let tolerant = steps.iter().filter(|step| step.on_error.is_tolerant());
+        assert_eq!(
+            tolerant.count(),
+            expected.len() - 1,
+            "{name}: a refusal stops nothing"
+        );
+    }
+}
+
+#[test]
+fn ended_hold_leaves_no_placeholder_or_nomination() {
+    let nominated = successor()
+        .gated()
+        .status(json!({"nominatedNodeName": "a"}));
+    let steps = lws_steps(&cluster(claimed(), [nominated]), 600);
+    assert_eq!(
+        pod_writes(&steps),
+        ["delete hold-0", "nominate demo-1 null", "delete hold-1"]
+    );
+    assert_eq!(
+        steps[3].body(),
+        json!({"status": {"nodeHolds": {ID: null}}})
+    );
+}
+
+#[test]
+fn stale_cache_deletes_no_placeholder() {
+    let unrecorded = cluster(holder().status(json!({"nodeHolds": null})), []);
+    assert_requires_current(
+        Kind::LeaderWorkerSet,
+        &lws_steps(&unrecorded, 0),
+        Reason::NodeReleased,
+    );
+    let steps = lws_steps(&cluster(holder(), [predecessor()]), 31);
+    assert_eq!(
+        pod_writes(&steps),
+        ["check demo-1", "delete hold-0", "delete hold-1"]
+    );
+    assert!(!executed(&steps, &[Kind::Pod]).contains(&Reason::StatusDiffers));
+}
+
+#[test]
+fn pod_that_will_never_run_reserves_nothing() {
+    let name = placeholder_name(&default_lws(), ID, 0);
+    let nominated = || successor().status(json!({"nominatedNodeName": "a"}));
+    for (pod, key, expected) in [
+        (stand_in(0).orphaned(), name.as_str(), "delete hold-0"),
+        (
+            stand_in(0).terminating(),
+            name.as_str(),
+            "nominate hold-0 null",
+        ),
+        (nominated().terminating(), "demo-1", "nominate demo-1 null"),
+        (nominated().gated(), "demo-1", "nominate demo-1 null"),
+    ] {
+        let mut cache = Cache::default();
+        let triggers = cache.put(pod);
+        assert_eq!(triggers.groups, cache.all_keys().groups);
+        assert_eq!(pod_writes(&group_steps(&cache, key, 0)), [expected]);
+    }
+}
+
+#[test]
+fn placeholder_is_in_no_group_whatever_its_earlier_labels() {
+    let mut cache = Cache::default();
+    let empty = cache.all_keys();
+    cache.put(stand_in(0).of_lws("demo"));
+    assert_ne!(cache.all_keys(), empty);
+    cache.put(stand_in(0));
+    assert_eq!(cache.all_keys(), empty);
+    assert_eq!(cache.placeholders_on("a").count(), 1);
+    cache.delete(stand_in(0));
+    assert_eq!(cache.placeholders_on("a").count(), 0);
+}
+
+#[test]
+fn placeholder_has_the_size_and_priority_of_the_pod_and_none_of_its_access() {
+    let resources = json!({"requests": {"cpu": "1"}, "limits": {"nvidia.com/gpu": "8"}});
+    let container = json!({"name": "c", "image": "i", "resources": resources, "env": [{"name": "A"}],
+        "securityContext": {"privileged": true}});
+    let sidecar = merged(container.clone(), json!({"restartPolicy": "Always"}));
+    let template = json!({"metadata": {"labels": {"app": "a"}}, "spec": {
+        "containers": [container], "initContainers": [sidecar], "priorityClassName": "high",
+        "hostNetwork": true, "volumes": [{"name": "v"}],
+    }});
+    let pod = placeholder(
+        &default_lws(),
+        "p",
+        &lws_api::template::PodTemplate::new(template),
+        "u",
+    );
+    assert_eq!(
+        pod["metadata"]["labels"],
+        json!({label::NAME: "", label::PLACEHOLDER_FOR: "demo"})
+    );
+    let spec = &pod["spec"];
+    assert_eq!(spec["containers"][0]["resources"], resources);
+    assert_eq!(spec["initContainers"][0]["restartPolicy"], "Always");
+    assert_eq!(spec["priorityClassName"], "high");
+    for field in ["hostNetwork", "volumes", "env", "privileged"] {
+        assert!(!spec.to_string().contains(field), "{field}");
+    }
+}

@@ -13,7 +13,7 @@ use crate::controllers::node_hold::{HeldRank, ObservedHold, POLL_INTERVAL, steps
 use crate::model::{Kind, Lws, Pod};
 use crate::plan::events::{Action, Event};
 use crate::plan::ownership::check_owner;
-use crate::plan::{OnError, Reason};
+use crate::plan::{Intent, OnError, Reason, Step, Subresource};
 
 /// Groups whose holds start within this time are replaced together, and wait for each other.
 const TOGETHER: SignedDuration = SignedDuration::from_secs(10);
@@ -36,8 +36,11 @@ pub(crate) fn emit(
     let (mut changes, mut events) = (Map::new(), Vec::new());
     for (hold, verdict) in verdicts {
         match *verdict {
+            HoldVerdict::End(HoldEnd::NotReplaced) => cancel(lws, hold, builder),
             HoldVerdict::End(end) => {
-                release(hold, builder);
+                for step in release(hold) {
+                    builder.push(step);
+                }
                 changes.insert(hold.id.clone(), Value::Null);
                 events.push(ended(lws, hold, end));
             }
@@ -134,18 +137,37 @@ fn rank_change<'a>(
     RankChange::HandOver(pod)
 }
 
-/// Removes everything that reserves a node for a hold that ends.
-fn release(hold: &ObservedHold, builder: &mut LwsPlanBuilder<'_>) {
+/// Builds the writes that remove everything that reserves a node for a hold.
+fn release(hold: &ObservedHold) -> Vec<Step> {
+    let mut all = Vec::new();
     for rank in &hold.ranks {
         if let Some(placeholder) = &rank.placeholder {
-            builder.push(steps::delete_placeholder(placeholder, Reason::NodeReleased));
+            all.push(steps::delete_placeholder(placeholder, Reason::NodeReleased));
         }
         if let Some(pod) = &rank.successor
             && !pod.nominated_node.is_empty()
             && pod.nominated_node == rank.node
         {
-            builder.push(steps::clear_nomination(pod));
+            all.push(steps::clear_nomination(pod));
         }
+    }
+    all
+}
+
+/// Ends the hold of a group that keeps running, unless it only seems to in a stale cache.
+fn cancel(lws: &Lws, hold: &ObservedHold, builder: &mut LwsPlanBuilder<'_>) {
+    let Some(leader) = hold.predecessor() else {
+        return;
+    };
+    let check = Intent::assert_unchanged(Kind::Pod, &leader.meta, Subresource::None);
+    let mut all =
+        vec![Step::new(Reason::NodeReleased, check).on_error(OnError::TolerateAndSkipBatch)];
+    all.extend(release(hold));
+    let removal = steps::patch_holds(lws, json!({&hold.id: null}), Reason::StatusDiffers);
+    all.push(removal.event_on_success(ended(lws, hold, HoldEnd::NotReplaced)));
+    let batch = builder.new_batch();
+    for step in all {
+        builder.push(step.in_batch(batch));
     }
 }
 
@@ -153,7 +175,7 @@ fn release(hold: &ObservedHold, builder: &mut LwsPlanBuilder<'_>) {
 fn delete_unrecorded(snapshot: &LwsSnapshot, builder: &mut LwsPlanBuilder<'_>) {
     let recorded: BTreeSet<_> = snapshot
         .holds
-        .holds
+        .state
         .list
         .iter()
         .flat_map(|hold| &hold.ranks)

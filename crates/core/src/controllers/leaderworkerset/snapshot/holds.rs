@@ -14,7 +14,7 @@ use crate::model::{Ds, Lws, Pod, Uid, state};
 /// The state of `holdNodesSeconds`. It is empty for an LWS that has never used it.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct HoldSnapshot {
-    pub(crate) holds: NodeHolds,
+    pub(crate) state: NodeHolds,
     /// The placeholders that the LWS controls.
     pub(crate) placeholders: Vec<Arc<Pod>>,
     /// The workers of each leader, by its UID.
@@ -39,13 +39,20 @@ pub(crate) struct OtherRevision {
 }
 
 impl HoldSnapshot {
+    /// Returns the placeholders of the LWS and of the other revisions of its role.
+    pub fn all_placeholders(&self) -> impl Iterator<Item = &Arc<Pod>> {
+        let others = self.other_revisions.iter();
+        let others = others.flat_map(|other| &other.placeholders);
+        self.placeholders.iter().chain(others)
+    }
+
     pub(crate) fn observe(lws: &Lws, leaders: &[Arc<Pod>], cache: &Cache) -> Self {
         let mut snapshot = Self {
-            holds: NodeHolds::of_set(lws, cache.pods_of(lws.key()), cache),
+            state: NodeHolds::of_set(lws, cache.pods_of(lws.key()), cache),
             placeholders: cache.placeholders_of(lws).cloned().collect(),
             ..Self::default()
         };
-        if snapshot.holds.period.is_none() {
+        if snapshot.state.period.is_none() {
             return snapshot;
         }
         for leader in leaders {
@@ -57,7 +64,7 @@ impl HoldSnapshot {
             .map(|rs| (rs.meta.uid.clone(), rs.meta.creation_timestamp))
             .collect();
         snapshot.has_unschedulable_pod =
-            !snapshot.holds.list.is_empty() && has_unschedulable_pod(lws, cache);
+            !snapshot.state.list.is_empty() && has_unschedulable_pod(lws, cache);
         snapshot.other_revisions = other_revisions(lws, cache)
             .map(|other| OtherRevision {
                 lws: other.clone(),
