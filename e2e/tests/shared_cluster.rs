@@ -39,6 +39,7 @@ mod ds {
 }
 
 mod capacity {
+    mod holds;
     mod yields;
 }
 

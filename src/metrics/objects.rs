@@ -78,6 +78,8 @@ fn export_replicas(register: Registrar<'_>, cache: &Cache, keys: &Keys) -> Resul
         "Groups currently stopped for exceeding maxGroupRestarts",
         OBJECT_LABELS,
     )?;
+    let holds = gauges("node_holds", "Replaced groups whose nodes are held")?;
+    let placeholders = gauges("placeholders", "Pods that reserve a node for a replacement")?;
     for lws in keys.iter().filter_map(|key| cache.lws(key)) {
         let key = lws.key();
         let labels = [&*key.namespace, &*key.name];
@@ -89,6 +91,8 @@ fn export_replicas(register: Registrar<'_>, cache: &Cache, keys: &Keys) -> Resul
             (&available, i64::from(lws.status.available_replicas)),
             (&updated, i64::from(lws.status.updated_replicas)),
             (&exhausted, to_i64(stopped.count())),
+            (&holds, to_i64(lws.status.node_holds.len())),
+            (&placeholders, to_i64(cache.placeholders_of(lws).count())),
         ] {
             family.with_label_values(&labels).set(value);
         }

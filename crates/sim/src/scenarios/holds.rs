@@ -45,7 +45,7 @@ fn replacements(identity: &str) -> Vec<Scenario> {
         ("crash_with_slow_termination", [2, 2, 2], spec(2, 3), 20, crash(0)),
         ("crash_of_a_single_pod", [1, 1, 0], spec(2, 1), 0, crash(0)),
         ("crash_with_leader_ready", [1, 1, 1], spec(1, 3).with(leader_ready), 0, crash(2)),
-        ("crash_with_backoff", [1, 1, 1], spec(1, 3).backoff(3000, 3000), 0, crash(1)),
+        ("crash_with_backoff", [1, 1, 1], spec(1, 3).backoff(200, 200), 0, crash(1)),
         ("crash_with_a_failure_policy", [1, 1, 1], spec(1, 3).with(short_grace), 5, crash(1)),
         ("rollout", [2, 2, 2], spec(3, 2), 0, image("v2")),
         ("rollout_of_single_pods", [1, 1, 1], spec(3, 1), 0, image("v2")),
@@ -106,10 +106,12 @@ fn endings(identity: &str) -> Vec<Scenario> {
             .check(no_placeholder)
             .check(batch_runs)
             .named(&name(identity, "without_policy")),
-        full(spec())
-            .then([DisruptPod(0, 1, PodFault::Event(Event::Evict))])
-            .check(no_placeholder)
-            .named(&name(identity, "eviction")),
+        without_faults(
+            &name(identity, "eviction"),
+            full(spec())
+                .then([DisruptPod(0, 1, PodFault::Event(Event::Evict))])
+                .check(no_placeholder),
+        ),
         full(spec())
             .then([scale(0)])
             .check(no_placeholder)
@@ -200,7 +202,7 @@ fn batch(name: &str, priority: i64) -> UserAction {
 /// Lets the set of `case` fill the nodes, and then adds a pod that waits for one.
 fn contested(capacity: NodeCapacity, case: Case) -> Case {
     case.with(|setup| setup.node_capacity = Some(capacity))
-        .then([Settle, batch(BATCH, 0), Wait(1)])
+        .then([UntilAvailable, batch(BATCH, 0), Wait(1)])
 }
 
 fn without_faults(name: &str, case: Case) -> Scenario {
