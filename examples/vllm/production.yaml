@@ -19,6 +19,8 @@ spec:
     unreadyDeadlineSeconds: 120
     # A force-deleted pod may still be running if its node is only cut off from the control plane.
     nodeLost: {afterSeconds: 30, forceDeleteAfterSeconds: 30}
+  capacityPolicy:
+    holdNodesSeconds: 600                # a replaced group gets its nodes back
   leaderWorkerTemplate:
     size: 2
     restartPolicy: RecreateGroupOnPodRestart     # a failed process blocks all others
@@ -28,6 +30,7 @@ spec:
       spec:
         readinessGates:                  # receive traffic only while the whole group is up
         - conditionType: leaderworkerset.sigs.k8s.io/group-ready
+        priorityClassName: model-serving
         terminationGracePeriodSeconds: 75    # more than preStop plus --shutdown-timeout
         shareProcessNamespace: true      # as PID 1, vLLM would ignore SIGTERM during startup
         containers:
@@ -105,6 +108,7 @@ spec:
           emptyDir: {medium: Memory, sizeLimit: 15Gi}
     workerTemplate:
       spec:
+        priorityClassName: model-serving
         terminationGracePeriodSeconds: 75
         shareProcessNamespace: true
         containers:
@@ -157,3 +161,10 @@ spec:
     role: leader
   ports:
   - {name: http, port: 8080, targetPort: 8080}
+---
+# The groups preempt batch work, which has priority 0 unless it has a class of its own.
+apiVersion: scheduling.k8s.io/v1
+kind: PriorityClass
+metadata:
+  name: model-serving
+value: 1000

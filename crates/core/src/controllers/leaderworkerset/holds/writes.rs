@@ -209,7 +209,7 @@ fn ended(lws: &Lws, hold: &ObservedHold, end: HoldEnd) -> Event {
             .as_ref()
             .is_some_and(|pod| pod.node == rank.node)
     };
-    let reason = match end {
+    let reason: &str = match end {
         HoldEnd::Scheduled => &format!(
             "its replacement is scheduled, with {} pod(s) on the same node",
             hold.ranks.iter().filter(is_back).count()
