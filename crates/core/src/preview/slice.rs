@@ -91,7 +91,8 @@ pub fn from_steady_state(before: &[u64], roles: Vec<RoleState>) -> SliceRollout 
         ],
         shared_children: Vec::new(),
         is_rollback: false,
-        is_at_standstill: false,
+        has_loading_group: false,
+        has_exiting_pod: false,
     }
 }
 

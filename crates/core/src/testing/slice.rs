@@ -127,7 +127,8 @@ pub struct SliceModel {
     /// The old revisions, newest first.
     pub old: Vec<Vec<ReplicaCounts>>,
     pub is_rollback: bool,
-    pub is_at_standstill: bool,
+    pub has_loading_group: bool,
+    pub has_exiting_pod: bool,
     /// The role whose replicas come from a scaler.
     external: Option<usize>,
     has_target: bool,
@@ -148,7 +149,8 @@ impl SliceModel {
             roles: desired.as_ref().iter().map(role).collect(),
             old: Vec::new(),
             is_rollback: false,
-            is_at_standstill: false,
+            has_loading_group: true,
+            has_exiting_pod: false,
             external: None,
             has_target: false,
         }
@@ -220,9 +222,14 @@ impl SliceModel {
         self
     }
 
-    /// Leaves no group that is loading or terminating.
+    /// Leaves no group that is loading.
     pub fn at_standstill(mut self) -> Self {
-        self.is_at_standstill = true;
+        self.has_loading_group = false;
+        self
+    }
+
+    pub fn with_exiting_pod(mut self) -> Self {
+        self.has_exiting_pod = true;
         self
     }
 
@@ -269,7 +276,8 @@ impl SliceModel {
             old: self.old.clone(),
             shared_children: Vec::new(),
             is_rollback: self.is_rollback,
-            is_at_standstill: self.is_at_standstill,
+            has_loading_group: self.has_loading_group,
+            has_exiting_pod: self.has_exiting_pod,
         };
         if let (Some(index), ScaleDownPolicy::Deferred) = (self.external, self.policy) {
             let old_replicas = rollout.old_replicas(index);

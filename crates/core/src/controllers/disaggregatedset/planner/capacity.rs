@@ -11,13 +11,8 @@ use super::{drain, scale_down};
 
 /// Frees capacity for the target, in the way that costs least.
 pub(super) fn make_room(rollout: &SliceRollout, active: usize) -> Option<ReplicaStep> {
-    let is_observed = !rollout
-        .old
-        .iter()
-        .flatten()
-        .any(|old| old.has_unobserved_write());
     let is_starved = rollout.roles.iter().any(|role| role.is_unschedulable);
-    if !rollout.is_at_standstill || !is_starved || !is_observed {
+    if !is_starved || !rollout.is_at_standstill() {
         return None;
     }
     let bounds = in_place(Bounds::new(rollout, Some(active)));

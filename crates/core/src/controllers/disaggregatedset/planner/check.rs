@@ -196,7 +196,7 @@ impl<'a> StepChecker<'a> {
             (StepKind::Fallback, Strictness::Full) => {
                 only_drains && step::frees_capacity(&self.bounds, &self.step.old)
             }
-            (StepKind::MakeRoom, _) => self.rollout.is_at_standstill && !self.grows(),
+            (StepKind::MakeRoom, _) => self.rollout.is_at_standstill() && !self.grows(),
             (StepKind::Bootstrap, _) => !self.drains() && !self.shrinks(),
             (StepKind::GrowOnly, _) => self.bounds.rows.iter().all(|row| row.old_replicas == 0),
         }

@@ -24,12 +24,23 @@ pub struct SliceRollout {
     pub shared_children: Vec<SharedChild>,
     /// The target was created before one of the old revisions, so the user has returned to it.
     pub is_rollback: bool,
-    /// No group of the target is loading and no pod is about to exit, so waiting helps only if the
-    /// cluster grows.
-    pub is_at_standstill: bool,
+    /// A group of the target has all the capacity that it needs, but is not committed yet.
+    pub has_loading_group: bool,
+    /// A pod of any revision is about to exit, and so to free capacity.
+    pub has_exiting_pod: bool,
 }
 
 impl SliceRollout {
+    /// Checks whether waiting helps only if the cluster grows. Until every write has been observed,
+    /// a role may seem to have fewer groups than it has.
+    pub(super) fn is_at_standstill(&self) -> bool {
+        let targets = self.roles.iter().map(|role| &role.target);
+        let mut counts = self.old.iter().flatten().chain(targets);
+        !self.has_loading_group
+            && !self.has_exiting_pod
+            && !counts.any(|counts| counts.has_unobserved_write())
+    }
+
     /// Returns the committed groups of the target that [serve](ReplicaCounts::serving).
     pub(crate) fn target_serving(&self) -> Vec<u64> {
         self.target_serving_of(|counts| counts.committed)

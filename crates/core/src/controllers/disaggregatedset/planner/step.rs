@@ -115,12 +115,26 @@ pub(super) fn bootstrap(rollout: &SliceRollout, active: usize) -> Option<Replica
 /// a [`bootstrap`] step adds. The floors are recomputed from the spec for every step, so repeated
 /// fallbacks do not lower them further while the slice serves.
 pub(super) fn fallback(rollout: &SliceRollout, active: usize) -> Option<ReplicaStep> {
-    let bounds = fallback_bounds(Bounds::new(rollout, Some(active)));
-    let old = drain::next_replicas(rollout, &bounds);
-    if !frees_capacity(&bounds, &old) {
+    if rollout.has_exiting_pod {
+        // The room that it frees may be enough.
         return None;
     }
-    drain_active(&bounds, StepKind::Fallback, active, old)
+    let strict = Bounds::new(rollout, Some(active));
+    let relaxed = fallback_bounds(strict.clone());
+    // The roles that are not stuck keep their floors, unless the others cannot drain without them.
+    let mut sparing = relaxed.clone();
+    for (row, strict) in zip(&mut sparing.rows, &strict.rows) {
+        if !row.is_surge_stuck() && !row.rename_part.is_replaced() {
+            row.floor = strict.floor;
+        }
+    }
+    for bounds in [sparing, relaxed] {
+        let old = drain::next_replicas(rollout, &bounds);
+        if frees_capacity(&bounds, &old) {
+            return drain_active(&bounds, StepKind::Fallback, active, old);
+        }
+    }
+    None
 }
 
 /// Relaxes `bounds` for a fallback. Serving stops only if a role's `maxUnavailable` covers all its

@@ -91,11 +91,11 @@ pub(super) fn planner_input(
         old,
         shared_children,
         is_rollback: revisions.is_rollback(),
-        is_at_standstill: !slice.children.iter().any(|child| child.has_exiting_pod)
-            && !revisions
-                .target
-                .values()
-                .any(|child| child.has_loading_group),
+        has_loading_group: revisions
+            .target
+            .values()
+            .any(|child| child.has_loading_group),
+        has_exiting_pod: slice.children.iter().any(|child| child.has_exiting_pod),
     })
 }
 

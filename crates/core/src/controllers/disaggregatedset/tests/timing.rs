@@ -10,8 +10,8 @@ use super::reconcile::{HASH, Ready, planned, rolling};
 use crate::controllers::disaggregatedset::timing::is_soaking;
 use crate::controllers::disaggregatedset::{DsSnapshot, plan, plan_status};
 use crate::model::{Ds, Phase};
-use crate::plan::Reason;
 use crate::plan::outcome::Outcome;
+use crate::plan::{Reason, Step};
 use crate::status::conditions::find_true;
 use crate::testing::{StepExt, at};
 
@@ -118,6 +118,20 @@ fn drain_exceeds_max_unavailable_once_pods_are_unschedulable_for_a_minute() {
         let drains = steps.iter().any(|step| step.reason == Reason::ChildRolled);
         assert_eq!(drains, expected, "after {second}s");
     }
+}
+
+#[test]
+fn status_names_the_new_groups_that_old_ones_wait_for() {
+    let ds = nginx(json!({}), json!({}));
+    let mut observed = rolling(&ds, [Ready { old: 1, new: 0 }, Ready { old: 1, new: 1 }]);
+    for (name, observation) in &mut observed.observations {
+        for group in &mut observation.as_mut().unwrap().groups {
+            group.is_ready = !name.contains(HASH);
+        }
+    }
+    let written = plan_status(&observed, &planned(&observed), &Outcome::default(), at(0));
+    let is_named = |step: &Step| step.body().to_string().contains("; not ready: x-0");
+    assert!(written.iter().any(is_named), "{written:?}");
 }
 
 #[test]

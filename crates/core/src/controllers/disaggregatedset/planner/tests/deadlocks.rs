@@ -99,7 +99,20 @@ fn unschedulable_group_above_max_surge_causes_a_fallback_step() {
         .old(ready([3, 4]))
         .target(replicas([2, 3]).ready([0, 2]))
         .unschedulable_role(0);
-    assert_eq!(slice.next_step(), fallback().old([2, 3]).target([2, 3]));
+    assert_eq!(slice.next_step(), fallback().old([2, 4]).target([2, 3]));
+    assert_eq!(slice.with_exiting_pod().decision(), Blocked);
+}
+
+#[test]
+fn fallback_takes_a_group_of_another_role_only_if_the_stuck_one_cannot_drain_alone() {
+    // The first role is as far ahead of the second as the window allows.
+    let slice = SliceModel::desired([4, 4])
+        .max_surges([0, 1])
+        .max_unavailables([1, 0])
+        .old(ready([3, 4]))
+        .target(replicas([2, 1]).ready([0, 1]))
+        .unschedulable_role(0);
+    assert_eq!(slice.next_step(), fallback().old([2, 3]).target([2, 1]));
 }
 
 #[test]

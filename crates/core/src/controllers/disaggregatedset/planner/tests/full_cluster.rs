@@ -21,6 +21,7 @@ fn only_old_group_makes_room_for_several_smaller_ones_if_the_budget_lets_it_go()
     for waits in [
         slice.at_standstill(),
         starved.clone(),
+        starved.clone().at_standstill().with_exiting_pod(),
         starved.at_standstill().surge_only(1),
     ] {
         assert_eq!(waits.decision(), Blocked, "{waits:?}");
@@ -45,6 +46,11 @@ fn surge_group_gives_back_the_room_that_another_role_freed() {
     assert_eq!(withdrawn.decision(), Blocked, "it does not come back");
     let pending = with_target(replicas([2, 2]).ready([1, 0]).unready_at_the_end());
     assert_eq!(pending.decision(), Blocked, "a node autoscaler sees it");
+
+    // The second role has the group that it is owed, but its last write is not observed yet.
+    let mut unobserved = with_target(replicas([2, 2]).ready([2, 1]));
+    unobserved.roles[1].target.committed = 0;
+    assert_eq!(unobserved.decision(), Blocked);
 }
 
 /// All roles change their number of groups and the size of each group by the same factors.
@@ -85,7 +91,7 @@ fn rollout_whose_end_state_fits_finishes_within_its_budget() {
                 slice.roles[*index].is_starting() && roles[*index].1 * new_cost <= free
             };
             let placed = rng.choice(Vec::from_iter((0..roles.len()).filter(fits)));
-            slice.is_at_standstill = placed.is_none();
+            slice.has_loading_group = placed.is_some();
             for role in &mut slice.roles {
                 role.target.unready_tail = role.target.unready;
                 role.is_unschedulable =

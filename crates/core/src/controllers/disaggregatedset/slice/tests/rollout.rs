@@ -199,9 +199,30 @@ fn exceeding_max_unavailable_emits_an_event() {
     let slice_plan = plan(&slice.unschedulable_role(0).with_children());
     let event = SliceEvent::AvailabilityFallback {
         revision: "1".into(),
-        roles: vec!["a".to_owned(), "b".to_owned()],
+        roles: vec!["a".to_owned()],
     };
-    assert_eq!(slice_plan.actions, [scale("1-a", 3, 2), scale("1-b", 4, 3)]);
+    assert_eq!(slice_plan.actions, [scale("1-a", 3, 2)]);
+    assert_eq!(slice_plan.events, [event]);
+}
+
+#[test]
+fn making_room_emits_an_event() {
+    let slice = SliceModel::desired([3, 3])
+        .max_surge(1)
+        .old(ready([2, 2]))
+        .target(replicas([2, 2]).ready([2, 0]))
+        .unschedulable_role(1);
+    assert_eq!(actions(slice.clone()), []);
+    assert_eq!(
+        actions(slice.clone().at_standstill().with_exiting_pod()),
+        []
+    );
+    let slice_plan = plan(&slice.at_standstill().with_children());
+    let event = SliceEvent::MakingRoom {
+        drained: Vec::new(),
+        withdrawn: vec!["a".to_owned()],
+    };
+    assert_eq!(slice_plan.actions, [scale("2-a", 2, 1)]);
     assert_eq!(slice_plan.events, [event]);
 }
 
