@@ -13,6 +13,8 @@ pub enum Requirement {
     NodeState(NodeState),
     /// The PersistentVolumeClaim exists, and all its access modes allow several nodes.
     SharedClaim,
+    /// The pod does not exist, or has no node.
+    Unbound,
     /// The LeaderWorkerSet still has the `failurePolicy` that the cache shows. Other changes, such
     /// as those of an autoscaler, do not matter.
     FailurePolicy {
@@ -27,7 +29,7 @@ impl Requirement {
     /// Returns whether `object` meets the requirement. `None` is an object that does not exist.
     pub fn is_met_by(&self, object: Option<&Value>) -> bool {
         let Some(object) = object else {
-            return *self == Self::NodeState(NodeState::Deleted);
+            return matches!(self, Self::NodeState(NodeState::Deleted) | Self::Unbound);
         };
         match self {
             Self::NodeState(state) => wire::WireNode::deserialize(object)
@@ -39,6 +41,7 @@ impl Requirement {
                 let is_shared = |mode: &Value| mode == "ReadWriteMany" || mode == "ReadOnlyMany";
                 modes.is_some_and(|modes| modes.iter().all(is_shared))
             }
+            Self::Unbound => object.pointer("/spec/nodeName").is_none(),
             Self::FailurePolicy { generation, policy } => {
                 if object.pointer("/metadata/generation") == Some(&Value::from(*generation)) {
                     return true;
@@ -76,5 +79,12 @@ mod tests {
             );
         }
         assert!(!Requirement::SharedClaim.is_met_by(None));
+    }
+
+    #[test]
+    fn pod_is_unbound_until_it_exists_and_has_a_node() {
+        assert!(Requirement::Unbound.is_met_by(None));
+        assert!(Requirement::Unbound.is_met_by(Some(&json!({"spec": {}}))));
+        assert!(!Requirement::Unbound.is_met_by(Some(&json!({"spec": {"nodeName": "a"}}))));
     }
 }

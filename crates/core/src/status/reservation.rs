@@ -8,21 +8,30 @@
 use std::sync::Arc;
 
 use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use crate::cache::Cache;
 use crate::model::Lws;
-use crate::status::conditions::find_true;
 
 /// The condition of the LeaderWorkerSet whose group holds the reservation.
+///
+/// It is `Unknown` while the other groups are removed, and `True` once their room is free. Nothing
+/// else records when their last pod exited, which can take seconds or the whole grace period.
 pub const CAPACITY_RESERVED: &str = "CapacityReserved";
 
-/// The age at which a reservation is void, even if no controller has ended it.
+/// The age at which the condition is void, even if no controller has changed it.
 const MAX_AGE: SignedDuration = SignedDuration::from_mins(10);
 
-/// Returns the time since which a group of `lws` holds a reservation.
+/// Returns the condition unless it is false.
+pub fn unfinished(conditions: &[Condition]) -> Option<&Condition> {
+    conditions
+        .iter()
+        .find(|condition| condition.type_ == CAPACITY_RESERVED && condition.status != "False")
+}
+
+/// Returns the time of the condition's last transition while a group of `lws` holds a reservation.
 pub(crate) fn held_since(lws: &Lws, now: Timestamp) -> Option<Timestamp> {
-    let condition = find_true(&lws.status.conditions, CAPACITY_RESERVED)?;
-    let since = condition.last_transition_time.0;
+    let since = unfinished(&lws.status.conditions)?.last_transition_time.0;
     if lws.meta.is_terminating() || now.duration_since(since).abs() >= MAX_AGE {
         return None;
     }

@@ -163,6 +163,7 @@ pub struct RoleStep {
     /// - `ordinary`: stays within all limits of the rollout.
     /// - `release`: scales down one old group of a role ahead of the other roles.
     /// - `bootstrap`: adds one group beyond `maxSurge`.
+    /// - `makeRoom`: removes old or additional groups, because new pods find no room.
     /// - `fallback`: removes one old group beyond `maxUnavailable`.
     /// - `growOnly`: scales up the new revision after all old groups are gone.
     pub kind: &'static str,

@@ -17,6 +17,7 @@ use lws_core::plan::denial::{ApiDenial, WebhookFailure};
 use lws_core::resources::service::shared_selector;
 use lws_core::status::conditions::{NODE_LOST, REPLICA_FAILURE, UNSCHEDULABLE, find_true};
 use lws_core::status::progress::DEADLINE_EXCEEDED;
+use lws_core::status::reservation;
 
 use super::report::{
     Snapshot, is_controlled_by, is_leader, is_ready, label_value, node_name, warnings,
@@ -36,6 +37,9 @@ pub fn lws(snapshot: &Snapshot) -> Vec<String> {
     }
     reasons.extend(kept_by_finalizer("LeaderWorkerSet", &snapshot.lws.metadata));
     if let Some(condition) = find_true(snapshot.conditions(), NODE_LOST) {
+        reasons.push(condition.message.clone());
+    }
+    if let Some(condition) = reservation::unfinished(snapshot.conditions()) {
         reasons.push(condition.message.clone());
     }
     let workload = match snapshot.lws.spec.group_identity() {

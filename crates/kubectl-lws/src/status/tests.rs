@@ -477,6 +477,18 @@ fn explains_a_blocked_ds_rollout() {
 }
 
 #[test]
+fn explains_a_reservation_until_it_ends() {
+    for (status, is_shown) in [("Unknown", true), ("True", true), ("False", false)] {
+        let mut snapshot = healthy();
+        let reserved = json!({"type": "CapacityReserved", "status": status, "reason": "Any",
+            "message": "others make room", "lastTransitionTime": "1970-01-01T00:01:00Z"});
+        snapshot.lws.status = from_json(json!({"conditions": [reserved]}));
+        let shown = reasons(&report(&snapshot));
+        assert_eq!(shown.contains("others make room"), is_shown, "{shown}");
+    }
+}
+
+#[test]
 fn groups_without_pods_are_summarized() {
     let mut snapshot = healthy();
     snapshot.lws.spec.replicas = Some(1_000_000);

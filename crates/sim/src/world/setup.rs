@@ -153,8 +153,14 @@ impl Setup {
 
     /// Returns the time without writes after which the cluster counts as converged.
     pub(super) fn convergence_period(&self) -> Duration {
-        // A blocked DisaggregatedSet rollout is requeued every second, so waiting is expensive.
-        Duration::from_secs(if self.ds.is_some() { 150 } else { 1500 })
+        let is_full = self.capacity != Capacity::Unlimited;
+        Duration::from_secs(match self.ds {
+            None => 1500,
+            // A reservation can wait for ten minutes after one that timed out.
+            Some(ds) if is_full && matches!(ds.children, ChildMode::Real) => 700,
+            // A blocked rollout is requeued every second, so waiting is expensive.
+            Some(_) => 150,
+        })
     }
 }
 

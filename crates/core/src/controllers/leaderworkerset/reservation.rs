@@ -12,7 +12,7 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
 use super::builder::LwsPlanBuilder;
 use super::snapshot::LwsSnapshot;
@@ -21,19 +21,22 @@ use crate::controllers::hash_leaders::age;
 use crate::model::{Kind, Lws, Target};
 use crate::plan::batch::BATCH_SIZE;
 use crate::plan::events::{Action, Event};
-use crate::plan::{Intent, OnError, Precondition, Propagation, Reason, Step, Subresource};
-use crate::status::conditions::{ConditionDetail, QUOTA_EXCEEDED, announce, find_true};
-use crate::status::reservation::{CAPACITY_RESERVED, held_since};
+use crate::plan::{Intent, OnError, Precondition, Propagation, Reason, Requirement, Step};
+use crate::status::conditions::{ConditionDetail, QUOTA_EXCEEDED, find_true, put};
+use crate::status::reservation::{CAPACITY_RESERVED, held_since, unfinished};
 
 /// The time for which a ResourceQuota must have kept a group incomplete.
 const QUOTA_DELAY: SignedDuration = SignedDuration::from_secs(10);
 /// The time for which a pod must have been unschedulable. A node autoscaler has seen it by then.
 const SCHEDULING_DELAY: SignedDuration = SignedDuration::from_secs(30);
-/// The time that the holder gets to take the freed capacity.
-const PLACEMENT_TIME: SignedDuration = SignedDuration::from_secs(20);
-/// The time for which the condition stays false. If the reservation did not help, the next one
-/// waits for this long, so that a node autoscaler sees all pending pods most of the time.
-const COOLDOWN: SignedDuration = SignedDuration::from_secs(120);
+/// The time that the holder gets to take the freed capacity. Under a ResourceQuota, that needs a
+/// [retry](super::create_retry) of its StatefulSet.
+const PLACEMENT_TIME: SignedDuration = SignedDuration::from_secs(30);
+/// The time after the end of its grace period at which a pod counts as stuck.
+const EXIT_TOLERANCE: SignedDuration = SignedDuration::from_secs(20);
+/// The bounds of the [cooldown](has_cooled_down) after a reservation that did not help.
+const MIN_COOLDOWN: SignedDuration = SignedDuration::from_mins(2);
+const MAX_COOLDOWN: SignedDuration = SignedDuration::from_mins(10);
 /// The interval between reconciles while groups compete. Most changes of a worker trigger none.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -53,9 +56,11 @@ pub(super) enum ReservationVerdict<'a> {
         holder: &'a Contender,
         displaced: Vec<&'a Contender>,
     },
+    /// The other groups are gone, so the time of this holder starts to run.
+    OfferRoom(&'a Contender),
     /// The reservation of this LWS is over.
     End { timed_out: bool },
-    /// The cooldown after it has passed.
+    /// Nothing depends on the false condition any more.
     Forget,
 }
 
@@ -64,7 +69,7 @@ pub(super) enum ReservationVerdict<'a> {
 pub(crate) enum ReservationUpdate {
     Unchanged,
     Set {
-        is_true: bool,
+        status: &'static str,
         detail: ConditionDetail,
     },
     Remove,
@@ -74,8 +79,6 @@ pub(crate) enum ReservationUpdate {
 pub(super) fn assess(snapshot: &LwsSnapshot, now: Timestamp) -> ReservationVerdict<'_> {
     let (lws, contention) = (&*snapshot.lws, &snapshot.contention);
     let conditions = &lws.status.conditions;
-    let stored = conditions.iter().find(|c| c.type_ == CAPACITY_RESERVED);
-    let is_stored_true = find_true(conditions, CAPACITY_RESERVED).is_some();
     let active = contention
         .reservations
         .iter()
@@ -85,7 +88,10 @@ pub(super) fn assess(snapshot: &LwsSnapshot, now: Timestamp) -> ReservationVerdi
             return assess_own(lws, contention, since, now);
         }
         // It has expired, or two peers began at the same time.
-        _ if is_stored_true => return ReservationVerdict::End { timed_out: false },
+        _ if unfinished(conditions).is_some() => {
+            let timed_out = held_since(lws, now).is_none();
+            return ReservationVerdict::End { timed_out };
+        }
         Some((peer, _)) => {
             return match holder_in(peer, contention, now) {
                 Some(holder) => make_room(lws, contention, holder),
@@ -100,15 +106,15 @@ pub(super) fn assess(snapshot: &LwsSnapshot, now: Timestamp) -> ReservationVerdi
         return ReservationVerdict::Begin(holder);
     }
     let waits = contention.lacks_leaders || !contention.contenders.is_empty();
-    match stored {
-        Some(ended) if has_cooled_down(ended, now) => ReservationVerdict::Forget,
+    match conditions.iter().find(|c| c.type_ == CAPACITY_RESERVED) {
+        Some(ended) if is_obsolete(ended, contention, now) => ReservationVerdict::Forget,
         Some(_) => ReservationVerdict::Watch,
         None if contention.is_rolling && waits => ReservationVerdict::Watch,
         None => ReservationVerdict::Idle,
     }
 }
 
-/// Continues or ends the reservation that `lws` has held `since` that time.
+/// Continues or ends the reservation of `lws`, whose condition has been unchanged `since` then.
 fn assess_own<'a>(
     lws: &Lws,
     contention: &'a Contention,
@@ -118,17 +124,12 @@ fn assess_own<'a>(
     let Some(holder) = holder_in(lws, contention, now) else {
         return ReservationVerdict::End { timed_out: false };
     };
-    let is_room_free = contention.contenders.len() == 1 && !is_freeing_capacity(contention, now);
-    // The scheduler reacts to a deleted pod at once. A quota and a StatefulSet take a while, and
-    // nothing records when the last pod exited, so the whole grace period is allowed for.
-    let limit = if is_room_free && holder.incomplete_since.is_none() {
-        PLACEMENT_TIME
-    } else {
-        let grace = SignedDuration::from_secs(holder.leader.grace_period_seconds.into());
-        PLACEMENT_TIME.saturating_add(grace)
-    };
-    if now.duration_since(since) >= limit && !is_freeing_capacity(contention, now) {
-        return ReservationVerdict::End { timed_out: true };
+    if find_true(&lws.status.conditions, CAPACITY_RESERVED).is_some() {
+        if now.duration_since(since) >= PLACEMENT_TIME {
+            return ReservationVerdict::End { timed_out: true };
+        }
+    } else if contention.contenders.len() == 1 && !is_freeing_capacity(contention, now) {
+        return ReservationVerdict::OfferRoom(holder);
     }
     make_room(lws, contention, holder)
 }
@@ -150,11 +151,7 @@ fn make_room<'a>(
 
 /// Returns the group for which a reservation begins, if groups block each other in a rollout.
 fn next_holder(contention: &Contention, now: Timestamp) -> Option<&Contender> {
-    let has_just_failed = contention
-        .reservations
-        .iter()
-        .any(|(_, ended)| ended.reason == TIMED_OUT && !has_cooled_down(ended, now));
-    if !contention.is_rolling || has_just_failed || is_freeing_capacity(contention, now) {
+    if !contention.is_rolling || is_freeing_capacity(contention, now) {
         return None;
     }
     // Pods are also missing while a webhook is down, and deleting others would not help then.
@@ -172,7 +169,11 @@ fn next_holder(contention: &Contention, now: Timestamp) -> Option<&Contender> {
         other.leader.meta.uid != holder.leader.meta.uid
             && (holder.incomplete_since.is_some() || other.bound > 0)
     };
-    if !starved.iter().any(holds_room) {
+    let has_just_failed = contention
+        .reservations
+        .iter()
+        .any(|(_, ended)| ended.reason == TIMED_OUT && !has_cooled_down(ended, holder, now));
+    if has_just_failed || !starved.iter().any(holds_room) {
         return None;
     }
     Some(holder)
@@ -212,11 +213,28 @@ fn is_starved(contender: &Contender, now: Timestamp) -> bool {
 fn is_freeing_capacity(contention: &Contention, now: Timestamp) -> bool {
     contention
         .terminating_until
-        .is_some_and(|until| now.duration_since(until) < PLACEMENT_TIME)
+        .is_some_and(|until| now.duration_since(until) < EXIT_TOLERANCE)
 }
 
-fn has_cooled_down(ended: &Condition, now: Timestamp) -> bool {
-    now.duration_since(ended.last_transition_time.0) >= COOLDOWN
+/// Returns whether `holder` may get a reservation after the one that timed out and `ended`.
+///
+/// The pause is as long as the group had waited by then, so it doubles with each attempt. In a
+/// rollout that cannot finish, a node autoscaler thus sees all pending pods most of the time.
+fn has_cooled_down(ended: &Condition, holder: &Contender, now: Timestamp) -> bool {
+    let end = ended.last_transition_time.0;
+    let waited = end.duration_since(holder.leader.meta.creation_timestamp.unwrap_or(end));
+    now.duration_since(end) >= waited.clamp(MIN_COOLDOWN, MAX_COOLDOWN)
+}
+
+/// Returns whether a false condition can be removed. While it exists, the leaders that were denied
+/// are [retried](super::create_retry).
+fn is_obsolete(ended: &Condition, contention: &Contention, now: Timestamp) -> bool {
+    let lifetime = if ended.reason == TIMED_OUT && contention.is_rolling {
+        MAX_COOLDOWN
+    } else {
+        MIN_COOLDOWN
+    };
+    now.duration_since(ended.last_transition_time.0) >= lifetime
 }
 
 impl ReservationVerdict<'_> {
@@ -224,7 +242,7 @@ impl ReservationVerdict<'_> {
     pub(super) fn emit(&self, builder: &mut LwsPlanBuilder<'_>) {
         match self {
             Self::Idle | Self::Forget => return,
-            Self::Watch | Self::Begin(_) | Self::End { .. } => {}
+            Self::Watch | Self::Begin(_) | Self::OfferRoom(_) | Self::End { .. } => {}
             Self::MakeRoom { holder, displaced } => {
                 for group in displaced.iter().take(BATCH_SIZE) {
                     displace(group, holder, builder);
@@ -236,8 +254,8 @@ impl ReservationVerdict<'_> {
 
     /// Returns the change of the condition.
     pub(super) fn update(&self) -> ReservationUpdate {
-        let set = |is_true, reason: &str, message: String| ReservationUpdate::Set {
-            is_true,
+        let set = |status: &'static str, reason: &str, message: String| ReservationUpdate::Set {
+            status,
             detail: ConditionDetail::new(reason, message),
         };
         match self {
@@ -247,14 +265,19 @@ impl ReservationVerdict<'_> {
                 let message = format!(
                     "Incomplete groups block each other. The others make room for that of {name}"
                 );
-                set(true, "GroupsCompete", message)
+                set("Unknown", "GroupsCompete", message)
+            }
+            Self::OfferRoom(holder) => {
+                let name = &holder.leader.key().name;
+                let message = format!("New groups wait until that of {name} has its pods");
+                set("True", "RoomFreed", message)
             }
             Self::End { timed_out: true } => {
                 let message = "The group did not get its pods although the others made room";
-                set(false, TIMED_OUT, message.to_owned())
+                set("False", TIMED_OUT, message.to_owned())
             }
             Self::End { timed_out: false } => {
-                set(false, "Released", "New groups may start again".to_owned())
+                set("False", "Released", "New groups may start again".to_owned())
             }
             Self::Forget => ReservationUpdate::Remove,
         }
@@ -265,15 +288,16 @@ impl ReservationUpdate {
     pub(super) fn apply(&self, conditions: &mut Vec<Condition>, generation: i64, now: Timestamp) {
         match self {
             Self::Unchanged => {}
-            Self::Set { is_true, detail } => {
-                announce(
-                    conditions,
-                    CAPACITY_RESERVED,
-                    *is_true,
-                    detail,
-                    generation,
-                    now,
-                );
+            Self::Set { status, detail } => {
+                let condition = Condition {
+                    type_: CAPACITY_RESERVED.to_owned(),
+                    status: (*status).to_owned(),
+                    reason: detail.reason.clone(),
+                    message: detail.message.clone(),
+                    observed_generation: Some(generation),
+                    last_transition_time: Time(now),
+                };
+                put(conditions, condition);
             }
             Self::Remove => conditions.retain(|condition| condition.type_ != CAPACITY_RESERVED),
         }
@@ -283,12 +307,9 @@ impl ReservationUpdate {
 /// Deletes the leader and, at the same time, its workers.
 fn displace(group: &Contender, holder: &Contender, builder: &mut LwsPlanBuilder<'_>) {
     let step = |intent| Step::new(Reason::GroupDisplaced, intent).on_error(OnError::SkipToStatus);
-    // With stale pods in the cache, the group may in fact be ready. Its StatefulSet has changed
-    // then, even if its leader has not.
-    if let Some(sts) = &group.worker_sts {
-        let confirm = Intent::assert_unchanged(Kind::StatefulSet, &sts.meta, Subresource::Status);
-        builder.push(step(confirm));
-    }
+    // With stale pods in the cache, the group may in fact be ready.
+    let unplaced = Target::new(Kind::Pod, group.unplaced.clone());
+    builder.push(step(Intent::verify(unplaced, Requirement::Unbound)));
     let leader = &*group.leader;
     let note = format!(
         "Deleted the incomplete group of {} to make room for that of {}",

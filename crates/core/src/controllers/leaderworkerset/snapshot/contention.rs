@@ -9,9 +9,9 @@ use lws_api::names::{REPLACEMENT_GATE, ds_label};
 
 use crate::cache::Cache;
 use crate::controllers::leaderworkerset::summary::UPDATING;
-use crate::model::{GroupView, Lws, Pod, StatefulSet};
+use crate::model::{GroupView, Lws, ObjectKey, Pod, StatefulSet};
 use crate::resources::requests::Requests;
-use crate::status::conditions::find_true;
+use crate::status::conditions::{REPLICA_FAILURE, find_true};
 use crate::status::reservation::{CAPACITY_RESERVED, peers};
 
 /// The competition for capacity among the groups of a LeaderWorkerSet (LWS) and its [`peers`].
@@ -23,7 +23,7 @@ pub struct Contention {
     pub(crate) lacks_leaders: bool,
     /// The peers that have the condition `CapacityReserved`, whether it is true or false.
     pub(crate) reservations: Vec<(Arc<Lws>, Condition)>,
-    /// The contenders of all peers. Empty if the LWS itself has none.
+    /// The contenders of all peers. Empty if the LWS itself has none, and in an ordinary start.
     pub(crate) contenders: Vec<Contender>,
     /// The latest end of a grace period among the pods of the peers, which then free capacity. Only
     /// set with several contenders or a reservation.
@@ -37,6 +37,8 @@ pub(crate) struct Contender {
     pub lws: Arc<Lws>,
     pub leader: Arc<Pod>,
     pub worker_sts: Option<Arc<StatefulSet>>,
+    /// One of its pods that is missing or has no node.
+    pub unplaced: ObjectKey,
     /// Its existing pods, which count against a ResourceQuota.
     pub pods: usize,
     /// Its pods that have a node, without a leader that [holds nothing](leader_competes).
@@ -57,14 +59,20 @@ impl Contention {
                 reservations.push((Arc::clone(peer), found.clone()));
             }
         }
-        let mut contenders = contenders_of(lws, cache);
-        if !contenders.is_empty() {
+        let is_rolling = peers.iter().any(|peer| is_rolling(peer, lws, cache));
+        // The scans below visit every pod, which a large set cannot afford in each reconcile.
+        let may_compete = is_rolling || !reservations.is_empty();
+        let mut contenders = Vec::new();
+        if may_compete || find_true(&lws.status.conditions, REPLICA_FAILURE).is_some() {
+            contenders = contenders_of(lws, cache);
+        }
+        if may_compete && !contenders.is_empty() {
             for peer in peers.iter().filter(|peer| peer.meta.uid != lws.meta.uid) {
                 contenders.extend(contenders_of(peer, cache));
             }
         }
         let mut terminating_until = None;
-        if contenders.len() > 1 || !reservations.is_empty() {
+        if (is_rolling && contenders.len() > 1) || !reservations.is_empty() {
             terminating_until = peers
                 .iter()
                 .flat_map(|peer| cache.pods_of(peer.key()))
@@ -72,7 +80,7 @@ impl Contention {
                 .max();
         }
         Self {
-            is_rolling: peers.iter().any(|peer| is_rolling(peer, lws, cache)),
+            is_rolling,
             lacks_leaders: lacks_leaders(lws, cache),
             reservations,
             contenders,
@@ -116,13 +124,18 @@ fn contenders_of(lws: &Arc<Lws>, cache: &Cache) -> Vec<Contender> {
     let mut counts_leaders = None;
     for leader in cache.leaders_of(lws.key()) {
         let group = cache.group_view(leader);
-        if group.is_ready() || !may_contend(leader, group) || !cache.is_member(lws, leader) {
+        if group.is_ready() || !may_contend(leader, group) || !may_delete(lws, leader, cache) {
             continue;
         }
         let workers = cache.workers_of(group);
-        if group.is_placed(&workers) {
+        // A queue such as Kueue admits whole groups, but only those whose pods all exist.
+        let is_queued = leader.gates.iter().any(|gate| &**gate != REPLACEMENT_GATE);
+        if is_queued && group.has_all_workers(&workers) {
             continue;
         }
+        let Some(unplaced) = unplaced_pod(leader, group, &workers, cache) else {
+            continue;
+        };
         let (bound, unbound): (Vec<_>, Vec<_>) = workers
             .iter()
             .chain([leader])
@@ -136,6 +149,7 @@ fn contenders_of(lws: &Arc<Lws>, cache: &Cache) -> Vec<Contender> {
             lws: lws.clone(),
             leader: leader.clone(),
             worker_sts: group.worker_sts().and(cache.worker_sts_of(leader)).cloned(),
+            unplaced,
             pods: bound.len() + unbound.len(),
             bound: bound
                 .iter()
@@ -155,11 +169,53 @@ fn contenders_of(lws: &Arc<Lws>, cache: &Cache) -> Vec<Contender> {
 fn may_contend(leader: &Pod, group: GroupView<'_>) -> bool {
     // Deleting a failed group would bypass its restart budget or backoff.
     let has_failed = leader.is_terminal() || leader.is_exhausted() || leader.is_recreate_pending();
-    // A queue such as Kueue admits whole groups.
-    let is_queued = leader.gates.iter().any(|gate| &**gate != REPLACEMENT_GATE);
     // With `startupPolicy: LeaderReady`, the leader may be loading.
     let awaits_leader = !leader.node.is_empty() && group.lacks_worker_sts();
-    !(group.is_terminating() || has_failed || is_queued || awaits_leader)
+    !(group.is_terminating() || has_failed || awaits_leader)
+}
+
+/// Returns whether the workload of `lws` controls the leader, and so would replace it, and whether
+/// the claims of its workers would outlive the group.
+fn may_delete(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
+    let is_owned = match lws.spec.group_identity() {
+        GroupIdentity::Ordinal => cache.stateful_set(lws.key()).is_some_and(|sts| {
+            sts.meta.is_controlled_by(&lws.meta.uid) && leader.meta.is_controlled_by(&sts.meta.uid)
+        }),
+        GroupIdentity::Hash => cache.deployment(lws.key()).is_some_and(|deployment| {
+            deployment.meta.is_controlled_by(&lws.meta.uid)
+                && cache.replica_sets_of(lws.key()).any(|owner| {
+                    owner.meta.is_controlled_by(&deployment.meta.uid)
+                        && leader.meta.is_controlled_by(&owner.meta.uid)
+                })
+        }),
+    };
+    let workers = cache.worker_sts_of(leader);
+    is_owned
+        && cache.is_member(lws, leader)
+        && !workers.is_some_and(|sts| cache.endangers_claims(sts))
+}
+
+/// Returns a pod of the group that has no node, or else one that is missing.
+fn unplaced_pod(
+    leader: &Arc<Pod>,
+    group: GroupView<'_>,
+    workers: &[Arc<Pod>],
+    cache: &Cache,
+) -> Option<ObjectKey> {
+    if let Some(pod) = workers
+        .iter()
+        .chain([leader])
+        .find(|pod| pod.node.is_empty())
+    {
+        return Some(pod.key().clone());
+    }
+    if group.has_all_workers(workers) {
+        return None;
+    }
+    let sts = group.worker_sts()?.key();
+    (1..leader.group_size()?)
+        .map(|ordinal| sts.sibling(&format!("{}-{ordinal}", sts.name)))
+        .find(|key| cache.pod(key).is_none())
 }
 
 /// Returns whether a leader takes room that a worker could use. One without the accelerator of the

@@ -21,7 +21,8 @@ use crate::testing::{
 const ROLLING: (&str, &str, &str) = ("UpdateInProgress", "True", "GroupsUpdating");
 const OVER_QUOTA: (&str, &str, &str) = ("QuotaExceeded", "True", "QuotaExceeded");
 const FAILING: (&str, &str, &str) = ("ReplicaFailure", "True", "FailedCreate");
-const RESERVED: (&str, &str, &str) = ("CapacityReserved", "True", "GroupsCompete");
+const RESERVED: (&str, &str, &str) = ("CapacityReserved", "Unknown", "GroupsCompete");
+const OFFERED: (&str, &str, &str) = ("CapacityReserved", "True", "RoomFreed");
 const TIMED_OUT: (&str, &str, &str) = ("CapacityReserved", "False", "TimedOut");
 
 /// Builds the cache of `demo`, which has `conditions` since [`NOW`].
@@ -38,7 +39,7 @@ fn cluster(groups: &str, conditions: &[(&str, &str, &str)]) -> Cache {
         }
         for (index, letter) in (0..).zip(pods.chars()) {
             let pod = match index {
-                0 => leader("demo", group).controlled_by("StatefulSet", "demo", "demo-sts"),
+                0 => owned_leader(group),
                 _ => worker("demo", group, index),
             };
             match letter {
@@ -49,6 +50,12 @@ fn cluster(groups: &str, conditions: &[(&str, &str, &str)]) -> Cache {
         }
     }
     cache
+}
+
+fn owned_leader(group: usize) -> Builder<Pod> {
+    leader("demo", group)
+        .size(3)
+        .controlled_by("StatefulSet", "demo", "demo-sts")
 }
 
 fn unschedulable(pod: Builder<Pod>) -> Builder<Pod> {
@@ -76,7 +83,7 @@ fn written(result: &Reconciled, reason: Reason) -> Vec<String> {
 }
 
 fn reserves(result: &Reconciled) -> bool {
-    result.condition("CapacityReserved").as_deref() == Some("True GroupsCompete")
+    result.condition("CapacityReserved").as_deref() == Some("Unknown GroupsCompete")
 }
 
 #[test]
@@ -106,6 +113,17 @@ fn capacity_is_reserved_only_for_groups_of_a_rollout_that_block_each_other() {
 }
 
 #[test]
+fn pause_after_a_timeout_grows_with_the_wait_of_the_group() {
+    for (waited, pause) in [(60, 120), (300, 300), (3_600, 600)] {
+        let mut cache = cluster("bbu buu", &[ROLLING, TIMED_OUT]);
+        cache.put(owned_leader(0).on_node("node").created_at(at(-waited)));
+        let early = reconcile(&cache, pause - 1).condition("CapacityReserved");
+        assert_eq!(early.unwrap(), "False TimedOut", "{waited}");
+        assert!(reserves(&reconcile(&cache, pause)), "{waited}");
+    }
+}
+
+#[test]
 fn reservation_waits_for_a_terminating_pod_unless_it_is_stuck() {
     let mut cache = cluster("bbu buu", &[ROLLING]);
     cache.put(worker("demo", 7, 1).terminating_at(at(100)));
@@ -115,48 +133,72 @@ fn reservation_waits_for_a_terminating_pod_unless_it_is_stuck() {
 
 #[test]
 fn reservation_displaces_only_the_other_groups_that_are_not_placed() {
+    // Each deletion follows the check of a pod that keeps the group incomplete.
     let result = reconcile(&cluster("buu bbu bbb uuu", &[ROLLING, RESERVED]), 30);
     assert_eq!(
         written(&result, Reason::GroupDisplaced),
-        [
-            "StatefulSet demo-0",
-            "Pod demo-0",
-            "StatefulSet demo-3",
-            "Pod demo-3"
-        ]
+        ["Pod demo-0-1", "Pod demo-0", "Pod demo-3-1", "Pod demo-3"]
+    );
+    let result = reconcile(&cluster("bb- b--", &[ROLLING, RESERVED]), 30);
+    assert_eq!(
+        written(&result, Reason::GroupDisplaced),
+        ["Pod demo-1-1", "Pod demo-1"]
     );
 }
 
 #[test]
-fn failed_or_queued_group_is_not_displaced() {
-    let other = || leader("demo", 1).size(3);
-    for leader in [
-        other().exhausted(),
-        other().phase("Failed"),
-        other().terminating(),
-        other().scheduling_gates(&["kueue.x-k8s.io/admission"]),
+fn failed_or_foreign_group_is_not_displaced() {
+    let other = || owned_leader(1).on_node("node");
+    for (leader, expected) in [
+        (other(), true),
+        (other().exhausted(), false),
+        (other().phase("Failed"), false),
+        (other().terminating(), false),
+        (other().orphaned(), false),
+        (other().controller_uid("other"), false),
     ] {
         let mut cache = cluster("bb- b--", &[ROLLING, RESERVED]);
         cache.put(leader);
-        assert!(written(&reconcile(&cache, 15), Reason::GroupDisplaced).is_empty());
+        let displaced = written(&reconcile(&cache, 15), Reason::GroupDisplaced);
+        assert_eq!(!displaced.is_empty(), expected, "{displaced:?}");
     }
 }
 
 #[test]
-fn reservation_ends_once_the_group_is_placed_or_its_time_is_up() {
-    for (groups, seconds, expected) in [
-        ("bbb", 15, "False Released"),
-        ("bb-", 49, "True GroupsCompete"),
-        ("bb-", 50, "False TimedOut"),
-        ("bbu", 30, "False TimedOut"),
+fn queued_group_is_displaced_only_if_it_lacks_pods() {
+    for (groups, expected) in [("bb- u--", true), ("bb- uuu", false)] {
+        let mut cache = cluster(groups, &[ROLLING, RESERVED]);
+        cache.put(owned_leader(1).scheduling_gates(&["kueue.x-k8s.io/admission"]));
+        let displaced = written(&reconcile(&cache, 15), Reason::GroupDisplaced);
+        assert_eq!(!displaced.is_empty(), expected, "{groups}");
+    }
+}
+
+#[test]
+fn reservation_ends_once_the_group_is_placed_or_has_not_taken_the_free_room() {
+    for (groups, stored, seconds, expected) in [
+        ("bbb", RESERVED, 15, "False Released"),
+        ("bb- b--", RESERVED, 599, "Unknown GroupsCompete"),
+        ("bb- b--", RESERVED, 600, "False TimedOut"),
+        ("bb-", RESERVED, 300, "True RoomFreed"),
+        ("bb-", OFFERED, 29, "True RoomFreed"),
+        ("bb-", OFFERED, 30, "False TimedOut"),
+        ("bbb", OFFERED, 30, "False Released"),
     ] {
-        let result = reconcile(&cluster(groups, &[ROLLING, RESERVED]), seconds);
+        let result = reconcile(&cluster(groups, &[ROLLING, stored]), seconds);
         assert_eq!(
             result.condition("CapacityReserved").unwrap(),
             expected,
             "{groups} {seconds}"
         );
     }
+}
+
+#[test]
+fn room_is_not_free_before_the_displaced_pods_have_exited() {
+    let mut cache = cluster("bb-", &[ROLLING, RESERVED]);
+    cache.put(worker("demo", 1, 1).terminating_at(at(300)));
+    assert!(reserves(&reconcile(&cache, 299)));
 }
 
 #[test]
@@ -167,6 +209,7 @@ fn only_a_leader_with_a_controller_is_denied_and_only_during_a_reservation() {
     for (condition, seconds, is_denied) in [
         (RESERVED, 599, true),
         (RESERVED, 600, false),
+        (OFFERED, 0, true),
         (TIMED_OUT, 0, false),
     ] {
         let cache = cluster("bb-", &[condition]);
