@@ -21,6 +21,7 @@ use crate::status::conditions::{STALLED, find_true};
 use crate::testing::{default_lws, demo_with, failure};
 
 const INVALID: &str = r#"Pod "demo-0" is invalid: no such volume"#;
+const ABOVE_HARD_LIMIT: &str = "exceeded quota: q, requested: cpu=5, used: cpu=1, limited: cpu=4";
 const FORBIDDEN: &str = r#"pods "demo-0" is forbidden: violates PodSecurity"#;
 
 /// Returns an LWS of two groups that just got a new template and a third replica.
@@ -77,6 +78,7 @@ fn only_template_errors_stall_the_rollout() {
         (ErrorKind::Unknown, "timeout", false, false),
         (ErrorKind::AlreadyExists, "already exists", true, false),
         (ErrorKind::Rejected, "exceeded quota: gpus", true, false),
+        (ErrorKind::Rejected, ABOVE_HARD_LIMIT, false, true),
         (ErrorKind::Rejected, "cannot create resource", true, false),
     ] {
         let mut snapshot = edited();
@@ -84,6 +86,17 @@ fn only_template_errors_stall_the_rollout() {
         assert_eq!(!result.outcome.written.is_empty(), rolls_out, "{message}");
         assert_eq!(record(&mut snapshot, &result), stalls, "{message}");
     }
+}
+
+#[test]
+fn rollout_starts_although_the_manager_may_not_list_quotas() {
+    let mut snapshot = edited();
+    let result = reconcile_with(&snapshot, |request| match request {
+        Request::ListQuotas { .. } => Some(failure(ErrorKind::Rejected, "cannot list resource")),
+        _ => None,
+    });
+    assert!(result.outcome.is_complete());
+    assert!(!record(&mut snapshot, &result));
 }
 
 #[test]
