@@ -167,18 +167,17 @@ fn blocking_groups(input: &ReplacementInput<'_>) -> usize {
             .filter(|leader| LeaderState::from_pod(leader) == LeaderState::Exhausted)
             .count(),
         GroupReplacementPolicy::PostTermination => {
-            terminating_groups(input.pods) + surplus_groups(input)
+            terminating_groups(input.pods, input.yielded) + surplus_groups(input)
         }
     }
 }
 
-/// Counts the yielded groups that have a successor and are not among the [`blocking_groups`].
+/// Counts the yielded groups that the ReplicaSet replaces, because their leader was deleted.
 fn held_successors(input: &ReplacementInput<'_>) -> usize {
     let mut replaced: BTreeSet<&str> = input.yielded.iter().copied().collect();
-    for pod in input.pods {
-        let is_live_leader = pod.is_leader() && LeaderState::from_pod(pod).is_live();
-        if is_live_leader || input.policy == GroupReplacementPolicy::PostTermination {
-            replaced.remove(pod.meta.label(label::GROUP_INDEX));
+    for leader in leaders(input.pods) {
+        if LeaderState::from_pod(leader).is_live() {
+            replaced.remove(leader.meta.label(label::GROUP_INDEX));
         }
     }
     replaced.len()
@@ -205,8 +204,9 @@ enum GroupId<'a> {
 }
 
 /// Counts the groups that still have a pod but no live leader, except for those that have stopped
-/// and are only [held](Pod::is_held) by another program.
-fn terminating_groups<'a>(pods: &'a [Arc<Pod>]) -> usize {
+/// and are only [held](Pod::is_held) by another program. [`held_successors`] counts the `yielded`
+/// ones.
+fn terminating_groups<'a>(pods: &'a [Arc<Pod>], yielded: &[&'a str]) -> usize {
     let by_name: BTreeMap<&str, &str> = leaders(pods)
         .map(|leader| (&*leader.key().name, leader.meta.label(label::GROUP_INDEX)))
         .collect();
@@ -227,6 +227,9 @@ fn terminating_groups<'a>(pods: &'a [Arc<Pod>]) -> usize {
     let mut present: BTreeMap<_, Vec<&Pod>> = BTreeMap::new();
     for pod in pods {
         present.entry(group(pod)).or_default().push(pod);
+    }
+    for &index in yielded {
+        present.remove(&GroupId::Index(index));
     }
     present
         .iter()

@@ -152,16 +152,18 @@ fn leader_removed_from_its_replica_set_is_replaced() {
 
 #[test]
 fn each_yielded_group_holds_back_one_leader() {
-    use GateDecision::{Admit, Defer, Hold};
+    use GateDecision::{Admit, Hold};
     let (live, leaving) = (admitted("yielded"), terminating("yielded"));
+    let lingering = hash_leader("yielded")
+        .terminating()
+        .phase("Failed")
+        .metadata(serde_json::json!({"finalizers": ["example.com/job"]}))
+        .shared();
     let gated = [gated("first", 1), gated("second", 2)];
     for (policy, yielded_leader, expected) in [
         (PostTermination, Some(&live), [Admit, Admit]),
-        (
-            PostTermination,
-            Some(&leaving),
-            [Admit, Defer { groups: 1 }],
-        ),
+        (PostTermination, Some(&leaving), [Admit, Hold]),
+        (PostTermination, Some(&lingering), [Admit, Hold]),
         (PostTermination, None, [Admit, Hold]),
         (Immediate, Some(&live), [Admit, Admit]),
         (Immediate, Some(&leaving), [Admit, Hold]),
