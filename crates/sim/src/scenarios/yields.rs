@@ -39,6 +39,12 @@ pub fn scenarios() -> Vec<Scenario> {
             )
             .check(serving(2))
             .named(&name("leader_ready")),
+            on_nodes(
+                [1, 1, 1],
+                spec(6, 3).with(json!({"startupPolicy": "LeaderReady"})),
+            )
+            .check(serving(1))
+            .named(&name("waiting_leaders_take_the_freed_room")),
             on_nodes(AMPLE, spec(4, 3))
                 .check(no_pod_deleted)
                 .named(&name("enough_room")),

@@ -50,7 +50,7 @@ pub(super) fn assess(lws: &Lws, snapshot: &CapacitySnapshot, now: Timestamp) -> 
         groups: held_groups(own, now),
         ..stored
     };
-    let recheck_at = match decide(sets, now) {
+    let recheck_at = match decide(snapshot, now) {
         YieldVerdict::Yield(choice) => {
             if choice.set.meta.uid == lws.meta.uid {
                 record(&mut status, &choice, now);
@@ -86,7 +86,10 @@ fn held_groups(own: &Contestant, now: Timestamp) -> Vec<YieldedGroup> {
     let mut groups = Vec::new();
     for (stored, stage) in own.held(now) {
         let mut group = stored.clone();
-        if stage == YieldStage::Vacated && group.vacated_time.is_none() {
+        if stage != YieldStage::Vacated {
+            // One of its own pending workers can take a freed node before it is deleted.
+            group.vacated_time = None;
+        } else if group.vacated_time.is_none() {
             group.vacated_time = Some(stored_time(now));
         }
         groups.push(group);

@@ -27,6 +27,9 @@ pub struct CapacitySnapshot {
     /// The last time at which a group of a set that takes part was completely bound. It is observed
     /// only while this set holds successors.
     pub last_completion: Option<Timestamp>,
+    /// The last time at which the leader of a group that is still *starting* was bound: its workers
+    /// neither all have a node nor are unschedulable. It is observed like `last_completion`.
+    pub last_start: Option<Timestamp>,
     /// Whether all desired groups are bound. It is observed only if the set has a record of yields.
     pub is_placed: bool,
 }
@@ -88,6 +91,7 @@ impl CapacitySnapshot {
             Some(record) if !record.groups.is_empty() => {
                 let completions = sets().flat_map(|set| completions(set, cache));
                 snapshot.last_completion = completions.max();
+                snapshot.last_start = sets().flat_map(|set| starts(set, cache)).max();
             }
             Some(_) => {
                 let desired = usize::try_from(lws.spec.replicas()).unwrap_or_default();
@@ -270,6 +274,23 @@ fn completions<'a>(lws: &'a Lws, cache: &'a Cache) -> impl Iterator<Item = Times
             let view = cache.group_view(leader);
             let workers = cache.workers_of(view);
             view.placed_at(&members(leader, &workers))
+        })
+}
+
+/// Returns when the leader of each [starting](CapacitySnapshot::last_start) group was bound.
+fn starts<'a>(lws: &'a Lws, cache: &'a Cache) -> impl Iterator<Item = Timestamp> + 'a {
+    cache
+        .leaders_of(lws.key())
+        .filter(|leader| leader.is_bound() && !leader.meta.is_terminating())
+        .filter_map(move |leader| {
+            let view = cache.group_view(leader);
+            let workers = cache.workers_of(view);
+            if view.placed_at(&members(leader, &workers)).is_some()
+                || workers.iter().any(|worker| worker.is_unschedulable())
+            {
+                return None;
+            }
+            leader.conditions.scheduled_at()
         })
 }
 

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use lws_api::capacity::MAX_YIELDED_GROUPS;
 
 use crate::controllers::leaderworkerset::snapshot::capacity::{
-    Contestant, ExtendedRequests, PendingGroup, Share, YieldStage,
+    CapacitySnapshot, Contestant, ExtendedRequests, PendingGroup, Share, YieldStage,
 };
 use crate::model::state::yields;
 use crate::model::{Lws, Pod, Uid};
@@ -42,8 +42,10 @@ pub(super) struct Choice<'a> {
     pub competitor: Option<&'a Pod>,
 }
 
-/// Decides the next step from stored objects alone, so every one of `sets` gets the same verdict.
-pub(super) fn decide(sets: &[Contestant], now: Timestamp) -> YieldVerdict<'_> {
+/// Decides the next step from stored objects alone, so all sets choose the same group.
+pub(super) fn decide(snapshot: &CapacitySnapshot, now: Timestamp) -> YieldVerdict<'_> {
+    let sets = &snapshot.contestants;
+
     // One group yields at a time, because its room may be enough for all others.
     if let Some(until) = unfinished_yield(sets, now) {
         return YieldVerdict::Wait { until };
@@ -64,6 +66,9 @@ pub(super) fn decide(sets: &[Contestant], now: Timestamp) -> YieldVerdict<'_> {
         .into_iter()
         .partition(|it| it.deadline <= after(now, settle_time(it.set)));
     let Some(choice) = leaves_domain(&competitors).or_else(|| makes_room(&competitors)) else {
+        if let Some(until) = unfinished_start(snapshot, now) {
+            return YieldVerdict::Wait { until };
+        }
         let deadlines = later.iter().map(|group| group.deadline);
         let backoffs = sets
             .iter()
@@ -83,7 +88,7 @@ pub(super) fn decide(sets: &[Contestant], now: Timestamp) -> YieldVerdict<'_> {
 
 /// Returns the time until which an earlier yield is waited for, or `None` if all have finished.
 fn unfinished_yield(sets: &[Contestant], now: Timestamp) -> Option<Timestamp> {
-    let is_room_wanted = sets.iter().any(|set| !set.pending.is_empty());
+    let is_room_wanted = is_room_wanted(sets);
     let mut ends = Vec::new();
     for set in sets {
         for (group, stage) in set.held(now) {
@@ -101,6 +106,35 @@ fn unfinished_yield(sets: &[Contestant], now: Timestamp) -> Option<Timestamp> {
         }
     }
     ends.into_iter().filter(|end| *end > now).max()
+}
+
+/// Returns the time until which the round waits for a group that has taken freed room for its
+/// leader, and has yet to ask for more.
+///
+/// With `startupPolicy: LeaderReady`, such a group becomes partial only once its leader is ready.
+/// If the round ended before that, the released leaders could take the room of every later yield
+/// too, and no group would ever be completed.
+fn unfinished_start(snapshot: &CapacitySnapshot, now: Timestamp) -> Option<Timestamp> {
+    let sets = &snapshot.contestants;
+    if snapshot.last_start? < round_start(sets, now)? || !is_room_wanted(sets) {
+        return None;
+    }
+    sets.iter()
+        .flat_map(|set| set.held(now))
+        .filter_map(|(group, _)| yields::timeout(group, now))
+        .max()
+}
+
+/// Returns the time of the first yield of the current round, or `None` if no round is open.
+fn round_start(sets: &[Contestant], now: Timestamp) -> Option<Timestamp> {
+    sets.iter()
+        .flat_map(|set| set.held(now))
+        .filter_map(|(group, _)| Some(group.time.as_ref()?.0))
+        .min()
+}
+
+fn is_room_wanted(sets: &[Contestant]) -> bool {
+    sets.iter().any(|set| !set.pending.is_empty())
 }
 
 /// Returns, for each recent binding of a pod in a pending group, when the scheduler has had time
@@ -138,7 +172,7 @@ enum Pool<'a> {
 }
 
 fn partial_groups(sets: &[Contestant], now: Timestamp) -> Vec<Competitor<'_>> {
-    let is_round_open = sets.iter().any(|set| set.held(now).next().is_some());
+    let round_start = round_start(sets, now);
     let mut competitors = Vec::new();
     for set in sets {
         let can_yield = yields::backoff_end(&set.lws, now).is_none()
@@ -151,7 +185,7 @@ fn partial_groups(sets: &[Contestant], now: Timestamp) -> Vec<Competitor<'_>> {
                 .any(|(yielded, _)| yields::is_about(yielded, &group.leader.meta));
             if group.may_yield()
                 && !is_listed
-                && let Some(deadline) = deadline(set, group, is_round_open)
+                && let Some(deadline) = deadline(set, group, round_start)
                 && let Some(resources) = requests.shares(group)
             {
                 competitors.push(Competitor {
@@ -171,16 +205,27 @@ fn partial_groups(sets: &[Contestant], now: Timestamp) -> Vec<Competitor<'_>> {
 ///
 /// During a round, the time that a group waited without any node counts too. If it takes part of
 /// the freed room, the held successors would otherwise wait for another whole deadline.
-fn deadline(set: &Contestant, group: &PendingGroup, is_round_open: bool) -> Option<Timestamp> {
-    let members = group.members();
-    let mut start = members
+fn deadline(
+    set: &Contestant,
+    group: &PendingGroup,
+    round_start: Option<Timestamp>,
+) -> Option<Timestamp> {
+    let (leader, members) = (&group.leader, group.members());
+    let unschedulable = members
         .iter()
         .filter_map(|pod| pod.unschedulable_since)
         .min()?;
-    let bindings = members.iter().filter_map(|it| it.conditions.scheduled_at());
-    if !is_round_open && let Some(first_binding) = bindings.min() {
-        start = start.max(first_binding);
-    }
+    let start = match round_start {
+        None => {
+            let bindings = members.iter().filter_map(|it| it.conditions.scheduled_at());
+            bindings.min().unwrap_or(unschedulable).max(unschedulable)
+        }
+        // Its workers may be new, and the binding has erased how long the leader waited.
+        Some(round_start) if leader.conditions.scheduled_at() >= Some(round_start) => {
+            leader.meta.creation_timestamp.unwrap_or(unschedulable)
+        }
+        Some(_) => unschedulable,
+    };
     Some(after(start, yields::deadline(&set.lws)?))
 }
 

@@ -50,9 +50,13 @@ fn bound(pod: Builder<Pod>, second: i64) -> Builder<Pod> {
 }
 
 fn unschedulable(pod: Builder<Pod>) -> Builder<Pod> {
+    unschedulable_since(pod, START)
+}
+
+fn unschedulable_since(pod: Builder<Pod>, second: i64) -> Builder<Pod> {
     pod.condition(
         json!({"type": "PodScheduled", "status": "False", "reason": "Unschedulable",
-        "message": "0/6 nodes are available.", "lastTransitionTime": at(START).to_string()}),
+        "message": "0/6 nodes are available.", "lastTransitionTime": at(second).to_string()}),
     )
 }
 
@@ -261,6 +265,50 @@ fn groups_yield_one_at_a_time_and_are_released_together() {
     namespace.cache.put(bound(member("b", 0, 2), OVERDUE + 117));
     assert!(namespace.reconcile(OVERDUE + 117).is_empty());
     assert_eq!((namespace.status("a"), namespace.status("b")), (None, None));
+}
+
+/// Lets `a-1` yield to `a-0`, but gives its node to `a-2`, a leader that has no workers yet.
+fn with_starting_leader() -> Namespace {
+    let mut namespace = Namespace::of(set("a"), &[2, 1, 0]);
+    namespace.remove_group("a", 2);
+    let waiting = member("a", 2, 0).created_at(at(START));
+    namespace.cache.put(unschedulable(waiting.clone()));
+    assert_eq!(namespace.reconcile(OVERDUE), ["a-1"]);
+    namespace.remove_group("a", 1);
+    namespace.cache.put(bound(waiting, OVERDUE + 1));
+    assert_eq!(namespace.reconcile(OVERDUE + 1), ["a-1"]);
+    namespace
+}
+
+#[test]
+fn leader_that_takes_the_freed_room_yields_in_the_same_round() {
+    let mut namespace = with_starting_leader();
+    assert_eq!(namespace.reconcile(OVERDUE + 200), ["a-1"]);
+    for index in [1, 2] {
+        let worker = unschedulable_since(member("a", 2, index), OVERDUE + 201);
+        namespace.cache.put(worker);
+    }
+    assert_eq!(namespace.reconcile(OVERDUE + 201), ["a-1", "a-2"]);
+}
+
+#[test]
+fn round_waits_for_a_starting_leader_only_while_that_can_help() {
+    let changes: [(fn(&mut Namespace), i64); 3] = [
+        // It never becomes ready.
+        (|_| {}, 600),
+        // No group wants its node.
+        (|it| it.remove_group("a", 0), 20),
+        // It got its node before the yield.
+        (
+            |it| drop(it.cache.put(bound(member("a", 2, 0), OVERDUE - 1))),
+            20,
+        ),
+    ];
+    for (change, seconds) in changes {
+        let mut namespace = with_starting_leader();
+        change(&mut namespace);
+        assert!(namespace.reconcile(OVERDUE + seconds).is_empty());
+    }
 }
 
 #[test]
