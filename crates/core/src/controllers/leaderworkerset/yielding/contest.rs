@@ -337,10 +337,19 @@ fn choose<'a>(stakes: &[Stake<'_, 'a>]) -> Option<Choice<'a>> {
     })
 }
 
-/// Returns the leaders of the groups that yield last.
-///
-/// A DisaggregatedSet serves only if every role has a whole group. A role without one therefore
-/// keeps its most advanced group while its DisaggregatedSet has another to give up.
+/// How much a DisaggregatedSet needs a group. It serves only if every role has a whole one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Need {
+    /// The role has a whole group, or the set is no role.
+    Extra,
+    /// The role has none, but another of its groups is more advanced.
+    Fallback,
+    /// The most advanced group of a role that has no whole one.
+    First,
+}
+
+/// Returns the leaders of the groups that yield last, because their DisaggregatedSet can give up
+/// one that it needs less.
 fn protected<'a>(stakes: &[Stake<'_, 'a>]) -> BTreeSet<&'a Uid> {
     let mut most_advanced: BTreeMap<&Uid, &Stake<'_, 'a>> = BTreeMap::new();
     for stake in stakes.iter().filter(|it| it.competitor.set.is_starved_role) {
@@ -350,20 +359,27 @@ fn protected<'a>(stakes: &[Stake<'_, 'a>]) -> BTreeSet<&'a Uid> {
             *best = stake;
         }
     }
-    let needed: BTreeSet<_> = most_advanced
-        .values()
-        .map(|it| &it.leader().meta.uid)
-        .collect();
-    let has_spare: BTreeSet<_> = stakes
-        .iter()
-        .filter(|it| it.offer() > 0 && !needed.contains(&it.leader().meta.uid))
-        .map(|it| family(&it.competitor.set.lws))
-        .collect();
-    most_advanced
-        .values()
-        .filter(|it| has_spare.contains(family(&it.competitor.set.lws)))
-        .map(|it| &it.leader().meta.uid)
-        .collect()
+    let need = |stake: &Stake<'_, 'a>| match most_advanced.get(&stake.competitor.set.lws.meta.uid) {
+        None => Need::Extra,
+        Some(best) if best.leader().meta.uid == stake.leader().meta.uid => Need::First,
+        Some(_) => Need::Fallback,
+    };
+    let mut least_needed: BTreeMap<&Uid, Need> = BTreeMap::new();
+    for donor in stakes.iter().filter(|it| it.offer() > 0) {
+        let least = least_needed
+            .entry(family(&donor.competitor.set.lws))
+            .or_insert(Need::First);
+        *least = need(donor).min(*least);
+    }
+    let mut leaders = BTreeSet::new();
+    for stake in stakes {
+        if let Some(least) = least_needed.get(family(&stake.competitor.set.lws))
+            && need(stake) > *least
+        {
+            leaders.insert(&stake.leader().meta.uid);
+        }
+    }
+    leaders
 }
 
 fn settle_time(set: &Contestant) -> Duration {

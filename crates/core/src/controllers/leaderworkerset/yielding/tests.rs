@@ -233,10 +233,12 @@ fn no_group_yields_while_a_rollout_reserves_capacity() {
 }
 
 #[test]
-fn role_without_a_whole_group_keeps_one() {
+fn role_without_a_whole_group_yields_last() {
     for (prefill, decode, expected) in [
         (vec![3, 2], vec![1], "prefill-1"),
+        (vec![3, 2], vec![1, 1], "prefill-1"),
         (vec![2, 2], vec![1], "prefill-1"),
+        (vec![2, 2], vec![1, 1], "decode-1"),
         (vec![2], vec![1], "decode-0"),
         (vec![3, 2], vec![3, 1], "decode-1"),
     ] {
