@@ -88,7 +88,7 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
             emitted
         }
     };
-    let yielding = yielding::assess(lws, &snapshot.capacity, now);
+    let yielding = yielding::assess(snapshot, now);
     for delay in [next_timer(snapshot, now), yielding.requeue_after]
         .into_iter()
         .flatten()

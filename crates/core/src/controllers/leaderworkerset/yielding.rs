@@ -21,8 +21,8 @@ use lws_api::capacity::{MAX_AVOIDED_DOMAINS, YieldStatus, YieldedGroup};
 use lws_api::names::label;
 
 use self::contest::{Choice, YieldVerdict, decide};
-use super::snapshot::capacity::{CapacitySnapshot, Contestant, YieldStage};
-use crate::model::Lws;
+use super::snapshot::LwsSnapshot;
+use super::snapshot::capacity::{Contestant, YieldStage};
 use crate::model::state::{UidBinding, yields};
 
 /// The longest requeue delay of a set that competes. The revisions, StatefulSets and nodes of other
@@ -38,9 +38,10 @@ pub(super) struct Yielding {
     pub requeue_after: Option<Duration>,
 }
 
-/// Decides whether a group of `lws` yields, and whether its successors stay held.
-pub(super) fn assess(lws: &Lws, snapshot: &CapacitySnapshot, now: Timestamp) -> Yielding {
-    let sets = &snapshot.contestants;
+/// Decides whether a group of the set yields, and whether its successors stay held.
+pub(super) fn assess(snapshot: &LwsSnapshot, now: Timestamp) -> Yielding {
+    let (lws, capacity) = (&snapshot.lws, &snapshot.capacity);
+    let sets = &capacity.contestants;
     let Some(own) = sets.iter().find(|set| set.lws.meta.uid == lws.meta.uid) else {
         return Yielding::default();
     };
@@ -50,7 +51,7 @@ pub(super) fn assess(lws: &Lws, snapshot: &CapacitySnapshot, now: Timestamp) -> 
         groups: held_groups(own, now),
         ..stored
     };
-    let recheck_at = match decide(snapshot, now) {
+    let recheck_at = match decide(capacity, now) {
         YieldVerdict::Yield(choice) => {
             if choice.set.meta.uid == lws.meta.uid {
                 record(&mut status, &choice, now);
@@ -66,11 +67,13 @@ pub(super) fn assess(lws: &Lws, snapshot: &CapacitySnapshot, now: Timestamp) -> 
     if let Some(start) = round_start
         && status.groups.is_empty()
     {
-        let has_helped = snapshot.last_completion >= start.map(|time| time.0);
+        let has_helped = capacity.last_completion >= start.map(|time| time.0);
         end_round(&mut status, has_helped, now);
     }
+    // The successor of a surge group needs the record too, and may not exist yet.
+    let needs_no_room = capacity.is_placed && !snapshot.contention.lacks_leaders;
     let is_obsolete = status.groups.is_empty()
-        && (snapshot.is_placed
+        && (needs_no_room
             || (status.unsuccessful_rounds == 0 && status.avoided_domains.is_empty()));
     let delay = recheck_at.map_or(RECHECK_INTERVAL, |time| {
         time.duration_since(now).unsigned_abs()

@@ -30,7 +30,8 @@ pub struct CapacitySnapshot {
     /// The last time at which the leader of a group that is still *starting* was bound: its workers
     /// neither all have a node nor are unschedulable. It is observed like `last_completion`.
     pub last_start: Option<Timestamp>,
-    /// Whether all desired groups are bound. It is observed only if the set has a record of yields.
+    /// Whether the desired groups and all others, such as surge groups, are completely bound. It is
+    /// observed only if the set has a record of yields.
     pub is_placed: bool,
 }
 
@@ -95,8 +96,8 @@ impl CapacitySnapshot {
             }
             Some(_) => {
                 let desired = usize::try_from(lws.spec.replicas()).unwrap_or_default();
-                snapshot.is_placed =
-                    snapshot.pending.is_empty() && completions(lws, cache).count() >= desired;
+                let existing = cache.leaders_of(lws.key()).count();
+                snapshot.is_placed = completions(lws, cache).count() >= desired.max(existing);
             }
             None => {}
         }

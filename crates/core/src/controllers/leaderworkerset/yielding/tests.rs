@@ -8,10 +8,11 @@ use super::*;
 use crate::cache::Cache;
 use crate::controllers::leaderworkerset::observe;
 use crate::controllers::leaderworkerset::tests::fixture::reconcile;
-use crate::model::Pod;
+use crate::model::{Lws, Pod};
 use crate::resources::revision::revision_data;
 use crate::testing::{
-    Builder, CacheExt, at, controller_revision, key, leader, lws, node, secs, worker, worker_sts,
+    Builder, CacheExt, at, controller_revision, key, leader, leader_sts, lws, node, secs, worker,
+    worker_sts,
 };
 
 const START: i64 = 1000;
@@ -106,7 +107,7 @@ impl Namespace {
 
     fn assess(&self, set: &str, second: i64) -> Yielding {
         let snapshot = observe(&key(set), &self.cache).unwrap();
-        assess(&snapshot.lws, &snapshot.capacity, at(second))
+        assess(&snapshot, at(second))
     }
 
     /// Stores the verdict of every set, all from the same state. Returns the listed groups.
@@ -373,6 +374,26 @@ fn rounds_that_help_nobody_back_off_exponentially() {
         namespace.cache.put(bound(member("a", group, index), now));
     }
     namespace.reconcile(now);
+    assert_eq!(namespace.status("a"), None);
+}
+
+#[test]
+fn backoff_is_kept_until_the_successor_of_a_surge_group_has_its_nodes() {
+    let backoff = json!({"unsuccessfulRounds": 1, "releaseTime": at(OVERDUE).to_string()});
+    let mut namespace = Namespace::of(set("a").status(json!({"yields": backoff})), &[3]);
+    namespace.cache.put(leader_sts("a").replicas(2));
+    namespace.reconcile(OVERDUE);
+    assert!(namespace.status("a").is_some());
+
+    namespace.cache.put(member("a", 1, 0).gated());
+    namespace.reconcile(OVERDUE);
+    assert!(namespace.status("a").is_some());
+
+    namespace.cache.put(worker_sts("a", 1));
+    for index in 0..3 {
+        namespace.cache.put(bound(member("a", 1, index), OVERDUE));
+    }
+    namespace.reconcile(OVERDUE);
     assert_eq!(namespace.status("a"), None);
 }
 
