@@ -232,11 +232,13 @@ impl GroupView<'_> {
     /// Returns whether the group is [partial](Self::unplaced_member), and may *yield*: be recreated
     /// so that its nodes become free.
     ///
-    /// It may not if a queue or a gang scheduler controls its placement. Nor may it if it has
+    /// It may not if a queue or a gang scheduler controls its placement, or if a pod is nominated
+    /// to a node, where the pods that it preempts may take minutes to exit. Nor may it if it has
     /// failed, because a yield would bypass the restart backoff and the restart budget.
     pub fn may_yield(self, members: &[&Pod]) -> bool {
         let is_placed_by_others = |pod: &&Pod| {
             !pod.gates.is_empty()
+                || !pod.nominated_node.is_empty()
                 || !pod.scheduling_group.is_empty()
                 || !pod.volcano_group().is_empty()
         };

@@ -186,11 +186,12 @@ fn groups_compete_only_if_both_opted_in_and_want_the_same_resource() {
 }
 
 #[test]
-fn gated_failed_and_gang_scheduled_groups_do_not_compete() {
+fn gated_preempting_failed_and_gang_scheduled_groups_do_not_compete() {
     let first = || bound(member("a", 1, 0), START);
     let last = || unschedulable(member("a", 1, 2));
     for pod in [
         last().scheduling_gates(&["kueue.x-k8s.io/admission"]),
+        last().status(json!({"nominatedNodeName": "n"})),
         last().in_pod_group("gang"),
         last().annotation(annotation::VOLCANO_GROUP_NAME, "gang"),
         last().terminating(),
