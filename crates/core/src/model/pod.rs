@@ -13,7 +13,7 @@ use super::{Meta, ObjectKey, PodConditions, state, wire};
 
 const DEFAULT_GRACE_PERIOD_SECONDS: u32 = 30;
 /// The number of characters that are kept of the scheduler's message.
-const MAX_SCHEDULER_MESSAGE_CHARS: usize = 300;
+const MAX_SCHEDULER_MESSAGE_CHARS: usize = 500;
 /// The size of the largest preferred node affinity that is kept.
 const MAX_NODE_PREFERENCES_BYTES: usize = 4096;
 

@@ -14,7 +14,8 @@ use crate::controllers::disaggregatedset::targets::{DesiredRole, unresolved};
 use crate::controllers::disaggregatedset::timing;
 use crate::plan::batch::truncate_messages;
 use crate::status::conditions::{
-    self, ConditionDetail, NODE_LOST, RECONCILING, REPLICA_FAILURE, STALLED, find_true, waiting_for,
+    self, ConditionDetail, NODE_LOST, RECONCILING, REPLICA_FAILURE, STALLED, UNSCHEDULABLE,
+    find_true, waiting_for,
 };
 use crate::status::progress::exceeded;
 
@@ -55,6 +56,7 @@ impl DsHealth {
         let child_failure = child_condition(snapshot, REPLICA_FAILURE);
         // Matching counts do not complete a rollout while it is stalled or a child fails.
         let pending = pending(snapshot, entries, desired)
+            .map(|detail| with_unschedulable(detail, snapshot))
             .or_else(|| awaiting_min_ready(snapshot, entries))
             .or_else(|| stalled.clone())
             .or_else(|| child_failure.clone());
@@ -264,6 +266,19 @@ fn list(
     }
     truncate_messages(&mut items);
     Some(items.join(", "))
+}
+
+/// Appends the report of a child of the target revision whose pods the scheduler cannot place.
+fn with_unschedulable(detail: ConditionDetail, snapshot: &DsSnapshot) -> ConditionDetail {
+    let blocked = snapshot.target_children().filter(|child| {
+        find_true(&child.lws.status.conditions, "Progressing")
+            .is_some_and(|found| found.reason == UNSCHEDULABLE)
+    });
+    let Some(report) = first_condition(blocked, "Progressing") else {
+        return detail;
+    };
+    let message = format!("{}. {}", detail.message, report.message);
+    ConditionDetail::new(&detail.reason, message)
 }
 
 /// Finds a True condition on a child of the target revision. Old children do not count, because

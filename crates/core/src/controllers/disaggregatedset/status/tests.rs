@@ -414,6 +414,26 @@ fn reconciling_and_stalled_follow_the_children_of_the_target_revision() {
 }
 
 #[test]
+fn progressing_repeats_the_report_of_a_child_with_unschedulable_pods() {
+    for (revision, reason, is_repeated) in [
+        ("new", "GroupUnschedulable", true),
+        ("new", "GroupsProgressing", false),
+        ("old", "GroupUnschedulable", false),
+    ] {
+        let mut report = condition("Progressing", "True", reason, 1);
+        report["message"] = json!("no room");
+        let child = patched(
+            &sized(0, revision, "a", ChildCounts::all(2).ready(1)),
+            json!({"status": {"conditions": [report]}}),
+        );
+        let spec = json!({"roles": [role("a", json!({}))]});
+        let status = status(spec, json!({}), vec![child]);
+        let message = &find(&status, "Progressing").unwrap().message;
+        assert_eq!(message.ends_with(": no room"), is_repeated, "{message}");
+    }
+}
+
+#[test]
 fn child_of_a_removed_slice_does_not_stall_the_set() {
     let conditions = [condition(STALLED, "True", "ChildReason", 1)];
     let reported = json!({"status": {"observedGeneration": 1, "conditions": conditions}});
