@@ -5,12 +5,13 @@
 //!
 //! Every pod needs one GPU, and every node has one. Fixtures and terms are defined in [`lws_e2e`].
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::Result;
 use kube::api::{Api, DynamicObject, ListParams};
-use lws_api::names::{REPLACEMENT_GATE, ds_label};
+use lws_api::names::{REPLACEMENT_GATE, ds_label, label};
 use lws_e2e::{
     Kind, LwsBuilder, NamespaceState, Shape, TestContext, Verb, on_own_cluster, on_shared_cluster,
     wait_for,
@@ -68,7 +69,7 @@ fn deleted_leaders(state: &NamespaceState) -> usize {
         .count()
 }
 
-/// 4 groups of 3 start on 6 nodes, and later get 6 more.
+/// 4 groups of 3 start on 6 nodes.
 async fn groups_that_fit_serve(ctx: &TestContext, shape: Shape) -> Result<()> {
     ctx.add_gpu_nodes("a", 6, 1).await?;
     let lws = set(ctx, "llm", 4, 3).group(json!({"maxGroupRestarts": 0}));
@@ -80,16 +81,20 @@ async fn groups_that_fit_serve(ctx: &TestContext, shape: Shape) -> Result<()> {
     .await?;
     wait_for_serving(ctx, 2).await?;
     wait_for_unschedulable(ctx, 6).await?;
-    let first = serving_uids(&ctx.state());
-    println!("{shape:?}: {} yields", deleted_leaders(&ctx.state()));
-
-    ctx.add_gpu_nodes("b", 6, 1).await?;
-    wait_for_serving(ctx, 4).await?;
     let state = ctx.state();
-    assert!(serving_uids(&state).is_superset(&first));
+    println!("{shape:?}: {} yields", deleted_leaders(&state));
     for lws in state.versions(Kind::Lws) {
         assert!(lws.at("/status/recentFailures").is_null(), "{}", lws.name());
     }
+    Ok(())
+}
+
+async fn other_groups_serve_once_nodes_are_added(ctx: &TestContext, shape: Shape) -> Result<()> {
+    groups_that_fit_serve(ctx, shape).await?;
+    let first = serving_uids(&ctx.state());
+    ctx.add_gpu_nodes("b", 6, 1).await?;
+    wait_for_serving(ctx, 4).await?;
+    assert!(serving_uids(&ctx.state()).is_superset(&first));
     Ok(())
 }
 
@@ -112,18 +117,18 @@ async fn one_of_two_sets_serves(ctx: &TestContext, shape: Shape) -> Result<()> {
     }
     ctx.wait_for_event("Normal", "GroupYielded", "such as that of")
         .await?;
-    let worker = |state: &NamespaceState| {
-        let mut pods = state.all(Kind::Pod);
-        let found = pods.find(|pod| pod.is("PodScheduled") && !pod.is_leader());
-        found.map(|pod| pod.name().to_owned())
+    let is_whole = |state: &NamespaceState| {
+        let placed: Vec<_> = state
+            .all(Kind::Pod)
+            .filter(|pod| pod.is("PodScheduled") && !pod.is_terminating())
+            .map(|pod| pod.label(label::NAME))
+            .collect();
+        matches!(placed[..], [one, other] if one == other)
     };
-    ctx.wait_for("a worker is bound", |state| worker(state).is_some())
-        .await?;
-    let name = worker(&ctx.state()).unwrap_or_default();
-    ctx.make_ready(&name).await?;
+    ctx.wait_for("one set has both nodes", is_whole).await?;
+    // The successor is released, so that a node autoscaler sees it.
     wait_for_unschedulable(ctx, 1).await?;
-    let state = ctx.state();
-    assert_eq!(deleted_leaders(&state), 1);
+    assert!(is_whole(&ctx.state()));
     Ok(())
 }
 
@@ -218,7 +223,10 @@ async fn retries_back_off_if_no_rack_fits(ctx: &TestContext, shape: Shape) -> Re
 
 #[tokio::test]
 async fn as_many_groups_serve_as_fit() -> Result<()> {
-    on_shared_cluster(async |ctx| groups_that_fit_serve(ctx, Shape::Disaggregated).await).await
+    on_shared_cluster(async |ctx| {
+        other_groups_serve_once_nodes_are_added(ctx, Shape::Disaggregated).await
+    })
+    .await
 }
 
 #[tokio::test]
@@ -237,6 +245,7 @@ async fn exclusive_group_moves_to_a_rack_that_fits() -> Result<()> {
 async fn every_shape_yields_only_when_it_helps() -> Result<()> {
     on_shared_cluster(async |ctx| {
         tokio::try_join!(
+            ctx.for_every_shape(1, other_groups_serve_once_nodes_are_added),
             ctx.for_every_shape(1, one_of_two_sets_serves),
             ctx.for_every_shape(1, nothing_yields_with_enough_room),
             ctx.for_every_shape(1, exclusive_group_leaves_a_small_rack),
@@ -263,23 +272,27 @@ async fn as_many_groups_serve_as_fit_although_the_manager_is_killed() -> Result<
             let config = json!({"leaderElection": {"leaderElect": false}});
             ctx.env().start_manager_configured(config)
         };
+        let kills = Cell::new(0);
         let kill_during_yields = async {
-            let sets = Kind::Lws.resource();
-            let sets: Api<DynamicObject> = Api::all_with(ctx.client(), &sets);
-            for _ in 0..3 {
-                wait_for("a group yields", async || {
-                    let list = sets.list(&ListParams::default()).await?;
-                    let mut statuses = list.iter().map(|lws| &lws.data["status"]);
-                    Ok(statuses.any(|status| status["yields"]["groups"].is_array()))
-                })
-                .await?;
-                restart()?;
+            let sets: Api<DynamicObject> = Api::all_with(ctx.client(), &Kind::Lws.resource());
+            while kills.get() < 3 {
+                let list = sets.list(&ListParams::default()).await?;
+                let mut statuses = list.iter().map(|lws| &lws.data["status"]);
+                if statuses.any(|status| status["yields"]["groups"].is_array()) {
+                    restart()?;
+                    kills.set(kills.get() + 1);
+                }
                 tokio::time::sleep(Duration::from_secs(2)).await;
             }
-            anyhow::Ok(())
+            // The runs end the test, also if they need fewer yields than there are kills.
+            std::future::pending::<Result<()>>().await
         };
-        let runs = ctx.for_every_shape(10, groups_that_fit_serve);
-        tokio::try_join!(runs, kill_during_yields).map(drop)
+        tokio::select! {
+            result = ctx.for_every_shape(10, groups_that_fit_serve) => result?,
+            result = kill_during_yields => result?,
+        }
+        assert!(kills.get() > 0, "no group yielded");
+        Ok(())
     })
     .await
 }
