@@ -18,6 +18,7 @@ mod lws {
     mod other_writers;
     mod ownership;
     mod recreate;
+    mod rejected_pods;
     mod rejected_writes;
     mod resize;
     mod revision;

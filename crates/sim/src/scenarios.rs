@@ -44,6 +44,7 @@ mod node_loss;
 mod ordinal;
 mod other_writers;
 mod ownership;
+mod rejections;
 mod rollouts;
 mod write_back;
 mod yields;
@@ -78,6 +79,7 @@ pub fn suite(name: &str) -> Vec<Scenario> {
         "ordinal" => ordinal::scenarios(),
         "hash" => hash::scenarios(),
         "failure_policy" => failure_policy::scenarios(),
+        "rejections" => rejections::scenarios(),
         "gang" => gang::scenarios(),
         "disruption" => disruption::scenarios(),
         "managers" => managers::scenarios(),

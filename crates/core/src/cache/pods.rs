@@ -29,12 +29,17 @@ const MAX_NAME_LENGTH: usize = 253;
 /// recreated between two reconciles, both find a complete group, and only the tombstone shows the
 /// failure. It is kept until a reconcile has handled it, or until the leader pod starts
 /// terminating, which recreates the group anyway.
+///
+/// A [rejected](Pod::is_rejected) Ordinal leader leaves one too, for its successor to find.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tombstone {
     /// The last observed state of the pod.
     pub pod: Arc<Pod>,
     /// The leader pod that controlled the worker's StatefulSet, if that StatefulSet was observed.
     pub sts_owner: Option<ControllerRef>,
+    /// The number of [rejected](Pod::is_rejected) pods in a row that had this name, as far as
+    /// their tombstones were kept.
+    pub rejections: u32,
     /// The time at which `Cache::expire_tombstones` first found the tombstone.
     ttl_start: Option<Duration>,
 }
@@ -150,6 +155,9 @@ impl Pods {
             if !delta.new.as_deref().is_some_and(is_live_leader) {
                 self.clear_tombstones(old.key());
             }
+            if delta.new.is_none() && old.is_rejected && !old.is_hash() {
+                self.insert_tombstone(old.key().clone(), old, None);
+            }
         } else if delta.new.is_none() {
             self.add_tombstone(old, sts_owner);
         }
@@ -215,12 +223,27 @@ impl Pods {
         if !is_live_leader(leader) || worker_ordinal_of(leader, pod).is_none() {
             return;
         }
+        self.insert_tombstone(key, pod, sts_owner);
+    }
+
+    fn insert_tombstone(
+        &mut self,
+        group: ObjectKey,
+        pod: &Arc<Pod>,
+        sts_owner: Option<ControllerRef>,
+    ) {
+        let tombstones = &mut self.groups.entry(group).or_default().tombstones;
+        let earlier = tombstones.get(pod.key()).map_or(0, |it| it.rejections);
         let tombstone = Tombstone {
             pod: pod.clone(),
             sts_owner,
+            rejections: if pod.is_rejected {
+                earlier.saturating_add(1)
+            } else {
+                0
+            },
             ttl_start: None,
         };
-        let tombstones = &mut self.groups.entry(key).or_default().tombstones;
         if tombstones.len() < MAX_TOMBSTONES || tombstones.contains_key(pod.key()) {
             tombstones.insert(pod.key().clone(), tombstone);
         }

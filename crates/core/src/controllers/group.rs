@@ -11,7 +11,8 @@
 //! 1. `verdict`, whose `assess_live` lists every reason.
 //! 2. `detect` finds the pod that restarted, was deleted or exceeded a deadline.
 //! 3. `node_loss` finds the pod whose node is lost.
-//! 4. `respond` applies `maxGroupRestarts` and `restartBackoff`.
+//! 4. `respond` applies `maxGroupRestarts` and `restartBackoff`, with `rejection` for the pods that
+//!    a kubelet refuses to run.
 //! 5. `recreate` deletes the leader.
 //!
 //! `rules` selects the action of `failurePolicy` for a failure, and `exhausted` handles a group
@@ -32,6 +33,7 @@ mod node_loss;
 mod readiness_gate;
 mod reconcile;
 mod recreate;
+mod rejection;
 mod respond;
 mod rules;
 mod snapshot;

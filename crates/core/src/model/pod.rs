@@ -114,6 +114,10 @@ pub struct Pod {
     pub restarts: Box<[Restart]>,
     /// `status.reason` or the reason of condition `DisruptionTarget`, empty if there is none.
     pub reason: Box<str>,
+    /// Whether the pod is *rejected*: its kubelet has failed it instead of running it, for example
+    /// with the reason `UnexpectedAdmissionError` or `OutOfcpu`. A kubelet that restarts can also
+    /// reject a pod that ran before.
+    pub is_rejected: bool,
 }
 
 impl Pod {
@@ -261,6 +265,7 @@ impl From<wire::WirePod> for Pod {
         let disruption = condition("DisruptionTarget").and_then(|c| c.reason.clone());
         Self {
             restarts: restarts(&spec, &status),
+            is_rejected: condition("DisruptionTarget").is_none() && is_rejected(&status),
             has_group_gate: spec
                 .readiness_gates
                 .iter()
@@ -364,6 +369,19 @@ fn phase(text: Option<&str>) -> Phase {
         Some("Succeeded") => Phase::Succeeded,
         Some("Failed") => Phase::Failed,
         Some(_) => Phase::Unknown,
+    }
+}
+
+fn is_rejected(status: &wire::PodStatus) -> bool {
+    if phase(status.phase.as_deref()) != Phase::Failed {
+        return false;
+    }
+    match status.reason.as_deref() {
+        // The containers of a deleted pod exit, and it fails without a reason.
+        None | Some("") => false,
+        // A node under pressure gives this reason both for running pods and for new ones.
+        Some("Evicted") => status.container_statuses.iter().flatten().next().is_none(),
+        Some(_) => true,
     }
 }
 

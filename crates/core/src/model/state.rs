@@ -85,7 +85,8 @@ pub use self::disaggregatedset::{
 };
 pub use self::group::{
     encode_exhausted, encode_recovery_request, encode_recreate_pending, encode_was_ready,
-    is_exhausted, is_recovery_requested, is_recreate_pending, raw_exhausted, was_ready,
+    is_exhausted, is_recovery_requested, is_recreate_pending, raw_exhausted,
+    recreate_pending_since, was_ready,
 };
 pub use self::ignored_restarts::IgnoredRestarts;
 pub use self::leaderworkerset::{

@@ -69,6 +69,8 @@ pub enum Reason {
     BudgetExhausted,
     /// The group failed and is recreated after the restart backoff.
     BackoffStarted,
+    /// A kubelet has rejected a pod of a group in backoff, whose workers are therefore deleted.
+    PodRejected,
     /// Pods are deleted concurrently under `podTerminationPolicy: Parallel`.
     ParallelTermination,
     /// The leader's containers have stopped, and only a finalizer of another program keeps it.

@@ -13,6 +13,12 @@ pub const BROKEN: &str = "broken";
 pub const UNSTABLE: &str = "unstable";
 /// Image that behaves like [`UNSTABLE`] in workers only.
 pub const UNSTABLE_WORKERS: &str = "unstable-workers";
+/// Image whose pods the kubelet rejects.
+pub const REJECTED: &str = "rejected";
+/// Image that behaves like [`REJECTED`] in workers only.
+pub const REJECTED_WORKERS: &str = "rejected-workers";
+/// The reason in the status of a rejected pod.
+pub const REJECTION: &str = "UnexpectedAdmissionError";
 /// Annotation of a pod whose status the test sets itself.
 pub const MANUAL_STATUS: &str = "e2e.lws/manual-status";
 
@@ -28,7 +34,7 @@ pub const CONTAINERS_READY: &str = "ContainersReady";
 pub enum Event {
     /// The pod is bound to a node.
     Bind,
-    /// The containers start.
+    /// The containers start, unless the kubelet rejects the pod.
     Start,
     /// The containers become ready, and so does the pod if its readiness gates are True.
     Ready,
@@ -97,6 +103,14 @@ pub fn crash_time(pod: &Value) -> Option<Timestamp> {
     }
 }
 
+fn is_rejected(pod: &Value) -> bool {
+    match pod["spec"]["containers"][0]["image"].as_str() {
+        Some(REJECTED) => true,
+        Some(REJECTED_WORKERS) => !is_leader(pod),
+        _ => false,
+    }
+}
+
 fn gates(pod: &Value) -> impl Iterator<Item = &Value> {
     let gates = pod["spec"]["readinessGates"].as_array();
     gates.into_iter().flatten()
@@ -155,6 +169,9 @@ pub fn write(key: Key, pod: &Value, event: Event, node: &str, now: Timestamp) ->
     let status = match event {
         Event::Bind => return Some(Write::Patch(key, json!({"spec": {"nodeName": node}}))),
         Event::Exit => return None,
+        Event::Start if is_rejected(pod) => {
+            json!({"phase": "Failed", "reason": REJECTION, "conditions": null})
+        }
         Event::Start => running(0, false),
         Event::Ready | Event::SyncReadinessGates => running(restarts(pod), true),
         Event::Restart => running(restarts(pod) + 1, false),

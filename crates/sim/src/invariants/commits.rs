@@ -20,8 +20,8 @@ use super::objects::{
 use super::status::check_status_update;
 use super::updated::{awaits_restart, is_restarted, was_edited};
 use super::{History, Invariant, ObjectRecord, Violation, claims};
-use crate::actors::kubelet::{CONTAINERS_READY, is_condition_true};
-use crate::actors::scheduler::{is_live, node_name};
+use crate::actors::kubelet::{CONTAINERS_READY, REJECTION, is_condition_true};
+use crate::actors::scheduler::{is_gated, is_live, node_name};
 use crate::actors::{annotation, controller, is_leader, is_ready, label, number, restarts, uid};
 use crate::apiserver::{Change, Commit, Key, Kind, Store, is_terminating, str_at};
 
@@ -548,6 +548,11 @@ fn check_recreation(
         return Invariant::RecreateOnlyAfterFailure
             .fail(format!("{} was deleted twice", commit.key));
     }
+    // Such a leader has waited out the backoff of its predecessor, which counts as no restart.
+    if is_gated(leader) && follows_rejected_pod(store, commit) {
+        let lws = lws_of(store, commit).unwrap_or(&Value::Null);
+        return check_backoff(&lws["spec"]["leaderWorkerTemplate"], 0, leader, commit);
+    }
     if !history.failures.contains_key(&id) && !is_overdue(store, commit) {
         return Invariant::RecreateOnlyAfterFailure.fail(format!(
             "{} ({id}) was deleted without a failure in its group",
@@ -597,6 +602,14 @@ fn check_recreation(
         return Ok(());
     }
     check_backoff(template, previous, leader, commit)
+}
+
+/// Returns whether the kubelet rejected the previous pod with this name.
+fn follows_rejected_pod(store: &Store, pod: &Commit) -> bool {
+    let mut commits = store.log().iter().rev();
+    commits
+        .find(|other| other.key == pod.key && uid(&other.object) != uid(&pod.object))
+        .is_some_and(|previous| previous.object["status"]["reason"] == REJECTION)
 }
 
 /// Returns whether a leader is marked as exhausted and has the finalizer that blocks its

@@ -19,6 +19,9 @@ use crate::model::state::{self, WorkerRecord};
 use crate::model::{GroupView, Lws, Phase, Pod, Uid};
 use crate::plan::PlanError;
 
+/// The number of rejections of one worker that fails a group before it has started.
+const REJECTIONS_BEFORE_START: u32 = 3;
+
 /// The result of checking a group for failures.
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct Detection<'a> {
@@ -74,10 +77,22 @@ pub(super) fn detect<'a>(group: &GroupContext<'a>) -> Detection<'a> {
     // A newly elected manager can still hold tombstones from before the group started. All are that
     // old if the workers that were recorded at the start still exist.
     let deleted_before_start = group.waits_for_start() && has_started && !has_lost_worker;
+    let has_backoff = group
+        .lws
+        .spec
+        .leader_worker_template
+        .restart_backoff
+        .is_some();
     for tombstone in &group.snapshot.tombstones {
         let pod = tombstone.pod.as_ref();
         if deleted_before_start || !belongs_to_group(group, tombstone) {
             detection.handled_tombstones.push(pod.meta.uid.clone());
+        } else if pod.is_rejected && has_backoff && group.waits_for_start() && record.is_none() {
+            // A group whose worker is rejected every time would never start, and never back off.
+            // The tombstone is kept, so that the next one continues its count.
+            if tombstone.rejections >= REJECTIONS_BEFORE_START {
+                failures.push(deletion(group, pod));
+            }
         } else if is_starting(pod) {
             // The replacement starts with the rest of the group, so this deletion never counts.
             detection.postponed = true;

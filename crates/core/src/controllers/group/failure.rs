@@ -36,7 +36,7 @@ pub(super) enum FailureKind {
     UnreadyDeadline,
     /// The pod is terminating or deleted.
     Deleted,
-    /// A leader with `groupIdentity: Hash` reached the phase Failed or Succeeded.
+    /// A leader reached the phase Failed or Succeeded.
     Terminal,
     /// An earlier failure annotated the leader for recreation once the restart backoff has passed.
     RecreatePending,

@@ -61,8 +61,11 @@ pub fn plan(snapshot: &GroupSnapshot, now: Timestamp) -> GroupPlan {
     let mut timers = Timers::new(now);
     let Assessment {
         verdict,
-        handled_tombstones,
+        mut handled_tombstones,
     } = assess(snapshot, &mut timers);
+    let is_kept = matches!(verdict, GroupVerdict::Keep(..));
+    let rejected_leader = super::rejection::handled_leader(snapshot, is_kept, &mut timers);
+    handled_tombstones.extend(rejected_leader);
     let stuck_pods = node_loss::stuck_pods(snapshot, &mut timers);
     let stalled = held::stalled_deletions(snapshot, &mut timers);
     let releases = holds::releases(snapshot, &mut timers);
@@ -219,6 +222,7 @@ fn recent_failure(
             | Response::StopByRule(cause)
             | Response::StopByMaxRestarts(cause),
         ) => cause.clone(),
+        GroupVerdict::Keep(..) => return super::rejection::predecessor_entry(snapshot),
         _ => return None,
     };
     Some(status_entry(leader, &cause, now))

@@ -14,7 +14,7 @@ use super::context::{GroupContext, Timers};
 use super::failure::{FailureKind, PodFailure, RecordedFailure};
 use super::steps;
 use crate::model::state::RestartCounts;
-use crate::model::{Kind, Target, state};
+use crate::model::{Kind, Pod, Target, state};
 use crate::plan::events::Action;
 use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::{Intent, Intervention, PlanError, PodFailureCause, Precondition, Reason, Step};
@@ -88,8 +88,8 @@ pub(super) fn choose(
         return Response::StopByMaxRestarts(cause);
     }
     if let Some(settings) = &template.restart_backoff
-        && let Some(wait) =
-            remaining_backoff(settings, restarts, leader.creation_timestamp, timers.now)
+        && let start = backoff_start(group.leader, delay(settings, restarts), timers.now)
+        && let Some(wait) = remaining_backoff(settings, restarts, start, timers.now)
     {
         timers.requeue(wait);
         if group.leader.is_recreate_pending() {
@@ -109,6 +109,19 @@ pub(super) fn choose(
         cause,
         counts: Some(counts),
     }
+}
+
+/// Returns the time from which the `delay` runs, which is usually the creation of the leader.
+///
+/// The successor of a rejected Hash leader spends that leader's delay behind its gate. If it is
+/// rejected too, its own delay therefore runs from the rejection, up to one delay later.
+fn backoff_start(leader: &Pod, delay: Duration, now: Timestamp) -> Option<Timestamp> {
+    let created = leader.meta.creation_timestamp?;
+    if !leader.is_rejected || !leader.is_hash() {
+        return Some(created);
+    }
+    let rejected = state::recreate_pending_since(&leader.meta).unwrap_or(now);
+    Some(rejected.min(created.checked_add(delay).ok()?))
 }
 
 /// Returns the remaining backoff of a group that was recreated `count` times and whose leader was

@@ -27,6 +27,8 @@ pub struct GroupSnapshot {
     pub workers: Vec<Arc<Pod>>,
     /// The last observed state of each deleted worker whose deletion has not been handled yet.
     pub tombstones: Vec<Tombstone>,
+    /// The last observed state of the previous Ordinal leader, if its kubelet rejected it.
+    pub rejected_leader: Option<Arc<Pod>>,
     /// The LeaderWorkerSet that the pods' `leaderworkerset.sigs.k8s.io/name` label refers to.
     pub lws: Option<Arc<Lws>>,
     /// Whether the namespace is being deleted.
@@ -89,9 +91,10 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<GroupSnapshot> {
     workers.sort_by_cached_key(|pod| (worker_index(pod), pod.key().clone()));
     let tombstones: Vec<_> = group
         .tombstones()
-        .filter(|tombstone| cache.can_classify(tombstone))
+        .filter(|tombstone| !tombstone.pod.is_leader() && cache.can_classify(tombstone))
         .cloned()
         .collect();
+    let rejected_leader = group.tombstones().find(|it| it.pod.is_leader());
     let deleted = tombstones.iter().map(|tombstone| &tombstone.pod);
     let pods = leader.into_iter().chain(&workers).chain(deleted);
     let lws_key = match leader {
@@ -99,6 +102,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<GroupSnapshot> {
         None => pods.clone().find_map(|pod| pod.meta.lws_key()),
     };
     let mut snapshot = GroupSnapshot {
+        rejected_leader: rejected_leader.map(|tombstone| tombstone.pod.clone()),
         namespace_terminating: cache.is_namespace_terminating(&key.namespace),
         lost_nodes: cache.lost_nodes(pods),
         workers,

@@ -11,6 +11,7 @@ mod membership;
 mod node_loss;
 mod orphans;
 mod readiness;
+mod rejections;
 mod replacement;
 mod restart_budget;
 mod scheduling;

@@ -12,7 +12,7 @@ use super::recreate::{self, Recreation};
 use super::respond::{self, Response};
 use super::snapshot::GroupSnapshot;
 use super::upkeep::{self, Upkeep};
-use super::{detect, node_loss};
+use super::{detect, node_loss, rejection};
 use crate::model::membership::is_leader;
 use crate::model::{Lws, Pod, StatefulSet, Uid, state};
 use crate::plan::{PlanError, Reason};
@@ -64,6 +64,16 @@ impl<'a> GroupVerdict<'a> {
 
     fn keeping_tombstones(self) -> Assessment<'a> {
         self.handling(Vec::new())
+    }
+
+    /// Returns `Respond`, unless the backoff has to stop a group's pods from being rejected again.
+    fn respond(group: GroupContext<'a>, response: Response) -> Self {
+        if matches!(response, Response::ContinueBackoff)
+            && let Some(sts) = rejection::workers_to_stop(&group)
+        {
+            return Self::tear_down(Some((sts, Reason::PodRejected)), Vec::new());
+        }
+        Self::Respond(group, response)
     }
 
     /// Returns `Wait` if nothing is left for this controller to remove.
@@ -162,9 +172,12 @@ pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> As
 /// lost node, [`held`](super::held) those that a finalizer stalls, and the LeaderWorkerSet
 /// controller deletes ownerless workers that no leader can adopt.
 fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'a> {
-    // 1. A Hash leader has exited for good.
+    // 1. A Hash leader has exited for good. Only one that its kubelet rejected has a backoff.
     if group.leader.is_terminal() && group.lws.spec.group_identity() == GroupIdentity::Hash {
         let tombstones = group.snapshot.tombstone_uids().collect();
+        if let Some(response) = rejection::hash_backoff(&group, timers) {
+            return GroupVerdict::respond(group, response).handling(tombstones);
+        }
         return GroupVerdict::Recreate(group, Recreation::LeaderTerminated).handling(tombstones);
     }
     let group = match group.at_revision() {
@@ -177,7 +190,11 @@ fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'
         && let Some(recorded) = RecordedFailure::read(group.leader)
     {
         let response = respond::choose(&group, recorded.cause, recorded.action, timers);
-        return GroupVerdict::Respond(group, response).keeping_tombstones();
+        return GroupVerdict::respond(group, response).keeping_tombstones();
+    }
+    // The kubelet has rejected the previous Ordinal leader, and its backoff passes to this one.
+    if let Some(failure) = rejection::inherited_failure(&group, timers) {
+        return GroupVerdict::Record(group, failure).keeping_tombstones();
     }
 
     // 3. A pod has been on a lost node for `failurePolicy.nodeLost.afterSeconds`. This precedes 4,
@@ -236,7 +253,7 @@ fn assess_failure<'a>(
         let tombstones = group.snapshot.tombstone_uids();
         handled_tombstones.extend(tombstones.filter(|uid| *uid == failure.pod.meta.uid));
     }
-    GroupVerdict::Respond(group, response).handling(handled_tombstones)
+    GroupVerdict::respond(group, response).handling(handled_tombstones)
 }
 
 /// Decides about a group whose LeaderWorkerSet or namespace is being deleted or is gone.

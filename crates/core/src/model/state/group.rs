@@ -26,6 +26,12 @@ pub fn is_recreate_pending(leader: &Meta) -> bool {
         .is_empty()
 }
 
+/// Returns the time at which [`is_recreate_pending`] was stored, if that is valid.
+pub fn recreate_pending_since(leader: &Meta) -> Option<Timestamp> {
+    let text = leader.annotation(annotation::GROUP_RECREATE_PENDING);
+    text.parse().ok()
+}
+
 /// Encodes [`is_recreate_pending`] as the time of the decision, in RFC 3339 with whole seconds.
 pub fn encode_recreate_pending(now: Timestamp) -> Annotation {
     (annotation::GROUP_RECREATE_PENDING, format!("{now:.0}"))

@@ -116,6 +116,14 @@ fn ranked<'a>(input: &ReplacementInput<'a>) -> Vec<(&'a Arc<Pod>, Slot)> {
         }
     }
     gated.sort_by_cached_key(|leader| age(leader));
+    // The newest leader of its ReplicaSet succeeds a rejected one, and gets no decision until that
+    // one is deleted. In the queue, it would shield another leader from a terminating group.
+    for rejected in leaders(input.pods).filter(|leader| is_rejected(leader)) {
+        let is_sibling = |leader: &&Arc<Pod>| replica_set_key(leader) == replica_set_key(rejected);
+        if let Some(successor) = gated.iter().rposition(is_sibling) {
+            gated.remove(successor);
+        }
+    }
     let keeps_old = keeps_old_groups(input);
     let mut ranked = Vec::new();
     for leader in gated {
@@ -156,6 +164,11 @@ fn leaders(pods: &[Arc<Pod>]) -> impl Iterator<Item = &Arc<Pod>> {
     pods.iter().filter(|pod| pod.is_leader())
 }
 
+/// Returns whether the leader is [rejected](Pod::is_rejected) and still stays, for its backoff.
+fn is_rejected(leader: &Pod) -> bool {
+    leader.is_rejected && LeaderState::from_pod(leader) == LeaderState::Admitted
+}
+
 fn is_desired(leader: &Pod, revision: &str) -> bool {
     !revision.is_empty() && leader.meta.label(label::REVISION) == revision
 }
@@ -186,12 +199,14 @@ fn held_successors(input: &ReplacementInput<'_>) -> usize {
 /// Counts the groups that are about to be deleted.
 ///
 /// ReplicaSets scale concurrently, so a new leader can appear before the old one terminates.
-/// Leaders without a controller are excluded because nothing will delete them.
+/// Leaders without a controller are excluded because nothing will delete them, and rejected ones
+/// because their successors count for them.
 fn surplus_groups(input: &ReplacementInput<'_>) -> usize {
     leaders(input.pods)
         .filter(|leader| {
             LeaderState::from_pod(leader).is_live() && leader.meta.controller_ref.is_some()
         })
+        .filter(|leader| !is_rejected(leader))
         .count()
         .saturating_sub(input.max_groups)
 }

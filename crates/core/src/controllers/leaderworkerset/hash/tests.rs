@@ -88,6 +88,9 @@ fn pods_from(list: &str) -> Vec<Arc<Pod>> {
         let pod = match outdated.unwrap_or(state) {
             "exhausted" => exhausted(&group, age),
             "leaderless-worker" => hash_worker(&group).terminating().shared(),
+            "rejected" => hash_leader(&group)
+                .status(serde_json::json!({"phase": "Failed", "reason": "OutOfcpu"}))
+                .shared(),
             "gated" => gated(&group, age),
             "gated-in-other-replicaset" => {
                 labeled(gated(&group, age), label::POD_TEMPLATE_HASH, "rs2")

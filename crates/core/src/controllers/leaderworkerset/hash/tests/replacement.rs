@@ -77,6 +77,11 @@ fn leaders_wait_for_a_slot_and_for_terminating_groups() {
         "4 gated                                  | 4 | admit admit admit admit | admit admit admit admit",
         "4 ready, 1 gated-in-other-replicaset     | 4 | admit       | admit",
         "3 ready, 1 exhausted, 1 gated, 1 gated-in-other-replicaset | 4 | hold admit  | hold admit",
+        // The successor of a rejected leader gets no decision, and no other leader waits for it.
+        "1 ready, 1 rejected, 1 gated             | 4 |             |",
+        "2 ready, 1 rejected, 2 gated             | 4 | admit       | admit",
+        "3 ready, 1 rejected, 1 gated, 1 gated-in-other-replicaset | 4 | admit | admit",
+        "2 ready, 1 rejected, 1 terminating, 2 gated | 4 | defer    | admit",
         // A new leader can appear before the one that it replaces starts terminating.
         "4 ready, 2 gated-in-other-replicaset     | 4 | admit defer | admit admit",
     ] {
