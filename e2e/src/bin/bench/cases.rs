@@ -13,8 +13,8 @@ use lws_testenv::{
 use crate::lag::status_lags;
 use crate::objects::{FIRST_LWS, NAMESPACE, PodMetadata, Shape};
 use crate::recorder::{ADMIN, Recorder, Recording, is_counted};
-use crate::recovery;
 use crate::report::{Limit, Measurement, Unit, median, table};
+use crate::{full_cluster, recovery};
 
 /// The number of workers that the `recreate` case deletes to measure the median latency.
 const DELETIONS: u32 = 11;
@@ -52,6 +52,8 @@ pub enum Case {
     Groups1000,
     /// Start the manager while 1,000 groups exist.
     ColdStart,
+    /// Start and crash groups on a full cluster, with and without capacityPolicy.
+    FullCluster,
     /// Kill a real vLLM worker, with and without failurePolicy. Needs root; runs only if named.
     VllmRecovery,
 }
@@ -70,6 +72,7 @@ impl Case {
             Self::Sets50 => (50, 4, 4),
             Self::Groups500 => (1, 500, 8),
             Self::Groups1000 | Self::ColdStart => (1, 1000, 8),
+            Self::FullCluster => (1, 4, 3),
             Self::VllmRecovery => (1, 1, 2),
         }
     }
@@ -120,6 +123,11 @@ impl Benchmark {
                 results.extend(case.label(measurements, "1 group of 2"));
                 continue;
             }
+            if let [case @ Case::FullCluster] = cases {
+                let measurements = full_cluster::measure(&self.start()?, self.cluster.progress)?;
+                results.extend(case.label(measurements, full_cluster::WORKLOAD));
+                continue;
+            }
             let fixture = self.set_up(cases)?;
             for case in cases {
                 self.cluster.progress.report(&case.name());
@@ -146,6 +154,18 @@ impl Benchmark {
             .transpose()?;
 
         self.cluster.progress.report(&format!("{shape}: manager"));
+        let env = self.start()?;
+        let creation = Recorder::Managed(&env).create(&shape.leader_worker_sets())?;
+        Ok(Fixture {
+            env,
+            shape,
+            baseline,
+            creation,
+        })
+    }
+
+    /// Starts a cluster and the manager.
+    fn start(&self) -> Result<TestEnv> {
         let env = TestEnv::temporary(&self.cluster, Certificates::Files, self.manager.clone())?;
         // A binary passed with --manager may need more permissions than config/rbac grants.
         let (role, user) = (
@@ -155,13 +175,7 @@ impl Benchmark {
         env.target()
             .kubectl(&["create", "clusterrolebinding", "bench", role, &user])?;
         env.start_manager()?;
-        let creation = Recorder::Managed(&env).create(&shape.leader_worker_sets())?;
-        Ok(Fixture {
-            env,
-            shape,
-            baseline,
-            creation,
-        })
+        Ok(env)
     }
 
     fn baseline(&self, shape: Shape, with_rollout: bool) -> Result<Baseline> {
@@ -196,7 +210,9 @@ impl Fixture {
             Case::Sets50 => self.creation(40.0)?,
             Case::Groups500 => self.creation(60.0)?,
             Case::Groups1000 => self.creation(80.0)?,
-            Case::VllmRecovery => unreachable!("this case starts its own cluster"),
+            Case::FullCluster | Case::VllmRecovery => {
+                unreachable!("this case starts its own cluster")
+            }
             Case::SteadyState => vec![self.steady_state()?],
             Case::Recreate => vec![self.recreate()?],
             Case::Rollout => self.rollout()?,

@@ -3,6 +3,7 @@
 //! `docs/reference/performance.md` defines the measurements.
 
 mod cases;
+mod full_cluster;
 mod lag;
 mod objects;
 mod recorder;

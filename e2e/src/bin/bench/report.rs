@@ -20,6 +20,7 @@ pub enum Unit {
     Seconds,
     Milliseconds,
     MiB,
+    GpuSeconds,
     #[default]
     Count,
 }
@@ -30,7 +31,7 @@ impl Unit {
             Self::Seconds => format!("{value:.2} s"),
             Self::Milliseconds => format!("{value:.1} ms"),
             Self::MiB => format!("{value:.1} MiB"),
-            Self::Count => format!("{value:.0}"),
+            Self::GpuSeconds | Self::Count => format!("{value:.0}"),
         }
     }
 }
@@ -109,6 +110,7 @@ impl Measurement {
             self.baseline.map(|baseline| self.unit.format(baseline)),
             Some(self.unit.format(self.value)),
             self.baseline
+                .filter(|baseline| *baseline > 0.0)
                 .map(|baseline| format!("{:.2}", self.value / baseline)),
             limit.map(|limit| limit + suffix),
             self.is_met()
