@@ -1,5 +1,6 @@
-# gpu.yaml plus draining, health checks, and policies for crashes, lost nodes and evictions.
-# The policies and the readiness gate are not in upstream LWS; see docs/tasks/availability.md.
+# gpu.yaml plus draining, health checks, and policies for crashes, lost nodes, evictions and full
+# clusters. The policies and the readiness gate are not in upstream LWS; see
+# docs/tasks/availability.md and docs/tasks/full-cluster.md.
 # Tested with real vLLM and a small model on CPUs, but not on GPUs.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
@@ -20,7 +21,9 @@ spec:
     # A force-deleted pod may still be running if its node is only cut off from the control plane.
     nodeLost: {afterSeconds: 30, forceDeleteAfterSeconds: 30}
   capacityPolicy:
+    schedulingDeadlineSeconds: 300       # more than it takes to provision a node
     holdNodesSeconds: 600                # a replaced group gets its nodes back
+    avoidNodes: {afterFailures: 2, forSeconds: 1800}
   leaderWorkerTemplate:
     size: 2
     restartPolicy: RecreateGroupOnPodRestart     # a failed process blocks all others
@@ -162,7 +165,8 @@ spec:
   ports:
   - {name: http, port: 8080, targetPort: 8080}
 ---
-# The groups preempt batch work, which has priority 0 unless it has a class of its own.
+# The groups preempt batch work, which has priority 0 unless it has a class of its own. A
+# PriorityClass is cluster-scoped: if you may not create one, name an existing class above.
 apiVersion: scheduling.k8s.io/v1
 kind: PriorityClass
 metadata:
