@@ -11,6 +11,7 @@ pub mod eviction;
 pub(crate) mod fixture;
 pub mod formats;
 pub mod lws;
+pub mod nomination;
 mod object;
 pub mod pod;
 pub mod reservation;

@@ -121,15 +121,15 @@ fn ds_webhook_and_cluster_roles_can_be_disabled() {
     let roles =
         ["admin", "editor", "viewer"].map(|access| format!("lws-disaggregatedset-{access}-role"));
     for (documents, entries) in [
-        (default_chart(), 4),
-        (&chart_with("enableDisaggregatedSet=false"), 3),
+        (default_chart(), 5),
+        (&chart_with("enableDisaggregatedSet=false"), 4),
     ] {
         let hooks = &documents.get("ValidatingWebhookConfiguration", configuration)["webhooks"];
         assert_eq!(hooks.as_array().unwrap().len(), entries);
         for role in &roles {
             assert_eq!(
                 documents.find("ClusterRole", role).is_some(),
-                entries == 4,
+                entries == 5,
                 "{role}"
             );
         }

@@ -368,6 +368,13 @@ fn webhooks_point_to_the_service() {
         ),
         (
             "Validating",
+            "vnomination.kb.io",
+            "/validate--v1-pod",
+            "/pods",
+            json!(["UPDATE"]),
+        ),
+        (
+            "Validating",
             "vworkload.kb.io",
             "/validate-apps-v1-workload",
             "apps/statefulsets,deployments",
@@ -411,7 +418,7 @@ fn webhooks_point_to_the_service() {
         assert_eq!(hook["admissionReviewVersions"], json!(["v1"]));
         assert_eq!(
             hook.get("objectSelector").is_some(),
-            group == "apps" || name == "mpod.kb.io"
+            group == "apps" || resource == "pods"
         );
     }
     let (eviction, others): (Vec<_>, Vec<_>) = default_overlay()
