@@ -550,6 +550,7 @@ impl Cache {
         let mut waiting = triggers::WaitingGroups::default();
         let mut contested = ContestedNamespaces::new();
         for delta in deltas(&self.pods.objects, change) {
+            self.index_nomination(&delta);
             self.trigger_holders(&delta, &mut triggers, &mut waiting);
             if delta.versions().any(|pod| pod.placeholder_for().is_some()) {
                 self.apply_placeholder(&delta, &mut triggers, &mut waiting);

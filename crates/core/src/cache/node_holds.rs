@@ -13,8 +13,8 @@ pub(super) struct HoldIndexes {
     /// The LeaderWorkerSets that have `status.nodeHolds`, by namespace.
     holders: Index<Arc<str>>,
     placeholders_by_lws: Index<ObjectKey>,
-    /// Placeholders by their nominated node.
-    placeholders_by_node: Index<Box<str>>,
+    /// Placeholders and other pods by their nominated node.
+    nominated: Index<Box<str>>,
     strays: KeySet,
 }
 
@@ -34,13 +34,10 @@ impl Cache {
             .filter(|pod| pod.meta.is_controlled_by(&lws.meta.uid) && !is_stray(pod))
     }
 
-    /// Returns the placeholders of all namespaces that are nominated to a node.
-    pub fn placeholders_on<'a>(
-        &'a self,
-        node: &str,
-    ) -> impl Iterator<Item = &'a Arc<Pod>> + use<'a> {
+    /// Returns the pods of all namespaces that are nominated to a node.
+    pub fn nominated_to<'a>(&'a self, node: &str) -> impl Iterator<Item = &'a Arc<Pod>> + use<'a> {
         self.holds
-            .placeholders_by_node
+            .nominated
             .lookup(&node.into(), &self.pods.objects)
     }
 
@@ -100,14 +97,20 @@ impl Cache {
                 continue;
             };
             holds.placeholders_by_lws.edit(edit, &lws_key, pod.key());
-            holds
-                .placeholders_by_node
-                .edit(edit, &pod.nominated_node, pod.key());
             if is_stray(pod) {
                 holds.strays.edit(edit, pod.key());
                 triggers.groups.insert(pod.key().clone());
             }
             triggers.lws.insert(lws_key);
+        }
+    }
+
+    pub(super) fn index_nomination(&mut self, delta: &Delta<Pod>) {
+        for (pod, edit) in delta.edits() {
+            if !pod.nominated_node.is_empty() {
+                let node = &pod.nominated_node;
+                self.holds.nominated.edit(edit, node, pod.key());
+            }
         }
     }
 

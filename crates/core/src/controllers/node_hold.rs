@@ -14,14 +14,18 @@
 //! Every write but the removal of a gate is optional: if it fails, the group is replaced as it
 //! would be without the policy. See `docs/design/capacity.md`.
 
+mod neighbors;
 mod observed;
 mod reserve;
 pub(super) mod steps;
 
 use std::time::Duration;
 
+pub(super) use self::neighbors::waits_its_turn;
 pub use self::observed::NodeHolds;
-pub(super) use self::observed::{HeldRank, ObservedHold, has_surge, is_live, other_revisions};
+pub(super) use self::observed::{
+    HeldRank, ObservedHold, can_claim, has_surge, is_live, other_revisions,
+};
 pub(super) use self::reserve::{Departure, NewHold};
 
 /// The interval at which a hold is checked again. It depends on the time, on nodes and on the pods

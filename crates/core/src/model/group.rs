@@ -341,6 +341,15 @@ impl<'a> GroupView<'a> {
         self.has_all_workers(workers) && self.pods(workers).all(|pod| !pod.node.is_empty())
     }
 
+    /// Returns whether the remaining `members` of a group would be gone without the finalizers of
+    /// other programs. See [`Pod::is_held`].
+    pub fn is_only_held(members: &[&Pod]) -> bool {
+        members.iter().any(|pod| pod.is_held())
+            && members
+                .iter()
+                .all(|pod| pod.has_stopped() && !pod.is_exhausted())
+    }
+
     /// Returns whether `pod` has one of the names that the group's workers get. Unlike
     /// [`owns_worker`](Self::owns_worker), this also holds for a worker of a previous leader.
     pub fn has_worker_name(self, pod: &Pod) -> bool {

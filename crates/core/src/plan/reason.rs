@@ -94,7 +94,7 @@ pub enum Reason {
     NodeHandedOver,
     /// The reservation of a node has no purpose any more.
     NodeReleased,
-    /// A pod is missing, and placeholders may use the quota that it needs.
+    /// A ResourceQuota rejects a pod, and a placeholder uses the room that it needs.
     QuotaNeeded,
     /// The workers of a group became ready, or no longer are.
     GroupReadyDiffers,

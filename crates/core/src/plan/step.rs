@@ -180,9 +180,6 @@ pub enum Purpose {
     GangPodGroup,
     /// Checks a new template with a dry run.
     TemplateCheck,
-    /// Checks with a dry run whether a ResourceQuota has room for a missing pod. If not,
-    /// placeholders are deleted.
-    QuotaCheck,
     /// Patches the annotations of a DisaggregatedSet. The status patch needs the resourceVersion of
     /// the response.
     DsAnnotations,

@@ -8,12 +8,13 @@ use jiff::Timestamp;
 use super::context::{GroupContext, Timers};
 use super::snapshot::GroupSnapshot;
 use crate::controllers::node_hold::{
-    Departure, HeldRank, NewHold, POLL_INTERVAL, steps as hold_steps,
+    Departure, HeldRank, NewHold, ObservedHold, POLL_INTERVAL, steps as hold_steps, waits_its_turn,
 };
-use crate::model::Pod;
 use crate::model::identity::parse_ordinal;
+use crate::model::{Kind, Lws, Pod};
+use crate::plan::ownership::check_owner;
 use crate::plan::scheduling_gate::remove_worker_gate;
-use crate::plan::{Intent, OnError, PodFailureCause, PodFailureKind, Propagation, Reason, Step};
+use crate::plan::{OnError, PodFailureCause, PodFailureKind, Reason, Step};
 
 /// Decides whether a group that is recreated after the failure `cause` holds its nodes.
 ///
@@ -81,8 +82,12 @@ fn reserve<'a>(
 
 /// A write that a pod needs whatever the state of its group, even if its LeaderWorkerSet is gone.
 pub(super) enum PodRelease<'a> {
-    /// A worker loses its scheduling gate, after the handover of this rank, if any.
-    Ungate(&'a Pod, Option<&'a HeldRank>),
+    /// The writes that follow assume that the group has no hold, so the set must be current.
+    ConfirmNoClaim(&'a Lws),
+    /// A worker takes over the node of its rank.
+    HandOver(&'a Pod, &'a HeldRank),
+    /// A worker loses its scheduling gate.
+    Ungate(&'a Pod),
     /// The pod will not be scheduled, so it must not reserve a node.
     ClearNomination(&'a Pod),
     /// A placeholder has lost its owner.
@@ -110,53 +115,86 @@ pub(super) fn releases<'a>(
             releases.push(PodRelease::ClearNomination(pod));
         }
     }
-    let leader = snapshot.leader.as_deref();
-    if leader.is_some_and(|leader| leader.meta.is_terminating()) {
-        return releases;
+    releases.extend(worker_releases(snapshot, timers));
+    releases
+}
+
+fn worker_releases<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> Vec<PodRelease<'a>> {
+    let (leader, holds) = (snapshot.leader.as_deref(), &snapshot.holds);
+    let gated: Vec<&Pod> = snapshot
+        .workers
+        .iter()
+        .map(Arc::as_ref)
+        .filter(|worker| worker.is_gated() && !worker.meta.is_terminating())
+        .collect();
+    if gated.is_empty() || leader.is_some_and(|leader| leader.meta.is_terminating()) {
+        return Vec::new();
     }
-    let holds = &snapshot.holds;
-    let hold = leader.and_then(|leader| holds.claimed_by(leader, timers.now));
-    for worker in &snapshot.workers {
-        if !worker.is_gated() || worker.meta.is_terminating() {
-            continue;
-        }
-        let is_own = |rank: &&HeldRank| {
+    if let Some(hold) = leader.and_then(|leader| holds.claimed_by(leader, timers.now)) {
+        timers.requeue(POLL_INTERVAL);
+        return successor_releases(hold, &gated, timers.now);
+    }
+    let mut releases = Vec::new();
+    if holds.has_placeholders
+        && let Some(lws) = &snapshot.lws
+    {
+        releases.push(PodRelease::ConfirmNoClaim(lws));
+    }
+    releases.extend(gated.into_iter().map(PodRelease::Ungate));
+    releases
+}
+
+/// Decides about the `gated` workers of a successor. All handovers precede the removal of the first
+/// gate, because pods that share a node [take turns](waits_its_turn).
+fn successor_releases<'a>(
+    hold: &'a ObservedHold,
+    gated: &[&'a Pod],
+    now: Timestamp,
+) -> Vec<PodRelease<'a>> {
+    // The ranks of the workers are known once their StatefulSet is cached.
+    if !hold.expects_workers {
+        return Vec::new();
+    }
+    let awaits_handovers = hold.awaits_handovers();
+    let (mut releases, mut ungated) = (Vec::new(), Vec::new());
+    for &worker in gated {
+        let rank = hold.ranks.iter().find(|rank| {
             let successor = rank.successor.as_ref();
             successor.is_some_and(|pod| pod.meta.uid == worker.meta.uid)
+        });
+        // If the node is not free, the worker may start elsewhere. The placeholder stays in case
+        // no other node has room.
+        let Some(rank) = rank.filter(|rank| {
+            rank.is_usable && rank.predecessor.is_none() && !worker.has_foreign_gate()
+        }) else {
+            ungated.push(worker);
+            continue;
         };
-        let rank = hold
-            .and_then(|hold| hold.ranks.iter().find(is_own))
-            .filter(|rank| rank.is_usable && !worker.has_foreign_gate());
-        match rank {
-            Some(rank) if holds.waits && rank.has_neighbors() => timers.requeue(POLL_INTERVAL),
-            // The placeholder stays until the node is free, in case no other node has room.
-            Some(rank) if rank.predecessor.is_some() => {
-                releases.push(PodRelease::Ungate(worker, None));
-            }
-            rank => releases.push(PodRelease::Ungate(worker, rank)),
+        let takes_turns = waits_its_turn(worker, now);
+        if takes_turns && rank.has_pending_leader {
+            continue;
+        }
+        releases.push(PodRelease::HandOver(worker, rank));
+        if !(takes_turns && awaits_handovers) {
+            ungated.push(worker);
         }
     }
+    releases.extend(ungated.into_iter().map(PodRelease::Ungate));
     releases
 }
 
 impl PodRelease<'_> {
-    /// Builds the writes. Unlike the steps of a handover, these are retried if they fail.
+    /// Builds the writes. All but those of a handover are retried if they fail.
     pub(super) fn steps(&self) -> Vec<Step> {
-        let mut steps = Vec::new();
-        let last = match *self {
-            Self::Ungate(worker, rank) => {
-                if let Some(rank) = rank {
-                    steps.extend(hold_steps::hand_over(rank, worker));
-                }
-                remove_worker_gate(worker)
-            }
+        let step = match *self {
+            Self::HandOver(worker, rank) => return hold_steps::hand_over(rank, worker),
+            Self::ConfirmNoClaim(lws) => check_owner(Kind::LeaderWorkerSet, &lws.meta),
+            Self::Ungate(worker) => remove_worker_gate(worker),
             Self::ClearNomination(pod) => hold_steps::clear_nomination(pod),
             Self::DeletePlaceholder(pod) => {
-                let intent = Intent::delete_pod(pod, Propagation::Background, None);
-                Step::new(Reason::NodeReleased, intent)
+                hold_steps::delete_placeholder(pod, Reason::NodeReleased)
             }
         };
-        steps.push(last.on_error(OnError::Continue));
-        steps
+        vec![step.on_error(OnError::Continue)]
     }
 }

@@ -4,7 +4,6 @@ use lws_api::capacity::YieldStatus;
 
 use super::children::WorkloadWrite;
 use super::hash::status::HashStatusInput;
-use super::holds::quota::QuotaCheck;
 use super::ordinal::status::OrdinalStatusInput;
 use super::reservation::ReservationUpdate;
 use crate::model::Uid;
@@ -50,8 +49,6 @@ pub(crate) struct LwsStatusInput {
     pub reservation: ReservationUpdate,
     /// The next `status.yields`.
     pub yields: Option<YieldStatus>,
-    /// The placeholders that may keep a pod out of the quota.
-    pub quota_check: Option<QuotaCheck>,
 }
 
 /// The part of the status input that depends on the group identity.

@@ -13,7 +13,6 @@ use super::children::WorkloadWrite;
 use super::context::{Blocked, LwsContext};
 use super::create_retry::CreateRetry;
 use super::hash::writes::HashRollout;
-use super::holds::quota::QuotaCheck;
 use super::ordinal::writes::OrdinalRollout;
 use super::output::{GroupStatusInput, LwsPlan, LwsStatusInput};
 use super::snapshot::LwsSnapshot;
@@ -57,10 +56,6 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
         }
     };
     holds::start::after_deletion(&context, &mut builder, now);
-    let quota_check = QuotaCheck::decide(snapshot, &hold_verdicts, now);
-    if let Some(check) = &quota_check {
-        builder.push(check.dry_run(lws));
-    }
 
     // Decide the next rollout step, and whether the template of the spec may be used.
     let rollout = LeaderRollout::decide(&context, now);
@@ -111,7 +106,6 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
         scheduling: emitted.scheduling,
         reservation: reservation.update(),
         yields: yielding.status,
-        quota_check,
     };
     LwsPlan {
         plan: builder.finish(),

@@ -102,9 +102,6 @@ pub fn plan_status(
     let is_update_done = results.succeeded && summary.is_update_done;
 
     let mut steps = Vec::new();
-    if let Some(check) = &status_input.quota_check {
-        steps.extend(check.cleanup(lws, &plan.plan.steps, outcome));
-    }
     if writes_status {
         steps.push(write_status(snapshot, results.lws_version, update));
     }

@@ -9,14 +9,15 @@ use lws_api::leaderworkerset::{GroupIdentity, GroupReplacementPolicy};
 use lws_api::names::{ds_label, label};
 use lws_api::node_hold::NodeHold;
 
+use super::neighbors::{Neighbor, has_pending_leader};
 use crate::cache::Cache;
 use crate::model::membership::worker_ordinal_of;
 use crate::model::node_hold::hold_period;
-use crate::model::{IntOrPercent, Lws, Pod, state};
+use crate::model::{GroupView, IntOrPercent, Lws, Pod, state};
 use crate::resources::placeholder::placeholder_name;
 
 /// The time past its grace period after which a successor no longer waits for a pod.
-const STUCK_AFTER: SignedDuration = SignedDuration::from_secs(30);
+pub(super) const STUCK_AFTER: SignedDuration = SignedDuration::from_secs(30);
 /// The age up to which a new leader waits for an old revision to record the hold that is meant for
 /// it. A DisaggregatedSet scales both revisions at almost the same time.
 const DRAIN_WAIT: SignedDuration = SignedDuration::from_secs(60);
@@ -34,6 +35,8 @@ pub struct NodeHolds {
     pub(crate) unusable_nodes: BTreeSet<Box<str>>,
     /// Whether a successor stays gated until its predecessor has left the nodes.
     pub(crate) waits: bool,
+    /// Whether any hold of the set has a placeholder, even one that is not in `list`.
+    pub(crate) has_placeholders: bool,
     /// Whether an old revision of the role is about to lose a group and record a hold for this set.
     expects_drain: bool,
     /// The creation time of the newest placeholder that belongs to no hold. The pod watch can be
@@ -66,9 +69,9 @@ pub(crate) struct HeldRank {
     /// The replaced pod, while it occupies the node.
     pub predecessor: Option<Arc<Pod>>,
     pub placeholder: Option<Arc<Pod>>,
-    /// The placeholders of other holds in the namespace whose replaced pods still occupy this node.
-    /// The scheduler counts each of those twice, so the successor may not fit.
-    pub neighbors: Vec<Arc<Pod>>,
+    pub neighbors: Vec<Neighbor>,
+    /// See [`has_pending_leader`].
+    pub has_pending_leader: bool,
     /// The successor's pod of this rank.
     pub successor: Option<Arc<Pod>>,
 }
@@ -120,6 +123,7 @@ impl NodeHolds {
         if holds.period.is_none() {
             return holds;
         }
+        holds.has_placeholders = cache.placeholders_of(lws).next().is_some();
         holds.waits = lws.spec.group_replacement_policy() != GroupReplacementPolicy::Immediate;
         holds.unusable_nodes = pods
             .filter(|pod| !pod.node.is_empty() && !cache.accepts_pods(&pod.node))
@@ -140,11 +144,7 @@ impl NodeHolds {
             return false;
         }
         if let Some(hold) = self.claimed_by(leader, now) {
-            let awaits_handover = hold
-                .ranks
-                .first()
-                .is_some_and(|rank| rank.placeholder.is_some());
-            return self.waits && (awaits_handover || hold.is_blocked(now));
+            return self.waits && hold.delays_leader(leader, now);
         }
         let is_new = |created| now.duration_since(created) < DRAIN_WAIT;
         self.active(now).any(|hold| hold.is_open_to(leader))
@@ -152,6 +152,12 @@ impl NodeHolds {
                 .unrecorded_since
                 .is_some_and(|since| !self.has_passed(since, now))
             || (self.expects_drain && leader.meta.creation_timestamp.is_some_and(is_new))
+    }
+
+    /// Returns whether the workers of `leader` start with a scheduling gate, which keeps them from
+    /// the scheduler while a placeholder has their node. The cache can lack the leader's claim.
+    pub(crate) fn gates_workers(&self, leader: &Pod, now: Timestamp) -> bool {
+        self.has_placeholders || self.claimed_by(leader, now).is_some()
     }
 
     /// Returns the hold that `leader` has claimed, unless its time is up.
@@ -203,10 +209,6 @@ impl ObservedHold {
                 }
             }
         }
-        let is_own = |placeholder: &Pod| {
-            let replaced = state::replaced_pod(&placeholder.meta);
-            record.nodes.iter().any(|node| node.pod_uid == replaced)
-        };
         let mut ranks = Vec::new();
         for (rank, node) in (0..).zip(&record.nodes) {
             let key = lws.key().sibling(&placeholder_name(lws, id, rank));
@@ -215,19 +217,13 @@ impl ObservedHold {
                     && pod.placeholder_for().is_some()
                     && !pod.meta.is_terminating()
             });
-            let neighbors = cache.placeholders_on(&node.name).filter(|other| {
-                let replaced = state::replaced_pod(&other.meta);
-                other.key().namespace == key.namespace
-                    && !other.meta.is_terminating()
-                    && !is_own(other)
-                    && cache.occupant(&node.name, replaced).is_some()
-            });
             ranks.push(HeldRank {
                 node: node.name.as_str().into(),
                 is_usable: cache.accepts_pods(&node.name),
                 predecessor: cache.occupant(&node.name, &node.pod_uid).cloned(),
                 placeholder: placeholder.cloned(),
-                neighbors: neighbors.cloned().collect(),
+                neighbors: Neighbor::observe(lws, record, &node.name, cache),
+                has_pending_leader: has_pending_leader(lws, &node.name, cache),
                 successor: pods.remove(&rank),
             });
         }
@@ -268,37 +264,64 @@ impl ObservedHold {
         self.ranks.first()?.predecessor.as_deref()
     }
 
-    /// Returns whether the predecessor has left all usable nodes, or cannot be waited for. One stuck
-    /// pod is enough for that, because the workers may be deleted only after their leader.
-    pub fn is_vacated(&self, now: Timestamp) -> bool {
-        let is_stuck = |pod: &Arc<Pod>| {
+    /// Returns whether the predecessor still occupies a usable node, and will leave it by itself.
+    /// One stuck pod rules that out, because the workers may be deleted only after their leader.
+    pub fn awaits_predecessor(&self, now: Timestamp) -> bool {
+        let is_stuck = |pod: &Pod| {
             let deadline = pod.meta.deletion_timestamp;
             deadline.is_some_and(|deadline| now.duration_since(deadline) > STUCK_AFTER)
         };
-        self.ranks
+        let pods: Vec<&Pod> = self
+            .ranks
             .iter()
-            .all(|rank| !rank.is_usable || rank.predecessor.is_none())
-            || self
-                .ranks
-                .iter()
-                .any(|rank| rank.predecessor.as_ref().is_some_and(is_stuck))
+            .filter_map(|rank| rank.predecessor.as_deref())
+            .collect();
+        self.usable_ranks().any(|rank| rank.predecessor.is_some())
+            && !pods.iter().copied().any(is_stuck)
+            && !GroupView::is_only_held(&pods)
     }
 
-    /// Returns whether the successor may not fit on its nodes yet.
-    pub fn is_blocked(&self, now: Timestamp) -> bool {
-        !self.is_vacated(now) || self.ranks.iter().any(HeldRank::has_neighbors)
+    /// Returns whether a placeholder on one of the nodes, of this or another hold, is about to be
+    /// deleted.
+    pub fn awaits_handovers(&self) -> bool {
+        self.usable_ranks()
+            .any(|rank| rank.awaits_handover() || !rank.neighbors.is_empty())
+    }
+
+    /// Returns whether the successor's `leader` may not fit on its node yet, or its workers on
+    /// theirs.
+    fn delays_leader(&self, leader: &Pod, now: Timestamp) -> bool {
+        let awaits_its_node = |rank: &HeldRank| {
+            let mut neighbors = rank.neighbors.iter();
+            rank.awaits_handover() || neighbors.any(|other| other.precedes(leader, now))
+        };
+        self.ranks.first().is_some_and(awaits_its_node)
+            || self.awaits_predecessor(now)
+            || self.ranks.iter().any(HeldRank::is_overbooked)
+    }
+
+    fn usable_ranks(&self) -> impl Iterator<Item = &HeldRank> {
+        self.ranks.iter().filter(|rank| rank.is_usable)
     }
 }
 
 impl HeldRank {
-    /// Returns whether the successor has yet to be placed on a node that has `neighbors`.
-    pub fn has_neighbors(&self) -> bool {
-        let is_placed = self
-            .successor
-            .as_ref()
-            .is_some_and(|pod| !pod.node.is_empty());
-        self.is_usable && !is_placed && !self.neighbors.is_empty()
+    /// Returns whether the successor has yet to be placed on a node against which a neighbor counts
+    /// twice.
+    pub fn is_overbooked(&self) -> bool {
+        let is_placed = self.successor.as_deref().is_some_and(Pod::is_bound);
+        self.is_usable && !is_placed && self.neighbors.iter().any(Neighbor::counts_twice)
     }
+
+    /// Returns whether only the placeholder keeps the successor from the node.
+    fn awaits_handover(&self) -> bool {
+        self.placeholder.is_some() && self.predecessor.is_none()
+    }
+}
+
+/// Returns whether a leader can be given a hold: it waits for this controller, and for no other.
+pub(crate) fn can_claim(leader: &Pod) -> bool {
+    is_live(leader) && leader.is_gated() && !leader.has_foreign_gate()
 }
 
 /// Returns whether a pod runs or is expected to.

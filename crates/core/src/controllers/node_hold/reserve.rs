@@ -76,7 +76,7 @@ impl<'a> NewHold<'a> {
             !node.name.is_empty() && !group.unusable_nodes.contains(node.name.as_str())
         };
         // The other nodes would pin the successor to a domain that may now be too small.
-        let is_exclusive = group.spec.placement_policy.is_some();
+        let is_exclusive = holder.spec.placement_policy.is_some();
         let lacks_node = |node: &HeldNode| group.unusable_nodes.contains(node.name.as_str());
         if !nodes.iter().any(is_usable) || (is_exclusive && nodes.iter().any(lacks_node)) {
             return None;
@@ -140,14 +140,22 @@ impl<'a> NewHold<'a> {
         let (holder, id) = (self.holder, self.leader.meta.uid.as_str());
         let note = format!("Failed to reserve the nodes of group {}", self.record.group);
         let failed = Event::warning(holder, "FailedHoldNodes", Action::Create, note);
+        let optional = |step: Step| {
+            step.event_on_failure(failed.clone())
+                .in_batch(batch)
+                .on_error(OnError::TolerateAndSkipBatch)
+        };
         let mut all = Vec::new();
         if !holder.status.node_holds.contains_key(id) {
             let record = steps::patch_holds(holder, json!({id: self.record}), Reason::NodesHeld);
-            all.push(record.event_on_success(self.event()));
+            all.push(optional(record.event_on_success(self.event())));
         }
         for new in self.placeholders {
+            // If it has changed, it may have got its node, which the creation then finds out.
             if let Some(incomplete) = &new.incomplete {
-                all.push(steps::delete_placeholder(incomplete, Reason::NodesHeld));
+                let delete = Intent::delete_unchanged(Kind::Pod, &incomplete.meta);
+                let step = Step::new(Reason::NodesHeld, delete).in_batch(batch);
+                all.push(step.on_error(OnError::Tolerate));
             }
             let on_already_exists = OnAlreadyExists::AcceptIfControlled {
                 controller: controller(holder),
@@ -155,15 +163,9 @@ impl<'a> NewHold<'a> {
             };
             let target = Target::new(Kind::Pod, holder.key().sibling(&new.name));
             let intent = Intent::create(target, new.manifest, on_already_exists);
-            all.push(Step::new(Reason::NodesHeld, intent));
+            all.push(optional(Step::new(Reason::NodesHeld, intent)));
         }
-        all.into_iter()
-            .map(|step| {
-                step.event_on_failure(failed.clone())
-                    .in_batch(batch)
-                    .on_error(OnError::TolerateAndSkipBatch)
-            })
-            .collect()
+        all
     }
 
     fn event(&self) -> Event {

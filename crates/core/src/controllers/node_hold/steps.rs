@@ -1,5 +1,6 @@
 //! Builders for the writes of a hold. All of them tolerate a failure.
 
+use lws_api::names::label;
 use serde_json::{Value, json};
 
 use super::HeldRank;
@@ -11,9 +12,17 @@ use crate::plan::{Intent, OnError, Precondition, Propagation, Reason, Step};
 pub(crate) fn hand_over(rank: &HeldRank, pod: &Pod) -> Vec<Step> {
     let mut steps = Vec::new();
     if pod.nominated_node != rank.node {
-        steps.push(nominate(pod, Some(&rank.node), Reason::NodeHandedOver));
+        // Only the manager ends a nomination, so this restores the label of its watch in case the
+        // pod has just lost it. Once the pod is nominated, admission protects that label.
+        let mut patch = json!({"metadata": {"labels": {label::NAME: pod.meta.label(label::NAME)}}});
+        json_patch::merge(&mut patch, &nomination(Some(&rank.node)));
+        steps.push(patch_status(pod, patch, Reason::NodeHandedOver));
     }
     if let Some(placeholder) = &rank.placeholder {
+        // Behind a finalizer, it would keep its nomination and block the successor.
+        if !placeholder.meta.finalizers.is_empty() {
+            steps.push(clear_nomination(placeholder));
+        }
         steps.push(delete_placeholder(placeholder, Reason::NodeHandedOver));
     }
     steps
@@ -22,14 +31,14 @@ pub(crate) fn hand_over(rank: &HeldRank, pod: &Pod) -> Vec<Step> {
 /// Removes the nomination of a pod. The scheduler does that only for a pod that it has tried to
 /// place, and not always then.
 pub(crate) fn clear_nomination(pod: &Pod) -> Step {
-    nominate(pod, None, Reason::NodeReleased)
+    patch_status(pod, nomination(None), Reason::NodeReleased)
 }
 
-fn nominate(pod: &Pod, node: Option<&str>, reason: Reason) -> Step {
+fn patch_status(pod: &Pod, patch: Value, reason: Reason) -> Step {
     let intent = Intent::patch_status(
         Target::of(Kind::Pod, &pod.meta),
         Precondition::same_object(&pod.meta),
-        nomination(node),
+        patch,
     );
     Step::new(reason, intent).on_error(OnError::Tolerate)
 }

@@ -213,8 +213,7 @@ pub(super) fn create(
         leader,
         topology: domain.map(|domain| (domain.key.as_str(), domain.value.as_str())),
         pod_group: pod_group.as_ref(),
-        // The scheduler must not see a worker while a placeholder has its node.
-        is_gated: group.snapshot.holds.claimed_by(leader, now).is_some(),
+        is_gated: group.snapshot.holds.gates_workers(leader, now),
     };
     let target = Target::new(Kind::StatefulSet, key(group));
     let on_already_exists = OnAlreadyExists::AcceptIfControlled {

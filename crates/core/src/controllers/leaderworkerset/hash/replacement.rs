@@ -248,16 +248,8 @@ fn terminating_groups<'a>(pods: &'a [Arc<Pod>], yielded: &[&'a str]) -> usize {
     }
     present
         .iter()
-        .filter(|(id, members)| !live.contains(*id) && !is_only_held(members))
+        .filter(|(id, members)| !live.contains(*id) && !GroupView::is_only_held(members))
         .count()
-}
-
-/// Returns whether a group would be gone without the finalizers of other programs.
-fn is_only_held(members: &[&Pod]) -> bool {
-    members.iter().any(|pod| pod.is_held())
-        && members
-            .iter()
-            .all(|pod| pod.has_stopped() && !pod.is_exhausted())
 }
 
 fn leader_name(pod: &Pod) -> &str {

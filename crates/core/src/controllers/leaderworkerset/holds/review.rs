@@ -11,7 +11,7 @@ use crate::controllers::hash_leaders::age;
 use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::leaderworkerset::snapshot::holds::final_replicas;
-use crate::controllers::node_hold::{HeldRank, ObservedHold, is_live};
+use crate::controllers::node_hold::{HeldRank, ObservedHold, can_claim, is_live};
 use crate::model::Pod;
 
 /// The time within which the predecessor must start to terminate. A hold starts before Kubernetes
@@ -114,10 +114,10 @@ fn end_of(snapshot: &LwsSnapshot, hold: &ObservedHold, now: Timestamp) -> Option
         let Some(pod) = &rank.successor else {
             return false;
         };
-        // A pod that does not wait for its predecessor is unschedulable until its handover, and
-        // keeps that condition until the scheduler tries again.
-        let has_had_its_turn = holds.waits
-            || (hold.is_vacated(now)
+        // A pod that has not waited for its predecessor is unschedulable until its handover, and
+        // keeps that condition until the scheduler tries again and clears the nomination.
+        let has_had_its_turn = !rank.is_usable
+            || (rank.predecessor.is_none()
                 && rank.placeholder.is_none()
                 && pod.nominated_node != rank.node);
         pod.is_unschedulable() && has_had_its_turn
@@ -143,7 +143,7 @@ fn is_scheduled(hold: &ObservedHold) -> bool {
 
 /// The groups that an LWS has yet to start, and that have no hold.
 struct Vacancies<'a> {
-    /// The gated leaders, oldest first, which is the order in which they are admitted.
+    /// The gated leaders in the order in which they are admitted: by revision, then by age.
     leaders: Vec<&'a Pod>,
     /// The number of leaders that are missing from `spec.replicas`.
     missing: usize,
@@ -162,7 +162,10 @@ impl<'a> Vacancies<'a> {
             .map(Arc::as_ref)
             .filter(|leader| leader.is_exhausted() || (is_live(leader) && !has_hold(leader)))
             .collect();
-        staying.sort_by_cached_key(|leader| age(leader));
+        let deployment = snapshot.deployment.as_deref();
+        let current = deployment.map(|found| found.meta.label(label::REVISION));
+        let is_outdated = |leader: &Pod| Some(leader.meta.label(label::REVISION)) != current;
+        staying.sort_by_cached_key(|leader| (is_outdated(leader), age(leader)));
         let replicas = usize::try_from(lws.spec.replicas()).unwrap_or_default();
         let revision = |leader: &Pod| leader.meta.label(label::REVISION).to_owned();
         let first = snapshot.leaders.first().map(|leader| revision(leader));
@@ -177,10 +180,7 @@ impl<'a> Vacancies<'a> {
         let missing = replicas.saturating_sub(staying.len());
         let planned = most.saturating_sub(replicas.max(staying.len()));
         staying.retain(|leader| {
-            leader.is_gated()
-                && is_live(leader)
-                && !leader.has_foreign_gate()
-                && snapshot.holds.state.claimed_by(leader, now).is_none()
+            can_claim(leader) && snapshot.holds.state.claimed_by(leader, now).is_none()
         });
         Self {
             leaders: staying,
@@ -216,7 +216,7 @@ impl<'a> Vacancies<'a> {
             return HoldVerdict::AwaitSuccessor;
         }
         // The next step of a rollout may wait for the very pod that needs these nodes.
-        let is_needed = snapshot.holds.has_unschedulable_pod && hold.is_vacated(now);
+        let is_needed = snapshot.holds.has_unschedulable_pod && !hold.awaits_predecessor(now);
         // An old revision of a DisaggregatedSet never grows again.
         let is_drained = hold.record.source.is_none() && snapshot.lws.meta.ds_key().is_some();
         if self.planned == 0 || is_needed || is_drained {

@@ -9,8 +9,8 @@ use lws_api::names::{ds_label, label};
 use crate::controllers::leaderworkerset::builder::LwsPlanBuilder;
 use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
-use crate::controllers::leaderworkerset::snapshot::holds::OtherRevision;
-use crate::controllers::node_hold::{Departure, NewHold, has_surge, is_live};
+use crate::controllers::leaderworkerset::snapshot::holds::{OtherRevision, vacancies};
+use crate::controllers::node_hold::{Departure, NewHold, has_surge};
 use crate::controllers::stored_revisions::{by_key, restore};
 use crate::model::{Lws, Pod, state};
 use crate::revision::ds_hash;
@@ -47,9 +47,11 @@ pub(crate) fn after_deletion(
         if leader.meta.has_finalizer("foregroundDeletion") || is_recorded(snapshot, leader) {
             continue;
         }
-        // A hold that has ended must not start again while the group is still terminating.
+        // A hold that has expired, or has given up on a lingering leader, must not start again.
         if let Some(deleted) = deletion_time(leader)
             && recent.contains(&now.duration_since(deleted))
+            && leader.meta.deletion_timestamp > Some(now)
+            && !leader.has_stopped()
         {
             leaders.push((&**leader, deleted));
         }
@@ -163,23 +165,15 @@ impl<'a> Holder<'a> {
     /// Describes the reconciled set as it is once the `leaving` groups are gone.
     fn own(context: &LwsContext<'a>, leaving: &[(&Pod, Timestamp)]) -> Self {
         let (snapshot, lws) = (context.snapshot, &*context.snapshot.lws);
-        let holds = &snapshot.holds.state.list;
-        let is_same = |one: &Pod, other: &Pod| one.meta.uid == other.meta.uid;
-        let is_successor = |leader: &Pod| {
-            let mut successors = holds.iter().filter_map(|hold| hold.successor.as_ref());
-            successors.any(|successor| is_same(successor, leader))
-        };
         let staying = snapshot.leaders.iter().filter(|leader| {
-            (leader.is_exhausted() || (is_live(leader) && !leader.is_gated()))
-                && !has_hold(lws, leader)
-                && !is_successor(leader)
-                && !leaving.iter().any(|(other, _)| is_same(other, leader))
+            let mut uids = leaving.iter().map(|(other, _)| &other.meta.uid);
+            !uids.any(|uid| *uid == leader.meta.uid)
         });
         let replicas = usize::try_from(context.limits.desired_replicas).unwrap_or_default();
         Self {
             lws,
             placeholders: &snapshot.holds.placeholders,
-            vacancies: replicas.saturating_sub(staying.count() + holds.len()),
+            vacancies: vacancies(lws, replicas, staying),
             room: NewHold::room(lws),
         }
     }

@@ -2,14 +2,17 @@
 //!
 //! At second 0, group 1 has left the nodes `a` and `b`. Each has a placeholder.
 
+use std::collections::BTreeSet;
+
 use lws_api::names::{annotation, label};
 use serde_json::{Value, json};
 
 use super::review::{HoldEnd, HoldVerdict, review};
 use crate::cache::Cache;
+use crate::controllers::node_hold::{Departure, NewHold};
 use crate::controllers::{group, leaderworkerset};
 use crate::model::{Kind, Lws, Pod};
-use crate::plan::{Reason, Step};
+use crate::plan::{OnError, Reason, Step};
 use crate::resources::placeholder::{placeholder, placeholder_name};
 use crate::testing::*;
 
@@ -55,6 +58,25 @@ fn stand_in(rank: u32) -> Builder<Pod> {
         .status(json!({"nominatedNodeName": node}))
 }
 
+fn nominated(pod: Builder<Pod>, node: &str) -> Builder<Pod> {
+    pod.status(json!({"nominatedNodeName": node}))
+}
+
+/// Returns the placeholder of the set `other` for the pod `x`, on the node of `rank`.
+fn neighbor(rank: u32) -> Builder<Pod> {
+    stand_in(rank)
+        .name("other")
+        .uid("other")
+        .label(label::PLACEHOLDER_FOR, "other")
+        .annotation(annotation::REPLACED_POD, "x-pod")
+}
+
+/// Leaves a deleted pod to the finalizer of another program.
+fn held(pod: Builder<Pod>) -> Builder<Pod> {
+    pod.terminating()
+        .metadata(json!({"deletionGracePeriodSeconds": 0, "finalizers": ["example.com/job"]}))
+}
+
 fn cluster(lws: Builder<Lws>, pods: impl IntoIterator<Item = Builder<Pod>>) -> Cache {
     let mut cache = Cache::default();
     cache.put(lws);
@@ -98,7 +120,6 @@ fn pod_writes(steps: &[Step]) -> Vec<String> {
                 .unwrap_or(name);
             let body = step.body();
             match (&body["status"], &body["spec"]["schedulingGates"]) {
-                _ if step.reason == Reason::QuotaNeeded => "check quota".to_owned(),
                 _ if body.is_null() => format!("delete {name}"),
                 (Value::Object(status), _) => {
                     format!("nominate {name} {}", status["nominatedNodeName"])
@@ -108,6 +129,11 @@ fn pod_writes(steps: &[Step]) -> Vec<String> {
             }
         })
         .collect()
+}
+
+fn is_delayed(cache: &Cache, leader: &Pod, second: i64) -> bool {
+    let snapshot = leaderworkerset::observe(&key("demo"), cache).unwrap();
+    snapshot.holds.state.delays(leader, at(second))
 }
 
 fn unschedulable(pod: Builder<Pod>) -> Builder<Pod> {
@@ -142,7 +168,7 @@ fn hold_is_claimed_or_ends() {
         ("terminating", holder(), vec![predecessor().terminating()], 31, "AwaitSuccessor"),
         ("no worker yet", claimed(), vec![successor().on_node("a")], 0, "HandOver"),
         ("smaller successor", claimed(), vec![successor().size(1).on_node("a")], 0, "Scheduled"),
-        ("unschedulable", claimed(), vec![unschedulable(successor())], 0, "DoesNotFit"),
+        ("unschedulable before its turn", claimed(), vec![unschedulable(successor())], 0, "HandOver"),
         ("successor replaced", claimed(), vec![successor().uid("next").gated()], 0, "Claim(demo-1)"),
         ("any Hash leader", hash(), vec![running("x"), running("y").gated()], 0, "Claim(demo-y)"),
         ("Hash leader missing", hash(), vec![running("x")], 0, "AwaitSuccessor"),
@@ -153,6 +179,70 @@ fn hold_is_claimed_or_ends() {
     ] {
         assert_eq!(verdict(&cluster(lws, pods), second), expected, "{name}");
     }
+}
+
+#[test]
+fn hold_ends_once_the_scheduler_rejects_a_nomination() {
+    let rejected = || unschedulable(successor());
+    for (pod, expected) in [
+        (nominated(rejected(), "a"), "HandOver"),
+        (rejected(), "DoesNotFit"),
+    ] {
+        let mut cache = cluster(claimed(), [pod]);
+        cache.delete(stand_in(0));
+        assert_eq!(verdict(&cache, 0), expected);
+    }
+}
+
+#[test]
+fn lingering_predecessor_delays_nobody_and_its_node_stays_reserved() {
+    let old = || held(pod("old").uid(ID).on_node("a"));
+    let mut cache = cluster(claimed(), [old(), successor().gated()]);
+    assert!(!is_delayed(&cache, &successor().gated().build(), 0));
+    cache.put(unschedulable(successor()));
+    assert_eq!(verdict(&cache, 100), "HandOver");
+    assert!(pod_writes(&lws_steps(&cache, 100)).is_empty());
+    cache.delete(old());
+    assert_eq!(
+        pod_writes(&lws_steps(&cache, 100)),
+        [r#"nominate demo-1 "a""#, "delete hold-0"]
+    );
+}
+
+#[test]
+fn placeholder_with_a_finalizer_loses_its_nomination_in_the_handover() {
+    let mut cache = cluster(holder(), [successor().gated()]);
+    cache.put(stand_in(0).metadata(json!({"finalizers": ["example.com/audit"]})));
+    assert_eq!(
+        pod_writes(&lws_steps(&cache, 0)),
+        [
+            r#"nominate demo-1 "a""#,
+            "nominate hold-0 null",
+            "delete hold-0"
+        ]
+    );
+}
+
+#[test]
+#[rustfmt::skip]
+fn placeholders_give_way_to_a_pod_that_the_quota_rejects() {
+    let over_quota = |lws: Builder<Lws>| lws.status(json!({"conditions": [{"type": "QuotaExceeded",
+        "status": "True", "reason": "QuotaExceeded", "message": "", "lastTransitionTime": NOW.to_string()}]}));
+    let exiting = || vec![predecessor().terminating()];
+    for (name, lws, pods, second, expected) in [
+        ("quota has room", holder(), vec![], 60, vec![]),
+        ("leader missing", over_quota(holder()), vec![], 9, vec!["delete hold-0"]),
+        ("leader not due", over_quota(holder()), exiting(), 9, vec![]),
+        ("Hash leader due", over_quota(holder().hash_identity()), exiting(), 9, vec!["delete hold-0"]),
+        ("still rejected", over_quota(holder()), vec![], 10, vec!["delete hold-0", "delete hold-1"]),
+    ] {
+        assert_eq!(pod_writes(&lws_steps(&cluster(lws, pods), second)), expected, "{name}");
+    }
+    let mut cache = cluster(over_quota(claimed()), [successor().on_node("a")]);
+    cache.delete(stand_in(0));
+    assert!(pod_writes(&lws_steps(&cache, 0)).is_empty(), "no worker is due");
+    cache.put(worker_sts("demo", 1));
+    assert_eq!(pod_writes(&lws_steps(&cache, 0)), ["delete hold-1"]);
 }
 
 #[test]
@@ -180,6 +270,7 @@ fn leader_is_nominated_before_its_placeholder_is_deleted_and_its_claim_is_stored
         pod_writes(&steps[..2]),
         [r#"nominate demo-1 "a""#, "delete hold-0"]
     );
+    assert_eq!(steps[0].body()["metadata"]["labels"][label::NAME], "demo");
     assert_eq!(
         steps[2].body()["status"]["nodeHolds"][ID]["successor"]["uid"],
         "demo-1-pod"
@@ -200,7 +291,6 @@ fn leader_is_nominated_without_a_placeholder() {
 #[rustfmt::skip]
 fn leader_waits_only_for_its_claim_and_its_nodes() {
     let old_worker = || pod("old").uid("old-worker").on_node("b").terminating();
-    let neighbor = || stand_in(1).name("other").uid("other").annotation(annotation::REPLACED_POD, "x-pod");
     let unrecorded = || holder().status(json!({"nodeHolds": null}));
     let immediate = claimed().spec(json!({"groupReplacementPolicy": "Immediate"}));
     for (name, lws, others, second, expected) in [
@@ -211,37 +301,96 @@ fn leader_waits_only_for_its_claim_and_its_nodes() {
         ("handed over", claimed(), vec![], 0, false),
         ("old worker", claimed(), vec![old_worker()], 30, true),
         ("stuck old worker", claimed(), vec![old_worker()], 31, false),
+        ("held old worker", claimed(), vec![held(old_worker())], 0, false),
         ("exited old worker", claimed(), vec![old_worker().phase("Succeeded")], 0, false),
         ("Immediate", immediate, vec![old_worker()], 0, false),
         ("policy removed", claimed().spec(json!({"capacityPolicy": null})), vec![old_worker()], 0, false),
-        ("neighbor counts twice", claimed(), vec![neighbor(), pod("x").on_node("b")], 0, true),
-        ("neighbor has left", claimed(), vec![neighbor()], 0, false),
-        ("other namespace", claimed(), vec![neighbor().namespace("o"), pod("x").on_node("b")], 0, false),
+        ("neighbor counts twice", claimed(), vec![neighbor(1), pod("x").on_node("b")], 0, true),
+        ("neighbor has left", claimed(), vec![neighbor(1)], 0, false),
+        ("other namespace", claimed(), vec![neighbor(1).namespace("o"), pod("x").on_node("b")], 0, false),
     ] {
         let mut cache = cluster(lws, others);
         cache.put(successor().gated());
         cache.delete(stand_in(0));
-        let holds = leaderworkerset::observe(&key("demo"), &cache).unwrap().holds.state;
-        assert_eq!(holds.delays(&successor().gated().build(), at(second)), expected, "{name}");
+        assert_eq!(is_delayed(&cache, &successor().gated().build(), second), expected, "{name}");
     }
 }
 
 #[test]
-fn neighbor_loses_a_shared_node_unless_it_is_replaced_at_the_same_time() {
-    for (created, expected) in [(10, vec![]), (11, vec!["delete other"])] {
-        let neighbor = stand_in(1)
-            .name("other")
-            .uid("other")
-            .label(label::PLACEHOLDER_FOR, "other")
-            .annotation(annotation::REPLACED_POD, "x-pod")
-            .created_at(at(created));
-        let mut cache = cluster(
-            claimed(),
-            [successor().gated(), neighbor, pod("x").on_node("b")],
-        );
+fn leader_waits_for_the_handover_to_another_leader_on_its_node() {
+    let new = || successor().gated().created_at(NOW);
+    let claim = json!({"successor": {"name": "y", "uid": "y-pod"}});
+    for (hold, second, expected) in [
+        (json!({}), 4, true),
+        (json!({}), 5, false),
+        (claim, 5, true),
+    ] {
+        let mut cache = cluster(claimed(), [new(), neighbor(0), pod("y")]);
         cache.delete(stand_in(0));
-        assert_eq!(pod_writes(&lws_steps(&cache, 20)), expected);
+        cache.put(lws("other").status(json!({"nodeHolds": {"x-pod": hold}})));
+        assert_eq!(is_delayed(&cache, &new().build(), second), expected);
     }
+}
+
+#[test]
+#[rustfmt::skip]
+fn neighbor_loses_a_shared_node_unless_it_leaves_at_about_the_same_time() {
+    let x = || pod("x").on_node("b").spec(json!({"terminationGracePeriodSeconds": 30}));
+    for (name, occupant, created, second, expected) in [
+        ("together", x(), 10, 100, vec![]),
+        ("later", x(), 11, 20, vec!["delete other"]),
+        ("overdue", x(), 10, 101, vec!["delete other"]),
+        ("held", held(x()), 0, 0, vec!["delete other"]),
+    ] {
+        let leader = nominated(successor().gated(), "a");
+        let mut cache = cluster(claimed(), [leader, neighbor(1).created_at(at(created)), occupant]);
+        cache.delete(stand_in(0));
+        assert_eq!(pod_writes(&lws_steps(&cache, second)), expected, "{name}");
+    }
+}
+
+#[test]
+#[rustfmt::skip]
+fn workers_take_turns_with_the_pods_that_share_their_nodes() {
+    let new = || worker("demo", 1, 1).size(2).gated().created_at(NOW);
+    let pending = || nominated(leader("other", 0), "b");
+    let handover = || vec![r#"nominate demo-1-1 "b""#, "delete hold-1"];
+    let ungate = || vec!["ungate demo-1-1"];
+    for (name, is_handed_over, others, second, expected) in [
+        ("handovers come first", false, vec![], 0, handover()),
+        ("then the gates", true, vec![], 0, ungate()),
+        ("leader is being placed", false, vec![pending()], 4, vec![]),
+        ("leader takes too long", false, vec![pending()], 5, [handover(), ungate()].concat()),
+        ("leader of a gang", false, vec![pending().in_pod_group("g")], 0, handover()),
+        ("another handover is due", true, vec![neighbor(1)], 4, vec![]),
+        ("it takes too long", true, vec![neighbor(1)], 5, ungate()),
+        ("other namespace", true, vec![neighbor(1).namespace("o")], 0, ungate()),
+    ] {
+        let mut cache = cluster(claimed(), others.into_iter().chain([successor().on_node("a"), new()]));
+        cache.put(worker_sts("demo", 1));
+        cache.delete(stand_in(0));
+        if is_handed_over {
+            cache.put(nominated(new(), "b"));
+            cache.delete(stand_in(1));
+        }
+        assert_eq!(pod_writes(&group_steps(&cache, "demo-1", second)), expected, "{name}");
+    }
+}
+
+#[test]
+fn stale_cache_releases_no_worker_without_its_node() {
+    let pods = || {
+        let gated = worker("demo", 1, 1).size(2).gated();
+        [successor().on_node("a"), gated]
+    };
+    let without_sts = cluster(claimed(), pods());
+    assert!(pod_writes(&group_steps(&without_sts, "demo-1", 0)).is_empty());
+
+    let without_claim = cluster(holder(), pods());
+    let snapshot = group::observe(&key("demo-1"), &without_claim).unwrap();
+    assert!(snapshot.holds.gates_workers(&successor().build(), NOW));
+    let steps = group_steps(&without_claim, "demo-1", 0);
+    assert_requires_current(Kind::LeaderWorkerSet, &steps, Reason::GateRemoved);
 }
 
 #[test]
@@ -300,10 +449,8 @@ fn gated_worker_is_always_released() {
 
 #[test]
 fn ended_hold_leaves_no_placeholder_or_nomination() {
-    let nominated = successor()
-        .gated()
-        .status(json!({"nominatedNodeName": "a"}));
-    let steps = lws_steps(&cluster(claimed(), [nominated]), 600);
+    let leader = || nominated(successor().gated(), "a");
+    let steps = lws_steps(&cluster(claimed(), [leader()]), 600);
     assert_eq!(
         pod_writes(&steps),
         ["delete hold-0", "nominate demo-1 null", "delete hold-1"]
@@ -312,16 +459,21 @@ fn ended_hold_leaves_no_placeholder_or_nomination() {
         steps[3].body(),
         json!({"status": {"nodeHolds": {ID: null}}})
     );
+    let unrecorded = cluster(holder().status(json!({"nodeHolds": null})), [leader()]);
+    assert_eq!(
+        pod_writes(&lws_steps(&unrecorded, 0)),
+        ["delete hold-0", "delete hold-1", "nominate demo-1 null"]
+    );
 }
 
 #[test]
 fn stale_cache_deletes_no_placeholder() {
     let unrecorded = cluster(holder().status(json!({"nodeHolds": null})), []);
-    assert_requires_current(
-        Kind::LeaderWorkerSet,
-        &lws_steps(&unrecorded, 0),
-        Reason::NodeReleased,
-    );
+    let unclaimed = cluster(holder(), [successor()]);
+    for cache in [unrecorded, unclaimed] {
+        let steps = lws_steps(&cache, 0);
+        assert_requires_current(Kind::LeaderWorkerSet, &steps, Reason::NodeReleased);
+    }
     let steps = lws_steps(&cluster(holder(), [predecessor()]), 31);
     assert_eq!(
         pod_writes(&steps),
@@ -331,9 +483,29 @@ fn stale_cache_deletes_no_placeholder() {
 }
 
 #[test]
+fn placeholder_without_a_node_is_replaced_unless_it_has_changed() {
+    let (lws, old) = (holder().build(), predecessor().build());
+    let departure = Departure {
+        lws: &lws,
+        spec: &lws.spec,
+        leader: &old,
+        members: vec![&old],
+        vacant_nodes: Vec::new(),
+        unusable_nodes: &BTreeSet::new(),
+        since: NOW,
+    };
+    let incomplete = stand_in(0).status(json!({"nominatedNodeName": null}));
+    let hold = NewHold::decide(&lws, &[incomplete.shared()], &departure).unwrap();
+    let steps = hold.steps(1);
+    assert!(deletes_only_if_unchanged(&steps[0]));
+    assert_eq!(steps[0].on_error, OnError::Tolerate);
+    assert_eq!(steps[1].body()["status"]["nominatedNodeName"], "a");
+}
+
+#[test]
 fn pod_that_will_never_run_reserves_nothing() {
     let name = placeholder_name(&default_lws(), ID, 0);
-    let nominated = || successor().status(json!({"nominatedNodeName": "a"}));
+    let leader = || nominated(successor(), "a");
     for (pod, key, expected) in [
         (stand_in(0).orphaned(), name.as_str(), "delete hold-0"),
         (
@@ -341,8 +513,8 @@ fn pod_that_will_never_run_reserves_nothing() {
             name.as_str(),
             "nominate hold-0 null",
         ),
-        (nominated().terminating(), "demo-1", "nominate demo-1 null"),
-        (nominated().gated(), "demo-1", "nominate demo-1 null"),
+        (leader().terminating(), "demo-1", "nominate demo-1 null"),
+        (leader().gated(), "demo-1", "nominate demo-1 null"),
     ] {
         let mut cache = Cache::default();
         let triggers = cache.put(pod);
@@ -359,9 +531,9 @@ fn placeholder_is_in_no_group_whatever_its_earlier_labels() {
     assert_ne!(cache.all_keys(), empty);
     cache.put(stand_in(0));
     assert_eq!(cache.all_keys(), empty);
-    assert_eq!(cache.placeholders_on("a").count(), 1);
+    assert_eq!(cache.nominated_to("a").count(), 1);
     cache.delete(stand_in(0));
-    assert_eq!(cache.placeholders_on("a").count(), 0);
+    assert_eq!(cache.nominated_to("a").count(), 0);
 }
 
 #[test]

@@ -9,14 +9,17 @@ use serde_json::{Map, Value, json};
 use super::review::{HoldEnd, HoldVerdict};
 use crate::controllers::leaderworkerset::builder::LwsPlanBuilder;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
-use crate::controllers::node_hold::{HeldRank, ObservedHold, POLL_INTERVAL, steps};
+use crate::controllers::node_hold::{
+    HeldRank, ObservedHold, POLL_INTERVAL, can_claim, is_live, steps,
+};
 use crate::model::{Kind, Lws, Pod};
 use crate::plan::events::{Action, Event};
 use crate::plan::ownership::check_owner;
 use crate::plan::{Intent, OnError, Reason, Step, Subresource};
 
-/// Groups whose holds start within this time are replaced together, and wait for each other.
-const TOGETHER: SignedDuration = SignedDuration::from_secs(10);
+/// The time for which a ResourceQuota may reject pods before all placeholders of the set give way.
+/// Until then only those of the missing pods do, which is usually enough.
+const QUOTA_PATIENCE: SignedDuration = SignedDuration::from_secs(10);
 
 /// Appends the writes for all holds.
 ///
@@ -29,23 +32,38 @@ pub(crate) fn emit(
     now: Timestamp,
 ) {
     let lws = &*snapshot.lws;
-    if !verdicts.is_empty() || !snapshot.holds.placeholders.is_empty() {
-        builder.requeue_after(POLL_INTERVAL);
+    let leftovers = leftovers(snapshot);
+    if verdicts.is_empty() && leftovers.is_empty() {
+        return;
     }
-    delete_unrecorded(snapshot, builder);
-    let (mut changes, mut events) = (Map::new(), Vec::new());
-    for (hold, verdict) in verdicts {
-        match *verdict {
-            HoldVerdict::End(HoldEnd::NotReplaced) => cancel(lws, hold, builder),
+    builder.requeue_after(POLL_INTERVAL);
+
+    let mut all = Vec::new();
+    // A placeholder can be cached before its record, and an admitted leader before its claim.
+    let lacks_successor = verdicts
+        .iter()
+        .any(|(_, verdict)| matches!(verdict, HoldVerdict::End(HoldEnd::NoSuccessor)));
+    if lacks_successor || !leftovers.is_empty() {
+        let check = check_owner(Kind::LeaderWorkerSet, &lws.meta);
+        all.push(check.on_error(OnError::TolerateAndSkipBatch));
+    }
+    for pod in leftovers {
+        all.push(match pod.placeholder_for() {
+            Some(_) => steps::delete_placeholder(pod, Reason::NodeReleased),
+            None => steps::clear_nomination(pod),
+        });
+    }
+    let (mut changes, mut events, mut not_replaced) = (Map::new(), Vec::new(), Vec::new());
+    for &(hold, verdict) in verdicts {
+        match verdict {
+            HoldVerdict::End(HoldEnd::NotReplaced) => not_replaced.push(hold),
             HoldVerdict::End(end) => {
-                for step in release(hold) {
-                    builder.push(step);
-                }
+                all.extend(release(hold));
                 changes.insert(hold.id.clone(), Value::Null);
                 events.push(ended(lws, hold, end));
             }
             HoldVerdict::Claim(leader) => {
-                advance(hold, Some(leader), builder, now);
+                all.extend(advance(snapshot, hold, Some(leader), now));
                 let successor = SuccessorReference {
                     name: leader.key().name.to_string(),
                     uid: leader.meta.uid.to_string(),
@@ -53,13 +71,72 @@ pub(crate) fn emit(
                 changes.insert(hold.id.clone(), json!({"successor": successor}));
             }
             HoldVerdict::AwaitSuccessor | HoldVerdict::AwaitRollout | HoldVerdict::HandOver => {
-                advance(hold, None, builder, now);
+                all.extend(advance(snapshot, hold, None, now));
             }
         }
     }
     if !changes.is_empty() {
         let patch = steps::patch_holds(lws, changes.into(), Reason::StatusDiffers);
-        builder.push(patch.events_on_success(events));
+        all.push(patch.events_on_success(events));
+    }
+    push_batch(all, builder);
+    for hold in not_replaced {
+        push_batch(cancel(lws, hold), builder);
+    }
+}
+
+fn push_batch(steps: Vec<Step>, builder: &mut LwsPlanBuilder<'_>) {
+    let batch = builder.new_batch();
+    for step in steps {
+        builder.push(step.in_batch(batch));
+    }
+}
+
+/// Builds the writes for a hold that continues. `claimant` is the leader that claims it now.
+fn advance(
+    snapshot: &LwsSnapshot,
+    hold: &ObservedHold,
+    claimant: Option<&Pod>,
+    now: Timestamp,
+) -> Vec<Step> {
+    let leader = claimant.or(hold.successor.as_deref());
+    let size = leader.and_then(Pod::group_size).unwrap_or(u32::MAX);
+    let can_start = leader.is_some() && !hold.awaits_predecessor(now);
+    let mut all = Vec::new();
+    for (index, rank) in (0..).zip(&hold.ranks) {
+        let (pod, is_due) = match index {
+            0 => (leader, is_leader_due(hold)),
+            _ => (rank.successor.as_deref(), hold.expects_workers),
+        };
+        let needs_quota = snapshot.holds.over_quota_since.is_some_and(|since| {
+            (is_due && pod.is_none()) || now.duration_since(since) >= QUOTA_PATIENCE
+        });
+        match rank_change(rank, pod, index < size, needs_quota) {
+            RankChange::Keep => {}
+            RankChange::Release(placeholder) => {
+                all.push(steps::delete_placeholder(placeholder, Reason::NodeReleased));
+            }
+            RankChange::FreeQuota(placeholder) => all.push(free_quota(&snapshot.lws, placeholder)),
+            RankChange::HandOver(pod) => all.extend(steps::hand_over(rank, pod)),
+        }
+        if can_start && rank.is_overbooked() {
+            for neighbor in &rank.neighbors {
+                if neighbor.must_give_way(hold.since(), now) {
+                    let placeholder = &neighbor.placeholder;
+                    all.push(steps::delete_placeholder(placeholder, Reason::NodeReleased));
+                }
+            }
+        }
+    }
+    all
+}
+
+/// Returns whether Kubernetes tries to create the successor's leader. A StatefulSet needs the name
+/// of the old one, whereas a ReplicaSet only waits until it terminates.
+fn is_leader_due(hold: &ObservedHold) -> bool {
+    match hold.predecessor() {
+        Some(leader) => hold.index.is_none() && !is_live(leader),
+        None => true,
     }
 }
 
@@ -68,73 +145,46 @@ enum RankChange<'a> {
     Keep,
     /// The placeholder reserves a node that no successor will take over.
     Release(&'a Pod),
+    /// The placeholder keeps a pod out of a ResourceQuota.
+    FreeQuota(&'a Pod),
     HandOver(&'a Pod),
 }
 
-/// Appends the writes for a hold that continues. `claimant` is the leader that claims it now.
-fn advance(
-    hold: &ObservedHold,
-    claimant: Option<&Pod>,
-    builder: &mut LwsPlanBuilder<'_>,
-    now: Timestamp,
-) {
-    let successor = claimant.or(hold.successor.as_deref());
-    let size = successor.and_then(Pod::group_size).unwrap_or(u32::MAX);
-    let is_vacated = hold.is_vacated(now);
-    for (index, rank) in (0..).zip(&hold.ranks) {
-        let claimant = if index == 0 { claimant } else { None };
-        match rank_change(rank, claimant, index < size, is_vacated) {
-            RankChange::Keep => {}
-            RankChange::Release(placeholder) => {
-                builder.push(steps::delete_placeholder(placeholder, Reason::NodeReleased));
-            }
-            RankChange::HandOver(pod) => {
-                for step in steps::hand_over(rank, pod) {
-                    builder.push(step);
-                }
-            }
-        }
-        // A group that leaves the node much later must not delay this one, so it loses the node.
-        if successor.is_some() && is_vacated && rank.has_neighbors() {
-            for neighbor in &rank.neighbors {
-                let created = neighbor.meta.creation_timestamp.unwrap_or_default();
-                if created.duration_since(hold.since()).abs() > TOGETHER {
-                    builder.push(steps::delete_placeholder(neighbor, Reason::NodeReleased));
-                }
-            }
-        }
-    }
-}
-
-/// Decides about one rank. `is_needed` says whether the successor has a pod of this rank.
+/// Decides about one rank. `pod` is the successor's pod of that rank, if it exists, and `is_needed`
+/// says whether the successor is large enough to have one.
 fn rank_change<'a>(
     rank: &'a HeldRank,
-    claimant: Option<&'a Pod>,
+    pod: Option<&'a Pod>,
     is_needed: bool,
-    is_vacated: bool,
+    needs_quota: bool,
 ) -> RankChange<'a> {
-    let Some(placeholder) = &rank.placeholder else {
-        // The placeholder was refused, so the nomination is all that reserves the node.
-        return match claimant {
-            Some(leader) if rank.is_usable => RankChange::HandOver(leader),
+    let Some(placeholder) = rank.placeholder.as_deref() else {
+        // Without a placeholder, the nomination is all that reserves the node.
+        return match pod {
+            Some(pod) if rank.is_usable && pod.is_leader() && pod.is_gated() => {
+                RankChange::HandOver(pod)
+            }
             _ => RankChange::Keep,
         };
     };
-    if !rank.is_usable || !is_needed {
+    let is_placed_by_others = pod.is_some_and(|pod| pod.is_bound() || pod.has_foreign_gate());
+    if !rank.is_usable || !is_needed || is_placed_by_others {
         return RankChange::Release(placeholder);
     }
-    let Some(pod) = claimant.or(rank.successor.as_deref()) else {
-        return RankChange::Keep;
-    };
-    if !pod.node.is_empty() || pod.has_foreign_gate() {
-        return RankChange::Release(placeholder);
+    match pod {
+        // The group controller hands over to a gated worker.
+        Some(pod) if rank.predecessor.is_none() && (pod.is_leader() || !pod.is_gated()) => {
+            RankChange::HandOver(pod)
+        }
+        _ if needs_quota => RankChange::FreeQuota(placeholder),
+        _ => RankChange::Keep,
     }
-    // The group controller hands over to a gated worker, together with the removal of its gate.
-    let is_gated_worker = pod.is_gated() && !pod.is_leader();
-    if is_gated_worker || (rank.predecessor.is_some() && !is_vacated) {
-        return RankChange::Keep;
-    }
-    RankChange::HandOver(pod)
+}
+
+fn free_quota(lws: &Lws, placeholder: &Pod) -> Step {
+    let note = "Deleted a placeholder, because the quota has no room for a replacement pod";
+    let event = Event::warning(lws, "FailedHoldNodes", Action::Delete, note);
+    steps::delete_placeholder(placeholder, Reason::QuotaNeeded).event_on_success(event)
 }
 
 /// Builds the writes that remove everything that reserves a node for a hold.
@@ -154,10 +204,11 @@ fn release(hold: &ObservedHold) -> Vec<Step> {
     all
 }
 
-/// Ends the hold of a group that keeps running, unless it only seems to in a stale cache.
-fn cancel(lws: &Lws, hold: &ObservedHold, builder: &mut LwsPlanBuilder<'_>) {
+/// Builds the end of the hold of a group that keeps running, unless it only seems to in a stale
+/// cache.
+fn cancel(lws: &Lws, hold: &ObservedHold) -> Vec<Step> {
     let Some(leader) = hold.predecessor() else {
-        return;
+        return Vec::new();
     };
     let check = Intent::assert_unchanged(Kind::Pod, &leader.meta, Subresource::None);
     let mut all =
@@ -165,42 +216,27 @@ fn cancel(lws: &Lws, hold: &ObservedHold, builder: &mut LwsPlanBuilder<'_>) {
     all.extend(release(hold));
     let removal = steps::patch_holds(lws, json!({&hold.id: null}), Reason::StatusDiffers);
     all.push(removal.event_on_success(ended(lws, hold, HoldEnd::NotReplaced)));
-    let batch = builder.new_batch();
-    for step in all {
-        builder.push(step.in_batch(batch));
-    }
+    all
 }
 
-/// Deletes the placeholders that belong to no hold, such as those whose deletion has failed.
-fn delete_unrecorded(snapshot: &LwsSnapshot, builder: &mut LwsPlanBuilder<'_>) {
-    let recorded: BTreeSet<_> = snapshot
-        .holds
-        .state
-        .list
+/// Returns the placeholders and leaders that reserve a node although they are in no hold.
+fn leftovers(snapshot: &LwsSnapshot) -> Vec<&Pod> {
+    let holds = &snapshot.holds.state.list;
+    let recorded: BTreeSet<_> = holds
         .iter()
         .flat_map(|hold| &hold.ranks)
         .filter_map(|rank| Some(&rank.placeholder.as_ref()?.meta.uid))
         .collect();
-    let unrecorded: Vec<_> = snapshot
+    let placeholders = snapshot
         .holds
         .placeholders
         .iter()
-        .filter(|placeholder| !recorded.contains(&placeholder.meta.uid))
-        .collect();
-    if unrecorded.is_empty() {
-        return;
-    }
-    // The cache can show a new placeholder before the record that was written first.
-    let check = check_owner(Kind::LeaderWorkerSet, &snapshot.lws.meta);
-    let batch = builder.new_batch();
-    builder.push(
-        check
-            .in_batch(batch)
-            .on_error(OnError::TolerateAndSkipBatch),
-    );
-    for placeholder in unrecorded {
-        builder.push(steps::delete_placeholder(placeholder, Reason::NodeReleased).in_batch(batch));
-    }
+        .filter(|placeholder| !recorded.contains(&placeholder.meta.uid));
+    // A leader is nominated before its claim is recorded, and may stay gated indefinitely.
+    let leaders = snapshot.leaders.iter().filter(|leader| {
+        holds.is_empty() && can_claim(leader) && !leader.nominated_node.is_empty()
+    });
+    placeholders.chain(leaders).map(|pod| &**pod).collect()
 }
 
 fn ended(lws: &Lws, hold: &ObservedHold, end: HoldEnd) -> Event {

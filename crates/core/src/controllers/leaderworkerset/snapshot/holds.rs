@@ -8,8 +8,9 @@ use jiff::Timestamp;
 use lws_api::names::ds_label;
 
 use crate::cache::Cache;
-use crate::controllers::node_hold::{NodeHolds, is_live, other_revisions};
+use crate::controllers::node_hold::{NodeHolds, can_claim, is_live, other_revisions};
 use crate::model::{Ds, Lws, Pod, Uid, state};
+use crate::status::conditions::{QUOTA_EXCEEDED, find_true};
 
 /// The state of `holdNodesSeconds`. It is empty for an LWS that has never used it.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -24,6 +25,8 @@ pub struct HoldSnapshot {
     /// Whether a pod of the LWS, or of its slice of a DisaggregatedSet, is unschedulable. It is only
     /// observed while there is a hold.
     pub(crate) has_unschedulable_pod: bool,
+    /// The time since which a ResourceQuota has rejected pods of the same sets.
+    pub(crate) over_quota_since: Option<Timestamp>,
     /// The DisaggregatedSet, if it has `other_revisions` of this role.
     pub(crate) ds: Option<Arc<Ds>>,
     pub(crate) other_revisions: Vec<OtherRevision>,
@@ -39,13 +42,6 @@ pub(crate) struct OtherRevision {
 }
 
 impl HoldSnapshot {
-    /// Returns the placeholders of the LWS and of the other revisions of its role.
-    pub fn all_placeholders(&self) -> impl Iterator<Item = &Arc<Pod>> {
-        let others = self.other_revisions.iter();
-        let others = others.flat_map(|other| &other.placeholders);
-        self.placeholders.iter().chain(others)
-    }
-
     pub(crate) fn observe(lws: &Lws, leaders: &[Arc<Pod>], cache: &Cache) -> Self {
         let mut snapshot = Self {
             state: NodeHolds::of_set(lws, cache.pods_of(lws.key()), cache),
@@ -63,12 +59,20 @@ impl HoldSnapshot {
             .replica_sets_of(lws.key())
             .map(|rs| (rs.meta.uid.clone(), rs.meta.creation_timestamp))
             .collect();
-        snapshot.has_unschedulable_pod =
-            !snapshot.state.list.is_empty() && has_unschedulable_pod(lws, cache);
+        if !snapshot.state.list.is_empty() {
+            let sets = sets_of_slice(lws, cache);
+            let mut pods = sets.iter().flat_map(|set| cache.pods_of(set.key()));
+            snapshot.has_unschedulable_pod = pods.any(|pod| pod.is_unschedulable());
+            snapshot.over_quota_since = sets
+                .iter()
+                .filter_map(|set| find_true(&set.status.conditions, QUOTA_EXCEEDED))
+                .map(|condition| condition.last_transition_time.0)
+                .min();
+        }
         snapshot.other_revisions = other_revisions(lws, cache)
             .map(|other| OtherRevision {
                 lws: other.clone(),
-                vacancies: vacancies(other, cache),
+                vacancies: vacancies(other, final_replicas(other), cache.leaders_of(other.key())),
                 placeholders: cache.placeholders_of(other).cloned().collect(),
             })
             .collect();
@@ -88,25 +92,32 @@ pub(crate) fn final_replicas(lws: &Lws) -> usize {
     usize::try_from(replicas.max(planned)).unwrap_or(usize::MAX)
 }
 
-fn vacancies(lws: &Lws, cache: &Cache) -> usize {
+/// Returns how many of its `groups` an LWS has neither started nor held nodes for.
+pub(crate) fn vacancies<'a>(
+    lws: &Lws,
+    groups: usize,
+    leaders: impl Iterator<Item = &'a Arc<Pod>>,
+) -> usize {
     let holds = &lws.status.node_holds;
-    let has_hold = |leader: &Pod| {
+    let is_in_hold = |leader: &Pod| {
+        let uid = leader.meta.uid.as_str();
         let mut claims = holds.values().filter_map(|hold| hold.successor.as_ref());
-        claims.any(|claim| claim.uid == leader.meta.uid.as_str())
+        holds.contains_key(uid) || claims.any(|claim| claim.uid == uid)
     };
-    let started = cache
-        .leaders_of(lws.key())
-        .filter(|leader| is_live(leader) && !leader.is_gated() && !has_hold(leader));
-    final_replicas(lws).saturating_sub(started.count() + holds.len())
+    let started = leaders.filter(|leader| {
+        (leader.is_exhausted() || (is_live(leader) && !can_claim(leader))) && !is_in_hold(leader)
+    });
+    groups.saturating_sub(started.count() + holds.len())
 }
 
-fn has_unschedulable_pod(lws: &Lws, cache: &Cache) -> bool {
-    let is_affected = |set: &Lws| cache.pods_of(set.key()).any(|pod| pod.is_unschedulable());
+/// Returns the sets whose rollout can wait for that of `lws`, including itself.
+fn sets_of_slice<'a>(lws: &'a Lws, cache: &'a Cache) -> Vec<&'a Lws> {
     let Some(ds) = lws.meta.ds_key() else {
-        return is_affected(lws);
+        return vec![lws];
     };
     cache
         .children_of(&ds)
         .filter(|child| child.meta.label(ds_label::SLICE) == lws.meta.label(ds_label::SLICE))
-        .any(|child| is_affected(child))
+        .map(Arc::as_ref)
+        .collect()
 }
