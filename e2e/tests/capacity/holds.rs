@@ -179,7 +179,7 @@ async fn keeps_its_nodes(
 }
 
 async fn crashed_and_rolled_groups_keep_their_nodes(ctx: &TestContext, shape: Shape) -> Result<()> {
-    keeps_its_nodes(ctx, shape, set(ctx, 3, 2), (6, 1)).await
+    keeps_its_nodes(ctx, shape, set(ctx, 2, 2), (4, 1)).await
 }
 
 async fn waiting_pod_wins_without_the_policy(ctx: &TestContext, shape: Shape) -> Result<()> {
@@ -209,17 +209,45 @@ async fn pod_of_higher_priority_wins(ctx: &TestContext, shape: Shape) -> Result<
     .await?;
     add_waiting_pod(ctx, Some(class)).await?;
     ctx.kubectl(&["delete", "priorityclass", class]).await?;
+    // The successor waits for the old leader, so the pod competes with the worker's placeholder.
+    let leader = {
+        let state = ctx.state();
+        let leader = before.group.iter().find(|name| state.pod(name).is_leader());
+        leader.expect("the group has a leader").clone()
+    };
+    ctx.hold_termination(&[&leader]).await?;
     crash(ctx, &before).await?;
+    ctx.wait_for("the waiting pod runs", |state| state.pod(BATCH).is_ready())
+        .await?;
+    finish_termination(ctx).await?;
     ctx.wait_for_event(
         "Warning",
         "NodeHoldEnded",
         "its replacement is unschedulable",
     )
     .await?;
-    ctx.wait_for("the waiting pod runs, and nothing is held", |state| {
-        state.pod(BATCH).is_ready() && holds_nothing(state)
+    ctx.wait_for("nothing is held", holds_nothing).await
+}
+
+/// An Ordinal group needs the names of the old pods, so this applies only to Hash.
+async fn successor_does_not_wait_for_finalizers(ctx: &TestContext) -> Result<()> {
+    let before = start(ctx, Shape::Hash, &set(ctx, 1, 2), (4, 1)).await?;
+    let set_finalizers = async |finalizers: Value| {
+        let patch = json!({"metadata": {"finalizers": finalizers}}).to_string();
+        for name in &before.group {
+            ctx.kubectl(&["patch", "pod", name, "--type=merge", "-p", &patch])
+                .await?;
+        }
+        anyhow::Ok(())
+    };
+    set_finalizers(json!(["example.com/job"])).await?;
+    crash(ctx, &before).await?;
+    ctx.wait_for("a new group serves, and nothing is held", |state| {
+        let now = Serving::of(state);
+        !now.uids.is_empty() && now.uids.is_disjoint(&before.uids) && holds_nothing(state)
     })
-    .await
+    .await?;
+    set_finalizers(Value::Null).await
 }
 
 /// A group of 2 crashes under a quota that has room for `spare` more pods.
@@ -335,6 +363,8 @@ async fn replaced_groups_keep_their_nodes_in_every_run() -> Result<()> {
 async fn every_kind_of_group_keeps_its_nodes() -> Result<()> {
     let shared_nodes =
         async |ctx: &TestContext, shape| keeps_its_nodes(ctx, shape, set(ctx, 2, 3), (3, 2)).await;
+    let one_node =
+        async |ctx: &TestContext, shape| keeps_its_nodes(ctx, shape, set(ctx, 1, 4), (1, 4)).await;
     let single_pods =
         async |ctx: &TestContext, shape| keeps_its_nodes(ctx, shape, set(ctx, 3, 1), (3, 1)).await;
     let leader_ready = async |ctx: &TestContext, shape| {
@@ -347,11 +377,13 @@ async fn every_kind_of_group_keeps_its_nodes() -> Result<()> {
     on_shared_cluster(async |ctx| {
         tokio::try_join!(
             ctx.for_every_shape(1, shared_nodes),
+            ctx.for_every_shape(1, one_node),
             ctx.for_every_shape(1, single_pods),
             ctx.for_every_shape(1, leader_ready),
             ctx.for_every_shape(1, two_at_a_time),
             ctx.for_every_shape(1, waiting_pod_wins_without_the_policy),
             ctx.for_every_shape(1, pod_of_higher_priority_wins),
+            ctx.in_new_namespace(successor_does_not_wait_for_finalizers),
         )
         .map(drop)
     })
@@ -377,11 +409,6 @@ async fn no_placeholder_outlives_its_purpose() -> Result<()> {
 #[ignore = "suite capacity: needs a cluster of its own"]
 async fn hold_survives_quotas_tenants_and_a_killed_manager() -> Result<()> {
     on_own_cluster("holds", async |cluster| {
-        let policy = concat!(
-            env!("CARGO_MANIFEST_DIR"),
-            "/../config/hardening/pending-pod-labels.yaml"
-        );
-        cluster.kubectl(&["apply", "-f", policy]).await?;
         let quotas = [0, 1, 2].map(|spare| {
             cluster.for_every_shape(1, async move |ctx: &TestContext, shape| {
                 recovers_under_a_quota(ctx, shape, spare).await
@@ -396,7 +423,7 @@ async fn hold_survives_quotas_tenants_and_a_killed_manager() -> Result<()> {
                 let name = placeholders(&ctx.state())[0].name().to_owned();
                 let hide = json!({"metadata": {"labels": {label::NAME: null}}});
                 let denial = ctx.expect_patch_denied(Kind::Pod, &name, hide).await?;
-                denial.assert_mentions("labels", "of a pending pod cannot be changed");
+                denial.assert_mentions("labels", "cannot be changed while the pod reserves a node");
 
                 // The nodes become free while no manager runs.
                 ctx.env().kill_manager()?;

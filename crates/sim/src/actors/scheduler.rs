@@ -5,6 +5,7 @@
 //! In [`next`], a scheduling cycle reserves nodes for at least `minCount` pods of a PodGroup, or
 //! for none. The pods are then bound one at a time.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -108,7 +109,7 @@ impl Reservations {
 }
 
 /// Returns the possible next steps in a cluster without gangs. Any pod may be next, and may get any
-/// of the nodes that it prefers most.
+/// of the nodes that it prefers most, unless one of higher priority fits somewhere.
 ///
 /// A pod gets its nominated node if it fits there. Until it is bound, it counts against that node
 /// for other pods of equal or lower priority, even while it is gated.
@@ -116,9 +117,15 @@ pub fn next_without_gangs(store: &Store) -> Vec<Operation> {
     let reservations = Reservations::default();
     let nodes = nodes(store, &reservations);
     let mut operations = Vec::new();
-    for (key, pod) in store.list(Kind::Pod) {
-        if !is_candidate(pod, &reservations) {
-            continue;
+    let mut candidates: Vec<_> = store
+        .list(Kind::Pod)
+        .filter(|(_, pod)| is_candidate(pod, &reservations))
+        .collect();
+    candidates.sort_by_key(|(_, pod)| Reverse(priority(pod)));
+    let mut placeable: Option<i64> = None;
+    for (key, pod) in candidates {
+        if placeable.is_some_and(|highest| priority(pod) < highest) {
+            break;
         }
         let scored: Vec<(i64, &str)> = nodes
             .iter()
@@ -138,6 +145,7 @@ pub fn next_without_gangs(store: &Store) -> Vec<Operation> {
             }
             continue;
         };
+        placeable = Some(priority(pod));
         for (_, node) in scored.into_iter().filter(|(score, _)| *score == best) {
             operations.push(Operation::Place(key.clone(), node.to_owned()));
         }
@@ -155,13 +163,16 @@ pub fn nominated_node(pod: &Value) -> Option<&str> {
 
 /// Counts the other pods for which `pod` must leave room on a node.
 fn nominations_against(store: &Store, pod: &Value, node: &str) -> i64 {
-    let priority = |pod: &Value| number(pod, "/spec/priority");
     let others = store.list(Kind::Pod).filter(|(_, other)| {
         nominated_node(other) == Some(node)
             && uid(other) != uid(pod)
             && priority(other) >= priority(pod)
     });
     i64::try_from(others.count()).unwrap_or(i64::MAX)
+}
+
+fn priority(pod: &Value) -> i64 {
+    number(pod, "/spec/priority")
 }
 
 fn is_unschedulable(pod: &Value) -> bool {

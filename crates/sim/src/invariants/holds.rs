@@ -1,14 +1,14 @@
 //! The promises of `holdNodesSeconds` that hold in every run: whatever reserves a node goes away.
 
 use jiff::Timestamp;
-use lws_api::names::{REPLACEMENT_GATE, label as labels};
+use lws_api::names::label as labels;
 use serde_json::Value;
 
-use super::objects::{controller_uid, elements};
+use super::objects::{controller_uid, has_replacement_gate};
 use super::{Invariant, Violation};
 use crate::actors::scheduler::nominated_node;
 use crate::actors::{is_leader, label, number, uid};
-use crate::apiserver::{Change, Commit, Kind, Store, str_at};
+use crate::apiserver::{Change, Commit, Kind, Store, is_terminating, str_at};
 
 /// The time that an undisturbed manager may take to remove a placeholder whose time is up.
 const REACTION_SECONDS: i64 = 3;
@@ -49,8 +49,8 @@ pub fn check_commit(store: &Store, commit: &Commit, is_punctual: bool) -> Result
 /// Checks that no placeholder, hold, nomination or gated worker remains.
 pub fn check_converged(store: &Store) -> Result<(), Violation> {
     for (key, pod) in store.list(Kind::Pod) {
-        let mut gates = elements(&pod["spec"]["schedulingGates"]);
-        let is_gated_worker = !is_leader(pod) && gates.any(|gate| gate["name"] == REPLACEMENT_GATE);
+        // A stopped group keeps its terminating pods as they are.
+        let is_gated_worker = !is_leader(pod) && !is_terminating(pod) && has_replacement_gate(pod);
         if is_placeholder(pod) || nominated_node(pod).is_some() || is_gated_worker {
             return Invariant::PlaceholderLifetime
                 .fail(format!("{key} still has a part in a hold"));

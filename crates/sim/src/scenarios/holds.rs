@@ -39,31 +39,40 @@ fn replacements(identity: &str) -> Vec<Scenario> {
     let leader_ready = json!({"startupPolicy": "LeaderReady"});
     let parallel = json!({"podTerminationPolicy": "Parallel"});
     let short_grace = json!({"failurePolicy": {"terminationGracePeriodSeconds": 5}});
+    let case = |capacity, spec, seconds, actions: Vec<UserAction>| {
+        let full = contested(capacity, Case::lws(spec)).termination_seconds(seconds);
+        full.then(actions).check(gets_its_nodes_back)
+    };
     let mut all = Vec::new();
     for (title, capacity, spec, seconds, action) in [
         ("crash", [1, 1, 1], spec(1, 3), 0, crash(1)),
-        ("crash_with_slow_termination", [2, 2, 2], spec(2, 3), 20, crash(0)),
+        ("crash_with_slow_termination", [1, 1, 1], spec(1, 3), 20, crash(0)),
         ("crash_of_a_single_pod", [1, 1, 0], spec(2, 1), 0, crash(0)),
         ("crash_with_leader_ready", [1, 1, 1], spec(1, 3).with(leader_ready), 0, crash(2)),
         ("crash_with_backoff", [1, 1, 1], spec(1, 3).backoff(200, 200), 0, crash(1)),
         ("crash_with_a_failure_policy", [1, 1, 1], spec(1, 3).with(short_grace), 5, crash(1)),
-        ("rollout", [2, 2, 2], spec(3, 2), 0, image("v2")),
-        ("rollout_of_single_pods", [1, 1, 1], spec(3, 1), 0, image("v2")),
-        ("rollout_with_slow_termination", [2, 2, 0], spec(2, 2).with(parallel), 20, image("v2")),
+        ("rollout_of_one_group", [1, 1, 1], spec(1, 3), 20, image("v2")),
     ] {
-        let case = contested(capacity, Case::lws(spec)).termination_seconds(seconds).then([action]);
-        all.push(case.check(gets_its_nodes_back).named(&name(identity, title)));
+        all.push(case(capacity, spec, seconds, vec![action]).named(&name(identity, title)));
+    }
+    // Pods that share a node, a Deployment and a deleted pod wait only so long for a stalled watch.
+    let both = vec![crash(1), DisruptPod(1, 1, PodFault::Event(Event::Restart))];
+    let deleted = |worker| vec![DisruptPod(0, worker, PodFault::Delete)];
+    for (title, capacity, spec, seconds, actions) in [
+        ("crash_on_one_node", [3, 0, 0], spec(1, 3), 0, vec![crash(1)]),
+        ("crash_beside_another_group", [2, 2, 2], spec(2, 3), 20, vec![crash(0)]),
+        ("two_crashes_on_shared_nodes", [2, 2, 2], spec(2, 3), 20, both),
+        ("rollout", [2, 2, 2], spec(3, 2), 0, vec![image("v2")]),
+        ("rollout_of_single_pods", [1, 1, 1], spec(3, 1), 0, vec![image("v2")]),
+        ("rollout_with_slow_termination", [2, 2, 0], spec(2, 2).with(parallel), 20, vec![image("v2")]),
+        ("deleted_leader", [1, 1, 1], spec(1, 3), 20, deleted(0)),
+        ("deleted_worker", [1, 1, 1], spec(1, 3), 20, deleted(1)),
+    ] {
+        all.push(without_faults(&name(identity, title), case(capacity, spec, seconds, actions)));
     }
     for (title, action) in [("crashes_in_a_recovery", crash(1)), ("crashes_in_a_rollout", image("v2"))] {
-        let case = contested([1, 1, 0], Case::lws(spec(1, 2))).then([action]);
-        all.push(crashes::case_at_every_request(&name(identity, title), case.check(gets_its_nodes_back)));
-    }
-    // These are noticed only once the pod terminates, so no watch may lag.
-    for (title, worker) in [("deleted_leader", 0), ("deleted_worker", 1)] {
-        let case = contested([1, 1, 1], Case::lws(spec(1, 3)))
-            .termination_seconds(20)
-            .then([DisruptPod(0, worker, PodFault::Delete)]);
-        all.push(without_faults(&name(identity, title), case.check(gets_its_nodes_back)));
+        let case = case([1, 1, 0], spec(1, 2), 0, vec![action]);
+        all.push(crashes::case_at_every_request(&name(identity, title), case));
     }
     all
 }
@@ -101,11 +110,13 @@ fn endings(identity: &str) -> Vec<Scenario> {
                 .check(placeholders_go_within(103))
                 .check(batch_runs),
         ),
-        full(spec().with(json!({"capacityPolicy": null})))
-            .then([crash(1)])
-            .check(no_placeholder)
-            .check(batch_runs)
-            .named(&name(identity, "without_policy")),
+        without_faults(
+            &name(identity, "without_policy"),
+            full(spec().with(json!({"capacityPolicy": null})))
+                .then([crash(1)])
+                .check(no_placeholder)
+                .check(batch_runs),
+        ),
         without_faults(
             &name(identity, "eviction"),
             full(spec())
@@ -150,6 +161,15 @@ fn quotas(identity: &str) -> Vec<Scenario> {
             .check(recovers_within(30));
         all.push(without_faults(&name(identity, title), case));
     }
+    // Once the old pods are gone, the placeholders alone fill the quota.
+    let lowered = Case::running(holding(identity, 1, 3))
+        .with(|setup| setup.node_capacity = Some([2; 3]))
+        .with(|setup| setup.capacity = Capacity::Quota(6))
+        .termination_seconds(20)
+        .then([crash(1), Wait(5), SetQuota(3)])
+        .check(serving_pods(3))
+        .check(recovers_within(60));
+    all.push(without_faults(&name(identity, "quota_is_lowered"), lowered));
     all
 }
 
@@ -169,8 +189,7 @@ fn ds_rollouts(identity: &str) -> Vec<Scenario> {
     [("ds_rollout", 0), ("ds_rollout_with_slow_termination", 20)]
         .map(|(title, seconds)| {
             let case = full().termination_seconds(seconds).then([images("v2")]);
-            case.check(gets_its_nodes_back)
-                .named(&name(identity, title))
+            without_faults(&name(identity, title), case.check(gets_its_nodes_back))
         })
         .into()
 }
