@@ -10,7 +10,7 @@ use lws_core::model::Capabilities;
 use lws_webhook::certs::{
     CertObserver, CertSource, CertStore, CertificateError, Lifetimes, RotatorConfig,
 };
-use lws_webhook::{Admission, Evictions, LeaderPolicy, Probe, Server, ServerError, Tls};
+use lws_webhook::{Admission, Evictions, PodPolicy, Probe, Server, ServerError, Tls};
 use tokio::sync::watch;
 
 use crate::config::Configuration;
@@ -107,11 +107,12 @@ impl Webhooks {
             runtime.read(|runtime| {
                 let cache = runtime.cache();
                 let Some(lws) = cache.lws(key) else {
-                    return LeaderPolicy::default();
+                    return PodPolicy::default();
                 };
-                LeaderPolicy {
+                PodPolicy {
                     has_disruption_policy: cache.has_disruption_policy(lws),
                     reservation: reservation::denial(lws, cache, jiff::Timestamp::now()),
+                    avoided_nodes: cache.nodes_to_avoid(lws, jiff::Timestamp::now()),
                 }
             })
         });

@@ -32,6 +32,7 @@ pub(super) fn gather(shared: &SharedRuntime, progress: &Progress) -> Result<Vec<
         export_restarts(register, progress, &keys.lws)?;
         export_roles(register, cache, &keys.ds)?;
         export_deadlines(register, cache, &keys.lws, &keys.ds)?;
+        export_avoided_nodes(register, cache, &keys.lws, &keys.ds)?;
         export_queues(register, runtime, shared.now())
     })?;
     let blocked = register.gauges(
@@ -181,6 +182,34 @@ fn export_deadlines(register: Registrar<'_>, cache: &Cache, lws: &Keys, ds: &Key
     }
     for ds in ds.iter().filter_map(|key| cache.disaggregated_set(key)) {
         export(Kind::DisaggregatedSet, ds.key(), &ds.status.conditions);
+    }
+    Ok(())
+}
+
+/// Exports one series for each avoided node, so that a query can find the nodes that several sets
+/// avoid.
+fn export_avoided_nodes(
+    register: Registrar<'_>,
+    cache: &Cache,
+    lws: &Keys,
+    ds: &Keys,
+) -> Result<()> {
+    let avoided = register.gauges(
+        "lws_node_avoided",
+        "A node that the new pods of a set avoid",
+        &["kind", "namespace", "name", "node"],
+    )?;
+    let export = |kind: Kind, key: &ObjectKey, nodes: &[String]| {
+        for node in nodes {
+            let labels = [kind.name(), &*key.namespace, &*key.name, node.as_str()];
+            avoided.with_label_values(&labels).set(1);
+        }
+    };
+    for lws in lws.iter().filter_map(|key| cache.lws(key)) {
+        export(Kind::LeaderWorkerSet, lws.key(), &lws.status.avoided_nodes);
+    }
+    for ds in ds.iter().filter_map(|key| cache.disaggregated_set(key)) {
+        export(Kind::DisaggregatedSet, ds.key(), &ds.status.avoided_nodes);
     }
     Ok(())
 }

@@ -1,5 +1,7 @@
 //! Decodes AdmissionReviews, calls [`lws_core::admission`], and encodes the responses.
 
+use std::sync::Arc;
+
 use k8s_openapi::ByteString;
 use kube::core::admission::{
     AdmissionRequest, AdmissionResponse, AdmissionReview, META_API_VERSION_V1, META_KIND, Operation,
@@ -9,7 +11,7 @@ use lws_api::json_size::JsonSize;
 use lws_core::admission::nomination;
 use lws_core::admission::template_edit::ObjectUpdate;
 use lws_core::admission::{disaggregatedset, lws, pod, reservation, write_back};
-use lws_core::model::{Capabilities, ObjectKey, decode};
+use lws_core::model::{Capabilities, Node, ObjectKey, decode};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
@@ -24,17 +26,19 @@ const MAX_REVIEW_BYTES: usize = 2 * MAX_OBJECT_BYTES + (1 << 20);
 const MAX_MESSAGE_CHARS: usize = 16 << 10;
 const MAX_WARNINGS: usize = 64;
 
-/// What the cache says about a new leader of one LeaderWorkerSet.
+/// What the cache says about a new pod of one LeaderWorkerSet.
 #[derive(Debug, Default)]
-pub struct LeaderPolicy {
-    /// Whether a `disruptionPolicy` applies to it.
+pub struct PodPolicy {
+    /// Whether a `disruptionPolicy` applies to a leader.
     pub has_disruption_policy: bool,
-    /// The [denial](reservation::denial) while capacity is reserved for another group.
+    /// The [denial](reservation::denial) of a leader while capacity is reserved for another group.
     pub reservation: Option<String>,
+    /// The nodes to which the pod should prefer any other.
+    pub avoided_nodes: Vec<Arc<Node>>,
 }
 
-/// Looks up the [`LeaderPolicy`] of a LeaderWorkerSet.
-pub(crate) type PolicyLookup = dyn Fn(&ObjectKey) -> LeaderPolicy + Send + Sync;
+/// Looks up the [`PodPolicy`] of a LeaderWorkerSet.
+pub(crate) type PolicyLookup = dyn Fn(&ObjectKey) -> PodPolicy + Send + Sync;
 
 /// An endpoint of the admission server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::EnumIter, strum::IntoStaticStr)]
@@ -180,9 +184,11 @@ impl Webhook {
             }
             Self::MutatePod if old.is_none() => {
                 let namespace = request.namespace.as_deref().unwrap_or_default();
-                let policy = pod::led_lws(object, namespace)
-                    .map_or_else(LeaderPolicy::default, |lws| policy_of(&lws));
+                let is_leader = pod::led_lws(object, namespace).is_some();
+                let policy = pod::labeled_lws(object, namespace)
+                    .map_or_else(PodPolicy::default, |lws| policy_of(&lws));
                 if let Some(message) = policy.reservation
+                    && is_leader
                     && reservation::applies_to(object)
                 {
                     return Ok(deny(response, "metadata", message));
@@ -191,7 +197,8 @@ impl Webhook {
                     pod: object,
                     namespace,
                     random: random()?,
-                    has_disruption_policy: policy.has_disruption_policy,
+                    has_disruption_policy: is_leader && policy.has_disruption_policy,
+                    avoided_nodes: &policy.avoided_nodes,
                 };
                 match pod::mutate(&request, capabilities) {
                     Ok(patch) => patch,

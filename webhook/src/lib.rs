@@ -20,7 +20,7 @@ mod tls;
 mod workers;
 
 pub use eviction::Evictions;
-pub use handlers::LeaderPolicy;
+pub use handlers::PodPolicy;
 pub use metrics::{CertMetrics, Metrics, Registrar};
 pub use probe::{AnyCertificate, NotReady, Probe};
 pub use routes::Admission;

@@ -21,7 +21,7 @@ use tracing::{error, info};
 use crate::body::BodyReader;
 use crate::capacity::{CapacityPool, Owner, Reservation};
 use crate::handlers::{
-    LeaderPolicy, PolicyLookup, Webhook, bad_request, encode, internal_error, overloaded,
+    PodPolicy, PolicyLookup, Webhook, bad_request, encode, internal_error, overloaded,
     status_response,
 };
 use crate::metrics::Metrics;
@@ -54,7 +54,7 @@ impl Admission {
     pub fn new(
         capabilities: watch::Receiver<Capabilities>,
         metrics: Metrics,
-        policy_of: impl Fn(&ObjectKey) -> LeaderPolicy + Send + Sync + 'static,
+        policy_of: impl Fn(&ObjectKey) -> PodPolicy + Send + Sync + 'static,
     ) -> Self {
         Self {
             capabilities,

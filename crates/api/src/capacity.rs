@@ -73,6 +73,30 @@ impl AvoidNodes {
     }
 }
 
+/// The number of entries to which `status.nodeFailures` is trimmed, and so the maximum length of
+/// `status.avoidedNodes`.
+pub const MAX_NODE_FAILURES: usize = 100;
+/// The maximum length of `status.workingRevisions`.
+pub const MAX_WORKING_REVISIONS: usize = 10;
+
+/// A failure that counts against the node on which it began.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(default)]
+pub struct NodeFailure {
+    /// Name of the node.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub node: String,
+    /// Name of the pod that crashed or was rejected.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub pod: String,
+    /// Reason that the kubelet reported, such as Error or UnexpectedAdmissionError.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub reason: String,
+    /// Time from which avoidNodes.forSeconds is measured.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time: Option<Time>,
+}
+
 /// The maximum length of `status.yields.groups`.
 pub const MAX_YIELDED_GROUPS: usize = 100;
 /// The maximum length of `status.yields.avoidedDomains`.

@@ -12,6 +12,7 @@ use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::capacity::{MAX_NODE_FAILURES, NodeFailure};
 use crate::dry_run::DryRunFailure;
 use crate::leaderworkerset::LeaderWorkerSetSpec;
 use crate::packed::Packed;
@@ -432,6 +433,14 @@ pub struct DisaggregatedSetStatus {
     /// Present while the dry run of the template in the spec fails (extension).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dry_run_failure: Option<DryRunFailure>,
+    /// Nodes that the new pods of all roles avoid because of capacityPolicy.avoidNodes (extension).
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = MAX_NODE_FAILURES), extend("x-kubernetes-list-type" = "atomic"))]
+    pub avoided_nodes: Vec<String>,
+    /// Failures that count against a node, by the UID of the rejected pod or of the crashed group's
+    /// leader (extension).
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub node_failures: BTreeMap<String, NodeFailure>,
     /// Conditions of type Available, Progressing, SubRolesAssigned, MinimumReplicasAvailable (newer
     /// than upstream v1.0.0), Reconciling, Stalled, ReplicaFailure, DisruptionProtected, NodeLost
     /// and UnsupportedFields.

@@ -25,7 +25,9 @@ use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::capacity::{AvoidNodes, CapacityPolicy, YieldStatus};
+use crate::capacity::{
+    AvoidNodes, CapacityPolicy, MAX_NODE_FAILURES, MAX_WORKING_REVISIONS, NodeFailure, YieldStatus,
+};
 use crate::dry_run::DryRunFailure;
 use crate::failure::{FailurePolicy, MAX_RECENT_FAILURES, RecentFailure};
 use crate::names::annotation::{EXCLUSIVE_TOPOLOGY, SUBGROUP_EXCLUSIVE_TOPOLOGY};
@@ -660,6 +662,20 @@ pub struct LeaderWorkerSetStatus {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = MAX_RECENT_FAILURES), extend("x-kubernetes-list-type" = "atomic"))]
     pub recent_failures: Vec<RecentFailure>,
+    /// Nodes that new pods avoid because of capacityPolicy.avoidNodes. For a role of a
+    /// DisaggregatedSet, they are in the status of that object (extension).
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = MAX_NODE_FAILURES), extend("x-kubernetes-list-type" = "atomic"))]
+    pub avoided_nodes: Vec<String>,
+    /// Failures that count against a node, by the UID of the rejected pod or of the crashed group's
+    /// leader (extension).
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub node_failures: BTreeMap<String, NodeFailure>,
+    /// Revisions that have or recently had an available group, if capacityPolicy.avoidNodes is set.
+    /// Only their failures count against a node (extension).
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = MAX_WORKING_REVISIONS), extend("x-kubernetes-list-type" = "atomic"))]
+    pub working_revisions: Vec<String>,
     /// Progress of the latest rollout, if progressDeadlineSeconds is set (extension).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rollout_progress: Option<RolloutProgress>,

@@ -11,6 +11,7 @@ mod change;
 mod deleted_worker_sts;
 mod disruption;
 mod index;
+mod node_failures;
 mod node_holds;
 mod nodes;
 mod ownership;
@@ -86,6 +87,8 @@ pub struct Cache {
     pods: Pods,
     holds: node_holds::HoldIndexes,
     worker_sts_deletions: DeletionsByLeader,
+    /// By the UID of the set that will store them.
+    unstored_failures: BTreeMap<Uid, node_failures::UnstoredFailures>,
     gangs: Gangs,
     disruptions: disruption::Disruptions,
     latest_versions: BTreeMap<Kind, Arc<str>>,
@@ -417,6 +420,7 @@ impl Cache {
         for delta in deltas(&self.leader_worker_sets, change) {
             replace(&mut self.leader_worker_sets, &delta);
             update_index(&mut self.children_by_ds, &delta, Meta::ds_key);
+            self.track_lws_failures(&delta, &mut triggers);
             self.forget_evictions(&delta);
             self.index_holder(&delta, &mut triggers);
             self.trigger_for_lws(&delta, &mut triggers);
@@ -508,6 +512,7 @@ impl Cache {
         let mut triggers = Triggers::default();
         for delta in deltas(&self.disaggregated_sets, change) {
             replace(&mut self.disaggregated_sets, &delta);
+            self.track_ds_failures(&delta, &mut triggers);
             triggers.add_for_ds(&delta);
         }
         self.trigger_claim_owners(&mut triggers);
@@ -580,6 +585,7 @@ impl Cache {
         }
         self.index_orphan(Kind::Pod, delta, triggers);
         self.index_ready_worker(delta, triggers);
+        self.track_rejected_pod(delta, triggers);
         self.trigger_for_lost_pod(delta, triggers);
         self.trigger_for_pod(delta, triggers, waiting);
     }
@@ -598,6 +604,7 @@ impl Cache {
     /// The cache has no clock, so a tombstone's age starts at the first call that finds it.
     pub fn expire_tombstones(&mut self, now: Duration) {
         self.pods.expire_tombstones(now);
+        self.expire_unstored_failures(now);
     }
 
     fn record_worker_sts_deletion(&mut self, sts: &StatefulSet) {

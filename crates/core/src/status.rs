@@ -1,8 +1,10 @@
 //! The parts of a status that LeaderWorkerSets and DisaggregatedSets have in common: conditions,
-//! the progress deadline, the revision history and the dry run of a new template.
+//! the progress deadline, the revision history, the failures of nodes and the dry run of a new
+//! template.
 
 pub mod conditions;
 pub mod history;
+pub(crate) mod node_failures;
 pub(crate) mod patch;
 pub mod progress;
 pub mod reservation;

@@ -41,6 +41,7 @@ pub(crate) fn admit(
             namespace: NAMESPACE,
             random: 7,
             has_disruption_policy: false,
+            avoided_nodes: &[],
         };
         pod::mutate(&request, capabilities)
     };

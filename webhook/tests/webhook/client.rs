@@ -90,7 +90,7 @@ impl TestServer {
             .unwrap();
         let (_, capabilities) = tokio::sync::watch::channel(Capabilities::default());
         let admission = Admission::new(capabilities, Metrics::register(&registry).unwrap(), |_| {
-            lws_webhook::LeaderPolicy::default()
+            lws_webhook::PodPolicy::default()
         });
         let loopback = SocketAddr::from(([127, 0, 0, 1], 0));
         let listener = tokio::net::TcpListener::bind(loopback).await.unwrap();

@@ -1,14 +1,18 @@
 //! Mutates a new pod of a LeaderWorkerSet.
 //!
 //! All pods of a StatefulSet or ReplicaSet come from one template, so whatever differs between
-//! groups has to be added at admission. Apart from [`PodRequest::has_disruption_policy`], only the
-//! pod itself is read, so a stale cache cannot affect its identity.
+//! groups has to be added at admission. Apart from [`PodRequest::has_disruption_policy`] and
+//! [`PodRequest::avoided_nodes`], only the pod itself is read, so a stale cache cannot affect its
+//! identity.
 
+mod avoided_nodes;
 mod env;
 mod gang;
 mod object;
 mod placement;
 mod tpu;
+
+use std::sync::Arc;
 
 use json_patch::Patch;
 use k8s_openapi::api::core::v1::{PodReadinessGate, PodSchedulingGate};
@@ -21,7 +25,7 @@ pub(super) use tpu::requests_tpus;
 
 use crate::model::identity::{group_key, hash_group_key, short_key, subgroup_index, subgroup_key};
 use crate::model::state::{self, Annotated};
-use crate::model::{Capabilities, ObjectKey};
+use crate::model::{Capabilities, Node, ObjectKey};
 use crate::plan::scheduling_gate::COST_WHILE_GATED;
 
 /// Maximum number of bytes that admission adds to a pod. etcd stores 1.5 MiB per object by default.
@@ -39,6 +43,9 @@ pub struct PodRequest<'a> {
     /// Whether the LeaderWorkerSet that [`led_lws`] names has a `disruptionPolicy`. False if that
     /// is not known yet, for which the PodDisruptionBudget compensates.
     pub has_disruption_policy: bool,
+    /// The nodes that the LeaderWorkerSet that [`labeled_lws`] names
+    /// [avoids](crate::cache::Cache::nodes_to_avoid).
+    pub avoided_nodes: &'a [Arc<Node>],
 }
 
 /// The reason why a pod is denied.
@@ -123,6 +130,7 @@ pub fn mutate(
     if request.has_disruption_policy && size > 1 {
         add_readiness_gate(&mut pod);
     }
+    avoided_nodes::prefer_others(&mut pod, request.avoided_nodes);
     gang::join(&mut pod, capabilities, request.random)?;
     let tpu = tpu::variables(&pod, size)?;
     env::inject(&mut pod, &tpu)?;
@@ -136,10 +144,13 @@ pub fn led_lws(pod: &Value, namespace: &str) -> Option<ObjectKey> {
     if labels.get(label::WORKER_INDEX)? != "0" {
         return None;
     }
-    Some(ObjectKey::new(
-        namespace,
-        labels.get(label::NAME)?.as_str()?,
-    ))
+    labeled_lws(pod, namespace)
+}
+
+/// Returns the key of the LeaderWorkerSet that the labels of `pod`, in `namespace`, name.
+pub fn labeled_lws(pod: &Value, namespace: &str) -> Option<ObjectKey> {
+    let name = pod.pointer("/metadata/labels")?.get(label::NAME)?;
+    Some(ObjectKey::new(namespace, name.as_str()?))
 }
 
 /// Sets the group, hostname, subdomain, exclusive placement and subgroup of a leader.

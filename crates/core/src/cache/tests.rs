@@ -2,6 +2,7 @@
 //! worker `x-0-1` with the UID `worker0`, and a worker StatefulSet with the UID `sts0`.
 
 mod hash;
+mod node_failures;
 mod predicates;
 mod properties;
 mod reads;

@@ -13,7 +13,8 @@
 //! 3. `node_loss` finds the pod whose node is lost.
 //! 4. `respond` applies `maxGroupRestarts` and `restartBackoff`, with `rejection` for the pods that
 //!    a kubelet refuses to run.
-//! 5. `recreate` deletes the leader.
+//! 5. `blame` counts a crash against the node on which it began.
+//! 6. `recreate` deletes the leader.
 //!
 //! `rules` selects the action of `failurePolicy` for a failure, and `exhausted` handles a group
 //! that may not be recreated. A group that keeps its pods gets its `upkeep`, which includes its
@@ -22,6 +23,7 @@
 //! `context`, `failure` and `steps` hold what these modules share. See
 //! `docs/design/failure-handling.md`.
 
+mod blame;
 mod children;
 mod context;
 mod detect;

@@ -51,6 +51,7 @@
 //! | LeaderWorkerSet | `group-restart-counts` | [`RestartCounts`] | group, LWS | group, LWS, plugin | Missing: no restarts. Invalid: an error, and no group is recreated under a budget or backoff |
 //! | LeaderWorkerSet | `group-restart-charged-leaders` | [`RestartCounts`] | group, LWS | group | One restart may be counted twice |
 //! | LeaderWorkerSet | `status.nodeHolds` | `controllers::node_hold` | group, LWS | group, LWS, plugin | No node is held |
+//! | LeaderWorkerSet | `status.workingRevisions` | [`node_failures::is_counted`] | LWS | LWS, group | No failure counts against a node until a group is available |
 //! | LeaderWorkerSet | `status.recentFailures` | `state::recent_failures` | LWS | LWS, plugin | The list starts empty |
 //! | LeaderWorkerSet | Condition `CapacityReserved` | `status::reservation` | LWS | LWS, webhook | No capacity is reserved |
 //! | LeaderWorkerSet | `status.yields` | [`yields`] | LWS | LWS, group, plugin | No group yields, and no successor is held |
@@ -59,6 +60,7 @@
 //! | Child | `subrole-replicas`, `initial-subrole-replicas`, `subrole-plan`, `subrole-scale-plan` | `disaggregatedset::sub_roles` | DS | DS | Missing: no sub-roles or no plan. Invalid: an error |
 //! | DisaggregatedSet | `max-unavailable` | [`max_unavailable`] | DS | DS | A removed role has the default limits |
 //! | DisaggregatedSet | `revision-hash-version` | [`has_hash_version`] | DS | DS | The revisions may have legacy hashes |
+//! | Both sets | `status.nodeFailures`, `status.avoidedNodes` | [`node_failures`] | group, LWS, DS | all, webhook, plugin | No node is avoided |
 //! | Both sets | `status.dryRunFailure`, condition `Stalled` | `status::template_check` | LWS, DS | LWS, DS | The template is not known to be rejected |
 //!
 //! The other conditions are read back by type, status, reason and transition time. A stored message
@@ -69,6 +71,7 @@ mod disaggregatedset;
 mod group;
 mod ignored_restarts;
 mod leaderworkerset;
+pub mod node_failures;
 mod placeholder;
 mod pod_template;
 pub(crate) mod recent_failures;

@@ -94,6 +94,10 @@ pub enum Reason {
     NodeHandedOver,
     /// The reservation of a node has no purpose any more.
     NodeReleased,
+    /// A crash counts against the node on which it began.
+    NodeBlamed,
+    /// The stored failures of nodes, or the list of avoided nodes, are out of date.
+    NodeFailuresDiffer,
     /// A ResourceQuota rejects a pod, and a placeholder uses the room that it needs.
     QuotaNeeded,
     /// The workers of a group became ready, or no longer are.

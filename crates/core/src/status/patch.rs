@@ -31,6 +31,7 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
         replicas: Option<NonZeroI32>,
         #[serde(skip_serializing_if = "Vec::is_empty")]
         recent_failures: &'a Vec<RecentFailure>,
+        working_revisions: Option<&'a Vec<String>>,
         hpa_pod_selector: Option<&'a String>,
         observed_generation: Option<NonZeroI64>,
     }
@@ -45,6 +46,10 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
         hpa_pod_selector,
         observed_generation,
         recent_failures,
+        working_revisions,
+        // See `status::node_failures`.
+        node_failures: _,
+        avoided_nodes: _,
         yields,
         // Each hold is patched on its own, because several reconciles write them.
         node_holds: _,
@@ -59,6 +64,7 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
         updated_replicas: NonZeroI32::new(*updated_replicas),
         replicas: NonZeroI32::new(*replicas),
         recent_failures,
+        working_revisions: non_empty(working_revisions),
         hpa_pod_selector: non_empty(hpa_pod_selector),
         observed_generation: NonZeroI64::new(*observed_generation),
     })
@@ -89,6 +95,9 @@ pub(crate) fn ds_status_patch(status: &DisaggregatedSetStatus) -> Value {
         conditions,
         rollout_progress,
         dry_run_failure,
+        // See `status::node_failures`.
+        node_failures: _,
+        avoided_nodes: _,
     } = status;
     status_patch(DsStatusPatch {
         observed_generation: NonZeroI64::new(*observed_generation),

@@ -3,10 +3,13 @@
 //! Each object reports only its direct cause. For example, a group reports that its workers wait
 //! for the leader, and the leader pod reports why it is unschedulable.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodCondition, PodStatus, Service};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 use kube::ResourceExt;
+use lws_api::capacity::NodeFailure;
 use lws_api::leaderworkerset::{GroupIdentity, StartupPolicy, SubdomainPolicy};
 use lws_api::names::{EXHAUSTED_FINALIZER, GROUP_READY, REPLACEMENT_GATE, annotation, label};
 use lws_core::controllers::disruption::{BUDGET_MANAGED, DISRUPTION_PROTECTED};
@@ -85,6 +88,9 @@ pub fn lws(snapshot: &Snapshot) -> Vec<String> {
     reasons.extend(yielding(snapshot));
     reasons.extend(held_nodes(snapshot));
     reasons.extend(service_conflict(snapshot));
+    if let Some(status) = &snapshot.lws.status {
+        reasons.extend(avoided_nodes(&status.avoided_nodes, &status.node_failures));
+    }
     reasons.extend(ignored_disruption_policy(snapshot.conditions()));
     reasons
 }
@@ -153,6 +159,23 @@ fn service_conflict(snapshot: &Snapshot) -> Option<String> {
         return None;
     }
     Some(name_conflict("Service", &service.metadata))
+}
+
+/// Explains why each of `nodes` is avoided.
+pub fn avoided_nodes(nodes: &[String], failures: &BTreeMap<String, NodeFailure>) -> Vec<String> {
+    let mut reasons = Vec::new();
+    for node in nodes {
+        let on_node = || failures.values().filter(|failure| failure.node == *node);
+        if let Some(last) = on_node().max_by_key(|it| it.time.as_ref().map(|time| time.0)) {
+            reasons.push(format!(
+                "new pods avoid node {node}, where {} failure(s) began, the last in pod {} ({})",
+                on_node().count(),
+                last.pod,
+                last.reason
+            ));
+        }
+    }
+    reasons
 }
 
 /// Explains why `disruptionPolicy` is not enforced as specified.

@@ -7,7 +7,7 @@ use lws_api::disaggregatedset::{DisaggregatedSet, ReplicaStatus};
 use lws_core::status::conditions::{REPLICA_FAILURE, STALLED, find_true};
 use serde::Serialize;
 
-use super::reasons::ignored_disruption_policy;
+use super::reasons::{avoided_nodes, ignored_disruption_policy};
 use super::render;
 use super::report::{Report, Snapshot, events_for, report};
 use crate::output::{Colors, Style, one_line};
@@ -29,6 +29,9 @@ pub struct DsReport {
     /// The reason why the DisaggregatedSet is failing or waiting.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
+    /// One explanation for each node that the pods of all roles avoid.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub avoided_nodes: Vec<String>,
     /// The child LeaderWorkerSets.
     pub sets: Vec<Report>,
 }
@@ -48,6 +51,7 @@ impl DsReport {
             conditions,
             roles: status.entries(),
             reason: reason(object, &status.conditions, events),
+            avoided_nodes: avoided_nodes(&status.avoided_nodes, &status.node_failures),
             sets: sets.iter().map(report).collect(),
         }
     }
@@ -77,7 +81,7 @@ impl DsReport {
             text.push_str(&format!(" ({})", self.conditions.join(", ")));
         }
         let mut text = one_line(&text) + "\n";
-        if let Some(reason) = &self.reason {
+        for reason in self.reason.iter().chain(&self.avoided_nodes) {
             text.push_str(&colors.paint(Style::Error, &format!("! {reason}")));
             text.push('\n');
         }

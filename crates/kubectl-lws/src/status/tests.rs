@@ -489,6 +489,26 @@ fn explains_a_reservation_until_it_ends() {
 }
 
 #[test]
+fn explains_avoided_nodes_of_both_kinds_of_set() {
+    let failure = |pod: &str, minute: u8| {
+        json!({"node": "n1", "pod": pod, "reason": "Error",
+            "time": format!("1970-01-01T00:0{minute}:00Z")})
+    };
+    let failures = json!({"a": failure("llm-0-1", 1), "b": failure("llm-0", 0)});
+    let status = json!({"avoidedNodes": ["n1"], "nodeFailures": failures});
+    let expected =
+        "new pods avoid node n1, where 2 failure(s) began, the last in pod llm-0-1 (Error)";
+    let mut snapshot = healthy();
+    snapshot.lws.status = from_json(status.clone());
+    assert_reason(&snapshot, expected);
+
+    let ds: DisaggregatedSet =
+        from_json(json!({"metadata": {"name": "llm"}, "spec": {"roles": []}, "status": status}));
+    let text = DsReport::new(&ds, &[], &[]).render(false, Colors::default());
+    assert!(text.contains(expected), "{text}");
+}
+
+#[test]
 fn groups_without_pods_are_summarized() {
     let mut snapshot = healthy();
     snapshot.lws.spec.replicas = Some(1_000_000);

@@ -1,5 +1,6 @@
 //! Fixtures for pod admission tests.
 
+mod avoided_nodes;
 mod denials;
 mod env;
 mod gang;
@@ -119,6 +120,7 @@ impl Pod {
             namespace: "default",
             random: 42,
             has_disruption_policy: false,
+            avoided_nodes: &[],
         };
         let patch = mutate(&request, &capabilities)?;
         let mut value = self.value.clone();

@@ -21,7 +21,7 @@ use crate::plan::outcome::Outcome;
 use crate::plan::{Intent, Precondition, Purpose, Reason, Step};
 use crate::status::conditions::ConditionDetail;
 use crate::status::patch::ds_status_patch;
-use crate::status::template_check;
+use crate::status::{node_failures, template_check};
 
 /// Returns the status patches that follow the execution of `plan`, scalers first.
 pub fn plan_status(
@@ -61,6 +61,9 @@ pub fn plan_status(
         None => Precondition::unchanged(&snapshot.ds.meta),
     };
     steps.extend(ds_status_step(snapshot, precondition, status, now));
+    if let Some(log) = &snapshot.failure_log {
+        steps.extend(node_failures::update(log, now));
+    }
     steps
 }
 
@@ -86,6 +89,8 @@ fn ds_status(
         role_statuses,
         rollout_progress: None,
         dry_run_failure: None,
+        avoided_nodes: snapshot.ds.status.avoided_nodes.clone(),
+        node_failures: snapshot.ds.status.node_failures.clone(),
         conditions: Vec::new(),
     };
     let entries = status.entries();

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 
+use super::blame;
 use super::context::{GroupContext, Timers};
 use super::snapshot::GroupSnapshot;
 use crate::controllers::node_hold::{
@@ -68,13 +69,15 @@ fn reserve<'a>(
         .flat_map(|hold| &hold.ranks)
         .filter_map(|rank| rank.placeholder.clone())
         .collect();
+    let mut unusable_nodes = holds.unusable_nodes.clone();
+    unusable_nodes.extend(blame::newly_avoided(group, now));
     let departure = Departure {
         lws: group.lws,
         spec: &group.spec,
         leader: group.leader,
         members: group.members().collect(),
         vacant_nodes,
-        unusable_nodes: &holds.unusable_nodes,
+        unusable_nodes,
         since: now,
     };
     NewHold::decide(group.lws, &existing, &departure)

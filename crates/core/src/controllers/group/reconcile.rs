@@ -13,7 +13,7 @@ use super::recreate::Recreation;
 use super::respond::Response;
 use super::snapshot::GroupSnapshot;
 use super::verdict::{Assessment, GroupVerdict, assess};
-use super::{exhausted, held, holds, node_loss, readiness_gate, recreate, respond, steps};
+use super::{blame, exhausted, held, holds, node_loss, readiness_gate, recreate, respond, steps};
 use crate::cache::Cache;
 use crate::controllers::node_hold::NewHold;
 use crate::model::{Kind, ObjectKey, Uid};
@@ -127,6 +127,7 @@ fn emit(snapshot: &GroupSnapshot, verdict: GroupVerdict<'_>, now: Timestamp, pla
             plan.steps.extend(exhausted::release(&retained));
         }
         GroupVerdict::Record(group, failure) => {
+            plan.steps.extend(blame::record(&group, now));
             plan.steps
                 .extend(respond::record_failure(&group, &failure, now));
         }
@@ -149,6 +150,7 @@ fn emit_response(group: &GroupContext<'_>, response: Response, now: Timestamp, p
             if let Some(counts) = counts {
                 plan.steps.push(respond::store_counts(group, &counts));
             }
+            plan.steps.extend(blame::record(group, now));
             emit_hold(holds::after_failure(group, &cause, now), plan);
             let intervention = Intervention::RecreationAfterFailure(cause.kind.clone());
             plan.steps
@@ -158,15 +160,18 @@ fn emit_response(group: &GroupContext<'_>, response: Response, now: Timestamp, p
             cause,
             restarts,
             wait,
-        } => plan
-            .steps
-            .push(respond::start_backoff(group, cause, restarts, wait, now)),
+        } => {
+            plan.steps.extend(blame::record(group, now));
+            plan.steps
+                .push(respond::start_backoff(group, cause, restarts, wait, now));
+        }
         Response::ContinueBackoff => emit_gates(readiness_gate::assess(group, false), now, plan),
         Response::StopByRule(cause) => plan.steps.extend(exhausted::stop(group, Some(cause))),
         Response::StopByMaxRestarts(cause) => {
             // Only a user can restart a stopped group, so the limit and the count must be current.
             plan.steps
                 .push(check_owner(Kind::LeaderWorkerSet, &group.lws.meta));
+            plan.steps.extend(blame::record(group, now));
             plan.steps.extend(exhausted::stop(group, Some(cause)));
         }
         Response::InvalidCounts(error) => {

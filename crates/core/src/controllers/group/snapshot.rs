@@ -8,6 +8,7 @@ use lws_api::names::label;
 use crate::cache::{Cache, LostNodes, Tombstone, WorkerStsDeletions};
 use crate::controllers::node_hold::NodeHolds;
 use crate::controllers::stored_revisions::by_key;
+use crate::model::state::node_failures::FailureLog;
 use crate::model::{
     CompactMap, ControllerRef, Deployment, GroupView, Kind, Lws, Meta, Node, ObjectKey, Pod,
     ReplicaSet, Revision, Service, StatefulSet, Uid,
@@ -66,6 +67,8 @@ pub struct GroupSnapshot {
     pub node: Option<Arc<Node>>,
     /// The nodes of the pods and tombstones that are not ready.
     pub lost_nodes: LostNodes,
+    /// The failures that count against nodes, if `avoidNodes` is set.
+    pub failure_log: Option<FailureLog>,
     /// The gang scheduling objects of this group.
     pub gangs: GangSnapshot,
     /// The holds that this group has started, has claimed or could claim.
@@ -153,6 +156,7 @@ fn observe_leader(leader: &Arc<Pod>, cache: &Cache, snapshot: &mut GroupSnapshot
     }
     if let Some(lws) = &snapshot.lws {
         snapshot.revision = revision(lws, leader, cache);
+        snapshot.failure_log = cache.failure_log_for(lws);
         snapshot.gangs = GangSnapshot::observe_group(lws, leader, cache);
         snapshot.holds = NodeHolds::of_group(lws, leader, snapshot.pods_with_index.iter(), cache);
     }

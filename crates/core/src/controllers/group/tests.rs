@@ -1,3 +1,4 @@
+mod blame;
 mod causes;
 mod creation;
 mod failure_policy;

@@ -25,6 +25,7 @@ use crate::model::{Kind, Lws, Target};
 use crate::plan::{Intent, Plan, PlanError, Precondition, Reason, Step};
 use crate::scheduling::GangReadiness;
 use crate::scheduling::condition::SchedulingStatus;
+use crate::status::node_failures;
 use crate::status::patch::lws_status_patch;
 use crate::status::progress::time_left;
 
@@ -220,13 +221,18 @@ fn wait(blocked: Blocked) -> Plan {
     }
 }
 
-/// Returns the delay until a group becomes available or the progress deadline passes.
+/// Returns the delay until a group becomes available, the failure of a node expires or the progress
+/// deadline passes.
 ///
 /// The stored deadline is enough, because writing a new one triggers another reconcile.
 fn next_timer(snapshot: &LwsSnapshot, now: Timestamp) -> Option<Duration> {
     let (spec, status) = (&snapshot.lws.spec, &snapshot.lws.status);
     let delays = [
         snapshot.availability.requeue_after(now),
+        snapshot
+            .failure_log
+            .as_ref()
+            .and_then(|log| node_failures::requeue_after(log, now)),
         time_left(
             status.rollout_progress.as_ref(),
             spec.progress_deadline_seconds,

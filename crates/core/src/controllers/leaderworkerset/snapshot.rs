@@ -22,6 +22,7 @@ use self::retention::Retention;
 use super::leader_workload::{Applied, LeaderWorkload, TemplateHashes};
 use crate::cache::Cache;
 use crate::controllers::disruption::DisruptionBudgets;
+use crate::model::state::node_failures::FailureLog;
 use crate::model::{
     CompactMap, Deployment, Kind, Lws, ObjectKey, Pod, Revision, Service, StatefulSet, Uid,
     VolumeClaim,
@@ -81,6 +82,8 @@ pub struct LwsSnapshot {
     pub reported_write: Option<ReportedWrite>,
     /// The group failures that this manager has observed. Set by the `runtime` module.
     pub failures: Vec<RecentFailure>,
+    /// The failures that count against nodes, if the LWS keeps any or has a policy for them.
+    pub failure_log: Option<FailureLog>,
     /// The reason that a pod, worker StatefulSet or Service is missing. The manager binary sets it
     /// from `FailedCreate` events, which are not cached.
     pub create_failure: Option<CreateFailure>,
@@ -149,6 +152,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<LwsSnapshot> {
         settled_templates: None,
         reported_write: None,
         failures: Vec::new(),
+        failure_log: cache.with_unstored_failures(FailureLog::of_lws(&lws)),
         create_failure: None,
         gangs: GangSnapshot::observe(&lws, cache),
         lws,

@@ -7,6 +7,7 @@ pub(super) mod health;
 mod results;
 mod unschedulable;
 pub(super) mod update;
+mod working_revisions;
 
 use std::collections::BTreeSet;
 
@@ -32,13 +33,13 @@ use crate::plan::events::{Action, Event};
 use crate::plan::outcome::Outcome;
 use crate::plan::ownership::check_owner;
 use crate::plan::{FailedWrite, Intent, Precondition, Purpose, Reason, Step, WriteId};
-use crate::status::history;
 use crate::status::patch::lws_status_patch;
+use crate::status::{history, node_failures};
 
 /// The writes that conclude a reconcile.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct StatusPlan {
-    /// The status patch, then updates of the revision history and the restart counts.
+    /// The status patch, then updates of the revision history, restart counts and node failures.
     pub steps: Vec<Step>,
     /// The last apply of the leader workload, if its result is known.
     pub applied: Option<Applied>,
@@ -122,6 +123,10 @@ pub fn plan_status(
     if is_update_done && !writes_status {
         steps.extend(prune_restart_counts(snapshot, status_input));
     }
+    // This comes last, because it changes the resource version too.
+    if let Some(log) = &snapshot.failure_log {
+        steps.extend(node_failures::update(log, now));
+    }
     StatusPlan {
         steps,
         applied,
@@ -177,6 +182,7 @@ fn desired_status(
 ) -> StatusUpdate {
     let lws = &*snapshot.lws;
     let mut update = build_status(lws, summary, is_observed, now);
+    update.status.working_revisions = working_revisions::list(snapshot, now);
     update.status.recent_failures =
         recent_failures::merge(&update.status.recent_failures, &snapshot.failures);
     update.status.yields.clone_from(&status_input.yields);

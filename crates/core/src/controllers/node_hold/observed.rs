@@ -13,6 +13,7 @@ use super::neighbors::{Neighbor, has_pending_leader};
 use crate::cache::Cache;
 use crate::model::membership::worker_ordinal_of;
 use crate::model::node_hold::hold_period;
+use crate::model::state::node_failures::FailureLog;
 use crate::model::{GroupView, IntOrPercent, Lws, Pod, state};
 use crate::resources::placeholder::placeholder_name;
 
@@ -31,7 +32,7 @@ pub struct NodeHolds {
     pub(crate) period: Option<Duration>,
     /// The holds, oldest first.
     pub(crate) list: Vec<ObservedHold>,
-    /// The nodes of the observed pods that must not be held.
+    /// The avoided nodes, and those of the observed pods that accept no others.
     pub(crate) unusable_nodes: BTreeSet<Box<str>>,
     /// Whether a successor stays gated until its predecessor has left the nodes.
     pub(crate) waits: bool,
@@ -113,9 +114,13 @@ impl NodeHolds {
         is_relevant: impl Fn(&str, &NodeHold) -> bool,
     ) -> Self {
         let mut holds = Self::default();
+        let log = cache.failure_log_for(lws);
+        let avoided = log.as_ref().map(FailureLog::avoided).unwrap_or_default();
         for (id, record) in &lws.status.node_holds {
             if is_relevant(id, record) {
-                holds.list.push(ObservedHold::new(lws, id, record, cache));
+                holds
+                    .list
+                    .push(ObservedHold::new(lws, id, record, &avoided, cache));
             }
         }
         holds.list.sort_by_key(ObservedHold::since);
@@ -128,6 +133,7 @@ impl NodeHolds {
         holds.unusable_nodes = pods
             .filter(|pod| !pod.node.is_empty() && !cache.accepts_pods(&pod.node))
             .map(|pod| pod.node.clone())
+            .chain(avoided.into_iter().map(Box::from))
             .collect();
         if has_gated_leader {
             holds.expects_drain = !has_surge(lws)
@@ -189,7 +195,13 @@ impl NodeHolds {
 }
 
 impl ObservedHold {
-    fn new(lws: &Lws, id: &str, record: &NodeHold, cache: &Cache) -> Self {
+    fn new(
+        lws: &Lws,
+        id: &str,
+        record: &NodeHold,
+        avoided: &BTreeSet<&str>,
+        cache: &Cache,
+    ) -> Self {
         let successor = record.successor.as_ref().and_then(|claim| {
             cache
                 .pod(&lws.key().sibling(&claim.name))
@@ -219,7 +231,7 @@ impl ObservedHold {
             });
             ranks.push(HeldRank {
                 node: node.name.as_str().into(),
-                is_usable: cache.accepts_pods(&node.name),
+                is_usable: cache.accepts_pods(&node.name) && !avoided.contains(node.name.as_str()),
                 predecessor: cache.occupant(&node.name, &node.pod_uid).cloned(),
                 placeholder: placeholder.cloned(),
                 neighbors: Neighbor::observe(lws, record, &node.name, cache),

@@ -36,7 +36,7 @@ pub(crate) struct Departure<'a> {
     /// The nodes that belong to ranks without a scheduled pod, such as a deleted worker's.
     pub vacant_nodes: Vec<(u32, &'a str)>,
     /// See [`NodeHolds::unusable_nodes`](super::NodeHolds::unusable_nodes).
-    pub unusable_nodes: &'a BTreeSet<Box<str>>,
+    pub unusable_nodes: BTreeSet<Box<str>>,
     /// The start of the hold.
     pub since: Timestamp,
 }

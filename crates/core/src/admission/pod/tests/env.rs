@@ -96,6 +96,7 @@ fn mutation_is_idempotent() {
         namespace: "default",
         random: 1,
         has_disruption_policy: false,
+        avoided_nodes: &[],
     };
     assert_eq!(
         super::mutate(&request, &super::Capabilities::default()),

@@ -111,6 +111,7 @@ proptest! {
     fn arbitrary_json_is_admitted_unchanged(pod in any_json(), capabilities in any_capabilities(), random in any::<u128>()) {
         let request = PodRequest {
             pod: &pod, namespace: "default", random, has_disruption_policy: false,
+            avoided_nodes: &[],
         };
         prop_assert_eq!(mutate(&request, &capabilities), Ok(None));
     }
@@ -123,6 +124,7 @@ proptest! {
     ) {
         let request = PodRequest {
             pod: &pod, namespace: "default", random, has_disruption_policy: false,
+            avoided_nodes: &[],
         };
         if let Ok(Some(patch)) = mutate(&request, &capabilities) {
             let mut patched = pod.clone();

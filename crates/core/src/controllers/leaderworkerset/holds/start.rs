@@ -115,7 +115,7 @@ fn reserve(
             leader,
             members,
             vacant_nodes: Vec::new(),
-            unusable_nodes: &snapshot.holds.state.unusable_nodes,
+            unusable_nodes: snapshot.holds.state.unusable_nodes.clone(),
             since,
         };
         let Some(hold) = NewHold::decide(holder.lws, holder.placeholders, &departure) else {

@@ -62,6 +62,9 @@ pub(crate) fn build_status(
     let event = if changed { transition(summary) } else { None };
     let status = LeaderWorkerSetStatus {
         available_replicas: summary.available,
+        avoided_nodes: lws.status.avoided_nodes.clone(),
+        node_failures: lws.status.node_failures.clone(),
+        working_revisions: lws.status.working_revisions.clone(),
         recent_failures: lws.status.recent_failures.clone(),
         yields: lws.status.yields.clone(),
         node_holds: lws.status.node_holds.clone(),

@@ -60,6 +60,7 @@ pub(crate) fn without_children(lws: Lws) -> LwsSnapshot {
         settled_templates: None,
         reported_write: None,
         failures: Vec::new(),
+        failure_log: None,
         create_failure: None,
         gangs: Default::default(),
         holds: Default::default(),

@@ -1,0 +1,180 @@
+//! Finds the [`FailureLog`] of a set, and remembers rejected pods until that log stores them.
+//!
+//! A StatefulSet or ReplicaSet replaces a pod as soon as the kubelet has rejected it, usually
+//! before any reconcile. Counting the rejection here lets admission steer that very replacement.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use lws_api::capacity::{MAX_NODE_FAILURES, NodeFailure};
+
+use super::change::Delta;
+use super::{Cache, TOMBSTONE_TTL, Triggers};
+use crate::model::state::node_failures::{FailureLog, is_counted, new_failure};
+use crate::model::{Ds, Kind, Lws, Node, Phase, Pod, Uid};
+
+/// The rejections that the status of one keeper lacks.
+#[derive(Clone, Debug, PartialEq, Eq, Default)]
+pub(super) struct UnstoredFailures {
+    by_pod: BTreeMap<String, NodeFailure>,
+    /// The time at which [`Cache::expire_unstored_failures`] first found these.
+    ttl_start: Option<Duration>,
+}
+
+impl Cache {
+    /// Returns the existing nodes that a new pod of `lws` avoids.
+    pub fn nodes_to_avoid(&self, lws: &Lws, now: Timestamp) -> Vec<Arc<Node>> {
+        let Some(log) = self.failure_log_for(lws) else {
+            return Vec::new();
+        };
+        let names = log.avoided_at(now).into_iter();
+        names.filter_map(|name| self.node(name).cloned()).collect()
+    }
+
+    /// Returns the log that applies to the pods of `lws`, unless its keeper has no `avoidNodes` or
+    /// is not cached.
+    pub fn failure_log_for(&self, lws: &Lws) -> Option<FailureLog> {
+        let log = match lws.meta.controller_of_kind(Kind::DisaggregatedSet) {
+            Some(owner) => {
+                let ds = self.disaggregated_set(&lws.key().sibling(&owner.name))?;
+                if ds.meta.uid != owner.uid {
+                    return None;
+                }
+                FailureLog::of_ds(ds)
+            }
+            None => FailureLog::of_lws(lws),
+        };
+        if log.policies.is_empty() {
+            return None;
+        }
+        self.with_unstored_failures(log)
+    }
+
+    /// Adds the rejections that are not stored yet. Returns `None` if the log is not in use and
+    /// needs no cleanup.
+    pub(crate) fn with_unstored_failures(&self, mut log: FailureLog) -> Option<FailureLog> {
+        if log.policies.is_empty() && log.failures.is_empty() && log.reported.is_empty() {
+            return None;
+        }
+        if let Some(unstored) = self.unstored_failures.get(&log.uid) {
+            log.failures.extend(unstored.by_pod.clone());
+        }
+        Some(log)
+    }
+
+    /// Counts a pod that has just been rejected.
+    pub(super) fn track_rejected_pod(&mut self, delta: &Delta<Pod>, triggers: &mut Triggers) {
+        if let Some(pod) = &delta.new
+            && is_rejected(pod)
+            && !delta.old.as_deref().is_some_and(is_rejected)
+            && let Some(lws) = pod.meta.lws_key().and_then(|key| self.lws(&key).cloned())
+        {
+            self.count_rejection(&lws, pod, triggers);
+        }
+    }
+
+    /// Applies the change of a LeaderWorkerSet to the unstored failures.
+    pub(super) fn track_lws_failures(&mut self, delta: &Delta<Lws>, triggers: &mut Triggers) {
+        match (&delta.old, &delta.new) {
+            (None, Some(new)) => self.count_existing_rejections(new, triggers),
+            (Some(_), Some(new)) => self.forget_stored(&new.meta.uid, || FailureLog::of_lws(new)),
+            (Some(old), None) => drop(self.unstored_failures.remove(&old.meta.uid)),
+            (None, None) => {}
+        }
+    }
+
+    /// Applies the change of a DisaggregatedSet to the unstored failures.
+    pub(super) fn track_ds_failures(&mut self, delta: &Delta<Ds>, triggers: &mut Triggers) {
+        match (&delta.old, &delta.new) {
+            (None, Some(new)) => {
+                let children: Vec<_> = self.children_of(new.key()).cloned().collect();
+                for child in children {
+                    self.count_existing_rejections(&child, triggers);
+                }
+            }
+            (Some(_), Some(new)) => self.forget_stored(&new.meta.uid, || FailureLog::of_ds(new)),
+            (Some(old), None) => drop(self.unstored_failures.remove(&old.meta.uid)),
+            (None, None) => {}
+        }
+    }
+
+    /// Removes the failures that a standby has kept for longer than a failover takes. Its watch may
+    /// have skipped the status that stored them.
+    pub(super) fn expire_unstored_failures(&mut self, now: Duration) {
+        self.unstored_failures.retain(|_, unstored| {
+            let start = *unstored.ttl_start.get_or_insert(now);
+            now.saturating_sub(start) <= TOMBSTONE_TTL
+        });
+    }
+
+    /// Counts the rejected pods that were cached before their set, as when a manager starts.
+    fn count_existing_rejections(&mut self, lws: &Lws, triggers: &mut Triggers) {
+        if lws.spec.avoid_nodes().is_none() {
+            return;
+        }
+        let rejected: Vec<_> = self
+            .pods_of(lws.key())
+            .filter(|pod| is_rejected(pod))
+            .cloned()
+            .collect();
+        for pod in rejected {
+            self.count_rejection(lws, &pod, triggers);
+        }
+    }
+
+    fn count_rejection(&mut self, lws: &Lws, pod: &Pod, triggers: &mut Triggers) {
+        if !is_counted(lws, pod) || !self.is_member(lws, pod) {
+            return;
+        }
+        let Some(log) = self.failure_log_for(lws) else {
+            return;
+        };
+        if log.failures.contains_key(pod.meta.uid.as_str()) {
+            return;
+        }
+        let unstored = self.unstored_failures.entry(log.uid).or_default();
+        if unstored.by_pod.len() < MAX_NODE_FAILURES {
+            let failure = new_failure(pod, &pod.reason);
+            unstored.by_pod.insert(pod.meta.uid.to_string(), failure);
+        }
+        if log.keeper.kind == Kind::DisaggregatedSet {
+            triggers.ds.insert(log.keeper.key);
+        } else {
+            triggers.lws.insert(log.keeper.key);
+        }
+    }
+
+    /// Forgets the failures that `keeper` has stored, or all of them if it has no policy any more.
+    fn forget_stored(&mut self, keeper: &Uid, read: impl FnOnce() -> FailureLog) {
+        let Some(unstored) = self.unstored_failures.get_mut(keeper) else {
+            return;
+        };
+        let log = read();
+        unstored
+            .by_pod
+            .retain(|uid, _| !log.failures.contains_key(uid));
+        if unstored.by_pod.is_empty() || log.policies.is_empty() {
+            self.unstored_failures.remove(keeper);
+        }
+    }
+}
+
+/// Returns whether the kubelet has refused to run a pod, for example with the reason
+/// `UnexpectedAdmissionError` because a device is unhealthy. Such reasons are open-ended, so this
+/// excludes the others: a deletion, a deadline, and the ways in which a node makes room or stops.
+fn is_rejected(pod: &Pod) -> bool {
+    const OTHER_REASONS: [&str; 7] = [
+        "",
+        "DeadlineExceeded",
+        "Evicted",
+        "NodeLost",
+        "NodeShutdown",
+        "Preempting",
+        "Terminated",
+    ];
+    pod.phase == Phase::Failed
+        && !pod.conditions.is_disrupted()
+        && !OTHER_REASONS.contains(&&*pod.reason)
+}

@@ -1,0 +1,140 @@
+//! Rejected pods count against their node from the moment at which they are observed.
+
+use lws_api::names::ds_label;
+use serde_json::{Value, json};
+
+use super::{leader, worker};
+use crate::cache::{Cache, TOMBSTONE_TTL};
+use crate::model::{Ds, Lws, Pod};
+use crate::testing::{Builder, CacheExt, NOW, at, disaggregated_set, key, lws, node, secs};
+
+const REJECTION: &str = "UnexpectedAdmissionError";
+
+fn policy() -> Value {
+    json!({"capacityPolicy": {"avoidNodes": {}}})
+}
+
+/// Starts the set `x`, whose revision `r` is known to work.
+fn avoiding() -> Builder<Lws> {
+    lws("x")
+        .spec(policy())
+        .status(json!({"workingRevisions": ["r"]}))
+}
+
+fn cache_with(set: Builder<Lws>) -> Cache {
+    let mut cache = Cache::default();
+    cache.put(node("bad"));
+    cache.put(set);
+    cache
+}
+
+fn failed(pod: Builder<Pod>, reason: &str) -> Builder<Pod> {
+    pod.revision("r")
+        .on_node("bad")
+        .status(json!({"phase": "Failed", "reason": reason}))
+}
+
+fn avoided_by(cache: &Cache, name: &str, second: i64) -> Vec<String> {
+    let nodes = cache.nodes_to_avoid(cache.lws(&key(name)).unwrap(), at(second));
+    nodes
+        .iter()
+        .map(|node| node.meta.key.name.to_string())
+        .collect()
+}
+
+fn count(cache: &Cache) -> usize {
+    let log = cache.failure_log_for(cache.lws(&key("x")).unwrap());
+    log.map_or(0, |log| log.failures.len())
+}
+
+#[test]
+fn second_rejection_steers_the_next_pod_before_anything_is_stored() {
+    let mut cache = cache_with(avoiding());
+    let triggers = cache.put(failed(worker(0), REJECTION));
+    assert!(triggers.lws.contains(&key("x")));
+    cache.delete(failed(worker(0), REJECTION).terminating());
+    assert_eq!(count(&cache), 1);
+    assert!(avoided_by(&cache, "x", 0).is_empty());
+    cache.put(failed(leader(0), "OutOfnvidia.com/gpu"));
+    assert_eq!(avoided_by(&cache, "x", 0), ["bad"]);
+}
+
+#[test]
+fn other_failures_do_not_count() {
+    let disrupted = json!({"type": "DisruptionTarget", "status": "True"});
+    for pod in [
+        failed(worker(0), ""),
+        failed(worker(0), "Evicted"),
+        failed(worker(0), "Preempting"),
+        failed(worker(0), REJECTION).condition(disrupted),
+        failed(worker(0), REJECTION).revision("never-ready"),
+        failed(worker(0), REJECTION).name("not-a-member"),
+    ] {
+        let mut cache = cache_with(avoiding());
+        cache.put(pod.clone());
+        assert_eq!(count(&cache), 0, "{pod:?}");
+    }
+}
+
+#[test]
+fn stored_rejection_counts_once_and_expires() {
+    let mut cache = cache_with(avoiding());
+    cache.put(failed(worker(0), REJECTION));
+    cache.put(failed(worker(1), REJECTION));
+    let stored = json!({"node": "bad", "time": NOW.to_string()});
+    let failures = json!({"worker0": stored, "worker1": stored, "worker2": stored});
+    cache.put(avoiding().status(json!({"nodeFailures": failures})));
+    // The pod watch of a standby can be behind its other watches.
+    cache.put(failed(worker(2), REJECTION));
+    assert!(cache.unstored_failures.is_empty());
+    assert_eq!(avoided_by(&cache, "x", 1799), ["bad"]);
+    assert!(avoided_by(&cache, "x", 1800).is_empty());
+}
+
+#[test]
+fn rejected_pod_counts_although_it_is_listed_before_its_set() {
+    let mut cache = Cache::default();
+    cache.put(failed(leader(0), REJECTION));
+    cache.put(avoiding());
+    assert_eq!(count(&cache), 1);
+}
+
+#[test]
+fn unstored_rejections_do_not_accumulate() {
+    let endings: [fn(&mut Cache); 3] = [
+        |cache| drop(cache.delete(avoiding())),
+        |cache| drop(cache.put(lws("x"))),
+        |cache| {
+            cache.expire_tombstones(secs(0));
+            cache.expire_tombstones(TOMBSTONE_TTL + secs(1));
+        },
+    ];
+    for end in endings {
+        let mut cache = cache_with(avoiding());
+        for group in 0..150 {
+            cache.put(failed(leader(group), REJECTION));
+        }
+        assert_eq!(count(&cache), 100);
+        end(&mut cache);
+        assert!(cache.unstored_failures.is_empty());
+    }
+}
+
+#[test]
+fn all_children_of_a_ds_share_its_log() {
+    let ds: Builder<Ds> =
+        disaggregated_set("pd").spec(json!({"roles": [{"name": "a", "spec": policy()}]}));
+    let child = |set: Builder<Lws>, uid: &str| {
+        set.label(ds_label::NAME, "pd")
+            .controlled_by("DisaggregatedSet", "pd", uid)
+    };
+    let mut cache = cache_with(child(avoiding(), "pd-uid"));
+    cache.put(ds);
+    cache.put(child(lws("other-role"), "pd-uid"));
+    cache.put(child(lws("of-an-earlier-ds"), "another-uid"));
+    cache.put(failed(worker(0), REJECTION));
+    let triggers = cache.put(failed(worker(1), REJECTION));
+    assert!(triggers.ds.contains(&key("pd")));
+    assert_eq!(avoided_by(&cache, "other-role", 0), ["bad"]);
+    assert!(avoided_by(&cache, "of-an-earlier-ds", 0).is_empty());
+}

@@ -1,0 +1,97 @@
+//! Counts the crash of a group against the node on which it began: `capacityPolicy.avoidNodes`.
+//!
+//! The [cache](crate::cache::Cache::failure_log_for) counts the pods that a kubelet rejects.
+
+use jiff::Timestamp;
+use lws_api::capacity::NodeFailure;
+
+use super::context::GroupContext;
+use super::failure::RecordedFailure;
+use super::rules;
+use super::snapshot::was_worker_of;
+use crate::model::state::WorkerRecord;
+use crate::model::state::node_failures::{FailureLog, is_counted, new_failure};
+use crate::model::{Pod, Restart};
+use crate::plan::Step;
+use crate::status::node_failures;
+
+/// Returns the write that counts the failure of a group, if a node is to blame.
+///
+/// It must precede the first write to a pod, so that a manager that stops in between leaves the
+/// evidence for the next one. The key is the leader's UID, so a group counts only once.
+pub(super) fn record(group: &GroupContext<'_>, now: Timestamp) -> Option<Step> {
+    let (log, failure) = assess(group)?;
+    let uid = group.leader.meta.uid.as_str();
+    Some(node_failures::add(log, uid, &failure, now))
+}
+
+/// Returns the node that is blamed for the failure of a group, if it is avoided from now on.
+pub(super) fn newly_avoided(group: &GroupContext<'_>, now: Timestamp) -> Option<Box<str>> {
+    let (log, failure) = assess(group)?;
+    let (mut log, node) = (log.clone(), failure.node.clone());
+    log.failures
+        .insert(group.leader.meta.uid.to_string(), failure);
+    if !log.avoided_at(now).contains(node.as_str()) {
+        return None;
+    }
+    Some(node.into())
+}
+
+/// Decides whether the log lacks a crash of this group.
+fn assess<'a>(group: &GroupContext<'a>) -> Option<(&'a FailureLog, NodeFailure)> {
+    let (log, leader) = (group.snapshot.failure_log.as_ref()?, group.leader);
+    // The first reconcile that saw the failure has judged it. Since then, more pods have crashed.
+    if log.failures.contains_key(leader.meta.uid.as_str())
+        || leader.is_recreate_pending()
+        || RecordedFailure::read(leader).is_some()
+        || lacks_a_peer(group)
+    {
+        return None;
+    }
+    let (pod, restart) = first_crash(group)?;
+    if !is_counted(group.lws, pod) {
+        return None;
+    }
+    let reason = match &*restart.reason {
+        "" => "Restarted",
+        reason => reason,
+    };
+    Some((log, new_failure(pod, reason)))
+}
+
+/// Returns whether a member was deleted, evicted or rejected, is on a lost node or finds none. That
+/// explains the crashes of the others.
+fn lacks_a_peer(group: &GroupContext<'_>) -> bool {
+    let (snapshot, leader) = (group.snapshot, &group.leader.meta);
+    let is_absent = |pod: &Pod| {
+        pod.meta.is_terminating()
+            || pod.is_terminal()
+            || pod.conditions.is_disrupted()
+            || pod.is_unschedulable()
+            || snapshot.lost_nodes.get(pod).is_some()
+    };
+    group.members().any(is_absent)
+        || snapshot
+            .tombstones
+            .iter()
+            .any(|it| was_worker_of(leader, it))
+        || WorkerRecord::read(leader)
+            .is_some_and(|record| !record.matches(&group.first_workers(record.count)))
+}
+
+/// Returns the pod that crashed first, which the others usually follow. Returns `None` if pods on
+/// different nodes crashed in the same second, because their common cause is likely not a node.
+fn first_crash<'a>(group: &GroupContext<'a>) -> Option<(&'a Pod, &'a Restart)> {
+    let crashes: Vec<_> = group
+        .members()
+        .filter_map(|pod| Some((pod, rules::worst_restart(group, pod)?.1)))
+        .collect();
+    let &(pod, restart) = crashes.iter().min_by_key(|(_, it)| it.finished)?;
+    let is_tied = crashes
+        .iter()
+        .any(|(other, it)| it.finished == restart.finished && other.node != pod.node);
+    if is_tied {
+        return None;
+    }
+    Some((pod, restart))
+}
