@@ -40,6 +40,7 @@ mod ds {
 }
 
 mod capacity {
+    mod avoidance;
     mod holds;
     mod yields;
 }

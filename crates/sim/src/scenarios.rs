@@ -25,6 +25,7 @@
 //! | A child | A LeaderWorkerSet that a DisaggregatedSet (`ds`) owns |
 //! | A serving pod | A pod that is ready and not terminating |
 
+mod avoidance;
 mod budgets;
 mod case;
 mod checks;
@@ -97,6 +98,7 @@ pub fn suite(name: &str) -> Vec<Scenario> {
         "yields" => yields::scenarios(),
         "holds" => holds::scenarios(),
         "crashes" => crashes::scenarios(),
+        "avoidance" => avoidance::scenarios(),
         "more_crashes" => crashes::more_scenarios(),
         _ => panic!("unknown suite {name:?}"),
     };

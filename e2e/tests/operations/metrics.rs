@@ -9,6 +9,7 @@ use lws_e2e::{
     DsBuilder, Kind, LwsBuilder, Scraper, TestContext, documented_metrics, on_own_cluster, scrape,
     wait_for,
 };
+use serde_json::json;
 
 type Samples = BTreeMap<String, f64>;
 
@@ -44,7 +45,9 @@ fn mismatched_families(samples: &Samples) -> Vec<(String, Option<Vec<String>>)> 
 
 /// Exercises the manager so that every metric family has a sample.
 async fn generate_activity(ctx: &TestContext) -> Result<()> {
-    ctx.create_and_wait(LwsBuilder::new("demo", 2, 2)).await?;
+    let policy = json!({"capacityPolicy": {"avoidNodes": {"afterFailures": 1}}});
+    ctx.create_and_wait(LwsBuilder::new("demo", 2, 2).spec(policy))
+        .await?;
     let before = ctx.state().group_uids("demo", 0);
     ctx.restart_container("demo-0-1", "c").await?;
     ctx.wait_for_replacement("demo", 0, &before).await?;

@@ -48,6 +48,8 @@ pub enum Event {
     Flap,
     /// The pod is evicted.
     Evict,
+    /// The kubelet restarts, and rejects the pod because one of its devices is gone.
+    LoseDevice,
 }
 
 /// Returns the next event in the absence of injected failures.
@@ -178,6 +180,9 @@ pub fn write(key: Key, pod: &Value, event: Event, node: &str, now: Timestamp) ->
         Event::Flap => running(restarts(pod), false),
         Event::Evict => {
             json!({"phase": "Failed", "reason": "Evicted", "conditions": with_conditions(pod, &[], now)})
+        }
+        Event::LoseDevice => {
+            json!({"phase": "Failed", "reason": "UnexpectedAdmissionError", "conditions": null})
         }
     };
     Some(Write::Status(key, json!({"status": status})))

@@ -58,8 +58,18 @@ pub fn preference(pod: &Value, node: &Value) -> i64 {
     let matching = terms.into_iter().flatten();
     matching
         .filter(|term| matches(&term["preference"], node))
+        .filter(|term| matches_name(&term["preference"], node))
         .filter_map(|term| term["weight"].as_i64())
         .sum()
+}
+
+/// Applies `matchFields`, which can only refer to the name of a node.
+fn matches_name(selector: &Value, node: &Value) -> bool {
+    let requirements = selector["matchFields"].as_array();
+    requirements.into_iter().flatten().all(|requirement| {
+        let is_named = requirement["values"][0] == node["metadata"]["name"];
+        is_named == (requirement["operator"] == "In")
+    })
 }
 
 fn terms<'a>(pod: &'a Value, kind: &str) -> impl Iterator<Item = &'a Value> {

@@ -30,7 +30,7 @@ mod suites {
         rejections,
         ordinal, hash, disruption, failure_policy, gang, managers, node_loss, ds, ds_safe_rollouts,
         ds_steps, rollouts, min_ready, budgets, full_cluster, ownership, other_writers, write_back,
-        yields, holds, crashes
+        yields, holds, avoidance, crashes
     }
 
     #[test]
