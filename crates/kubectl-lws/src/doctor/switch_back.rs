@@ -6,7 +6,7 @@ use kube::api::{ApiResource, DynamicObject, ListParams};
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::extensions::{PLACEMENT_POLICY, added_fields, specs};
 use lws_api::leaderworkerset::LeaderWorkerSet;
-use lws_api::names::{GROUP_READY, ds_label, label, role};
+use lws_api::names::{GROUP_READY, REPLACEMENT_GATE, ds_label, label, role};
 use lws_core::status::conditions::{
     NODE_LOST, QUOTA_EXCEEDED, RECONCILING, REPLICA_FAILURE, STALLED,
 };
@@ -41,9 +41,10 @@ type Obstacle = (String, &'static str);
 pub async fn checks(cluster: &Cluster) -> Vec<Check> {
     // The fields of a child are those of its role, so they are reported there.
     let standalone = format!("!{}", ds_label::NAME);
-    let leaders = format!("{},{}={}", label::NAME, label::ROLE, role::LEADER);
+    let [leaders, workers] =
+        [role::LEADER, role::WORKER].map(|name| format!("{},{}={name}", label::NAME, label::ROLE));
     type FindObstacles = fn(&Value) -> Vec<Obstacle>;
-    let kinds: [(_, _, FindObstacles); 3] = [
+    let kinds: [(_, _, FindObstacles); 4] = [
         (
             ApiResource::erase::<LeaderWorkerSet>(&()),
             ListParams::default().labels(&standalone),
@@ -58,6 +59,11 @@ pub async fn checks(cluster: &Cluster) -> Vec<Check> {
             ApiResource::erase::<StatefulSet>(&()),
             ListParams::default().labels(&leaders),
             in_leader_stateful_set,
+        ),
+        (
+            ApiResource::erase::<StatefulSet>(&()),
+            ListParams::default().labels(&workers),
+            in_worker_stateful_set,
         ),
     ];
     let mut checks = Vec::new();
@@ -154,6 +160,21 @@ fn in_leader_stateful_set(sts: &Value) -> Vec<Obstacle> {
     obstacles
 }
 
+/// Finds the scheduling gate that a group keeps if it started while its set held nodes. Removing
+/// `holdNodesSeconds` does not help, because a worker StatefulSet is never updated.
+fn in_worker_stateful_set(sts: &Value) -> Vec<Obstacle> {
+    let is_gated = items(sts, "/spec/template/spec/schedulingGates")
+        .any(|gate| gate.get("name").and_then(Value::as_str) == Some(REPLACEMENT_GATE));
+    if !is_gated {
+        return Vec::new();
+    }
+    vec![(
+        "its pod template has the group-replacement scheduling gate".to_owned(),
+        "remove holdNodesSeconds, then run `kubectl lws rollout restart`; under upstream, a worker \
+         that this StatefulSet recreates would never be scheduled",
+    )]
+}
+
 fn has_group_ready(template: &Value) -> bool {
     items(template, "/spec/readinessGates")
         .any(|gate| gate.get("conditionType").and_then(Value::as_str) == Some(GROUP_READY))
@@ -233,6 +254,18 @@ mod tests {
         ] {
             let obstacles = in_leader_stateful_set(&json!({"spec": spec}));
             assert_eq!(obstacles.len(), expected, "{spec}");
+        }
+    }
+
+    #[test]
+    fn lists_worker_stateful_sets_that_keep_the_gate_of_a_hold() {
+        for (gates, expected) in [
+            (json!(null), 0),
+            (json!([{"name": "queue"}]), 0),
+            (json!([{"name": "queue"}, {"name": REPLACEMENT_GATE}]), 1),
+        ] {
+            let sts = json!({"spec": {"template": {"spec": {"schedulingGates": gates}}}});
+            assert_eq!(in_worker_stateful_set(&sts).len(), expected, "{gates}");
         }
     }
 }
