@@ -13,7 +13,7 @@ use lws_api::capacity::{MAX_NODE_FAILURES, NodeFailure};
 use super::change::Delta;
 use super::{Cache, TOMBSTONE_TTL, Triggers};
 use crate::model::state::node_failures::{FailureLog, is_counted, new_failure};
-use crate::model::{Ds, Kind, Lws, Node, Phase, Pod, Uid};
+use crate::model::{Ds, Kind, Lws, Node, Pod, Uid};
 
 /// The rejections that the status of one keeper lacks.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
@@ -64,11 +64,11 @@ impl Cache {
         Some(log)
     }
 
-    /// Counts a pod that has just been rejected.
+    /// Counts a pod that has just been [rejected](Pod::is_rejected).
     pub(super) fn track_rejected_pod(&mut self, delta: &Delta<Pod>, triggers: &mut Triggers) {
         if let Some(pod) = &delta.new
-            && is_rejected(pod)
-            && !delta.old.as_deref().is_some_and(is_rejected)
+            && pod.is_rejected
+            && delta.old.as_ref().is_none_or(|old| !old.is_rejected)
             && let Some(lws) = pod.meta.lws_key().and_then(|key| self.lws(&key).cloned())
         {
             self.count_rejection(&lws, pod, triggers);
@@ -116,7 +116,7 @@ impl Cache {
         }
         let rejected: Vec<_> = self
             .pods_of(lws.key())
-            .filter(|pod| is_rejected(pod))
+            .filter(|pod| pod.is_rejected)
             .cloned()
             .collect();
         for pod in rejected {
@@ -159,22 +159,4 @@ impl Cache {
             self.unstored_failures.remove(keeper);
         }
     }
-}
-
-/// Returns whether the kubelet has refused to run a pod, for example with the reason
-/// `UnexpectedAdmissionError` because a device is unhealthy. Such reasons are open-ended, so this
-/// excludes the others: a deletion, a deadline, and the ways in which a node makes room or stops.
-fn is_rejected(pod: &Pod) -> bool {
-    const OTHER_REASONS: [&str; 7] = [
-        "",
-        "DeadlineExceeded",
-        "Evicted",
-        "NodeLost",
-        "NodeShutdown",
-        "Preempting",
-        "Terminated",
-    ];
-    pod.phase == Phase::Failed
-        && !pod.conditions.is_disrupted()
-        && !OTHER_REASONS.contains(&&*pod.reason)
 }

@@ -1,4 +1,4 @@
-//! Pod indexes, and the tombstones of deleted workers.
+//! Pod indexes, and the tombstones of deleted workers and rejected leaders.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -59,7 +59,8 @@ impl CachedGroup {
         self.workers.iter().filter_map(|key| cache.pod(key))
     }
 
-    /// Iterates over the unhandled tombstones, ordered by pod name.
+    /// Iterates over the unhandled tombstones, ordered by pod name. One of them can be that of the
+    /// previous leader, and then the group may have no pod at all.
     pub fn tombstones(&self) -> impl Iterator<Item = &Tombstone> {
         self.tombstones.values()
     }

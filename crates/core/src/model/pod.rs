@@ -372,6 +372,7 @@ fn phase(text: Option<&str>) -> Phase {
     }
 }
 
+/// The reasons for a rejection are open-ended, so this rules out the other failures.
 fn is_rejected(status: &wire::PodStatus) -> bool {
     if phase(status.phase.as_deref()) != Phase::Failed {
         return false;
@@ -379,6 +380,8 @@ fn is_rejected(status: &wire::PodStatus) -> bool {
     match status.reason.as_deref() {
         // The containers of a deleted pod exit, and it fails without a reason.
         None | Some("") => false,
+        // These end a pod that its kubelet had admitted.
+        Some("DeadlineExceeded" | "NodeLost" | "Preempting" | "Terminated") => false,
         // A node under pressure gives this reason both for running pods and for new ones.
         Some("Evicted") => status.container_statuses.iter().flatten().next().is_none(),
         Some(_) => true,

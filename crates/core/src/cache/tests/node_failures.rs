@@ -62,9 +62,10 @@ fn second_rejection_steers_the_next_pod_before_anything_is_stored() {
 #[test]
 fn other_failures_do_not_count() {
     let disrupted = json!({"type": "DisruptionTarget", "status": "True"});
+    let has_run = json!({"containerStatuses": [{"name": "c", "restartCount": 0}]});
     for pod in [
         failed(worker(0), ""),
-        failed(worker(0), "Evicted"),
+        failed(worker(0), "Evicted").status(has_run),
         failed(worker(0), "Preempting"),
         failed(worker(0), REJECTION).condition(disrupted),
         failed(worker(0), REJECTION).revision("never-ready"),

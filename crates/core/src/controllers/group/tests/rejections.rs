@@ -75,6 +75,8 @@ fn only_a_failure_that_the_kubelet_explains_and_that_is_no_eviction_is_a_rejecti
             false,
         ),
         (json!({"reason": "NodeLost", "phase": "Running"}), false),
+        (json!({"reason": "DeadlineExceeded"}), false),
+        (json!({"reason": "Preempting"}), false),
         (json!({}), false),
     ] {
         let mut fixture = Fixture::running(json!({}));

@@ -118,7 +118,7 @@ fn ranked<'a>(input: &ReplacementInput<'a>) -> Vec<(&'a Arc<Pod>, Slot)> {
     gated.sort_by_cached_key(|leader| age(leader));
     // The newest leader of its ReplicaSet succeeds a rejected one, and gets no decision until that
     // one is deleted. In the queue, it would shield another leader from a terminating group.
-    for rejected in leaders(input.pods).filter(|leader| is_rejected(leader)) {
+    for rejected in leaders(input.pods).filter(|leader| stays_after_rejection(leader)) {
         let is_sibling = |leader: &&Arc<Pod>| replica_set_key(leader) == replica_set_key(rejected);
         if let Some(successor) = gated.iter().rposition(is_sibling) {
             gated.remove(successor);
@@ -165,7 +165,7 @@ fn leaders(pods: &[Arc<Pod>]) -> impl Iterator<Item = &Arc<Pod>> {
 }
 
 /// Returns whether the leader is [rejected](Pod::is_rejected) and still stays, for its backoff.
-fn is_rejected(leader: &Pod) -> bool {
+fn stays_after_rejection(leader: &Pod) -> bool {
     leader.is_rejected && LeaderState::from_pod(leader) == LeaderState::Admitted
 }
 
@@ -206,7 +206,7 @@ fn surplus_groups(input: &ReplacementInput<'_>) -> usize {
         .filter(|leader| {
             LeaderState::from_pod(leader).is_live() && leader.meta.controller_ref.is_some()
         })
-        .filter(|leader| !is_rejected(leader))
+        .filter(|leader| !stays_after_rejection(leader))
         .count()
         .saturating_sub(input.max_groups)
 }
