@@ -151,7 +151,11 @@ pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> As
 ///   `failurePolicy`, cases 4 and 5 only record the failure, and the next reconcile finds it as
 ///   case 2.
 /// - Cases 1, 3, 6 and 7 are a [`Recreation`], which neither waits nor counts as a restart, and
-///   applies under every `restartPolicy`.
+///   applies under every `restartPolicy`. For case 6, `leaderworkerset::yielding` chooses the
+///   group.
+/// - A leader that its kubelet rejects is not counted as a restart either, but has a backoff: in
+///   case 1 with Hash identity, and through its successor in case 2 with Ordinal identity. A
+///   rejected worker is case 4. See [`rejection`].
 ///
 /// Either way, [`delete_group`](super::recreate::delete_group) deletes the leader, and the leader's
 /// StatefulSet or ReplicaSet replaces it. The garbage collector deletes the workers, unless
@@ -164,13 +168,17 @@ pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> As
 ///   `groupIdentity: Ordinal`, `leaderworkerset::ordinal` deletes the outdated leaders that the
 ///   StatefulSet controller would not. An edit of the leaders' pod template by another client
 ///   starts a rollout too.
+/// - If the incomplete groups of a rollout block each other, `leaderworkerset::reservation`
+///   displaces all but one of them.
 /// - With a `disruptionPolicy`, `admission::eviction` evicts the leader in place of a worker.
 /// - A user or another controller can delete or evict it, as any pod.
 ///
 /// An [`Exhausted`] group has its leader deleted too, but is replaced only once it is released. The
 /// remaining deletions of pods clean up: [`node_loss::remove`] finishes those that are stuck on a
 /// lost node, [`held`](super::held) those that a finalizer stalls, and the LeaderWorkerSet
-/// controller deletes ownerless workers that no leader can adopt.
+/// controller deletes ownerless workers that no leader can adopt, and scaled-down leaders whose
+/// StatefulSet is stuck (`leaderworkerset::create_retry`). Both controllers delete the placeholders
+/// of a [hold](crate::controllers::node_hold).
 fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'a> {
     // 1. A Hash leader has exited for good. Only one that its kubelet rejected has a backoff.
     if group.leader.is_terminal() && group.lws.spec.group_identity() == GroupIdentity::Hash {
@@ -192,7 +200,7 @@ fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'
         let response = respond::choose(&group, recorded.cause, recorded.action, timers);
         return GroupVerdict::respond(group, response).keeping_tombstones();
     }
-    // The kubelet has rejected the previous Ordinal leader, and its backoff passes to this one.
+    //    If the previous Ordinal leader was rejected, that failure is recorded on this one.
     if let Some(failure) = rejection::inherited_failure(&group, timers) {
         return GroupVerdict::Record(group, failure).keeping_tombstones();
     }
