@@ -97,8 +97,8 @@ pub fn suite(name: &str) -> Vec<Scenario> {
         "other_writers" => other_writers::scenarios(),
         "yields" => yields::scenarios(),
         "holds" => holds::scenarios(),
-        "crashes" => crashes::scenarios(),
         "avoidance" => avoidance::scenarios(),
+        "crashes" => crashes::scenarios(),
         "more_crashes" => crashes::more_scenarios(),
         _ => panic!("unknown suite {name:?}"),
     };

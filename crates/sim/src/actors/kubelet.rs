@@ -182,7 +182,7 @@ pub fn write(key: Key, pod: &Value, event: Event, node: &str, now: Timestamp) ->
             json!({"phase": "Failed", "reason": "Evicted", "conditions": with_conditions(pod, &[], now)})
         }
         Event::LoseDevice => {
-            json!({"phase": "Failed", "reason": "UnexpectedAdmissionError", "conditions": null})
+            json!({"phase": "Failed", "reason": REJECTION, "conditions": null})
         }
     };
     Some(Write::Status(key, json!({"status": status})))

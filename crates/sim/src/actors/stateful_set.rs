@@ -57,8 +57,8 @@ pub fn next(store: &Store, key: &Key, feature_gate: bool) -> Option<Write> {
     }
 }
 
-/// Returns the possible next writes on a cluster that can deny pods. A denied pod does not block the
-/// status update, but it does block the deletion of the pods above `replicas`.
+/// Returns the possible next writes on a cluster that can deny pods. A denied pod does not block
+/// the status update, but it does block the deletion of the pods above `replicas`.
 pub fn next_if_creates_fail(store: &Store, key: &Key, feature_gate: bool) -> Vec<Write> {
     let (Some(sts), Some(write)) = (store.get(key), next(store, key, feature_gate)) else {
         return Vec::new();

@@ -27,10 +27,9 @@ mod suites {
     }
 
     suite_tests! {
-        rejections,
-        ordinal, hash, disruption, failure_policy, gang, managers, node_loss, ds, ds_safe_rollouts,
-        ds_steps, rollouts, min_ready, budgets, full_cluster, ownership, other_writers, write_back,
-        yields, holds, avoidance, crashes
+        ordinal, hash, disruption, failure_policy, rejections, gang, managers, node_loss, ds,
+        ds_safe_rollouts, ds_steps, rollouts, min_ready, budgets, full_cluster, ownership,
+        other_writers, write_back, yields, holds, avoidance, crashes
     }
 
     #[test]

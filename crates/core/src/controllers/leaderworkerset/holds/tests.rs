@@ -491,7 +491,7 @@ fn placeholder_without_a_node_is_replaced_unless_it_has_changed() {
         leader: &old,
         members: vec![&old],
         vacant_nodes: Vec::new(),
-        unusable_nodes: &BTreeSet::new(),
+        unusable_nodes: BTreeSet::new(),
         since: NOW,
     };
     let incomplete = stand_in(0).status(json!({"nominatedNodeName": null}));
