@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::cache::Cache;
 use crate::model::Lws;
-use crate::plan::denial::CAPACITY_RESERVED;
+use crate::plan::denial::RESERVATION_DENIAL;
 use crate::status::reservation::{held_since, peers};
 
 /// Returns whether a reservation applies to a new leader.
@@ -27,6 +27,6 @@ pub fn denial(lws: &Arc<Lws>, cache: &Cache, now: Timestamp) -> Option<String> {
         .find(|peer| held_since(peer, now).is_some())?;
     let name = &holder.key().name;
     Some(format!(
-        "{CAPACITY_RESERVED} {name}; this leader is created once that group has its pods"
+        "{RESERVATION_DENIAL} {name}; this leader is created once that group has its pods"
     ))
 }

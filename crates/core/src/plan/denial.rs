@@ -9,7 +9,7 @@
 use crate::model::Quantity;
 
 /// The words with which the pod webhook denies a leader while capacity is reserved.
-pub(crate) const CAPACITY_RESERVED: &str = "capacity is reserved for a group of";
+pub(crate) const RESERVATION_DENIAL: &str = "capacity is reserved for a group of";
 
 /// The reason for which the API server refused a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,7 +53,7 @@ impl ApiDenial {
             } else {
                 Self::QuotaExceeded
             }
-        } else if message.contains(CAPACITY_RESERVED) {
+        } else if message.contains(RESERVATION_DENIAL) {
             Self::CapacityReserved
         } else if message.contains("status unknown for quota:") {
             Self::QuotaUnknown

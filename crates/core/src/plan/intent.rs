@@ -38,8 +38,8 @@ pub enum Intent {
         /// because that says nothing about the object.
         on_unauthorized: Box<Event>,
     },
-    /// LIST of the ResourceQuotas of a namespace. The step is rejected like a dry run if one of them
-    /// can never admit the group. It succeeds if the manager may not list them.
+    /// LIST of the ResourceQuotas of a namespace. The step is rejected like a dry run if one of
+    /// them can never admit the group. It succeeds if the manager may not list them.
     CheckQuotas {
         /// The leader of the group.
         target: Target,

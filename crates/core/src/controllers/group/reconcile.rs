@@ -13,7 +13,9 @@ use super::recreate::Recreation;
 use super::respond::Response;
 use super::snapshot::GroupSnapshot;
 use super::verdict::{Assessment, GroupVerdict, assess};
-use super::{blame, exhausted, held, holds, node_loss, readiness_gate, recreate, respond, steps};
+use super::{
+    blame, exhausted, held, holds, node_loss, readiness_gate, recreate, rejection, respond, steps,
+};
 use crate::cache::Cache;
 use crate::controllers::node_hold::NewHold;
 use crate::model::{Kind, ObjectKey, Uid};
@@ -64,7 +66,7 @@ pub fn plan(snapshot: &GroupSnapshot, now: Timestamp) -> GroupPlan {
         mut handled_tombstones,
     } = assess(snapshot, &mut timers);
     let is_kept = matches!(verdict, GroupVerdict::Keep(..));
-    let rejected_leader = super::rejection::handled_leader(snapshot, is_kept, &mut timers);
+    let rejected_leader = rejection::handled_leader(snapshot, is_kept, &mut timers);
     handled_tombstones.extend(rejected_leader);
     let stuck_pods = node_loss::stuck_pods(snapshot, &mut timers);
     let stalled = held::stalled_deletions(snapshot, &mut timers);
@@ -227,7 +229,7 @@ fn recent_failure(
             | Response::StopByRule(cause)
             | Response::StopByMaxRestarts(cause),
         ) => cause.clone(),
-        GroupVerdict::Keep(..) => return super::rejection::predecessor_entry(snapshot),
+        GroupVerdict::Keep(..) => return rejection::predecessor_entry(snapshot),
         _ => return None,
     };
     Some(status_entry(leader, &cause, now))

@@ -1,7 +1,7 @@
 //! The part of a LeaderWorkerSet (LWS) in its [holds](crate::controllers::node_hold).
 //!
-//! `start` reserves the nodes of the groups that a rollout replaces. `review` assigns each hold to a
-//! successor or ends it, and `writes` carries that out.
+//! `start` reserves the nodes of the groups that a rollout replaces. `review` assigns each hold to
+//! a successor or ends it, and `writes` carries that out.
 
 pub(super) mod review;
 pub(super) mod start;

@@ -12,10 +12,11 @@ use std::sync::Arc;
 use jiff::{SignedDuration, Timestamp};
 use lws_api::node_hold::NodeHold;
 
-use super::observed::STUCK_AFTER;
 use crate::cache::Cache;
 use crate::model::{Lws, Pod, state};
 
+/// The time past its grace period after which a successor no longer waits for a pod.
+pub(super) const STUCK_AFTER: SignedDuration = SignedDuration::from_secs(30);
 /// Groups whose holds start within this time are replaced together, and wait for each other.
 const TOGETHER: SignedDuration = SignedDuration::from_secs(10);
 /// The age up to which a new pod waits for the handovers of others, which take milliseconds once

@@ -9,7 +9,7 @@ use lws_api::leaderworkerset::{GroupIdentity, GroupReplacementPolicy};
 use lws_api::names::{ds_label, label};
 use lws_api::node_hold::NodeHold;
 
-use super::neighbors::{Neighbor, has_pending_leader};
+use super::neighbors::{Neighbor, STUCK_AFTER, has_pending_leader};
 use crate::cache::Cache;
 use crate::model::membership::worker_ordinal_of;
 use crate::model::node_hold::hold_period;
@@ -17,8 +17,6 @@ use crate::model::state::node_failures::FailureLog;
 use crate::model::{GroupView, IntOrPercent, Lws, Pod, state};
 use crate::resources::placeholder::placeholder_name;
 
-/// The time past its grace period after which a successor no longer waits for a pod.
-pub(super) const STUCK_AFTER: SignedDuration = SignedDuration::from_secs(30);
 /// The age up to which a new leader waits for an old revision to record the hold that is meant for
 /// it. A DisaggregatedSet scales both revisions at almost the same time.
 const DRAIN_WAIT: SignedDuration = SignedDuration::from_secs(60);
@@ -346,7 +344,7 @@ pub(crate) fn has_surge(lws: &Lws) -> bool {
     !IntOrPercent::parse(&lws.spec.max_surge()).is_some_and(IntOrPercent::is_zero)
 }
 
-/// Returns the LeaderWorkerSets of the other revisions of the same DisaggregatedSet, slice and role.
+/// Returns the sets of the other revisions of the same DisaggregatedSet, slice and role.
 pub(crate) fn other_revisions<'a>(
     lws: &'a Lws,
     cache: &'a Cache,

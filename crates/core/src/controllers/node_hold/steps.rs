@@ -3,7 +3,7 @@
 use lws_api::names::label;
 use serde_json::{Value, json};
 
-use super::HeldRank;
+use super::observed::HeldRank;
 use crate::model::{Kind, Lws, Pod, Target};
 use crate::plan::{Intent, OnError, Precondition, Propagation, Reason, Step};
 

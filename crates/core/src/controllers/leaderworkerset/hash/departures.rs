@@ -1,8 +1,8 @@
 //! Predicts which groups a Deployment removes next, so that their nodes can be held first.
 //!
-//! A Deployment takes its next step by itself, as soon as a new leader is available, and a ReplicaSet
-//! chooses the leader. Under `holdNodesSeconds`, the controller therefore delays that step through
-//! `minReadySeconds`, and settles the choice with a pod deletion cost.
+//! A Deployment takes its next step by itself, as soon as a new leader is available, and a
+//! ReplicaSet chooses the leader. Under `holdNodesSeconds`, the controller therefore delays that
+//! step through `minReadySeconds`, and settles the choice with a pod deletion cost.
 
 use jiff::{SignedDuration, Timestamp};
 use lws_api::names::{annotation, label};

@@ -22,8 +22,8 @@ pub struct HoldSnapshot {
     pub(crate) workers: BTreeMap<Uid, Vec<Arc<Pod>>>,
     /// The creation time of each ReplicaSet.
     pub(crate) replica_sets: BTreeMap<Uid, Option<Timestamp>>,
-    /// Whether a pod of the LWS, or of its slice of a DisaggregatedSet, is unschedulable. It is only
-    /// observed while there is a hold.
+    /// Whether a pod of the LWS, or of its slice of a DisaggregatedSet, is unschedulable. It is
+    /// only observed while there is a hold.
     pub(crate) has_unschedulable_pod: bool,
     /// The time since which a ResourceQuota has rejected pods of the same sets.
     pub(crate) over_quota_since: Option<Timestamp>,
