@@ -342,9 +342,9 @@ impl<'a> GroupView<'a> {
     }
 
     /// Returns whether the remaining `members` of a group would be gone without the finalizers of
-    /// other programs. See [`Pod::is_held`].
-    pub fn is_only_held(members: &[&Pod]) -> bool {
-        members.iter().any(|pod| pod.is_held())
+    /// other programs. See [`Pod::is_lingering`].
+    pub fn is_only_lingering(members: &[&Pod]) -> bool {
+        members.iter().any(|pod| pod.is_lingering())
             && members
                 .iter()
                 .all(|pod| pod.has_stopped() && !pod.is_exhausted())

@@ -236,12 +236,12 @@ impl Pod {
         self.meta.is_terminating() && (self.awaits_only_finalizers || self.is_terminal())
     }
 
-    /// Returns whether the pod [has stopped](Self::has_stopped) and is kept by a finalizer of
-    /// another program than this controller or the garbage collector.
+    /// Returns whether the pod is *lingering*: it [has stopped](Self::has_stopped) and is kept by a
+    /// finalizer of another program than this controller or the garbage collector.
     ///
     /// Nothing should wait for the removal of such a pod, because that program may be waiting too.
     /// A batch scheduler, for example, keeps each pod of a job until all of them have ended.
-    pub fn is_held(&self) -> bool {
+    pub fn is_lingering(&self) -> bool {
         let known = [EXHAUSTED_FINALIZER, "foregroundDeletion", "orphan"];
         let mut finalizers = self.meta.finalizers.iter();
         self.has_stopped() && finalizers.any(|name| !known.contains(&name))

@@ -76,9 +76,9 @@ pub enum Reason {
     /// The leader's containers have stopped, and only a finalizer of another program keeps it.
     LeaderStopped,
     /// A finalizer of another program keeps a deleted object, whose pods must stop all the same.
-    OwnerHeld,
+    OwnerLingering,
     /// A stopped leader waits only for a StatefulSet that a finalizer of another program keeps.
-    WorkerStsHeld,
+    WorkerStsLingering,
     /// The finalizer that kept the pods after `maxGroupRestarts` was exceeded is removed.
     GroupReleased,
     /// The restart counts of deleted groups or revisions are removed.

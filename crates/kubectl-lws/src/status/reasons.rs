@@ -224,7 +224,7 @@ fn has_missing_leaders(snapshot: &Snapshot) -> bool {
 /// Explains why a group is stopped or is missing pods.
 pub fn group(snapshot: &Snapshot, index: &str, pods: &[&Pod], size: usize) -> Vec<String> {
     let mut reasons = Vec::new();
-    reasons.extend(held_worker_sts(snapshot, index));
+    reasons.extend(lingering_worker_sts(snapshot, index));
     let Some(leader) = pods.iter().find(|pod| is_leader(pod)) else {
         reasons.push("no leader pod".to_owned());
         return reasons;
@@ -247,7 +247,7 @@ pub fn group(snapshot: &Snapshot, index: &str, pods: &[&Pod], size: usize) -> Ve
 }
 
 /// Names the finalizers that keep the deleted worker StatefulSet of a group.
-fn held_worker_sts(snapshot: &Snapshot, index: &str) -> Option<String> {
+fn lingering_worker_sts(snapshot: &Snapshot, index: &str) -> Option<String> {
     let name = snapshot.lws.name_any();
     snapshot
         .stateful_sets

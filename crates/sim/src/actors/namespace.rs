@@ -49,8 +49,8 @@ mod tests {
         let mut store = Store::new(Timestamp::UNIX_EPOCH);
         let namespace = Key::new(Kind::Namespace, "", "default");
         let service = |name| Key::new(Kind::Service, "default", name);
-        let held = json!({"metadata": {"finalizers": [FINALIZER]}});
-        store.create("user", namespace.clone(), held).unwrap();
+        let lingering = json!({"metadata": {"finalizers": [FINALIZER]}});
+        store.create("user", namespace.clone(), lingering).unwrap();
         store.create("user", service("a"), json!({})).unwrap();
         assert!(next(&store).is_empty(), "the namespace is active");
         let deletion = Deletion::default();

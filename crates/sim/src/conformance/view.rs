@@ -243,9 +243,12 @@ mod tests {
             terminating["StatefulSet s"].pointer("/status/currentRevision"),
             None
         );
-        let held = view("example.com/hold");
-        assert_eq!(held.len(), 2);
-        assert_eq!(held["StatefulSet s"]["status"]["currentRevision"], "s@1");
+        let lingering = view("example.com/hold");
+        assert_eq!(lingering.len(), 2);
+        assert_eq!(
+            lingering["StatefulSet s"]["status"]["currentRevision"],
+            "s@1"
+        );
     }
 
     #[test]

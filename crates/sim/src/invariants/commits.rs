@@ -399,7 +399,9 @@ fn check_pod(
         Some(Reason::GroupDisplaced) if has_unready_member(store, history, pod) => Ok(()),
         Some(Reason::GroupScaledDown) if is_above_replicas(store, pod) => Ok(()),
         Some(Reason::GroupSplit) => Ok(()),
-        Some(Reason::WorkerStsHeld) if commit.before.as_deref().is_some_and(is_terminating) => {
+        Some(Reason::WorkerStsLingering)
+            if commit.before.as_deref().is_some_and(is_terminating) =>
+        {
             Ok(())
         }
         // `capacity::check_commit` has verified the reason.

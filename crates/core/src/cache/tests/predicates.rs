@@ -91,8 +91,12 @@ fn worker_sts_status_triggers_only_when_readiness_changes() {
     assert!(is_triggered(with_available(1).version(4)), "unready again");
     let terminating_sts = with_available(1).version(5).terminating();
     assert!(is_triggered(terminating_sts.clone()), "terminating");
-    let held = terminating_sts.metadata(serde_json::json!({"finalizers": ["example.com/hold"]}));
-    assert!(is_triggered(held.version(6)), "kept by another program");
+    let lingering =
+        terminating_sts.metadata(serde_json::json!({"finalizers": ["example.com/hold"]}));
+    assert!(
+        is_triggered(lingering.version(6)),
+        "kept by another program"
+    );
 }
 
 #[test]

@@ -7,14 +7,15 @@ use lws_api::names::label;
 use super::context::{GroupContext, Timers};
 use super::exhausted::Exhausted;
 use super::failure::{FailureKind, PodFailure, RecordedFailure, status_entry};
-use super::held::StalledDeletion;
+use super::lingering::StalledDeletion;
 use super::readiness_gate::GateUpdate;
 use super::recreate::Recreation;
 use super::respond::Response;
 use super::snapshot::GroupSnapshot;
 use super::verdict::{Assessment, GroupVerdict, assess};
 use super::{
-    blame, exhausted, held, holds, node_loss, readiness_gate, recreate, rejection, respond, steps,
+    blame, exhausted, holds, lingering, node_loss, readiness_gate, recreate, rejection, respond,
+    steps,
 };
 use crate::cache::Cache;
 use crate::controllers::node_hold::NewHold;
@@ -69,7 +70,7 @@ pub fn plan(snapshot: &GroupSnapshot, now: Timestamp) -> GroupPlan {
     let rejected_leader = rejection::handled_leader(snapshot, is_kept, &mut timers);
     handled_tombstones.extend(rejected_leader);
     let stuck_pods = node_loss::stuck_pods(snapshot, &mut timers);
-    let stalled = held::stalled_deletions(snapshot, &mut timers);
+    let stalled = lingering::stalled_deletions(snapshot, &mut timers);
     let releases = holds::releases(snapshot, &mut timers);
     let failure = recent_failure(snapshot, &verdict, now);
     let creates_workers_for = match &verdict {

@@ -6,7 +6,7 @@ mod failure_scenarios;
 mod failures;
 mod fixture;
 mod hash;
-mod held;
+mod lingering;
 mod malformed_objects;
 mod membership;
 mod node_loss;

@@ -175,10 +175,10 @@ pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> As
 ///
 /// An [`Exhausted`] group has its leader deleted too, but is replaced only once it is released. The
 /// remaining deletions of pods clean up: [`node_loss::remove`] finishes those that are stuck on a
-/// lost node, [`held`](super::held) those that a finalizer stalls, and the LeaderWorkerSet
-/// controller deletes ownerless workers that no leader can adopt, and scaled-down leaders whose
-/// StatefulSet is stuck (`leaderworkerset::create_retry`). Both controllers delete the placeholders
-/// of a [hold](crate::controllers::node_hold).
+/// lost node, [`lingering`](super::lingering) those that a finalizer stalls, and the
+/// LeaderWorkerSet controller deletes ownerless workers that no leader can adopt, and scaled-down
+/// leaders whose StatefulSet is stuck (`leaderworkerset::create_retry`). Both controllers delete
+/// the placeholders of a [hold](crate::controllers::node_hold).
 fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'a> {
     // 1. A Hash leader has exited for good. Only one that its kubelet rejected has a backoff.
     if group.leader.is_terminal() && group.lws.spec.group_identity() == GroupIdentity::Hash {
@@ -291,7 +291,7 @@ fn workers_to_stop<'a>(
     if is_parallel {
         return Some((sts, Reason::ParallelTermination));
     }
-    if leader.is_held() {
+    if leader.is_lingering() {
         return Some((sts, Reason::LeaderStopped));
     }
     None

@@ -54,7 +54,7 @@ pub(super) fn reconcile(context: &LwsContext<'_>, builder: &mut LwsPlanBuilder<'
 /// program keeps the child, whose last groups would otherwise run on beside their replacements.
 ///
 /// This is the deletion that the garbage collector would make, so leaders still stop first.
-pub(super) fn stop_held_child(snapshot: &LwsSnapshot) -> Option<Step> {
+pub(super) fn stop_lingering_child(snapshot: &LwsSnapshot) -> Option<Step> {
     let lws = &*snapshot.lws;
     let is_child = lws
         .meta
@@ -76,7 +76,7 @@ pub(super) fn stop_held_child(snapshot: &LwsSnapshot) -> Option<Step> {
     }
     // The cached workload may still show an owner that has orphaned it.
     let intent = Intent::delete_unchanged(workload_kind(lws), workload);
-    Some(Step::new(Reason::OwnerHeld, intent))
+    Some(Step::new(Reason::OwnerLingering, intent))
 }
 
 /// Removes what the upstream controller (kubernetes-sigs/lws) copied from the LWS: the claim

@@ -40,7 +40,7 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
     // Whether the pods are deleted or orphaned is up to the garbage collector, unless a finalizer
     // stalls it. Once the leaders are deleted, the group controller applies `podTerminationPolicy`.
     if lws.meta.is_terminating() {
-        if let Some(step) = ownership::stop_held_child(snapshot) {
+        if let Some(step) = ownership::stop_lingering_child(snapshot) {
             builder.push(step);
         }
         return LwsPlan::without_status(builder.finish());

@@ -101,7 +101,7 @@ impl Neighbor {
         let termination = SignedDuration::from_secs(2 * i64::from(pod.grace_period_seconds));
         created.duration_since(since).abs() > TOGETHER
             || now.duration_since(created) > termination.saturating_add(STUCK_AFTER)
-            || pod.is_held()
+            || pod.is_lingering()
     }
 }
 

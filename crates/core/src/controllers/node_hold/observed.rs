@@ -288,7 +288,7 @@ impl ObservedHold {
             .collect();
         self.usable_ranks().any(|rank| rank.predecessor.is_some())
             && !pods.iter().copied().any(is_stuck)
-            && !GroupView::is_only_held(&pods)
+            && !GroupView::is_only_lingering(&pods)
     }
 
     /// Returns whether a placeholder on one of the nodes, of this or another hold, is about to be

@@ -149,13 +149,13 @@ fn terminating_groups(pods: &[Arc<Pod>]) -> usize {
     let index = |pod: &Arc<Pod>| pod.meta.label(label::GROUP_INDEX).to_owned();
     let all: BTreeSet<String> = pods.iter().map(index).collect();
     let live: BTreeSet<String> = pods.iter().filter(|pod| is_live(pod)).map(index).collect();
-    let is_only_held = |group: &String| {
+    let is_only_lingering = |group: &String| {
         let members = || pods.iter().filter(|pod| index(pod) == *group);
-        members().any(|pod| pod.is_held())
+        members().any(|pod| pod.is_lingering())
             && members().all(|pod| pod.has_stopped() && !pod.is_exhausted())
     };
     all.difference(&live)
-        .filter(|group| !is_only_held(group))
+        .filter(|group| !is_only_lingering(group))
         .count()
 }
 

@@ -103,14 +103,14 @@ fn check_leader_stops_first(
             .find(|(_, owner)| reference["uid"] == uid(owner))
     };
     // The containers of such a leader have exited, and only another program keeps the object.
-    let is_held = |leader: &Value| {
+    let is_lingering = |leader: &Value| {
         leader["metadata"]["deletionGracePeriodSeconds"] == 0
             && finalizers(leader)
                 .iter()
                 .any(|name| *name != "foregroundDeletion")
     };
     match owner(pod, Kind::StatefulSet).and_then(|(_, workers)| owner(workers, Kind::Pod)) {
-        Some((_, leader)) if is_held(leader) => Ok(()),
+        Some((_, leader)) if is_lingering(leader) => Ok(()),
         Some((_, leader)) if history.displaced.contains(uid(leader)) => Ok(()),
         Some((leader, _)) => {
             Invariant::LeaderStopsFirst.fail(format!("{} stops while {leader} exists", commit.key))

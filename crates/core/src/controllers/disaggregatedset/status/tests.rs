@@ -240,11 +240,11 @@ fn sub_roles_assigned_condition_is_removed_with_the_sub_roles() {
 #[test]
 fn deleted_child_that_only_another_program_keeps_is_not_counted() {
     let spec = json!({"roles": [role("a", json!({"scaling": {"mode": "External"}}))]});
-    let mut held = ready("old", "a", 1);
-    let meta = &mut std::sync::Arc::make_mut(&mut held.lws).meta;
+    let mut lingering = ready("old", "a", 1);
+    let meta = &mut std::sync::Arc::make_mut(&mut lingering.lws).meta;
     meta.deletion_timestamp = Some(NOW);
     meta.finalizers = ["example.com/hold"].into_iter().collect();
-    let children = vec![held, ready("new", "a", 2)];
+    let children = vec![lingering, ready("new", "a", 2)];
     let observed = snapshot(ds_with("pd", spec, json!({})), children);
     let leaf = LeafKey::new("a", None);
     let status = scaler_status(&observed, &leaf, &scaler("pd", "a", "", 2), NOW);

@@ -219,8 +219,8 @@ fn workers_are_not_stopped_early_while_their_deletion_would_delete_claims() {
     for policy in ["Sequential", "Parallel"] {
         let mut fixture = group(policy);
         fixture.terminate(Kind::Pod, "x-0");
-        let held = json!({"finalizers": ["example.com/job"], "deletionGracePeriodSeconds": 0});
-        fixture.edit_pod("x-0", json!({"metadata": held}));
+        let lingering = json!({"finalizers": ["example.com/job"], "deletionGracePeriodSeconds": 0});
+        fixture.edit_pod("x-0", json!({"metadata": lingering}));
         fixture.endanger_claims();
         let result = fixture.reconcile("x-0");
         assert!(result.writes().is_empty(), "{policy}");

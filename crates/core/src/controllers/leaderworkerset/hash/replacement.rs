@@ -219,8 +219,7 @@ enum GroupId<'a> {
 }
 
 /// Counts the groups that still have a pod but no live leader, except for those that have stopped
-/// and are only [held](Pod::is_held) by another program. [`held_successors`] counts the `yielded`
-/// ones.
+/// and are only [lingering](Pod::is_lingering). [`held_successors`] counts the `yielded` ones.
 fn terminating_groups<'a>(pods: &'a [Arc<Pod>], yielded: &[&'a str]) -> usize {
     let by_name: BTreeMap<&str, &str> = leaders(pods)
         .map(|leader| (&*leader.key().name, leader.meta.label(label::GROUP_INDEX)))
@@ -248,7 +247,7 @@ fn terminating_groups<'a>(pods: &'a [Arc<Pod>], yielded: &[&'a str]) -> usize {
     }
     present
         .iter()
-        .filter(|(id, members)| !live.contains(*id) && !GroupView::is_only_held(members))
+        .filter(|(id, members)| !live.contains(*id) && !GroupView::is_only_lingering(members))
         .count()
 }
 

@@ -72,7 +72,7 @@ fn neighbor(rank: u32) -> Builder<Pod> {
 }
 
 /// Leaves a deleted pod to the finalizer of another program.
-fn held(pod: Builder<Pod>) -> Builder<Pod> {
+fn lingering(pod: Builder<Pod>) -> Builder<Pod> {
     pod.terminating()
         .metadata(json!({"deletionGracePeriodSeconds": 0, "finalizers": ["example.com/job"]}))
 }
@@ -196,7 +196,7 @@ fn hold_ends_once_the_scheduler_rejects_a_nomination() {
 
 #[test]
 fn lingering_predecessor_delays_nobody_and_its_node_stays_reserved() {
-    let old = || held(pod("old").uid(ID).on_node("a"));
+    let old = || lingering(pod("old").uid(ID).on_node("a"));
     let mut cache = cluster(claimed(), [old(), successor().gated()]);
     assert!(!is_delayed(&cache, &successor().gated().build(), 0));
     cache.put(unschedulable(successor()));
@@ -301,7 +301,7 @@ fn leader_waits_only_for_its_claim_and_its_nodes() {
         ("handed over", claimed(), vec![], 0, false),
         ("old worker", claimed(), vec![old_worker()], 30, true),
         ("stuck old worker", claimed(), vec![old_worker()], 31, false),
-        ("held old worker", claimed(), vec![held(old_worker())], 0, false),
+        ("lingering old worker", claimed(), vec![lingering(old_worker())], 0, false),
         ("exited old worker", claimed(), vec![old_worker().phase("Succeeded")], 0, false),
         ("Immediate", immediate, vec![old_worker()], 0, false),
         ("policy removed", claimed().spec(json!({"capacityPolicy": null})), vec![old_worker()], 0, false),
@@ -340,7 +340,7 @@ fn neighbor_loses_a_shared_node_unless_it_leaves_at_about_the_same_time() {
         ("together", x(), 10, 100, vec![]),
         ("later", x(), 11, 20, vec!["delete other"]),
         ("overdue", x(), 10, 101, vec!["delete other"]),
-        ("held", held(x()), 0, 0, vec!["delete other"]),
+        ("lingering", lingering(x()), 0, 0, vec!["delete other"]),
     ] {
         let leader = nominated(successor().gated(), "a");
         let mut cache = cluster(claimed(), [leader, neighbor(1).created_at(at(created)), occupant]);

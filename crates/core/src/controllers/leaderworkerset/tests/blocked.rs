@@ -161,7 +161,7 @@ fn deleted_child_stops_its_groups_while_only_another_program_keeps_it() {
     let other = "example.com/other";
     for (identity, kind) in [("Ordinal", "StatefulSet"), ("Hash", "Deployment")] {
         let result = reconcile(&deleted_child(identity, &[other]));
-        assert_eq!(result.writes(), [format!("delete {kind} owner_held")]);
+        assert_eq!(result.writes(), [format!("delete {kind} owner_lingering")]);
         assert!(deletes_only_if_unchanged(&result.plan.plan.steps[0]));
         for finalizer in ["orphan", "foregroundDeletion"] {
             let result = reconcile(&deleted_child(identity, &[other, finalizer]));
@@ -172,16 +172,16 @@ fn deleted_child_stops_its_groups_while_only_another_program_keeps_it() {
 
 #[test]
 fn deleted_child_keeps_a_workload_that_is_orphaned_or_terminating_or_owns_a_claim() {
-    let held = || deleted_child("Ordinal", &["example.com/other"]);
+    let lingering = || deleted_child("Ordinal", &["example.com/other"]);
     for sts in [
         leader_sts("demo").orphaned(),
         leader_sts("demo").terminating(),
     ] {
-        let mut snapshot = held();
+        let mut snapshot = lingering();
         snapshot.leader_sts = Some(Arc::new(sts.build()));
         assert!(reconcile(&snapshot).writes().is_empty());
     }
-    let mut snapshot = held();
+    let mut snapshot = lingering();
     let claim = leader_claim("demo").controlled_by("StatefulSet", "demo", "leaders");
     snapshot.claims = vec![Arc::new(claim.build())];
     assert!(reconcile(&snapshot).writes().is_empty());

@@ -35,7 +35,7 @@ pub(super) fn stalled_deletions<'a>(
 ) -> Vec<StalledDeletion<'a>> {
     let mut stalled = Vec::new();
     for sts in &snapshot.controllers {
-        if !is_held_worker_sts(sts) || !has_abandoned_workers(snapshot, sts) {
+        if !is_lingering_worker_sts(sts) || !has_abandoned_workers(snapshot, sts) {
             continue;
         }
         if snapshot.terminating_with_claims.contains(&sts.meta.uid) {
@@ -55,9 +55,9 @@ impl StalledDeletion<'_> {
     /// dependents by now.
     pub(super) fn step(&self) -> Step {
         let step = match self {
-            Self::Workers(sts) => steps::delete_stateful_set(sts, Reason::OwnerHeld),
+            Self::Workers(sts) => steps::delete_stateful_set(sts, Reason::OwnerLingering),
             Self::Leader(leader) => Step::new(
-                Reason::WorkerStsHeld,
+                Reason::WorkerStsLingering,
                 Intent::delete_unchanged(Kind::Pod, &leader.meta),
             ),
         };
@@ -65,7 +65,7 @@ impl StalledDeletion<'_> {
     }
 }
 
-fn is_held_worker_sts(sts: &StatefulSet) -> bool {
+fn is_lingering_worker_sts(sts: &StatefulSet) -> bool {
     let meta = &sts.meta;
     meta.stalls_collection()
         && meta.controller_of_kind(Kind::Pod).is_some()
@@ -92,7 +92,7 @@ fn waiting_leader(snapshot: &GroupSnapshot) -> Option<&Pod> {
     let leader = snapshot.leader.as_deref()?;
     let sts = snapshot.owned_worker_sts()?;
     // The foreground deletion of a LeaderWorkerSet is meant to wait for all of its objects.
-    if snapshot.owning_lws()?.meta.is_terminating() || !is_held_worker_sts(sts) {
+    if snapshot.owning_lws()?.meta.is_terminating() || !is_lingering_worker_sts(sts) {
         return None;
     }
     // The API server ignores a second deletion during the grace period.

@@ -12,14 +12,14 @@ use crate::testing::{controlled_by, deletes_only_if_unchanged};
 const OTHER: &str = "example.com/hold";
 
 /// A group whose worker StatefulSet is terminating, with the finalizer [`OTHER`].
-struct HeldGroup {
+struct LingeringGroup {
     fixture: Fixture,
     leader: &'static str,
     sts: &'static str,
 }
 
 /// Returns an Ordinal and a Hash group.
-fn held_groups() -> [HeldGroup; 2] {
+fn lingering_groups() -> [LingeringGroup; 2] {
     let groups = [
         (running_group(), "x-0", "x-0"),
         (hash::serving(json!({})), LEADER, HOST),
@@ -33,7 +33,7 @@ fn held_groups() -> [HeldGroup; 2] {
         });
         fixture.edit(Kind::StatefulSet, sts, patch);
         fixture.terminate(Kind::StatefulSet, sts);
-        HeldGroup {
+        LingeringGroup {
             fixture,
             leader,
             sts,
@@ -41,7 +41,7 @@ fn held_groups() -> [HeldGroup; 2] {
     })
 }
 
-impl HeldGroup {
+impl LingeringGroup {
     fn workers(&self) -> [String; 2] {
         [1, 2].map(|ordinal| format!("{}-{ordinal}", self.sts))
     }
@@ -79,7 +79,10 @@ impl HeldGroup {
         let mut deletions = Vec::new();
         for step in result.steps() {
             if let Intent::Delete { propagation, .. } = &step.intent
-                && matches!(step.reason, Reason::OwnerHeld | Reason::WorkerStsHeld)
+                && matches!(
+                    step.reason,
+                    Reason::OwnerLingering | Reason::WorkerStsLingering
+                )
             {
                 assert!(deletes_only_if_unchanged(step));
                 deletions.push((step.intent.target().kind, *propagation));
@@ -93,7 +96,7 @@ const STOP_WORKERS: [(Kind, Propagation); 1] = [(Kind::StatefulSet, Propagation:
 
 #[test]
 fn workers_stop_once_their_leader_has_stopped() {
-    for mut group in held_groups() {
+    for mut group in lingering_groups() {
         assert!(group.deletions().is_empty(), "the leader runs");
         group.fixture.terminate(Kind::Pod, group.leader);
         assert!(group.deletions().is_empty(), "the leader is terminating");
@@ -108,7 +111,7 @@ fn workers_stop_once_their_leader_has_stopped() {
 
 #[test]
 fn workers_of_a_previous_leader_stop() {
-    let [mut group, _] = held_groups();
+    let [mut group, _] = lingering_groups();
     group.remove_leader();
     group.fixture.add_leader(0);
     assert_eq!(group.deletions(), STOP_WORKERS);
@@ -125,7 +128,7 @@ fn only_a_worker_sts_that_nothing_but_another_program_keeps_is_deleted_again() {
         controlled_by("Other", "other", "other"),
         json!({"labels": {label::GROUP_KEY: "other"}}),
     ] {
-        for mut group in held_groups() {
+        for mut group in lingering_groups() {
             group.remove_leader();
             group.edit_sts(json!({"metadata": metadata}));
             assert!(group.deletions().is_empty(), "{metadata}");
@@ -135,7 +138,7 @@ fn only_a_worker_sts_that_nothing_but_another_program_keeps_is_deleted_again() {
 
 #[test]
 fn worker_sts_is_not_deleted_again_for_terminating_or_orphaned_pods() {
-    for mut group in held_groups() {
+    for mut group in lingering_groups() {
         group.remove_leader();
         let [first, second] = group.workers();
         group.fixture.terminate(Kind::Pod, &first);
@@ -147,7 +150,7 @@ fn worker_sts_is_not_deleted_again_for_terminating_or_orphaned_pods() {
 
 #[test]
 fn worker_sts_is_not_deleted_again_while_that_would_delete_claims() {
-    let [mut group, _] = held_groups();
+    let [mut group, _] = lingering_groups();
     group.remove_leader();
     group.fixture.endanger_claims();
     let result = group.fixture.reconcile(group.leader);
@@ -157,7 +160,7 @@ fn worker_sts_is_not_deleted_again_while_that_would_delete_claims() {
 
 #[test]
 fn stopped_hash_leader_does_not_wait_for_a_worker_sts_without_pods() {
-    let [mut ordinal, mut hash] = held_groups();
+    let [mut ordinal, mut hash] = lingering_groups();
     for group in [&mut ordinal, &mut hash] {
         group.stop_leader();
         for worker in group.workers() {
@@ -172,7 +175,7 @@ fn stopped_hash_leader_does_not_wait_for_a_worker_sts_without_pods() {
 
 #[test]
 fn hash_leader_is_not_deleted_again_while_it_has_another_reason_to_remain() {
-    let changes: [fn(&mut HeldGroup); 5] = [
+    let changes: [fn(&mut LingeringGroup); 5] = [
         |group| group.edit_leader(json!({"deletionGracePeriodSeconds": 30})),
         |group| group.edit_leader(json!({"finalizers": ["orphan"]})),
         |group| {
@@ -183,7 +186,7 @@ fn hash_leader_is_not_deleted_again_while_it_has_another_reason_to_remain() {
         |group| group.fixture.terminate(Kind::LeaderWorkerSet, "x"),
     ];
     for (index, change) in changes.into_iter().enumerate() {
-        let [_, mut group] = held_groups();
+        let [_, mut group] = lingering_groups();
         group.stop_leader();
         group.remove_workers();
         change(&mut group);
