@@ -9109,6 +9109,15 @@ spec:
               observedGeneration: 0
             description: Observed state of the DisaggregatedSet.
             properties:
+              avoidedNodes:
+                description: >-
+                  Nodes that the new pods of all roles avoid because of capacityPolicy.avoidNodes
+                  (extension).
+                items:
+                  type: string
+                maxItems: 100
+                type: array
+                x-kubernetes-list-type: atomic
               conditions:
                 description: >-
                   Conditions of type Available, Progressing, SubRolesAssigned,
@@ -9180,6 +9189,28 @@ spec:
                   revision:
                     description: Revision of the template.
                     type: string
+                type: object
+              nodeFailures:
+                additionalProperties:
+                  description: A failure that counts against the node on which it began.
+                  properties:
+                    node:
+                      description: Name of the node.
+                      type: string
+                    pod:
+                      description: Name of the pod that crashed or was rejected.
+                      type: string
+                    reason:
+                      description: Reason that the kubelet reported, such as Error or UnexpectedAdmissionError.
+                      type: string
+                    time:
+                      description: Time from which avoidNodes.forSeconds is measured.
+                      format: date-time
+                      type: string
+                  type: object
+                description: >-
+                  Failures that count against a node, by the UID of the rejected pod or of the
+                  crashed group's leader (extension).
                 type: object
               observedGeneration:
                 default: 0

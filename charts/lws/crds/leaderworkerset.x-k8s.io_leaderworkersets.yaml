@@ -8915,6 +8915,15 @@ spec:
                 format: int32
                 maximum: 2147483647
                 type: integer
+              avoidedNodes:
+                description: >-
+                  Nodes that new pods avoid because of capacityPolicy.avoidNodes. For a role of a
+                  DisaggregatedSet, they are in the status of that object (extension).
+                items:
+                  type: string
+                maxItems: 100
+                type: array
+                x-kubernetes-list-type: atomic
               conditions:
                 description: >-
                   Conditions of type Available, Progressing, UpdateInProgress, Degraded,
@@ -8984,6 +8993,73 @@ spec:
               hpaPodSelector:
                 description: Label selector of the leader pods, for a HorizontalPodAutoscaler.
                 type: string
+              nodeFailures:
+                additionalProperties:
+                  description: A failure that counts against the node on which it began.
+                  properties:
+                    node:
+                      description: Name of the node.
+                      type: string
+                    pod:
+                      description: Name of the pod that crashed or was rejected.
+                      type: string
+                    reason:
+                      description: Reason that the kubelet reported, such as Error or UnexpectedAdmissionError.
+                      type: string
+                    time:
+                      description: Time from which avoidNodes.forSeconds is measured.
+                      format: date-time
+                      type: string
+                  type: object
+                description: >-
+                  Failures that count against a node, by the UID of the rejected pod or of the
+                  crashed group's leader (extension).
+                type: object
+              nodeHolds:
+                additionalProperties:
+                  description: The nodes of a group that is being replaced.
+                  properties:
+                    group:
+                      description: Index of the replaced group, or its key with groupIdentity Hash.
+                      type: string
+                    nodes:
+                      description: Nodes by worker index. The first is that of the leader.
+                      items:
+                        description: The node of one pod of a replaced group.
+                        properties:
+                          name:
+                            description: Name of the node. Absent if the pod had none.
+                            type: string
+                          podUID:
+                            description: UID of the replaced pod. Absent if it was already deleted.
+                            type: string
+                        type: object
+                      type: array
+                      x-kubernetes-list-type: atomic
+                    since:
+                      description: Time from which holdNodesSeconds is measured.
+                      format: date-time
+                      type: string
+                    source:
+                      description: >-
+                        Name of the LeaderWorkerSet of the replaced group, if it is that of an old
+                        revision of a DisaggregatedSet.
+                      type: string
+                    successor:
+                      description: Leader pod of the group that gets the nodes, once it exists.
+                      properties:
+                        name:
+                          description: Name of the pod.
+                          type: string
+                        uid:
+                          description: UID of the pod.
+                          type: string
+                      type: object
+                  type: object
+                description: >-
+                  Nodes that capacityPolicy.holdNodesSeconds reserves, by the UID of the replaced
+                  leader pod (extension).
+                type: object
               observedGeneration:
                 default: 0
                 description: Most recent generation observed by the controller.
@@ -9068,6 +9144,71 @@ spec:
                 format: int32
                 maximum: 2147483647
                 type: integer
+              workingRevisions:
+                description: >-
+                  Revisions that have or recently had an available group, if
+                  capacityPolicy.avoidNodes is set. Only their failures count against a node (extension).
+                items:
+                  type: string
+                maxItems: 10
+                type: array
+                x-kubernetes-list-type: atomic
+              yields:
+                description: >-
+                  Groups that gave up their nodes because of
+                  capacityPolicy.schedulingDeadlineSeconds (extension).
+                properties:
+                  avoidedDomains:
+                    description: >-
+                      Topology domains that were too small for a group with exclusive placement. Its
+                      replacement prefers the others.
+                    items:
+                      type: string
+                    maxItems: 32
+                    type: array
+                    x-kubernetes-list-type: atomic
+                  groups:
+                    description: >-
+                      Groups that yield in the current round. Their replacements are not scheduled
+                      until no further group in the namespace can yield, which ends the round.
+                    items:
+                      description: A group that gives up its nodes.
+                      properties:
+                        competitor:
+                          description: >-
+                            Leader pod of a group that can use the nodes. Absent if the group leaves a
+                            topology domain that is too small.
+                          type: string
+                        group:
+                          description: Index of the group, or its key with groupIdentity Hash.
+                          type: string
+                        leaderUID:
+                          description: UID of its leader pod.
+                          type: string
+                        time:
+                          description: Time of the decision.
+                          format: date-time
+                          type: string
+                        vacatedTime:
+                          description: Time at which its pods had left their nodes.
+                          format: date-time
+                          type: string
+                      type: object
+                    maxItems: 100
+                    type: array
+                    x-kubernetes-list-type: atomic
+                  releaseTime:
+                    description: Time at which the last round ended.
+                    format: date-time
+                    type: string
+                  unsuccessfulRounds:
+                    description: >-
+                      Number of consecutive rounds during which no group was completed. Each doubles
+                      the time from releaseTime to the next yield.
+                    format: int32
+                    maximum: 2147483647
+                    type: integer
+                type: object
             type: object
         type: object
         x-kubernetes-validations:
