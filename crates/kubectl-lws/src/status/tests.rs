@@ -169,7 +169,7 @@ fn explains_why_a_pod_is_not_ready() {
         ),
         (
             gate(REPLACEMENT_GATE),
-            "gated: waiting for the replaced group to terminate",
+            "gated: waiting to take over the node that is held for it",
         ),
         (
             gate("kueue.x-k8s.io/admission"),
@@ -529,6 +529,10 @@ fn explains_that_a_pod_group_was_rejected() {
     let gates = json!({"spec": {"schedulingGates": [{"name": REPLACEMENT_GATE}]}});
     snapshot.pods = vec![leader(merged(unready(), gates))];
     snapshot.stateful_sets.truncate(1);
+    assert_reason(
+        &snapshot,
+        "gated: waiting for the replaced group to terminate",
+    );
     snapshot.events = vec![from_json(json!({
         "metadata": {}, "involvedObject": {"uid": "llm-uid"}, "type": "Warning",
         "reason": "PodGroupCreateFailed", "message": "unable to find queue",

@@ -400,14 +400,14 @@ fn patched_replicas(step: &Step) -> Option<i64> {
 /// Returns the body of a step that writes the status of the DisaggregatedSet.
 fn status_patch(step: &Step) -> Option<&Value> {
     match &step.intent {
-        // An empty patch only checks the resourceVersion.
+        // An empty patch only checks the resourceVersion, and node failures have their own patch.
         Intent::Patch {
             subresource: Subresource::Status,
             target,
             body,
             ..
         } if target.kind == Kind::DisaggregatedSet
-            && step.reason != Reason::OwnerCheck
+            && !matches!(step.reason, Reason::OwnerCheck | Reason::NodeFailuresDiffer)
             && body.get("status").is_some() =>
         {
             Some(body)
