@@ -251,12 +251,20 @@ impl Manager {
 
         let config::Webhook { host, port, .. } = &configuration.webhook;
         let webhook_config = if has_webhooks {
+            // Only the replica that receives an eviction knows of it, so no fence applies.
+            let recorder = EventRecorder::new(metrics.clone());
+            let sink = EventSink::new(clients.requests.clone());
+            let post_events = recorder
+                .clone()
+                .run(sink, Fence::open(), close_events.clone());
+            spawn_on(controllers, &fatal_errors, post_events.map(Ok));
             Some(Webhooks {
                 // The range was checked when the configuration was loaded.
                 listen: (host.clone(), u16::try_from(*port).unwrap_or_default()),
                 tls,
                 source: cert_source(configuration),
                 runtime: runtime.clone(),
+                recorder,
                 capabilities: discovery.capabilities(),
             })
         } else {

@@ -14,6 +14,7 @@ use lws_webhook::{Admission, Evictions, PodPolicy, Probe, Server, ServerError, T
 use tokio::sync::watch;
 
 use crate::config::Configuration;
+use crate::events::EventRecorder;
 use crate::health::Health;
 use crate::metrics::Metrics;
 use crate::runtime::SharedRuntime;
@@ -75,6 +76,8 @@ pub struct Webhooks {
     /// The cache that the pod and eviction webhooks read. Replicas without the Lease maintain it
     /// too.
     pub runtime: Arc<SharedRuntime>,
+    /// The recorder for refused evictions, which must not wait for the Lease.
+    pub recorder: EventRecorder,
 }
 
 impl Webhooks {
@@ -116,10 +119,25 @@ impl Webhooks {
                 }
             })
         });
-        let evictions = Evictions::new(client.clone(), metrics.admission.clone(), move |request| {
-            self.runtime
-                .read(|runtime| eviction::decide(request, runtime.cache(), jiff::Timestamp::now()))
-        });
+        let runtime = self.runtime.clone();
+        let evictions = Evictions::new(
+            client.clone(),
+            metrics.admission.clone(),
+            move |request| {
+                let now = jiff::Timestamp::now();
+                runtime.read(|runtime| eviction::decide(request, runtime.cache(), now))
+            },
+            move |pod| {
+                let refusal = self
+                    .runtime
+                    .read(|runtime| eviction::refusal(pod, runtime.cache()));
+                let Some(event) = refusal else {
+                    return false;
+                };
+                self.recorder.send(event);
+                true
+            },
+        );
         let router = admission.into_router().merge(evictions.router());
         let server = Server::new(listener, router, Admission::MAX_CONNECTIONS)
             .with_tls(certificates.clone(), &self.tls)?;

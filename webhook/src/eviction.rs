@@ -19,19 +19,20 @@ use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
+use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use k8s_openapi::api::policy::v1::Eviction;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{DeleteOptions, ObjectMeta, Preconditions};
 use kube::api::PostParams;
 use kube::core::Status;
 use kube::{Api, Client};
-use lws_core::admission::eviction::{EvictionDecision, EvictionRequest, is_draining};
+use lws_core::admission::eviction::{EvictionDecision, EvictionRequest, is_draining, is_new};
 use lws_core::model::{Meta, ObjectKey, Uid};
 use parking_lot::Mutex;
 use serde::Deserialize;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
-use tracing::info;
+use tracing::{info, warn};
 
 use self::token::{PATH, Token};
 use crate::handlers::{encode, status_response};
@@ -79,6 +80,8 @@ enum Outcome {
     /// The group is already being evicted or replaced.
     Waiting,
     NotFound,
+    /// Only the object of the pod is left.
+    Stopped,
     Conflict,
     Error(String),
 }
@@ -99,6 +102,11 @@ impl From<Outcome> for Status {
                 "NotFound",
             )
             .with_code(404),
+            Outcome::Stopped => Self::failure(
+                "the pod has stopped; its object is kept until its exhausted group is recovered",
+                "NotFound",
+            )
+            .with_code(404),
             Outcome::Conflict => {
                 Self::failure("the pod does not match the preconditions", "Conflict").with_code(409)
             }
@@ -110,6 +118,7 @@ impl From<Outcome> for Status {
 pub struct Evictions {
     client: Client,
     decide: Box<dyn Fn(&EvictionRequest) -> EvictionDecision + Send + Sync>,
+    report_refusal: Box<dyn Fn(&ObjectKey) -> bool + Send + Sync>,
     metrics: Metrics,
     token: Token,
     bodies: Semaphore,
@@ -118,17 +127,22 @@ pub struct Evictions {
 }
 
 impl Evictions {
-    /// Creates the endpoint. `decide` reads the cache, and is called on a blocking thread.
+    /// Creates the endpoint. Both functions read the cache, and are called on a blocking thread.
+    ///
+    /// `report_refusal` receives each pod whose eviction is left to the API server. If a budget is
+    /// going to refuse it, the function emits an event and returns true.
     pub fn new(
         client: Client,
         metrics: Metrics,
         decide: impl Fn(&EvictionRequest) -> EvictionDecision + Send + Sync + 'static,
+        report_refusal: impl Fn(&ObjectKey) -> bool + Send + Sync + 'static,
     ) -> Arc<Self> {
         metrics.init_series(PATH);
         metrics.init_evictions(<Outcome as strum::VariantNames>::VARIANTS);
         Arc::new(Self {
             client,
             decide: Box::new(decide),
+            report_refusal: Box::new(report_refusal),
             metrics,
             token: Token::default(),
             bodies: Semaphore::new(MAX_BUFFERED_BODIES),
@@ -174,7 +188,13 @@ impl Evictions {
             is_node_draining: false,
         };
         let outcome = match self.decide(&request).await {
-            EvictionDecision::Allow => Outcome::Allowed,
+            EvictionDecision::Allow => {
+                // A forwarded eviction arrives here too, as that of the leader.
+                if !is_dry_run {
+                    self.record_if_refused(request.pod).await;
+                }
+                Outcome::Allowed
+            }
             decision => {
                 // The task outlives the response: an eviction that is cancelled after the API
                 // server has counted it in the PodDisruptionBudget would block the next one for 2
@@ -210,6 +230,16 @@ impl Evictions {
         }
     }
 
+    /// This precedes the response, because afterwards the eviction itself may close the budget.
+    async fn record_if_refused(self: &Arc<Self>, pod: ObjectKey) {
+        let (this, namespace) = (self.clone(), pod.namespace.clone());
+        match tokio::task::spawn_blocking(move || (this.report_refusal)(&pod)).await {
+            Ok(true) => self.metrics.record_refused_eviction(&namespace),
+            Ok(false) => {}
+            Err(_) => self.metrics.record_panic(),
+        }
+    }
+
     /// Sends the API requests that `decision` needs. `Err` is the outcome of one that did not
     /// succeed, and is reported to the client like any other.
     async fn execute(
@@ -237,14 +267,17 @@ impl Evictions {
             EvictionDecision::Wait => Outcome::Waiting,
             EvictionDecision::Conflict => Outcome::Conflict,
             EvictionDecision::Replaced { .. } => Outcome::NotFound,
-            EvictionDecision::Uncached => match self
-                .send(pod, pods.get_metadata_opt(&pod.name))
-                .await?
-            {
-                None => Outcome::NotFound,
-                Some(pod) if Meta::filtered(&pod.metadata).lws_key().is_some() => Outcome::Waiting,
-                Some(_) => Outcome::Allowed,
-            },
+            EvictionDecision::Stopped => Outcome::Stopped,
+            EvictionDecision::Uncached => {
+                let stored = self.send(pod, pods.get_metadata_opt(&pod.name)).await?;
+                match stored.map(|stored| Meta::filtered(&stored.metadata)) {
+                    None => Outcome::NotFound,
+                    Some(meta) if meta.lws_key().is_some() && is_new(&meta, Timestamp::now()) => {
+                        Outcome::Waiting
+                    }
+                    Some(_) => Outcome::Allowed,
+                }
+            }
             EvictionDecision::EvictLeader(leader, uid) => {
                 let (eviction, params) = (eviction(&leader, &uid, &options), PostParams::default());
                 let evict = pods.create_subresource("eviction", &leader.name, &params, &eviction);
@@ -285,6 +318,12 @@ impl Evictions {
                 kube::Error::Api(status) if matches!(status.code, 404 | 409) => Outcome::Waiting,
                 kube::Error::Api(status) if status.code == 429 => {
                     Outcome::Blocked(format!("pod {}: {}", pod.name, status.message))
+                }
+                // RBAC or an admission policy would deny each retry too. The budget still applies
+                // to the pod that the client asked for.
+                kube::Error::Api(status) if matches!(status.code, 400 | 403 | 422) => {
+                    warn!(%pod, error = %status.message, "request denied; leaving the eviction to the API server");
+                    Outcome::Allowed
                 }
                 error => Outcome::Error(format!("pod {}: {error}", pod.name)),
             })

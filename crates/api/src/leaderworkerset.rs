@@ -179,7 +179,8 @@ pub struct LeaderWorkerSetSpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failure_policy: Option<FailurePolicy>,
     /// Limits how many groups evictions, such as those of a node drain, can disrupt at once
-    /// (extension). The controller creates a PodDisruptionBudget for it.
+    /// (extension). The controller creates a PodDisruptionBudget for it. In a DisaggregatedSet, it
+    /// counts the role's groups in all slices.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disruption_policy: Option<DisruptionPolicy>,
     /// Placement of groups on a cluster that is full or has faulty nodes (extension). A change

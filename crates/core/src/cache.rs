@@ -587,6 +587,7 @@ impl Cache {
         self.index_ready_worker(delta, triggers);
         self.track_rejected_pod(delta, triggers);
         self.trigger_for_lost_pod(delta, triggers);
+        self.trigger_for_budget(delta, triggers);
         self.trigger_for_pod(delta, triggers, waiting);
     }
 

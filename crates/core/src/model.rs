@@ -39,7 +39,7 @@ pub use capabilities::{Capabilities, SchedulerProvider, ServedKinds};
 pub use compact::{CompactList, CompactMap};
 pub use deployment::{Deployment, DeploymentStatus, ReplicaSet};
 pub use disaggregatedset::{Ds, RoleScaler};
-pub use disruption_budget::{Pdb, PdbSelector};
+pub use disruption_budget::{MemberLabels, Pdb, PdbSelector};
 pub use field_error::{ErrorList, FieldError, FieldErrorType};
 pub use gang::{
     Disruption, GangClaim, PodGroup, PodGroupPolicy, PodGroupSettings, StoredTemplate, Workload,
@@ -56,6 +56,7 @@ pub use node::{Node, NodeState};
 pub(crate) use pod::is_positive;
 pub use pod::{Phase, Pod, Restart};
 pub use pod_conditions::PodConditions;
+pub(crate) use pod_conditions::{EVICTED, VOLUNTARY_DISRUPTIONS};
 pub use priority_class::PriorityClass;
 pub(crate) use quantity::Quantity;
 pub use revision::Revision;

@@ -13,6 +13,7 @@ use k8s_openapi::api::admissionregistration::v1::{
 };
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::{Api, Patch, PatchParams};
+use lws::events::EventRecorder;
 use lws::health::Health;
 use lws::metrics::Metrics;
 use lws::webhooks::Webhooks;
@@ -233,6 +234,7 @@ fn fast_rotating_server(port: u16) -> Webhooks {
         }),
         capabilities: tokio::sync::watch::channel(Capabilities::default()).1,
         runtime: Arc::new(lws::runtime::SharedRuntime::new(1, 1, 1)),
+        recorder: EventRecorder::new(Arc::new(Metrics::new().expect("metrics"))),
     }
 }
 

@@ -9,11 +9,13 @@ use super::*;
 
 const TOKEN: &str = "0123456789abcdef0123456789abcdef";
 
-/// The endpoint, with an API server that answers every read with `object`.
+/// The endpoint, with an API server that answers every read with `object`, and every request if
+/// `object` is a status with a `code`. Each budget is closed.
 struct Fixture {
     evictions: Arc<Evictions>,
     /// The path and the body of each API request.
     requests: Arc<Mutex<Vec<(String, Value)>>>,
+    registry: prometheus::Registry,
 }
 
 impl Fixture {
@@ -28,23 +30,29 @@ impl Fixture {
             async move {
                 let path = request.uri().path().to_owned();
                 let body = request.into_body().collect().await.unwrap().to_bytes();
-                let response = if body.is_empty() {
+                let code = object["code"].as_u64();
+                let response = if body.is_empty() || code.is_some() {
                     object
                 } else {
                     json!({"status": "Success", "code": 201})
                 };
                 let body = serde_json::from_slice(&body).unwrap_or_default();
                 recorded.lock().push((path, body));
-                Ok::<_, Infallible>(Response::new(Body::from(response.to_string())))
+                let mut response = Response::new(Body::from(response.to_string()));
+                *response.status_mut() =
+                    StatusCode::from_u16(code.unwrap_or(200).try_into().unwrap()).unwrap();
+                Ok::<_, Infallible>(response)
             }
         };
         let client = Client::new(tower::service_fn(api_server), "default");
-        let metrics = Metrics::register(&prometheus::Registry::new()).unwrap();
-        let evictions = Evictions::new(client, metrics, decide);
+        let registry = prometheus::Registry::new();
+        let metrics = Metrics::register(&registry).unwrap();
+        let evictions = Evictions::new(client, metrics, decide, |_| true);
         evictions.token.set(TOKEN);
         Self {
             evictions,
             requests,
+            registry,
         }
     }
 
@@ -139,13 +147,51 @@ async fn replacement_is_evicted_only_from_a_node_that_is_being_drained() {
 }
 
 #[tokio::test]
-async fn uncached_pod_is_evicted_only_if_it_belongs_to_no_lws() {
+async fn uncached_pod_waits_only_if_it_is_a_new_pod_of_an_lws() {
     let member = json!({"leaderworkerset.sigs.k8s.io/name": "x"});
-    for (labels, expected) in [(member, "429"), (json!({}), "allowed")] {
-        let pod = json!({"metadata": {"namespace": "ns", "name": "x-0-1", "labels": labels}});
+    let new = Timestamp::now() + Duration::from_secs(3600);
+    for (labels, created, expected) in [
+        (member.clone(), new, "429"),
+        (member, Timestamp::UNIX_EPOCH, "allowed"),
+        (json!({}), new, "allowed"),
+    ] {
+        let pod = json!({"metadata": {
+            "namespace": "ns", "name": "x-0-1", "labels": labels,
+            "creationTimestamp": created.to_string(),
+        }});
         let fixture = Fixture::new(pod, |_| EvictionDecision::Uncached);
         assert_eq!(fixture.evict(TOKEN, json!({})).await, expected, "{labels}");
     }
+}
+
+#[tokio::test]
+async fn worker_is_left_to_the_api_server_if_its_leader_can_never_be_evicted() {
+    for (code, expected) in [(403, "allowed"), (429, "429"), (500, "429")] {
+        let status = json!({"status": "Failure", "code": code, "reason": "r", "message": "m"});
+        let fixture = Fixture::new(status, evict_leader);
+        assert_eq!(fixture.evict(TOKEN, json!({})).await, expected, "{code}");
+    }
+}
+
+#[tokio::test]
+async fn stopped_pod_is_reported_as_gone() {
+    let fixture = Fixture::new(Value::Null, |_| EvictionDecision::Stopped);
+    assert_eq!(fixture.evict(TOKEN, json!({})).await, "404");
+}
+
+#[tokio::test]
+async fn refusal_is_counted_unless_the_eviction_is_a_dry_run() {
+    let fixture = Fixture::new(Value::Null, |_| EvictionDecision::Allow);
+    for patch in [json!({}), json!({"dryRun": true})] {
+        assert_eq!(fixture.evict(TOKEN, patch).await, "allowed");
+    }
+    let text = prometheus::TextEncoder::new()
+        .encode_to_string(&fixture.registry.gather())
+        .unwrap();
+    assert!(
+        text.contains("lws_evictions_refused_total{namespace=\"ns\"} 1\n"),
+        "{text}"
+    );
 }
 
 #[tokio::test]

@@ -85,6 +85,7 @@ pub fn validate(new: &Value, old: Option<&Value>, capabilities: &Capabilities) -
         check_role(
             &view,
             old_role(&role.name).as_ref(),
+            spec.slices(),
             capabilities,
             &mut errors,
         );
@@ -119,6 +120,7 @@ fn check_list_lengths(spec: &DisaggregatedSetSpec, errors: &mut ErrorList) {
 fn check_role(
     view: &RoleView<'_>,
     old: Option<&RoleView<'_>>,
+    slices: i32,
     capabilities: &Capabilities,
     errors: &mut ErrorList,
 ) {
@@ -160,6 +162,7 @@ fn check_role(
         let context = RoleContext {
             is_only_scaled,
             is_static: !view.role.has_sub_roles() && !view.is_external(),
+            slices,
             had_scheduling: old.is_some_and(|old| old.spec.scheduling.is_some()),
             capabilities,
         };

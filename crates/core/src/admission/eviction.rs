@@ -1,21 +1,29 @@
 //! Turns the eviction of a worker into the eviction of its leader.
 //!
-//! The API server then counts the group against the leaders' PodDisruptionBudget atomically, and
-//! the leader finishes its requests while its workers still run. See `docs/design/evictions.md`.
+//! The API server then counts the group against its PodDisruptionBudget atomically, and the
+//! leader finishes its requests while its workers still run. See `docs/design/evictions.md`.
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::NodeSpec;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Preconditions;
 use lws_api::leaderworkerset::GroupIdentity;
+use lws_api::names::{EXHAUSTED_FINALIZER, ds_label};
 
 use crate::cache::{Cache, leader_name};
 use crate::model::identity::parse_ordinal;
-use crate::model::{DRAIN_TAINTS, GroupView, Kind, Lws, ObjectKey, Pod, Uid};
+use crate::model::{
+    DRAIN_TAINTS, GroupView, Kind, Lws, MemberLabels, Meta, ObjectKey, Pod, Target, Uid,
+};
+use crate::plan::events::{Action, Event, Reference};
 use crate::plan::ownership::has_foreign_workload;
 
 /// The pod age up to which an eviction may be a retry that was meant for the previous pod of the
 /// same name. `kubectl drain` retries every 5 s.
 const RETRY_WINDOW: SignedDuration = SignedDuration::from_secs(30);
+/// The age up to which a pod [is new](is_new).
+const NEW_POD_AGE: SignedDuration = SignedDuration::from_secs(30);
+/// The reason of the event for an eviction that a PodDisruptionBudget refuses.
+pub const EVICTION_REFUSED: &str = "EvictionRefused";
 /// The time past its grace period after which a terminating pod counts as stuck.
 const STUCK_AFTER: SignedDuration = SignedDuration::from_secs(30);
 
@@ -37,7 +45,8 @@ pub struct EvictionRequest {
 pub enum EvictionDecision {
     /// Leave the eviction to the API server.
     Allow,
-    /// Respond with 429, because the group is already terminating.
+    /// Respond with 429, because the group is already terminating, or the controllers have to
+    /// act first.
     Wait,
     /// Respond with 409, because a precondition does not match.
     Conflict,
@@ -52,12 +61,15 @@ pub enum EvictionDecision {
         /// The pod's creation time.
         created: Timestamp,
     },
+    /// Respond with 404, because only the object of the pod is left, which is
+    /// [retained](Pod::is_exhausted). After any other answer, a drain would wait for its removal.
+    Stopped,
     /// Evict this leader instead, and respond with 429.
     EvictLeader(ObjectKey, Uid),
 }
 
 /// Decides an eviction. It is always allowed unless the pod belongs to a LeaderWorkerSet with a
-/// disruption policy.
+/// disruption policy, or to an [exhausted](Pod::is_exhausted) group.
 ///
 /// For example, `kubectl drain` evicts the worker `llm-0-1` and retries after each 429:
 ///
@@ -74,6 +86,9 @@ pub fn decide(request: &EvictionRequest, cache: &Cache, now: Timestamp) -> Evict
             EvictionDecision::Allow
         };
     };
+    if let Some(decision) = decide_retained(pod, cache, now) {
+        return decision;
+    }
     let lws = pod
         .meta
         .lws_key()
@@ -103,7 +118,7 @@ pub fn decide(request: &EvictionRequest, cache: &Cache, now: Timestamp) -> Evict
             wait_for(pod, now)
         };
     }
-    let leader = match leader_of(pod, cache) {
+    let leader = match leader_of(pod, cache, now) {
         Ok(leader) => leader,
         Err(decision) => return decision,
     };
@@ -113,7 +128,7 @@ pub fn decide(request: &EvictionRequest, cache: &Cache, now: Timestamp) -> Evict
     // A UID shows that the client means this very pod, and a drain that it must leave in any case.
     if uid.is_none()
         && !request.is_node_draining
-        && cache.replaces_evicted_leader(lws, leader)
+        && (cache.replaces_evicted_pod(lws, leader) || cache.replaces_evicted_pod(lws, pod))
         && let Some(created) = pod.meta.creation_timestamp
         && now.duration_since(created) < RETRY_WINDOW
     {
@@ -122,11 +137,120 @@ pub fn decide(request: &EvictionRequest, cache: &Cache, now: Timestamp) -> Evict
             created,
         };
     }
+    if has_overlapping_budgets(lws, cache) || has_unhandled_replacement(lws, cache, now) {
+        return EvictionDecision::Wait;
+    }
     if pod.is_leader() {
         EvictionDecision::Allow
     } else {
         EvictionDecision::EvictLeader(leader.key().clone(), leader.meta.uid.clone())
     }
+}
+
+/// Returns the event for an eviction of `pod` that is left to the API server, if a closed
+/// PodDisruptionBudget is about to refuse it. Only the client learns the actual response.
+///
+/// The event is about the LeaderWorkerSet or DisaggregatedSet that has the disruption policy.
+pub fn refusal(pod: &ObjectKey, cache: &Cache) -> Option<Event> {
+    let pod = cache.pod(pod)?;
+    let lws = cache.lws(&pod.meta.lws_key()?)?;
+    if !cache.has_disruption_policy(lws) || !pod.is_running_and_ready() || pod.meta.is_terminating()
+    {
+        return None;
+    }
+    let labels = MemberLabels::of(lws);
+    let pdb = cache.pdbs_in(&pod.key().namespace).find(|pdb| {
+        pdb.is_closed
+            && pdb
+                .selector()
+                .is_some_and(|selector| selector.matches(|key| labels.of_pod(pod, key)))
+    })?;
+    let regarding = match lws.meta.controller_of_kind(Kind::DisaggregatedSet) {
+        Some(ds) => Reference {
+            target: Target::new(Kind::DisaggregatedSet, lws.key().sibling(&ds.name)),
+            uid: ds.uid.clone(),
+        },
+        None => Reference::from(&**lws),
+    };
+    // The note names no pod, so that all retries of a drain form one series.
+    let note = format!(
+        "PodDisruptionBudget {} refuses evictions until more groups are ready",
+        pdb.meta.key.name
+    );
+    Some(Event::warning(
+        regarding,
+        EVICTION_REFUSED,
+        Action::Wait,
+        note,
+    ))
+}
+
+/// Returns whether a pod is so new that the cache or a controller may not have caught up with it.
+/// An eviction waits for them no longer than that.
+pub fn is_new(pod: &Meta, now: Timestamp) -> bool {
+    pod.creation_timestamp
+        .is_some_and(|created| now.duration_since(created) < NEW_POD_AGE)
+}
+
+/// Decides the eviction of a pod that an exhausted group retains, with or without a policy.
+fn decide_retained(pod: &Pod, cache: &Cache, now: Timestamp) -> Option<EvictionDecision> {
+    if !pod.meta.has_finalizer(EXHAUSTED_FINALIZER) {
+        return None;
+    }
+    if pod.has_stopped() {
+        return Some(EvictionDecision::Stopped);
+    }
+    if pod.meta.is_terminating() {
+        return Some(wait_for(pod, now));
+    }
+    // The garbage collector is about to delete the workers of a terminating leader.
+    let leader = leader_of(pod, cache, now).ok()?;
+    if leader.meta.is_terminating() {
+        return Some(wait_for(leader, now));
+    }
+    None
+}
+
+/// Returns whether the budget of `lws` may count a group that is about to be recreated: a worker
+/// has just been replaced, and the leader has stayed ready because no controller was running.
+///
+/// After an outage, the pod webhook admits that worker before any replica has the Lease.
+fn has_unhandled_replacement(lws: &Lws, cache: &Cache, now: Timestamp) -> bool {
+    let mut sets = vec![lws.key()];
+    if let Some(ds) = lws.meta.ds_key() {
+        let role = lws.meta.label(ds_label::ROLE);
+        let siblings = cache
+            .children_of(&ds)
+            .filter(|child| child.key() != lws.key() && child.meta.label(ds_label::ROLE) == role);
+        sets.extend(siblings.map(|child| child.key()));
+    }
+    sets.into_iter()
+        .flat_map(|key| cache.leaders_of(key))
+        .filter(|leader| leader.has_group_gate && leader.ready && !leader.meta.is_terminating())
+        .any(|leader| {
+            let is_replacement = |worker: &Meta| match leader.ready_transition {
+                Some(ready) => worker.creation_timestamp > Some(ready) && is_new(worker, now),
+                None => false,
+            };
+            let workers = cache.workers_of(cache.group_view(leader));
+            workers.iter().any(|worker| is_replacement(&worker.meta))
+        })
+}
+
+/// Returns whether the budget of a role is replacing those of its slices. The API server responds
+/// with 500 for a pod that two budgets select, which would abort a drain.
+fn has_overlapping_budgets(lws: &Lws, cache: &Cache) -> bool {
+    let Some(ds) = lws.meta.controller_of_kind(Kind::DisaggregatedSet) else {
+        return false;
+    };
+    let role = lws.meta.label(ds_label::ROLE);
+    let of_role = || {
+        cache.pdbs_controlled_by(&ds.uid).filter(|pdb| {
+            pdb.meta.key.namespace == lws.key().namespace && pdb.meta.label(ds_label::ROLE) == role
+        })
+    };
+    of_role().any(|pdb| pdb.is_for_slice_of(role))
+        && !of_role().all(|pdb| pdb.is_for_slice_of(role))
 }
 
 /// Returns whether the node is being drained of a pod that was created at `created`. A pod that is
@@ -175,11 +299,23 @@ fn has_member_name(pod: &ObjectKey, cache: &Cache) -> bool {
 
 /// Returns the leader whose deletion removes `pod`, or the decision for `pod` if there is no such
 /// leader.
-fn leader_of<'a>(pod: &'a Pod, cache: &'a Cache) -> Result<&'a Pod, EvictionDecision> {
+fn leader_of<'a>(
+    pod: &'a Pod,
+    cache: &'a Cache,
+    now: Timestamp,
+) -> Result<&'a Pod, EvictionDecision> {
     if pod.is_leader() {
         return Ok(pod);
     }
-    // A pod whose owner no longer exists is about to be garbage collected, so its eviction waits.
+    // The garbage collector may never delete a pod with an invented owner, so only a new pod waits
+    // for an unknown one. The budget still applies to the pod itself.
+    let without_owner = || {
+        if is_new(&pod.meta, now) {
+            EvictionDecision::Wait
+        } else {
+            EvictionDecision::Allow
+        }
+    };
     // Nothing deletes a pod without an owner reference, so its eviction is allowed.
     let mut owner = pod
         .meta
@@ -188,7 +324,7 @@ fn leader_of<'a>(pod: &'a Pod, cache: &'a Cache) -> Result<&'a Pod, EvictionDeci
         .ok_or(EvictionDecision::Allow)?;
     let sts = cache.stateful_set_by_uid(&owner.uid).map(|sts| &**sts);
     if owner.kind == Kind::StatefulSet.name() {
-        let sts = sts.ok_or(EvictionDecision::Wait)?;
+        let sts = sts.ok_or_else(without_owner)?;
         owner = sts
             .meta
             .controller_ref
@@ -198,7 +334,7 @@ fn leader_of<'a>(pod: &'a Pod, cache: &'a Cache) -> Result<&'a Pod, EvictionDeci
     let leader = leader_name(pod)
         .and_then(|name| cache.pod(&pod.key().sibling(name)))
         .filter(|leader| leader.meta.uid == owner.uid)
-        .ok_or(EvictionDecision::Wait)?;
+        .ok_or_else(without_owner)?;
     if leader.is_leader() && GroupView::new(leader, sts).has_worker_name(pod) {
         Ok(leader)
     } else {

@@ -129,7 +129,7 @@ fn check_spec(
         errors,
     );
     claims::check(new, old, errors);
-    disruption::check(&new.spec, true, errors);
+    disruption::check(&new.spec, Some(new.spec.replicas()), errors);
     failure_policy::check(new, errors);
     capacity_policy::check(new, errors);
     subgroups::check(new, errors);
@@ -181,6 +181,8 @@ pub(super) struct RoleContext<'a> {
     /// The replicas come from `spec.replicas`, not from a DisaggregatedSetRoleScaler or from
     /// sub-roles.
     pub is_static: bool,
+    /// The number of copies of the role.
+    pub slices: i32,
     /// The role had `spec.scheduling` before this request.
     pub had_scheduling: bool,
     pub capabilities: &'a Capabilities,
@@ -189,11 +191,13 @@ pub(super) struct RoleContext<'a> {
 /// Validates the LeaderWorkerSet of a role. Error paths are relative to the role.
 pub(super) fn validate_role(lws: &LwsView<'_>, context: RoleContext<'_>) -> ErrorList {
     let mut errors = ErrorList::default();
+    let mut groups = None;
     if context.is_static {
         replicas::check_replicas(&lws.spec, &mut errors);
+        groups = lws.spec.replicas().checked_mul(context.slices);
     }
     replicas::check_size(&lws.spec, &mut errors);
-    disruption::check(&lws.spec, context.is_static, &mut errors);
+    disruption::check(&lws.spec, groups, &mut errors);
     subgroups::check(lws, &mut errors);
     failure_policy::check(lws, &mut errors);
     capacity_policy::check(lws, &mut errors);

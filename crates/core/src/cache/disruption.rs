@@ -7,17 +7,14 @@ use super::change::{Delta, Objects, deltas, in_namespace};
 use super::index::Index;
 use super::triggers::controlling_lws;
 use super::{Cache, Change, Triggers, controller_uid, replace, update_index};
-use crate::model::{Kind, Lws, ObjectKey, Pdb, Pod, Uid};
-
-/// The reason of the `DisruptionTarget` condition that the Eviction API sets.
-const EVICTED: &str = "EvictionByEvictionAPI";
+use crate::model::{EVICTED, Kind, Lws, ObjectKey, Pdb, Pod, Uid};
 
 #[derive(Clone, Debug, PartialEq, Default)]
 pub(super) struct Disruptions {
     pub pdbs: Objects<Pdb>,
     by_controller: Index<Uid>,
-    /// The names of leaders whose previous pod was evicted, by LeaderWorkerSet. Only
-    /// `groupIdentity: Ordinal` reuses these names.
+    /// The pod names whose previous pod was an evicted leader or left a cordoned node, by
+    /// LeaderWorkerSet. Only `groupIdentity: Ordinal` reuses these names.
     evicted: BTreeMap<ObjectKey, BTreeSet<Arc<str>>>,
 }
 
@@ -44,10 +41,11 @@ impl Cache {
             || ds.is_some_and(|ds| ds.disruption_policy_of(lws).is_some())
     }
 
-    /// Returns whether the previous pod with the name of `leader` was observed to be evicted.
-    pub fn replaces_evicted_leader(&self, lws: &Lws, leader: &Pod) -> bool {
+    /// Returns whether a client may still be trying to evict the previous pod with the name of
+    /// `pod`, because that was an evicted leader or was deleted from a cordoned node.
+    pub fn replaces_evicted_pod(&self, lws: &Lws, pod: &Pod) -> bool {
         let evicted = self.disruptions.evicted.get(lws.key());
-        evicted.is_some_and(|names| names.contains(&leader.key().name))
+        evicted.is_some_and(|names| names.contains(&pod.key().name))
     }
 
     /// Applies a change of PodDisruptionBudgets.
@@ -67,7 +65,7 @@ impl Cache {
                 namespaces.insert(pdb.meta.key.namespace.clone());
             }
         }
-        // A PodDisruptionBudget can select the leaders of any LeaderWorkerSet in its namespace, or
+        // A PodDisruptionBudget can select the pods of any LeaderWorkerSet in its namespace, or
         // have the name that the controller needs for its own.
         for lws in namespaces
             .iter()
@@ -81,18 +79,41 @@ impl Cache {
         triggers
     }
 
-    /// Records whether a deleted leader with `groupIdentity: Ordinal` was evicted.
+    /// Triggers the owner of the budget that counts a pod, if the pod counts differently now.
+    pub(super) fn trigger_for_budget(&self, delta: &Delta<Pod>, triggers: &mut Triggers) {
+        if let (Some(old), Some(new)) = (&delta.old, &delta.new)
+            && old.is_running_and_ready() == new.is_running_and_ready()
+            && old.meta.is_terminating() == new.meta.is_terminating()
+            && old.is_recreate_pending() == new.is_recreate_pending()
+            && old.meta.labels == new.meta.labels
+            && old.meta.controller_ref == new.meta.controller_ref
+        {
+            return;
+        }
+        for pod in delta.versions() {
+            if let Some(lws) = pod.meta.lws_key().and_then(|key| self.lws(&key))
+                && self.has_disruption_policy(lws)
+            {
+                triggers.lws.insert(lws.key().clone());
+                triggers.ds.extend(lws.meta.ds_key());
+            }
+        }
+    }
+
+    /// Records whether a deleted pod with `groupIdentity: Ordinal` may be the target of a drain.
+    /// Its group need not have been evicted: it can be recreated while the drain waits.
     pub(super) fn record_eviction(&mut self, delta: &Delta<Pod>) {
         if let Some(pod) = delta.deletion()
-            && pod.is_leader()
             && !pod.is_hash()
             && let Some(key) = pod.meta.lws_key()
             && self
                 .lws(&key)
                 .is_some_and(|lws| self.has_disruption_policy(lws) && self.is_member(lws, pod))
         {
+            let is_target = (pod.is_leader() && &*pod.reason == EVICTED)
+                || self.node(&pod.node).is_some_and(|node| node.is_cordoned);
             let names = self.disruptions.evicted.entry(key).or_default();
-            if &*pod.reason == EVICTED {
+            if is_target {
                 names.insert(pod.key().name.clone());
             } else {
                 names.remove(&pod.key().name);

@@ -2,38 +2,37 @@
 //!
 //! [`DisruptionBudgets`] is the snapshot. `coverage` classifies the budget of each scope, `writes`
 //! decides what to change, `step` builds those writes, and `update_condition` reports the result.
-//! See `docs/design/evictions.md`.
+//! `scope` computes the spec of a budget, and `user_budgets` the pods that it must not select. See
+//! `docs/design/evictions.md`.
 
-use std::cell::LazyCell;
+mod scope;
+mod user_budgets;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use jiff::Timestamp;
 use k8s_openapi::api::policy::v1::PodDisruptionBudgetSpec;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use lws_api::leaderworkerset::DisruptionPolicy;
 use lws_api::names::{ds_label, label};
 
+use self::scope::Scope;
+use self::user_budgets::UserBudgets;
 use crate::cache::Cache;
-use crate::model::{Ds, GroupView, Kind, Lws, Meta, Pdb, Pod, Target};
+use crate::model::{Ds, Kind, Lws, Meta, Pdb, Target};
 use crate::plan::batch::BATCH_SIZE;
 use crate::plan::events::{Action, Event, Reference};
 use crate::plan::ownership::{
     ExpectedController, Ownership, adopt, check_owner, classify, controller_reference,
-    leader_selector,
 };
-use crate::plan::{Intent, OnAlreadyExists, OnError, Reason, Step};
-use crate::resources::worker_sts::worker_sts_name;
+use crate::plan::{Intent, OnAlreadyExists, OnError, Precondition, Reason, Step};
 use crate::resources::{disruption_budget, string_map};
 use crate::status::conditions::{ConditionDetail, announce};
 
-/// The condition that is true while a PodDisruptionBudget covers every scope.
+/// The condition that is true while exactly one PodDisruptionBudget covers each pod.
 pub const DISRUPTION_PROTECTED: &str = "DisruptionProtected";
 /// The reason of [`DISRUPTION_PROTECTED`] if the policy is enforced as specified.
 pub const BUDGET_MANAGED: &str = "BudgetManaged";
-/// The maximum number of leaders that a budget leaves out. The cache drops a selector that has more
-/// than 1,000 terms.
-const MAX_EXCLUDED: usize = 900;
 
 /// The PodDisruptionBudgets that an *owner*, a LeaderWorkerSet or a DisaggregatedSet, needs, and
 /// the existing ones that may select its pods.
@@ -49,39 +48,28 @@ pub struct DisruptionBudgets {
     others: Vec<Arc<Pdb>>,
 }
 
-/// The leader pods that one budget selects: those of a LeaderWorkerSet, or those of one role in one
-/// slice of a DisaggregatedSet, across revisions.
-#[derive(Clone, Debug, PartialEq)]
-struct Scope {
-    /// The DisaggregatedSet role, or an empty string.
-    role: String,
-    policy: DisruptionPolicy,
-    selector: BTreeMap<String, String>,
-    leaders_by_lws: Vec<(Arc<Lws>, Vec<Arc<Pod>>)>,
-    /// The group keys of the [overcounted](is_overcounted) leaders. The budget leaves them out, so
-    /// that they neither count as available nor block a drain.
-    excluded: BTreeSet<String>,
-}
-
 /// The budget that a scope currently has.
 enum Coverage<'a> {
-    Missing,
-    Owned(&'a Pdb),
+    Missing(UserBudgets<'a>),
+    Owned(&'a Pdb, UserBudgets<'a>),
     /// A restore or an orphaning deletion left the budget without an owner.
     Orphaned(&'a Pdb),
     /// The budget of a deleted owner with the same name awaits garbage collection.
     Leftover,
-    /// A user's budget selects leaders. It takes precedence, because the API server refuses to
-    /// evict a pod that two budgets select.
-    UserProvided(&'a Pdb),
+    /// Users' budgets select every pod, which leaves none for the controller's.
+    UserProvided(UserBudgets<'a>),
     /// An unrelated budget has the name.
     NameConflict,
 }
 
 /// A write that the budgets of an owner need.
 pub(super) enum PdbWrite<'a> {
-    /// Creates the budget with this name.
-    Create(&'a str, PodDisruptionBudgetSpec),
+    /// Creates the budget with this name and these labels.
+    Create(
+        &'a str,
+        &'a BTreeMap<String, String>,
+        PodDisruptionBudgetSpec,
+    ),
     /// Checks that the cached owner is current. It precedes each adoption.
     CheckOwner,
     Adopt(&'a Pdb),
@@ -90,15 +78,8 @@ pub(super) enum PdbWrite<'a> {
 }
 
 impl<'a> PdbWrite<'a> {
-    /// Returns the write that gives `pdb` the `desired` spec. One that selects other labels is
-    /// deleted, and a later reconcile recreates it.
     fn update(pdb: &'a Pdb, desired: PodDisruptionBudgetSpec) -> Option<Self> {
-        let stored = pdb.spec.unpack();
-        let labels = |spec: &PodDisruptionBudgetSpec| spec.selector.clone()?.match_labels;
-        if labels(&stored) != labels(&desired) {
-            return Self::delete(pdb);
-        }
-        if stored == desired {
+        if pdb.spec.unpack() == desired {
             return None;
         }
         Some(Self::Update(pdb, desired))
@@ -112,56 +93,6 @@ impl<'a> PdbWrite<'a> {
     }
 }
 
-impl Scope {
-    fn add(&mut self, lws: &Arc<Lws>, cache: &Cache) {
-        self.leaders_by_lws
-            .push((lws.clone(), cache.leaders_of(lws.key()).cloned().collect()));
-        for leader in cache.leaders_of(lws.key()) {
-            if self.excluded.len() < MAX_EXCLUDED
-                && is_overcounted(leader, cache)
-                && let Some(group) = leader.meta.labels.get(label::GROUP_KEY)
-            {
-                self.excluded.insert(group.to_owned());
-            }
-        }
-    }
-
-    /// Returns whether `pdb` selects a leader. Cached pods lack the user's labels, so those are
-    /// taken from the template.
-    fn overlaps(&self, pdb: &Pdb) -> bool {
-        let Some(selector) = pdb.selector() else {
-            return false;
-        };
-        self.leaders_by_lws.iter().any(|(lws, leaders)| {
-            let template = lws.spec.leader_worker_template.leader_template();
-            let labels = LazyCell::new(|| template.labels());
-            let common = |key: &str| {
-                let value = self.selector.get(key).or_else(|| labels.get(key));
-                value.map(String::as_str)
-            };
-            // Without leaders, the answer is about the ones that will be created.
-            if leaders.is_empty() {
-                return selector.matches(common);
-            }
-            leaders.iter().any(|leader| {
-                selector.matches(|key| leader.meta.labels.get(key).or_else(|| common(key)))
-            })
-        })
-    }
-}
-
-/// Returns whether Kubernetes counts `leader` as healthy although its group is not ready. A leader
-/// that is older than the policy lacks the `group-ready` readiness gate, which would prevent that.
-fn is_overcounted(leader: &Pod, cache: &Cache) -> bool {
-    if leader.has_group_gate || leader.meta.is_terminating() || !leader.is_running_and_ready() {
-        return false;
-    }
-    let workers = cache
-        .stateful_set(&leader.key().sibling(worker_sts_name(leader)))
-        .map(|sts| cache.with_ready_workers(sts));
-    !GroupView::new(leader, workers.as_deref()).is_ready()
-}
-
 impl DisruptionBudgets {
     /// Reads the state of a LeaderWorkerSet. Returns `None` if it neither has nor needs a budget.
     pub(super) fn for_lws(lws: &Arc<Lws>, cache: &Cache) -> Option<Self> {
@@ -169,15 +100,9 @@ impl DisruptionBudgets {
         let is_child = controller.is_some_and(|owner| owner.kind == Kind::DisaggregatedSet.name());
         let mut scopes = BTreeMap::new();
         // The budgets of a DisaggregatedSet cover its children.
-        if !is_child && let Some(policy) = lws.spec.disruption_policy.clone() {
-            let mut scope = Scope {
-                role: String::new(),
-                policy,
-                selector: leader_selector(lws.key()),
-                leaders_by_lws: Vec::new(),
-                excluded: BTreeSet::new(),
-            };
-            scope.add(lws, cache);
+        if !is_child && let Some(policy) = &lws.spec.disruption_policy {
+            let labels = string_map([(label::NAME, &lws.key().name)]);
+            let scope = Scope::observe("", policy, labels, vec![lws.clone()], cache);
             scopes.insert(format!("{}-groups", lws.key().name), scope);
         }
         Self::new(Kind::LeaderWorkerSet, &lws.meta, scopes, cache)
@@ -186,30 +111,21 @@ impl DisruptionBudgets {
     /// Reads the state of a DisaggregatedSet. Returns `None` if it neither has nor needs a budget.
     pub(super) fn for_ds(ds: &Ds, cache: &Cache) -> Option<Self> {
         let name = &*ds.key().name;
-        let mut scopes = BTreeMap::new();
+        let mut roles = BTreeMap::new();
         for lws in cache.children_of(ds.key()) {
-            let Some(policy) = ds.disruption_policy_of(lws) else {
-                continue;
-            };
-            let (slice, role) = (
-                lws.meta.label(ds_label::SLICE),
-                lws.meta.label(ds_label::ROLE),
-            );
-            let scope = scopes
-                .entry(format!("{name}-{slice}-{role}-groups"))
-                .or_insert_with(|| Scope {
-                    role: role.to_owned(),
-                    policy: policy.clone(),
-                    selector: string_map([
-                        (ds_label::NAME, name),
-                        (ds_label::SLICE, slice),
-                        (ds_label::ROLE, role),
-                        (label::WORKER_INDEX, "0"),
-                    ]),
-                    leaders_by_lws: Vec::new(),
-                    excluded: BTreeSet::new(),
-                });
-            scope.add(lws, cache);
+            if let Some(policy) = ds.disruption_policy_of(lws)
+                && !lws.meta.is_terminating()
+            {
+                let role = lws.meta.label(ds_label::ROLE);
+                let (_, children) = roles.entry(role).or_insert((policy, Vec::new()));
+                children.push(lws.clone());
+            }
+        }
+        let mut scopes = BTreeMap::new();
+        for (role, (policy, children)) in roles {
+            let labels = string_map([(ds_label::NAME, name), (ds_label::ROLE, role)]);
+            let scope = Scope::observe(role, policy, labels, children, cache);
+            scopes.insert(format!("{name}-{role}-groups"), scope);
         }
         Self::new(Kind::DisaggregatedSet, &ds.meta, scopes, cache)
     }
@@ -259,51 +175,63 @@ impl DisruptionBudgets {
 
     /// Classifies the budget of `scope`, which is to have this `name`.
     ///
-    /// An orphan or a leftover also selects the leaders, so those come first: either would pass for
-    /// a user's budget. A user's budget in turn comes before the owned one, which is then deleted.
-    fn coverage(&self, name: &str, scope: &Scope) -> Coverage<'_> {
+    /// An orphan or a leftover also selects the pods, so those come first: either would pass for a
+    /// user's budget. Users' budgets in turn come before the owned one, which is then deleted.
+    fn coverage<'a>(&'a self, name: &str, scope: &'a Scope) -> Coverage<'a> {
         let same_name = self.others.iter().find(|pdb| *pdb.meta.key.name == *name);
         if let Some(pdb) = same_name {
             let is_labeled = scope
-                .selector
+                .labels
                 .iter()
                 .all(|(key, value)| pdb.meta.label(key) == value);
-            if pdb.meta.is_adoptable() && is_labeled && scope.overlaps(pdb) {
+            let selects_scope = pdb
+                .selector()
+                .is_some_and(|selector| selector.requires(&scope.labels));
+            if pdb.meta.is_adoptable() && is_labeled && selects_scope {
                 return Coverage::Orphaned(pdb);
             }
             if classify(&pdb.meta, &self.controller()) == Ownership::Leftover {
                 return Coverage::Leftover;
             }
         }
-        if let Some(pdb) = self.others.iter().find(|pdb| scope.overlaps(pdb)) {
-            return Coverage::UserProvided(pdb);
+        let users = UserBudgets::find(scope, &self.others);
+        if users.remainder.is_none() {
+            return Coverage::UserProvided(users);
         }
         match self.owned.get(name) {
-            Some(pdb) => Coverage::Owned(pdb),
+            Some(pdb) => Coverage::Owned(pdb, users),
             None if same_name.is_some() => Coverage::NameConflict,
-            None => Coverage::Missing,
+            None => Coverage::Missing(users),
         }
     }
 
-    /// Decides on the writes. `replicas` maps a role to its desired groups per slice, if they are
-    /// known.
+    /// Decides on the writes. `replicas` maps a role to its desired groups in all slices, if they
+    /// are known.
     pub(super) fn writes(&self, replicas: impl Fn(&str) -> Option<u32>) -> Vec<PdbWrite<'_>> {
         let mut writes = Vec::new();
         let mut needed = BTreeSet::new();
         for (name, scope) in &self.scopes {
-            let desired = replicas(&scope.role)
-                .and_then(|replicas| disruption_budget::min_available(&scope.policy, replicas))
-                .map(|min| disruption_budget::spec(&scope.selector, &scope.excluded, min));
-            match self.coverage(name, scope) {
-                Coverage::Missing => {
-                    if let Some(spec) = desired {
-                        writes.push(PdbWrite::Create(name, spec));
+            let desired = |users: &UserBudgets<'_>| {
+                scope.spec(replicas(&scope.role)?, users.remainder?, |group| {
+                    users.is_ceded(group)
+                })
+            };
+            let coverage = self.coverage(name, scope);
+            // A pod that two budgets select cannot be evicted, whereas one that none selects is
+            // unprotected. So the budgets of the slices go only once their successor exists.
+            if !matches!(coverage, Coverage::Owned(..) | Coverage::UserProvided(_)) {
+                needed.extend(self.slice_budgets(scope));
+            }
+            match coverage {
+                Coverage::Missing(users) => {
+                    if let Some(spec) = desired(&users) {
+                        writes.push(PdbWrite::Create(name, &scope.labels, spec));
                     }
                 }
-                Coverage::Owned(pdb) => {
+                Coverage::Owned(pdb, users) => {
                     needed.insert(name.as_str());
                     // While the desired size is unknown, the last limit stays in force.
-                    if let Some(spec) = desired {
+                    if let Some(spec) = desired(&users) {
                         writes.extend(PdbWrite::update(pdb, spec));
                     }
                 }
@@ -313,16 +241,34 @@ impl DisruptionBudgets {
                 Coverage::Leftover | Coverage::UserProvided(_) | Coverage::NameConflict => {}
             }
         }
-        // Another controller may give its own budget the same owner, so check the name and label.
-        let obsolete = self.owned.iter().filter(|(name, pdb)| {
-            !needed.contains(&***name)
-                && name.ends_with("-groups")
-                && pdb.meta.label(label::WORKER_INDEX) == "0"
-        });
-        writes.extend(obsolete.filter_map(|(_, pdb)| PdbWrite::delete(pdb)));
+        let obsolete = self
+            .managed()
+            .filter(|pdb| !needed.contains(&*pdb.meta.key.name));
+        writes.extend(obsolete.filter_map(PdbWrite::delete));
         // The watch events of these writes trigger the reconcile that does the rest.
         writes.truncate(BATCH_SIZE);
         writes
+    }
+
+    /// Returns the budgets that this controller created. Another controller may give its own budget
+    /// the same owner, so this checks the name and a label.
+    fn managed(&self) -> impl Iterator<Item = &Pdb> {
+        let name_label = match self.owner_kind {
+            Kind::DisaggregatedSet => ds_label::NAME,
+            _ => label::NAME,
+        };
+        self.owned.values().map(Arc::as_ref).filter(move |pdb| {
+            pdb.meta.key.name.ends_with("-groups")
+                && *pdb.meta.label(name_label) == *self.owner.key.name
+        })
+    }
+
+    /// Returns the names of the budgets that earlier builds created for each slice of a role.
+    fn slice_budgets(&self, scope: &Scope) -> Vec<&str> {
+        self.managed()
+            .filter(|pdb| pdb.is_for_slice_of(&scope.role))
+            .map(|pdb| &*pdb.meta.key.name)
+            .collect()
     }
 
     /// Builds the step that carries out `write`.
@@ -330,14 +276,17 @@ impl DisruptionBudgets {
         let kind = Kind::PodDisruptionBudget;
         let (pdb, step) = match write {
             PdbWrite::CheckOwner => return check_owner(self.owner_kind, &self.owner),
-            PdbWrite::Create(name, spec) => return self.create(name, spec),
+            PdbWrite::Create(name, labels, spec) => return self.create(name, labels, spec),
             PdbWrite::Adopt(pdb) => {
                 let owner = controller_reference(self.owner_kind, &self.owner);
                 (pdb, adopt(kind, &pdb.meta, vec![owner]))
             }
             PdbWrite::Update(pdb, spec) => {
-                let intent =
-                    Intent::patch_unchanged(kind, &pdb.meta, disruption_budget::patch(&spec));
+                // The pod events that call for an update also change the budget's status, so a
+                // resourceVersion would conflict most of the time.
+                let precondition = Precondition::same_object(&pdb.meta);
+                let body = disruption_budget::patch(&pdb.spec.unpack(), &spec);
+                let intent = Intent::patch(Target::of(kind, &pdb.meta), precondition, body);
                 (pdb, Step::new(Reason::PdbDiffers, intent))
             }
             PdbWrite::Delete(pdb) => {
@@ -349,8 +298,13 @@ impl DisruptionBudgets {
         step.event_on_failure(warning).on_error(OnError::Continue)
     }
 
-    fn create(&self, name: &str, spec: PodDisruptionBudgetSpec) -> Step {
-        let body = disruption_budget::pdb(name, spec, self.owner_kind, &self.owner);
+    fn create(
+        &self,
+        name: &str,
+        labels: &BTreeMap<String, String>,
+        spec: PodDisruptionBudgetSpec,
+    ) -> Step {
+        let body = disruption_budget::pdb(name, labels, spec, self.owner_kind, &self.owner);
         let target = Target::new(Kind::PodDisruptionBudget, self.owner.key.sibling(name));
         let on_already_exists = OnAlreadyExists::AcceptIfControlled {
             controller: self.controller(),
@@ -371,33 +325,81 @@ impl DisruptionBudgets {
     /// Returns the condition reason and message of the least protected scope, or `None` if there is
     /// no scope.
     fn protection(&self) -> Option<(Protection, String)> {
-        let scopes = self.scopes.iter().map(|(name, scope)| {
-            if disruption_budget::min_available(&scope.policy, 0).is_none() {
-                let message = "disruptionPolicy needs a number or percentage in exactly one field";
-                return (Protection::InvalidPolicy, message.to_owned());
-            }
-            match self.coverage(name, scope) {
-                Coverage::NameConflict => (Protection::NameConflict, name_conflict(name)),
-                Coverage::Missing | Coverage::Leftover => (
-                    Protection::BudgetPending,
-                    format!("PodDisruptionBudget {name} is not created yet"),
-                ),
-                Coverage::UserProvided(pdb) => (
-                    Protection::BudgetUserProvided,
-                    format!(
-                        "PodDisruptionBudget {} selects leaders, so its limit applies instead of \
-                         disruptionPolicy",
-                        pdb.meta.key.name
-                    ),
-                ),
-                Coverage::Owned(_) | Coverage::Orphaned(_) => (
-                    Protection::BudgetManaged,
-                    "Evictions are limited by disruptionPolicy".to_owned(),
-                ),
-            }
-        });
-        scopes.min()
+        self.scopes
+            .iter()
+            .map(|(name, scope)| self.protection_of(name, scope))
+            .min()
     }
+
+    fn protection_of(&self, name: &str, scope: &Scope) -> (Protection, String) {
+        if disruption_budget::min_available(&scope.policy, 0).is_none() {
+            let message = "disruptionPolicy needs a number or percentage in exactly one field";
+            return (Protection::InvalidPolicy, message.to_owned());
+        }
+        let pending = |name: &str, state: &str| {
+            let message = format!("PodDisruptionBudget {name} is not {state} yet");
+            (Protection::BudgetPending, message)
+        };
+        let users = match self.coverage(name, scope) {
+            Coverage::NameConflict => return (Protection::NameConflict, name_conflict(name)),
+            Coverage::Missing(_) | Coverage::Leftover => return pending(name, "created"),
+            Coverage::Orphaned(_) => return pending(name, "adopted"),
+            Coverage::Owned(pdb, users) if has_wrong_selector(pdb, scope, &users) => {
+                return pending(name, "updated");
+            }
+            Coverage::UserProvided(_) if self.owned.contains_key(name) => {
+                return pending(name, "deleted");
+            }
+            Coverage::Owned(_, users) | Coverage::UserProvided(users) => users,
+        };
+        if let Some(superseded) = self.slice_budgets(scope).first() {
+            return pending(superseded, "deleted");
+        }
+        let Some(user) = users.name else {
+            let message = "Evictions are limited by disruptionPolicy";
+            return (Protection::BudgetManaged, message.to_owned());
+        };
+        let selects = format!("PodDisruptionBudget {user} selects pods of this set");
+        match users.miscovered_pod(scope) {
+            None => (
+                Protection::BudgetUserProvided,
+                format!("{selects}, so its limit applies to them instead of disruptionPolicy"),
+            ),
+            Some((pod, 0)) => (
+                Protection::BudgetConflict,
+                format!(
+                    "{selects} but only part of a group, which leaves pod {} without a budget",
+                    pod.key().name
+                ),
+            ),
+            Some((pod, budgets)) => (
+                Protection::BudgetConflict,
+                format!(
+                    "{selects}, and pod {} cannot be evicted because {budgets} budgets select it",
+                    pod.key().name
+                ),
+            ),
+        }
+    }
+}
+
+/// Returns whether the stored `pdb` selects a pod of a user's budget, or misses one that is left
+/// for it. The groups that it leaves out by key do not count, because those change all the time.
+fn has_wrong_selector(pdb: &Pdb, scope: &Scope, users: &UserBudgets<'_>) -> bool {
+    let Some(selector) = pdb.selector() else {
+        return true;
+    };
+    scope.members().any(|pod| {
+        let labels = &pod.meta.labels;
+        if users.count(pod) > 0 {
+            return selector.matches(|key| labels.get(key));
+        }
+        let is_selected = selector.matches(|key| match key {
+            label::GROUP_KEY => None,
+            _ => labels.get(key),
+        });
+        users.is_remaining(pod) && !is_selected
+    })
 }
 
 /// The reasons of [`DISRUPTION_PROTECTED`], from worst to best.
@@ -405,6 +407,7 @@ impl DisruptionBudgets {
 enum Protection {
     InvalidPolicy,
     NameConflict,
+    BudgetConflict,
     BudgetPending,
     BudgetUserProvided,
     BudgetManaged,
@@ -416,11 +419,14 @@ impl Protection {
         matches!(self, Self::BudgetUserProvided | Self::BudgetManaged)
     }
 
-    /// Returns whether `disruptionPolicy` has no effect until the user changes something.
+    /// Returns whether `disruptionPolicy` does not apply in full until the user changes something.
     fn ignores_policy(self) -> bool {
         matches!(
             self,
-            Self::InvalidPolicy | Self::NameConflict | Self::BudgetUserProvided
+            Self::InvalidPolicy
+                | Self::NameConflict
+                | Self::BudgetConflict
+                | Self::BudgetUserProvided
         )
     }
 }

@@ -1,28 +1,40 @@
 //! PodDisruptionBudgets.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
+use lws_api::names::{ds_label, label};
 use lws_api::packed::Packed;
 
-use super::Meta;
+use super::{Kind, Lws, Meta, Pod};
 
 /// The maximum number of requirements and values in a cached selector. Kubernetes accepts hundreds
-/// of thousands, which would be compared with every leader of the namespace.
+/// of thousands, which would be compared with every pod of the namespace.
 const MAX_SELECTOR_TERMS: usize = 1000;
 
-/// A cached PodDisruptionBudget, without its status.
+/// A cached PodDisruptionBudget.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Pdb {
     /// Metadata, with only the labels and annotations that the controllers read.
     pub meta: Meta,
     /// The spec. An oversized selector is dropped, so it matches no pod.
     pub spec: Packed<PodDisruptionBudgetSpec>,
+    /// Whether the budget is *closed*: `status.disruptionsAllowed` is 0. A change of the status
+    /// triggers no reconcile, so only admission may read this.
+    pub is_closed: bool,
 }
 
 impl Pdb {
     /// Decodes the selector. As in `policy/v1`, an absent one matches no pod.
     pub fn selector(&self) -> Option<PdbSelector> {
         self.spec.unpack().selector.map(PdbSelector)
+    }
+
+    /// Returns whether it is labeled as the budget of one slice of a DisaggregatedSet `role`. Only
+    /// earlier builds created such budgets.
+    pub fn is_for_slice_of(&self, role: &str) -> bool {
+        self.meta.label(ds_label::ROLE) == role && !self.meta.label(ds_label::SLICE).is_empty()
     }
 }
 
@@ -50,6 +62,74 @@ impl PdbSelector {
                 }
             })
     }
+
+    /// Returns whether `matchLabels` has all of `labels`.
+    pub fn requires(&self, labels: &BTreeMap<String, String>) -> bool {
+        labels
+            .iter()
+            .all(|(key, value)| self.required_value(key) == Some(value))
+    }
+
+    /// Returns whether `matchLabels` has another value for one of `labels`, so that the selector
+    /// matches no pod that has them.
+    pub fn rules_out(&self, labels: &BTreeMap<String, String>) -> bool {
+        labels
+            .iter()
+            .any(|(key, value)| self.required_value(key).is_some_and(|other| other != value))
+    }
+
+    fn required_value(&self, key: &str) -> Option<&String> {
+        self.0.match_labels.as_ref()?.get(key)
+    }
+}
+
+/// The labels of a LeaderWorkerSet's pods, as far as they are known. A cached pod lacks the user's
+/// labels, so those are taken from the current templates.
+#[derive(Clone, Debug)]
+pub struct MemberLabels {
+    leader: BTreeMap<String, String>,
+    worker: BTreeMap<String, String>,
+}
+
+impl MemberLabels {
+    /// Decodes the labels of the pod templates.
+    pub fn of(lws: &Lws) -> Self {
+        let complete = |mut labels: BTreeMap<String, String>, index: &str| {
+            labels.insert(label::NAME.to_owned(), lws.key().name.to_string());
+            labels.insert(label::WORKER_INDEX.to_owned(), index.to_owned());
+            labels
+        };
+        let templates = &lws.spec.leader_worker_template;
+        Self {
+            leader: complete(templates.leader_template().labels(), "0"),
+            worker: complete(templates.worker_template.labels(), "1"),
+        }
+    }
+
+    /// Looks up a label of an existing pod.
+    pub fn of_pod<'a>(&'a self, pod: &'a Pod, key: &str) -> Option<&'a str> {
+        let name = &*pod.key().name;
+        let is_of_sts = || pod.meta.controller_of_kind(Kind::StatefulSet).is_some();
+        match key {
+            "statefulset.kubernetes.io/pod-name" if is_of_sts() => Some(name),
+            "apps.kubernetes.io/pod-index" if is_of_sts() => name.rsplit('-').next(),
+            _ => pod
+                .meta
+                .labels
+                .get(key)
+                .or_else(|| self.of_new_pod(pod.is_leader(), key)),
+        }
+    }
+
+    /// Looks up a label that the next leader, or else the next first worker, will have.
+    pub fn of_new_pod(&self, is_leader: bool, key: &str) -> Option<&str> {
+        let labels = if is_leader {
+            &self.leader
+        } else {
+            &self.worker
+        };
+        labels.get(key).map(String::as_str)
+    }
 }
 
 impl From<PodDisruptionBudget> for Pdb {
@@ -61,6 +141,9 @@ impl From<PodDisruptionBudget> for Pdb {
         Self {
             meta: Meta::filtered(&pdb.metadata),
             spec: Packed::new(&spec),
+            is_closed: pdb
+                .status
+                .is_some_and(|status| status.disruptions_allowed.unwrap_or_default() == 0),
         }
     }
 }

@@ -6,6 +6,12 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::PodCondition;
 use lws_api::names::GROUP_READY;
 
+/// The reason of the `DisruptionTarget` condition that the Eviction API sets.
+pub(crate) const EVICTED: &str = "EvictionByEvictionAPI";
+/// The reasons of the `DisruptionTarget` condition for a *voluntary* disruption: an eviction or a
+/// preemption, which a PodDisruptionBudget limits and the pod has not caused.
+pub(crate) const VOLUNTARY_DISRUPTIONS: [&str; 2] = [EVICTED, "PreemptionByScheduler"];
+
 /// Types that most pods have. They are stored without an allocation.
 const COMMON: [&str; 6] = [
     "PodScheduled",

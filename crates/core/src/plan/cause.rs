@@ -9,6 +9,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::model::Restart;
+use crate::model::state::recent_failures::WORKER_LOST;
 
 /// A pod failure, taken from the last observed state of the pod. The `group-failure` annotation
 /// stores its serialized form.
@@ -60,7 +61,7 @@ impl PodFailureCause {
             PodFailureKind::Deleted => "Deleted",
             PodFailureKind::Terminated => "Failed",
             PodFailureKind::BackoffEnded => "BackoffEnded",
-            PodFailureKind::WorkerLost => "WorkerLost",
+            PodFailureKind::WorkerLost => WORKER_LOST,
         }
     }
 

@@ -38,9 +38,9 @@ pub enum Reason {
     ServiceDiffers,
     /// A disruption policy has no PodDisruptionBudget.
     PdbMissing,
-    /// A PodDisruptionBudget does not match the disruption policy and the replicas.
+    /// A PodDisruptionBudget does not match the disruption policy and the groups.
     PdbDiffers,
-    /// A PodDisruptionBudget is not needed, overlaps with a user's, or has an edited selector.
+    /// A PodDisruptionBudget is not needed, or users' budgets select all its pods.
     PdbObsolete,
     /// A group has no worker StatefulSet.
     WorkerStsMissing,

@@ -1,6 +1,6 @@
 //! The PodDisruptionBudget that enforces a `disruptionPolicy`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelectorRequirement;
@@ -10,7 +10,7 @@ use lws_api::names::label;
 use serde_json::{Value, json};
 
 use super::{StringMap, int32, match_labels, owned_metadata, to_json};
-use crate::model::{IntOrPercent, Kind, Meta, Round};
+use crate::model::{IntOrPercent, Kind, Meta, Pod, Round};
 
 /// Returns how many of `replicas` groups must stay available, or `None` for a malformed policy.
 pub(crate) fn min_available(policy: &DisruptionPolicy, replicas: u32) -> Option<u32> {
@@ -22,60 +22,118 @@ pub(crate) fn min_available(policy: &DisruptionPolicy, replicas: u32) -> Option<
     }
 }
 
-/// Builds the spec of a budget for the leaders with the given labels, except those whose group key
-/// is `excluded`.
+/// The pods that a budget selects.
+pub(crate) struct Selection<'a> {
+    /// The labels that they all have.
+    pub labels: &'a StringMap,
+    /// The names of their LeaderWorkerSets, or an empty list for any.
+    pub sets: Vec<&'a str>,
+    pub members: SelectedMembers,
+    /// The keys of the groups that are left out.
+    pub excluded: BTreeSet<&'a str>,
+}
+
+/// The pods of each group that a budget selects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SelectedMembers {
+    All,
+    Leaders,
+    Workers,
+}
+
+impl SelectedMembers {
+    /// Returns whether `pod` is one of them.
+    pub fn includes(self, pod: &Pod) -> bool {
+        match self {
+            Self::All => true,
+            Self::Leaders => pod.is_leader(),
+            Self::Workers => !pod.is_leader(),
+        }
+    }
+
+    /// Returns their number in a group of `size` pods.
+    pub fn count(self, size: u32) -> u32 {
+        match self {
+            Self::All => size.max(1),
+            Self::Leaders => 1,
+            Self::Workers => size.saturating_sub(1),
+        }
+    }
+}
+
+/// Builds the spec of a budget that keeps `min_pods` of the selected pods healthy.
 ///
 /// It always has an absolute `minAvailable`. For any other form, Kubernetes sums the replicas of
 /// the existing pods' controllers, which includes surge groups and misses a workload without pods.
-pub(crate) fn spec(
-    labels: &StringMap,
-    excluded: &BTreeSet<String>,
-    min_available: u32,
-) -> PodDisruptionBudgetSpec {
-    let mut selector = match_labels(labels.clone());
-    if !excluded.is_empty() {
-        selector.match_expressions = Some(vec![LabelSelectorRequirement {
-            key: label::GROUP_KEY.to_owned(),
-            operator: "NotIn".to_owned(),
-            values: Some(excluded.iter().cloned().collect()),
-        }]);
+pub(crate) fn spec(selection: &Selection<'_>, min_pods: u32) -> PodDisruptionBudgetSpec {
+    let mut expressions = Vec::new();
+    if !selection.sets.is_empty() {
+        expressions.push(requirement(label::NAME, "In", &selection.sets));
+    }
+    match selection.members {
+        SelectedMembers::All => {}
+        SelectedMembers::Leaders => {
+            expressions.push(requirement(label::WORKER_INDEX, "In", &["0"]));
+        }
+        SelectedMembers::Workers => {
+            expressions.push(requirement(label::WORKER_INDEX, "NotIn", &["0"]));
+        }
+    }
+    if !selection.excluded.is_empty() {
+        let keys: Vec<&str> = selection.excluded.iter().copied().collect();
+        expressions.push(requirement(label::GROUP_KEY, "NotIn", &keys));
+    }
+    let mut selector = match_labels(selection.labels.clone());
+    if !expressions.is_empty() {
+        selector.match_expressions = Some(expressions);
     }
     PodDisruptionBudgetSpec {
         selector: Some(selector),
-        min_available: Some(IntOrString::Int(int32(min_available))),
+        min_available: Some(IntOrString::Int(int32(min_pods))),
         max_unavailable: None,
         unhealthy_pod_eviction_policy: Some("AlwaysAllow".to_owned()),
     }
 }
 
-/// Builds a PodDisruptionBudget that has the labels which it selects.
+fn requirement(key: &str, operator: &str, values: &[&str]) -> LabelSelectorRequirement {
+    LabelSelectorRequirement {
+        key: key.to_owned(),
+        operator: operator.to_owned(),
+        values: Some(values.iter().map(|value| (*value).to_owned()).collect()),
+    }
+}
+
+/// Builds a PodDisruptionBudget.
 pub(crate) fn pdb(
     name: &str,
+    labels: &StringMap,
     spec: PodDisruptionBudgetSpec,
     owner_kind: Kind,
     owner: &Meta,
 ) -> Value {
-    let labels = spec
-        .selector
-        .clone()
-        .and_then(|selector| selector.match_labels);
     to_json(PodDisruptionBudget {
-        metadata: owned_metadata(name, labels.unwrap_or_default(), owner_kind, owner),
+        metadata: owned_metadata(name, labels.clone(), owner_kind, owner),
         spec: Some(spec),
         status: None,
     })
 }
 
-/// Builds the merge patch that sets all fields of `spec` except the labels that it selects.
-pub(crate) fn patch(spec: &PodDisruptionBudgetSpec) -> Value {
-    let expressions = spec
-        .selector
-        .as_ref()
-        .map(|selector| &selector.match_expressions);
+/// Builds the merge patch from the `stored` spec to the `desired` one. The selector and the limit
+/// change in one write, so no pod is left without a budget in between.
+pub(crate) fn patch(stored: &PodDisruptionBudgetSpec, desired: &PodDisruptionBudgetSpec) -> Value {
+    let old = stored.selector.clone().unwrap_or_default();
+    let new = desired.selector.clone().unwrap_or_default();
+    let mut labels: BTreeMap<String, Option<String>> = BTreeMap::new();
+    for (key, _) in old.match_labels.into_iter().flatten() {
+        labels.insert(key, None);
+    }
+    for (key, value) in new.match_labels.into_iter().flatten() {
+        labels.insert(key, Some(value));
+    }
     json!({"spec": {
-        "selector": {"matchExpressions": expressions},
-        "minAvailable": spec.min_available,
-        "maxUnavailable": spec.max_unavailable,
-        "unhealthyPodEvictionPolicy": spec.unhealthy_pod_eviction_policy,
+        "selector": {"matchLabels": labels, "matchExpressions": new.match_expressions},
+        "minAvailable": desired.min_available,
+        "maxUnavailable": desired.max_unavailable,
+        "unhealthyPodEvictionPolicy": desired.unhealthy_pod_eviction_policy,
     }})
 }

@@ -5,13 +5,15 @@
 
 use std::collections::BTreeMap;
 
+use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodCondition, PodStatus, Service};
+use k8s_openapi::api::core::v1::{ContainerStatus, Event, Pod, PodCondition, PodStatus, Service};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 use kube::ResourceExt;
 use lws_api::capacity::NodeFailure;
 use lws_api::leaderworkerset::{GroupIdentity, StartupPolicy, SubdomainPolicy};
 use lws_api::names::{EXHAUSTED_FINALIZER, GROUP_READY, REPLACEMENT_GATE, annotation, label};
+use lws_core::admission::eviction::EVICTION_REFUSED;
 use lws_core::controllers::disruption::{BUDGET_MANAGED, DISRUPTION_PROTECTED};
 use lws_core::model;
 use lws_core::model::state::yields;
@@ -23,13 +25,17 @@ use lws_core::status::progress::DEADLINE_EXCEEDED;
 use lws_core::status::reservation;
 
 use super::report::{
-    Snapshot, is_controlled_by, is_leader, is_ready, label_value, node_name, warnings,
+    Snapshot, events_for, is_controlled_by, is_leader, is_ready, label_value, node_name, warnings,
 };
+use crate::objects::last_observed;
 
 /// Prefix of Kueue's scheduling gates.
 const KUEUE_GATES: &str = "kueue.x-k8s.io/";
 /// The condition that reports whether the gang scheduling objects exist.
 const WORKLOAD_SCHEDULING: &str = "WorkloadSchedulingCreated";
+/// The age up to which a refused eviction is shown. The manager updates a repeated event every 5
+/// minutes.
+const RECENT_REFUSAL: SignedDuration = SignedDuration::from_mins(6);
 
 /// Returns the problems that affect the whole LeaderWorkerSet.
 pub fn lws(snapshot: &Snapshot) -> Vec<String> {
@@ -92,6 +98,11 @@ pub fn lws(snapshot: &Snapshot) -> Vec<String> {
         reasons.extend(avoided_nodes(&status.avoided_nodes, &status.node_failures));
     }
     reasons.extend(ignored_disruption_policy(snapshot.conditions()));
+    reasons.extend(refused_eviction(
+        &snapshot.events,
+        &snapshot.lws.metadata,
+        snapshot.now,
+    ));
     reasons
 }
 
@@ -176,6 +187,22 @@ pub fn avoided_nodes(nodes: &[String], failures: &BTreeMap<String, NodeFailure>)
         }
     }
     reasons
+}
+
+/// Reports that a PodDisruptionBudget has recently refused to evict a pod of `set`.
+pub fn refused_eviction(events: &[Event], set: &ObjectMeta, now: Timestamp) -> Option<String> {
+    let event = events_for(events, set)
+        .into_iter()
+        .rfind(|event| event.reason.as_deref() == Some(EVICTION_REFUSED))?;
+    let age = now.duration_since(last_observed(event)?);
+    if age > RECENT_REFUSAL {
+        return None;
+    }
+    Some(format!(
+        "an eviction was refused {}s ago: {}",
+        age.as_secs().max(0),
+        event.message.as_ref()?
+    ))
 }
 
 /// Explains why `disruptionPolicy` is not enforced as specified.

@@ -7,7 +7,7 @@ use lws_api::disaggregatedset::{DisaggregatedSet, ReplicaStatus};
 use lws_core::status::conditions::{REPLICA_FAILURE, STALLED, find_true};
 use serde::Serialize;
 
-use super::reasons::{avoided_nodes, ignored_disruption_policy};
+use super::reasons::{avoided_nodes, ignored_disruption_policy, refused_eviction};
 use super::render;
 use super::report::{Report, Snapshot, events_for, report};
 use crate::output::{Colors, Style, one_line};
@@ -50,7 +50,8 @@ impl DsReport {
             name: object.name_any(),
             conditions,
             roles: status.entries(),
-            reason: reason(object, &status.conditions, events),
+            reason: reason(object, &status.conditions, events)
+                .or_else(|| refused_eviction(events, &object.metadata, sets.first()?.now)),
             avoided_nodes: avoided_nodes(&status.avoided_nodes, &status.node_failures),
             sets: sets.iter().map(report).collect(),
         }

@@ -24,17 +24,17 @@ pub fn scenarios() -> Vec<Scenario> {
         running(plain())
             .then([Edit(policy(1)), Wait(1), CrashManager])
             .check(no_pod_deleted)
-            .check(min_available(&[("demo-groups", 1)]))
+            .check(min_available(&[("demo-groups", 3)]))
             .named("adding_the_policy_keeps_ordinal_groups"),
         running(plain())
             .then([Edit(policy(1)), Settle, delete_pod("demo-1")])
             .check(gated_pods(&["demo-1"]))
-            .check(min_available(&[("demo-groups", 1)]))
+            .check(min_available(&[("demo-groups", 3)]))
             .named("leader_gets_the_gate_when_it_is_recreated"),
         running(plain().hash())
             .then([Edit(policy(1)), CrashManager])
             .check(no_pod_deleted)
-            .check(min_available(&[("demo-groups", 1)]))
+            .check(min_available(&[("demo-groups", 3)]))
             .named("adding_the_policy_keeps_hash_groups"),
         protected()
             .then([
@@ -45,7 +45,7 @@ pub fn scenarios() -> Vec<Scenario> {
                 CrashManager,
             ])
             .check(no_pod_deleted)
-            .check(min_available(&[("demo-groups", 2)]))
+            .check(min_available(&[("demo-groups", 6)]))
             .named("pdb_follows_replicas_and_limit"),
         protected()
             .then([Edit(json!({"disruptionPolicy": null})), CrashManager])
@@ -58,17 +58,17 @@ pub fn scenarios() -> Vec<Scenario> {
             .named("user_pdb_takes_precedence"),
         protected()
             .then([create_user_pdb(), Settle, delete(user_pdb())])
-            .check(min_available(&[("demo-groups", 1)]))
+            .check(min_available(&[("demo-groups", 3)]))
             .named("pdb_returns_after_the_user_pdb_is_deleted"),
         running_ds(ds(json!({})))
             .then([edit_ds(policy(1)), Wait(1), CrashManager])
             .check(deleted_pods(0))
-            .check(min_available(&[("demo-0-a-groups", 1)]))
+            .check(min_available(&[("demo-a-groups", 3)]))
             .named("adding_the_policy_keeps_ds_pods"),
         running_ds(ds(policy(1)))
             .then([StallWatch(PDB, 20), edit_ds(policy(2)), CrashManager])
             .check(deleted_pods(0))
-            .check(min_available(&[("demo-0-a-groups", 0)]))
+            .check(min_available(&[("demo-a-groups", 0)]))
             .named("changing_the_limit_keeps_ds_pods"),
     ]
 }
@@ -103,7 +103,8 @@ fn gated_pods(expected: &'static [&str]) -> impl Check {
     }
 }
 
-/// Checks the name and `minAvailable` of every PodDisruptionBudget.
+/// Checks the name and `minAvailable` of every PodDisruptionBudget. The controller's have the
+/// number of groups that must stay whole, plus that of all workers.
 fn min_available(expected: &'static [(&str, i64)]) -> impl Check {
     move |world: &World| {
         let pdbs = world.store.list(PDB);

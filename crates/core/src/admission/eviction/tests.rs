@@ -4,9 +4,9 @@
 use lws_api::names::ds_label;
 use serde_json::{Value, json};
 
-use super::{EvictionDecision, EvictionRequest, decide, is_draining};
+use super::{EvictionDecision, EvictionRequest, decide, is_draining, refusal};
 use crate::cache::Cache;
-use crate::model::{Lws, Pod};
+use crate::model::{Lws, Node, Pdb, Pod};
 use crate::testing::{
     Builder, CacheExt, at, disaggregated_set, key, leader, leader_sts, lws, pod, worker, worker_sts,
 };
@@ -293,9 +293,121 @@ fn only_evictions_of_protected_ordinal_leaders_are_remembered() {
         cache.put(pod.clone());
         cache.delete(pod.clone());
         assert_eq!(
-            cache.replaces_evicted_leader(&lws.build(), &pod),
+            cache.replaces_evicted_pod(&lws.build(), &pod),
             expected,
             "{case}"
+        );
+    }
+}
+
+#[test]
+fn pod_with_an_invented_owner_waits_only_while_it_is_new() {
+    for kind in ["StatefulSet", "Pod"] {
+        let mut cache = running(protected());
+        let forged = worker("x", 7, 1).controlled_by(kind, "x-7", "invented");
+        cache.put(forged.created_at(at(0)));
+        assert_eq!(evict(&cache, "x-7-1", None, 29), EvictionDecision::Wait);
+        assert_eq!(evict(&cache, "x-7-1", None, 30), EvictionDecision::Allow);
+    }
+}
+
+#[test]
+fn retained_pod_counts_as_gone_once_it_has_stopped() {
+    for lws in [protected(), lws("x")] {
+        let mut cache = running(lws);
+        let exhausted = leader("x", 0).uid("a").exhausted().retained().terminating();
+        cache.put(exhausted.clone());
+        cache.put(worker("x", 0, 1).controller_uid("a-sts").retained());
+        for name in ["x-0", "x-0-1"] {
+            assert_eq!(evict(&cache, name, None, 0), EvictionDecision::Wait);
+        }
+        cache.put(exhausted.phase("Failed"));
+        assert_eq!(evict(&cache, "x-0", None, 0), EvictionDecision::Stopped);
+    }
+}
+
+/// Starts the child `x` of the DisaggregatedSet `pd`, for the role `a`.
+fn protected_child() -> Builder<Lws> {
+    protected()
+        .label(ds_label::ROLE, "a")
+        .controlled_by("DisaggregatedSet", "pd", "pd-uid")
+}
+
+/// Starts a budget that selects all pods and allows this many disruptions.
+fn pdb(name: &str, allowed: u32) -> Builder<Pdb> {
+    let status = json!({
+        "disruptionsAllowed": allowed, "currentHealthy": 0, "desiredHealthy": 0, "expectedPods": 0,
+    });
+    let metadata = json!({"namespace": "ns", "name": name, "uid": name});
+    Builder::from_json(json!({"metadata": metadata, "spec": {"selector": {}}, "status": status}))
+}
+
+#[test]
+fn eviction_waits_while_the_budgets_of_a_slice_and_of_its_role_overlap() {
+    let of_role = |name: &str| {
+        pdb(name, 1)
+            .label(ds_label::ROLE, "a")
+            .controlled_by("DisaggregatedSet", "pd", "pd-uid")
+    };
+    let of_slice = of_role("pd-0-a-groups").label(ds_label::SLICE, 0);
+    let mut cache = running(protected_child());
+    cache.put(of_slice.clone());
+    assert_eq!(evict(&cache, "x-0", None, 0), EvictionDecision::Allow);
+    cache.put(of_role("pd-a-groups"));
+    assert_eq!(evict(&cache, "x-0", None, 0), EvictionDecision::Wait);
+    cache.delete(of_slice);
+    assert_eq!(evict(&cache, "x-0", None, 0), EvictionDecision::Allow);
+}
+
+#[test]
+fn closed_budget_is_reported_on_the_set_that_has_the_policy() {
+    for (lws, is_ready, allowed, expected) in [
+        (protected(), true, 0, Some("x")),
+        (protected_child(), true, 0, Some("pd")),
+        (protected(), true, 1, None),
+        (protected(), false, 0, None),
+        (lws("x"), true, 0, None),
+    ] {
+        let mut cache = running(lws);
+        cache.put(leader("x", 0).uid("a").ready_if(is_ready));
+        cache.put(pdb("budget", allowed));
+        let regarding = refusal(&key("x-0"), &cache).map(|event| event.regarding.target.key);
+        assert_eq!(regarding, expected.map(key));
+    }
+}
+
+#[test]
+fn eviction_waits_while_a_ready_leader_has_a_worker_that_is_newer() {
+    let mut cache = running(protected());
+    let gates = json!({"readinessGates": [{"conditionType": lws_api::names::GROUP_READY}]});
+    cache.put(leader("x", 1).size(2).spec(gates).ready_since(at(100)));
+    cache.put(worker_sts("x", 1).controller_uid("x-1-pod"));
+    for (created, now, expected) in [
+        (100, 101, evict_leader("a")),
+        (101, 101, EvictionDecision::Wait),
+        (101, 131, evict_leader("a")),
+    ] {
+        cache.put(worker("x", 1, 1).version(created).created_at(at(created)));
+        assert_eq!(
+            evict(&cache, "x-0-1", None, now),
+            expected,
+            "{created} {now}"
+        );
+    }
+}
+
+#[test]
+fn retry_spares_a_group_that_was_recreated_while_a_drain_waited() {
+    for is_cordoned in [true, false] {
+        let mut cache = running(protected());
+        let node = json!({"metadata": {"name": "n"}, "spec": {"unschedulable": is_cordoned}});
+        cache.put(Builder::<Node>::from_json(node));
+        cache.put(worker("x", 0, 1).uid("a-worker").on_node("n"));
+        add_group(&mut cache, "b");
+        let decision = evict(&cache, "x-0-1", None, 0);
+        assert_eq!(
+            matches!(decision, EvictionDecision::Replaced { .. }),
+            is_cordoned
         );
     }
 }

@@ -8,9 +8,9 @@ use crate::resources::disruption_budget::min_available;
 
 const PATH: &str = "spec.disruptionPolicy";
 
-/// Validates the policy. `is_static` is false if `spec.replicas` is not the number of groups, as in
-/// a DisaggregatedSet role that is autoscaled or has sub-roles.
-pub(super) fn check(spec: &LeaderWorkerSetSpec, is_static: bool, errors: &mut ErrorList) {
+/// Validates the policy. `groups` is the number of groups that it counts, which is unknown for a
+/// DisaggregatedSet role that is autoscaled or has sub-roles.
+pub(super) fn check(spec: &LeaderWorkerSetSpec, groups: Option<i32>, errors: &mut ErrorList) {
     let Some(policy) = &spec.disruption_policy else {
         return;
     };
@@ -28,15 +28,10 @@ pub(super) fn check(spec: &LeaderWorkerSetSpec, is_static: bool, errors: &mut Er
     if check_limit(format!("{PATH}.{field}"), value, errors).is_none() {
         return;
     }
-    let replicas = u32::try_from(spec.replicas()).unwrap_or_default();
-    if is_static && replicas > 0 && min_available(policy, replicas) >= Some(replicas) {
+    let replicas = u32::try_from(groups.unwrap_or_default()).unwrap_or_default();
+    if replicas > 0 && min_available(policy, replicas) >= Some(replicas) {
         errors.warn(format!(
             "{PATH}.{field} allows no eviction of a ready group, which blocks node drains"
-        ));
-    }
-    if spec.size() > 1 && !spec.leader_worker_template.recreates_groups() {
-        errors.warn(format!(
-            "{PATH} does not limit evictions of workers with restartPolicy None"
         ));
     }
 }
@@ -65,7 +60,7 @@ mod tests {
         ] {
             let spec = json!({"replicas": 4, "disruptionPolicy": policy, "leaderWorkerTemplate": {"workerTemplate": {}}});
             let mut errors = ErrorList::default();
-            check(&serde_json::from_value(spec).unwrap(), true, &mut errors);
+            check(&serde_json::from_value(spec).unwrap(), Some(4), &mut errors);
             let actual = errors
                 .iter()
                 .find_map(|error| error.path.strip_prefix(PATH));

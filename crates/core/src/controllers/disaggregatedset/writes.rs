@@ -124,11 +124,12 @@ impl DsWrites<'_> {
         );
     }
 
-    /// Sizes the PodDisruptionBudgets for the `desired` replicas.
+    /// Sizes the PodDisruptionBudgets for the `desired` replicas in every slice.
     pub fn reconcile_disruption_budgets(&mut self, desired: &[DesiredRole]) {
+        let slices = self.snapshot.slices();
         let replicas = |name: &str| {
             let role = desired.iter().find(|role| *role.role == *name)?;
-            u32::try_from(role.replicas?).ok()
+            u32::try_from(role.replicas?).ok()?.checked_mul(slices)
         };
         let Some(pdbs) = &self.snapshot.pdbs else {
             return;

@@ -1,11 +1,11 @@
 //! The PodDisruptionBudget of a LeaderWorkerSet whose pods have the label `app: llm`.
 
+mod limits;
+
 use serde_json::{Value, json};
 
 use super::*;
-use crate::testing::{
-    Builder, CacheExt, StepExt, controlled_by, demo_with, leader, merged, step_reasons,
-};
+use crate::testing::{Builder, CacheExt, StepExt, controlled_by, demo_with, merged, step_reasons};
 
 impl DisruptionBudgets {
     /// Returns the steps of [`Self::writes`].
@@ -71,36 +71,6 @@ fn every_policy_becomes_an_integer_min_available() {
 }
 
 #[test]
-fn ready_leader_of_an_unready_group_is_left_out_of_the_budget() {
-    let group = |size: u32| leader("demo", 0).size(size).label(label::GROUP_KEY, "k");
-    let gates = json!({"readinessGates": [{"conditionType": lws_api::names::GROUP_READY}]});
-    let exclusion = json!([{"key": label::GROUP_KEY, "operator": "NotIn", "values": ["k"]}]);
-    for (pod, is_excluded) in [
-        (group(2).ready(), true),
-        (group(2).unready(), false),
-        (group(2).ready().terminating(), false),
-        (group(2).ready().spec(gates), false),
-        (group(1).ready(), false),
-    ] {
-        let (stored, expected) = if is_excluded {
-            (&Value::Null, &exclusion)
-        } else {
-            (&exclusion, &Value::Null)
-        };
-        let pdb = owned(json!({"spec": {"selector": {"matchExpressions": stored}}}));
-        let mut cache = Cache::default();
-        cache.put(Builder::<Pdb>::from_json(pdb).namespace("ns"));
-        cache.put(pod);
-        let budgets = DisruptionBudgets::for_lws(&lws(one_at_a_time()), &cache).unwrap();
-        let steps = budgets.plan(|_| Some(10));
-        assert_eq!(step_reasons(&steps), [Reason::PdbDiffers]);
-        let spec = &steps[0].body()["spec"];
-        assert_eq!(spec["selector"], json!({"matchExpressions": expected}));
-        assert_eq!(spec["minAvailable"], 9);
-    }
-}
-
-#[test]
 fn repairs_only_its_own_pdb_and_adopts_only_an_orphan() {
     let dependent = json!([{"apiVersion": "v1", "kind": "Job", "name": "j", "uid": "j"}]);
     let foreign = json!({"ownerReferences": null, "labels": null});
@@ -113,13 +83,13 @@ fn repairs_only_its_own_pdb_and_adopts_only_an_orphan() {
         ),
         (
             json!({"spec": {"selector": null}}),
-            vec![Reason::PdbObsolete],
-            BUDGET_MANAGED,
+            vec![Reason::PdbDiffers],
+            "BudgetPending",
         ),
         (
             json!({"metadata": {"ownerReferences": null}}),
             vec![Reason::OwnerCheck, Reason::OrphanAdopted],
-            BUDGET_MANAGED,
+            "BudgetPending",
         ),
         (json!({"metadata": foreign}), vec![], "BudgetUserProvided"),
         (
@@ -169,11 +139,11 @@ fn pdb_is_deleted_with_the_policy_but_kept_for_a_malformed_policy() {
 }
 
 #[test]
-fn condition_is_true_only_while_a_pdb_selects_the_leaders() {
+fn condition_is_true_only_while_a_pdb_selects_the_pods() {
     let pdb = |name: &str, selector: Value| json!({"metadata": {"name": name}, "spec": {"selector": selector}});
     for (pdbs, status, message) in [
         (vec![owned(json!({}))], "True", "Evictions are limited"),
-        (vec![pdb("mine", json!({}))], "True", "mine selects leaders"),
+        (vec![pdb("mine", json!({}))], "True", "mine selects pods"),
         (vec![], "False", "demo-groups is not created yet"),
         (
             vec![pdb("demo-groups", Value::Null)],
@@ -199,7 +169,7 @@ fn warns_once_about_an_ignored_policy() {
 }
 
 #[test]
-fn own_pdb_is_deleted_if_a_users_pdb_selects_leaders() {
+fn own_pdb_is_deleted_if_a_users_pdb_selects_all_pods() {
     let expression = |key: &str, operator: &str, values: &[&str]| json!({"matchExpressions": [{"key": key, "operator": operator, "values": values}]});
     for (selector, is_deleted) in [
         (json!({}), true),
@@ -225,7 +195,7 @@ fn own_pdb_is_deleted_if_a_users_pdb_selects_leaders() {
 fn ignores_a_pdb_with_an_oversized_selector() {
     // The limit is 1000, counting each expression and each of its values.
     for (expressions, values, expected) in [
-        (1, 999, "BudgetUserProvided"),
+        (1, 999, "BudgetPending"),
         (1, 1000, BUDGET_MANAGED),
         (501, 1, BUDGET_MANAGED),
     ] {
@@ -241,7 +211,7 @@ fn ignores_a_pdb_with_an_oversized_selector() {
 fn only_a_pdb_that_the_controller_created_is_deleted_with_the_policy() {
     for metadata in [
         json!({"name": "of-another-controller"}),
-        json!({"labels": {label::WORKER_INDEX: null}}),
+        json!({"labels": {label::NAME: null}}),
         json!({"deletionTimestamp": "2026-01-01T00:00:00Z"}),
     ] {
         let (steps, _) = reconcile(Value::Null, &[owned(json!({"metadata": metadata}))]);
@@ -253,25 +223,6 @@ fn only_a_pdb_that_the_controller_created_is_deleted_with_the_policy() {
     let mut cache = Cache::default();
     cache.put_json(Kind::PodDisruptionBudget, copy);
     assert_eq!(DisruptionBudgets::for_lws(&lws(Value::Null), &cache), None);
-}
-
-#[test]
-fn own_pdb_is_deleted_if_a_users_pdb_selects_one_existing_leader() {
-    for (index, expected) in [("0", vec![Reason::PdbObsolete]), ("1", vec![])] {
-        let selector = json!({"matchLabels": {label::GROUP_INDEX: index}});
-        let user = json!({"metadata": {"name": "mine", "namespace": "ns"}, "spec": {"selector": selector}});
-        let mut cache = Cache::default();
-        for pdb in [owned(json!({"metadata": {"namespace": "ns"}})), user] {
-            cache.put_json(Kind::PodDisruptionBudget, pdb);
-        }
-        cache.put(leader("demo", 0).size(1).ready());
-        let budgets = DisruptionBudgets::for_lws(&lws(one_at_a_time()), &cache).unwrap();
-        assert_eq!(
-            step_reasons(&budgets.plan(|_| Some(10))),
-            expected,
-            "group {index}"
-        );
-    }
 }
 
 #[test]

@@ -6,7 +6,7 @@
 use std::cmp::Reverse;
 
 use jiff::{SignedDuration, Timestamp};
-use lws_api::failure::FailurePolicy;
+use lws_api::failure::{FailureAction, FailurePolicy};
 use lws_api::leaderworkerset::StartupPolicy;
 use lws_api::names::label;
 
@@ -106,6 +106,11 @@ pub(super) fn detect<'a>(group: &GroupContext<'a>) -> Detection<'a> {
     if has_lost_worker {
         if is_starting(group.leader) {
             detection.postpone();
+        } else if may_be_unseen_eviction(group, &failures) {
+            failures = vec![PodFailure {
+                action: FailureAction::RecreateGroupAndIgnoreMaxRestarts,
+                ..PodFailure::new(group.leader, FailureKind::WorkerLost)
+            }];
         } else if failures.is_empty() {
             // The record tells neither which worker was lost nor why, so other evidence is better.
             failures.push(PodFailure::new(group.leader, FailureKind::WorkerLost));
@@ -113,6 +118,15 @@ pub(super) fn detect<'a>(group: &GroupContext<'a>) -> Detection<'a> {
     }
     detection.failed = select(group, failures);
     detection
+}
+
+/// Returns whether a lost worker counts as evicted under a `disruptionPolicy`, and the crashes
+/// among `failures` as the consequence. An eviction that no manager watched leaves no other trace.
+fn may_be_unseen_eviction(group: &GroupContext<'_>, failures: &[PodFailure<'_>]) -> bool {
+    group.lws.spec.disruption_policy.is_some()
+        && failures
+            .iter()
+            .all(|failure| failure.kind != FailureKind::Deleted)
 }
 
 /// Returns the failures of existing pods. Workers of a previous leader are ignored, or their

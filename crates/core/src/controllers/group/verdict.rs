@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use lws_api::failure::FailureAction;
 use lws_api::leaderworkerset::{GroupIdentity, PodTerminationPolicy};
 
 use super::children::{self, Workers};
@@ -251,8 +252,11 @@ fn assess_failure<'a>(
     timers: &mut Timers,
 ) -> Assessment<'a> {
     // Under a failure policy, the response can take many writes that destroy the evidence, so the
-    // failure is stored first. A pending recreation is already stored.
-    if group.failure_policy().is_some() && failure.kind != FailureKind::RecreatePending {
+    // failure is stored first. So is an eviction, which would count as a restart after a backoff. A
+    // pending recreation is already stored.
+    let needs_record =
+        group.failure_policy().is_some() || failure.action != FailureAction::default();
+    if needs_record && failure.kind != FailureKind::RecreatePending {
         return GroupVerdict::Record(group, failure).handling(handled_tombstones);
     }
     let response = respond::choose(&group, failure.cause(), failure.action, timers);

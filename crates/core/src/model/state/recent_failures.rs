@@ -2,17 +2,31 @@
 
 use lws_api::failure::{MAX_RECENT_FAILURES, RecentFailure};
 
+use crate::model::VOLUNTARY_DISRUPTIONS;
+
+/// The reason for a worker that disappeared while no manager watched it.
+pub(crate) const WORKER_LOST: &str = "WorkerLost";
 const MAX_MESSAGE_CHARS: usize = 256;
 
-/// Returns the latest distinct failures of both lists, newest first.
+/// Returns the latest distinct failures of both lists, newest first. Evictions and preemptions
+/// only fill the room that other failures leave, so that a drain erases no crash.
 ///
 /// The order is total, so merging the same failures again changes nothing.
 pub(crate) fn merge(known: &[RecentFailure], new: &[RecentFailure]) -> Vec<RecentFailure> {
     let mut all = [known, new].concat();
     all.sort_by(|a, b| b.time.cmp(&a.time).then_with(|| a.pod.cmp(&b.pod)));
     all.dedup_by(|a, b| a.time == b.time && a.pod == b.pod);
+    while all.len() > MAX_RECENT_FAILURES
+        && let Some(oldest) = all.iter().rposition(may_be_eviction)
+    {
+        all.remove(oldest);
+    }
     all.truncate(MAX_RECENT_FAILURES);
     all
+}
+
+fn may_be_eviction(failure: &RecentFailure) -> bool {
+    VOLUNTARY_DISRUPTIONS.contains(&failure.reason.as_str()) || failure.reason == WORKER_LOST
 }
 
 /// Returns the end of a message, which is where a log or a Python traceback has the error.
@@ -40,6 +54,22 @@ mod tests {
         let all: Vec<_> = (0..14).map(failure).collect();
         let merged = merge(&[], &all);
         assert_eq!(merged, [12, 13, 0, 1, 2, 3, 4, 5, 6, 7].map(failure));
+        assert_eq!(merge(&merged, &all), merged);
+    }
+
+    #[test]
+    fn evictions_do_not_push_out_a_crash() {
+        let failure = |second: i64| RecentFailure {
+            reason: match second {
+                0 => "OOMKilled".to_owned(),
+                _ => "EvictionByEvictionAPI".to_owned(),
+            },
+            time: Some(Time(jiff::Timestamp::from_second(second).unwrap())),
+            ..RecentFailure::default()
+        };
+        let all: Vec<_> = (0..13).map(failure).collect();
+        let merged = merge(&[], &all);
+        assert_eq!(merged, [12, 11, 10, 9, 8, 7, 6, 5, 4, 0].map(failure));
         assert_eq!(merge(&merged, &all), merged);
     }
 

@@ -169,3 +169,50 @@ fn tombstone_of_a_recorded_worker_names_the_failed_pod() {
     fixture.remove(Kind::Pod, "x-0-1");
     assert_eq!(fixture.reconcile("x-0").plan.failure.unwrap().pod, "x-0-1");
 }
+
+/// Returns a group that any counted restart would stop, and whose backoff lasts 30 s.
+fn protected_group() -> Fixture {
+    let mut fixture = group(ON_RESTART);
+    fixture.edit_spec(json!({
+        "disruptionPolicy": {"maxUnavailable": 1},
+        "leaderWorkerTemplate": {"maxGroupRestarts": 0, "restartBackoff": {"baseSeconds": 30}},
+    }));
+    fixture.reconcile("x-0");
+    fixture
+}
+
+/// Records the failure and waits for the backoff. Returns whether that stopped the group.
+fn is_stopped_by_failure(fixture: &mut Fixture) -> bool {
+    fixture.reconcile("x-0");
+    if fixture.is_retained("x-0") {
+        return true;
+    }
+    fixture.reconcile("x-0");
+    fixture.now_seconds = 1000;
+    fixture.assert_writes("x-0", ["delete Pod x-0"]);
+    false
+}
+
+#[test]
+fn worker_that_is_lost_unseen_under_a_disruption_policy_is_not_counted() {
+    let mut fixture = protected_group();
+    fixture.remove(Kind::Pod, "x-0-1");
+    restart_manager(&mut fixture);
+    fixture.restart("x-0");
+    assert!(!is_stopped_by_failure(&mut fixture));
+}
+
+#[test]
+fn only_evictions_and_preemptions_are_not_counted_under_a_disruption_policy() {
+    for (reason, is_counted) in [
+        ("EvictionByEvictionAPI", false),
+        ("PreemptionByScheduler", false),
+        ("TerminationByKubelet", true),
+    ] {
+        let mut fixture = protected_group();
+        let condition = json!({"type": "DisruptionTarget", "status": "True", "reason": reason});
+        fixture.edit_pod("x-0-1", json!({"status": {"conditions": [condition]}}));
+        fixture.remove(Kind::Pod, "x-0-1");
+        assert_eq!(is_stopped_by_failure(&mut fixture), is_counted, "{reason}");
+    }
+}

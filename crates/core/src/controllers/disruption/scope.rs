@@ -1,0 +1,226 @@
+//! Translates a limit in groups into the selector and the limit in pods of one PodDisruptionBudget.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use k8s_openapi::api::policy::v1::PodDisruptionBudgetSpec;
+use lws_api::leaderworkerset::DisruptionPolicy;
+use lws_api::names::label;
+
+use crate::cache::Cache;
+use crate::model::{GroupView, Lws, Pod};
+use crate::resources::disruption_budget::{self, SelectedMembers, Selection};
+use crate::resources::group_size;
+
+/// The maximum number of LeaderWorkerSets and groups that a selector lists. The cache drops a
+/// selector that has more than 1,000 terms.
+const MAX_LISTED: usize = 900;
+
+/// The groups that one budget counts: those of a LeaderWorkerSet, or those of one role of a
+/// DisaggregatedSet in all slices and revisions.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Scope {
+    /// The DisaggregatedSet role, or an empty string.
+    pub role: String,
+    pub policy: DisruptionPolicy,
+    /// The labels that all its pods have.
+    pub labels: BTreeMap<String, String>,
+    pub sets: Vec<Arc<Lws>>,
+    pub groups: Vec<LabeledGroup>,
+}
+
+/// The pods that have the same group key, which a selector can only leave out together.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct LabeledGroup {
+    /// The `group-key` label, which is empty on pods that were created by hand.
+    key: String,
+    pub members: Vec<Arc<Pod>>,
+    /// The pods that only copy the labels. Kubernetes counts them all the same.
+    strays: Vec<Arc<Pod>>,
+}
+
+impl Scope {
+    /// Reads the groups of `sets`.
+    pub fn observe(
+        role: &str,
+        policy: &DisruptionPolicy,
+        labels: BTreeMap<String, String>,
+        sets: Vec<Arc<Lws>>,
+        cache: &Cache,
+    ) -> Self {
+        let mut groups: BTreeMap<(&str, &str), LabeledGroup> = BTreeMap::new();
+        for lws in &sets {
+            for pod in cache.pods_of(lws.key()) {
+                let key = pod.meta.label(label::GROUP_KEY);
+                let index = match key {
+                    "" => pod.meta.label(label::GROUP_INDEX),
+                    _ => "",
+                };
+                let group = groups.entry((key, index)).or_insert_with(|| LabeledGroup {
+                    key: key.to_owned(),
+                    ..LabeledGroup::default()
+                });
+                if cache.is_member(lws, pod) {
+                    group.members.push(pod.clone());
+                } else {
+                    group.strays.push(pod.clone());
+                }
+            }
+        }
+        let groups: Vec<_> = groups.into_values().collect();
+        Self {
+            role: role.to_owned(),
+            policy: policy.clone(),
+            labels,
+            sets,
+            groups,
+        }
+    }
+
+    /// Returns the spec of the budget for `replicas` desired groups, or `None` for a malformed
+    /// policy. It selects these `members` of each group, unless the group `is_ceded` to a user's
+    /// budget.
+    ///
+    /// `minAvailable` is the number of groups that must stay whole, plus the
+    /// [reserve](LabeledGroup::reserve) of every selected group. Each whole group then adds one
+    /// allowed disruption and no other group adds any, however these groups change before the next
+    /// update. For example, 4 groups of 2 pods with `maxUnavailable: 1` need 3 + 4 = 7 pods.
+    pub fn spec(
+        &self,
+        replicas: u32,
+        members: SelectedMembers,
+        is_ceded: impl Fn(&LabeledGroup) -> bool,
+    ) -> Option<PodDisruptionBudgetSpec> {
+        let min_groups = disruption_budget::min_available(&self.policy, replicas)?;
+        let is_open = count(self.groups.iter().filter(|group| group.is_whole())) > min_groups;
+        let sets = self.listed_sets();
+
+        // A ceded group comes first, because a pod that two budgets select cannot be evicted.
+        let ceded = self.groups.iter().filter(|group| is_ceded(group));
+        let obstructing = self
+            .groups
+            .iter()
+            .filter(|group| min_groups > 0 && self.obstructs(group, members, is_open));
+        let excluded: BTreeSet<&str> = ceded
+            .chain(obstructing)
+            .map(|group| group.key.as_str())
+            .filter(|key| !key.is_empty())
+            .take(MAX_LISTED.saturating_sub(sets.len()))
+            .collect();
+
+        let (mut needed_groups, mut reserve) = (min_groups, 0_u32);
+        for group in &self.groups {
+            if !excluded.contains(group.key.as_str()) && members.count(group.size()) > 0 {
+                reserve = reserve.saturating_add(group.reserve(members));
+            } else if group.is_whole() {
+                needed_groups = needed_groups.saturating_sub(1);
+            }
+        }
+        // A closed budget anticipates the groups that are about to be created. It then needs no
+        // update while they start.
+        if !is_open {
+            let existing = count(self.groups.iter().filter_map(LabeledGroup::leader));
+            let missing = replicas.saturating_sub(existing);
+            let each = members.count(self.largest_size()).saturating_sub(1);
+            reserve = reserve.saturating_add(missing.saturating_mul(each));
+        }
+        let min_pods = match needed_groups {
+            0 => 0,
+            groups => groups.saturating_add(reserve),
+        };
+        let selection = Selection {
+            labels: &self.labels,
+            sets,
+            members,
+            excluded,
+        };
+        Some(disruption_budget::spec(&selection, min_pods))
+    }
+
+    /// Returns whether `group` is not whole, and would block an eviction that the policy allows if
+    /// the budget selected it. The budget *is open* if the policy lets one more whole group go.
+    fn obstructs(&self, group: &LabeledGroup, members: SelectedMembers, is_open: bool) -> bool {
+        if group.is_whole() {
+            return false;
+        }
+        // Each pod that it lacks would use up the disruption of a whole group.
+        if is_open {
+            return group.reserve(members) > 0;
+        }
+        // A closed budget refuses to evict its healthy pods. That matters only if their eviction is
+        // not turned into that of a leader which the `group-ready` gate keeps unready.
+        let recreates_groups = |lws: &Arc<Lws>| lws.spec.leader_worker_template.recreates_groups();
+        if !self.sets.iter().all(recreates_groups) {
+            return group.members.iter().any(|pod| is_healthy(pod));
+        }
+        group
+            .leader()
+            .is_some_and(|leader| is_healthy(leader) && !leader.has_group_gate)
+    }
+
+    /// Returns the LeaderWorkerSets that the selector has to name. The pods of a deleted child keep
+    /// the labels of their role, and would count until they have stopped.
+    fn listed_sets(&self) -> Vec<&str> {
+        if self.labels.contains_key(label::NAME) || self.sets.len() > MAX_LISTED {
+            return Vec::new();
+        }
+        self.sets.iter().map(|lws| &*lws.key().name).collect()
+    }
+
+    /// Returns the number of pods that a new group has at most.
+    pub fn largest_size(&self) -> u32 {
+        let sizes = self.sets.iter().map(|lws| group_size(&lws.spec));
+        sizes.max().unwrap_or(1)
+    }
+
+    /// Returns the leaders and workers of all groups.
+    pub fn members(&self) -> impl Iterator<Item = &Pod> {
+        self.groups
+            .iter()
+            .flat_map(|group| &group.members)
+            .map(Arc::as_ref)
+    }
+}
+
+impl LabeledGroup {
+    /// Returns how many of its selected pods can be healthy while the group is not whole. This
+    /// *reserve* is usually the number of its workers.
+    fn reserve(&self, members: SelectedMembers) -> u32 {
+        let pods = self.members.iter().chain(&self.strays);
+        let healthy = count(pods.filter(|pod| members.includes(pod) && is_healthy(pod)));
+        if self.is_whole() {
+            return healthy.saturating_sub(1);
+        }
+        healthy.max(members.count(self.size()).saturating_sub(1))
+    }
+
+    /// Returns whether the group is *whole*: all its pods exist and are [healthy](is_healthy), and
+    /// it does not wait to be recreated after a backoff.
+    fn is_whole(&self) -> bool {
+        let pods: Vec<&Pod> = self.members.iter().map(Arc::as_ref).collect();
+        self.leader().is_some_and(|leader| {
+            GroupView::of_leader(leader).is_ready_by_labels(&pods) && !leader.is_recreate_pending()
+        })
+    }
+
+    /// Returns the size that the leader was created with, or 1 if there is none.
+    fn size(&self) -> u32 {
+        self.leader().and_then(Pod::group_size).unwrap_or(1)
+    }
+
+    fn leader(&self) -> Option<&Pod> {
+        self.members
+            .iter()
+            .map(Arc::as_ref)
+            .find(|pod| pod.is_leader())
+    }
+}
+
+/// Returns whether a PodDisruptionBudget counts the pod as *healthy*.
+fn is_healthy(pod: &Pod) -> bool {
+    pod.is_running_and_ready() && !pod.meta.is_terminating()
+}
+
+fn count(items: impl Iterator) -> u32 {
+    u32::try_from(items.count()).unwrap_or(u32::MAX)
+}

@@ -1,0 +1,115 @@
+//! Finds the pods that users' own PodDisruptionBudgets select.
+//!
+//! The API server refuses to evict a pod that two budgets select, so the controller *cedes* those
+//! pods and selects the others.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use lws_api::names::label;
+
+use super::scope::{LabeledGroup, Scope};
+use crate::model::{MemberLabels, ObjectKey, Pdb, PdbSelector, Pod};
+use crate::resources::disruption_budget::SelectedMembers;
+
+/// The budgets of others that select pods of one scope.
+pub(super) struct UserBudgets<'a> {
+    /// The name of one of them, or `None` if there is none.
+    pub name: Option<&'a str>,
+    /// The members of each group that remain for the controller's budget, if any do.
+    pub remainder: Option<SelectedMembers>,
+    /// The number of budgets that select each existing pod. It has no entries for 0.
+    counts: BTreeMap<&'a ObjectKey, usize>,
+}
+
+impl<'a> UserBudgets<'a> {
+    /// Matches `pdbs` against the pods of `scope`.
+    pub fn find(scope: &'a Scope, pdbs: &'a [Arc<Pdb>]) -> Self {
+        let selectors: Vec<(&str, PdbSelector)> = pdbs
+            .iter()
+            .filter_map(|pdb| Some((&*pdb.meta.key.name, pdb.selector()?)))
+            .filter(|(_, selector)| !selector.rules_out(&scope.labels))
+            .collect();
+        let mut found = Self {
+            name: None,
+            remainder: Some(SelectedMembers::All),
+            counts: BTreeMap::new(),
+        };
+        if selectors.is_empty() {
+            return found;
+        }
+        let labels_by_lws: BTreeMap<&str, MemberLabels> = scope
+            .sets
+            .iter()
+            .map(|lws| (&*lws.key().name, MemberLabels::of(lws)))
+            .collect();
+        for pod in scope.members() {
+            let Some(labels) = labels_by_lws.get(pod.meta.label(label::NAME)) else {
+                continue;
+            };
+            for (name, selector) in &selectors {
+                if selector.matches(|key| labels.of_pod(pod, key)) {
+                    found.name = found.name.or(Some(*name));
+                    *found.counts.entry(pod.key()).or_default() += 1;
+                }
+            }
+        }
+
+        // Without leaders or without workers, the answer is about the ones that will be created.
+        let mut selects_all = |is_leader: bool| {
+            let pods = || scope.members().filter(|pod| pod.is_leader() == is_leader);
+            if pods().next().is_some() {
+                return pods().all(|pod| found.counts.contains_key(pod.key()));
+            }
+            let selecting = selectors.iter().find(|(_, selector)| {
+                labels_by_lws
+                    .values()
+                    .all(|labels| selector.matches(|key| labels.of_new_pod(is_leader, key)))
+            });
+            found.name = found.name.or(selecting.map(|(name, _)| *name));
+            selecting.is_some()
+        };
+        let has_workers = scope.largest_size() > 1 || scope.members().any(|pod| !pod.is_leader());
+        let remainder = match (selects_all(true), has_workers && selects_all(false)) {
+            (false, false) => Some(SelectedMembers::All),
+            (false, true) => Some(SelectedMembers::Leaders),
+            (true, false) if has_workers => Some(SelectedMembers::Workers),
+            (true, _) => None,
+        };
+        Self { remainder, ..found }
+    }
+
+    /// Returns whether the controller's budget has to leave out all of `group`, because a user's
+    /// budget selects some of its [remaining](Self::remainder) members.
+    pub fn is_ceded(&self, group: &LabeledGroup) -> bool {
+        group
+            .members
+            .iter()
+            .any(|pod| self.is_remaining(pod) && self.count(pod) > 0)
+    }
+
+    /// Returns a pod that is selected by no budget or by several once the controller has ceded
+    /// pods, and the number of those budgets.
+    pub fn miscovered_pod<'s>(&self, scope: &'s Scope) -> Option<(&'s Pod, usize)> {
+        for group in &scope.groups {
+            let is_ceded = self.is_ceded(group);
+            for pod in group.members.iter().map(Arc::as_ref) {
+                let budgets = self.count(pod) + usize::from(self.is_remaining(pod) && !is_ceded);
+                if budgets != 1 {
+                    return Some((pod, budgets));
+                }
+            }
+        }
+        None
+    }
+
+    /// Returns the number of users' budgets that select `pod`.
+    pub fn count(&self, pod: &Pod) -> usize {
+        self.counts.get(pod.key()).copied().unwrap_or_default()
+    }
+
+    /// Returns whether `pod` is one of the [remaining](Self::remainder) members.
+    pub fn is_remaining(&self, pod: &Pod) -> bool {
+        self.remainder.is_some_and(|members| members.includes(pod))
+    }
+}
