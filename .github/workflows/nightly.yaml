@@ -16,7 +16,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        suite: [failover, scale, capacity, kubernetes-versions, kueue, cert-manager, monitoring, simulation, fuzz]
+        suite: [failover, scale, capacity, disruption, kubernetes-versions, kueue, cert-manager, monitoring, simulation, fuzz]
     steps:
     - uses: actions/checkout@v5
       with:

@@ -94,6 +94,8 @@ enum Suite {
     Scale,
     /// Repeated runs of `capacityPolicy` on full nodes, on the oldest and newest Kubernetes.
     Capacity,
+    /// Preemptions, drains and stopped rollouts, on the oldest and newest Kubernetes.
+    Disruption,
     /// The suites e2e and operations on Kubernetes 1.37, and part of them on 1.35 and 1.36.
     KubernetesVersions,
     /// Admission of groups by a real Kueue.
@@ -253,6 +255,17 @@ impl Suite {
                             on_shared_cluster(report, version, &mut tests)
                         },
                     );
+                }
+            }
+            Self::Disruption => {
+                for version in [Kubernetes::V1_34, newest] {
+                    let name = format!("disruption on Kubernetes {}", version.name());
+                    report.step(&name, |report| {
+                        let mut tests = e2e(&["disruption"])?;
+                        // Each test runs many scenarios at once.
+                        tests.args(["--include-ignored", "--test-threads=1"]);
+                        on_shared_cluster(report, version, &mut tests)
+                    });
                 }
             }
             Self::KubernetesVersions => {

@@ -63,6 +63,26 @@ impl TestContext {
         self.wait_for_ds_available(created.name()).await
     }
 
+    /// Evicts a pod with these `deleteOptions`, and returns the status code.
+    pub async fn evict(&self, pod: &str, options: Value) -> Result<u16> {
+        let eviction = json!({
+            "apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod},
+            "deleteOptions": options,
+        });
+        // The shared client would retry a 429.
+        let mut config = crate::client_config(self.env().target().kubeconfig()).await?;
+        config.default_retry = false;
+        let pods = Kind::Pod.api(config.try_into()?, self.namespace());
+        let response: kube::Result<Value> = pods
+            .create_subresource("eviction", pod, &PostParams::default(), &eviction)
+            .await;
+        match response {
+            Ok(_) => Ok(201),
+            Err(Error::Api(status)) => Ok(status.code),
+            Err(error) => Err(error.into()),
+        }
+    }
+
     /// Creates an object with a server-side dry run.
     pub async fn dry_run_create(&self, object: impl Into<Value>) -> Result<Object> {
         let dry_run = PostParams {

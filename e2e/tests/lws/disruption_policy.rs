@@ -1,6 +1,6 @@
 //! `disruptionPolicy` with the Eviction API and `kubectl drain`.
 //!
-//! The controller creates a PodDisruptionBudget `<name>-groups` for the leaders, and a webhook
+//! The controller creates a PodDisruptionBudget `<name>-groups` for the pods, and a webhook
 //! turns the eviction of a worker into that of its leader. See `docs/design/evictions.md`.
 //!
 //! Fixtures and terms are defined in [`lws_e2e`].
@@ -10,7 +10,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::Result;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::Api;
-use kube::api::PostParams;
 use lws_api::names::{annotation, label};
 use lws_e2e::{
     DsBuilder, Kind, LwsBuilder, NamespaceState, Object, RESERVED_TAINT, TestContext, Verb,
@@ -55,26 +54,6 @@ async fn add_nodes(ctx: &TestContext, pools: &[&str], suffix: &str) -> Result<()
 
 async fn drain(ctx: &TestContext, node: &str) -> Result<String> {
     ctx.kubectl(&["drain", node, "--timeout=120s"]).await
-}
-
-/// Evicts a pod and returns the status code.
-async fn evict(ctx: &TestContext, pod: &str, options: Value) -> Result<u16> {
-    let eviction = json!({
-        "apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod},
-        "deleteOptions": options,
-    });
-    // The shared client would retry a 429.
-    let mut config = lws_e2e::client_config(ctx.env().target().kubeconfig()).await?;
-    config.default_retry = false;
-    let pods = Kind::Pod.api(config.try_into()?, ctx.namespace());
-    let response: kube::Result<Value> = pods
-        .create_subresource("eviction", pod, &PostParams::default(), &eviction)
-        .await;
-    match response {
-        Ok(_) => Ok(201),
-        Err(kube::Error::Api(status)) => Ok(status.code),
-        Err(error) => Err(error.into()),
-    }
 }
 
 /// Waits until exactly these PodDisruptionBudgets exist, each with `allowed` disruptions.
@@ -151,7 +130,7 @@ async fn concurrent_drains_replace_each_group_once() -> Result<()> {
             );
         ctx.create(ds).await?;
         let budgets = [
-            "ds-0-decode-groups",
+            "ds-decode-groups",
             "hash-groups",
             "split-groups",
             "workers-groups",
@@ -188,12 +167,10 @@ async fn forged_dry_run_and_denied_evictions_replace_no_group() -> Result<()> {
         let first = ctx.state().group_uids("llm", 0);
 
         assert_eq!(forge_review(ctx, "llm-0-1").await?, "HTTP/1.1 403");
+        assert_eq!(ctx.evict("llm-0-1", json!({"dryRun": ["All"]})).await?, 201);
         assert_eq!(
-            evict(ctx, "llm-0-1", json!({"dryRun": ["All"]})).await?,
-            201
-        );
-        assert_eq!(
-            evict(ctx, "llm-0-1", json!({"preconditions": {"uid": "other"}})).await?,
+            ctx.evict("llm-0-1", json!({"preconditions": {"uid": "other"}}))
+                .await?,
             409
         );
         ctx.kubectl(&["drain", "a-old", "--dry-run=server", "--timeout=60s"])
@@ -207,7 +184,7 @@ async fn forged_dry_run_and_denied_evictions_replace_no_group() -> Result<()> {
             .await?;
         let status = ctx.plugin(&["status", "llm"]).await?.stdout;
         assert!(status.contains("PodDisruptionBudget mine"), "{status}");
-        assert_eq!(evict(ctx, "llm-0-1", json!({})).await?, 429);
+        assert_eq!(ctx.evict("llm-0-1", json!({})).await?, 429);
         ctx.kubectl(&["delete", "pdb", "mine"]).await?;
         wait_for_pdbs(ctx, &["llm-groups"], 1).await?;
         ctx.wait_for_steady_state().await?;
@@ -215,10 +192,10 @@ async fn forged_dry_run_and_denied_evictions_replace_no_group() -> Result<()> {
 
         // The webhook evicts the leader instead and responds with 429. The client's retry gets a
         // 404, so that it does not evict the new worker.
-        assert_eq!(evict(ctx, "llm-0-1", json!({})).await?, 429);
+        assert_eq!(ctx.evict("llm-0-1", json!({})).await?, 429);
         ctx.wait_for_replacement("llm", 0, &first).await?;
         wait_for_pdbs(ctx, &["llm-groups"], 1).await?;
-        assert_eq!(evict(ctx, "llm-0-1", json!({})).await?, 404);
+        assert_eq!(ctx.evict("llm-0-1", json!({})).await?, 404);
 
         // The eviction of a new drain must not be mistaken for such a retry.
         let second = ctx.state().group_uids("llm", 0);
@@ -231,10 +208,10 @@ async fn forged_dry_run_and_denied_evictions_replace_no_group() -> Result<()> {
         for name in ["up", "llm-7", "down"] {
             ctx.kubectl(&["run", name, "--image=nginx:1.27"]).await?;
         }
-        assert_eq!(evict(ctx, "up", json!({})).await?, 201);
-        assert_eq!(evict(ctx, "llm-7", json!({})).await?, 201);
+        assert_eq!(ctx.evict("up", json!({})).await?, 201);
+        assert_eq!(ctx.evict("llm-7", json!({})).await?, 201);
         ctx.env().kill_manager()?;
-        assert_eq!(evict(ctx, "down", json!({})).await?, 201);
+        assert_eq!(ctx.evict("down", json!({})).await?, 201);
         Ok(())
     })
     .await

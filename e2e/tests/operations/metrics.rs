@@ -45,7 +45,10 @@ fn mismatched_families(samples: &Samples) -> Vec<(String, Option<Vec<String>>)> 
 
 /// Exercises the manager so that every metric family has a sample.
 async fn generate_activity(ctx: &TestContext) -> Result<()> {
-    let policy = json!({"capacityPolicy": {"avoidNodes": {"afterFailures": 1}}});
+    let policy = json!({
+        "capacityPolicy": {"avoidNodes": {"afterFailures": 1}},
+        "disruptionPolicy": {"maxUnavailable": 0},
+    });
     ctx.create_and_wait(LwsBuilder::new("demo", 2, 2).spec(policy))
         .await?;
     let before = ctx.state().group_uids("demo", 0);
@@ -53,6 +56,7 @@ async fn generate_activity(ctx: &TestContext) -> Result<()> {
     ctx.wait_for_replacement("demo", 0, &before).await?;
     ctx.update_image("demo", "nginx:1.28").await?;
     ctx.wait_for_available("demo").await?;
+    assert_eq!(ctx.evict("demo-0", json!({})).await?, 429);
     let invalid = LwsBuilder::new("invalid", 1, 2)
         .max_surge(0)
         .max_unavailable(0);

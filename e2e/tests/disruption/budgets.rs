@@ -1,0 +1,330 @@
+//! `disruptionPolicy` with the real scheduler, disruption controller and `kubectl drain`.
+//!
+//! Each set has 4 groups and `maxUnavailable: 1`. With `maxGroupRestarts: 0`, a group would stop
+//! for good if a disruption counted as a restart. Fixtures and terms are defined in [`lws_e2e`].
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use anyhow::Result;
+use futures::future::try_join_all;
+use k8s_openapi::api::policy::v1::PodDisruptionBudget;
+use kube::Api;
+use lws_api::names::{ds_label, label};
+use lws_e2e::{
+    DsBuilder, Kind, LwsBuilder, NamespaceState, Object, Shape, TestContext, Verb, on_own_cluster,
+    on_shared_cluster, standalone_pod, wait_for,
+};
+use serde_json::{Value, json};
+
+/// Many runs share two cores.
+const TIMEOUT: Duration = Duration::from_secs(240);
+/// Longer than the interval at which `kubectl drain` retries.
+const RETRY_INTERVAL: Duration = Duration::from_secs(6);
+/// The pod label with the name of the set, whatever its kind.
+const SET: &str = "set";
+
+/// A LeaderWorkerSet with 4 groups, or a DisaggregatedSet with 2 slices of 2. Each pod needs a GPU.
+#[derive(Clone, Copy)]
+struct Set {
+    shape: Shape,
+    size: u32,
+}
+
+impl Set {
+    fn all() -> Vec<Self> {
+        let sizes = |shape| [2, 4].map(|size| Self { shape, size });
+        Shape::ALL.into_iter().flat_map(sizes).collect()
+    }
+
+    fn name(self) -> String {
+        format!("{:?}{}", self.shape, self.size).to_lowercase()
+    }
+
+    fn gpus(self) -> u32 {
+        4 * self.size
+    }
+
+    fn budget(self) -> String {
+        match self.shape {
+            Shape::Ordinal | Shape::Hash => format!("{}-groups", self.name()),
+            Shape::Disaggregated => format!("{}-a-groups", self.name()),
+        }
+    }
+
+    /// Creates the set, and waits until its budget allows one disruption.
+    async fn start(self, ctx: &TestContext) -> Result<()> {
+        let lws = LwsBuilder::new(&self.name(), 4, self.size.into())
+            .spec(json!({"disruptionPolicy": {"maxUnavailable": 1}}))
+            .group(json!({"maxGroupRestarts": 0}))
+            .pod(ctx.gpu_pod(1))
+            .pod(json!({"metadata": {"labels": {SET: self.name()}}}));
+        let object: Value = match self.shape {
+            Shape::Ordinal | Shape::Hash => self.shape.build(lws),
+            Shape::Disaggregated => DsBuilder::new(&self.name(), &[])
+                .spec(json!({"slices": 2}))
+                .role("a", json!({"spec": lws.json()["spec"]}))
+                .role("a", json!({"spec": {"replicas": 2}}))
+                .into(),
+        };
+        ctx.create(object).await?;
+        self.wait_for_whole_groups(ctx, 4).await?;
+        self.wait_for_budget(ctx, 1).await
+    }
+
+    async fn wait_for_budget(self, ctx: &TestContext, allowed: i32) -> Result<()> {
+        let api: Api<PodDisruptionBudget> = Api::namespaced(ctx.client(), ctx.namespace());
+        let name = self.budget();
+        wait_for(&format!("{name} allows {allowed}"), async || {
+            let pdb = json!(api.get_opt(&name).await?);
+            Ok(pdb["status"]["disruptionsAllowed"] == allowed
+                && pdb["status"]["observedGeneration"] == pdb["metadata"]["generation"])
+        })
+        .await
+    }
+
+    async fn wait_for_whole_groups(self, ctx: &TestContext, groups: usize) -> Result<()> {
+        let description = format!("{} has {groups} whole groups", self.name());
+        ctx.wait_for_within(TIMEOUT, &description, |state| {
+            let serving = state.serving_groups();
+            serving.iter().filter(|pods| self.has(pods[0])).count() == groups
+        })
+        .await
+    }
+
+    fn has(self, pod: &Object) -> bool {
+        pod.label(SET) == Some(self.name().as_str())
+    }
+
+    /// Returns the lowest number of whole groups after the history position `since`.
+    fn fewest_whole_groups(self, state: &NamespaceState, since: usize) -> usize {
+        let mut healthy: BTreeMap<_, BTreeSet<&str>> = BTreeMap::new();
+        let mut counts = Vec::new();
+        for change in state.history() {
+            let pod = &change.object;
+            if change.kind == Kind::Pod && self.has(pod) {
+                let group = healthy.entry(pod.label(label::GROUP_KEY)).or_default();
+                if change.verb != Verb::Deleted && pod.is_ready() && !pod.is_terminating() {
+                    group.insert(pod.name());
+                } else {
+                    group.remove(pod.name());
+                }
+            }
+            let is_whole = |pods: &&BTreeSet<&str>| pods.len() == self.size as usize;
+            counts.push(healthy.values().filter(is_whole).count());
+        }
+        counts.into_iter().skip(since - 1).min().unwrap_or_default()
+    }
+
+    /// Waits until the set has recovered. Asserts that 3 groups were whole at all times after
+    /// `since`, and that there were `recreations` in all.
+    async fn assert_budget_held(
+        self,
+        ctx: &TestContext,
+        since: usize,
+        recreations: usize,
+    ) -> Result<()> {
+        self.wait_for_whole_groups(ctx, 4).await?;
+        ctx.wait_for_steady_state().await?;
+        let state = ctx.state();
+        let leaders: BTreeSet<_> = state
+            .versions(Kind::Pod)
+            .filter(|pod| self.has(pod) && pod.is_leader())
+            .map(Object::uid)
+            .collect();
+        let actual = (self.fewest_whole_groups(&state, since), leaders.len() - 4);
+        assert_eq!(actual, (3, recreations), "{}", self.name());
+        Ok(())
+    }
+
+    async fn drain(self, ctx: &TestContext, node: &str) -> Result<String> {
+        let pods = format!("--pod-selector={SET}={}", self.name());
+        ctx.kubectl(&["drain", node, &pods, "--timeout=240s"]).await
+    }
+}
+
+/// Runs a scenario for every set at once, each in its own namespace and pool of nodes.
+async fn for_every_set(
+    ctx: &TestContext,
+    scenario: impl AsyncFn(&TestContext, Set) -> Result<()>,
+) -> Result<()> {
+    let scenario = &scenario;
+    let runs = Set::all()
+        .into_iter()
+        .map(|set| ctx.in_new_namespace(async move |ctx| scenario(ctx, set).await));
+    try_join_all(runs).await.map(drop)
+}
+
+/// Creates a pod of a PriorityClass that needs `gpus` GPUs, and returns its node once it has one.
+async fn place(ctx: &TestContext, name: &str, class: &str, gpus: u32) -> Result<String> {
+    let mut pod = standalone_pod(json!({"name": name}));
+    pod["spec"] = ctx.gpu_pod(gpus)["spec"].take();
+    pod["spec"]["priorityClassName"] = json!(class);
+    // The API server learns of a new PriorityClass from a watch.
+    wait_for("the pod is created", async || {
+        Ok(ctx.create(pod.clone()).await.is_ok())
+    })
+    .await?;
+    let node = |state: &NamespaceState| state.pod(name).str_at("/spec/nodeName").to_owned();
+    ctx.wait_for_within(TIMEOUT, "the pod is bound", |state| !node(state).is_empty())
+        .await?;
+    Ok(node(&ctx.state()))
+}
+
+#[tokio::test]
+async fn preemption_takes_other_victims_and_at_most_one_group() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let [batch, urgent] = ["batch", "urgent"].map(|name| format!("{name}-{}", ctx.namespace()));
+        for class in [
+            format!("{batch} --value=10 --preemption-policy=Never"),
+            format!("{urgent} --value=1000"),
+        ] {
+            ctx.kubectl_line(&format!("create priorityclass {class}"))
+                .await?;
+        }
+        for_every_set(ctx, async |ctx, set| {
+            ctx.add_gpu_nodes("set", 1, set.gpus()).await?;
+            set.start(ctx).await?;
+            // Without a budget, the scheduler would prefer the set's pods for their lower priority.
+            ctx.add_gpu_nodes("batch", 1, 4).await?;
+            let batch_node = place(ctx, "batch", &batch, 4).await?;
+            let since = ctx.history_position();
+            assert_eq!(place(ctx, "large", &urgent, 4).await?, batch_node);
+
+            // The budget allows this one, which has no other victim.
+            place(ctx, "small", &urgent, 1).await?;
+            ctx.add_gpu_nodes("spare", 1, set.size).await?;
+            set.wait_for_budget(ctx, 1).await?;
+            set.assert_budget_held(ctx, since, 1).await
+        })
+        .await?;
+        ctx.kubectl(&["delete", "priorityclass", &batch, &urgent])
+            .await
+            .map(drop)
+    })
+    .await
+}
+
+#[tokio::test]
+async fn two_drains_at_once_move_each_group_once() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        for_every_set(ctx, async |ctx, set| {
+            let old = ctx.add_gpu_nodes("old", 2, set.gpus() / 2).await?;
+            set.start(ctx).await?;
+            ctx.add_gpu_nodes("new", 1, set.gpus()).await?;
+            let since = ctx.history_position();
+            // Otherwise a replacement could land on the node whose drain starts later.
+            ctx.kubectl(&["cordon", &old[0], &old[1]]).await?;
+            tokio::try_join!(set.drain(ctx, &old[0]), set.drain(ctx, &old[1]))?;
+            set.assert_budget_held(ctx, since, 4).await
+        })
+        .await
+    })
+    .await
+}
+
+/// The drained node has the leaders and the workers of all groups.
+#[tokio::test]
+async fn drain_takes_one_group_while_the_manager_is_down_and_ends_when_it_returns() -> Result<()> {
+    on_own_cluster("manager-down", async |ctx| {
+        let sets = Set::all();
+        let gpus: u32 = sets.iter().map(|set| set.gpus()).sum();
+        let old = ctx.add_gpu_nodes("old", 1, gpus).await?;
+        try_join_all(sets.iter().map(|set| set.start(ctx))).await?;
+        ctx.add_gpu_nodes("new", 1, gpus).await?;
+        ctx.wait_for_steady_state().await?;
+        let since = ctx.history_position();
+
+        ctx.env().terminate_manager()?;
+        let drains = try_join_all(sets.iter().map(|set| set.drain(ctx, &old[0])));
+        let outage = async {
+            try_join_all(sets.iter().map(|set| set.wait_for_whole_groups(ctx, 3))).await?;
+            tokio::time::sleep(RETRY_INTERVAL).await;
+            ctx.env().start_manager()
+        };
+        tokio::try_join!(drains, outage)?;
+        try_join_all(sets.iter().map(|set| set.assert_budget_held(ctx, since, 4))).await?;
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn closed_budget_is_reported_and_an_exhausted_group_blocks_no_drain() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.for_every_shape(1, async |ctx, shape| {
+            let set = Set { shape, size: 2 };
+            let nodes = ctx.add_gpu_nodes("a", 1, set.gpus()).await?;
+            set.start(ctx).await?;
+            let (crashed, group, other) = {
+                let state = ctx.state();
+                let groups = state.serving_groups();
+                let (pod, other) = (groups[0][0], groups[1][0]);
+                let key = pod.label(label::GROUP_KEY).unwrap_or_default();
+                (
+                    pod.name().to_owned(),
+                    key.to_owned(),
+                    other.name().to_owned(),
+                )
+            };
+            ctx.restart_container(&crashed, "c").await?;
+            ctx.wait_for_event("Warning", "ReplicaRestartBudgetExceeded", "")
+                .await?;
+            set.wait_for_budget(ctx, 0).await?;
+
+            // The manager's cache may show the closed budget later than the API server.
+            wait_for("a refusal is reported", async || {
+                assert_eq!(ctx.evict(&other, json!({})).await?, 429);
+                let state = ctx.state();
+                Ok(state.has_event("Warning", "EvictionRefused", &set.budget()))
+            })
+            .await?;
+
+            // The report of a DisaggregatedSet has only its most serious reason.
+            if shape != Shape::Disaggregated {
+                let status = ctx.plugin(&["status", &set.name()]).await?.stdout;
+                assert!(status.contains("refuses evictions"), "{status}");
+            }
+
+            let pods = format!("--pod-selector={}={group}", label::GROUP_KEY);
+            ctx.kubectl(&["drain", &nodes[0], &pods, "--timeout=60s"])
+                .await?;
+            ctx.add_gpu_nodes("b", 1, set.size).await?;
+            ctx.wait_for_steady_state().await?;
+            assert_eq!(ctx.state().serving_groups().len(), 3);
+            Ok(())
+        })
+        .await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn budget_of_a_slice_is_replaced_by_that_of_its_role() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let set = Set {
+            shape: Shape::Disaggregated,
+            size: 2,
+        };
+        ctx.add_gpu_nodes("a", 1, set.gpus()).await?;
+        set.start(ctx).await?;
+        let api: Api<PodDisruptionBudget> = Api::namespaced(ctx.client(), ctx.namespace());
+        let owners = api.get(&set.budget()).await?.metadata.owner_references;
+        let labels = json!({
+            ds_label::NAME: set.name(), ds_label::SLICE: "0", ds_label::ROLE: "a",
+            label::WORKER_INDEX: "0",
+        });
+        let name = format!("{}-0-a-groups", set.name());
+        let of_slice: PodDisruptionBudget = serde_json::from_value(json!({
+            "metadata": {"name": name, "labels": labels, "ownerReferences": owners},
+            "spec": {"selector": {"matchLabels": labels}, "minAvailable": 1},
+        }))?;
+        api.create(&Default::default(), &of_slice).await?;
+        wait_for("the budget of the slice is deleted", async || {
+            Ok(api.get_opt(&name).await?.is_none())
+        })
+        .await?;
+        set.wait_for_budget(ctx, 1).await
+    })
+    .await
+}

@@ -1,0 +1,4 @@
+//! Groups keep serving through preemptions, drains and stopped rollouts. These tests form the suite
+//! `disruption`, and each runs many scenarios at once.
+
+mod budgets;
