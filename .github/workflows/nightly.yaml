@@ -16,7 +16,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        suite: [failover, scale, capacity, disruption, kubernetes-versions, kueue, cert-manager, monitoring, simulation, fuzz]
+        suite: [failover, scale, capacity, disruption, kubernetes-versions, kueue, karpenter, cert-manager, monitoring, simulation, fuzz]
     steps:
     - uses: actions/checkout@v5
       with:
@@ -24,6 +24,9 @@ jobs:
     - uses: ./.github/actions/setup
       with:
         suite: ${{ matrix.suite }}
+    - if: matrix.suite == 'karpenter'
+      name: Allow network namespaces
+      run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
     - run: cargo xtask test --suite ${{ matrix.suite }}
 
   advisories:

@@ -12,7 +12,7 @@ use crate::{DsBuilder, Kind, LwsBuilder, NamespaceState, Object, RESERVED_TAINT,
 /// The extended resource of the nodes that [`TestContext::add_gpu_nodes`] adds.
 pub const GPU: &str = "nvidia.com/gpu";
 /// The node label whose value is the namespace of the test that added the node.
-const POOL: &str = "e2e.lws/pool";
+pub(crate) const POOL: &str = "e2e.lws/pool";
 
 /// A way to run groups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,6 +3,7 @@
 
 mod lws {
     mod disruption_policy;
+    mod karpenter;
     mod large_rollout;
     mod namespace_deletion;
     mod node_loss;

@@ -8,7 +8,7 @@ use anyhow::{Result, ensure};
 use clap::{Args, ValueEnum};
 use lws_testenv::{
     Cache, Cluster, ImageTools, Interrupt, Kubernetes, Options, Progress, Tool, Tools, Vllm,
-    name_in_checkout, prepare_real_node,
+    in_network_namespace, name_in_checkout, prepare_real_node,
 };
 
 use self::report::Report;
@@ -100,6 +100,8 @@ enum Suite {
     KubernetesVersions,
     /// Admission of groups by a real Kueue.
     Kueue,
+    /// Drift and consolidation by a real Karpenter. Needs a network namespace.
+    Karpenter,
     /// Installation with cert-manager, including a certificate renewal.
     CertManager,
     /// The alerts and the dashboard, evaluated by promtool.
@@ -282,6 +284,17 @@ impl Suite {
             Self::Kueue => report.step("Kueue", |report| {
                 Tools::ensure_one(Tool::Kueue, Progress::Lines)?;
                 on_dedicated_clusters(report, &["--ignored", "kueue::"])
+            }),
+            Self::Karpenter => report.step("Karpenter", |report| {
+                // Nothing can be downloaded from within the namespace.
+                let version = Tools::prebuilt_version()?;
+                Tools::ensure(&Cache::from_env()?, version, Progress::Lines)?;
+                Tools::ensure_one(Tool::Karpenter, Progress::Lines)?;
+                Tools::source_dir(Tool::Karpenter)?;
+                let mut tests = e2e(&["own_cluster"])?;
+                tests.args(["--ignored", "karpenter::", "--show-output"]);
+                tests.env(VERSION_VARIABLE, version.name());
+                report.tests(&mut in_network_namespace(&tests)?)
             }),
             Self::CertManager => report.step("cert-manager", |report| {
                 Tools::ensure(&Cache::from_env()?, newest, Progress::Lines)?;

@@ -59,6 +59,8 @@ pub enum Tool {
     NodeNetwork,
     /// Kueue's controller manager.
     Kueue,
+    /// Karpenter with its KWOK provider.
+    Karpenter,
     /// cert-manager's controllers and CA injector.
     CertManager,
     /// mdBook, which builds the documentation.
@@ -99,6 +101,7 @@ impl Tool {
             Self::Kubelet => "kubelet",
             Self::NodeNetwork => "node-network",
             Self::Kueue => "kueue",
+            Self::Karpenter => "karpenter",
             Self::CertManager => "cert-manager",
             Self::Mdbook => "mdbook",
             Self::Lychee => "lychee",
@@ -147,6 +150,11 @@ impl Tool {
             Self::Promtool => command("promtool", "github.com/prometheus/prometheus"),
             Self::Glua => command("glua", "github.com/yuin/gopher-lua"),
             Self::Kueue => command("kueue", "sigs.k8s.io/kueue"),
+            Self::Karpenter => Module::new(
+                "karpenter",
+                "sigs.k8s.io/karpenter",
+                "sigs.k8s.io/karpenter/kwok",
+            ),
             Self::CertManager => {
                 Module::new("cert-manager", "github.com/cert-manager/cert-manager", ".")
             }
@@ -382,6 +390,7 @@ mod tests {
             Tool::Promtool,
             Tool::Glua,
             Tool::Kueue,
+            Tool::Karpenter,
             Tool::CertManager,
         ];
         for tool in Tool::CLUSTER.into_iter().chain(Tool::NODE).chain(others) {

@@ -110,6 +110,8 @@ impl Module {
         let mut command = in_module(&package.binary(cache, "go"));
         command
             .env_remove("GOROOT")
+            // A module that requires a newer patch release of Go gets it from the module proxy.
+            .env("GOTOOLCHAIN", "auto")
             .env("GOPATH", &home)
             .env("GOCACHE", home.join("build"))
             .env("XDG_CONFIG_HOME", home.join("config"))
