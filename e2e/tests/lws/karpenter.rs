@@ -85,7 +85,7 @@ impl Scenario {
         outcome.context(title)
     }
 
-    /// Workers have a node to themselves, on which only their own budget is visible to Karpenter.
+    /// The workers have a node to themselves, which Karpenter skips only if a budget selects them.
     async fn drift_waits_for_the_budget(
         self,
         ctx: &TestContext,
