@@ -14,6 +14,7 @@ mod claims;
 mod commits;
 mod convergence;
 mod decisions;
+pub(crate) mod disruption;
 pub mod ds;
 pub(crate) mod failure_policy;
 pub mod gang;
@@ -93,6 +94,10 @@ pub enum Invariant {
     RolloutCompletes,
     /// With `schedulingDeadlineSeconds`, as many groups serve as the nodes can hold.
     GroupsThatFitServe,
+    /// Evictions and preemptions keep the whole groups that `disruptionPolicy` requires.
+    DisruptionBudget,
+    /// A drain ends unless `disruptionPolicy` needs the groups that remain on the node.
+    DrainsEnd,
     /// Every pod joins its own group's PodGroup, which exists and has the right size.
     GangMembership,
     /// The Workload and the PodGroups match `spec.scheduling`.

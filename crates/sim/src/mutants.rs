@@ -89,6 +89,10 @@ pub enum Mutant {
     YieldsWithoutChecks,
     /// Never deletes a placeholder that no successor takes over.
     KeepsPlaceholders,
+    /// Never creates a PodDisruptionBudget.
+    SkipsDisruptionBudgets,
+    /// Refuses the eviction of a worker without evicting its leader.
+    NeverEvictsLeaders,
     /// Creates workers without a PodGroup reference.
     WorkersLeaveGang,
     /// Uses the basic scheduling policy instead of the gang policy.
@@ -306,6 +310,10 @@ fn drops(mutant: Mutant, step: &Step) -> bool {
         (SkipsRestartCount, Reason::GroupFailed) | (YieldsWithoutChecks, Reason::GroupYields) => {
             is_patch
         }
+        (SkipsDisruptionBudgets, _) => matches!(
+            &step.intent,
+            Intent::Create { target, .. } if target.kind == Kind::PodDisruptionBudget
+        ),
         _ => false,
     }
 }

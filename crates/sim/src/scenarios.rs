@@ -31,6 +31,7 @@ mod case;
 mod checks;
 mod crashes;
 mod disruption;
+mod drains;
 mod ds;
 mod ds_safe_rollouts;
 mod ds_steps;
@@ -83,6 +84,7 @@ pub fn suite(name: &str) -> Vec<Scenario> {
         "rejections" => rejections::scenarios(),
         "gang" => gang::scenarios(),
         "disruption" => disruption::scenarios(),
+        "drains" => drains::scenarios(),
         "managers" => managers::scenarios(),
         "node_loss" => node_loss::scenarios(),
         "ds" => ds::scenarios(),

@@ -9,6 +9,7 @@ mod checks;
 mod choices;
 mod cluster;
 mod disaggregated;
+mod disruptions;
 mod fault_injection;
 mod faults;
 mod gangs;
@@ -27,7 +28,9 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 pub use setup::{ChildMode, Crash, CrashPoint, DsConfig, GangConfig, Setup};
 
+use crate::actors::eviction::Eviction;
 use crate::actors::kubelet::Event;
+use crate::actors::preemption::Preemption;
 use crate::actors::user::UserAction;
 use crate::actors::{Write, child_lws, scheduler};
 use crate::apiserver::{Key, Kind, Store};
@@ -66,6 +69,9 @@ enum Action {
     Schedule(scheduler::Operation),
     /// Marks a pod on an unreachable node as unready, or evicts it.
     Evict(Key),
+    /// Sends a request to the Eviction API.
+    RequestEviction(Eviction),
+    Preempt(Preemption),
     /// Performs the next action of the scenario's script.
     User,
 }
@@ -81,7 +87,7 @@ enum Actor {
     StatefulSets,
     /// Includes the namespace and PodGroup protection controllers.
     GarbageCollector,
-    /// Includes the scheduler, the autoscaler and the node controller.
+    /// Includes the scheduler, the autoscalers, drains and the node controller.
     Kubelet,
     Deployments,
     ReplicaSets,
@@ -92,6 +98,8 @@ enum Actor {
 struct ActiveFaults {
     /// The end of an API server outage.
     server_down: Duration,
+    /// The time until which no manager starts.
+    managers_down: Duration,
     /// The time until which pod creations are rejected.
     pods_rejected: Duration,
     /// The time until which the manager's requests fail.
@@ -149,6 +157,7 @@ pub struct World {
     /// Number of versions by which the next manager's initial LISTs are stale.
     initial_list_lag: u64,
     active_faults: ActiveFaults,
+    drains: disruptions::Drains,
     /// The node whose Ready condition is Unknown.
     unreachable_node: Option<&'static str>,
     /// Number of leader election candidates started, which keeps their identities unique.
@@ -206,6 +215,7 @@ impl World {
             slow_actor,
             initial_list_lag: 0,
             active_faults: ActiveFaults::default(),
+            drains: disruptions::Drains::default(),
             unreachable_node: None,
             started: 0,
             exploring: false,
@@ -322,9 +332,11 @@ impl World {
             .chain(self.exit_times())
             .chain(self.pod_timer)
             .chain(self.outage_deadlines())
+            .chain(self.drains.retries.values().copied())
             .chain([
                 self.wait_until,
                 self.active_faults.server_down,
+                self.active_faults.managers_down,
                 self.active_faults.pods_rejected,
                 self.active_faults.paused.1,
             ])
@@ -341,7 +353,11 @@ impl World {
         }
         // `UntilAvailable` may wait for a backoff that is longer than `convergence_period`. In that
         // case, the clock advances to the next deadline below.
-        if is_converged && !matches!(self.user_actions.front(), Some(UserAction::UntilAvailable)) {
+        let awaits_set = matches!(
+            self.user_actions.front(),
+            Some(UserAction::UntilAvailable | UserAction::UntilProtected)
+        );
+        if is_converged && !awaits_set {
             match self.user_actions.front() {
                 None => return Ok(false),
                 Some(UserAction::Settle) => {

@@ -1,5 +1,5 @@
-//! The scheduler's filters for node selectors and required pod affinity and anti-affinity, and its
-//! score for preferred node affinity.
+//! The scheduler's filters for cordons, taints, node selectors and required pod affinity and
+//! anti-affinity, and its score for preferred node affinity.
 
 use serde_json::Value;
 
@@ -14,6 +14,10 @@ pub fn fits(store: &Store, key: &Key, node: &str) -> bool {
     let Some(pod) = store.get(key) else {
         return false;
     };
+    let object = store.get(&Key::new(Kind::Node, "", node));
+    if object.is_some_and(|object| repels_pods(object)) {
+        return false;
+    }
     let domain = |node: &str, topology: &str| {
         let node = store.get(&Key::new(Kind::Node, "", node));
         node.map_or("", |node| label(node, topology)).to_owned()
@@ -51,6 +55,12 @@ pub fn fits(store: &Store, key: &Key, node: &str) -> bool {
         })
 }
 
+/// Returns whether a node is cordoned or tainted. Tolerations are not modeled.
+fn repels_pods(node: &Value) -> bool {
+    let mut taints = node["spec"]["taints"].as_array().into_iter().flatten();
+    node["spec"]["unschedulable"] == true || taints.any(|taint| taint["effect"] == "NoSchedule")
+}
+
 /// Returns the sum of the weights of a pod's preferred node affinity terms that a node matches.
 pub fn preference(pod: &Value, node: &Value) -> i64 {
     let affinity = &pod["spec"]["affinity"]["nodeAffinity"];
@@ -81,7 +91,12 @@ fn selects(term: &Value, pod: &Value) -> bool {
     matches(&term["labelSelector"], pod)
 }
 
-fn matches(selector: &Value, object: &Value) -> bool {
+/// Returns whether the labels of an object satisfy a selector.
+pub(super) fn matches(selector: &Value, object: &Value) -> bool {
+    let mut required = selector["matchLabels"].as_object().into_iter().flatten();
+    if !required.all(|(name, value)| object["metadata"]["labels"][name] == *value) {
+        return false;
+    }
     let expressions = selector["matchExpressions"].as_array();
     expressions.into_iter().flatten().all(|expression| {
         let name = expression["key"].as_str().unwrap_or_default();

@@ -60,6 +60,16 @@ pub fn node_name(pod: &Value) -> Option<&str> {
     pod["spec"]["nodeName"].as_str()
 }
 
+/// Returns the pods that are bound to a node.
+pub fn pods_on<'a>(
+    store: &'a Store,
+    node: &'a str,
+) -> impl Iterator<Item = (&'a Key, &'a Arc<Value>)> {
+    store
+        .list(Kind::Pod)
+        .filter(move |(_, pod)| node_name(pod) == Some(node))
+}
+
 /// Returns the name of a pod's PodGroup.
 pub fn pod_group_name(pod: &Value) -> Option<&str> {
     pod["spec"]["schedulingGroup"]["podGroupName"].as_str()
@@ -129,8 +139,7 @@ pub fn next_without_gangs(store: &Store) -> Vec<Operation> {
         }
         let scored: Vec<(i64, &str)> = nodes
             .iter()
-            .filter(|node| node.free > nominations_against(store, pod, node.name))
-            .filter(|node| placement::fits(store, key, node.name))
+            .filter(|node| is_feasible(store, key, pod, node))
             .map(|node| {
                 if nominated_node(pod) == Some(node.name) {
                     (i64::MAX, node.name)
@@ -153,6 +162,17 @@ pub fn next_without_gangs(store: &Store) -> Vec<Operation> {
     operations
 }
 
+/// Returns whether [`next_without_gangs`] finds a node for a pod.
+pub(super) fn has_room_for(store: &Store, key: &Key, pod: &Value) -> bool {
+    nodes(store, &Reservations::default())
+        .iter()
+        .any(|node| is_feasible(store, key, pod, node))
+}
+
+fn is_feasible(store: &Store, key: &Key, pod: &Value, node: &Node<'_>) -> bool {
+    node.free > nominations_against(store, pod, node.name) && placement::fits(store, key, node.name)
+}
+
 /// Returns the node that an unbound pod is nominated to.
 pub fn nominated_node(pod: &Value) -> Option<&str> {
     match node_name(pod) {
@@ -171,11 +191,11 @@ fn nominations_against(store: &Store, pod: &Value, node: &str) -> i64 {
     i64::try_from(others.count()).unwrap_or(i64::MAX)
 }
 
-fn priority(pod: &Value) -> i64 {
+pub(super) fn priority(pod: &Value) -> i64 {
     number(pod, "/spec/priority")
 }
 
-fn is_unschedulable(pod: &Value) -> bool {
+pub(super) fn is_unschedulable(pod: &Value) -> bool {
     let mut conditions = pod["status"]["conditions"].as_array().into_iter().flatten();
     conditions.any(|condition| condition["reason"] == "Unschedulable")
 }

@@ -119,6 +119,14 @@ pub enum UserAction {
     Settle,
     /// Waits until the DisaggregatedSet or LeaderWorkerSet reports Available, even under faults.
     UntilAvailable,
+    /// Waits like [`Self::UntilAvailable`], until the set also reports DisruptionProtected.
+    UntilProtected,
+    /// Starts `kubectl drain` for the node with this name. Requires `Setup::node_capacity`.
+    Drain(&'static str),
+    /// Makes the node autoscaler replace the node with this name. Requires `Setup::node_capacity`.
+    Drift(&'static str),
+    /// Stops all managers, and with them the webhooks, for a while.
+    StopAllManagers(u64),
     /// Lets time pass.
     Wait(u64),
     /// Stalls the manager's watch of a kind.

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use lws_api::names::{annotation as annotations, label as labels};
+use lws_api::names::annotation as annotations;
 use lws_core::plan::Reason;
 use serde_json::Value;
 
-use super::objects::{group_size, is_serving, lws_of};
+use super::objects::{group_of, group_size, is_serving, lws_of};
 use super::{Invariant, Violation, WriteContext};
 use crate::actors::scheduler::{is_live, node_name, pod_capacity};
-use crate::actors::{annotation, is_leader, label, uid};
+use crate::actors::{annotation, is_leader, uid};
 use crate::apiserver::{Commit, Kind, Store};
 
 /// Checks that no ready group, and no group of a set without a deadline, is deleted for capacity.
@@ -90,10 +90,6 @@ pub fn serving_groups(store: &Store) -> usize {
         *missing.entry(group_of(pod)).or_insert(group_size(pod)) -= 1;
     }
     missing.values().filter(|pods| **pods == 0).count()
-}
-
-fn group_of(pod: &Value) -> (&str, &str) {
-    (label(pod, labels::NAME), label(pod, labels::GROUP_INDEX))
 }
 
 fn has_deadline(lws: &Value) -> bool {

@@ -49,6 +49,11 @@ pub fn has_replacement_gate(leader: &Value) -> bool {
     elements(&leader["spec"]["schedulingGates"]).any(|gate| gate["name"] == REPLACEMENT_GATE)
 }
 
+/// Returns the name of a pod's LeaderWorkerSet and the index of its group.
+pub fn group_of(pod: &Value) -> (&str, &str) {
+    (label(pod, labels::NAME), label(pod, labels::GROUP_INDEX))
+}
+
 /// Returns the number of pods per group that is recorded on a pod.
 pub fn group_size(pod: &Value) -> i64 {
     annotation(pod, annotations::SIZE).parse().unwrap_or(1)

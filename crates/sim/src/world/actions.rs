@@ -25,8 +25,11 @@ impl World {
         let is_expired = self.pod_timer.is_some_and(|due| due <= self.now);
         if is_expired || self.cached_actions.0 != self.store.version() {
             self.pod_timer = self.next_pod_timer();
-            let all = self.cluster_actions().into_iter();
-            let all = all.map(|(action, actor)| (Arc::new(action), actor));
+            let all = self
+                .cluster_actions()
+                .into_iter()
+                .chain(self.disruption_actions())
+                .map(|(action, actor)| (Arc::new(action), actor));
             self.cached_actions = (self.store.version(), all.collect());
         }
         let mut manager_actions = Vec::new();
@@ -48,7 +51,9 @@ impl World {
         match self.user_actions.front() {
             Some(UserAction::Settle) | None => {}
             Some(_) if self.now < self.wait_until => {}
-            Some(UserAction::UntilAvailable) if !self.is_available() => {}
+            Some(UserAction::UntilAvailable) if !self.reports("Available") => {}
+            Some(UserAction::UntilProtected)
+                if !self.reports("Available") || !self.reports("DisruptionProtected") => {}
             Some(UserAction::UntilRolloutStep(count)) if self.ds_history.steps.len() < *count => {}
             Some(_) => actions.push((Arc::new(Action::User), 1)),
         }
@@ -74,7 +79,9 @@ impl World {
     fn manager_actions(&self, actions: &mut Vec<(Action, u64)>) {
         for (index, process) in self.processes.iter().enumerate() {
             let Some(manager) = process else {
-                actions.push((Action::Start(index), self.weight(Actor::ManagerStartup, 1)));
+                if self.active_faults.managers_down <= self.now {
+                    actions.push((Action::Start(index), self.weight(Actor::ManagerStartup, 1)));
+                }
                 continue;
             };
             let is_frozen = self.is_frozen(index);
@@ -265,6 +272,10 @@ impl World {
             Action::Child(_, child_lws::Operation::CreateLeader(_)) => {
                 !capacity.can_create_pod(&self.store) || self.active_faults.pods_rejected > self.now
             }
+            Action::RequestEviction(request) => {
+                let due = self.drains.retries.get(&request.pod);
+                due.is_some_and(|due| *due > self.now)
+            }
             // Backoff delays only pods. An updated StatefulSet gets its new revision immediately.
             Action::Write(_, Write::Create(key, pod) | Write::Generate(key, pod)) => {
                 key.kind == Kind::Pod && self.is_backing_off(key, pod)
@@ -273,14 +284,15 @@ impl World {
         }
     }
 
-    fn is_available(&self) -> bool {
+    /// Returns whether a condition of the DisaggregatedSet or LeaderWorkerSet is True.
+    fn reports(&self, condition: &str) -> bool {
         let mut resources = self
             .store
             .list(Kind::DisaggregatedSet)
             .chain(self.store.list(Kind::LeaderWorkerSet));
         resources
             .next()
-            .is_some_and(|(_, resource)| kubelet::is_condition_true(resource, "Available"))
+            .is_some_and(|(_, resource)| kubelet::is_condition_true(resource, condition))
     }
 
     pub(super) fn perform(&mut self, action: Action) -> Result<(), Violation> {
@@ -306,6 +318,8 @@ impl World {
             }
             Action::Schedule(step) => self.schedule(step),
             Action::Evict(key) => self.evict(&key),
+            Action::RequestEviction(request) => self.request_eviction(&request),
+            Action::Preempt(preemption) => preemption.perform(&mut self.store),
             Action::User => {
                 if let Some(user_action) = self.user_actions.pop_front() {
                     self.user_action(user_action);

@@ -12,7 +12,7 @@ use crate::invariants::objects::{controller_uid, lws_of};
 use crate::invariants::{
     Invariant, Violation, WriteContext, check_commit, check_converged, check_deletions,
 };
-use crate::invariants::{capacity, ds, failure_policy, gang, holds};
+use crate::invariants::{capacity, disruption, ds, failure_policy, gang, holds};
 use crate::replica::ManagerState;
 
 impl World {
@@ -33,6 +33,7 @@ impl World {
                 continue;
             }
             capacity::check_commit(&self.store, &commit, context)?;
+            disruption::check_commit(&self.store, &commit)?;
             if let Some(ds) = self.setup.ds {
                 self.check_ds_commit(&ds, &commit, context)?;
                 continue;
@@ -70,6 +71,7 @@ impl World {
         if let Some((key, _)) = namespaces.find(|(_, namespace)| is_terminating(namespace)) {
             return Invariant::DeletionCompletes.fail(format!("{key} is still terminating"));
         }
+        disruption::check_converged(&self.store, &self.drains.nodes)?;
         holds::check_converged(&self.store)?;
         let lacks_room = self.setup.node_capacity.is_some() && capacity::lacks_room(&self.store);
         if self.setup.node_capacity.is_some() {

@@ -10,7 +10,9 @@ use super::{NODES, World, wall_time};
 use crate::actors::capacity::Capacity;
 use crate::actors::kubelet::Event;
 use crate::actors::user::UserAction;
-use crate::actors::{Write, controller, go_client, kubelet, label, number, uid, user};
+use crate::actors::{
+    Write, controller, go_client, kubelet, label, node_autoscaler, number, uid, user,
+};
 use crate::apiserver::{Cascade, Deletion, Key, Kind, api, str_at};
 
 impl World {
@@ -183,6 +185,9 @@ impl World {
             UserAction::DisruptPod(group, worker, fault) => self.disrupt_pod(group, worker, fault),
             UserAction::CrashManager => self.crash_active_manager(),
             UserAction::StopManager => self.shut_down_active_manager(),
+            UserAction::StopAllManagers(seconds) => self.stop_managers_until(after(seconds)),
+            UserAction::Drain(node) => self.start_drain(node),
+            UserAction::Drift(node) => self.write("user", node_autoscaler::drift(node)),
             UserAction::RejectPods(seconds) => self.active_faults.pods_rejected = after(seconds),
             UserAction::FailRequests(seconds) => self.active_faults.requests_fail = after(seconds),
             UserAction::SetLoad(groups) => self.set_load(groups),
@@ -193,7 +198,10 @@ impl World {
                     self.user_patch(&key, &patch);
                 }
             }
-            UserAction::Settle | UserAction::UntilAvailable | UserAction::UntilRolloutStep(_) => {}
+            UserAction::Settle
+            | UserAction::UntilAvailable
+            | UserAction::UntilProtected
+            | UserAction::UntilRolloutStep(_) => {}
         }
     }
 

@@ -27,8 +27,8 @@ mod suites {
     }
 
     suite_tests! {
-        ordinal, hash, disruption, failure_policy, rejections, gang, managers, node_loss, ds,
-        ds_safe_rollouts, ds_steps, rollouts, min_ready, budgets, full_cluster, ownership,
+        ordinal, hash, disruption, drains, failure_policy, rejections, gang, managers, node_loss,
+        ds, ds_safe_rollouts, ds_steps, rollouts, min_ready, budgets, full_cluster, ownership,
         other_writers, write_back, yields, holds, avoidance, crashes
     }
 

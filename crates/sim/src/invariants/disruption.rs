@@ -1,0 +1,125 @@
+//! The promises of `disruptionPolicy`, whichever client disrupts a pod.
+//!
+//! They count pods and read the user's policy, and ignore the PodDisruptionBudgets that implement
+//! it. A group is *whole* while all of its pods serve.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use lws_api::names::{ds_label, label as labels};
+use serde_json::Value;
+
+use super::objects::{elements, group_of, group_size, is_serving, starts_deletion};
+use super::{Invariant, Violation};
+use crate::actors::eviction::EVICTION;
+use crate::actors::node_autoscaler::{is_disrupted, is_drifted};
+use crate::actors::preemption::PREEMPTION;
+use crate::actors::scheduler::pods_on;
+use crate::actors::{label, number};
+use crate::apiserver::{Commit, Key, Kind, Store, str_at};
+
+/// Checks that an eviction, or a preemption that has other victims to choose, breaks a whole group
+/// only if the policy can spare it.
+pub fn check_commit(store: &Store, commit: &Commit) -> Result<(), Violation> {
+    if ![EVICTION, PREEMPTION].contains(&commit.by) || !starts_deletion(commit) {
+        return Ok(());
+    }
+    let pod = commit.before.as_ref().unwrap_or(&commit.object);
+    let Some(groups) = Groups::around(store, pod) else {
+        return Ok(());
+    };
+    let was_whole = is_serving(pod) && groups.missing_pods(pod) == 1;
+    if was_whole && groups.whole() < groups.min_available {
+        return Invariant::DisruptionBudget.fail(format!(
+            "the {} of {} leaves {} whole groups instead of {}",
+            commit.by,
+            commit.key,
+            groups.whole(),
+            groups.min_available
+        ));
+    }
+    Ok(())
+}
+
+/// Checks that only a policy that can spare no group keeps a drain from ending. `drained` holds the
+/// nodes on which `kubectl drain` was started.
+pub fn check_converged(store: &Store, drained: &BTreeSet<&str>) -> Result<(), Violation> {
+    for (key, node) in store.list(Kind::Node) {
+        let pods = || pods_on(store, &key.name);
+        if drained.contains(&*key.name)
+            && let Some((pod, _)) = pods().find(|(_, pod)| !is_needed(store, pod))
+        {
+            return Invariant::DrainsEnd.fail(format!("{pod} remains on the drained {key}"));
+        }
+        // Such a node would keep the autoscaler from all others, even those without a group.
+        if is_disrupted(node) {
+            return Invariant::DrainsEnd.fail(format!("the autoscaler is stuck on {key}"));
+        }
+        if is_drifted(node) && !pods().any(|(_, pod)| is_needed(store, pod)) {
+            return Invariant::DrainsEnd.fail(format!("the autoscaler skips {key}"));
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether a pod is in a whole group that the policy cannot spare.
+fn is_needed(store: &Store, pod: &Value) -> bool {
+    Groups::around(store, pod).is_some_and(|groups| {
+        groups.missing_pods(pod) == 0 && groups.whole() <= groups.min_available
+    })
+}
+
+/// The groups that share a policy: those of a LeaderWorkerSet, or of a role over all slices.
+struct Groups<'a> {
+    min_available: i64,
+    /// The number of pods that do not serve, for each group in which one does.
+    missing: BTreeMap<(&'a str, &'a str), i64>,
+}
+
+impl<'a> Groups<'a> {
+    /// Returns the groups under the policy that applies to a pod, if there is one. Percentages and
+    /// external scaling are not supported.
+    fn around(store: &'a Store, pod: &Value) -> Option<Self> {
+        let namespace = str_at(pod, "/metadata/namespace")?;
+        let set = |kind, name| store.get(&Key::new(kind, namespace, label(pod, name)));
+        let (spec, slices, shared_labels) = match set(Kind::DisaggregatedSet, ds_label::NAME) {
+            Some(ds) => {
+                let role = elements(&ds["spec"]["roles"])
+                    .find(|role| role["name"] == label(pod, ds_label::ROLE))?;
+                let slices = ds["spec"]["slices"].as_i64().unwrap_or(1);
+                (&role["spec"], slices, vec![ds_label::NAME, ds_label::ROLE])
+            }
+            None => {
+                let lws = set(Kind::LeaderWorkerSet, labels::NAME)?;
+                (&lws["spec"], 1, vec![labels::NAME])
+            }
+        };
+        let policy = &spec["disruptionPolicy"];
+        let min_available = match policy["minAvailable"].as_i64() {
+            Some(groups) => groups,
+            None => slices * number(spec, "/replicas") - policy["maxUnavailable"].as_i64()?,
+        };
+        let mut missing = BTreeMap::new();
+        for (_, other) in store.list(Kind::Pod) {
+            let is_peer = shared_labels
+                .iter()
+                .all(|name| label(other, name) == label(pod, name));
+            if is_peer && is_serving(other) {
+                *missing.entry(group_of(other)).or_insert(group_size(other)) -= 1;
+            }
+        }
+        Some(Self {
+            min_available,
+            missing,
+        })
+    }
+
+    fn whole(&self) -> i64 {
+        self.missing.values().filter(|pods| **pods == 0).count() as i64
+    }
+
+    /// Returns how many pods of a pod's group do not serve.
+    fn missing_pods(&self, pod: &Value) -> i64 {
+        let missing = self.missing.get(&group_of(pod));
+        missing.copied().unwrap_or(group_size(pod))
+    }
+}

@@ -1,0 +1,191 @@
+//! Drains, a node autoscaler and preemption against 4 groups with a `disruptionPolicy`.
+//!
+//! Every run checks the invariants `DisruptionBudget` and `DrainsEnd`. The seed also selects the
+//! [`Set`]. See the [notation](super#notation) for the script actions.
+
+use super::ds::{apply_spec, with_first_role};
+use super::prelude::*;
+use crate::actors::eviction::EVICTION;
+use crate::actors::preemption::PREEMPTION;
+use crate::invariants::objects::{group_size, starts_deletion};
+
+const GROUPS: i64 = 4;
+/// Room for all pods on any one node.
+const AMPLE: NodeCapacity = [20; 3];
+/// The number of pods that preempt others. It is enough to break every group.
+const URGENT_PODS: i64 = GROUPS;
+
+pub fn scenarios() -> Vec<Scenario> {
+    let drains = || [Drain("node-a"), Drain("node-b")];
+    let drift = || [Drift("node-a"), Drift("node-b")];
+    vec![
+        scripted("two_drains_at_once", move |set| {
+            set.running(1)
+                .then(drains())
+                .check(no_replacement_is_deleted)
+        }),
+        scripted("drains_while_the_manager_is_down", move |set| {
+            set.running(1).then([StopAllManagers(60)]).then(drains())
+        }),
+        scripted("drain_waits_until_the_budget_opens", move |set| {
+            set.running(0)
+                .then([Drain("node-a"), Settle, set.set_max_unavailable(1)])
+        }),
+        scripted("autoscaler_waits_until_the_budget_opens", move |set| {
+            set.running(0)
+                .then(drift())
+                .then([Settle, set.set_max_unavailable(1)])
+        }),
+        scripted("preemption_with_other_victims", preemption),
+        Scenario::seeded("random", [8, 600], random),
+    ]
+}
+
+/// Runs a script without faults. No disruption may count as a restart.
+fn scripted(name: &str, script: impl Fn(Set) -> Case + Sync + 'static) -> Scenario {
+    Scenario::seeded(name, [8, 120], move |seed| {
+        script(Set::of(seed))
+            .check(no_restart_is_counted)
+            .seed(seed)
+    })
+}
+
+/// Fills the nodes with batch pods, and then adds urgent ones. The set has the lowest priority, so
+/// only its budget makes the scheduler choose the batch pods.
+fn preemption(set: Set) -> Case {
+    let per_node = (set.pods() + URGENT_PODS + 2) / 3;
+    let pod = |name: String, priority: i64, policy: &str| {
+        let containers = json!([{"name": "main", "image": "v1"}]);
+        let spec =
+            json!({"priority": priority, "preemptionPolicy": policy, "containers": containers});
+        Create(key(Kind::Pod, &name), json!({"spec": spec}))
+    };
+    let batch = (set.pods()..3 * per_node).map(|n| pod(format!("batch-{n}"), 1, "Never"));
+    let urgent = (0..URGENT_PODS).map(|n| pod(format!("urgent-{n}"), 2, "PreemptLowerPriority"));
+    set.running(1)
+        .with(|setup| setup.node_capacity = Some([per_node; 3]))
+        .then(batch)
+        .then([Wait(10)])
+        .then(urgent)
+        .then([Wait(60), SetCapacity(AMPLE)])
+        .check(a_group_is_preempted)
+}
+
+/// Disrupts two nodes under control plane faults, with or without an absence of the manager.
+fn random(seed: u64) -> Case {
+    let mut rng = Rng::new(seed.wrapping_mul(7919));
+    let mut script = vec![
+        Drain("node-a"),
+        rng.choose(&[Drain("node-b"), Drift("node-b")]),
+    ];
+    let absence = StopAllManagers(rng.u64(..60));
+    match rng.u64(..3) {
+        0 => script.insert(0, absence),
+        1 => script.extend([Wait(rng.u64(..40)), absence]),
+        _ => {}
+    }
+    // On top of an absence, rejections would make workloads back off for longer than a run waits.
+    let faults = Faults {
+        reject_pods: 0.0,
+        ..Faults::control_plane()
+    };
+    Set::of(seed)
+        .created(rng.i64(1..=2))
+        .then([UntilProtected])
+        .then(script)
+        .faults(faults, 4_000 + rng.u64(..6_000))
+        .seed(seed)
+}
+
+/// The set under test. A DisaggregatedSet has 2 slices, each with 2 groups of the role `a`, which
+/// has the policy, and one pod of the role `b`.
+#[derive(Clone, Copy)]
+struct Set {
+    is_disaggregated: bool,
+    identity: &'static str,
+    size: i64,
+}
+
+impl Set {
+    /// The first 8 seeds cover every combination.
+    fn of(seed: u64) -> Self {
+        Self {
+            is_disaggregated: seed % 2 == 1,
+            identity: if seed % 4 < 2 { "Ordinal" } else { "Hash" },
+            size: if seed % 8 < 4 { 2 } else { 4 },
+        }
+    }
+
+    fn running(self, max_unavailable: i64) -> Case {
+        self.created(max_unavailable).then([Settle])
+    }
+
+    fn created(self, max_unavailable: i64) -> Case {
+        let case = if self.is_disaggregated {
+            Case::ds_with_real_children(self.ds(max_unavailable))
+        } else {
+            Case::lws(LwsSpec::new(GROUPS, self.size).with(self.fields(max_unavailable)))
+        };
+        case.with(|setup| (setup.pdbs, setup.node_capacity) = (true, Some(AMPLE)))
+            .termination_seconds(10)
+    }
+
+    fn set_max_unavailable(self, groups: i64) -> UserAction {
+        if self.is_disaggregated {
+            apply_spec(self.ds(groups))
+        } else {
+            Edit(self.fields(groups))
+        }
+    }
+
+    fn ds(self, max_unavailable: i64) -> Value {
+        let spec = DsSpec {
+            slices: 2,
+            ..DsSpec::uniform(&[GROUPS / 2, 1], (1, 0))
+        };
+        with_first_role(&spec, self.fields(max_unavailable))
+    }
+
+    /// Returns fields of a LeaderWorkerSet spec. Restarts are counted only if they have a limit.
+    fn fields(self, max_unavailable: i64) -> Value {
+        json!({
+            "groupIdentity": self.identity,
+            "disruptionPolicy": {"maxUnavailable": max_unavailable},
+            "leaderWorkerTemplate": {"size": self.size, "maxGroupRestarts": 100},
+        })
+    }
+
+    fn pods(self) -> i64 {
+        GROUPS * self.size + if self.is_disaggregated { 2 } else { 0 }
+    }
+}
+
+/// Checks that each group moves once, although `kubectl drain` repeats its evictions by name.
+fn no_replacement_is_deleted(world: &World) -> Result<(), String> {
+    let first = commits(world, Kind::Pod)
+        .find(|commit| commit.by == EVICTION)
+        .ok_or("no pod was evicted")?;
+    let originals = world.store.list_at(Kind::Pod, first.version);
+    for commit in commits(world, Kind::Pod).filter(|commit| starts_deletion(commit)) {
+        let original = originals.get(&commit.key);
+        ensure(
+            original.is_some_and(|pod| uid(pod) == uid(&commit.object)),
+            format!("the replacement {} was deleted", commit.key),
+        )?;
+    }
+    Ok(())
+}
+
+fn no_restart_is_counted(world: &World) -> Result<(), String> {
+    commits(world, Kind::LeaderWorkerSet).try_for_each(|commit| {
+        let counts = annotation(&commit.object, annotations::GROUP_RESTART_COUNTS);
+        equal("restart counts", counts, "")
+    })
+}
+
+/// Checks that the scheduler used what the budget allows.
+fn a_group_is_preempted(world: &World) -> Result<(), String> {
+    let is_preempted = commits(world, Kind::Pod)
+        .any(|commit| commit.by == PREEMPTION && group_size(&commit.object) > 1);
+    ensure(is_preempted, "no pod of a protected group was preempted")
+}

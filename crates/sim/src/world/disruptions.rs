@@ -1,0 +1,153 @@
+//! Voluntary disruptions: `kubectl drain`, the node autoscaler and preemption, with or without a
+//! running manager.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use k8s_openapi::api::core::v1::NodeSpec;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Preconditions};
+use lws_core::admission::eviction::{
+    EvictionDecision, EvictionRequest, decide, is_draining, may_be_uncached,
+};
+use lws_core::model::{Meta, ObjectKey};
+use serde::Deserialize;
+use serde_json::json;
+
+use super::{Action, Actor, World};
+use crate::actors::eviction::{self, Eviction, Reply};
+use crate::actors::node_autoscaler::{self, Operation};
+use crate::actors::scheduler::pods_on;
+use crate::actors::{Write, preemption};
+use crate::apiserver::{Key, Kind};
+use crate::mutants::Mutant;
+
+/// The time after which a client repeats a refused eviction.
+const RETRY_PERIOD: Duration = Duration::from_secs(5);
+
+/// The state of the clients that drain nodes.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Drains {
+    /// The nodes on which `kubectl drain` was started.
+    pub nodes: BTreeSet<&'static str>,
+    /// The pods that `kubectl drain` has yet to evict. It lists them once, and evicts them by name.
+    pending: BTreeSet<Key>,
+    /// The time of the next attempt for each pod whose eviction was refused.
+    pub retries: BTreeMap<Key, Duration>,
+}
+
+impl World {
+    /// Cordons a node and starts to evict its pods, as `kubectl drain` without a timeout does.
+    pub(super) fn start_drain(&mut self, node: &'static str) {
+        let cordon = json!({"spec": {"unschedulable": true}});
+        self.write("user", Write::Patch(Key::new(Kind::Node, "", node), cordon));
+        self.drains.nodes.insert(node);
+        let pods = pods_on(&self.store, node).map(|(key, _)| key.clone());
+        self.drains.pending.extend(pods);
+        // Invalidate the cached actions, because a node that was cordoned already is not written.
+        self.cached_actions.0 = 0;
+    }
+
+    /// Stops all managers for a while. The pod webhook fails closed, so no pod of a set is created.
+    pub(super) fn stop_managers_until(&mut self, until: Duration) {
+        for index in 0..self.processes.len() {
+            self.stop_process(index);
+        }
+        self.active_faults.managers_down = until;
+        self.active_faults.pods_rejected = self.active_faults.pods_rejected.max(until);
+    }
+
+    /// Returns the possible evictions, preemptions and writes of the node autoscaler.
+    pub(super) fn disruption_actions(&self) -> Vec<(Action, Actor)> {
+        let by_kubectl = self.drains.pending.iter().map(|pod| {
+            Action::RequestEviction(Eviction {
+                pod: pod.clone(),
+                uid: None,
+            })
+        });
+        let by_autoscaler = node_autoscaler::next(&self.store)
+            .into_iter()
+            .map(|operation| match operation {
+                Operation::Write(write) => Action::Write("node-autoscaler", write),
+                Operation::Evict(eviction) => Action::RequestEviction(eviction),
+            });
+        by_kubectl
+            .chain(by_autoscaler)
+            .chain(
+                preemption::next(&self.store)
+                    .into_iter()
+                    .map(Action::Preempt),
+            )
+            .map(|action| (action, Actor::Kubelet))
+            .collect()
+    }
+
+    /// Sends a client's eviction, and records whether and when the client repeats it.
+    pub(super) fn request_eviction(&mut self, request: &Eviction) {
+        let reply = self.serve_eviction(request);
+        let is_by_kubectl = request.uid.is_none();
+        if is_by_kubectl && reply == Reply::Done {
+            self.drains.pending.remove(&request.pod);
+            // Invalidate the cached actions, which may have changed without a write.
+            self.cached_actions.0 = 0;
+        } else {
+            // Whatever the reply, the autoscaler asks again if the pod remains.
+            let due = self.now + RETRY_PERIOD;
+            self.drains.retries.insert(request.pod.clone(), due);
+        }
+    }
+
+    /// Executes the decision of the eviction webhook, as `lws-webhook` does.
+    fn serve_eviction(&mut self, request: &Eviction) -> Reply {
+        match self.ask_webhook(request) {
+            EvictionDecision::Wait => Reply::Retry,
+            EvictionDecision::Uncached if self.is_new_pod(&request.pod) => Reply::Retry,
+            EvictionDecision::Allow | EvictionDecision::Uncached => {
+                eviction::evict(&mut self.store, request)
+            }
+            EvictionDecision::Conflict
+            | EvictionDecision::Replaced { .. }
+            | EvictionDecision::Stopped => Reply::Done,
+            EvictionDecision::EvictLeader(leader, uid) => {
+                if !self.setup.mutation.is(Mutant::NeverEvictsLeaders) {
+                    self.serve_eviction(&Eviction {
+                        pod: Key::new(Kind::Pod, &leader.namespace, &leader.name),
+                        uid: Some(uid.as_str().to_owned()),
+                    });
+                }
+                Reply::Retry
+            }
+        }
+    }
+
+    fn is_new_pod(&self, key: &Key) -> bool {
+        self.store
+            .get(key)
+            .and_then(|pod| ObjectMeta::deserialize(&pod["metadata"]).ok())
+            .is_some_and(|meta| may_be_uncached(&Meta::filtered(&meta), self.manager_clock()))
+    }
+
+    /// Asks a manager, whose cache may be stale. The webhook fails open if none is ready.
+    fn ask_webhook(&self, eviction: &Eviction) -> EvictionDecision {
+        let mut managers = self.processes.iter().flatten();
+        let Some(manager) = managers.find(|manager| manager.is_synced()) else {
+            return EvictionDecision::Allow;
+        };
+        let (cache, now) = (manager.runtime.cache(), self.manager_clock());
+        let mut request = EvictionRequest {
+            pod: ObjectKey::new(&eviction.pod.namespace, &eviction.pod.name),
+            preconditions: Preconditions {
+                uid: eviction.uid.clone(),
+                resource_version: None,
+            },
+            is_node_draining: false,
+        };
+        if let EvictionDecision::Replaced { node, created } = decide(&request, cache, now) {
+            request.is_node_draining = self
+                .store
+                .get(&Key::new(Kind::Node, "", &node))
+                .and_then(|node| NodeSpec::deserialize(&node["spec"]).ok())
+                .is_some_and(|spec| is_draining(&spec, created));
+        }
+        decide(&request, cache, now)
+    }
+}
