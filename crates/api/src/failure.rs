@@ -26,7 +26,7 @@ pub struct FailurePolicy {
     #[schemars(range(min = 1))]
     pub startup_deadline_seconds: Option<i32>,
     /// Seconds that a pod may be unready after its group was ready once. The group is then
-    /// recreated. Unlimited if unset.
+    /// recreated, in turn with others that are unready too. Unlimited if unset.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub unready_deadline_seconds: Option<i32>,
@@ -52,8 +52,8 @@ impl FailurePolicy {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct NodeLostPolicy {
-    /// Seconds that a node may be not Ready before the groups with a pod on it are recreated. This
-    /// does not count toward maxGroupRestarts. Disabled if unset.
+    /// Seconds that a node may be not Ready or deleted before the groups with a pod on it are
+    /// recreated. This does not count toward maxGroupRestarts. Disabled if unset.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub after_seconds: Option<i32>,

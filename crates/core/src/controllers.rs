@@ -12,6 +12,8 @@ pub mod group;
 mod hash_leaders;
 pub mod leaderworkerset;
 mod node_hold;
+mod node_pool;
+mod role_scope;
 mod stored_revisions;
 #[cfg(test)]
 mod tests;

@@ -14,6 +14,10 @@ use crate::model::{Node, NodeState, ObjectKey, Pod};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LostNodes {
     states: BTreeMap<Arc<str>, NodeState>,
+    /// For deleted nodes that still have pods, the time since which they are lost. No object
+    /// records it, so the next manager starts from its own first observation. Kubernetes removes
+    /// those pods within about a minute in any case.
+    deleted_since: BTreeMap<Arc<str>, Timestamp>,
     /// The time since which at least half of the cluster's nodes are ready, or `None` while most
     /// nodes are lost.
     pub cluster_stable_since: Option<Timestamp>,
@@ -24,12 +28,36 @@ impl LostNodes {
     pub fn get(&self, pod: &Pod) -> Option<NodeState> {
         self.states.get(&*pod.node).copied()
     }
+
+    /// Returns whether all nodes are ready.
+    pub fn is_empty(&self) -> bool {
+        self.states.is_empty()
+    }
+
+    /// Returns the time since which the pod's node is lost, if it is and that time is known.
+    pub fn since(&self, pod: &Pod) -> Option<Timestamp> {
+        match self.get(pod)? {
+            NodeState::Deleted => self.deleted_since.get(&*pod.node).copied(),
+            state => state.lost_since(),
+        }
+    }
+
+    /// Returns the deleted nodes that [`Cache::record_node_deletion`] has yet to give a time.
+    pub fn unrecorded_deletions(&self) -> Vec<Arc<str>> {
+        let mut nodes = Vec::new();
+        for (name, state) in &self.states {
+            if *state == NodeState::Deleted && !self.deleted_since.contains_key(name) {
+                nodes.push(name.clone());
+            }
+        }
+        nodes
+    }
 }
 
 impl Cache {
     /// Returns the lost and deleted nodes among those of `pods`.
     pub fn lost_nodes<'a>(&self, pods: impl Iterator<Item = &'a Arc<Pod>>) -> LostNodes {
-        let mut states = BTreeMap::new();
+        let mut states: BTreeMap<Arc<str>, NodeState> = BTreeMap::new();
         // An empty list of nodes is no evidence that any was deleted.
         if !self.nodes.is_empty() {
             for pod in pods.filter(|pod| !pod.node.is_empty()) {
@@ -41,8 +69,15 @@ impl Cache {
                 }
             }
         }
+        let mut deleted_since = BTreeMap::new();
+        for name in states.keys() {
+            if let Some(since) = self.lost_nodes.deleted_since.get(name) {
+                deleted_since.insert(Arc::clone(name), *since);
+            }
+        }
         LostNodes {
             states,
+            deleted_since,
             cluster_stable_since: self.lost_nodes.cluster_stable_since,
         }
     }
@@ -68,13 +103,30 @@ impl Cache {
         self.lost_nodes.cluster_stable_since.is_none()
     }
 
+    /// Returns all Nodes, ordered by name.
+    pub fn all_nodes(&self) -> impl Iterator<Item = &Arc<Node>> {
+        self.nodes.values()
+    }
+
+    /// Records the time at which a reconcile first found a node deleted. The cache has no clock.
+    pub fn record_node_deletion(&mut self, name: &Arc<str>, at: Timestamp) {
+        if self.node(name).is_none() {
+            let deleted_since = &mut self.lost_nodes.deleted_since;
+            deleted_since.entry(name.clone()).or_insert(at);
+        }
+    }
+
     /// Applies a change of Nodes.
     pub fn apply_nodes(&mut self, change: Change<Node>) -> Triggers {
         let mut triggers = Triggers::default();
-        let mut has_transition = false;
+        let (mut has_transition, mut affects_lost_pods) = (false, false);
         for delta in deltas(&self.nodes, change) {
             replace(&mut self.nodes, &delta);
             self.trigger_for_node(&delta, &mut triggers);
+            affects_lost_pods |= match (&delta.old, &delta.new) {
+                (Some(old), Some(new)) => !old.is_equivalent(new),
+                _ => true,
+            };
             if delta.old.as_ref().map(|node| node.state)
                 != delta.new.as_ref().map(|node| node.state)
             {
@@ -83,7 +135,17 @@ impl Cache {
             }
         }
         if has_transition {
-            self.update_cluster_stability(&mut triggers);
+            self.update_cluster_stability();
+            self.forget_vacated_nodes();
+        }
+        // Whether a group leaves its lost node depends on the other nodes.
+        if affects_lost_pods {
+            let lost = &self.lost_nodes;
+            for node in lost.states.keys().chain(lost.deleted_since.keys()) {
+                for pod in self.pods_on(node) {
+                    triggers.add_owners(pod);
+                }
+            }
         }
         triggers
     }
@@ -92,7 +154,15 @@ impl Cache {
         let Some(name) = delta.versions().next().map(|node| &node.meta.key.name) else {
             return;
         };
-        let was_lost = self.lost_nodes.states.remove(name).is_some();
+        let previous = self.lost_nodes.states.remove(name);
+        let was_lost = previous.is_some();
+        self.lost_nodes.deleted_since.remove(name);
+        // A cloud provider deletes a Node some time after it became unreachable.
+        if delta.new.is_none()
+            && let Some(since) = previous.and_then(NodeState::lost_since)
+        {
+            self.lost_nodes.deleted_since.insert(name.clone(), since);
+        }
         if let Some(node) = &delta.new
             && node.state.lost_since().is_some()
         {
@@ -106,32 +176,30 @@ impl Cache {
         }
     }
 
-    /// Recomputes [`LostNodes::cluster_stable_since`], and enqueues the groups on lost nodes when a
-    /// cluster-wide outage starts or ends.
+    /// Forgets the deleted nodes whose pods are gone.
+    fn forget_vacated_nodes(&mut self) {
+        let mut deleted_since = std::mem::take(&mut self.lost_nodes.deleted_since);
+        deleted_since.retain(|name, _| self.pods_on(name).next().is_some());
+        self.lost_nodes.deleted_since = deleted_since;
+    }
+
+    /// Recomputes [`LostNodes::cluster_stable_since`].
     ///
     /// The time is derived from the Nodes, so it survives a restart of the manager. Of 5 nodes, 3
     /// must be ready, so it is the third earliest of the times at which they became ready.
-    fn update_cluster_stability(&mut self, triggers: &mut Triggers) {
+    fn update_cluster_stability(&mut self) {
         let mut ready: Vec<_> = self
             .nodes
             .values()
             .filter_map(|node| node.state.ready_since())
             .collect();
         let half = self.nodes.len().div_ceil(2);
-        let since = if (1..=ready.len()).contains(&half) {
+        self.lost_nodes.cluster_stable_since = if (1..=ready.len()).contains(&half) {
             let (_, time, _) = ready.select_nth_unstable(half - 1);
             Some(*time)
         } else {
             None
         };
-        let previous = std::mem::replace(&mut self.lost_nodes.cluster_stable_since, since);
-        if previous.is_some() != since.is_some() {
-            for node in self.lost_nodes.states.keys() {
-                for pod in self.pods_on(node) {
-                    triggers.add_owners(pod);
-                }
-            }
-        }
     }
 
     /// Enqueues the group and LeaderWorkerSet of a pod on a lost node, and of a deleted leader

@@ -2,6 +2,7 @@
 //!
 //! A healthy group of 8 pods causes about 30 pod and StatefulSet updates while it starts.
 
+use lws_api::failure::FailureAction;
 use lws_api::names::{EXHAUSTED_FINALIZER, label};
 
 use super::Cache;
@@ -30,7 +31,7 @@ impl Cache {
         let old = delta.old.as_deref();
         // The group controller sets the readiness gates and enforces the deadlines.
         if old.map_or((false, None), gate_inputs) != gate_inputs(new)
-            || self.affects_deadline(old, new)
+            || self.affects_failure_policy(old, new)
         {
             return false;
         }
@@ -64,12 +65,23 @@ impl Cache {
         }
     }
 
-    /// Returns whether the update can start or stop a deadline of the failure policy.
-    fn affects_deadline(&self, old: Option<&Pod>, new: &Pod) -> bool {
+    /// Returns whether the update can start or stop a deadline of the failure policy, or change the
+    /// readiness of a group with [ignored containers](crate::model::IgnoredContainers).
+    fn affects_failure_policy(&self, old: Option<&Pod>, new: &Pod) -> bool {
         let lws = new.meta.lws_key().and_then(|key| self.lws(&key));
-        let policy = lws.and_then(|lws| lws.spec.failure_policy.as_ref());
-        policy.is_some_and(|policy| policy.has_deadline())
-            && old.is_none_or(|old| old.node != new.node || old.conditions != new.conditions)
+        let Some(policy) = lws.and_then(|lws| lws.spec.failure_policy.as_ref()) else {
+            return false;
+        };
+        let may_ignore = policy
+            .rules
+            .iter()
+            .any(|rule| rule.action == Some(FailureAction::Ignore));
+        (policy.has_deadline() || may_ignore)
+            && old.is_none_or(|old| {
+                old.node != new.node
+                    || old.conditions != new.conditions
+                    || old.partial_readiness != new.partial_readiness
+            })
     }
 
     /// Returns whether all pods are healthy and no deleted worker (tombstone) awaits a reconcile.

@@ -9,7 +9,8 @@
 //! To learn why and how a group is recreated, read these modules in order:
 //!
 //! 1. `verdict`, whose `assess_live` lists every reason.
-//! 2. `detect` finds the pod that restarted, was deleted or exceeded a deadline.
+//! 2. `detect` finds the pod that restarted, was deleted or exceeded a deadline. `pacing` keeps
+//!    groups that become unready together from being recreated together.
 //! 3. `node_loss` finds the pod whose node is lost.
 //! 4. `respond` applies `maxGroupRestarts` and `restartBackoff`, with `rejection` for the pods that
 //!    a kubelet refuses to run.
@@ -32,6 +33,7 @@ mod failure;
 mod holds;
 mod lingering;
 mod node_loss;
+mod pacing;
 mod readiness_gate;
 mod reconcile;
 mod recreate;

@@ -7,7 +7,7 @@ use lws_api::leaderworkerset::StartupPolicy;
 use lws_api::names::label;
 
 use super::membership::worker_ordinal_of;
-use super::{Pod, StatefulSet, availability};
+use super::{IgnoredContainers, Pod, StatefulSet, availability};
 
 /// A group as seen from its leader pod and the worker StatefulSet that this pod controls.
 ///
@@ -107,38 +107,50 @@ impl<'a> GroupView<'a> {
     /// This decides the `group-ready` readiness gate, so unlike [`is_ready`](Self::is_ready) it
     /// cannot use the `Ready` condition of a pod that has the gate. It ignores owners, which may be
     /// uncached or awaiting adoption while the group serves.
-    pub fn can_serve(self, pods: &[Arc<Pod>], is_on_lost_node: impl Fn(&Pod) -> bool) -> bool {
+    pub fn can_serve(
+        self,
+        pods: &[Arc<Pod>],
+        ignored: &IgnoredContainers,
+        is_on_lost_node: impl Fn(&Pod) -> bool,
+    ) -> bool {
         let workers = pods.iter().filter(|pod| self.has_worker_name(pod));
         // When a node becomes unreachable, `ContainersReady` stays True, so the node has to be
         // checked too.
         let is_leaving = |pod: &Pod| pod.meta.is_terminating() || is_on_lost_node(pod);
         self.last_worker_ordinal() == Some(count(workers))
-            && self.first_unready_member(pods).is_none()
+            && self.first_unready_member(pods, ignored).is_none()
             && !self.named_members(pods).any(is_leaving)
     }
 
     /// Returns the first of the [named members](Self::named_members) whose own status keeps the
     /// group from [serving](Self::can_serve).
-    pub fn first_unready_member(self, pods: &'a [Arc<Pod>]) -> Option<&'a Pod> {
+    pub fn first_unready_member(
+        self,
+        pods: &'a [Arc<Pod>],
+        ignored: &IgnoredContainers,
+    ) -> Option<&'a Pod> {
         self.named_members(pods)
-            .find(|pod| !pod.is_running_and_ready_without_group())
+            .find(|pod| !pod.is_running_and_ready_without_group() && !ignored.excuse(pod))
     }
 
-    /// Returns whether all pods exist and have the condition `ContainersReady`. `members` includes
-    /// the leader. Returns `false` if the size is unknown.
+    /// Returns whether all pods exist and their containers are ready, apart from `ignored` ones.
+    /// `members` includes the leader. Returns `false` if the size is unknown.
     ///
     /// This ends the startup deadline. Unlike [`is_ready`](Self::is_ready), it depends on neither
     /// readiness gates nor the heartbeats of nodes.
-    pub fn are_containers_ready(self, members: &[&Pod]) -> bool {
+    pub fn are_containers_ready(self, members: &[&Pod], ignored: &IgnoredContainers) -> bool {
         self.size.is_some_and(|size| count(members.iter()) >= size)
-            && members.iter().all(|pod| pod.containers_ready)
+            && Self::longest_unready(members.iter().copied(), ignored).is_none()
     }
 
     /// Returns the one of `members` that has lacked [ready containers](Self::are_containers_ready)
     /// for the longest time.
-    pub fn longest_unready(members: impl Iterator<Item = &'a Pod>) -> Option<&'a Pod> {
+    pub fn longest_unready<'p>(
+        members: impl Iterator<Item = &'p Pod>,
+        ignored: &IgnoredContainers,
+    ) -> Option<&'p Pod> {
         members
-            .filter(|pod| !pod.containers_ready)
+            .filter(|pod| !pod.containers_ready && !ignored.excuse(pod))
             .min_by_key(|pod| pod.conditions.containers_unready_since())
     }
 

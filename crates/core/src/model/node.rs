@@ -1,8 +1,9 @@
-//! Nodes, of which only the labels, the `Ready` condition and the signs of a drain are read.
+//! Nodes, of which only the `Ready` condition and what decides the placement of pods are read.
 
 use jiff::Timestamp;
+use k8s_openapi::api::core::v1::Taint;
 
-use super::{CompactMap, Meta, wire};
+use super::{CompactList, CompactMap, Meta, is_positive, wire};
 
 /// The taints with which `kubectl drain` and node autoscalers mark a node that they empty.
 pub(crate) const DRAIN_TAINTS: [&str; 3] = [
@@ -20,6 +21,32 @@ pub struct Node {
     pub state: NodeState,
     /// Whether the node is marked unschedulable, or tainted for a drain.
     pub is_cordoned: bool,
+    /// The taints that reserve the node for certain pods, without those that describe its state.
+    pub taints: Box<[NodeTaint]>,
+    /// The names of the allocatable extended resources, such as `nvidia.com/gpu`.
+    pub extended_resources: CompactList,
+}
+
+impl Node {
+    /// Returns whether both versions of a node are in the same state and accept the same pods.
+    pub(crate) fn is_equivalent(&self, other: &Self) -> bool {
+        self.state == other.state
+            && self.is_cordoned == other.is_cordoned
+            && self.taints == other.taints
+            && self.extended_resources == other.extended_resources
+            && self.meta.labels == other.meta.labels
+    }
+}
+
+/// A taint that keeps pods off a node unless they tolerate it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct NodeTaint {
+    /// The key.
+    pub key: Box<str>,
+    /// The value, empty if absent.
+    pub value: Box<str>,
+    /// `NoSchedule` or `NoExecute`.
+    pub effect: Box<str>,
 }
 
 /// The `Ready` condition of a node, with the time of its last transition.
@@ -55,7 +82,8 @@ impl NodeState {
 
 impl From<wire::WireNode> for Node {
     fn from(node: wire::WireNode) -> Self {
-        let conditions = node.status.and_then(|status| status.conditions);
+        let status = node.status.unwrap_or_default();
+        let conditions = status.conditions;
         let ready = conditions.iter().flatten().find(|c| c.type_ == "Ready");
         let since = ready.and_then(|c| Some(c.last_transition_time.as_ref()?.0));
         let spec = node.spec.unwrap_or_default();
@@ -63,6 +91,16 @@ impl From<wire::WireNode> for Node {
         Self {
             is_cordoned: spec.unschedulable == Some(true)
                 || taints.any(|taint| DRAIN_TAINTS.contains(&taint.key.as_str())),
+            taints: reserving_taints(spec.taints.as_deref().unwrap_or_default()),
+            extended_resources: status
+                .allocatable
+                .iter()
+                .flatten()
+                .filter(|(name, amount)| {
+                    name.contains('/') && amount.as_str().is_some_and(is_positive)
+                })
+                .map(|(name, _)| name)
+                .collect(),
             meta: Meta {
                 annotations: CompactMap::default(),
                 ..Meta::all(&node.metadata.object_meta)
@@ -76,4 +114,21 @@ impl From<wire::WireNode> for Node {
             },
         }
     }
+}
+
+fn reserving_taints(taints: &[Taint]) -> Box<[NodeTaint]> {
+    let describes_state = |key: &str| {
+        key.starts_with("node.kubernetes.io/")
+            || key.starts_with("node.cloudprovider.kubernetes.io/")
+            || DRAIN_TAINTS.contains(&key)
+    };
+    taints
+        .iter()
+        .filter(|taint| taint.effect != "PreferNoSchedule" && !describes_state(&taint.key))
+        .map(|taint| NodeTaint {
+            key: taint.key.as_str().into(),
+            value: taint.value.as_deref().unwrap_or_default().into(),
+            effect: taint.effect.as_str().into(),
+        })
+        .collect()
 }

@@ -9,7 +9,7 @@ use lws_api::names::{
 use serde::{Deserialize, Serialize};
 
 use super::state::recent_failures::truncate;
-use super::{Meta, ObjectKey, PodConditions, state, wire};
+use super::{Meta, ObjectKey, PartialReadiness, PodConditions, state, wire};
 
 const DEFAULT_GRACE_PERIOD_SECONDS: u32 = 30;
 /// The number of characters that are kept of the scheduler's message.
@@ -97,6 +97,8 @@ pub struct Pod {
     pub ready_transition: Option<jiff::Timestamp>,
     /// Condition `ContainersReady` is True.
     pub containers_ready: bool,
+    /// The readiness of each container, if they differ in it.
+    pub partial_readiness: Option<Box<PartialReadiness>>,
     /// The transition time of `PodScheduled`, if it is False with the reason `Unschedulable`.
     pub unschedulable_since: Option<jiff::Timestamp>,
     /// Condition `PodScheduled` is False for a reason other than a scheduling gate.
@@ -231,6 +233,22 @@ impl Pod {
         matches!(self.phase, Phase::Failed | Phase::Succeeded)
     }
 
+    /// Returns the earliest time at which a disruption can have stopped a container of the pod.
+    ///
+    /// The kubelet adds `DisruptionTarget` only after the containers have exited, which can take
+    /// the whole grace period. Other components add it before they delete the pod.
+    pub fn earliest_disruption(&self) -> Option<jiff::Timestamp> {
+        let reported = self.conditions.disrupted_at()?;
+        if !matches!(
+            &*self.reason,
+            "Evicted" | "Preempting" | "Terminated" | "TerminationByKubelet"
+        ) {
+            return Some(reported);
+        }
+        let grace_period = jiff::SignedDuration::from_secs(self.grace_period_seconds.into());
+        reported.checked_sub(grace_period).ok()
+    }
+
     /// Returns whether the pod is being deleted and no longer waits for its containers.
     pub fn has_stopped(&self) -> bool {
         self.meta.is_terminating() && (self.awaits_only_finalizers || self.is_terminal())
@@ -265,6 +283,7 @@ impl From<wire::WirePod> for Pod {
         let disruption = condition("DisruptionTarget").and_then(|c| c.reason.clone());
         Self {
             restarts: restarts(&spec, &status),
+            partial_readiness: PartialReadiness::new(&spec, &status),
             is_rejected: condition("DisruptionTarget").is_none() && is_rejected(&status),
             has_group_gate: spec
                 .readiness_gates

@@ -33,6 +33,7 @@
 //! | Leader | `pod-termination-policy` | [`has_parallel_termination`] | LWS | group, LWS | Only the spec decides |
 //! | Leader | `worker-uids`, `worker-uids-leader` | [`WorkerRecord`] | group | group | The current workers are recorded |
 //! | Leader | `group-was-ready` | [`was_ready`] | group | group | The startup deadline applies |
+//! | Leader | `group-unready` | [`UnreadyRecord`] | group | group, LWS | With ignored containers, the unready deadline starts again |
 //! | Leader | `group-failure` | `group::failure` | group | group | The failure is detected again |
 //! | Leader | `group-recreate-pending` | [`is_recreate_pending`] | group | group, plugin | No backoff is running |
 //! | Leader | `group-restart-budget-exhausted` | [`is_exhausted`] | group | all, plugin | The group is not exhausted |
@@ -60,6 +61,7 @@
 //! | Child | `subrole-replicas`, `initial-subrole-replicas`, `subrole-plan`, `subrole-scale-plan` | `disaggregatedset::sub_roles` | DS | DS | Missing: no sub-roles or no plan. Invalid: an error |
 //! | DisaggregatedSet | `max-unavailable` | [`max_unavailable`] | DS | DS | A removed role has the default limits |
 //! | DisaggregatedSet | `revision-hash-version` | [`has_hash_version`] | DS | DS | The revisions may have legacy hashes |
+//! | Both sets | `last-unready-recreation` | [`UnreadyRecreation`] | group | group | The next group is recreated at its deadline |
 //! | Both sets | `status.nodeFailures`, `status.avoidedNodes` | [`node_failures`] | group, LWS, DS | all, webhook, plugin | No node is avoided |
 //! | Both sets | `status.dryRunFailure`, condition `Stalled` | `status::template_check` | LWS, DS | LWS, DS | The template is not known to be rejected |
 //!
@@ -76,6 +78,7 @@ mod placeholder;
 mod pod_template;
 pub(crate) mod recent_failures;
 mod restart_counts;
+mod unready;
 mod worker_record;
 pub mod yields;
 
@@ -109,6 +112,7 @@ pub use self::pod_template::{
     raw_leader_name, scheduling_level, subgroup_topology, workload_name,
 };
 pub use self::restart_counts::{RestartCounts, RestartCountsError};
+pub use self::unready::{UnreadyRecord, UnreadyRecreation};
 pub use self::worker_record::WorkerRecord;
 use super::identity::sha256_hex;
 use super::{Meta, Uid};
@@ -118,6 +122,7 @@ use super::{Meta, Uid};
 pub const ON_SETS: &[&str] = &[
     annotation::GROUP_RESTART_CHARGED_LEADERS,
     annotation::GROUP_RESTART_COUNTS,
+    annotation::LAST_UNREADY_RECREATION,
     ds_annotation::CONTENT_HASH,
     ds_annotation::INITIAL_REPLICAS,
     ds_annotation::INITIAL_SUBROLE_REPLICAS,
@@ -145,7 +150,7 @@ pub fn is_stored(object: &Meta, (key, value): &Annotation) -> bool {
 /// | Value | Place of the UID |
 /// |---|---|
 /// | `group-was-ready` | The whole value |
-/// | `ignored-restarts` | The first item of the list |
+/// | `ignored-restarts`, `group-unready`, an entry of `last-unready-recreation` | The first item of the list |
 /// | `group-failure` | The JSON field `leader` |
 /// | `worker-uids` | The annotation `worker-uids-leader`, since upstream defines the value's format |
 /// | An entry of `status.yields.groups` | The field `leaderUID` |

@@ -96,6 +96,7 @@ pub struct Volume {
 #[derive(Clone, Debug, Default, Deserialize)]
 pub struct NodeStatus {
     pub(super) conditions: Option<Vec<core::NodeCondition>>,
+    pub(super) allocatable: Option<BTreeMap<String, Value>>,
 }
 
 /// The decoded fields of a container.
@@ -125,6 +126,7 @@ pub struct PodStatus {
 pub struct ContainerStatus {
     pub(super) name: String,
     pub(super) restart_count: i32,
+    pub(super) ready: Option<bool>,
     pub(super) state: Option<core::ContainerState>,
     pub(super) last_state: Option<core::ContainerState>,
 }

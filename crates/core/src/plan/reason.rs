@@ -48,6 +48,10 @@ pub enum Reason {
     WorkersRecorded,
     /// A group whose failure policy has deadlines is ready for the first time.
     StartupCompleted,
+    /// The leader's record of the unreadiness of its group is out of date.
+    UnreadyRecordDiffers,
+    /// A group has exceeded its unready deadline, and takes its turn to be recreated.
+    TurnTaken,
     /// A container restart matches an `Ignore` rule.
     RestartIgnored,
     /// The cause of a failure and the action of the failure policy are annotated on the leader.
@@ -63,7 +67,7 @@ pub enum Reason {
     NodeLost,
     /// The leader is stuck terminating on a node that is not ready, so its workers are deleted.
     LeaderStuck,
-    /// The pod is stuck terminating on an unreachable node, and is force-deleted.
+    /// The pod is stuck terminating on an unreachable or deleted node, and is force-deleted.
     PodUnreachable,
     /// The group has exhausted `maxGroupRestarts`.
     BudgetExhausted,

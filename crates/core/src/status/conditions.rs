@@ -26,6 +26,8 @@ pub const FAILED_CREATE: &str = "FailedCreate";
 pub const QUOTA_EXCEEDED: &str = "QuotaExceeded";
 /// Pods are on nodes that are not ready.
 pub const NODE_LOST: &str = "NodeLost";
+/// Groups have exceeded `unreadyDeadlineSeconds`, and wait for their turn to be recreated.
+pub const RECREATION_DELAYED: &str = "RecreationDelayed";
 /// The reason of `Progressing` while the scheduler cannot place a pod.
 pub const UNSCHEDULABLE: &str = "GroupUnschedulable";
 

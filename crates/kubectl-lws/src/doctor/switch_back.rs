@@ -8,7 +8,7 @@ use lws_api::extensions::{PLACEMENT_POLICY, added_fields, specs};
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::{GROUP_READY, REPLACEMENT_GATE, ds_label, label, role};
 use lws_core::status::conditions::{
-    NODE_LOST, QUOTA_EXCEEDED, RECONCILING, REPLICA_FAILURE, STALLED,
+    NODE_LOST, QUOTA_EXCEEDED, RECONCILING, RECREATION_DELAYED, REPLICA_FAILURE, STALLED,
 };
 use serde_json::Value;
 
@@ -18,12 +18,13 @@ use crate::cluster::Cluster;
 
 const AREA: &str = "switch back";
 /// The conditions that upstream never removes, and that tools such as Helm would wait for.
-const TRANSIENT_CONDITIONS: [&str; 5] = [
+const TRANSIENT_CONDITIONS: [&str; 6] = [
     RECONCILING,
     STALLED,
     REPLICA_FAILURE,
     QUOTA_EXCEEDED,
     NODE_LOST,
+    RECREATION_DELAYED,
 ];
 /// The parts of a claim template that upstream copies to a StatefulSet.
 const UPSTREAM_CLAIM_FIELDS: [(&str, &[&str]); 2] = [

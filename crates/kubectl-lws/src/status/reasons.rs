@@ -20,7 +20,9 @@ use lws_core::model::state::yields;
 use lws_core::model::{Lws, Meta, state};
 use lws_core::plan::denial::{ApiDenial, WebhookFailure};
 use lws_core::resources::service::shared_selector;
-use lws_core::status::conditions::{NODE_LOST, REPLICA_FAILURE, UNSCHEDULABLE, find_true};
+use lws_core::status::conditions::{
+    NODE_LOST, RECREATION_DELAYED, REPLICA_FAILURE, UNSCHEDULABLE, find_true,
+};
 use lws_core::status::progress::DEADLINE_EXCEEDED;
 use lws_core::status::reservation;
 
@@ -45,8 +47,10 @@ pub fn lws(snapshot: &Snapshot) -> Vec<String> {
         reasons.push("the LeaderWorkerSet is being deleted".to_owned());
     }
     reasons.extend(kept_by_finalizer("LeaderWorkerSet", &snapshot.lws.metadata));
-    if let Some(condition) = find_true(snapshot.conditions(), NODE_LOST) {
-        reasons.push(condition.message.clone());
+    for kind in [NODE_LOST, RECREATION_DELAYED] {
+        if let Some(condition) = find_true(snapshot.conditions(), kind) {
+            reasons.push(condition.message.clone());
+        }
     }
     if let Some(condition) = reservation::unfinished(snapshot.conditions()) {
         reasons.push(condition.message.clone());
@@ -266,6 +270,11 @@ pub fn group(snapshot: &Snapshot, index: &str, pods: &[&Pod], size: usize) -> Ve
     }
     if state::is_recreate_pending(&meta) {
         reasons.push("failed; will be recreated after the restart backoff".to_owned());
+    }
+    if state::UnreadyRecord::read(&meta).is_some_and(|record| record.is_delayed)
+        && !meta.is_terminating()
+    {
+        reasons.push("exceeded unreadyDeadlineSeconds; waits its turn to be recreated".to_owned());
     }
     if pods.len() < size {
         reasons.push(missing_workers(snapshot, leader));

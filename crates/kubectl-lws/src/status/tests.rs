@@ -400,6 +400,16 @@ fn shows_recent_failures_without_control_characters() {
 }
 
 #[test]
+fn explains_that_an_unready_group_waits_its_turn() {
+    let mut snapshot = healthy();
+    let record = "llm-0-uid,2026-01-01T00:00:00Z,delayed";
+    let delayed = json!({"metadata": {"annotations": {annotation::GROUP_UNREADY: record}}});
+    snapshot.pods[0] = leader(merged(delayed, unready()));
+    let text = render::tree(&report(&snapshot), true, Colors::default());
+    assert!(text.contains("waits its turn"), "{text}");
+}
+
+#[test]
 fn shows_restart_budget_and_backoff() {
     let mut snapshot = healthy();
     let group = &mut snapshot.lws.spec.leader_worker_template;

@@ -122,7 +122,7 @@ impl<'a> GroupContext<'a> {
         let members: Vec<_> = self.members().collect();
         GroupView::of_leader(self.leader)
             .with_default_size(self.size())
-            .are_containers_ready(&members)
+            .are_containers_ready(&members, &self.snapshot.ignored_containers())
     }
 
     /// Returns the pods that hold the names of the first `count` workers.

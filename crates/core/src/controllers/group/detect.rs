@@ -15,7 +15,7 @@ use super::failure::{FailureKind, PodFailure};
 use super::rules;
 use super::snapshot::{GroupSnapshot, was_worker_of};
 use crate::cache::{Tombstone, leader_name};
-use crate::model::state::{self, WorkerRecord};
+use crate::model::state::{self, UnreadyRecord, WorkerRecord};
 use crate::model::{GroupView, Lws, Phase, Pod, Uid};
 use crate::plan::PlanError;
 
@@ -193,7 +193,7 @@ fn select<'a>(
     let first_disruption = failures
         .iter()
         .filter(|failed| failed.is_disruption())
-        .map(PodFailure::time)
+        .map(|failed| failed.pod.earliest_disruption())
         .min();
     if let Some(disrupted_at) = first_disruption {
         failures.retain(|failed| match (failed.kind, failed.time(), disrupted_at) {
@@ -231,8 +231,9 @@ fn is_pending(group: &GroupContext<'_>, failed: &Pod) -> bool {
 /// deadline expires. The startup deadline applies until the group has been ready once, and the
 /// unready deadline from then on.
 ///
-/// Both use the pod condition `ContainersReady`. `Ready` also depends on readiness gates and the
-/// node's heartbeat, so with it a control plane outage could cause every group to be recreated.
+/// Both use the readiness of the containers that are not ignored. The pod condition `Ready` also
+/// depends on readiness gates and the node's heartbeat, so with it a control plane outage could
+/// cause every group to be recreated.
 pub(super) fn exceeded_deadline<'a>(
     group: &GroupContext<'a>,
     timers: &mut Timers,
@@ -241,16 +242,17 @@ pub(super) fn exceeded_deadline<'a>(
     if awaits_node(group, policy) {
         return None;
     }
-    let pod = GroupView::longest_unready(group.members())?;
-    let unready_since = pod.conditions.containers_unready_since();
+    let pod = GroupView::longest_unready(group.members(), &group.snapshot.ignored_containers())?;
     let (kind, seconds, start) = if state::was_ready(&group.leader.meta) {
         let seconds = policy.unready_deadline_seconds?;
-        (FailureKind::UnreadyDeadline, seconds, unready_since?)
+        let start = unready_since(group, timers.now)?;
+        (FailureKind::UnreadyDeadline, seconds, start)
     } else {
         // The group may have been ready before it had a deadline, or while no manager ran. It then
         // gets the whole period from when it became unready.
         let bound_at = bound_at(group)?;
-        let start = unready_since.map_or(bound_at, |since| since.max(bound_at));
+        let reported = pod.conditions.containers_unready_since();
+        let start = reported.map_or(bound_at, |since| since.max(bound_at));
         let seconds = policy.startup_deadline_seconds?;
         (FailureKind::StartupDeadline, seconds, start)
     };
@@ -260,16 +262,41 @@ pub(super) fn exceeded_deadline<'a>(
     Some(PodFailure::new(pod, kind))
 }
 
-/// Returns whether the group has a lost node and either `nodeLost` handles it or most of the
-/// cluster's nodes are lost. The deadlines do not apply in either case.
+/// Returns the start of the unready deadline, if that deadline is running.
+///
+/// Kubernetes keeps only the time since which any container of a pod is unready. That may be an
+/// ignored one that has been down for hours, so a group with ignored containers has an
+/// [`UnreadyRecord`] of the time at which another one was first found unready.
+pub(super) fn unready_since(group: &GroupContext<'_>, now: Timestamp) -> Option<Timestamp> {
+    let policy = group.failure_policy()?;
+    if policy.unready_deadline_seconds.is_none() || !state::was_ready(&group.leader.meta) {
+        return None;
+    }
+    let ignored = group.snapshot.ignored_containers();
+    let pod = GroupView::longest_unready(group.members(), &ignored)?;
+    let reported = pod.conditions.containers_unready_since()?;
+    if ignored.is_empty() {
+        return Some(reported);
+    }
+    let recorded = UnreadyRecord::read(&group.leader.meta).map_or(now, |record| record.since);
+    Some(reported.max(recorded))
+}
+
+/// Returns whether the group has a lost node and either `nodeLost` handles it or the group has
+/// nowhere to go. The deadlines do not apply in either case.
 fn awaits_node(group: &GroupContext<'_>, policy: &FailurePolicy) -> bool {
     let nodes = &group.snapshot.lost_nodes;
     let is_handled = policy
         .node_lost
         .as_ref()
         .is_some_and(|lost| lost.after_seconds.is_some());
-    (is_handled || nodes.cluster_stable_since.is_none())
-        && group.members().any(|pod| nodes.get(pod).is_some())
+    let can_move = |pod: &Pod| {
+        nodes.cluster_stable_since.is_some()
+            && group.snapshot.pools.of(pod).usable_since().is_some()
+    };
+    group
+        .members()
+        .any(|pod| nodes.get(pod).is_some() && (is_handled || !can_move(pod)))
 }
 
 /// Returns when the last pod was bound to a node, or `None` while a pod is missing or unscheduled.

@@ -2,7 +2,9 @@
 //!
 //! Every deletion is preceded by a read of the Node from the API server, because a stalled watch
 //! would hide that it is Ready again. Nothing is deleted while most nodes are lost: the likely
-//! cause is then the control plane or the network, and the pods are still serving.
+//! cause is then the control plane or the network, and the pods are still serving. For the same
+//! reason, a group that has not failed stays while its [pool](crate::controllers::node_pool) is
+//! lost.
 
 use std::time::Duration;
 
@@ -53,6 +55,20 @@ impl<'a> LostPod<'a> {
         Step::new(Reason::NodeLost, intent)
     }
 
+    /// Returns the time since which the node is lost. That of a deletion is `now` for the first
+    /// reconcile that finds it.
+    fn since(self, snapshot: &GroupSnapshot, now: Timestamp) -> Timestamp {
+        snapshot.lost_nodes.since(self.pod).unwrap_or(now)
+    }
+
+    /// Returns whether the pod ran on a node whose kubelet now reports that it is not ready.
+    ///
+    /// In a graceful shutdown, that report is the only sign until the pod's containers have exited.
+    /// By the time that the pod gets the condition `DisruptionTarget`, its peers have crashed.
+    fn is_interrupted_by_kubelet(self) -> bool {
+        matches!(self.node, NodeState::NotReady(_)) && !self.pod.is_rejected
+    }
+
     /// Returns whether `delay` has passed since `start`, and otherwise requeues for that moment.
     ///
     /// The delay also runs from the loss of the node, and from the end of a cluster-wide outage:
@@ -64,10 +80,10 @@ impl<'a> LostPod<'a> {
         delay: SignedDuration,
         timers: &mut Timers,
     ) -> bool {
-        let stable_since = snapshot.lost_nodes.cluster_stable_since;
-        let (Some(lost_since), Some(stable_since)) = (self.node.lost_since(), stable_since) else {
+        let Some(stable_since) = snapshot.lost_nodes.cluster_stable_since else {
             return false;
         };
+        let lost_since = self.since(snapshot, timers.now);
         timers.has_expired(start.max(lost_since).max(stable_since), delay)
     }
 }
@@ -85,18 +101,21 @@ fn policy(lws: &Lws) -> Option<&NodeLostPolicy> {
 /// `afterSeconds`.
 ///
 /// A group that `has_failed` does not wait. Its other pods often crash before `afterSeconds` have
-/// passed, and that must not count as a restart.
+/// passed, and that must not count as a restart. For a node that is
+/// [shutting down](LostPod::is_interrupted_by_kubelet), this holds without any policy.
 pub(super) fn lost_member<'a>(
     group: &GroupContext<'a>,
     has_failed: bool,
     timers: &mut Timers,
 ) -> Option<LostPod<'a>> {
     let snapshot = group.snapshot;
-    let after = seconds(policy(group.lws)?.after_seconds?);
-    let is_cluster_stable = snapshot.lost_nodes.cluster_stable_since.is_some();
-    if !is_cluster_stable {
+    if snapshot.lost_nodes.is_empty() {
         return None;
     }
+    let after = match (policy(group.lws), snapshot.lost_nodes.cluster_stable_since) {
+        (Some(policy), Some(_)) => policy.after_seconds.map(seconds),
+        (None, _) | (_, None) => None,
+    };
     let mut pods: Vec<&Pod> = group.members().collect();
     if has_failed {
         // The failure may be the deletion of the very pod whose node is lost.
@@ -112,7 +131,11 @@ pub(super) fn lost_member<'a>(
         };
         // A pod that never ran cannot have caused the failure.
         let explains_failure = has_failed && pod.phase != Phase::Pending;
-        if !explains_failure && !has_waited(snapshot, lost, after, timers) {
+        let is_due = match after {
+            Some(after) => explains_failure || has_waited(snapshot, lost, after, timers),
+            None => explains_failure && lost.is_interrupted_by_kubelet(),
+        };
+        if !is_due {
             continue;
         }
         // The check of the node can fail because it is Ready again. That Node update enqueues only
@@ -137,12 +160,17 @@ fn has_waited(
     after: SignedDuration,
     timers: &mut Timers,
 ) -> bool {
-    let Some(since) = lost.node.lost_since() else {
-        return false;
-    };
+    let since = lost.since(snapshot, timers.now);
     let start = lost.pod.meta.creation_timestamp.unwrap_or(since).max(since);
     let delay = after.max(start.duration_since(since));
-    lost.is_overdue(snapshot, start, delay, timers)
+    // A deleted node takes its pods with it, and only pending ones make an autoscaler replace it.
+    if lost.node == NodeState::Deleted {
+        return lost.is_overdue(snapshot, start, delay, timers);
+    }
+    let Some(usable_since) = snapshot.pools.of(lost.pod).usable_since() else {
+        return false;
+    };
+    lost.is_overdue(snapshot, start.max(usable_since), delay, timers)
 }
 
 /// A terminating pod whose kubelet cannot confirm that it has stopped.
@@ -150,7 +178,7 @@ pub(super) enum StuckPod<'a> {
     /// A leader that holds up the deletion of its workers. After an eviction, the garbage collector
     /// waits until the leader is gone, so they would keep their accelerators indefinitely.
     BlocksWorkers(LostPod<'a>, &'a StatefulSet),
-    /// A pod on an unreachable node for which `forceDeleteAfterSeconds` have passed.
+    /// A pod on an unreachable or deleted node that is due for a force deletion.
     Unreachable(LostPod<'a>, &'a Lws),
 }
 
@@ -171,12 +199,14 @@ pub(super) fn stuck_pods<'a>(
     stuck
 }
 
-/// Returns the leader if it is on a lost node and its grace period has ended.
+/// Returns the leader if it is on a lost node and its grace period has ended. Kubernetes itself
+/// removes a leader whose node was deleted.
 fn blocking_leader<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> Option<StuckPod<'a>> {
     let sts = snapshot.worker_sts_awaiting_collection()?;
     let leader = LostPod::find(snapshot, snapshot.leader.as_ref()?)?;
     let deadline = leader.pod.meta.deletion_timestamp?;
-    if snapshot.endangers_claims
+    if leader.node == NodeState::Deleted
+        || snapshot.endangers_claims
         || !leader.is_overdue(snapshot, deadline, SignedDuration::ZERO, timers)
     {
         return None;
@@ -192,11 +222,10 @@ fn unreachable_pod<'a>(
 ) -> Option<StuckPod<'a>> {
     let deadline = pod.meta.deletion_timestamp?;
     let lws = snapshot.owning_lws()?;
-    let delay = seconds(policy(lws)?.force_delete_after_seconds?);
+    let policy = policy(lws)?;
     let lost = LostPod::find(snapshot, pod)?;
-    // A kubelet that still reports can finish the deletion, and Kubernetes removes the pods of a
-    // deleted node.
-    if !matches!(lost.node, NodeState::Unreachable(_)) {
+    // A kubelet that still reports can finish the deletion.
+    if !matches!(lost.node, NodeState::Unreachable(_) | NodeState::Deleted) {
         return None;
     }
     // Another deletion would either change nothing or override the request to orphan.
@@ -207,10 +236,20 @@ fn unreachable_pod<'a>(
     if !is_member || snapshot.has_foreign_controller(lws, pod) {
         return None;
     }
-    if !lost.is_overdue(snapshot, deadline, delay, timers) {
-        return None;
+    if let Some(delay) = policy.force_delete_after_seconds
+        && lost.is_overdue(snapshot, deadline, seconds(delay), timers)
+    {
+        return Some(StuckPod::Unreachable(lost, lws));
     }
-    Some(StuckPod::Unreachable(lost, lws))
+    // Kubernetes force-deletes the pods of a deleted node too, but only about a minute later. No
+    // kubelet uses their grace period, and the replacement waits for them.
+    if lost.node == NodeState::Deleted
+        && let Some(delay) = policy.after_seconds
+        && lost.is_overdue(snapshot, Timestamp::MIN, seconds(delay), timers)
+    {
+        return Some(StuckPod::Unreachable(lost, lws));
+    }
+    None
 }
 
 /// Builds the deletions for stuck pods. Each has its own batch of steps, so that a failed check
@@ -242,8 +281,13 @@ fn force_delete(lws: &Lws, lost: LostPod<'_>) -> Vec<Step> {
     } else {
         Propagation::Background
     };
+    let state = if lost.node == NodeState::Deleted {
+        "deleted"
+    } else {
+        "unreachable"
+    };
     let note = format!(
-        "Force-deleted pod {} on unreachable node {}",
+        "Force-deleted pod {} on {state} node {}",
         pod.key().name,
         pod.node
     );

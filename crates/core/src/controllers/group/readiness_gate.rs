@@ -113,7 +113,8 @@ fn can_serve(snapshot: &GroupSnapshot) -> bool {
         return false;
     };
     let is_on_lost_node = |pod: &Pod| snapshot.lost_nodes.get(pod).is_some();
-    group.can_serve(&snapshot.workers, is_on_lost_node)
+    let ignored = snapshot.ignored_containers();
+    group.can_serve(&snapshot.workers, &ignored, is_on_lost_node)
 }
 
 /// Returns the pods that have the name of one of the leader's workers, whatever their owner.
@@ -134,7 +135,8 @@ fn evidence<'a>(snapshot: &'a GroupSnapshot, open: &[&Pod]) -> Option<Unreadines
     if members().any(|pod| pod.meta.is_terminating()) {
         return None;
     }
-    let Some(unready) = group.first_unready_member(&snapshot.workers) else {
+    let ignored = snapshot.ignored_containers();
+    let Some(unready) = group.first_unready_member(&snapshot.workers, &ignored) else {
         let lost = members().find_map(|pod| LostPod::find(snapshot, pod))?;
         return Some(Unreadiness::Node(lost));
     };

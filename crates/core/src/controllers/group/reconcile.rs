@@ -1,5 +1,7 @@
 //! Turns the verdict about a group into writes and events.
 
+use std::sync::Arc;
+
 use jiff::Timestamp;
 use lws_api::failure::RecentFailure;
 use lws_api::names::label;
@@ -34,6 +36,8 @@ pub struct GroupPlan {
     pub creates_workers_for: Option<Uid>,
     /// The entry for `status.recentFailures`, valid once all steps have succeeded.
     pub failure: Option<RecentFailure>,
+    /// The nodes whose deletion this reconcile is the first to find.
+    pub deleted_nodes: Vec<Arc<str>>,
 }
 
 impl GroupPlan {
@@ -53,6 +57,9 @@ impl GroupPlan {
         }
         if let Some(leader) = &self.creates_workers_for {
             cache.record_worker_sts_creation(leader, now);
+        }
+        for node in &self.deleted_nodes {
+            cache.record_node_deletion(node, now);
         }
     }
 }
@@ -97,6 +104,7 @@ pub fn plan(snapshot: &GroupSnapshot, now: Timestamp) -> GroupPlan {
         handled_tombstones,
         creates_workers_for,
         failure,
+        deleted_nodes: snapshot.lost_nodes.unrecorded_deletions(),
     }
 }
 
@@ -131,6 +139,11 @@ fn emit(snapshot: &GroupSnapshot, verdict: GroupVerdict<'_>, now: Timestamp, pla
         }
         GroupVerdict::Record(group, failure) => {
             plan.steps.extend(blame::record(&group, now));
+            plan.steps
+                .extend(respond::record_failure(&group, &failure, now));
+        }
+        GroupVerdict::RecordInTurn(group, failure, pacing) => {
+            plan.steps.push(pacing.take_turn(group.leader, now));
             plan.steps
                 .extend(respond::record_failure(&group, &failure, now));
         }

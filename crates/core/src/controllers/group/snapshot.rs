@@ -5,13 +5,15 @@ use std::sync::Arc;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::label;
 
+use super::pacing::PacingSnapshot;
 use crate::cache::{Cache, LostNodes, Tombstone, WorkerStsDeletions};
 use crate::controllers::node_hold::NodeHolds;
+use crate::controllers::node_pool::NodePools;
 use crate::controllers::stored_revisions::by_key;
 use crate::model::state::node_failures::FailureLog;
 use crate::model::{
-    CompactMap, ControllerRef, Deployment, GroupView, Kind, Lws, Meta, Node, ObjectKey, Pod,
-    ReplicaSet, Revision, Service, StatefulSet, Uid,
+    CompactMap, ControllerRef, Deployment, GroupView, IgnoredContainers, Kind, Lws, Meta, Node,
+    ObjectKey, Pod, ReplicaSet, Revision, Service, StatefulSet, Uid,
 };
 use crate::plan::ownership::{
     has_foreign_workload, is_orphan, is_worker_sts, orphaned_service_group,
@@ -67,6 +69,10 @@ pub struct GroupSnapshot {
     pub node: Option<Arc<Node>>,
     /// The nodes of the pods and tombstones that are not ready.
     pub lost_nodes: LostNodes,
+    /// Whether the pods on those nodes have somewhere to go.
+    pub pools: NodePools,
+    /// The other groups, if this one may be recreated for its unready deadline.
+    pub pacing: Option<PacingSnapshot>,
     /// The failures that count against nodes, if `avoidNodes` is set.
     pub failure_log: Option<FailureLog>,
     /// The gang scheduling objects of this group.
@@ -157,6 +163,10 @@ fn observe_leader(leader: &Arc<Pod>, cache: &Cache, snapshot: &mut GroupSnapshot
     if let Some(lws) = &snapshot.lws {
         snapshot.revision = revision(lws, leader, cache);
         snapshot.failure_log = cache.failure_log_for(lws);
+        if !snapshot.lost_nodes.is_empty() {
+            snapshot.pools = NodePools::observe(lws, cache);
+        }
+        snapshot.pacing = PacingSnapshot::observe(lws, leader, &snapshot.workers, cache);
         snapshot.gangs = GangSnapshot::observe_group(lws, leader, cache);
         snapshot.holds = NodeHolds::of_group(lws, leader, snapshot.pods_with_index.iter(), cache);
     }
@@ -227,6 +237,12 @@ impl GroupSnapshot {
     /// Returns the leader and the workers, regardless of their owners.
     pub(super) fn pods(&self) -> impl Iterator<Item = &Pod> {
         self.leader.iter().chain(&self.workers).map(|pod| &**pod)
+    }
+
+    /// Returns the containers whose readiness does not count for the group.
+    pub(super) fn ignored_containers(&self) -> IgnoredContainers {
+        let lws = self.lws.as_ref();
+        IgnoredContainers::of(lws.and_then(|lws| lws.spec.failure_policy.as_ref()))
     }
 
     /// Returns the UIDs of the deleted workers.

@@ -16,6 +16,7 @@ mod rejections;
 mod replacement;
 mod restart_budget;
 mod scheduling;
+mod shared_cause;
 mod stale_policy;
 mod volcano;
 mod worker_uids;

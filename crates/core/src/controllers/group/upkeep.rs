@@ -2,12 +2,13 @@
 //! that later failure detection relies on.
 
 use jiff::Timestamp;
+use lws_api::names::annotation;
 
 use super::children::{GroupChildren, Workers};
 use super::context::GroupContext;
 use super::readiness_gate::{self, GateUpdate};
-use super::{rules, steps};
-use crate::model::state::{self, IgnoredRestarts, WorkerRecord};
+use super::{detect, rules, steps};
+use crate::model::state::{self, IgnoredRestarts, UnreadyRecord, WorkerRecord};
 use crate::model::{Kind, Phase, Pod, Restart};
 use crate::plan::events::{Action, Event};
 use crate::plan::metadata_patch::MetadataPatch;
@@ -20,6 +21,8 @@ pub(super) struct Upkeep<'a> {
     record: Option<DueRecord<'a>>,
     /// Whether all pods are ready for the first time, which ends the startup deadline.
     completes_startup: bool,
+    /// The record that the leader should have.
+    unready: Option<UnreadyRecord>,
     /// Whether a pod has failed that does not count yet, because the group has not started.
     has_postponed_failure: bool,
 }
@@ -40,6 +43,7 @@ enum DueRecord<'a> {
 pub(super) fn assess<'a>(
     group: &GroupContext<'a>,
     children: GroupChildren<'a>,
+    unready: Option<UnreadyRecord>,
     has_postponed_failure: bool,
 ) -> Upkeep<'a> {
     let gates = match children.workers {
@@ -60,6 +64,7 @@ pub(super) fn assess<'a>(
         gates,
         record,
         completes_startup: completes_startup(group),
+        unready,
         has_postponed_failure,
     }
 }
@@ -105,6 +110,19 @@ fn completes_startup(group: &GroupContext<'_>) -> bool {
         && group.are_containers_ready()
 }
 
+/// Returns the record of a group whose unready deadline is running, if it needs one.
+pub(super) fn unready_record(
+    group: &GroupContext<'_>,
+    is_delayed: bool,
+    now: Timestamp,
+) -> Option<UnreadyRecord> {
+    let since = detect::unready_since(group, now)?;
+    if !is_delayed && group.snapshot.ignored_containers().is_empty() {
+        return None;
+    }
+    Some(UnreadyRecord { since, is_delayed })
+}
+
 impl Upkeep<'_> {
     /// Adds the writes, events and errors.
     pub(super) fn emit(self, group: &GroupContext<'_>, now: Timestamp, plan: &mut Plan) {
@@ -137,6 +155,16 @@ impl Upkeep<'_> {
                 &leader.meta,
                 body,
                 Reason::StartupCompleted,
+            ));
+        }
+        if self.unready != UnreadyRecord::read(&leader.meta) {
+            let value = self.unready.map(|record| record.encode(&leader.meta).1);
+            let body = MetadataPatch::annotation(annotation::GROUP_UNREADY, value).body();
+            plan.steps.push(steps::patch(
+                Kind::Pod,
+                &leader.meta,
+                body,
+                Reason::UnreadyRecordDiffers,
             ));
         }
     }

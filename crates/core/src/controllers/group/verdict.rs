@@ -9,6 +9,7 @@ use super::children::{self, Workers};
 use super::context::{GroupContext, Timers};
 use super::exhausted::{self, Exhausted};
 use super::failure::{FailureKind, PodFailure, RecordedFailure};
+use super::pacing::{Pace, PacingSnapshot};
 use super::recreate::{self, Recreation};
 use super::respond::{self, Response};
 use super::snapshot::GroupSnapshot;
@@ -40,6 +41,8 @@ pub(super) enum GroupVerdict<'a> {
     Exhausted(GroupContext<'a>, Exhausted<'a>),
     /// A failure is stored on the leader, and the next reconcile responds to it.
     Record(GroupContext<'a>, PodFailure<'a>),
+    /// Like `Record`, provided that the group can take its turn among the unready groups.
+    RecordInTurn(GroupContext<'a>, PodFailure<'a>, &'a PacingSnapshot),
     /// A pod failed, and the restart budget and the backoff have selected the response.
     Respond(GroupContext<'a>, Response),
     /// The group is recreated regardless of the restart budget and the backoff.
@@ -206,8 +209,9 @@ fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'
         return GroupVerdict::Record(group, failure).keeping_tombstones();
     }
 
-    // 3. A pod has been on a lost node for `failurePolicy.nodeLost.afterSeconds`. This precedes 4,
-    //    because the crashes that a lost node causes in the other pods must not count as restarts.
+    // 3. A pod has been on a lost node for `failurePolicy.nodeLost.afterSeconds`, or such a node
+    //    explains a failure. This precedes 4, because the crashes that a lost node causes in the
+    //    other pods must not count as restarts.
     let detection = detect::detect(&group);
     let handled = detection.handled_tombstones;
     if let Some(lost) = node_loss::lost_member(&group, detection.failed.is_some(), timers) {
@@ -222,8 +226,23 @@ fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'
     }
 
     // 5. A pod has not become ready, or has stayed unready, within a deadline of `failurePolicy`.
+    //    Groups that were ready take turns, and are kept until theirs has come.
+    let mut is_delayed = false;
     if let Some(failure) = detect::exceeded_deadline(&group, timers) {
-        return assess_failure(group, failure, handled, timers);
+        let (snapshot, since) = (group.snapshot, detect::unready_since(&group, timers.now));
+        let (Some(pacing), Some(since)) = (&snapshot.pacing, since) else {
+            return assess_failure(group, failure, handled, timers);
+        };
+        match pacing.assess(group.leader, since, timers.now) {
+            Pace::Proceed => return assess_failure(group, failure, handled, timers),
+            Pace::TakeTurn => {
+                return GroupVerdict::RecordInTurn(group, failure, pacing).handling(handled);
+            }
+            Pace::Wait(delay) => {
+                timers.requeue(delay);
+                is_delayed = true;
+            }
+        }
     }
 
     // 6. The group is partial beyond `capacityPolicy.schedulingDeadlineSeconds`, and yields.
@@ -240,7 +259,8 @@ fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'
     if detection.needs_recheck {
         timers.requeue(RECHECK_INTERVAL);
     }
-    let upkeep = upkeep::assess(&group, children, detection.postponed);
+    let unready = upkeep::unready_record(&group, is_delayed, timers.now);
+    let upkeep = upkeep::assess(&group, children, unready, detection.postponed);
     GroupVerdict::Keep(group, Box::new(upkeep)).handling(handled)
 }
 

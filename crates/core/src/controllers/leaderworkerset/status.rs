@@ -3,6 +3,7 @@
 //! A changed status is written even if an earlier write failed, so that it never goes stale.
 //! Cleanup requires a reconcile without failures.
 
+mod delayed_recreation;
 pub(super) mod health;
 mod results;
 mod unschedulable;
@@ -197,6 +198,7 @@ fn desired_status(
     };
     let ignored_policy = disruption::update_condition(snapshot.pdbs.as_ref(), conditions, now);
     let node_lost = snapshot.node_loss.report(lws, conditions, now);
+    let delayed = delayed_recreation::report(lws, &snapshot.leaders, conditions, now);
     let unsupported = lws
         .unsupported
         .report(lws, lws.meta.generation, conditions, now);
@@ -204,6 +206,7 @@ fn desired_status(
     update.warnings.extend(unsupported);
     update.warnings.extend(ignored_policy);
     update.warnings.extend(node_lost);
+    update.warnings.extend(delayed);
     update
 }
 

@@ -188,7 +188,9 @@ fn readiness_depends_on_who_asks() {
             ("deployment", group.is_ready_in_deployment()),
             (
                 "serves",
-                group.can_serve(workers, |pod| &*pod.node == "lost"),
+                group.can_serve(workers, &IgnoredContainers::default(), |pod| {
+                    &*pod.node == "lost"
+                }),
             ),
             ("all pods", group.are_all_pods_ready(workers)),
             ("labels", group.is_ready_by_labels(&pods)),

@@ -14,8 +14,8 @@ use crate::controllers::disaggregatedset::targets::{DesiredRole, unresolved};
 use crate::controllers::disaggregatedset::timing;
 use crate::plan::batch::truncate_messages;
 use crate::status::conditions::{
-    self, ConditionDetail, NODE_LOST, RECONCILING, REPLICA_FAILURE, STALLED, UNSCHEDULABLE,
-    find_true, waiting_for,
+    self, ConditionDetail, NODE_LOST, RECONCILING, RECREATION_DELAYED, REPLICA_FAILURE, STALLED,
+    UNSCHEDULABLE, find_true, waiting_for,
 };
 use crate::status::progress::exceeded;
 
@@ -115,6 +115,7 @@ pub(super) fn conditions(
     let generation = snapshot.ds.meta.generation;
     // The groups of old revisions may still be serving, so all children count.
     let node_lost = first_condition(snapshot.children.list.iter(), NODE_LOST);
+    let delayed = first_condition(snapshot.children.list.iter(), RECREATION_DELAYED);
     let mut conditions = stored.clone();
     for (kind, desired) in [
         ("Progressing", health.progressing(stored)),
@@ -125,6 +126,7 @@ pub(super) fn conditions(
         (STALLED, while_true(health.stalled.as_ref())),
         (REPLICA_FAILURE, while_true(health.failure.as_ref())),
         (NODE_LOST, while_true(node_lost.as_ref())),
+        (RECREATION_DELAYED, while_true(delayed.as_ref())),
     ] {
         match desired {
             Some((value, detail)) => put(&mut conditions, kind, value, detail, generation, now),

@@ -62,7 +62,7 @@ fn with_policy() -> Fixture {
 /// Asserts that nothing happens before `second`, and returns the steps that are planned at
 /// `second`.
 #[track_caller]
-fn due_at(fixture: &mut Fixture, second: i64) -> Vec<String> {
+pub(super) fn due_at(fixture: &mut Fixture, second: i64) -> Vec<String> {
     fixture.now_seconds = second - 1;
     assert_waits(&fixture.reconcile("x-0"), 1);
     fixture.now_seconds = second;
@@ -70,7 +70,7 @@ fn due_at(fixture: &mut Fixture, second: i64) -> Vec<String> {
 }
 
 /// Returns the steps that recreate group 0 after the loss of `node`.
-fn recreation(node: &str) -> Vec<String> {
+pub(super) fn recreation(node: &str) -> Vec<String> {
     vec![
         "verify LeaderWorkerSet x".to_owned(),
         format!("verify Node {node}"),

@@ -8,6 +8,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::names::label;
 
 use crate::cache::Cache;
+use crate::controllers::node_pool::{NodePools, PoolState};
 use crate::model::{Lws, Pod};
 use crate::plan::events::{Action, Event};
 use crate::status::conditions::{ConditionDetail, NODE_LOST, announce, set_or_remove};
@@ -24,6 +25,8 @@ pub struct NodeLoss {
     groups: BTreeSet<Box<str>>,
     /// Most nodes of the cluster are lost.
     is_cluster_wide: bool,
+    /// The state of a pool that keeps a pod on its lost node, if there is one.
+    pool: PoolState,
 }
 
 impl NodeLoss {
@@ -32,13 +35,23 @@ impl NodeLoss {
             .pods_on_lost_nodes(lws.key())
             .filter(|pod| cache.is_member(lws, pod))
             .collect();
+        if pods.is_empty() {
+            return Self::default();
+        }
+        let pools = NodePools::observe(lws, cache);
         Self {
             nodes: pods.iter().map(|pod| pod.node.clone()).collect(),
             groups: pods
                 .iter()
                 .map(|pod| pod.meta.label(label::GROUP_INDEX).into())
                 .collect(),
-            is_cluster_wide: !pods.is_empty() && cache.are_most_nodes_lost(),
+            is_cluster_wide: cache.are_most_nodes_lost(),
+            pool: pods
+                .iter()
+                .filter(|pod| !pod.meta.is_terminating())
+                .map(|pod| pools.of(pod))
+                .find(|pool| pool.usable_since().is_none())
+                .unwrap_or_default(),
         }
     }
 
@@ -95,6 +108,22 @@ impl NodeLoss {
                           the network and the control plane";
             return ConditionDetail::new("MostNodesLost", format!("{problem} {remedy}"));
         }
+        let remedy = "Once a machine is powered off, delete its Node or taint it with \
+                      node.kubernetes.io/out-of-service=nodeshutdown:NoExecute";
+        match self.pool {
+            PoolState::MostlyLost => {
+                let effect = "Most nodes that they can use are not ready, so their groups stay \
+                              until Kubernetes evicts them. Check the network of these nodes.";
+                let message = format!("{problem} {effect} {remedy}");
+                return ConditionDetail::new("MostNodesLost", message);
+            }
+            PoolState::NoOtherNode => {
+                let effect = "No other node that they can use is ready, so their groups stay \
+                              until Kubernetes evicts them.";
+                return ConditionDetail::new(NODE_LOST, format!("{problem} {effect} {remedy}"));
+            }
+            PoolState::Usable(_) => {}
+        }
         let policy = lws
             .spec
             .failure_policy
@@ -109,8 +138,6 @@ impl NodeLoss {
             ". To recover automatically, set afterSeconds and forceDeleteAfterSeconds in \
              failurePolicy.nodeLost"
         };
-        let remedy = "Once a machine is powered off, delete its Node or taint it with \
-                      node.kubernetes.io/out-of-service=nodeshutdown:NoExecute";
         ConditionDetail::new(NODE_LOST, format!("{problem} {remedy}{hint}"))
     }
 }
@@ -138,11 +165,28 @@ mod tests {
     }
 
     #[test]
+    fn condition_explains_why_groups_stay_on_their_nodes() {
+        for (pool, reason, text) in [
+            (PoolState::MostlyLost, "MostNodesLost", "Most nodes that"),
+            (PoolState::NoOtherNode, NODE_LOST, "No other node that"),
+        ] {
+            let loss = NodeLoss {
+                nodes: ["lost".into()].into(),
+                pool,
+                ..NodeLoss::default()
+            };
+            let detail = loss.detail(&demo_with(json!({})));
+            assert_eq!(detail.reason, reason);
+            assert!(detail.message.contains(text), "{}", detail.message);
+        }
+    }
+
+    #[test]
     fn leader_on_a_healthy_node_is_stuck_only_if_stopped_with_a_worker_on_a_lost_node() {
         let loss = NodeLoss {
             nodes: ["lost".into()].into(),
             groups: ["a".into()].into(),
-            is_cluster_wide: false,
+            ..NodeLoss::default()
         };
         for (group, awaits_only_finalizers, expected) in
             [("a", true, true), ("a", false, false), ("b", true, false)]

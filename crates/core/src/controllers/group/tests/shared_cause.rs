@@ -1,0 +1,428 @@
+//! Causes that affect all groups at once, or all pods of a node.
+//!
+//! In the [fixture](super::fixture), LeaderWorkerSet `x` has revision `r`. Its group 0 is leader
+//! `x-0` with workers `x-0-1` and `x-0-2`.
+
+use lws_api::failure::FailureAction;
+use lws_api::names::{GROUP_READY, annotation, ds_label};
+use serde_json::{Value, json};
+
+use super::fixture::{Fixture, REVISION, assert_no_op, assert_waits, time};
+use super::node_loss::{due_at, one_pod_per_node, recreation, set_node};
+use crate::cache::Triggers;
+use crate::controllers::group::failure::RecordedFailure;
+use crate::model::Kind;
+use crate::model::state::UnreadyRecord;
+use crate::testing::{CacheExt, disaggregated_set, key, lws, node, owner};
+
+/// Reports which of the containers `c` and `log` are unready. As the kubelet does, this changes the
+/// time of a condition only with its status.
+fn set_unready(fixture: &mut Fixture, pod: &str, unready: &[&str]) {
+    let status = if unready.is_empty() { "True" } else { "False" };
+    let stored = &fixture.pod(pod)["status"]["conditions"];
+    let mut conditions = stored.as_array().unwrap().clone();
+    for type_ in ["ContainersReady", "Ready"] {
+        conditions.retain(|it| it["type"] != type_ || it["status"] == status);
+        if conditions.iter().all(|it| it["type"] != type_) {
+            let now = time(fixture.now_seconds).to_string();
+            conditions.push(json!({"type": type_, "status": status, "lastTransitionTime": now}));
+        }
+    }
+    let containers = ["c", "log"]
+        .map(|name| json!({"name": name, "restartCount": 0, "ready": !unready.contains(&name)}));
+    let status = json!({"conditions": conditions, "containerStatuses": containers});
+    fixture.edit_pod(pod, json!({"status": status}));
+}
+
+/// Adds a group, and lets the controller see it ready.
+fn start_group(fixture: &mut Fixture, index: u32) {
+    fixture.add_group(index);
+    for suffix in ["", "-1", "-2"] {
+        set_unready(fixture, &format!("x-{index}{suffix}"), &[]);
+    }
+    fixture.reconcile(&format!("x-{index}"));
+}
+
+fn ready_groups(replicas: u32, policy: Value) -> Fixture {
+    let mut fixture = Fixture::new(json!({"replicas": replicas, "failurePolicy": policy}));
+    fixture.set_leader_sts(replicas.try_into().unwrap(), REVISION);
+    for index in 0..replicas {
+        start_group(&mut fixture, index);
+    }
+    fixture
+}
+
+fn recorded_action(fixture: &Fixture, leader: &str) -> Option<FailureAction> {
+    let leader = fixture.snapshot(leader).leader.unwrap();
+    RecordedFailure::read(&leader).map(|failure| failure.action)
+}
+
+fn ignoring_log() -> Fixture {
+    let rule = json!({"action": "Ignore", "containerNames": ["log"]});
+    let policy =
+        json!({"startupDeadlineSeconds": 100, "unreadyDeadlineSeconds": 10, "rules": [rule]});
+    ready_groups(1, policy)
+}
+
+#[test]
+fn ignored_container_closes_no_gate_and_starts_no_deadline() {
+    let mut fixture = ignoring_log();
+    let gates = json!([{"conditionType": GROUP_READY}]);
+    fixture.edit_pod("x-0", json!({"spec": {"readinessGates": gates}}));
+    fixture.assert_writes("x-0", ["condition Pod x-0"]);
+    for pod in ["x-0", "x-0-1"] {
+        set_unready(&mut fixture, pod, &["log"]);
+    }
+    fixture.now_seconds = 1000;
+    assert_no_op(&fixture.reconcile("x-0"));
+
+    set_unready(&mut fixture, "x-0-1", &["log", "c"]);
+    fixture.reconcile("x-0");
+    let leader = fixture.snapshot("x-0").leader.unwrap();
+    assert_eq!(leader.group_ready, Some(false));
+}
+
+#[test]
+fn group_completes_its_startup_without_an_ignored_container() {
+    let mut fixture = ignoring_log();
+    fixture.add_group(1);
+    for pod in ["x-1", "x-1-1", "x-1-2"] {
+        set_unready(&mut fixture, pod, &["log"]);
+    }
+    fixture.now_seconds = 1000;
+    fixture.assert_writes("x-1", ["patch Pod x-1"]);
+    let annotations = &fixture.pod("x-1")["metadata"]["annotations"];
+    assert!(annotations[annotation::GROUP_WAS_READY].is_string());
+}
+
+#[test]
+fn deadline_does_not_include_the_time_for_which_an_ignored_container_was_down() {
+    let mut fixture = ignoring_log();
+    set_unready(&mut fixture, "x-0", &["log"]);
+    for (second, unready) in [
+        (500, vec!["log", "c"]),
+        (509, vec!["log"]),
+        (600, vec!["c"]),
+    ] {
+        fixture.now_seconds = second;
+        set_unready(&mut fixture, "x-0", &unready);
+        fixture.assert_writes("x-0", ["patch Pod x-0"]);
+        assert_no_op(&fixture.reconcile("x-0"));
+    }
+    assert_eq!(
+        due_at(&mut fixture, 610),
+        ["verify LeaderWorkerSet x", "patch Pod x-0"]
+    );
+}
+
+#[test]
+fn change_that_an_ignored_container_masks_triggers_the_group() {
+    let mut fixture = ignoring_log();
+    set_unready(&mut fixture, "x-0-1", &["log"]);
+    let mut pod = fixture.pod("x-0-1").clone();
+    pod["status"]["containerStatuses"][0]["ready"] = json!(false);
+    let triggers = fixture.cache.put_json(Kind::Pod, pod);
+    assert!(triggers.groups.contains(&key("x-0")));
+}
+
+/// Makes all groups unready at second 100, and returns the second at which each one fails.
+/// Group 0 has a ready replacement from second `replaced_at`.
+fn failure_times(replicas: u32, policy: Value, replaced_at: Option<i64>) -> Vec<i64> {
+    let mut fixture = ready_groups(replicas, policy);
+    fixture.now_seconds = 100;
+    let mut waiting: Vec<_> = (0..replicas).map(|index| format!("x-{index}")).collect();
+    for leader in &waiting {
+        set_unready(&mut fixture, leader, &["c"]);
+    }
+    let mut times = Vec::new();
+    for second in (100..500).step_by(5) {
+        fixture.now_seconds = second;
+        if replaced_at == Some(second) {
+            fixture.remove_group(0);
+            start_group(&mut fixture, 0);
+        }
+        waiting.retain(|leader| {
+            fixture.reconcile(leader);
+            let has_failed = recorded_action(&fixture, leader).is_some();
+            if has_failed {
+                times.push(second);
+            }
+            !has_failed
+        });
+    }
+    times
+}
+
+#[test]
+fn quarter_of_the_groups_is_recreated_in_each_period() {
+    let policy = json!({"unreadyDeadlineSeconds": 10});
+    assert_eq!(failure_times(1, policy.clone(), None), [110]);
+    assert_eq!(failure_times(4, policy.clone(), None), [110, 120, 130, 140]);
+    assert_eq!(
+        failure_times(6, policy, None),
+        [110, 115, 120, 125, 130, 135]
+    );
+}
+
+#[test]
+fn period_is_the_startup_deadline_until_a_replacement_is_ready() {
+    let policy = json!({"unreadyDeadlineSeconds": 10, "startupDeadlineSeconds": 100});
+    assert_eq!(failure_times(4, policy.clone(), None), [110, 210, 310, 410]);
+    assert_eq!(failure_times(4, policy, Some(150)), [110, 150, 160, 170]);
+}
+
+/// Builds groups that are all past their unready deadline.
+fn overdue(replicas: u32) -> Fixture {
+    let mut fixture = ready_groups(replicas, json!({"unreadyDeadlineSeconds": 10}));
+    for index in 0..replicas {
+        set_unready(&mut fixture, &format!("x-{index}"), &["c"]);
+    }
+    fixture.now_seconds = 10;
+    fixture
+}
+
+#[test]
+fn turn_is_a_conditional_write_that_survives_an_interruption() {
+    let mut fixture = overdue(2);
+    let first = fixture.reconcile("x-0");
+    assert_eq!(first.writes()[0], "patch LeaderWorkerSet x");
+    assert!(first.version_checks()[0]);
+    let unrecorded = json!({"metadata": {"annotations": {annotation::GROUP_FAILURE: null}}});
+    fixture.edit_pod("x-0", unrecorded);
+    fixture.assert_writes("x-0", ["verify LeaderWorkerSet x", "patch Pod x-0"]);
+}
+
+#[test]
+fn group_that_recovers_while_it_waits_is_kept() {
+    let mut fixture = overdue(2);
+    let is_delayed = |fixture: &Fixture| {
+        let leader = fixture.snapshot("x-1").leader.unwrap();
+        UnreadyRecord::read(&leader.meta).is_some_and(|record| record.is_delayed)
+    };
+    fixture.reconcile("x-0");
+    fixture.reconcile("x-1");
+    assert!(is_delayed(&fixture));
+    assert_waits(&fixture.reconcile("x-1"), 10);
+
+    set_unready(&mut fixture, "x-1", &[]);
+    fixture.now_seconds = 1000;
+    fixture.reconcile("x-1");
+    assert!(!is_delayed(&fixture));
+    assert_eq!(recorded_action(&fixture, "x-1"), None);
+}
+
+#[test]
+fn invalid_or_future_turn_delays_no_group() {
+    let future = json!({"": format!("other,{}", time(9000))}).to_string();
+    for stored in ["[", r#"{"":"other,soon"}"#, future.as_str()] {
+        let mut fixture = overdue(2);
+        fixture.annotate_lws(annotation::LAST_UNREADY_RECREATION, stored);
+        fixture.reconcile("x-0");
+        assert!(recorded_action(&fixture, "x-0").is_some(), "{stored}");
+    }
+}
+
+#[test]
+fn groups_of_a_role_take_turns_across_slices() {
+    for (last_role, first_write) in [
+        ("decode", "patch Pod x-0"),
+        ("prefill", "patch DisaggregatedSet llm"),
+    ] {
+        let mut fixture = overdue(1);
+        let last = json!({last_role: format!("other,{}", time(5))});
+        fixture.add(disaggregated_set("llm").annotation(annotation::LAST_UNREADY_RECREATION, last));
+        let metadata = json!({
+            "labels": {ds_label::NAME: "llm", ds_label::ROLE: "decode"},
+            "ownerReferences": owner("DisaggregatedSet", "llm", "llm-uid"),
+        });
+        fixture.add(lws("y").replicas(1).metadata(metadata.clone()));
+        fixture.edit(Kind::LeaderWorkerSet, "x", json!({"metadata": metadata}));
+        assert_eq!(fixture.reconcile("x-0").writes()[0], first_write);
+    }
+}
+
+fn set_gpu_node(fixture: &mut Fixture, name: &str, ready: &str, since: i64) -> Triggers {
+    let node = node(name).label("pool", "gpu");
+    fixture.cache.put(node.ready_status(ready, time(since)))
+}
+
+/// Builds a group whose workers are on the only two GPU nodes of a larger cluster.
+fn on_gpu_pool() -> Fixture {
+    let mut fixture = one_pod_per_node(json!({
+        "failurePolicy": {"nodeLost": {"afterSeconds": 30}},
+        "leaderWorkerTemplate": {"workerTemplate": {"spec": {"nodeSelector": {"pool": "gpu"}}}},
+    }));
+    for name in ["cpu-1", "cpu-2", "cpu-3"] {
+        set_node(&mut fixture, name, "True", -1000);
+    }
+    for name in ["x-0-1", "x-0-2"] {
+        set_gpu_node(&mut fixture, name, "True", -1000);
+    }
+    fixture
+}
+
+#[test]
+fn group_leaves_its_lost_nodes_only_if_it_has_somewhere_to_go() {
+    // The lost, the additional and the cordoned nodes of the pool.
+    for (lost, spare, cordoned, moves) in [
+        ("x-0-1 x-0-2", "", "", false),
+        ("x-0-1 x-0-2", "a", "", false),
+        ("x-0-1 x-0-2", "a b", "", true),
+        ("x-0-1 x-0-2", "a", "b", false),
+        ("x-0-1", "", "", true),
+        ("x-0-1", "", "x-0-2", false),
+        ("x-0-1 a b", "", "", true),
+    ] {
+        let mut fixture = on_gpu_pool();
+        for name in lost.split_whitespace() {
+            set_gpu_node(&mut fixture, name, "Unknown", 0);
+        }
+        for name in spare.split_whitespace() {
+            set_gpu_node(&mut fixture, name, "True", -1000);
+        }
+        for name in cordoned.split_whitespace() {
+            let node = node(name).label("pool", "gpu");
+            fixture.cache.put(node.spec(json!({"unschedulable": true})));
+        }
+        fixture.now_seconds = 100;
+        fixture.reconcile("x-0");
+        let is_deleted = fixture.is_terminating(Kind::Pod, "x-0");
+        assert_eq!(is_deleted, moves, "{lost} / {spare} / {cordoned}");
+    }
+}
+
+fn with_lost_pool() -> Fixture {
+    let mut fixture = on_gpu_pool();
+    for name in ["x-0-1", "x-0-2"] {
+        set_gpu_node(&mut fixture, name, "Unknown", 0);
+    }
+    fixture.now_seconds = 100;
+    fixture
+}
+
+#[test]
+fn delay_restarts_when_the_pool_returns() {
+    let mut fixture = with_lost_pool();
+    set_gpu_node(&mut fixture, "a", "True", 90);
+    let triggers = set_gpu_node(&mut fixture, "b", "True", 100);
+    assert!(triggers.groups.contains(&key("x-0")));
+    assert_eq!(due_at(&mut fixture, 130), recreation("x-0-1"));
+}
+
+#[test]
+fn eviction_by_kubernetes_ends_the_wait_for_a_lost_pool() {
+    let mut fixture = with_lost_pool();
+    fixture.terminate(Kind::Pod, "x-0-1");
+    assert_eq!(fixture.reconcile("x-0").writes(), recreation("x-0-1"));
+}
+
+#[test]
+fn deadline_waits_for_a_lost_pool() {
+    let mut fixture = with_lost_pool();
+    fixture.edit_spec(json!({"failurePolicy": {"nodeLost": null, "startupDeadlineSeconds": 10}}));
+    fixture.reconcile("x-0");
+    assert_eq!(recorded_action(&fixture, "x-0"), None);
+}
+
+#[test]
+fn group_on_a_deleted_node_is_replaced_without_waiting_for_kubernetes() {
+    let mut fixture = on_gpu_pool();
+    fixture.now_seconds = 100;
+    fixture.cache.delete(node("x-0-1"));
+    fixture.cache.delete(node("x-0-2"));
+    assert_waits(&fixture.reconcile("x-0"), 30);
+    assert_eq!(due_at(&mut fixture, 130), recreation("x-0-1"));
+    fixture.terminate(Kind::Pod, "x-0-1");
+    fixture.assert_writes(
+        "x-0",
+        [
+            "verify LeaderWorkerSet x",
+            "verify Node x-0-1",
+            "delete Pod x-0-1",
+        ],
+    );
+}
+
+#[test]
+fn deletion_of_a_lost_node_does_not_restart_the_delay() {
+    let mut fixture = on_gpu_pool();
+    set_gpu_node(&mut fixture, "x-0-1", "Unknown", 0);
+    fixture.now_seconds = 20;
+    fixture.cache.delete(node("x-0-1"));
+    assert_eq!(due_at(&mut fixture, 30), recreation("x-0-1"));
+}
+
+#[test]
+fn node_that_registers_again_keeps_its_group_and_gets_a_new_delay() {
+    let mut fixture = on_gpu_pool();
+    for second in [100, 200] {
+        fixture.now_seconds = second;
+        fixture.cache.delete(node("x-0-1"));
+        assert_waits(&fixture.reconcile("x-0"), 30);
+        set_gpu_node(&mut fixture, "x-0-1", "True", second + 5);
+    }
+    fixture.now_seconds = 1000;
+    assert_no_op(&fixture.reconcile("x-0"));
+}
+
+#[test]
+fn pod_on_a_deleted_node_is_force_deleted_only_under_a_policy_and_after_its_delay() {
+    for (policy, due) in [
+        (Value::Null, None),
+        (json!({"afterSeconds": 10}), Some(10)),
+        // The grace period ends at second 30.
+        (json!({"forceDeleteAfterSeconds": 20}), Some(50)),
+    ] {
+        let mut fixture = one_pod_per_node(json!({"failurePolicy": {"nodeLost": policy}}));
+        fixture.cache.delete(node("x-0"));
+        fixture.terminate(Kind::Pod, "x-0");
+        let first_write = (0..60).find(|second| {
+            fixture.now_seconds = *second;
+            !fixture.reconcile("x-0").writes().is_empty()
+        });
+        assert_eq!(first_write, due, "{policy}");
+    }
+}
+
+#[test]
+fn crash_during_the_shutdown_of_a_peers_node_is_not_counted() {
+    for (worker, is_counted) in [
+        (json!({"phase": "Running"}), false),
+        (json!({"phase": "Pending"}), true),
+        (json!({"phase": "Failed", "reason": "NodeShutdown"}), true),
+    ] {
+        let template = json!({"maxGroupRestarts": 1});
+        let mut fixture = one_pod_per_node(json!({"leaderWorkerTemplate": template}));
+        set_node(&mut fixture, "x-0-1", "False", 0);
+        assert_no_op(&fixture.reconcile("x-0"));
+        fixture.edit_pod("x-0-1", json!({"status": worker}));
+        fixture.restart("x-0");
+        fixture.reconcile("x-0");
+        assert!(fixture.is_terminating(Kind::Pod, "x-0"));
+        assert_eq!(!fixture.restart_counts().is_null(), is_counted, "{worker}");
+    }
+}
+
+#[test]
+fn crash_within_the_grace_period_before_a_kubelet_reports_a_disruption_is_its_consequence() {
+    for (reported_at, expected) in [
+        (30, FailureAction::RecreateGroupAndIgnoreMaxRestarts),
+        (31, FailureAction::RecreateGroup),
+    ] {
+        let rule = json!({
+            "action": "RecreateGroupAndIgnoreMaxRestarts",
+            "onPodConditions": [{"type": "DisruptionTarget"}],
+        });
+        let mut fixture = Fixture::running(json!({"failurePolicy": {"rules": [rule]}}));
+        fixture.restart("x-0");
+        let condition = json!({
+            "type": "DisruptionTarget", "status": "True", "reason": "TerminationByKubelet",
+            "lastTransitionTime": time(reported_at).to_string(),
+        });
+        let status = json!({"phase": "Failed", "reason": "Terminated", "conditions": [condition]});
+        fixture.edit_pod("x-0-1", json!({"status": status}));
+        fixture.now_seconds = reported_at;
+        fixture.reconcile("x-0");
+        assert_eq!(recorded_action(&fixture, "x-0"), Some(expected));
+    }
+}

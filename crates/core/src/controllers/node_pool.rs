@@ -1,0 +1,133 @@
+//! Decides whether the groups on lost nodes have somewhere to go.
+//!
+//! Accelerator nodes are often a minority that shares a network, so they can all be cut off while
+//! the cluster as a whole looks healthy. Their pods keep running, and are worth more than
+//! replacements that cannot be scheduled.
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+use lws_api::template::PodTemplate;
+
+use super::role_scope::RoleScope;
+use crate::cache::Cache;
+use crate::model::{Lws, Node, NodeFilter, Pod};
+
+/// The state of a *pool*: the nodes that the pods of a template [can use](NodeFilter), without
+/// those that are ready but cordoned.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PoolState {
+    /// Enough nodes have been ready since this time.
+    Usable(Timestamp),
+    /// The pods have lost one node, and no other is ready.
+    NoOtherNode,
+    /// The pods have lost several nodes, and most of the pool is lost.
+    MostlyLost,
+}
+
+impl Default for PoolState {
+    fn default() -> Self {
+        Self::Usable(Timestamp::MIN)
+    }
+}
+
+impl PoolState {
+    /// Returns the time since which groups may leave their lost nodes, or `None` if they may not.
+    pub(super) fn usable_since(self) -> Option<Timestamp> {
+        match self {
+            Self::Usable(since) => Some(since),
+            Self::NoOtherNode | Self::MostlyLost => None,
+        }
+    }
+}
+
+/// The pools of the leaders and the workers of a LeaderWorkerSet.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct NodePools {
+    leaders: PoolState,
+    workers: PoolState,
+}
+
+impl NodePools {
+    /// Visits all pods of the [scope](RoleScope) and all nodes, so it is only for a set that has
+    /// lost a node.
+    pub(super) fn observe(lws: &Lws, cache: &Cache) -> Self {
+        if lws.spec.failure_policy.is_none() || cache.are_most_nodes_lost() {
+            return Self::default();
+        }
+        let (mut of_leaders, mut of_workers) = (NodesByName::new(), NodesByName::new());
+        for set in RoleScope::of(lws, cache).sets {
+            for pod in cache.pods_on_lost_nodes(set.key()) {
+                // A terminating pod stays until its node returns, and has nothing left to lose.
+                if pod.meta.is_terminating() || !cache.is_member(set, pod) {
+                    continue;
+                }
+                let Some(node) = cache.node(&pod.node) else {
+                    continue;
+                };
+                if pod.is_leader() {
+                    of_leaders.insert(&pod.node, node);
+                } else {
+                    of_workers.insert(&pod.node, node);
+                }
+            }
+        }
+        let mut names = of_leaders.keys().chain(of_workers.keys());
+        let first = names.next();
+        let is_one_node = names.all(|name| Some(name) == first);
+        let template = &lws.spec.leader_worker_template;
+        Self {
+            leaders: assess(template.leader_template(), &of_leaders, is_one_node, cache),
+            workers: assess(&template.worker_template, &of_workers, is_one_node, cache),
+        }
+    }
+
+    /// Returns the state of the pool that `pod` belongs in.
+    pub(super) fn of(&self, pod: &Pod) -> PoolState {
+        if pod.is_leader() {
+            self.leaders
+        } else {
+            self.workers
+        }
+    }
+}
+
+type NodesByName<'a> = BTreeMap<&'a str, &'a Node>;
+
+/// Assesses the pool of a template whose pods are on the `lost` nodes. `is_one_node` says whether
+/// the whole scope has lost only one node, which is no sign of a shared cause.
+fn assess(
+    template: &PodTemplate,
+    lost: &NodesByName<'_>,
+    is_one_node: bool,
+    cache: &Cache,
+) -> PoolState {
+    if lost.is_empty() {
+        return PoolState::default();
+    }
+    let used: Vec<&Node> = lost.values().copied().collect();
+    let filter = NodeFilter::new(template, &used);
+    let (mut ready_since, mut lost_count) = (Vec::new(), 0);
+    for node in cache.all_nodes() {
+        if !lost.contains_key(&*node.meta.key.name) && !filter.accepts(node) {
+            continue;
+        }
+        match node.state.ready_since() {
+            Some(_) if node.is_cordoned => {}
+            Some(since) => ready_since.push(since),
+            None => lost_count += 1,
+        }
+    }
+    ready_since.sort_unstable();
+    let half = usize::div_ceil(ready_since.len() + lost_count, 2);
+    if let Some(since) = ready_since.get(half.saturating_sub(1)) {
+        return PoolState::Usable(*since);
+    }
+    if !is_one_node {
+        return PoolState::MostlyLost;
+    }
+    match ready_since.first() {
+        Some(since) => PoolState::Usable(*since),
+        None => PoolState::NoOtherNode,
+    }
+}

@@ -1,0 +1,42 @@
+//! The LeaderWorkerSets whose groups stand in for each other.
+
+use lws_api::names::ds_label;
+
+use crate::cache::Cache;
+use crate::model::{Ds, Kind, Lws};
+
+/// A LeaderWorkerSet by itself, or all children that run one role of a DisaggregatedSet, in every
+/// slice and revision.
+pub(super) struct RoleScope<'a> {
+    /// The DisaggregatedSet and the name of the role.
+    pub role: Option<(&'a Ds, &'a str)>,
+    pub sets: Vec<&'a Lws>,
+}
+
+impl<'a> RoleScope<'a> {
+    /// Returns the scope that contains `lws`.
+    pub(super) fn of(lws: &'a Lws, cache: &'a Cache) -> Self {
+        let ds = lws
+            .meta
+            .controller_of_kind(Kind::DisaggregatedSet)
+            .and_then(|owner| cache.disaggregated_set(&lws.key().sibling(&owner.name)))
+            .filter(|ds| lws.meta.is_controlled_by(&ds.meta.uid));
+        let mut sets = vec![lws];
+        let Some(ds) = ds else {
+            return Self { role: None, sets };
+        };
+        let role = lws.meta.label(ds_label::ROLE);
+        for child in cache.children_of(ds.key()) {
+            if child.meta.uid != lws.meta.uid
+                && child.meta.is_controlled_by(&ds.meta.uid)
+                && child.meta.label(ds_label::ROLE) == role
+            {
+                sets.push(child);
+            }
+        }
+        Self {
+            role: Some((&**ds, role)),
+            sets,
+        }
+    }
+}

@@ -1,0 +1,162 @@
+//! The containers whose readiness does not count for their group.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use lws_api::failure::{FailureAction, FailurePolicy};
+
+use super::{CompactList, Pod, wire};
+
+/// The *ignored* containers: those that a rule of `failurePolicy` ignores whatever their exit code.
+///
+/// A rule with exit codes describes one way of exiting, and says nothing about a container that
+/// hangs.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct IgnoredContainers {
+    /// For each container that a rule names, whether it is ignored.
+    named: BTreeMap<String, bool>,
+    includes_unnamed: bool,
+}
+
+impl IgnoredContainers {
+    /// Reads the rules of a policy. The first one that applies to a container decides.
+    pub fn of(policy: Option<&FailurePolicy>) -> Self {
+        let mut ignored = Self::default();
+        for rule in policy.iter().flat_map(|policy| &policy.rules) {
+            if rule.on_exit_codes.is_some() || !rule.on_pod_conditions.is_empty() {
+                continue;
+            }
+            let ignores = rule.action == Some(FailureAction::Ignore);
+            if rule.container_names.is_empty() {
+                ignored.includes_unnamed = ignores;
+                break;
+            }
+            for name in rule.container_names.unpack() {
+                ignored.named.entry(name).or_insert(ignores);
+            }
+        }
+        ignored
+    }
+
+    /// Returns whether no container is ignored.
+    pub fn is_empty(&self) -> bool {
+        !self.includes_unnamed && !self.named.values().any(|ignores| *ignores)
+    }
+
+    /// Returns whether only ignored containers keep `pod` from being ready.
+    ///
+    /// Another container must be ready. A pod all of whose containers are ignored is one whose
+    /// server restarts in place, and it cannot serve meanwhile.
+    pub fn excuse(&self, pod: &Pod) -> bool {
+        let Some(containers) = &pod.partial_readiness else {
+            return false;
+        };
+        !pod.is_terminal()
+            && containers.unready.iter().all(|name| self.contains(name))
+            && containers.ready.iter().any(|name| !self.contains(name))
+    }
+
+    fn contains(&self, container: &str) -> bool {
+        let named = self.named.get(container).copied();
+        named.unwrap_or(self.includes_unnamed)
+    }
+}
+
+/// The names of the containers of a pod in which some are ready and others are not.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PartialReadiness {
+    /// Regular containers only, because a sidecar cannot serve by itself.
+    ready: CompactList,
+    /// Regular containers and sidecars.
+    unready: CompactList,
+}
+
+impl PartialReadiness {
+    /// Returns `None` if all containers are ready, or no regular one is.
+    pub(super) fn new(spec: &wire::PodSpec, status: &wire::PodStatus) -> Option<Box<Self>> {
+        let sidecars: BTreeSet<&str> = spec
+            .init_containers
+            .iter()
+            .flatten()
+            .filter(|container| container.restart_policy.as_deref() == Some("Always"))
+            .filter_map(|container| container.name.as_deref())
+            .collect();
+        let (mut ready, mut unready) = (Vec::new(), Vec::new());
+        for container in status.init_container_statuses.iter().flatten() {
+            if container.ready != Some(true) && sidecars.contains(container.name.as_str()) {
+                unready.push(&container.name);
+            }
+        }
+        for container in status.container_statuses.iter().flatten() {
+            if container.ready == Some(true) {
+                ready.push(&container.name);
+            } else {
+                unready.push(&container.name);
+            }
+        }
+        if ready.is_empty() || unready.is_empty() {
+            return None;
+        }
+        Some(Box::new(Self {
+            ready: ready.into_iter().collect(),
+            unready: unready.into_iter().collect(),
+        }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::testing::pod;
+
+    fn ignored(rules: &Value) -> IgnoredContainers {
+        let policy: FailurePolicy = serde_json::from_value(json!({"rules": rules})).unwrap();
+        IgnoredContainers::of(Some(&policy))
+    }
+
+    /// Builds a pod with the containers `main` and `log`, and the sidecar `proxy`.
+    fn with_unready(unready: &[&str]) -> Pod {
+        let status = |name: &str| json!({"name": name, "restartCount": 0, "ready": !unready.contains(&name)});
+        pod("x-0")
+            .spec(json!({"initContainers": [{"name": "proxy", "restartPolicy": "Always"}]}))
+            .phase("Running")
+            .status(json!({
+                "initContainerStatuses": [status("proxy")],
+                "containerStatuses": [status("main"), status("log")],
+            }))
+            .build()
+    }
+
+    #[test]
+    fn pod_is_excused_only_if_all_its_unready_containers_are_ignored() {
+        let ignore = |names: &[&str]| json!({"action": "Ignore", "containerNames": names});
+        let recreate = |name: &str| json!({"action": "RecreateGroup", "containerNames": [name]});
+        let all = json!({"action": "Ignore"});
+        let on_42 = json!({"operator": "In", "values": [42]});
+        let fail_on_42 = json!({"action": "FailGroup", "onExitCodes": on_42});
+        let ignore_42 =
+            json!({"action": "Ignore", "containerNames": ["log"], "onExitCodes": on_42});
+        for (rules, unready, expected) in [
+            (json!([]), vec!["log"], false),
+            (json!([ignore(&["log"])]), vec!["log"], true),
+            (json!([ignore(&["proxy"])]), vec!["proxy"], true),
+            (json!([ignore(&["log"])]), vec!["log", "proxy"], false),
+            (json!([ignore(&["log"])]), vec!["log", "main"], false),
+            (json!([ignore(&["log"])]), vec!["main"], false),
+            (json!([ignore(&["log", "main"])]), vec!["main"], false),
+            (json!([all]), vec!["main"], false),
+            (json!([recreate("main"), all]), vec!["log", "proxy"], true),
+            (
+                json!([recreate("log"), ignore(&["log"])]),
+                vec!["log"],
+                false,
+            ),
+            (json!([fail_on_42, ignore(&["log"])]), vec!["log"], true),
+            (json!([ignore_42]), vec!["log"], false),
+        ] {
+            let is_excused = ignored(&rules).excuse(&with_unready(&unready));
+            assert_eq!(is_excused, expected, "{rules} {unready:?}");
+        }
+    }
+}

@@ -1,0 +1,193 @@
+//! Estimates which nodes the pods of a template can run on.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use k8s_openapi::api::core::v1::{NodeSelectorRequirement, NodeSelectorTerm, Toleration};
+use lws_api::template::{ContainerRef, PodTemplate};
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use super::{Node, NodeTaint, is_positive};
+
+/// The size of the largest constraint that is read, because each is compared with every node.
+const MAX_CONSTRAINT_BYTES: usize = 16 << 10;
+const REQUIRED_TERMS: &str =
+    "/nodeAffinity/requiredDuringSchedulingIgnoredDuringExecution/nodeSelectorTerms";
+
+/// The scheduler's filters that depend on neither other pods nor volumes.
+pub(crate) struct NodeFilter<'a> {
+    node_name: String,
+    selector: BTreeMap<String, String>,
+    terms: Vec<NodeSelectorTerm>,
+    tolerations: Vec<Toleration>,
+    /// Taints that pods of the template run under. Admission plugins and queues add tolerations.
+    accepted_taints: BTreeSet<&'a NodeTaint>,
+    resources: BTreeSet<&'a str>,
+}
+
+impl<'a> NodeFilter<'a> {
+    /// Reads the constraints of a template, some of whose pods are bound to the nodes in `used`.
+    pub(crate) fn new(template: &PodTemplate, used: &[&'a Node]) -> Self {
+        let containers = [template.containers(), template.init_containers()].concat();
+        let is_requested = |resource: &str| {
+            containers
+                .iter()
+                .filter_map(|container| ContainerRef::new(container).limit(resource))
+                .any(|amount| is_positive(amount.to_string().trim_matches('"')))
+        };
+        let mut accepted_taints: BTreeSet<&NodeTaint> = BTreeSet::new();
+        let mut resources: BTreeSet<&str> = BTreeSet::new();
+        for &node in used {
+            accepted_taints.extend(node.taints.iter());
+            // A resource that a DRA driver provides appears on no node, and must rule none out.
+            resources.extend(node.extended_resources.iter());
+        }
+        resources.retain(|&resource| is_requested(resource));
+        let affinity = template.spec_field("affinity").unwrap_or_default();
+        Self {
+            node_name: constraint(template.spec_field("nodeName")),
+            selector: constraint(template.spec_field("nodeSelector")),
+            terms: constraint(affinity.pointer(REQUIRED_TERMS).cloned()),
+            tolerations: constraint(template.spec_field("tolerations")),
+            accepted_taints,
+            resources,
+        }
+    }
+
+    /// Returns whether a pod could run on `node`, if that were ready and had room.
+    pub(crate) fn accepts(&self, node: &Node) -> bool {
+        let has_label =
+            |(key, value): (&String, &String)| node.meta.labels.get(key) == Some(value.as_str());
+        let has_resource = |name: &&str| node.extended_resources.iter().any(|it| it == *name);
+        let is_tolerated = |taint: &NodeTaint| {
+            self.accepted_taints.contains(taint)
+                || self.tolerations.iter().any(|it| tolerates(it, taint))
+        };
+        (self.node_name.is_empty() || self.node_name.as_str() == &*node.meta.key.name)
+            && self.selector.iter().all(has_label)
+            && (self.terms.is_empty() || self.terms.iter().any(|term| selects(term, node)))
+            && self.resources.iter().all(has_resource)
+            && node.taints.iter().all(is_tolerated)
+    }
+}
+
+/// Decodes a field of a template. One that is malformed or too large counts as absent.
+fn constraint<T: DeserializeOwned + Default>(field: Option<Value>) -> T {
+    match field {
+        Some(field) if field.to_string().len() <= MAX_CONSTRAINT_BYTES => {
+            serde_json::from_value(field).unwrap_or_default()
+        }
+        Some(_) | None => T::default(),
+    }
+}
+
+fn selects(term: &NodeSelectorTerm, node: &Node) -> bool {
+    let labels = term.match_expressions.as_deref().unwrap_or_default();
+    // `metadata.name` is the only field that can be selected.
+    let fields = term.match_fields.as_deref().unwrap_or_default();
+    if labels.is_empty() && fields.is_empty() {
+        return false;
+    }
+    let name: &str = &node.meta.key.name;
+    labels
+        .iter()
+        .all(|it| is_met(it, node.meta.labels.get(&it.key)))
+        && fields.iter().all(|it| is_met(it, Some(name)))
+}
+
+fn is_met(requirement: &NodeSelectorRequirement, actual: Option<&str>) -> bool {
+    let values = requirement.values.as_deref().unwrap_or_default();
+    let is_listed = values.iter().any(|value| actual == Some(value.as_str()));
+    let number = actual.and_then(|text| text.parse::<i64>().ok());
+    let bound = values.first().and_then(|text| text.parse::<i64>().ok());
+    match (requirement.operator.as_str(), number, bound) {
+        ("In", ..) => is_listed,
+        ("NotIn", ..) => !is_listed,
+        ("Exists", ..) => actual.is_some(),
+        ("DoesNotExist", ..) => actual.is_none(),
+        ("Gt", Some(number), Some(bound)) => number > bound,
+        ("Lt", Some(number), Some(bound)) => number < bound,
+        _ => false,
+    }
+}
+
+fn tolerates(toleration: &Toleration, taint: &NodeTaint) -> bool {
+    let key = toleration.key.as_deref().unwrap_or_default();
+    let effect = toleration.effect.as_deref().unwrap_or_default();
+    let value = toleration.value.as_deref().unwrap_or_default();
+    (key.is_empty() || key == &*taint.key)
+        && (effect.is_empty() || effect == &*taint.effect)
+        && (toleration.operator.as_deref() == Some("Exists") || value == &*taint.value)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::testing::node;
+
+    #[test]
+    fn nodes_are_filtered_by_labels_resources_and_taints() {
+        let taint = |key: &str| json!({"taints": [{"key": key, "effect": "NoSchedule"}]});
+        let gpus = json!({"allocatable": {"cpu": "8", "nvidia.com/gpu": "8"}});
+        let nodes = [
+            node("used")
+                .label("tier", 2)
+                .status(gpus.clone())
+                .spec(taint("gpu")),
+            node("gpu")
+                .label("tier", 3)
+                .status(gpus.clone())
+                .spec(taint("gpu")),
+            node("reserved").status(gpus).spec(taint("team")),
+            node("cpu").spec(taint("node.kubernetes.io/unreachable")),
+        ]
+        .map(|node| node.build());
+        let limits = |name: &str, amount: Value| json!({"containers": [{"resources": {"limits": {name: amount}}}]});
+        let term = |kind: &str, key: &str, operator: &str, values: &[&str]| {
+            let term = json!({kind: [{"key": key, "operator": operator, "values": values}]});
+            let required = json!({"nodeSelectorTerms": [term]});
+            json!({"affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": required}}})
+        };
+        let tier =
+            |operator: &str, values: &[&str]| term("matchExpressions", "tier", operator, values);
+        for (spec, expected) in [
+            (json!({}), "used gpu cpu"),
+            (json!({"nodeName": "used"}), "used"),
+            (json!({"nodeSelector": {"tier": "3"}}), "gpu"),
+            (json!({"nodeSelector": 7}), "used gpu cpu"),
+            (
+                json!({"tolerations": [{"key": "team"}]}),
+                "used gpu reserved cpu",
+            ),
+            (
+                json!({"tolerations": [{"key": "team", "value": "a"}]}),
+                "used gpu cpu",
+            ),
+            (
+                json!({"tolerations": [{"operator": "Exists", "effect": "NoExecute"}]}),
+                "used gpu cpu",
+            ),
+            (limits("nvidia.com/gpu", json!(1)), "used gpu"),
+            (limits("nvidia.com/gpu", json!("0")), "used gpu cpu"),
+            (limits("example.com/dra", json!("1")), "used gpu cpu"),
+            (tier("In", &["2"]), "used"),
+            (tier("NotIn", &["2"]), "gpu cpu"),
+            (tier("Exists", &[]), "used gpu"),
+            (tier("DoesNotExist", &[]), "cpu"),
+            (tier("Gt", &["2"]), "gpu"),
+            (tier("Lt", &["3"]), "used"),
+            (term("matchFields", "metadata.name", "In", &["cpu"]), "cpu"),
+        ] {
+            let template = PodTemplate::new(json!({"spec": spec}));
+            let filter = NodeFilter::new(&template, &[&nodes[0]]);
+            let accepted: Vec<&str> = nodes
+                .iter()
+                .filter(|node| filter.accepts(node))
+                .map(|node| &*node.meta.key.name)
+                .collect();
+            assert_eq!(accepted.join(" "), expected, "{spec}");
+        }
+    }
+}
