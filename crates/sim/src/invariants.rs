@@ -80,7 +80,7 @@ pub enum Invariant {
     PendingGroupKept,
     /// Recreations are counted and stop at `maxGroupRestarts`.
     RestartBudget,
-    /// Recreations wait for `restartBackoff`.
+    /// Recreations wait for `restartBackoff`, and those of unready groups for their turn.
     RestartBackoff,
     /// A revision identifies one template, and workers have their leader's revision.
     RevisionConsistency,

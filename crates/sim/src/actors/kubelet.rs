@@ -46,6 +46,8 @@ pub enum Event {
     Restart,
     /// The pod becomes unready temporarily.
     Flap,
+    /// An injected container `log` becomes unready, while `main` stays ready.
+    SidecarDown,
     /// The pod is evicted.
     Evict,
     /// The kubelet restarts, and rejects the pod because one of its devices is gone.
@@ -178,6 +180,14 @@ pub fn write(key: Key, pod: &Value, event: Event, node: &str, now: Timestamp) ->
         Event::Ready | Event::SyncReadinessGates => running(restarts(pod), true),
         Event::Restart => running(restarts(pod) + 1, false),
         Event::Flap => running(restarts(pod), false),
+        Event::SidecarDown => {
+            let mut status = running(restarts(pod), false);
+            status["containerStatuses"] = json!([
+                {"name": "main", "restartCount": restarts(pod), "ready": true},
+                {"name": "log", "restartCount": 0, "ready": false},
+            ]);
+            status
+        }
         Event::Evict => {
             json!({"phase": "Failed", "reason": "Evicted", "conditions": with_conditions(pod, &[], now)})
         }

@@ -162,8 +162,16 @@ pub enum PodFault {
     Event(Event),
     /// Makes the pod's node unreachable for this many seconds.
     NodeOutage(u64),
+    /// Makes the kubelet of the pod's node report for this many seconds that it is shutting down.
+    NodeShutdown(u64),
+    /// Deletes the pod's Node, which registers again after this many seconds.
+    NodeDeletion(u64),
     /// Makes the pod permanently unready.
     StayUnready,
+    /// Makes the pod's container `log` unready until [`Self::SidecarUp`].
+    SidecarDown,
+    /// Lets the pod become ready again.
+    SidecarUp,
     /// Sets the annotation that restarts a group that has exceeded `maxGroupRestarts`.
     Recover,
 }

@@ -195,6 +195,7 @@ fn check_lws(history: &mut History, commit: &Commit) -> Result<(), Violation> {
         let mut all = all.cloned().unwrap_or_default();
         all.remove(counts);
         all.remove(annotations::GROUP_RESTART_CHARGED_LEADERS);
+        all.remove(annotations::LAST_UNREADY_RECREATION);
         all
     };
     if is_by_manager(commit) {
@@ -453,7 +454,7 @@ fn is_above_replicas(store: &Store, leader: &Value) -> bool {
     })
 }
 
-/// Returns whether a selected pod was ever on a node that has been unreachable.
+/// Returns whether a selected pod was ever on a node that has been unready or deleted.
 fn has_lost_node(store: &Store, is_selected: impl Fn(&Value) -> bool) -> bool {
     let commits = |kind| {
         store
@@ -462,7 +463,10 @@ fn has_lost_node(store: &Store, is_selected: impl Fn(&Value) -> bool) -> bool {
             .filter(move |commit| commit.key.kind == kind)
     };
     commits(Kind::Node)
-        .filter(|node| node.object["status"]["conditions"][0]["status"] == "Unknown")
+        .filter(|node| {
+            let ready = &node.object["status"]["conditions"][0]["status"];
+            ready == "Unknown" || ready == "False" || node.change == Change::Deleted
+        })
         .any(|node| {
             commits(Kind::Pod).any(|pod| {
                 pod.object["spec"]["nodeName"] == *node.key.name && is_selected(&pod.object)

@@ -1,12 +1,13 @@
-//! The exceptions that `failurePolicy` makes to the invariants about recreations.
+//! The exceptions that `failurePolicy` makes to the invariants about recreations, and their pace.
 
 use jiff::Timestamp;
-use lws_api::names::label as labels;
+use lws_api::names::{annotation as annotations, ds_label, label as labels};
 use serde_json::Value;
 
 use super::objects::lws_of;
+use super::{Invariant, Violation};
 use crate::actors::kubelet::{CONTAINERS_READY, is_condition_true};
-use crate::actors::label;
+use crate::actors::{annotation, label, number};
 use crate::apiserver::{Commit, Kind, Store, str_at};
 
 /// Returns the `failurePolicy` that applies to a written pod, or null.
@@ -35,4 +36,45 @@ pub fn is_overdue(store: &Store, leader: &Commit) -> bool {
             && !is_condition_true(pod, CONTAINERS_READY)
             && created.is_some_and(|time| leader.at.as_second() - time.as_second() >= seconds)
     })
+}
+
+/// The time by which a write may follow the decision for it.
+const WRITE_DELAY_SECONDS: i64 = 5;
+
+/// Checks that at most a quarter of the groups of a set, or of a role over all slices, fail their
+/// unready deadline within one such period.
+pub fn check_pace(store: &Store, commit: &Commit) -> Result<(), Violation> {
+    if !records_unready_deadline(commit) {
+        return Ok(());
+    }
+    let Some(period) = policy(store, commit)["unreadyDeadlineSeconds"].as_i64() else {
+        return Ok(());
+    };
+    let has_role =
+        |object: &Value| label(object, ds_label::ROLE) == label(&commit.object, ds_label::ROLE);
+    let groups: i64 = store
+        .list(Kind::LeaderWorkerSet)
+        .filter(|(_, lws)| has_role(lws))
+        .map(|(_, lws)| number(lws, "/spec/replicas"))
+        .sum();
+    let recent = store
+        .log()
+        .iter()
+        .filter(|other| records_unready_deadline(other) && has_role(&other.object))
+        .filter(|other| commit.at.duration_since(other.at).as_secs() < period - WRITE_DELAY_SECONDS)
+        .count();
+    if recent as i64 > (groups + 3) / 4 {
+        return Invariant::RestartBackoff.fail(format!(
+            "{recent} of {groups} groups failed their unready deadline within {period} s"
+        ));
+    }
+    Ok(())
+}
+
+fn records_unready_deadline(commit: &Commit) -> bool {
+    let is_recorded =
+        |pod: &Value| annotation(pod, annotations::GROUP_FAILURE).contains("UnreadyDeadline");
+    commit.key.kind == Kind::Pod
+        && is_recorded(&commit.object)
+        && !commit.before.as_deref().is_some_and(is_recorded)
 }

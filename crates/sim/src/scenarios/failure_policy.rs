@@ -2,6 +2,8 @@
 //!
 //! See the [notation](super#notation) for the fixtures, their arguments and the script actions.
 
+use lws_api::names::GROUP_READY;
+
 use super::crashes;
 use super::prelude::*;
 use crate::invariants::objects::starts_deletion;
@@ -14,7 +16,21 @@ pub fn scenarios() -> Vec<Scenario> {
     identities
         .iter()
         .flat_map(|(identity, spec)| for_identity(identity, spec))
+        .chain([unready_slices()])
         .collect()
+}
+
+/// Makes the only group of each of three slices unready. An invariant checks the pace.
+fn unready_slices() -> Scenario {
+    let mut spec = DsSpec::uniform(&[1], (1, 0));
+    spec.slices = 3;
+    let mut manifest = spec.manifest();
+    manifest["spec"]["roles"][0]["spec"]["failurePolicy"] = json!({"unreadyDeadlineSeconds": 30});
+    Case::ds_with_real_children(manifest)
+        .then([Settle])
+        .then((0..3).map(|group| DisruptPod(group, 0, PodFault::StayUnready)))
+        .check(|world| equal("group deletions", world.deleted_leaders().len(), 3))
+        .named("slices_take_turns")
 }
 
 fn for_identity(identity: &str, spec: &LwsSpec) -> Vec<Scenario> {
@@ -33,7 +49,29 @@ fn for_identity(identity: &str, spec: &LwsSpec) -> Vec<Scenario> {
             .check(failures(&["Error"]))
     };
     let deadlines = json!({"startupDeadlineSeconds": 900, "unreadyDeadlineSeconds": 60});
+    let ignoring_log = json!({
+        "unreadyDeadlineSeconds": 60,
+        "rules": [{"action": "Ignore", "containerNames": ["log"]}],
+    });
+    let gates = json!([{"conditionType": GROUP_READY}]);
+    let gated = json!({"workerTemplate": {"spec": {"readinessGates": gates}}});
     vec![
+        Case::running(with(ignoring_log).template(gated))
+            .then([
+                DisruptPod(0, 1, PodFault::SidecarDown),
+                Wait(100),
+                CrashManager,
+                Wait(100),
+                DisruptPod(0, 1, PodFault::SidecarUp),
+            ])
+            .check(no_pod_deleted)
+            .check(keeps_serving(1, 1))
+            .named(&name("ignored_sidecar_is_down")),
+        Case::running(with(json!({"unreadyDeadlineSeconds": 60})).with(json!({"replicas": 4})))
+            .then((0..4).map(|group| DisruptPod(group, 1, PodFault::StayUnready)))
+            .then([Wait(90), CrashManager])
+            .check(failures(&["UnreadyDeadlineExceeded"; 4]))
+            .named(&name("unready_groups_take_turns")),
         crashes::case_at_every_request(
             &name("crash"),
             crashed(on_crash("RecreateGroup").max_restarts(1)).check(serving_pods(3)),

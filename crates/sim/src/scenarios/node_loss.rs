@@ -33,6 +33,16 @@ pub fn scenarios() -> Vec<Scenario> {
     ] {
         let is_hash = identity == "hash";
         let protected = with_policy(spec.clone()).max_restarts(0);
+        let after_10_seconds = with_readiness_gate(spec.clone())
+            .with(json!({"failurePolicy": {"nodeLost": {"afterSeconds": 10}}}));
+        let one_node = json!({"workerTemplate": {"spec": {"nodeSelector": {"rack": "node-a"}}}});
+        all.push(
+            Case::running(protected.clone().template(one_node))
+                .with(|setup| setup.racks = true)
+                .then([outage(1, 200)])
+                .check(no_pod_deleted)
+                .named(&format!("{identity}_stays_with_nowhere_to_go")),
+        );
         for (pod_index, role) in ["leader", "worker"].into_iter().enumerate() {
             let name = |name: &str| format!("{identity}_{role}_{name}");
             all.extend([
@@ -48,6 +58,25 @@ pub fn scenarios() -> Vec<Scenario> {
                     .check(serving_after(120, 2))
                     .check(|world| equal("deletions", world.group_deletions(), 1))
                     .named(&name("is_replaced")),
+                Case::running(after_10_seconds.clone())
+                    .then([DisruptPod(
+                        0,
+                        pod_index,
+                        PodFault::NodeDeletion(LONG_OUTAGE),
+                    )])
+                    .check(serving_after(5, 0))
+                    .check(serving_after(35, 2))
+                    .check(|world| equal("deletions", world.group_deletions(), 1))
+                    .named(&name("is_replaced_after_node_deletion")),
+                Case::running(spec.clone().max_restarts(0))
+                    .then([
+                        DisruptPod(0, pod_index, PodFault::NodeShutdown(60)),
+                        Wait(2),
+                        DisruptPod(0, 1 - pod_index, PodFault::Event(Event::Restart)),
+                    ])
+                    .check(serving_pods(2))
+                    .check(|world| equal("deletions", world.group_deletions(), 1))
+                    .named(&name("shutdown_uses_no_restart_budget")),
                 Case::running(protected.clone())
                     .then([outage(pod_index, 20), Wait(10), StallWatch(Kind::Node, 300)])
                     .check(no_pod_deleted)
@@ -105,7 +134,7 @@ pub fn scenarios() -> Vec<Scenario> {
 
 /// Returns the pods as they were `seconds` after the first node was lost.
 fn pods_after(world: &World, seconds: i64) -> impl Iterator<Item = &Value> {
-    let loss = commits(world, Kind::Node).find(|commit| commit.change == Change::Modified);
+    let loss = commits(world, Kind::Node).find(|commit| commit.change != Change::Added);
     let start = loss.expect("a node was lost").at;
     let mut pods = std::collections::BTreeMap::new();
     for commit in commits(world, Kind::Pod) {

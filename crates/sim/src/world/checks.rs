@@ -32,6 +32,7 @@ impl World {
                 holds::check_commit(&self.store, &commit, self.setup.fault_steps == 0)?;
                 continue;
             }
+            failure_policy::check_pace(&self.store, &commit)?;
             capacity::check_commit(&self.store, &commit, context)?;
             disruption::check_commit(&self.store, &commit)?;
             if let Some(ds) = self.setup.ds {

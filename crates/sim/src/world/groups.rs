@@ -5,6 +5,7 @@ use lws_api::names::{annotation as names, label as labels};
 use serde_json::json;
 
 use super::World;
+use super::nodes::OutageKind;
 use crate::actors::kubelet::{Event, UNREADY_LABEL};
 use crate::actors::user::PodFault;
 use crate::actors::{Write, is_leader, label, uid};
@@ -22,6 +23,17 @@ impl World {
             PodFault::ForceDelete => self.delete("user", &key, Cascade::Background, Some(0)),
             PodFault::Event(event) => self.kubelet(&key, event),
             PodFault::NodeOutage(seconds) => self.start_node_outage(&key, seconds),
+            PodFault::NodeShutdown(seconds) => self.lose_node(&key, OutageKind::Shutdown, seconds),
+            PodFault::NodeDeletion(seconds) => self.lose_node(&key, OutageKind::Deletion, seconds),
+            PodFault::SidecarDown => {
+                let patch = json!({"metadata": {"labels": {UNREADY_LABEL: "yes"}}});
+                self.write("user", Write::Patch(key.clone(), patch));
+                self.kubelet(&key, Event::SidecarDown);
+            }
+            PodFault::SidecarUp => {
+                let patch = json!({"metadata": {"labels": {UNREADY_LABEL: null}}});
+                self.write("user", Write::Patch(key, patch));
+            }
             PodFault::StayUnready => {
                 let patch = json!({"metadata": {"labels": {UNREADY_LABEL: "yes"}}});
                 self.write("user", Write::Patch(key.clone(), patch));

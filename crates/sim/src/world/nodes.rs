@@ -14,21 +14,39 @@ use crate::invariants::{Violation, WriteContext};
 /// The time after which pods on an unreachable node are evicted.
 const EVICTION_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// A period during which a node is unreachable.
+/// The way in which a node is lost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum OutageKind {
+    /// Its Ready condition is Unknown.
+    Partition,
+    /// Its Ready condition is False.
+    Shutdown,
+    /// Its Node does not exist.
+    Deletion,
+}
+
+/// A period during which a node is lost.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct NodeOutage {
     node: &'static str,
+    kind: OutageKind,
     since: Duration,
     until: Duration,
 }
 
 impl World {
-    /// Starts an outage of a pod's node.
+    /// Makes a pod's node unreachable.
     pub(super) fn start_node_outage(&mut self, pod: &Key, seconds: u64) {
+        self.lose_node(pod, OutageKind::Partition, seconds);
+    }
+
+    /// Starts an outage of a pod's node.
+    pub(super) fn lose_node(&mut self, pod: &Key, kind: OutageKind, seconds: u64) {
         let name = self.store.get(pod).and_then(|pod| node_name(pod));
         let node = NODES.into_iter().find(|node| name == Some(*node));
         self.active_faults.outage = node.map(|node| NodeOutage {
             node,
+            kind,
             since: self.now,
             until: self.now + Duration::from_secs(seconds),
         });
@@ -49,11 +67,26 @@ impl World {
             return Ok(());
         }
         let recovered = std::mem::replace(&mut self.unreachable_node, lost);
-        for (node, status) in [(recovered, "True"), (lost, "Unknown")] {
+        // The status of the Ready condition, or `None` for a Node that does not exist.
+        let lost_status = match self.outage().map(|outage| outage.kind) {
+            Some(OutageKind::Deletion) => None,
+            Some(OutageKind::Shutdown) => Some("False"),
+            Some(OutageKind::Partition) | None => Some("Unknown"),
+        };
+        for (node, status) in [(recovered, Some("True")), (lost, lost_status)] {
             let Some(node) = node else { continue };
+            let key = Key::new(Kind::Node, "", node);
+            let Some(status) = status else {
+                self.delete("node-controller", &key, Cascade::Background, None);
+                continue;
+            };
+            if self.store.get(&key).is_none() {
+                let body = json!({"kind": "Node", "metadata": {"labels": {"rack": node}}});
+                let created = self.store.create("kubelet", key.clone(), body);
+                assert!(created.is_ok(), "failed to register a node");
+            }
             let ready = json!({"type": "Ready", "status": status, "lastTransitionTime": wall_time(self.now).to_string()});
             let patch = json!({"status": {"conditions": [ready]}});
-            let key = Key::new(Kind::Node, "", node);
             self.write("node-controller", Write::Status(key, patch));
         }
         self.check_commits(&WriteContext::default())
