@@ -2,3 +2,4 @@
 //! `disruption`, and each runs many scenarios at once.
 
 mod budgets;
+mod shared_cause;
