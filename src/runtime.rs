@@ -25,8 +25,6 @@ const RESYNC_PERIOD: Duration = Duration::from_secs(600);
 pub enum Watched {
     /// A kind that the controllers also write.
     Written(Kind),
-    /// The ReplicaSets of leader Deployments.
-    ReplicaSet,
     /// All Nodes, for their topology labels and to detect their loss.
     Node,
     /// Terminating Namespaces. Readiness does not wait for this watch, so the manager still starts
@@ -43,7 +41,7 @@ impl Watched {
         Self::Written(Kind::LeaderWorkerSet),
         Self::Written(Kind::StatefulSet),
         Self::Written(Kind::Deployment),
-        Self::ReplicaSet,
+        Self::Written(Kind::ReplicaSet),
         Self::Written(Kind::ControllerRevision),
         Self::Written(Kind::Service),
         Self::Written(Kind::Pod),
@@ -219,6 +217,6 @@ impl SharedRuntime {
 fn written(kind: Watched) -> Option<Kind> {
     match kind {
         Watched::Written(kind) => Some(kind),
-        Watched::ReplicaSet | Watched::Node | Watched::Namespace | Watched::PriorityClass => None,
+        Watched::Node | Watched::Namespace | Watched::PriorityClass => None,
     }
 }

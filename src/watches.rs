@@ -196,7 +196,7 @@ pub fn start(
         Cache::apply_deployments,
     );
     watches.add(
-        Watched::ReplicaSet,
+        Kind::ReplicaSet,
         labeled(),
         trim::<wire::WireReplicaSet, _>,
         Cache::apply_replica_sets,

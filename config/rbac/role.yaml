@@ -61,9 +61,10 @@ rules:
 - apiGroups: [apps]
   resources: [deployments]
   verbs: [create, delete, get, list, patch, update, watch]
+# A stopped rollout shrinks the ReplicaSets that have no ready group when the set is scaled.
 - apiGroups: [apps]
   resources: [replicasets]
-  verbs: [get, list, watch]
+  verbs: [get, list, patch, watch]
 # An empty patch checks that a cached StatefulSet is current before a rollout deletes leaders.
 - apiGroups: [apps]
   resources: [statefulsets/status]

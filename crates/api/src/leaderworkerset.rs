@@ -628,13 +628,16 @@ pub struct ClaimRetentionPolicy {
     pub when_scaled: Option<String>,
 }
 
+/// The maximum length of `status.unreplacedGroups`.
+pub const MAX_UNREPLACED_GROUPS: usize = 256;
+
 /// Observed state of the LeaderWorkerSet.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct LeaderWorkerSetStatus {
     /// Conditions of type Available, Progressing, UpdateInProgress, Degraded, Reconciling, Stalled,
-    /// ReplicaFailure, QuotaExceeded, DisruptionProtected, NodeLost, WorkloadSchedulingCreated and
-    /// UnsupportedFields.
+    /// Paused, ReplicaFailure, QuotaExceeded, DisruptionProtected, NodeLost,
+    /// WorkloadSchedulingCreated and UnsupportedFields.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "conditions")]
     pub conditions: Vec<Condition>,
@@ -677,6 +680,11 @@ pub struct LeaderWorkerSetStatus {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = MAX_WORKING_REVISIONS), extend("x-kubernetes-list-type" = "atomic"))]
     pub working_revisions: Vec<String>,
+    /// Keys of the terminating groups that get no replacement, as after a scale-down, with
+    /// groupIdentity Hash. No new leader waits for them (extension).
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = MAX_UNREPLACED_GROUPS), extend("x-kubernetes-list-type" = "atomic"))]
+    pub unreplaced_groups: Vec<String>,
     /// Progress of the latest rollout, if progressDeadlineSeconds is set (extension).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rollout_progress: Option<RolloutProgress>,

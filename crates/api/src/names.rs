@@ -70,6 +70,15 @@ pub mod annotation {
     pub const REPLICAS: &str = "leaderworkerset.sigs.k8s.io/replicas";
     /// Number of groups before the rollout, on the leader workload while old groups exist.
     pub const ROLLOUT_BASELINE: &str = "leaderworkerset.sigs.k8s.io/rollout-baseline-replicas";
+    /// `true`, set by the user on a LeaderWorkerSet: its rollout replaces no further group. An
+    /// extension.
+    pub const PAUSED: &str = "leaderworkerset.sigs.k8s.io/paused";
+    /// `true` on the leader workload while its rollout is stopped because it missed the progress
+    /// deadline. An extension.
+    pub const ROLLOUT_STALLED: &str = "leaderworkerset.sigs.k8s.io/rollout-stalled";
+    /// On the leader Deployment while a stopped rollout is scaled up: the number of groups that the
+    /// ReplicaSets without a ready group may keep. An extension.
+    pub const ROLLOUT_IDLE_LIMIT: &str = "leaderworkerset.sigs.k8s.io/rollout-idle-limit";
     /// On the leader workload: changes whenever the controller submits the pod template again
     /// without a new revision.
     pub const TEMPLATE_RESTORED: &str = "leaderworkerset.sigs.k8s.io/template-restored";

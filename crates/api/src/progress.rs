@@ -14,13 +14,23 @@ pub struct RolloutProgress {
     /// Opaque identifier of the rollout.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub target: String,
-    /// Desired number of groups when the score was recorded.
+    /// Desired number of groups when the rollout was last observed.
     #[serde(skip_serializing_if = "is_zero")]
     pub replicas: i64,
     /// Opaque measure of the furthest point that the rollout has reached. Only a higher score
     /// counts as progress.
     #[serde(skip_serializing_if = "is_zero")]
     pub score: i64,
+    /// Whether the set was scaled since the last progress. Scaling changes the score, so only a
+    /// rise above ready or available then counts as progress.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub scaled: bool,
+    /// Highest number of updated groups that were ready.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub ready: i64,
+    /// Number of updated groups that were available, as the baseline for progress after scaling.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub available: i64,
     /// Time of the last progress. Absent once the rollout is complete or has updated every group
     /// that rollingUpdateConfiguration.partition allows.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -389,6 +389,7 @@ impl Cache {
             Kind::LeaderWorkerSet => meta_in(&self.leader_worker_sets, &target.key),
             Kind::StatefulSet => meta_in(&self.stateful_sets, &target.key),
             Kind::Deployment => meta_in(&self.deployments, &target.key),
+            Kind::ReplicaSet => meta_in(&self.replica_sets, &target.key),
             Kind::ControllerRevision => meta_in(&self.revisions, &target.key),
             Kind::Service => meta_in(&self.services, &target.key),
             Kind::PodDisruptionBudget => meta_in(&self.disruptions.pdbs, &target.key),
@@ -466,6 +467,7 @@ impl Cache {
 
     /// Applies a change of ReplicaSets.
     pub fn apply_replica_sets(&mut self, change: Change<ReplicaSet>) -> Triggers {
+        self.record_latest_version(Kind::ReplicaSet, &change);
         let mut triggers = Triggers::default();
         let deltas = deltas(&self.replica_sets, change);
         for delta in &deltas {

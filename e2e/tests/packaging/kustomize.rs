@@ -235,7 +235,7 @@ admissionregistration.k8s.io | mutatingwebhookconfigurations | get list update w
 admissionregistration.k8s.io | validatingwebhookconfigurations | get list update watch
 apps | statefulsets controllerrevisions | create delete get list patch update watch
 apps | deployments | create delete get list patch update watch
-apps | replicasets | get list watch
+apps | replicasets | get list patch watch
 apps | statefulsets/status | patch
 apps | statefulsets/finalizers controllerrevisions/finalizers | update
 leaderworkerset.x-k8s.io | leaderworkersets | create delete get list patch update watch

@@ -89,6 +89,7 @@ pub fn validate(new: &Value, old: Option<&Value>, capabilities: &Capabilities) -
         spec: decode_stored(old, "spec").unwrap_or_default(),
         raw_spec: raw(old, "/spec"),
     });
+    metadata::check_paused(metadata, &old_metadata, &mut errors);
     if let Some(old) = &old_lws {
         scheduling::check_owner(metadata, old, &mut errors);
     }

@@ -187,7 +187,8 @@ impl Cache {
         self.trigger_for_new_controller(delta, triggers);
     }
 
-    /// Triggers the Hash leaders whose chain of owner references a ReplicaSet completes.
+    /// Triggers the Hash leaders whose chain of owner references a ReplicaSet completes, and the
+    /// LeaderWorkerSet if a ReplicaSet was resized.
     pub(super) fn trigger_for_replica_set(
         &self,
         deltas: &[Delta<ReplicaSet>],
@@ -200,6 +201,11 @@ impl Cache {
                 && new.meta.is_terminating()
             {
                 terminating.extend(new.meta.lws_key());
+            }
+            if let (Some(old), Some(new)) = (&delta.old, &delta.new)
+                && old.replicas != new.replicas
+            {
+                triggers.lws.extend(new.meta.lws_key());
             }
             if let Some(new) = with_new_controller(delta)
                 && let Some(lws) = new.lws_key()
@@ -316,11 +322,15 @@ impl Cache {
             || (provider == Some(SchedulerProvider::Volcano) && !pod.volcano_group().is_empty())
     }
 
-    /// Triggers the gated groups, and the LeaderWorkerSet if it has Hash leaders to ungate.
+    /// Triggers the gated groups, and the LeaderWorkerSet if it has Hash leaders to ungate or
+    /// lists terminating groups in its status.
     fn trigger_gated(&self, lws_key: ObjectKey, triggers: &mut Triggers) {
         triggers.add_groups(self.pods.gated.get(&lws_key));
         let mut gated = self.pods.gated.lookup(&lws_key, &self.pods.objects);
-        if gated.any(|leader| leader.is_hash()) {
+        let lists_groups = self
+            .lws(&lws_key)
+            .is_some_and(|lws| !lws.status.unreplaced_groups.is_empty());
+        if lists_groups || gated.any(|leader| leader.is_hash()) {
             triggers.lws.insert(lws_key);
         }
     }

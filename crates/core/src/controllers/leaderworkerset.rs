@@ -13,6 +13,7 @@
 //! 2. `snapshot` is its input. `context` adds what all steps derive from it, above all the
 //!    [`limits`] and the current revision, which [`revisions`] selects.
 //! 3. [`ordinal`] and `hash` decide how far a rollout advances, one for each `groupIdentity`.
+//!    `stop` tells both whether it is paused or has missed its deadline.
 //! 4. `ownership`, `claims`, `template_check`, `scheduling` and `children` are the steps that both
 //!    identities share. They append to the plan in `builder`. So do `reservation` and
 //!    `create_retry`, which act only while groups wait for capacity. `stored_template` and
@@ -44,6 +45,7 @@ pub mod revisions;
 mod scheduling;
 mod snapshot;
 mod status;
+mod stop;
 mod stored_template;
 mod summary;
 mod template_check;

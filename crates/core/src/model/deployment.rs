@@ -29,6 +29,8 @@ pub struct Deployment {
     pub edited_fields: Box<[Packed]>,
     /// `spec.strategy` as stored, or null if absent.
     pub strategy: Value,
+    /// `spec.paused`.
+    pub is_paused: bool,
     /// The counts that the Deployment controller last reported, which can lag behind the pods.
     pub status: DeploymentStatus,
 }
@@ -72,6 +74,7 @@ impl From<wire::WireDeployment> for Deployment {
             needs_managed_fields_upgrade: deployment.metadata.needs_managed_fields_upgrade,
             replicas: spec.replicas.unwrap_or(1),
             strategy: spec.strategy.unwrap_or_default(),
+            is_paused: spec.paused.unwrap_or_default(),
             selector: match_labels(spec.selector),
             status: DeploymentStatus {
                 replicas: status.replicas.unwrap_or(0),

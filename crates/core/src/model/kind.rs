@@ -11,6 +11,8 @@ pub enum Kind {
     StatefulSet,
     /// The leaders with `groupIdentity: Hash`.
     Deployment,
+    /// The leaders of one pod template of a Deployment.
+    ReplicaSet,
     /// A stored template of a LeaderWorkerSet or DisaggregatedSet.
     ControllerRevision,
     /// The headless Service of a LeaderWorkerSet or of one group.
@@ -42,7 +44,9 @@ impl Kind {
     pub fn api_version(self) -> &'static str {
         match self {
             Self::LeaderWorkerSet => "leaderworkerset.x-k8s.io/v1",
-            Self::StatefulSet | Self::Deployment | Self::ControllerRevision => "apps/v1",
+            Self::StatefulSet | Self::Deployment | Self::ReplicaSet | Self::ControllerRevision => {
+                "apps/v1"
+            }
             Self::Service | Self::Pod | Self::PersistentVolumeClaim | Self::Node => "v1",
             Self::DisaggregatedSet | Self::RoleScaler => "disaggregatedset.x-k8s.io/v1",
             Self::Workload | Self::PodGroup => "scheduling.k8s.io/v1beta1",
@@ -62,6 +66,7 @@ impl Kind {
             Self::LeaderWorkerSet => "leaderworkersets",
             Self::StatefulSet => "statefulsets",
             Self::Deployment => "deployments",
+            Self::ReplicaSet => "replicasets",
             Self::ControllerRevision => "controllerrevisions",
             Self::Service => "services",
             Self::Pod => "pods",

@@ -42,6 +42,8 @@
 //! | Leader | `original-deletion-cost` | `disaggregatedset::sub_roles::saved_cost` | DS | DS | There is no cost to restore |
 //! | Leader workload | `replicas` | [`applied_replicas`] | LWS | LWS | The previous count is unknown |
 //! | Leader workload | `rollout-baseline-replicas` | [`rollout_baseline`] | LWS | LWS | No rollout has recorded one |
+//! | Leader workload | `rollout-stalled` | [`is_rollout_stalled`] | LWS | LWS | Only an unavailable new group stops a rollout after its deadline |
+//! | Leader Deployment | `rollout-idle-limit` | [`idle_limit`] | LWS | LWS | The ReplicaSets keep their sizes |
 //! | Leader workload | `template-restored` | [`restored_generation`] | LWS | LWS, webhook | The template was never restored |
 //! | Leader workload, worker StatefulSet | `create-retry` | [`encode_create_retry`] | LWS | LWS | The next retry is due |
 //! | Placeholder | `replaced-pod` | [`replaced_pod`] | group, LWS | group, LWS | The replaced pod has left its node |
@@ -51,6 +53,8 @@
 //! | Claim | `template-labeled` | [`is_template_labeled`] | LWS | LWS | The claim gets the labels of its template |
 //! | LeaderWorkerSet | `group-restart-counts` | [`RestartCounts`] | group, LWS | group, LWS, plugin | Missing: no restarts. Invalid: an error, and no group is recreated under a budget or backoff |
 //! | LeaderWorkerSet | `group-restart-charged-leaders` | [`RestartCounts`] | group, LWS | group | One restart may be counted twice |
+//! | LeaderWorkerSet | `paused` | [`is_lws_paused`] | user, plugin | LWS, plugin | The rollout is not paused |
+//! | LeaderWorkerSet | `status.unreplacedGroups` | `leaderworkerset::hash::replacement` | LWS | LWS | Each terminating group holds back a leader |
 //! | LeaderWorkerSet | `status.nodeHolds` | `controllers::node_hold` | group, LWS | group, LWS, plugin | No node is held |
 //! | LeaderWorkerSet | `status.workingRevisions` | [`node_failures::is_counted`] | LWS | LWS, group | No failure counts against a node until a group is available |
 //! | LeaderWorkerSet | `status.recentFailures` | `state::recent_failures` | LWS | LWS, plugin | The list starts empty |
@@ -97,8 +101,9 @@ pub use self::group::{
 pub use self::ignored_restarts::IgnoredRestarts;
 pub use self::leaderworkerset::{
     applied_replicas, copy_restoration, encode_applied_replicas, encode_create_retry,
-    encode_deleted_when_scaled, encode_records_placement, encode_restoration,
-    encode_rollout_baseline, encode_template_labeled, is_deleted_when_scaled, is_template_labeled,
+    encode_deleted_when_scaled, encode_idle_limit, encode_records_placement, encode_restoration,
+    encode_rollout_baseline, encode_rollout_stalled, encode_template_labeled, idle_limit,
+    is_deleted_when_scaled, is_lws_paused, is_rollout_stalled, is_template_labeled,
     records_placement, restored_generation, rollout_baseline,
 };
 pub use self::placeholder::{encode_replaced_pod, replaced_pod};

@@ -148,6 +148,7 @@ pub struct StatefulSetSpec {
 #[derive(Clone, Debug, Default, Deserialize)]
 pub struct DeploymentSpec {
     pub(super) strategy: Option<Value>,
+    pub(super) paused: Option<bool>,
     pub(super) replicas: Option<i32>,
     pub(super) selector: Option<LabelSelector>,
     pub(super) template: Option<RawTemplate>,

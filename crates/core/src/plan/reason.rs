@@ -152,6 +152,8 @@ pub enum Reason {
     GroupYields,
     /// A rollout replaces an old group that the StatefulSet controller would not reach.
     GroupBlocksRollout,
+    /// A stopped rollout is scaled, and a ReplicaSet without a ready group gives up replicas.
+    ReplicaSetIdle,
 }
 
 impl Reason {

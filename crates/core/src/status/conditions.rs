@@ -17,6 +17,10 @@ pub const RECONCILING: &str = "Reconciling";
 /// The desired state cannot be reached without user intervention. Tools may fail a release on it,
 /// so this is not for errors that a retry can resolve.
 pub const STALLED: &str = "Stalled";
+/// The user has paused the rollouts of the set.
+pub const PAUSED: &str = "Paused";
+/// The reason of [`PAUSED`].
+pub const ROLLOUT_PAUSED: &str = "RolloutPaused";
 /// A child object cannot be created or updated.
 pub const REPLICA_FAILURE: &str = "ReplicaFailure";
 /// The reason of [`REPLICA_FAILURE`] if an object cannot be created.

@@ -32,6 +32,7 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
         #[serde(skip_serializing_if = "Vec::is_empty")]
         recent_failures: &'a Vec<RecentFailure>,
         working_revisions: Option<&'a Vec<String>>,
+        unreplaced_groups: Option<&'a Vec<String>>,
         hpa_pod_selector: Option<&'a String>,
         observed_generation: Option<NonZeroI64>,
     }
@@ -47,6 +48,7 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
         observed_generation,
         recent_failures,
         working_revisions,
+        unreplaced_groups,
         // See `status::node_failures`.
         node_failures: _,
         avoided_nodes: _,
@@ -65,6 +67,7 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
         replicas: NonZeroI32::new(*replicas),
         recent_failures,
         working_revisions: non_empty(working_revisions),
+        unreplaced_groups: non_empty(unreplaced_groups),
         hpa_pod_selector: non_empty(hpa_pod_selector),
         observed_generation: NonZeroI64::new(*observed_generation),
     })
@@ -141,6 +144,9 @@ fn progress_patch(progress: &RolloutProgress) -> Value {
         "target": progress.target,
         "replicas": NonZeroI64::new(progress.replicas),
         "score": NonZeroI64::new(progress.score),
+        "scaled": non_empty(&progress.scaled),
+        "ready": NonZeroI64::new(progress.ready),
+        "available": NonZeroI64::new(progress.available),
         "lastProgressTime": progress.last_progress_time,
     })
 }

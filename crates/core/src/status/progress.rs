@@ -3,6 +3,9 @@
 //! The status records the furthest point that a rollout has reached, and when. Only getting beyond
 //! that point is progress. Comparing with the previous status, as a Deployment does, would let a
 //! group that repeatedly becomes ready and crashes postpone the deadline indefinitely.
+//!
+//! So would an autoscaler, if creating and removing groups always counted. After the set was scaled,
+//! the next progress has to be an updated group that becomes ready or available.
 
 use std::time::Duration;
 
@@ -21,7 +24,7 @@ pub const DEADLINE_EXCEEDED: &str = "ProgressDeadlineExceeded";
 pub struct ObservedRollout {
     /// Identifies what is rolled out, such as a revision. A new target restarts the deadline.
     pub target: String,
-    /// Desired groups. The other counts are comparable only while it is unchanged.
+    /// Desired groups, without surge. A change means that the set was scaled.
     pub replicas: u32,
     /// Groups that remain to be replaced.
     pub outdated: u32,
@@ -58,22 +61,54 @@ impl ObservedRollout {
                 ..RolloutProgress::default()
             });
         }
-        let mut next = RolloutProgress {
+        let current = RolloutProgress {
             target: self.target.clone(),
             replicas: self.replicas.into(),
             score: self.score(),
+            scaled: false,
+            ready: self.ready.into(),
+            available: self.available.into(),
             last_progress_time: Some(Time(now)),
         };
-        if let Some(best) = running
-            && best.score >= next.score
-        {
-            next.last_progress_time.clone_from(&best.last_progress_time);
-            // After a scale-down, the earlier score may be out of reach.
-            if best.replicas <= next.replicas {
-                next.score = best.score;
-            }
+        Some(match running {
+            Some(best) => self.compare(best, current),
+            None => current,
+        })
+    }
+
+    /// Merges the record of this observation, `current`, into that of the furthest point, `best`.
+    fn compare(&self, best: &RolloutProgress, current: RolloutProgress) -> RolloutProgress {
+        let is_resized = best.replicas != current.replicas;
+        let is_scaled = best.scaled || is_resized;
+        let has_progressed = if is_scaled {
+            current.ready > best.ready || current.available > best.available
+        } else {
+            current.score > best.score
+        };
+        let ready = best.ready.max(current.ready);
+        if has_progressed {
+            return RolloutProgress {
+                // The groups of a new size have yet to be created or removed.
+                scaled: is_resized,
+                ready,
+                ..current
+            };
         }
-        Some(next)
+        // A scale-down can remove available groups. The replacement of the next old group is
+        // progress even if it does not restore their number.
+        let available = if is_scaled && self.outdated > 0 {
+            current.available
+        } else {
+            best.available.max(current.available)
+        };
+        RolloutProgress {
+            score: best.score,
+            scaled: is_scaled,
+            ready,
+            available,
+            last_progress_time: best.last_progress_time.clone(),
+            ..current
+        }
     }
 
     /// Returns the *score*, which rises with each stage that the replacement of a group passes: its
@@ -172,7 +207,13 @@ mod tests {
             (5, "a", "old old ready", Some(3), "ready again"),
             (6, "a", "old old available", Some(6), "available"),
             (7, "a", "old old", Some(6), "scale-down"),
-            (8, "a", "old unready", Some(8), "progress at a lower score"),
+            (
+                8,
+                "a",
+                "old available",
+                Some(8),
+                "progress at a lower score",
+            ),
             (9, "b", "old old", Some(9), "new target"),
             (10, "b", "available available", None, "complete"),
             (11, "b", "available unready", None, "later failure"),
@@ -187,6 +228,55 @@ mod tests {
             rollout("b", "old").track(stored.as_ref(), None, at(14)),
             None
         );
+    }
+
+    /// Returns the positions in `states` at which the deadline restarts.
+    fn restarts(states: &[&str]) -> Vec<i64> {
+        let mut stored = None;
+        let mut seconds = Vec::new();
+        for (second, groups) in (0..).zip(states) {
+            stored = rollout("a", groups).track(stored.as_ref(), Some(60), at(second));
+            if stored.clone().unwrap().last_progress_time == Some(Time(at(second))) {
+                seconds.push(second);
+            }
+        }
+        seconds
+    }
+
+    #[test]
+    fn scaling_is_not_progress() {
+        let stuck = "old old old unready";
+        for scaled in [
+            "old old old unready unready",
+            "old old old old unready",
+            "old old",
+            "old unready",
+        ] {
+            assert_eq!(restarts(&[stuck, scaled].repeat(3)), [0], "{scaled}");
+        }
+    }
+
+    #[test]
+    fn added_group_is_progress_at_most_once_if_no_old_group_remains() {
+        let stuck = "unready available";
+        let cycle = [
+            stuck,
+            "unready available unready",
+            "unready available available",
+        ];
+        assert_eq!(restarts(&cycle.repeat(3)), [0, 2]);
+    }
+
+    #[test]
+    fn every_stage_counts_again_after_the_first_progress_at_a_new_size() {
+        let states = [
+            "old old unready",
+            "old old unready unready",
+            "old old ready unready",
+            "old missing ready unready",
+            "old unready ready unready",
+        ];
+        assert_eq!(restarts(&states), [0, 2, 3, 4]);
     }
 
     #[test]

@@ -144,7 +144,7 @@ impl_cached! {
     Pod: Some(Kind::Pod), via::<wire::WirePod, _>, apply_pods;
     StatefulSet: Some(Kind::StatefulSet), via::<wire::WireStatefulSet, _>, apply_stateful_sets;
     Deployment: Some(Kind::Deployment), via::<wire::WireDeployment, _>, apply_deployments;
-    ReplicaSet: None, via::<wire::WireReplicaSet, _>, apply_replica_sets;
+    ReplicaSet: Some(Kind::ReplicaSet), via::<wire::WireReplicaSet, _>, apply_replica_sets;
     Revision: Some(Kind::ControllerRevision), via::<apps::ControllerRevision, _>, apply_revisions;
     Service: Some(Kind::Service), via::<core::Service, _>, apply_services;
     Node: Some(Kind::Node), via::<wire::WireNode, _>, apply_nodes;
@@ -180,6 +180,7 @@ fn deliver_json(kind: Kind, change: Change<Value>, cache: &mut Cache) -> Trigger
         Kind::Pod => deliver_as::<Pod>,
         Kind::StatefulSet => deliver_as::<StatefulSet>,
         Kind::Deployment => deliver_as::<Deployment>,
+        Kind::ReplicaSet => deliver_as::<ReplicaSet>,
         Kind::ControllerRevision => deliver_as::<Revision>,
         Kind::Service => deliver_as::<Service>,
         Kind::Node => deliver_as::<Node>,

@@ -51,6 +51,7 @@ impl From<lws_core::model::Kind> for Kind {
             Core::LeaderWorkerSet => Self::LeaderWorkerSet,
             Core::StatefulSet => Self::StatefulSet,
             Core::Deployment => Self::Deployment,
+            Core::ReplicaSet => Self::ReplicaSet,
             Core::ControllerRevision => Self::ControllerRevision,
             Core::Service => Self::Service,
             Core::Pod => Self::Pod,

@@ -42,6 +42,7 @@ pub(super) fn writable_kind(kind: Kind) -> Option<lws_core::model::Kind> {
         Kind::LeaderWorkerSet => Some(Core::LeaderWorkerSet),
         Kind::StatefulSet => Some(Core::StatefulSet),
         Kind::Deployment => Some(Core::Deployment),
+        Kind::ReplicaSet => Some(Core::ReplicaSet),
         Kind::ControllerRevision => Some(Core::ControllerRevision),
         Kind::Service => Some(Core::Service),
         Kind::Pod => Some(Core::Pod),
@@ -52,7 +53,7 @@ pub(super) fn writable_kind(kind: Kind) -> Option<lws_core::model::Kind> {
         Kind::Workload => Some(Core::Workload),
         Kind::PodGroup => Some(Core::PodGroup),
         Kind::VolcanoPodGroup => Some(Core::VolcanoPodGroup),
-        Kind::ReplicaSet | Kind::Node | Kind::Namespace | Kind::Lease => None,
+        Kind::Node | Kind::Namespace | Kind::Lease => None,
     }
 }
 

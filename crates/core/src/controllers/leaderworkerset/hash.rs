@@ -1,12 +1,13 @@
 //! Reconciles a LeaderWorkerSet with `groupIdentity: Hash`, whose leaders run in a Deployment.
 //!
 //! Groups have no order, and the Deployment scales and updates them. This module never deletes a
-//! leader. Start at [`writes`], which combines four decisions:
+//! leader. Start at [`writes`], which combines five decisions:
 //!
 //! - [`baseline`]: how many groups the Deployment must keep available.
 //! - [`min_ready`]: when it may count a new group as available.
 //! - [`replacement`]: which new leaders may be scheduled.
 //! - [`restart_counts`]: which restart counts they inherit.
+//! - [`stopped`]: which revision is scaled while the rollout is paused or past its deadline.
 
 pub(crate) mod baseline;
 mod departures;
@@ -14,6 +15,7 @@ mod min_ready;
 mod replacement;
 mod restart_counts;
 pub(super) mod status;
+mod stopped;
 pub(super) mod writes;
 
 #[cfg(test)]

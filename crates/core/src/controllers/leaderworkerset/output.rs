@@ -49,6 +49,8 @@ pub(crate) struct LwsStatusInput {
     pub reservation: ReservationUpdate,
     /// The next `status.yields`.
     pub yields: Option<YieldStatus>,
+    /// The next `status.unreplacedGroups`.
+    pub unreplaced_groups: Vec<String>,
 }
 
 /// The part of the status input that depends on the group identity.

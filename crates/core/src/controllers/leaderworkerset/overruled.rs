@@ -17,12 +17,13 @@ const REPLICAS: &str = "/spec/replicas";
 /// The update strategy of a StatefulSet.
 pub(super) const UPDATE_STRATEGY: &str = "/spec/updateStrategy/type";
 /// The fields through which the controller scales and rolls out, the most important first.
-const CONTROLS: [&str; 8] = [
+const CONTROLS: [&str; 9] = [
     "/spec/template/metadata/labels/leaderworkerset.sigs.k8s.io~1template-revision-hash",
     "/metadata/labels/leaderworkerset.sigs.k8s.io~1template-revision-hash",
     REPLICAS,
     UPDATE_STRATEGY,
     "/spec/updateStrategy/rollingUpdate/partition",
+    "/spec/paused",
     "/spec/strategy/type",
     "/spec/strategy/rollingUpdate/maxUnavailable",
     "/spec/strategy/rollingUpdate/maxSurge",

@@ -107,6 +107,7 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
         scheduling: emitted.scheduling,
         reservation: reservation.update(),
         yields: yielding.status,
+        unreplaced_groups: rollout.unreplaced_groups(&context, now),
     };
     LwsPlan {
         plan: builder.finish(),
@@ -202,6 +203,13 @@ impl<'a> LeaderRollout<'a> {
         match self {
             Self::Ordinal(rollout) => GroupStatusInput::Ordinal(rollout.status_input(context)),
             Self::Hash(_) => GroupStatusInput::Hash(HashRollout::status_input(context)),
+        }
+    }
+
+    fn unreplaced_groups(&self, context: &LwsContext<'_>, now: Timestamp) -> Vec<String> {
+        match self {
+            Self::Ordinal(_) => Vec::new(),
+            Self::Hash(rollout) => rollout.unreplaced_groups(context, now),
         }
     }
 }

@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use lws_api::failure::RecentFailure;
 use lws_api::leaderworkerset::GroupIdentity;
+use lws_api::names::label;
 
 use self::availability::Availability;
 use self::capacity::CapacitySnapshot;
@@ -24,8 +25,8 @@ use crate::cache::Cache;
 use crate::controllers::disruption::DisruptionBudgets;
 use crate::model::state::node_failures::FailureLog;
 use crate::model::{
-    CompactMap, Deployment, Kind, Lws, ObjectKey, Pod, Revision, Service, StatefulSet, Uid,
-    VolumeClaim,
+    CompactMap, Deployment, Kind, Lws, ObjectKey, Pod, ReplicaSet, Revision, Service, StatefulSet,
+    Uid, VolumeClaim,
 };
 use crate::plan::FailedWrite;
 use crate::plan::denial::ApiDenial;
@@ -41,14 +42,14 @@ pub struct LwsSnapshot {
     pub leader_sts: Option<Arc<StatefulSet>>,
     /// The Deployment with the LWS's name, regardless of its owner.
     pub deployment: Option<Arc<Deployment>>,
-    /// ReplicaSets that this Deployment controls.
-    pub replica_sets: BTreeSet<Uid>,
+    /// ReplicaSets that this Deployment controls, by UID.
+    pub replica_sets: BTreeMap<Uid, Arc<ReplicaSet>>,
     /// The pods on nodes that are not ready.
     pub node_loss: NodeLoss,
     /// The groups that the scheduler cannot place, and their competitors.
     pub capacity: CapacitySnapshot,
     /// All pods, except those stuck terminating because a node is not ready. Empty unless a leader
-    /// with `groupIdentity: Hash` has a scheduling gate.
+    /// with `groupIdentity: Hash` has a scheduling gate, or such a group is terminating.
     pub pods: Vec<Arc<Pod>>,
     /// Those leaders with a scheduling gate whose per-group Service exists.
     pub leaders_with_service: BTreeSet<Uid>,
@@ -117,18 +118,19 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<LwsSnapshot> {
         .collect();
     let node_loss = NodeLoss::observe(&lws, cache);
     let deployment = cache.deployment(key);
+    let is_listed = |pod: &&Arc<Pod>| cache.is_member(&lws, pod) && !node_loss.is_stuck(pod);
+    let needs_pods = !gated.is_empty()
+        || (lws.spec.group_identity() == GroupIdentity::Hash
+            && leaderless(&leaders, cache.pods_of(key)).any(|pod| is_listed(&pod)));
+    let pods = if needs_pods {
+        cache.pods_of(key).filter(is_listed).cloned().collect()
+    } else {
+        Vec::new()
+    };
     Some(LwsSnapshot {
-        replica_sets: deployment.map_or_else(BTreeSet::new, |found| replica_sets(found, cache)),
+        replica_sets: deployment.map_or_else(BTreeMap::new, |found| replica_sets(found, cache)),
         deployment: deployment.cloned(),
-        pods: if gated.is_empty() {
-            Vec::new()
-        } else {
-            cache
-                .pods_of(key)
-                .filter(|pod| cache.is_member(&lws, pod) && !node_loss.is_stuck(pod))
-                .cloned()
-                .collect()
-        },
+        pods,
         node_loss,
         capacity: CapacitySnapshot::observe(&lws, cache),
         leaders_with_service: gated
@@ -159,11 +161,24 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<LwsSnapshot> {
     })
 }
 
-fn replica_sets(deployment: &Deployment, cache: &Cache) -> BTreeSet<Uid> {
+/// Returns those of `pods` whose group has no leader, or a terminating one.
+fn leaderless<'a>(
+    leaders: &'a [Arc<Pod>],
+    pods: impl Iterator<Item = &'a Arc<Pod>>,
+) -> impl Iterator<Item = &'a Arc<Pod>> {
+    let live: BTreeSet<&str> = leaders
+        .iter()
+        .filter(|leader| !leader.meta.is_terminating())
+        .map(|leader| leader.meta.label(label::GROUP_INDEX))
+        .collect();
+    pods.filter(move |pod| !live.contains(pod.meta.label(label::GROUP_INDEX)))
+}
+
+fn replica_sets(deployment: &Deployment, cache: &Cache) -> BTreeMap<Uid, Arc<ReplicaSet>> {
     cache
         .replica_sets_of(deployment.key())
         .filter(|workload| workload.meta.is_controlled_by(&deployment.meta.uid))
-        .map(|workload| workload.meta.uid.clone())
+        .map(|workload| (workload.meta.uid.clone(), workload.clone()))
         .collect()
 }
 

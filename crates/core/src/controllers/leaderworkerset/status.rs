@@ -25,10 +25,10 @@ use super::leader_workload::{Applied, LeaderWorkload, TemplateHashes};
 use super::output::{GroupStatusInput, LwsPlan, LwsStatusInput};
 use super::snapshot::{LwsSnapshot, ReportedWrite};
 use super::summary::StatusSummary;
-use super::{events, hash, ordinal};
+use super::{events, hash, ordinal, stop};
 use crate::controllers::disruption;
 use crate::controllers::stored_revisions::by_key;
-use crate::model::state::{RestartCounts, recent_failures};
+use crate::model::state::{RestartCounts, is_lws_paused, recent_failures};
 use crate::model::{Deployment, Kind, Revision, StatefulSet, Target, wire};
 use crate::plan::events::{Action, Event};
 use crate::plan::outcome::Outcome;
@@ -66,6 +66,7 @@ pub fn plan_status(
 
     // Summarize the groups, then add the reasons why they do not match the spec.
     let mut summary = summarize(snapshot, status_input, response, now);
+    summary.is_paused = is_lws_paused(&lws.meta);
     summary.is_update_done &= plan.rejection.is_none();
     let dry_run = results
         .dry_run
@@ -156,7 +157,8 @@ fn summarize(
     }
 }
 
-/// Returns the next `status.rolloutProgress`, or `None` without `progressDeadlineSeconds`.
+/// Returns the next `status.rolloutProgress`, or `None` without `progressDeadlineSeconds` and while
+/// an incomplete rollout is paused. The deadline therefore starts anew when it is resumed.
 fn track_progress(
     snapshot: &LwsSnapshot,
     status_input: &LwsStatusInput,
@@ -169,7 +171,12 @@ fn track_progress(
         GroupStatusInput::Ordinal(input) => ordinal::status::observed_rollout(snapshot, input, key),
         GroupStatusInput::Hash(_) => hash::status::observed_rollout(snapshot, summary, key, now),
     };
-    rollout.track(lws.status.rollout_progress.as_ref(), Some(deadline), now)
+    let stored = stop::stored_progress(lws, key);
+    let progress = rollout.track(stored.as_ref(), Some(deadline), now)?;
+    if summary.is_paused && progress.last_progress_time.is_some() {
+        return None;
+    }
+    Some(progress)
 }
 
 /// Returns the complete status: `summary`, the recent failures and the conditions of each feature.
@@ -187,6 +194,10 @@ fn desired_status(
     update.status.recent_failures =
         recent_failures::merge(&update.status.recent_failures, &snapshot.failures);
     update.status.yields.clone_from(&status_input.yields);
+    update
+        .status
+        .unreplaced_groups
+        .clone_from(&status_input.unreplaced_groups);
     let conditions = &mut update.status.conditions;
     health::set_conditions(conditions, summary, lws.meta.generation, now);
     status_input

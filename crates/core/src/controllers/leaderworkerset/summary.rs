@@ -25,6 +25,8 @@ pub(crate) struct StatusSummary {
     pub desired: u32,
     /// A group has exhausted its restart budget.
     pub is_degraded: bool,
+    /// The user has paused the rollouts of the set.
+    pub is_paused: bool,
     /// Conditions to set, in order; `Degraded` is the last one.
     pub conditions: Vec<DesiredCondition>,
     /// The rollout is complete, so old revisions can be deleted.

@@ -1,4 +1,4 @@
-//! The state on the leader workload, ControllerRevisions and claims of a LeaderWorkerSet.
+//! The state on a LeaderWorkerSet, and on its leader workload, ControllerRevisions and claims.
 
 use jiff::Timestamp;
 use lws_api::names::annotation;
@@ -26,6 +26,34 @@ pub fn rollout_baseline(workload: &Meta) -> Option<u32> {
 /// Encodes [`rollout_baseline`].
 pub fn encode_rollout_baseline(groups: u32) -> Annotation {
     (annotation::ROLLOUT_BASELINE, groups.to_string())
+}
+
+/// Returns whether the user has paused the rollouts of a LeaderWorkerSet.
+pub fn is_lws_paused(lws: &Meta) -> bool {
+    lws.annotation(annotation::PAUSED) == "true"
+}
+
+/// Returns whether the last write of a leader workload kept its rollout stopped because of the
+/// progress deadline.
+pub fn is_rollout_stalled(workload: &Meta) -> bool {
+    workload.annotation(annotation::ROLLOUT_STALLED) == "true"
+}
+
+/// Encodes [`is_rollout_stalled`].
+pub fn encode_rollout_stalled() -> Annotation {
+    (annotation::ROLLOUT_STALLED, "true".to_owned())
+}
+
+/// Returns the number of groups that the ReplicaSets without a ready group had before the scale-up
+/// of a stopped rollout, until the leader Deployment has completed that scale-up.
+pub fn idle_limit(deployment: &Meta) -> Option<u32> {
+    let value = deployment.annotation(annotation::ROLLOUT_IDLE_LIMIT);
+    value.parse().ok()
+}
+
+/// Encodes [`idle_limit`].
+pub fn encode_idle_limit(groups: u32) -> Annotation {
+    (annotation::ROLLOUT_IDLE_LIMIT, groups.to_string())
 }
 
 /// Returns the generation that the LeaderWorkerSet had when the controller last restored the pod

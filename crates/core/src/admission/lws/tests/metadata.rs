@@ -1,6 +1,7 @@
+use lws_api::names::annotation::PAUSED;
 use serde_json::json;
 
-use super::{create, lws, template, validate};
+use super::{create, lws, template, update, validate};
 use crate::model::Capabilities;
 
 #[test]
@@ -110,4 +111,14 @@ fn denies_a_name_too_long_for_any_group() {
     let mut object = template(json!({"size": 2}));
     object["metadata"]["name"] = "n".repeat(53).into();
     assert_eq!(create(&object), ["metadata.name: Invalid value"]);
+}
+
+#[test]
+fn paused_annotation_must_be_true_or_false() {
+    let paused = |value: &str| lws(json!({"metadata": {"annotations": {PAUSED: value}}}));
+    let invalid = [format!("metadata.annotations[{PAUSED}]: Invalid value")];
+    assert!(create(&paused("true")).is_empty() && create(&paused("false")).is_empty());
+    assert_eq!(create(&paused("True")), invalid);
+    assert_eq!(update(&paused("true"), &paused("")), invalid);
+    assert!(update(&paused("yes"), &paused("yes")).is_empty());
 }

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use lws_api::leaderworkerset::GroupReplacementPolicy;
+use lws_api::leaderworkerset::{GroupReplacementPolicy, MAX_UNREPLACED_GROUPS};
 use lws_api::names::label;
 
 use crate::controllers::hash_leaders::{LeaderCounts, LeaderState, age, replica_set_key};
@@ -30,6 +30,8 @@ pub(super) struct ReplacementInput<'a> {
     pub policy: GroupReplacementPolicy,
     /// The keys of the groups that have yielded, and whose successors are held.
     pub yielded: &'a [&'a str],
+    /// The stored result of [`unreplaced_groups`].
+    pub unreplaced: &'a [String],
 }
 
 /// The decision about one gated leader.
@@ -68,8 +70,8 @@ pub(super) fn decide<'a>(
     if ranked.is_empty() {
         return Vec::new();
     }
-    // A replacement is not tied to a particular predecessor, so each blocking group holds back one
-    // leader from the end of the queue. The others, such as those of a scale-up, need not wait.
+    // Leaders of a ReplicaSet are interchangeable, so each group that gets a replacement holds back
+    // one from the end of the queue. The others, such as those of a scale-up, need not wait.
     let blocking = blocking_groups(input);
     let free = ranked.len().saturating_sub(blocking);
     let unheld = free.saturating_sub(held_successors(input));
@@ -180,9 +182,59 @@ fn blocking_groups(input: &ReplacementInput<'_>) -> usize {
             .filter(|leader| LeaderState::from_pod(leader) == LeaderState::Exhausted)
             .count(),
         GroupReplacementPolicy::PostTermination => {
-            terminating_groups(input.pods, input.yielded) + surplus_groups(input)
+            let terminating = terminating_groups(input.pods, input.yielded);
+            let replaced = terminating.keys().filter(|id| !id.is_in(input.unreplaced));
+            replaced.count() + surplus_groups(input)
         }
     }
+}
+
+/// Returns the keys of the terminating groups that get no replacement, in a set that has `places`
+/// for groups. They hold back no leader.
+///
+/// The result has to be stored. After a scale-down from 3 groups to 1, the remaining one may fail.
+/// Once its pods are gone, nothing else shows that its successor does not replace one of the other
+/// two.
+pub(super) fn unreplaced_groups(input: &ReplacementInput<'_>, places: usize) -> Vec<String> {
+    if input.policy == GroupReplacementPolicy::Immediate {
+        return Vec::new();
+    }
+    let (known, mut others): (Vec<_>, Vec<_>) = terminating_groups(input.pods, input.yielded)
+        .into_iter()
+        .partition(|(id, _)| id.is_in(input.unreplaced));
+    let admitted = leaders(input.pods).filter(|leader| {
+        LeaderState::from_pod(leader) == LeaderState::Admitted
+            && leader.meta.controller_ref.is_some()
+            && !leader.is_terminal()
+    });
+    let vacancies = places.saturating_sub(admitted.count());
+    // The vacancies are those of the groups that have failed, or else of the last to be deleted.
+    others.sort_by_cached_key(|(_, members)| {
+        let has_failed = members
+            .iter()
+            .any(|pod| pod.meta.has_finalizer("foregroundDeletion"));
+        let deleted = members
+            .iter()
+            .filter_map(|pod| pod.meta.deletion_timestamp)
+            .min();
+        (is_exhausted(members), has_failed, deleted)
+    });
+    others.truncate(others.len().saturating_sub(vacancies));
+    let mut keys = Vec::new();
+    for (id, members) in known.into_iter().chain(others) {
+        if let GroupId::Index(key) = id
+            && !is_exhausted(&members)
+            && keys.len() < MAX_UNREPLACED_GROUPS
+        {
+            keys.push(key.to_owned());
+        }
+    }
+    keys.sort_unstable();
+    keys
+}
+
+fn is_exhausted(members: &[&Pod]) -> bool {
+    members.iter().any(|pod| pod.is_exhausted())
 }
 
 /// Counts the yielded groups that the ReplicaSet replaces, because their leader was deleted.
@@ -218,9 +270,21 @@ enum GroupId<'a> {
     LeaderName(&'a str),
 }
 
-/// Counts the groups that still have a pod but no live leader, except for those that have stopped
-/// and are only [lingering](Pod::is_lingering). [`held_successors`] counts the `yielded` ones.
-fn terminating_groups<'a>(pods: &'a [Arc<Pod>], yielded: &[&'a str]) -> usize {
+impl GroupId<'_> {
+    fn is_in(&self, keys: &[String]) -> bool {
+        match self {
+            Self::Index(index) => keys.iter().any(|key| key.as_str() == *index),
+            Self::LeaderName(_) => false,
+        }
+    }
+}
+
+/// Returns the pods of each group that has no live leader, except for groups that have stopped and
+/// are only [lingering](Pod::is_lingering). [`held_successors`] counts the `yielded` ones.
+fn terminating_groups<'a>(
+    pods: &'a [Arc<Pod>],
+    yielded: &[&'a str],
+) -> BTreeMap<GroupId<'a>, Vec<&'a Pod>> {
     let by_name: BTreeMap<&str, &str> = leaders(pods)
         .map(|leader| (&*leader.key().name, leader.meta.label(label::GROUP_INDEX)))
         .collect();
@@ -245,10 +309,8 @@ fn terminating_groups<'a>(pods: &'a [Arc<Pod>], yielded: &[&'a str]) -> usize {
     for &index in yielded {
         present.remove(&GroupId::Index(index));
     }
+    present.retain(|id, members| !live.contains(id) && !GroupView::is_only_lingering(members));
     present
-        .iter()
-        .filter(|(id, members)| !live.contains(*id) && !GroupView::is_only_lingering(members))
-        .count()
 }
 
 fn leader_name(pod: &Pod) -> &str {

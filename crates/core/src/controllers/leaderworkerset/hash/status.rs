@@ -10,6 +10,7 @@ use lws_api::names::label;
 
 use crate::controllers::hash_leaders::{LeaderState, in_revision};
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
+use crate::controllers::leaderworkerset::stop::progress_target;
 use crate::controllers::leaderworkerset::summary::{
     AVAILABLE, DEGRADED, DesiredCondition, NOT_AVAILABLE, NOT_DEGRADED, NOT_PROGRESSING,
     NOT_UPDATING, PROGRESSING, StatusSummary, UPDATING,
@@ -105,7 +106,7 @@ pub(crate) fn observed_rollout(
     let reported_old = u32::try_from(summary.replicas.saturating_sub(summary.updated)).unwrap_or(0);
     let superseded = reported_old.saturating_sub(old);
     ObservedRollout {
-        target: revision_key.to_owned(),
+        target: progress_target(&snapshot.lws, revision_key),
         replicas: summary.desired,
         outdated: old.max(reported_old),
         updated: count(new.iter()).saturating_sub(superseded),

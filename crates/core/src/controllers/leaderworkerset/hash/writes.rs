@@ -9,9 +9,10 @@ use lws_api::names::label;
 use super::baseline::{apply_baseline, baseline, restored_groups};
 use super::departures::HashDepartures;
 use super::min_ready;
-use super::replacement::{GateDecision, ReplacementInput, decide};
+use super::replacement::{GateDecision, ReplacementInput, decide, unreplaced_groups};
 use super::restart_counts::{inherit, prune};
 use super::status::HashStatusInput;
+use super::stopped::{HashStop, has_old_replicas};
 use crate::controllers::leaderworkerset::builder::{LwsPlanBuilder, write_restart_counts};
 use crate::controllers::leaderworkerset::children::{self, WorkloadWrite};
 use crate::controllers::leaderworkerset::context::LwsContext;
@@ -37,6 +38,7 @@ pub(crate) struct HashRollout<'a> {
     floor: u32,
     /// See [`min_ready::unconfirmed`].
     unconfirmed: Vec<&'a Pod>,
+    stop: Option<HashStop<'a>>,
 }
 
 impl<'a> HashRollout<'a> {
@@ -53,7 +55,26 @@ impl<'a> HashRollout<'a> {
             baseline,
             floor,
             unconfirmed,
+            stop: HashStop::decide(context, now),
         }
+    }
+
+    /// Returns the next `status.unreplacedGroups`.
+    pub fn unreplaced_groups(&self, context: &LwsContext<'_>, now: Timestamp) -> Vec<String> {
+        let yielded = yielded_groups(context, now);
+        let mut input = self.replacement_input(context, &yielded);
+        // The leaders of a scale-up or a rollout take the place of groups that are still leaving.
+        let deployment = context.snapshot.deployment.as_ref();
+        let grows = deployment.is_some_and(|stored| context.lws.spec.replicas() > stored.replicas);
+        if grows || context.revision.template_changed {
+            input.unreplaced = &[];
+        }
+        let places = if self.baseline.is_some() || has_old_replicas(context) {
+            input.max_groups
+        } else {
+            input.replicas
+        };
+        unreplaced_groups(&input, places)
     }
 
     pub fn status_input(context: &LwsContext<'_>) -> HashStatusInput {
@@ -75,9 +96,8 @@ impl<'a> HashRollout<'a> {
         builder: &mut LwsPlanBuilder<'_>,
         now: Timestamp,
     ) {
-        let yielded: Vec<_> = yields::held(context.lws, now)
-            .map(|it| it.group.as_str())
-            .collect();
+        let yielded = yielded_groups(context, now);
+        let is_withheld = |leader: &Pod| self.stop.as_ref().is_some_and(|it| it.withholds(leader));
         let mut admitted = Vec::new();
         let is_delayed = |leader: &Pod| context.snapshot.holds.state.delays(leader, now);
         for (leader, decision) in decide(&self.replacement_input(context, &yielded), is_delayed) {
@@ -86,7 +106,9 @@ impl<'a> HashRollout<'a> {
                 GateDecision::Admit if admitted.len() >= BATCH_SIZE => {
                     builder.requeue_after(NEXT_BATCH_DELAY);
                 }
-                GateDecision::Admit if is_prepared(context.snapshot, leader) => {
+                GateDecision::Admit
+                    if is_prepared(context.snapshot, leader) && !is_withheld(leader) =>
+                {
                     admitted.push(leader)
                 }
                 GateDecision::Admit | GateDecision::Hold => {
@@ -116,21 +138,33 @@ impl<'a> HashRollout<'a> {
         now: Timestamp,
     ) -> WorkloadWrite {
         let leaders = context.leader_template(pod_group);
-        let mut desired = leader_deployment(&leaders, context.limits.desired_replicas);
+        let replicas = match &self.stop {
+            Some(stop) => stop.replicas(),
+            None => context.limits.desired_replicas,
+        };
+        let mut desired = leader_deployment(&leaders, replicas);
         apply_baseline(&mut desired, context.limits, self.baseline, self.floor);
         // A higher `minReadySeconds` is needed only during a rollout.
         let unconfirmed: &[&Pod] = match self.baseline {
             Some(_) => &self.unconfirmed,
             None => &[],
         };
-        let departures = HashDepartures::decide(context, self.baseline.and(Some(self.floor)), now);
+        let departures = match &self.stop {
+            Some(stop) => {
+                stop.apply(&mut desired);
+                stop.emit(context, builder);
+                HashDepartures::default()
+            }
+            None => HashDepartures::decide(context, self.baseline.and(Some(self.floor)), now),
+        };
         let delay = departures.delay_seconds;
         min_ready::apply(&mut desired, context.snapshot, unconfirmed, delay, now);
         let deployment = context.snapshot.deployment.as_ref();
         let scales_down =
             deployment.is_some_and(|stored| context.lws.spec.replicas() < stored.replicas);
         // During a rollout, the limits decide how many old groups the Deployment removes.
-        let removes_groups = scales_down || self.baseline.is_some();
+        let was_paused = deployment.is_some_and(|stored| stored.is_paused);
+        let removes_groups = scales_down || was_paused || self.baseline.is_some();
         if let Some(retry) = retry {
             retry.mark_leader_workload(&mut desired);
         }
@@ -150,18 +184,32 @@ impl<'a> HashRollout<'a> {
     ) -> ReplacementInput<'s> {
         let deployment = context.workload.owned();
         let groups = |number: u32| usize::try_from(number).unwrap_or(usize::MAX);
+        let stored = context.snapshot.deployment.as_ref();
+        let min_ready = if stored.is_some_and(|stored| stored.is_paused) {
+            // A paused Deployment keeps every old group.
+            usize::MAX
+        } else {
+            // The Deployment does not count new groups that are ready but not yet available, so it
+            // keeps one more old group for each.
+            groups(self.floor).saturating_add(self.unconfirmed.len())
+        };
         ReplacementInput {
             pods: &context.snapshot.pods,
             revision: deployment.map_or("", |found| found.meta.label(label::REVISION)),
             replicas: groups(context.limits.desired_replicas),
             max_groups: groups(context.limits.max_replicas()),
-            // The Deployment does not count new groups that are ready but not yet available, so it
-            // keeps one more old group for each.
-            min_ready: groups(self.floor).saturating_add(self.unconfirmed.len()),
+            min_ready,
             policy: context.lws.spec.group_replacement_policy(),
             yielded,
+            unreplaced: &context.lws.status.unreplaced_groups,
         }
     }
+}
+
+fn yielded_groups<'a>(context: &LwsContext<'a>, now: Timestamp) -> Vec<&'a str> {
+    yields::held(context.lws, now)
+        .map(|it| it.group.as_str())
+        .collect()
 }
 
 /// Prunes the restart counts, and transfers those of deleted groups to the `admitted` leaders.
@@ -206,7 +254,7 @@ fn is_prepared(snapshot: &LwsSnapshot, leader: &Pod) -> bool {
         .meta
         .controller_ref
         .as_ref()
-        .is_some_and(|owner| snapshot.replica_sets.contains(&owner.uid));
+        .is_some_and(|owner| snapshot.replica_sets.contains_key(&owner.uid));
     let needs_service = state::has_own_service(&leader.meta);
     is_owned
         && (!needs_service || snapshot.leaders_with_service.contains(&leader.meta.uid))

@@ -9,6 +9,10 @@
 //!
 //! An old group at or above the partition is *released*: Kubernetes may delete it at any moment, so
 //! it is in neither count. See `docs/design/rollouts.md` for a worked example.
+//!
+//! The module `stopped` takes over while the rollout is paused or past its progress deadline.
+
+pub(super) mod stopped;
 
 use std::collections::BTreeMap;
 use std::ops::Range;

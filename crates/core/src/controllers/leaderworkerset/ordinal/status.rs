@@ -4,6 +4,7 @@
 use super::groups::OrdinalGroup;
 use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
+use crate::controllers::leaderworkerset::stop::progress_target;
 use crate::controllers::leaderworkerset::summary::{
     AVAILABLE, DEGRADED, DesiredCondition, NOT_AVAILABLE, NOT_DEGRADED, NOT_PROGRESSING,
     NOT_UPDATING, PROGRESSING, StatusSummary, UPDATING,
@@ -65,8 +66,7 @@ fn desired_conditions(counts: GroupCounts, limits: RolloutLimits) -> Vec<Desired
     list
 }
 
-/// Describes the rollout of the groups at or above the partition in the spec. Changing that
-/// partition counts as a new rollout.
+/// Describes the rollout of the groups at or above the partition in the spec.
 pub(crate) fn observed_rollout(
     snapshot: &LwsSnapshot,
     input: &OrdinalStatusInput,
@@ -88,8 +88,8 @@ pub(crate) fn observed_rollout(
     };
     let is_done = |group: &OrdinalGroup| group.is_updated && group.is_available;
     ObservedRollout {
-        target: format!("{revision_key}/{partition}"),
-        replicas,
+        target: progress_target(&snapshot.lws, revision_key),
+        replicas: desired,
         outdated: count_below(desired, |group| !group.has_updated_leader),
         updated: count_below(replicas, |group| group.has_updated_leader),
         ready: count_below(replicas, |group| group.is_updated && group.is_ready),

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::events;
 use super::groups::{self, OrdinalGroup};
-use super::rollout::{self, GroupStates, RolloutStep, StsState};
+use super::rollout::{self, GroupStates, RolloutStep, StsState, stopped};
 use super::status::OrdinalStatusInput;
 use crate::controllers::leaderworkerset::builder::{LwsPlanBuilder, write_restart_counts};
 use crate::controllers::leaderworkerset::children::{self, WorkloadWrite};
@@ -15,6 +15,7 @@ use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::controllers::leaderworkerset::create_retry::CreateRetry;
 use crate::controllers::leaderworkerset::leader_workload::{WorkloadOwnership, record_baseline};
 use crate::controllers::leaderworkerset::overruled::{self, UPDATE_STRATEGY};
+use crate::controllers::leaderworkerset::stop::StopCause;
 use crate::controllers::leaderworkerset::stored_template::TemplateWrite;
 use crate::controllers::leaderworkerset::{claims, holds};
 use crate::model::{Kind, Pod, PodGroupRef, StatefulSet};
@@ -30,6 +31,7 @@ pub(crate) struct OrdinalRollout<'a> {
     states: GroupStates,
     /// The step that `sts` is in.
     current: Option<StsState>,
+    stop: Option<StopCause>,
     pub next: RolloutStep,
 }
 
@@ -46,12 +48,27 @@ impl<'a> OrdinalRollout<'a> {
         let current = sts.map(|sts| groups::sts_state(snapshot, sts, limits, &revision.key));
         let replicas = current.map_or(limits.desired_replicas, |current| current.replicas);
         let states = groups::states(&groups, replicas);
-        let next = rollout::next_step(limits, current, revision.template_changed, &states);
+        let changed = revision.template_changed;
+        // The StatefulSet still knows the old revision while no group of it exists.
+        let is_rolling = changed
+            || states.values().any(|group| !group.is_updated)
+            || sts.is_some_and(|sts| !sts.has_one_revision());
+        let stop = match current {
+            Some(current) if is_rolling => {
+                StopCause::assess(context, stopped::new_groups(current, &states), now)
+            }
+            _ => None,
+        };
+        let next = match current.zip(stop) {
+            Some((current, cause)) => stopped::next_step(limits, current, changed, &states, cause),
+            None => rollout::next_step(limits, current, changed, &states),
+        };
         Self {
             sts,
             groups,
             states,
             current,
+            stop,
             next,
         }
     }
@@ -98,6 +115,9 @@ impl<'a> OrdinalRollout<'a> {
             &mut desired,
             self.next.baseline.or(context.pending_baseline()),
         );
+        if let Some(cause) = self.stop {
+            cause.record(&mut desired);
+        }
         // The server-side apply only preserves `OnDelete`. See `switch_to_on_delete` for the switch
         // itself.
         if self.next.on_delete && self.sts.is_some_and(|sts| sts.on_delete) {
@@ -120,7 +140,7 @@ impl<'a> OrdinalRollout<'a> {
         let workload =
             children::write_workload(context, builder, verdict, on_update, removes_groups);
         children::ensure_service(context, builder);
-        if may_delete_leaders {
+        if may_delete_leaders && self.stop.is_none() {
             self.replace_blocked_groups(context, builder, now);
         }
         workload
@@ -260,7 +280,7 @@ impl<'a> OrdinalRollout<'a> {
             on_update.push(event);
         }
         // Only a lower partition under `RollingUpdate` makes Kubernetes update groups.
-        if !context.revision.template_changed && !current.on_delete {
+        if !context.revision.template_changed && !current.on_delete && self.stop.is_none() {
             on_update.extend(events::updating(
                 lws,
                 current,

@@ -19,8 +19,8 @@ use crate::plan::events::{Action, Event};
 use crate::plan::{FailedWrite, Purpose};
 use crate::resources::affinity::leader_topology;
 use crate::status::conditions::{
-    ConditionDetail, FAILED_CREATE, QUOTA_EXCEEDED, RECONCILING, REPLICA_FAILURE, STALLED,
-    find_true, set_or_remove, waiting_for,
+    ConditionDetail, FAILED_CREATE, PAUSED, QUOTA_EXCEEDED, RECONCILING, REPLICA_FAILURE,
+    ROLLOUT_PAUSED, STALLED, find_true, set_or_remove, waiting_for,
 };
 
 /// Adds failed writes, and exhausted and unschedulable groups to `summary`.
@@ -150,7 +150,7 @@ fn exhausted(snapshot: &LwsSnapshot, revision_key: &str, desired: u32) -> Option
     ))
 }
 
-/// Sets or removes `ReplicaFailure`, `QuotaExceeded`, `Stalled` and `Reconciling`.
+/// Sets or removes `Paused`, `ReplicaFailure`, `QuotaExceeded`, `Stalled` and `Reconciling`.
 pub(super) fn set_conditions(
     conditions: &mut Vec<Condition>,
     summary: &StatusSummary,
@@ -163,7 +163,14 @@ pub(super) fn set_conditions(
     } else {
         None
     };
+    let paused = if summary.is_paused {
+        let message = "No further group is updated until the rollout is resumed";
+        Some(ConditionDetail::new(ROLLOUT_PAUSED, message))
+    } else {
+        None
+    };
     for (kind, detail) in [
+        (PAUSED, paused),
         (REPLICA_FAILURE, summary.failure.clone()),
         (QUOTA_EXCEEDED, quota),
         (STALLED, summary.stalled.clone()),
@@ -175,7 +182,7 @@ pub(super) fn set_conditions(
 
 /// Returns the detail of `Reconciling`, or `None` if the set is stalled or available.
 fn reconciling(summary: &StatusSummary) -> Option<ConditionDetail> {
-    // `Available` honors the partition, so a paused rollout is complete once its groups are ready.
+    // `Available` honors the partition, so a canary is complete once its groups are ready.
     if summary.stalled.is_some() || summary.conditions.contains(&AVAILABLE) {
         return None;
     }
@@ -190,6 +197,9 @@ fn reconciling(summary: &StatusSummary) -> Option<ConditionDetail> {
         counts.push_str(&format!(", {} available", summary.available));
     }
     counts.push_str(&waiting_for(&summary.awaited));
+    if is_updating && summary.is_paused {
+        return Some(ConditionDetail::new(ROLLOUT_PAUSED, counts));
+    }
     Some(ConditionDetail::new(activity.reason, counts))
 }
 

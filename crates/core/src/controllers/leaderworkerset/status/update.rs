@@ -65,6 +65,7 @@ pub(crate) fn build_status(
         avoided_nodes: lws.status.avoided_nodes.clone(),
         node_failures: lws.status.node_failures.clone(),
         working_revisions: lws.status.working_revisions.clone(),
+        unreplaced_groups: lws.status.unreplaced_groups.clone(),
         recent_failures: lws.status.recent_failures.clone(),
         yields: lws.status.yields.clone(),
         node_holds: lws.status.node_holds.clone(),

@@ -1,0 +1,445 @@
+//! Holds the leader Deployment of a [stopped](StopCause) rollout, and steers its scaling.
+//!
+//! The Deployment is paused. Kubernetes then scales its ReplicaSets in proportion to their sizes,
+//! whether they serve or not. It also keeps their sum constant: what one of them gives up goes to
+//! the largest. So the controller shrinks the [idle](Share::is_idle) ones, before a scale-down and
+//! after a scale-up, and Kubernetes moves those replicas to a ReplicaSet that serves.
+//!
+//! For example, with 3 ready old groups and a new one that fails:
+//!
+//! | Scaled to | The controller writes | Old | New |
+//! |---|---|---:|---:|
+//! | 2 | New ReplicaSet: 0 | 4 | 0 |
+//! | | Deployment: 2 | 2 | 0 |
+//! | 8 instead | Deployment: 8 | 6 | 2 |
+//! | | New ReplicaSet: 1 | 7 | 1 |
+//!
+//! The leaders that exist only in between keep their scheduling gate.
+
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use lws_api::names::label;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::controllers::leaderworkerset::builder::LwsPlanBuilder;
+use crate::controllers::leaderworkerset::context::LwsContext;
+use crate::controllers::leaderworkerset::limits::RolloutLimits;
+use crate::controllers::leaderworkerset::overruled;
+use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
+use crate::controllers::leaderworkerset::stop::{NewGroups, StopCause};
+use crate::model::{Deployment, GroupView, IntOrPercent, Kind, Pod, ReplicaSet, Round, state};
+use crate::plan::metadata_patch::MetadataPatch;
+use crate::plan::{Intent, OnError, Purpose, Reason, Step};
+
+/// The writes that keep a rollout stopped.
+pub(super) struct HashStop<'a> {
+    cause: StopCause,
+    /// The Deployment runs until it has started surge groups, because no updated group is left
+    /// whose recovery could end the stop.
+    starts_trial: bool,
+    scaling: Scaling,
+    /// The ReplicaSets that have replicas, oldest first.
+    replica_sets: Vec<(&'a ReplicaSet, Share)>,
+}
+
+impl<'a> HashStop<'a> {
+    /// Returns `None` unless a rollout is in progress and stopped.
+    pub fn decide(context: &LwsContext<'a>, now: Timestamp) -> Option<Self> {
+        let (snapshot, limits) = (context.snapshot, context.limits);
+        let deployment = context
+            .workload
+            .owned()
+            .and(snapshot.deployment.as_deref())?;
+        if !has_old_replicas(context) {
+            return None;
+        }
+        let new = new_groups(context, now);
+        let cause = StopCause::assess(context, new, now)?;
+        let starts_trial = cause == StopCause::Stalled
+            && new.requested == 0
+            && limits.max_surge > 0
+            && unsigned(deployment.replicas) == limits.desired_replicas;
+        let replica_sets: Vec<_> = active(snapshot)
+            .into_iter()
+            .map(|replica_set| (replica_set, Share::of(replica_set, snapshot)))
+            .collect();
+        // A Deployment that a policy keeps from being paused would undo every correction.
+        let scaling = if starts_trial || overruled::last(context).is_some() {
+            Scaling::to(limits.desired_replicas)
+        } else {
+            let shares: Vec<_> = replica_sets.iter().map(|(_, share)| *share).collect();
+            Scaling::decide(limits, StoredScale::of(deployment, &shares), &shares)
+        };
+        Some(Self {
+            cause,
+            starts_trial,
+            scaling,
+            replica_sets,
+        })
+    }
+
+    /// Returns `spec.replicas` of the desired Deployment.
+    pub fn replicas(&self) -> u32 {
+        self.scaling.replicas
+    }
+
+    /// Returns whether a leader keeps its gate, because its ReplicaSet may be about to shrink.
+    pub fn withholds(&self, leader: &Pod) -> bool {
+        self.scaling.idle_limit.is_some()
+            && self.replica_sets.iter().any(|(replica_set, share)| {
+                share.is_idle() && leader.meta.is_controlled_by(&replica_set.meta.uid)
+            })
+    }
+
+    /// Adds the stop to the desired Deployment.
+    pub fn apply(&self, deployment: &mut Value) {
+        self.cause.record(deployment);
+        let spec = if self.starts_trial {
+            json!({"strategy": {"rollingUpdate": {"maxUnavailable": 0}}})
+        } else {
+            json!({"paused": true})
+        };
+        json_patch::merge(deployment, &json!({"spec": spec}));
+        if let Some(groups) = self.scaling.idle_limit {
+            let patch = MetadataPatch::annotations([state::encode_idle_limit(groups)]);
+            json_patch::merge(deployment, &patch.body());
+        }
+    }
+
+    /// Shrinks an idle ReplicaSet, if one has too many replicas.
+    pub fn emit(&self, context: &LwsContext<'_>, builder: &mut LwsPlanBuilder<'_>) {
+        let Some(Shrink { position, replicas }) = self.scaling.shrink else {
+            return;
+        };
+        let Some((replica_set, _)) = self.replica_sets.get(position) else {
+            return;
+        };
+        let body = json!({"spec": {"replicas": replicas}});
+        let intent = Intent::patch_unchanged(Kind::ReplicaSet, &replica_set.meta, body);
+        let step = Step::new(Reason::ReplicaSetIdle, intent)
+            .purpose(Purpose::LwsChild)
+            .warn_on_failure(context.lws)
+            .on_error(OnError::Continue);
+        builder.require_current_spec();
+        builder.push(step);
+    }
+}
+
+/// Returns whether a ReplicaSet of an outdated template has replicas. After
+/// `kubectl rollout restart` of the Deployment, it has the current revision.
+pub(super) fn has_old_replicas(context: &LwsContext<'_>) -> bool {
+    match active(context.snapshot).as_slice() {
+        [] => false,
+        [only] => only.meta.label(label::REVISION) != context.revision.key,
+        [_, _, ..] => true,
+    }
+}
+
+/// Returns the ReplicaSets that have replicas, oldest first.
+fn active(snapshot: &LwsSnapshot) -> Vec<&ReplicaSet> {
+    let mut active: Vec<&ReplicaSet> = snapshot
+        .replica_sets
+        .values()
+        .map(|replica_set| &**replica_set)
+        .filter(|replica_set| replica_set.replicas > 0)
+        .collect();
+    active.sort_by_key(|replica_set| replica_set.meta.creation_timestamp);
+    active
+}
+
+fn new_groups(context: &LwsContext<'_>, now: Timestamp) -> NewGroups {
+    let (snapshot, key) = (context.snapshot, &context.revision.key);
+    let requested = active(snapshot)
+        .into_iter()
+        .filter(|replica_set| replica_set.meta.label(label::REVISION) == key)
+        .map(|replica_set| unsigned(replica_set.replicas))
+        .fold(0, u32::saturating_add);
+    let available = snapshot.leaders.iter().filter(|leader| {
+        leader.meta.label(label::REVISION) == key
+            && GroupView::of_leader(leader).is_ready_in_deployment()
+            && !snapshot.availability.is_waiting(leader, now)
+    });
+    NewGroups {
+        // A paused Deployment can give its surge to a ReplicaSet that has no slot for it.
+        requested: requested.min(context.limits.desired_replicas),
+        available: count(available),
+    }
+}
+
+/// The groups of one ReplicaSet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Share {
+    /// Its `spec.replicas`.
+    replicas: u32,
+    ready: u32,
+}
+
+impl Share {
+    fn of(replica_set: &ReplicaSet, snapshot: &LwsSnapshot) -> Self {
+        let ready = snapshot.leaders.iter().filter(|leader| {
+            leader.meta.is_controlled_by(&replica_set.meta.uid)
+                && GroupView::of_leader(leader).is_ready_in_deployment()
+        });
+        Self {
+            replicas: unsigned(replica_set.replicas),
+            ready: count(ready),
+        }
+    }
+
+    /// Returns whether the ReplicaSet is *idle*: none of its groups serves.
+    fn is_idle(self) -> bool {
+        self.ready == 0
+    }
+}
+
+/// The state of scaling in the stored Deployment.
+#[derive(Clone, Copy, Debug)]
+struct StoredScale {
+    replicas: u32,
+    /// See [`state::idle_limit`].
+    idle_limit: Option<u32>,
+    /// The Deployment is paused, and Kubernetes has distributed its replicas.
+    is_settled: bool,
+}
+
+impl StoredScale {
+    fn of(deployment: &Deployment, shares: &[Share]) -> Self {
+        let replicas = unsigned(deployment.replicas);
+        // Kubernetes distributes the surge too, unless only one ReplicaSet has replicas.
+        let surge = match shares {
+            [_, _, ..] => max_surge(deployment).unwrap_or_default(),
+            [] | [_] => 0,
+        };
+        let distributed = sum(shares.iter().map(|share| share.replicas));
+        Self {
+            replicas,
+            idle_limit: state::idle_limit(&deployment.meta),
+            is_settled: deployment.is_paused
+                && deployment.status.observed_generation >= deployment.meta.generation
+                && distributed == replicas.saturating_add(surge),
+        }
+    }
+}
+
+fn max_surge(deployment: &Deployment) -> Option<u32> {
+    let stored = deployment.strategy.pointer("/rollingUpdate/maxSurge")?;
+    let limit = IntOrString::deserialize(stored).ok()?;
+    IntOrPercent::resolve(&limit, unsigned(deployment.replicas), Round::Up)
+}
+
+/// The next step towards the desired replicas.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Scaling {
+    /// `spec.replicas` of the Deployment.
+    replicas: u32,
+    /// The next [`state::idle_limit`].
+    idle_limit: Option<u32>,
+    shrink: Option<Shrink>,
+}
+
+/// The new size of the ReplicaSet at `position` among those that have replicas.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Shrink {
+    position: usize,
+    replicas: u32,
+}
+
+impl Scaling {
+    /// Leaves the distribution of `replicas` to Kubernetes.
+    fn to(replicas: u32) -> Self {
+        Self {
+            replicas,
+            idle_limit: None,
+            shrink: None,
+        }
+    }
+
+    fn decide(limits: RolloutLimits, stored: StoredScale, shares: &[Share]) -> Self {
+        let desired = limits.desired_replicas;
+        if desired == 0 || shares.iter().all(|share| share.is_idle()) {
+            return Self::to(desired);
+        }
+        if desired > stored.replicas {
+            let idle_limit = match idle_replicas(shares) {
+                0 => None,
+                idle => stored.idle_limit.or(Some(idle)),
+            };
+            return Self {
+                idle_limit,
+                ..Self::to(desired)
+            };
+        }
+        let mut limit = stored.idle_limit;
+        if desired < stored.replicas {
+            let serving = sum(shares.iter().map(|share| share.ready)).min(desired);
+            let room = limits.max_replicas().saturating_sub(serving);
+            limit = Some(limit.map_or(room, |limit| limit.min(room)));
+        }
+        let Some(limit) = limit else {
+            return Self::to(desired);
+        };
+        let waiting = Self {
+            idle_limit: stored.idle_limit,
+            ..Self::to(stored.replicas)
+        };
+        // If two changes overlapped, Kubernetes could distribute the second by the old sizes.
+        if !stored.is_settled {
+            return waiting;
+        }
+        match Shrink::decide(shares, limit) {
+            None => Self::to(desired),
+            shrink @ Some(_) => Self { shrink, ..waiting },
+        }
+    }
+}
+
+impl Shrink {
+    /// Returns `None` if the idle ReplicaSets have at most `limit` replicas. Otherwise the oldest
+    /// shrinks first, so that the revision that is rolled out keeps a group if it can.
+    fn decide(shares: &[Share], limit: u32) -> Option<Self> {
+        let excess = idle_replicas(shares).saturating_sub(limit);
+        if excess == 0 {
+            return None;
+        }
+        let serving = shares.iter().filter(|share| !share.is_idle());
+        let largest = serving.map(|share| share.replicas).max()?;
+        let (position, idle) = shares
+            .iter()
+            .enumerate()
+            .find(|(_, share)| share.is_idle())?;
+        Some(Self {
+            position,
+            // It would get the replicas back if it were still the largest.
+            replicas: idle
+                .replicas
+                .saturating_sub(excess)
+                .min(largest.saturating_sub(1)),
+        })
+    }
+}
+
+fn idle_replicas(shares: &[Share]) -> u32 {
+    let idle = shares.iter().filter(|share| share.is_idle());
+    sum(idle.map(|share| share.replicas))
+}
+
+fn sum(numbers: impl Iterator<Item = u32>) -> u32 {
+    numbers.fold(0, u32::saturating_add)
+}
+
+fn count(items: impl Iterator) -> u32 {
+    u32::try_from(items.count()).unwrap_or(u32::MAX)
+}
+
+fn unsigned(number: i32) -> u32 {
+    u32::try_from(number).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::controllers::leaderworkerset::tests::fixture::limits_for;
+
+    fn serving(replicas: u32) -> Share {
+        Share {
+            replicas,
+            ready: replicas,
+        }
+    }
+
+    fn idle(replicas: u32) -> Share {
+        Share { replicas, ready: 0 }
+    }
+
+    fn settled(replicas: u32) -> StoredScale {
+        StoredScale {
+            replicas,
+            idle_limit: None,
+            is_settled: true,
+        }
+    }
+
+    fn shrinking(deployment: u32, position: usize, replicas: u32) -> Scaling {
+        Scaling {
+            shrink: Some(Shrink { position, replicas }),
+            ..Scaling::to(deployment)
+        }
+    }
+
+    #[test]
+    fn scale_down_removes_idle_groups_first() {
+        let decide = |stored, shares: &[Share]| Scaling::decide(limits_for(2), stored, shares);
+        assert_eq!(
+            decide(settled(4), &[serving(3), idle(1)]),
+            shrinking(4, 1, 0)
+        );
+        let unsettled = StoredScale {
+            is_settled: false,
+            ..settled(4)
+        };
+        assert_eq!(decide(unsettled, &[serving(3), idle(1)]), Scaling::to(4));
+        assert_eq!(decide(unsettled, &[serving(3)]), Scaling::to(4));
+        assert_eq!(decide(settled(4), &[serving(4)]), Scaling::to(2));
+    }
+
+    #[test]
+    fn scale_down_keeps_idle_groups_that_displace_no_serving_one() {
+        let shares = [serving(4), idle(1)];
+        let surging = RolloutLimits {
+            max_surge: 1,
+            ..limits_for(2)
+        };
+        assert_eq!(
+            Scaling::decide(surging, settled(4), &shares),
+            Scaling::to(2)
+        );
+        let shares = [serving(3), idle(3)];
+        assert_eq!(
+            Scaling::decide(limits_for(5), settled(6), &shares),
+            shrinking(6, 1, 2)
+        );
+    }
+
+    #[test]
+    fn scale_up_gives_the_added_groups_to_a_replica_set_that_serves() {
+        let decide = |stored, shares: &[Share]| Scaling::decide(limits_for(8), stored, shares);
+        let limited = |scaling| Scaling {
+            idle_limit: Some(1),
+            ..scaling
+        };
+        assert_eq!(
+            decide(settled(4), &[serving(3), idle(1)]),
+            limited(Scaling::to(8))
+        );
+        let scaled = StoredScale {
+            idle_limit: Some(1),
+            ..settled(8)
+        };
+        assert_eq!(
+            decide(scaled, &[serving(6), idle(2)]),
+            limited(shrinking(8, 1, 1))
+        );
+        assert_eq!(decide(scaled, &[serving(7), idle(1)]), Scaling::to(8));
+    }
+
+    #[test]
+    fn oldest_idle_replica_set_shrinks_to_below_the_largest_that_serves() {
+        let shrink = Shrink::decide(&[serving(2), idle(4), idle(1)], 4);
+        assert_eq!(
+            shrink,
+            Some(Shrink {
+                position: 1,
+                replicas: 1
+            })
+        );
+    }
+
+    #[test]
+    fn nothing_shrinks_without_scaling_or_without_a_serving_group() {
+        for (desired, shares) in [(4, [serving(2), idle(2)]), (2, [idle(3), idle(1)])] {
+            let scaling = Scaling::decide(limits_for(desired), settled(4), &shares);
+            assert_eq!(scaling, Scaling::to(desired));
+        }
+    }
+}

@@ -1,0 +1,280 @@
+//! Chooses the replicas and partition of the leader StatefulSet while its rollout is
+//! [stopped](StopCause).
+//!
+//! A StatefulSet creates a leader below the partition from the last revision that was completely
+//! rolled out. So a scale-up uses that revision if it raises the partition too. Updated groups that
+//! end up below the partition keep running, but return on the old revision if they fail.
+
+use super::{
+    GroupState, GroupStates, Rollout, RolloutStep, StsState, count, count_except, first_accepted,
+};
+use crate::controllers::leaderworkerset::limits::RolloutLimits;
+use crate::controllers::leaderworkerset::stop::{NewGroups, StopCause};
+
+/// Returns the next step of a stopped rollout. It releases no old group.
+pub(crate) fn next_step(
+    limits: RolloutLimits,
+    current: StsState,
+    template_changed: bool,
+    groups: &GroupStates,
+    cause: StopCause,
+) -> RolloutStep {
+    // Groups that were added during the stop are capacity that the rollout must preserve later.
+    let ready = count(groups, 0..u32::MAX, |group| group.is_ready);
+    let recorded = current.baseline.unwrap_or(current.desired_replicas);
+    let baseline = limits.raise_baseline(recorded, ready);
+    let rollout = Rollout {
+        limits,
+        groups,
+        floor: limits.floor(Some(baseline)),
+        replicas: current.replicas.min(limits.max_replicas()),
+    };
+    let stopped = StoppedRollout {
+        rollout,
+        current,
+        cause,
+    };
+    let (replicas, partition) = if template_changed {
+        let replicas = stopped.replicas(false);
+        (replicas, replicas)
+    } else if stopped.needs_trial_group() {
+        (rollout.replicas.saturating_add(1), rollout.replicas)
+    } else {
+        let adds_new = stopped.adds_new_groups();
+        let replicas = stopped.replicas(adds_new);
+        (replicas, stopped.partition(replicas, adds_new))
+    };
+    RolloutStep {
+        partition: partition.max(limits.user_partition),
+        replicas,
+        baseline: Some(baseline),
+        on_delete: false,
+    }
+}
+
+/// Counts the updated groups. A missing group at or above the partition is about to be one.
+pub(crate) fn new_groups(current: StsState, groups: &GroupStates) -> NewGroups {
+    let missing = count_except(groups, current.partition..current.replicas, |_| true);
+    NewGroups {
+        requested: count(groups, 0..u32::MAX, |group| group.is_updated).saturating_add(missing),
+        available: count(groups, 0..u32::MAX, GroupState::is_done),
+    }
+}
+
+#[derive(Clone, Copy)]
+struct StoppedRollout<'a> {
+    rollout: Rollout<'a>,
+    current: StsState,
+    cause: StopCause,
+}
+
+impl StoppedRollout<'_> {
+    /// Returns whether to start a surge group, because no updated group is left whose recovery
+    /// could end the stop. It waits for the desired groups, which may need the same resources.
+    fn needs_trial_group(self) -> bool {
+        let Rollout { limits, groups, .. } = self.rollout;
+        let desired = limits.desired_replicas;
+        self.cause == StopCause::Stalled
+            && limits.max_replicas() > desired
+            && self.current.replicas == desired
+            && !self.current.is_unobserved
+            && count(groups, 0..desired, GroupState::is_old_and_ready) == desired
+    }
+
+    /// Returns whether a scale-up uses the new revision. It has to serve, and after a missed
+    /// deadline it has to be the only one that does.
+    fn adds_new_groups(self) -> bool {
+        let old_serves = count(
+            self.rollout.groups,
+            0..u32::MAX,
+            GroupState::is_old_and_ready,
+        ) > 0;
+        self.rollout.done() > 0 && (self.cause == StopCause::Paused || !old_serves)
+    }
+
+    /// Returns the replica count, which changes only if the LeaderWorkerSet is scaled.
+    fn replicas(self, adds_new: bool) -> u32 {
+        let Self {
+            rollout, current, ..
+        } = self;
+        let desired = rollout.limits.desired_replicas;
+        if current.desired_replicas == desired {
+            return rollout.replicas.max(desired);
+        }
+        // A failing surge group must not take the place of a desired one, so `maxSurge` is used to
+        // make up for failing groups.
+        let needed = if adds_new {
+            desired
+        } else {
+            first_accepted(desired..rollout.limits.max_replicas(), |replicas| {
+                replicas.saturating_sub(self.failing_below(replicas)) >= desired
+            })
+        };
+        if desired > current.desired_replicas {
+            needed.max(rollout.replicas)
+        } else {
+            rollout.retain_serving(needed, rollout.replicas)
+        }
+    }
+
+    /// Counts the updated groups below the index `end` that are unready or missing.
+    fn failing_below(self, end: u32) -> u32 {
+        let (groups, end) = (self.rollout.groups, end.min(self.rollout.replicas));
+        let missing = count_except(groups, self.current.partition..end, |_| true);
+        count(groups, 0..end, |group| group.is_updated && !group.is_ready).saturating_add(missing)
+    }
+
+    /// Returns the lowest partition that is above every old group, including those that have yet
+    /// to be created. As many updated groups as possible then keep their revision if they fail.
+    fn partition(self, replicas: u32, adds_new: bool) -> u32 {
+        if replicas > self.rollout.replicas && !adds_new {
+            return replicas;
+        }
+        let groups = self.rollout.groups;
+        let existing = replicas.min(self.rollout.replicas);
+        let current = self.current.partition.min(existing);
+        // Outdated leaders may still look updated.
+        let lowest = if self.current.is_unobserved {
+            current
+        } else {
+            0
+        };
+        first_accepted(lowest..existing, |partition| {
+            count(groups, partition..existing, GroupState::is_old) == 0
+                && count_except(groups, partition..current, |_| true) == 0
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::controllers::leaderworkerset::tests::fixture::limits_for;
+    use crate::testing::parse_groups;
+
+    /// A StatefulSet with one [letter](crate::testing::GroupLetter) per replica.
+    struct Stopped<'a> {
+        groups: &'a str,
+        partition: u32,
+        /// The desired replicas before and after.
+        desired: [u32; 2],
+        max_surge: u32,
+    }
+
+    impl Stopped<'_> {
+        /// Returns the next `(replicas, partition)`.
+        fn step(&self, cause: StopCause, template_changed: bool) -> (u32, u32) {
+            let limits = RolloutLimits {
+                max_surge: self.max_surge,
+                ..limits_for(self.desired[1])
+            };
+            let current = StsState {
+                replicas: u32::try_from(self.groups.len()).unwrap(),
+                partition: self.partition,
+                desired_replicas: self.desired[0],
+                ..StsState::default()
+            };
+            let groups: GroupStates = parse_groups(self.groups)
+                .map(|(index, letter)| {
+                    let state = GroupState {
+                        is_ready: letter.is_ready,
+                        is_updated: letter.is_updated,
+                    };
+                    (index, state)
+                })
+                .collect();
+            let step = next_step(limits, current, template_changed, &groups, cause);
+            (step.replicas, step.partition)
+        }
+    }
+
+    #[test]
+    fn stalled_rollout_replaces_nothing_and_adds_old_groups() {
+        for (groups, partition, desired, max_surge, expected, case) in [
+            ("OOOn", 3, [4, 4], 0, (4, 3), "unchanged"),
+            ("OOO-", 3, [4, 4], 0, (4, 3), "a failed group stays new"),
+            ("OOOn", 3, [4, 2], 0, (2, 2), "scale-down"),
+            ("OO", 2, [2, 2], 0, (2, 2), "a lower floor releases nothing"),
+            ("OO", 2, [2, 4], 0, (4, 4), "scale-up"),
+            ("OO-o", 4, [4, 4], 0, (4, 4), "added groups are starting"),
+            ("OOnN", 2, [4, 5], 0, (5, 5), "both revisions serve"),
+            ("oonN", 2, [4, 5], 0, (5, 2), "only the new one serves"),
+            ("OOOnO", 5, [5, 4], 0, (4, 3), "the partition returns"),
+            (
+                "OOOOn",
+                4,
+                [4, 5],
+                1,
+                (6, 6),
+                "a surge group adds no capacity",
+            ),
+            (
+                "OOnOO",
+                5,
+                [4, 3],
+                1,
+                (4, 4),
+                "nor does it after a scale-down",
+            ),
+            ("OO", 2, [2, 2], 1, (3, 2), "a trial group is added"),
+            ("OO-", 2, [2, 2], 1, (3, 2), "and kept"),
+            ("Oo", 2, [2, 2], 1, (2, 2), "but after the desired groups"),
+        ] {
+            let stopped = Stopped {
+                groups,
+                partition,
+                desired,
+                max_surge,
+            };
+            assert_eq!(stopped.step(StopCause::Stalled, false), expected, "{case}");
+        }
+    }
+
+    #[test]
+    fn paused_rollout_adds_new_groups_only_if_one_serves() {
+        for (groups, partition, desired, expected, case) in [
+            ("OONN", 2, [4, 4], (4, 2), "unchanged"),
+            ("OOON", 2, [4, 4], (4, 3), "a released group is protected"),
+            ("OONN", 2, [4, 6], (6, 2), "the new revision serves"),
+            ("OOOO", 4, [4, 6], (6, 6), "it has no group"),
+            ("OOOO", 4, [4, 4], (4, 4), "no surge group is added"),
+            ("OOONN", 3, [4, 4], (5, 3), "or removed"),
+        ] {
+            let stopped = Stopped {
+                groups,
+                partition,
+                desired,
+                max_surge: 1,
+            };
+            assert_eq!(stopped.step(StopCause::Paused, false), expected, "{case}");
+        }
+    }
+
+    #[test]
+    fn template_that_changes_during_a_pause_reaches_no_group() {
+        for replicas in [2, 4, 6] {
+            let stopped = Stopped {
+                groups: "OOOO",
+                partition: 0,
+                desired: [4, replicas],
+                max_surge: 0,
+            };
+            assert_eq!(stopped.step(StopCause::Paused, true), (replicas, replicas));
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn no_old_group_is_released(groups in "[OoNn-]{1,8}", partition in 0..9u32, before in 1..9u32, after in 1..9u32, max_surge in 0..3u32, is_paused: bool) {
+            let cause = if is_paused { StopCause::Paused } else { StopCause::Stalled };
+            let stopped = Stopped { groups: &groups, partition, desired: [before, after], max_surge };
+            let (replicas, partition) = stopped.step(cause, false);
+            prop_assert!((after..=after + max_surge).contains(&replicas));
+            for (index, group) in parse_groups(&groups) {
+                prop_assert!(group.is_updated || !(partition..replicas).contains(&index));
+            }
+        }
+    }
+}

@@ -1,0 +1,90 @@
+//! Decides whether the rollout of a LeaderWorkerSet (LWS) is stopped, whatever its `groupIdentity`.
+
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use lws_api::progress::RolloutProgress;
+use serde_json::Value;
+
+use super::context::LwsContext;
+use crate::model::{Lws, state};
+use crate::plan::metadata_patch::MetadataPatch;
+use crate::status::progress::exceeded;
+
+/// The reason why a rollout is *stopped*: it replaces no further group, and a scale-up adds groups
+/// of a revision that serves. Failed groups are recreated as usual.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum StopCause {
+    /// The user has paused it.
+    Paused,
+    /// It has missed its progress deadline, and the new revision has not recovered.
+    Stalled,
+}
+
+/// The numbers of groups of the revision that is rolled out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct NewGroups {
+    /// The groups that exist, or that the leader workload is trying to create.
+    pub requested: u32,
+    pub available: u32,
+}
+
+impl StopCause {
+    /// Returns why a rollout that is in progress must stop, or `None` if it may continue.
+    pub(super) fn assess(context: &LwsContext<'_>, new: NewGroups, now: Timestamp) -> Option<Self> {
+        let lws = context.lws;
+        if state::is_lws_paused(&lws.meta) {
+            return Some(Self::Paused);
+        }
+        let progress = lws.status.rollout_progress.as_ref()?;
+        let is_overdue = progress.target == progress_target(lws, &context.revision.key)
+            && exceeded(Some(progress), lws.spec.progress_deadline_seconds, now).is_some();
+        if !is_overdue {
+            return None;
+        }
+        // The deadline also passes while the controller cannot write. Without a failing group,
+        // nothing could recover and end the stop, so the stop needs one to begin. It then outlasts
+        // a scale-down that removes that group.
+        let is_failing = match new.requested {
+            0 => state::is_rollout_stalled(context.workload.owned()?.meta),
+            requested => new.available < requested,
+        };
+        if is_failing {
+            Some(Self::Stalled)
+        } else {
+            None
+        }
+    }
+
+    /// Records the cause in the desired leader workload. A pause is recorded on the LWS itself.
+    pub(super) fn record(self, workload: &mut Value) {
+        if self == Self::Stalled {
+            let patch = MetadataPatch::annotations([state::encode_rollout_stalled()]);
+            json_patch::merge(workload, &patch.body());
+        }
+    }
+}
+
+/// Returns the target of `status.rolloutProgress` for the revision `revision_key`.
+///
+/// It includes the rolling update configuration. Editing that is how users unblock a rollout, so
+/// it must restart the deadline and thereby end a stop.
+pub(super) fn progress_target(lws: &Lws, revision_key: &str) -> String {
+    let spec = &lws.spec;
+    let [unavailable, surge] =
+        [spec.max_unavailable(), spec.max_surge()].map(|limit| match limit {
+            IntOrString::Int(groups) => groups.to_string(),
+            IntOrString::String(percent) => percent,
+        });
+    format!("{revision_key}/{}/{unavailable}/{surge}", spec.partition())
+}
+
+/// Returns `status.rolloutProgress`. A complete rollout of `revision_key` gets the current
+/// [target](progress_target), because it stays complete under another configuration.
+pub(super) fn stored_progress(lws: &Lws, revision_key: &str) -> Option<RolloutProgress> {
+    let mut progress = lws.status.rollout_progress.clone()?;
+    let has_revision = progress.target.split('/').next() == Some(revision_key);
+    if has_revision && progress.last_progress_time.is_none() {
+        progress.target = progress_target(lws, revision_key);
+    }
+    Some(progress)
+}
