@@ -24,6 +24,8 @@ data:
           health = {status = "Healthy", message = condition.message}
         elseif condition.type == "Progressing" then
           health.message = condition.message
+        elseif condition.type == "Reconciling" and condition.reason == "RolloutPaused" then
+          health = {status = "Suspended", message = condition.message}
         end
       end
     end

@@ -1,10 +1,9 @@
 //! `kubectl lws rollout`: follow, restart, pause, resume and undo.
 //!
-//! Pausing sets the `partition` of the rolling update in the spec, so other tools can see and
-//! revert it. DisaggregatedSets and LeaderWorkerSets with `groupIdentity: Hash` have no partition
-//! and cannot be paused.
+//! Pausing sets an annotation, which clients with upstream's API types preserve.
 
 mod history;
+pub mod lws_pause;
 mod verify;
 
 use std::process::ExitCode;
@@ -13,7 +12,6 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 use futures::{Stream, StreamExt, TryStreamExt, pin_mut};
 use jiff::Timestamp;
-use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 use kube::api::{Api, Patch};
@@ -79,8 +77,8 @@ pub enum Command {
     },
     /// Stop updating further groups.
     #[command(
-        after_help = "Sets spec.rolloutStrategy.rollingUpdateConfiguration.partition to the rollout's current position.
-If no rollout is in progress, sets it to replicas, so that the next change creates only surge groups."
+        after_help = "Failed groups are still recreated, the set can be scaled, and the progress deadline stops.
+If no rollout is in progress, the next template change replaces no group until it is resumed."
     )]
     Pause {
         #[command(flatten)]
@@ -128,9 +126,7 @@ pub async fn run(connection: &Connection, command: &Command, colors: Colors) -> 
         Command::Pause { selection } => {
             let plan = async |name: &ObjectName| {
                 let object = get_pausable_lws(cluster, name).await?;
-                let leader_sts = cluster.api::<StatefulSet>().get_opt(&name.name).await?;
-                let leader_sts = leader_sts.map(objects::with_warning);
-                plan_partition(&object, pause(&object, leader_sts.as_ref()), "paused")
+                lws_pause::pause(&object)
             };
             update(cluster, selection, &lws_only, "pause", plan).await?;
         }
@@ -140,7 +136,7 @@ pub async fn run(connection: &Connection, command: &Command, colors: Colors) -> 
         } => {
             let plan = async |name: &ObjectName| {
                 let object = get_pausable_lws(cluster, name).await?;
-                plan_partition(&object, resume(&object, *partition), "resumed")
+                lws_pause::resume(&object, *partition)
             };
             update(cluster, selection, &lws_only, "resume", plan).await?;
         }
@@ -222,9 +218,12 @@ pub fn progress(object: &LeaderWorkerSet) -> Progress {
     // A surge or scale-down can leave more groups ready than are desired.
     let ready = status.ready_replicas.min(desired);
     if updated < to_update {
-        let text = format!(
+        let mut text = format!(
             "{updated} of {to_update} groups of {name} are updated, {ready} of {desired} are ready"
         );
+        if lws_pause::is_paused(object) {
+            text.push_str("; the rollout is paused");
+        }
         return Progress::Waiting(text);
     }
     if surge > 0 && partition == 0 {
@@ -313,92 +312,6 @@ fn is_true(conditions: &[Condition], kind: &str) -> bool {
     find_true(conditions, kind).is_some()
 }
 
-/// Returns the partition that pauses the rollout, or the reason why it cannot be paused.
-///
-/// The controller lowers the partition of the leader StatefulSet as a rollout advances, but never
-/// below the one in the spec. Copying it to the spec therefore holds the rollout where it is: with
-/// 5 groups of which 3 and 4 are updated, the result is 3. Without a rollout, the result is
-/// `replicas`, which holds the next one at its start.
-pub fn pause(object: &LeaderWorkerSet, leader_sts: Option<&StatefulSet>) -> Result<i32, String> {
-    let name = object.name_any();
-    if object.spec.group_identity() == GroupIdentity::Hash {
-        return Err(format!(
-            "{name} cannot be paused: with groupIdentity Hash there is no partition"
-        ));
-    }
-    let status = object.status.clone().unwrap_or_default();
-    let spec_partition = object.spec.partition();
-    let already_paused = format!("{name} is already paused at partition {spec_partition}");
-    let sts_partition = leader_sts
-        .and_then(|sts| {
-            // The controller uses `OnDelete` to replace a failed group out of order. The
-            // StatefulSet then has no partition, so pausing must stop the update of every group.
-            let strategy = sts.spec.update_strategy.as_ref()?;
-            let rolling = strategy.rolling_update.as_ref();
-            rolling.map_or(sts.spec.replicas, |rolling| rolling.partition)
-        })
-        .unwrap_or_default();
-    // The StatefulSet keeps the old `currentRevision` until its last updated pod is ready. Until
-    // then, it would recreate pods below a raised partition from the old revision.
-    let sts_status = leader_sts.and_then(|sts| sts.status.as_ref());
-    let is_finishing = spec_partition == 0
-        && sts_status.is_some_and(|status| status.current_revision != status.update_revision);
-    if !is_true(&status.conditions, "UpdateInProgress") && !is_finishing {
-        let replicas = object.spec.replicas();
-        // Raising the partition above updated groups would recreate them from the old revision when
-        // they fail. Surge groups count as updated, so compare with all existing groups.
-        let has_old_groups = status.updated_replicas < replicas.max(status.replicas);
-        return if spec_partition > 0 && (spec_partition >= replicas || has_old_groups) {
-            Err(already_paused)
-        } else {
-            Ok(replicas)
-        };
-    }
-    match sts_partition {
-        0 => Err(format!(
-            "{name} can no longer be paused: its last groups are being updated"
-        )),
-        _ if sts_partition <= spec_partition => Err(already_paused),
-        _ => Ok(sts_partition),
-    }
-}
-
-/// Returns `partition` if it is lower than the current one, and an error message otherwise.
-pub fn resume(object: &LeaderWorkerSet, partition: i32) -> Result<i32, String> {
-    let name = object.name_any();
-    if object.spec.group_identity() == GroupIdentity::Hash {
-        return Err(format!(
-            "{name} cannot be paused: with groupIdentity Hash there is no partition"
-        ));
-    }
-    match object.spec.partition() {
-        0 => Err(format!("{name} is not paused")),
-        spec_partition if partition >= spec_partition => Err(format!(
-            "the partition of {name} is already {spec_partition}"
-        )),
-        _ => Ok(partition),
-    }
-}
-
-fn partition_patch(object: &LeaderWorkerSet, partition: i32) -> Value {
-    json!({
-        "metadata": {"uid": object.metadata.uid, "resourceVersion": object.metadata.resource_version},
-        "spec": {"rolloutStrategy": {"type": "RollingUpdate", "rollingUpdateConfiguration": {"partition": partition}}},
-    })
-}
-
-/// Fails if a partition would keep groups from restarting.
-fn ensure_not_paused(object: &LeaderWorkerSet) -> Result<()> {
-    let (name, partition) = (object.name_any(), effective_partition(&object.spec));
-    if partition > 0 {
-        bail!(
-            "it is paused at partition {partition}; run `kubectl lws rollout resume {name} -n {}` first",
-            object.namespace().unwrap_or_default()
-        );
-    }
-    Ok(())
-}
-
 /// Builds a merge patch that sets the restart annotation on the pod templates.
 pub fn restart(object: &LeaderWorkerSet, now: Timestamp) -> Value {
     let template = template_restart_patch(now);
@@ -455,26 +368,11 @@ async fn get_pausable_lws(cluster: &Cluster, name: &ObjectName) -> Result<Leader
     get_standalone_lws(cluster, name).await
 }
 
-fn plan_partition(
-    object: &LeaderWorkerSet,
-    partition: Result<i32, String>,
-    verb: &str,
-) -> Result<Update> {
-    let partition = partition.map_err(anyhow::Error::msg)?;
-    Ok(Update {
-        patch: Some(Patch::Merge(partition_patch(object, partition))),
-        summary: format!(
-            "{verb}: partition {} -> {partition}",
-            object.spec.partition()
-        ),
-    })
-}
-
 async fn plan_restart(cluster: &Cluster, name: &ObjectName) -> Result<Update> {
     let patch = match name.kind {
         Kind::LeaderWorkerSet => {
             let object = get_standalone_lws(cluster, name).await?;
-            ensure_not_paused(&object)?;
+            lws_pause::ensure_not_paused(&object)?;
             restart(&object, Timestamp::now())
         }
         Kind::DisaggregatedSet => {

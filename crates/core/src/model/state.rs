@@ -101,9 +101,9 @@ pub use self::group::{
 pub use self::ignored_restarts::IgnoredRestarts;
 pub use self::leaderworkerset::{
     applied_replicas, copy_restoration, encode_applied_replicas, encode_create_retry,
-    encode_deleted_when_scaled, encode_idle_limit, encode_records_placement, encode_restoration,
-    encode_rollout_baseline, encode_rollout_stalled, encode_template_labeled, idle_limit,
-    is_deleted_when_scaled, is_lws_paused, is_rollout_stalled, is_template_labeled,
+    encode_deleted_when_scaled, encode_idle_limit, encode_lws_paused, encode_records_placement,
+    encode_restoration, encode_rollout_baseline, encode_rollout_stalled, encode_template_labeled,
+    idle_limit, is_deleted_when_scaled, is_lws_paused, is_rollout_stalled, is_template_labeled,
     records_placement, restored_generation, rollout_baseline,
 };
 pub use self::placeholder::{encode_replaced_pod, replaced_pod};

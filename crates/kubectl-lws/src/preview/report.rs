@@ -7,7 +7,7 @@ use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet};
 use lws_core::controllers::leaderworkerset::LwsSnapshot;
 use lws_core::controllers::leaderworkerset::limits::RolloutLimits;
-use lws_core::model::{Ds, Lws};
+use lws_core::model::{Ds, Lws, state};
 use lws_core::preview::disaggregatedset::{SliceOutcome, SlicePreview};
 use lws_core::preview::hash::HashPreview;
 use lws_core::preview::ordinal::{InitialState, LwsPreviewError};
@@ -24,6 +24,8 @@ use crate::validate::AssumedConfig;
 
 const OUTAGE_WARNING: &str = "gap in serving: no group is ready during part of this change. \
     A rollout with maxUnavailable: 0 and maxSurge: 1 avoids that, but needs room for another group";
+const PAUSE_WARNING: &str = "the LeaderWorkerSet is paused; groups are replaced as shown only \
+    after `kubectl lws rollout resume`";
 
 /// The predicted effect of applying one object.
 #[derive(Clone, Debug, Serialize)]
@@ -284,6 +286,9 @@ impl Report {
         if replaces_groups {
             self.min_ready_seconds = spec.min_ready_seconds.filter(|seconds| *seconds > 0);
             self.progress_deadline_seconds = spec.progress_deadline_seconds;
+            if state::is_lws_paused(&object.meta) {
+                self.warnings.push(PAUSE_WARNING.to_owned());
+            }
         }
         // A set that is down already, or is scaled to 0 on purpose, has no gap to warn of.
         if lowest_ready == 0 && ready > 0 && spec.replicas() > 0 {
@@ -598,6 +603,17 @@ mod tests {
             (groups.ready, groups.lowest_ready, groups.max_groups),
             (4, 3, 4)
         );
+    }
+
+    #[test]
+    fn rollout_of_a_paused_set_has_a_warning() {
+        for (image, warns) in [("v1", false), ("v2", true)] {
+            let mut new = manifest(image, "replicas: 4");
+            let (key, value) = state::encode_lws_paused();
+            new.object["metadata"]["annotations"] = serde_json::json!({key: value});
+            let report = report(&new, Some(&manifest("v1", "replicas: 4")));
+            assert_eq!(report.warnings.contains(&PAUSE_WARNING.to_owned()), warns);
+        }
     }
 
     #[test]

@@ -1,5 +1,6 @@
 use futures::{FutureExt, stream};
 use kube::core::Status;
+use lws_api::names::annotation::PAUSED;
 
 use super::*;
 use crate::fixtures::{condition, from_json, merged};
@@ -18,19 +19,8 @@ fn lws(patch: Value) -> LeaderWorkerSet {
     from_json(merged(object, patch))
 }
 
-fn updating() -> Value {
-    json!({"conditions": [condition("Available", "True"), condition("UpdateInProgress", "True")]})
-}
-
 fn partition(value: i32) -> Value {
     json!({"rolloutStrategy": {"rollingUpdateConfiguration": {"partition": value}}})
-}
-
-fn leader_sts(partition: i32) -> StatefulSet {
-    let strategy = json!({"rollingUpdate": {"partition": partition}});
-    from_json(
-        json!({"metadata": {}, "spec": {"serviceName": "llm", "selector": {}, "template": {}, "updateStrategy": strategy}}),
-    )
 }
 
 fn done(message: &str) -> Progress {
@@ -56,6 +46,10 @@ fn reports_lws_progress() {
         (
             json!({"status": {"updatedReplicas": 1, "readyReplicas": 3}}),
             waiting("1 of 4 groups of llm are updated, 3 of 4 are ready"),
+        ),
+        (
+            json!({"metadata": {"annotations": {PAUSED: "true"}}, "status": {"updatedReplicas": 1}}),
+            waiting("1 of 4 groups of llm are updated, 4 of 4 are ready; the rollout is paused"),
         ),
         (
             json!({"status": {"readyReplicas": 3}}),
@@ -151,67 +145,6 @@ fn status_retries_only_transient_watch_errors() {
 }
 
 #[test]
-fn pause_keeps_the_current_partition() {
-    for (patch, sts_partition, expected) in [
-        (json!({"status": updating()}), 2, Ok(2)),
-        (
-            json!({"status": updating()}),
-            0,
-            Err("its last groups are being updated"),
-        ),
-        (
-            json!({"status": updating(), "spec": partition(2)}),
-            2,
-            Err("already paused"),
-        ),
-        (json!({}), 0, Ok(4)),
-        (json!({"spec": partition(4)}), 4, Err("already paused")),
-        (json!({"spec": partition(3)}), 3, Ok(4)),
-        (
-            json!({"spec": partition(3), "status": {"updatedReplicas": 1}}),
-            3,
-            Err("already paused"),
-        ),
-        (
-            json!({"spec": partition(1), "status": {"replicas": 5, "updatedReplicas": 4}}),
-            1,
-            Err("already paused"),
-        ),
-        (
-            json!({"spec": {"groupIdentity": "Hash"}}),
-            0,
-            Err("there is no partition"),
-        ),
-    ] {
-        let outcome = pause(&lws(patch.clone()), Some(&leader_sts(sts_partition)));
-        match expected {
-            Ok(partition) => assert_eq!(outcome, Ok(partition), "{patch}"),
-            Err(part) => assert!(
-                outcome.clone().unwrap_err().contains(part),
-                "{patch}: {outcome:?}"
-            ),
-        }
-    }
-}
-
-#[test]
-fn resume_only_lowers_the_partition() {
-    assert_eq!(resume(&lws(json!({"spec": partition(3)})), 0), Ok(0));
-    assert_eq!(resume(&lws(json!({"spec": partition(3)})), 1), Ok(1));
-    assert!(resume(&lws(json!({"spec": partition(3)})), 3).is_err());
-    assert!(
-        resume(&lws(json!({})), 0)
-            .unwrap_err()
-            .contains("not paused")
-    );
-    let patch = partition_patch(&lws(json!({})), 3);
-    assert_eq!(
-        patch["metadata"],
-        json!({"uid": "u", "resourceVersion": "7"})
-    );
-}
-
-#[test]
 fn restart_annotates_every_template() {
     let now = Timestamp::from_millisecond(900).unwrap();
     let template = json!({"metadata": {"annotations": {RESTARTED_AT: "1970-01-01T00:00:00Z"}}});
@@ -242,26 +175,6 @@ fn parses_timeouts() {
     assert_eq!(parse_timeout("0"), Ok(Duration::MAX));
     assert_eq!(parse_timeout("0s"), Ok(Duration::MAX));
     assert!(parse_timeout("-1s").is_err() && parse_timeout("soon").is_err());
-}
-
-#[test]
-fn restart_is_rejected_while_paused() {
-    assert!(ensure_not_paused(&lws(json!({}))).is_ok());
-    for paused_at in [1, 4] {
-        let error = ensure_not_paused(&lws(json!({"spec": partition(paused_at)}))).unwrap_err();
-        assert!(
-            error.to_string().contains("rollout resume llm -n demo"),
-            "{error}"
-        );
-    }
-}
-
-#[test]
-fn pause_is_rejected_while_the_last_leader_starts() {
-    let mut sts = leader_sts(0);
-    let status = json!({"replicas": 4, "currentRevision": "a", "updateRevision": "b"});
-    sts.status = from_json(status);
-    assert!(pause(&lws(json!({})), Some(&sts)).is_err());
 }
 
 #[test]

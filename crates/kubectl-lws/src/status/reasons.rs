@@ -30,6 +30,7 @@ use super::report::{
     Snapshot, events_for, is_controlled_by, is_leader, is_ready, label_value, node_name, warnings,
 };
 use crate::objects::last_observed;
+use crate::rollout::lws_pause::describe_stop;
 
 /// Prefix of Kueue's scheduling gates.
 const KUEUE_GATES: &str = "kueue.x-k8s.io/";
@@ -84,6 +85,8 @@ pub fn lws(snapshot: &Snapshot) -> Vec<String> {
     {
         reasons.push(condition.message.clone());
     }
+    let workload = workload.map(|(_, meta)| Meta::filtered(meta));
+    reasons.extend(describe_stop(&snapshot.lws, workload.as_ref()).map(str::to_owned));
     // Failed creations are reported with the object that is missing.
     if let Some(condition) = find_true(snapshot.conditions(), REPLICA_FAILURE)
         && condition.reason == "FailedUpdate"

@@ -6,7 +6,9 @@ use json_patch::jsonptr::PointerBuf;
 use json_patch::{AddOperation, Patch, PatchOperation, RemoveOperation, TestOperation};
 use lws_api::failure::FailurePolicy;
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
-use lws_api::names::annotation::{CHANGE_CAUSE, EXCLUSIVE_TOPOLOGY, SUBGROUP_EXCLUSIVE_TOPOLOGY};
+use lws_api::names::annotation::{
+    CHANGE_CAUSE, EXCLUSIVE_TOPOLOGY, PAUSED, SUBGROUP_EXCLUSIVE_TOPOLOGY,
+};
 use lws_api::names::label;
 use serde::Serialize;
 use serde_json::{Map, Value};
@@ -77,7 +79,8 @@ fn remove_restart_settings(spec: &mut LeaderWorkerSetSpec) {
 }
 
 /// Builds the JSON Patch (RFC 6902) that restores the templates, network configuration, placement
-/// and change cause of `entry`. It fails if the spec has changed since `lws` was read.
+/// and change cause of `entry`, and resumes a paused rollout. It fails if the spec has changed
+/// since `lws` was read.
 pub fn undo_patch(lws: &Lws, entry: &LwsHistoryEntry) -> Patch {
     let (spec, stored) = (&entry.spec, &lws.meta.annotations);
     let test = |field: &str, value: Value| {
@@ -98,7 +101,10 @@ pub fn undo_patch(lws: &Lws, entry: &LwsHistoryEntry) -> Patch {
     if spec.failure_policy != lws.spec.failure_policy {
         patch.push(add(["spec", "failurePolicy"], &spec.failure_policy));
     }
-    let mut annotations = vec![(CHANGE_CAUSE, entry.revision.change_cause())];
+    let mut annotations = vec![
+        (CHANGE_CAUSE, entry.revision.change_cause()),
+        (PAUSED, None),
+    ];
     if spec.placement_policy != lws.spec.placement_policy {
         // Placement is set by a field or by annotations. Use the same form as the user's manifest,
         // or applying it again could be denied because the field contradicts the annotations. The

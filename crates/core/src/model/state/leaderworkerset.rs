@@ -33,6 +33,11 @@ pub fn is_lws_paused(lws: &Meta) -> bool {
     lws.annotation(annotation::PAUSED) == "true"
 }
 
+/// Encodes [`is_lws_paused`].
+pub fn encode_lws_paused() -> Annotation {
+    (annotation::PAUSED, "true".to_owned())
+}
+
 /// Returns whether the last write of a leader workload kept its rollout stopped because of the
 /// progress deadline.
 pub fn is_rollout_stalled(workload: &Meta) -> bool {
