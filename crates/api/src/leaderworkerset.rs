@@ -193,7 +193,8 @@ pub struct LeaderWorkerSetSpec {
     #[schemars(range(min = 0))]
     pub min_ready_seconds: Option<i32>,
     /// Seconds without progress after which a rollout is reported by the Stalled condition
-    /// (extension). It is not rolled back. Unlimited if unset.
+    /// (extension). It is not rolled back, but replaces no further group until its new groups are
+    /// available. Unlimited if unset.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub progress_deadline_seconds: Option<i32>,

@@ -84,9 +84,9 @@ pub enum Invariant {
     RestartBackoff,
     /// A revision identifies one template, and workers have their leader's revision.
     RevisionConsistency,
-    /// The partition never increases during a rollout.
+    /// The partition never increases during a rollout, unless that is paused or stalled.
     PartitionNeverRises,
-    /// A rollout keeps the ready groups that `maxUnavailable` requires.
+    /// A rollout keeps the ready groups that `maxUnavailable` requires, and all while it is paused.
     MaxUnavailable,
     /// A rollout stays within `maxSurge` and keeps surge groups while it needs them.
     MaxSurge,

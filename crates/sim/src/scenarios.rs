@@ -48,6 +48,7 @@ mod other_writers;
 mod ownership;
 mod rejections;
 mod rollouts;
+mod stopped;
 mod write_back;
 mod yields;
 
@@ -92,6 +93,7 @@ pub fn suite(name: &str) -> Vec<Scenario> {
         "ds_steps" => ds_steps::scenarios(),
         "rollouts" => rollouts::scenarios(),
         "min_ready" => min_ready::scenarios(),
+        "stopped" => stopped::scenarios(),
         "budgets" => budgets::scenarios(),
         "full_cluster" => budgets::full_cluster_scenarios(),
         "ownership" => ownership::scenarios(),

@@ -67,16 +67,16 @@ async fn rollout_can_be_paused_and_resumed() -> Result<()> {
         .await?;
         ctx.wait_for_steady_state().await?;
         let output = ctx.plugin(&["rollout", "pause", "demo"]).await?;
-        assert_eq!(
-            output.stdout, "leaderworkerset/demo paused: partition 0 -> 2\n",
-            "{output:?}"
-        );
-        ctx.drive_rollout("demo").await?;
+        assert_eq!(output.stdout, "leaderworkerset/demo paused\n", "{output:?}");
+        ctx.wait_for_condition("demo", "Paused").await?;
+        ctx.make_group_ready("demo", 2).await?;
+        ctx.wait_for_ready_groups("demo", 3).await?;
+        ctx.wait_for_steady_state().await?;
         let steps = ctx.state().replicas_and_partitions("demo", since);
         assert_eq!(steps, [(3, 3), (3, 2)]);
         let output = ctx.plugin(&["rollout", "resume", "demo"]).await?;
         assert_eq!(
-            output.stdout, "leaderworkerset/demo resumed: partition 2 -> 0\n",
+            output.stdout, "leaderworkerset/demo resumed\n",
             "{output:?}"
         );
         ctx.wait_for("the partition is 1", |state| {

@@ -4,8 +4,8 @@
 //! that point is progress. Comparing with the previous status, as a Deployment does, would let a
 //! group that repeatedly becomes ready and crashes postpone the deadline indefinitely.
 //!
-//! So would an autoscaler, if creating and removing groups always counted. After the set was scaled,
-//! the next progress has to be an updated group that becomes ready or available.
+//! So would an autoscaler, if creating and removing groups always counted. After the set was
+//! scaled, the next progress has to be an updated group that becomes ready or available.
 
 use std::time::Duration;
 

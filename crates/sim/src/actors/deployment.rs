@@ -50,7 +50,11 @@ pub fn next(store: &Store, key: &Key) -> Option<Write> {
         None
     } else {
         sync.adopt().or_else(|| {
-            if sync.is_paused() || sync.is_scaling_event() {
+            if sync.is_paused() {
+                // No ReplicaSet is created, but an existing new one is still kept up to date.
+                let update = sync.new.and_then(|(key, new)| sync.update_new(key, new));
+                update.or_else(|| sync.scale())
+            } else if sync.is_scaling_event() {
                 sync.scale()
             } else {
                 sync.rolling_update(store)
@@ -218,11 +222,16 @@ impl Sync<'_> {
         let Some((key, new)) = self.new else {
             return Some(self.create(store));
         };
+        self.update_new(key, new)
+            .or_else(|| self.scale_new(key, new))
+            .or_else(|| self.scale_down_old(new))
+    }
+
+    /// Updates the fields of the new ReplicaSet that do not depend on the strategy.
+    fn update_new(&self, key: &Key, new: &Value) -> Option<Write> {
         self.sync_revision(key, new)
             .or_else(|| self.copy_min_ready(key, new))
             .or_else(|| self.copy_create_retry(key, new))
-            .or_else(|| self.scale_new(key, new))
-            .or_else(|| self.scale_down_old(new))
     }
 
     /// Copies `minReadySeconds` to the new ReplicaSet. Old ones keep their value.

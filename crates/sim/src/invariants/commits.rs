@@ -349,7 +349,12 @@ fn check_partition(
     let same = label(before, labels::REVISION) == revision
         && context.observed_revision.as_deref() == Some(revision);
     // `OnDelete` has no partition, and a restart is a new rollout under the same revision.
+    // A stopped rollout raises the partition to add old groups.
+    let is_stopped = [annotations::PAUSED, annotations::ROLLOUT_STALLED]
+        .into_iter()
+        .any(|key| annotation(new, key) == "true");
     let may_rise = before["spec"]["updateStrategy"]["type"] == "OnDelete"
+        || is_stopped
         || is_restarted(&new["spec"]["template"]);
     let (from, to) = (partition_of(before), partition_of(new));
     if same

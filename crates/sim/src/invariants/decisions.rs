@@ -37,6 +37,7 @@ pub fn check_decision(
             for body in bodies {
                 check_surge(snapshot, body)?;
                 check_max_unavailable(snapshot, body)?;
+                check_paused(snapshot, body)?;
             }
             Ok(())
         }
@@ -241,6 +242,31 @@ fn check_max_unavailable(snapshot: &LwsSnapshot, body: &Value) -> Result<(), Vio
         return Invariant::MaxUnavailable.fail(message);
     }
     Ok(())
+}
+
+/// Checks that the partition of a paused set is above every old group that its replicas keep.
+fn check_paused(snapshot: &LwsSnapshot, body: &Value) -> Result<(), Violation> {
+    let Some(current) = &snapshot.leader_sts else {
+        return Ok(());
+    };
+    if snapshot.lws.meta.annotation(annotation::PAUSED) != "true" {
+        return Ok(());
+    }
+    let revision = crate::actors::label(body, label::REVISION);
+    let partition = number(body, "/spec/updateStrategy/rollingUpdate/partition");
+    let end = number(body, "/spec/replicas").min(current.replicas.into());
+    let released = snapshot.leaders.iter().find(|leader| {
+        let index = leader.meta.group_index().map(i64::from);
+        !leader.meta.is_terminating()
+            && leader.meta.label(label::REVISION) != revision
+            && index.is_some_and(|index| (partition..end).contains(&index))
+    });
+    match released {
+        Some(leader) => {
+            Invariant::MaxUnavailable.fail(format!("{} is released while paused", leader.key()))
+        }
+        None => Ok(()),
+    }
 }
 
 /// Returns whether a step sets Available to True.

@@ -24,8 +24,24 @@ pub(super) fn check_lws_plan(
     let desired = i64::from(snapshot.lws.spec.replicas());
     for body in steps.iter().filter_map(leader_workload) {
         let replicas = number(body, "/spec/replicas");
-        if replicas != desired {
+        let is_paused = body["spec"]["paused"] == true;
+        // A stopped rollout shrinks the ReplicaSets that do not serve before the Deployment.
+        let stored = snapshot
+            .deployment
+            .as_ref()
+            .map(|it| i64::from(it.replicas));
+        let delays_scale_down = is_paused && replicas > desired && Some(replicas) == stored;
+        if replicas != desired && !delays_scale_down {
             return Invariant::MaxSurge.fail(format!("{replicas} groups, {desired} desired"));
+        }
+        let revision = crate::actors::label(body, label::REVISION);
+        let has_old_groups = snapshot
+            .replica_sets
+            .values()
+            .any(|rs| rs.replicas > 0 && rs.meta.label(label::REVISION) != revision);
+        let must_pause = snapshot.lws.meta.annotation(annotation::PAUSED) == "true";
+        if must_pause && has_old_groups && !is_paused {
+            return Invariant::MaxUnavailable.fail("the Deployment of a paused set keeps rolling");
         }
     }
     let deletes_pod = |step: &&Step| {
@@ -72,7 +88,7 @@ fn replica_set_id(pod: &Pod) -> (&str, &str) {
 }
 
 /// Checks that ungated leaders fit within `replicas` and that one stays gated per terminating
-/// group.
+/// group that gets a replacement.
 ///
 /// `ungated` are the leaders whose scheduling gate the plan removes.
 fn check_ungating(
@@ -109,7 +125,9 @@ fn check_ungating(
     let gated = snapshot.pods.iter();
     let gated = gated.filter(|pod| is_live(pod) && pod.is_gated()).count();
     let terminating = match snapshot.lws.spec.group_replacement_policy() {
-        GroupReplacementPolicy::PostTermination => terminating_groups(&snapshot.pods),
+        GroupReplacementPolicy::PostTermination => {
+            terminating_groups(&snapshot.pods, &snapshot.lws.status.unreplaced_groups)
+        }
         GroupReplacementPolicy::Immediate => snapshot
             .pods
             .iter()
@@ -128,6 +146,9 @@ fn check_ungating(
 /// Returns whether the Deployment is about to scale old groups down. It removes unready ones first,
 /// so starting an old replacement would be wasted.
 fn is_old_revision_shrinking(snapshot: &LwsSnapshot, desired: &str, now: Timestamp) -> bool {
+    if snapshot.deployment.as_ref().is_some_and(|it| it.is_paused) {
+        return false;
+    }
     let spec = &snapshot.lws.spec;
     let limits = RolloutLimits::from_spec(spec).ok();
     let max_unavailable = limits.map_or(0, |limits| i64::from(limits.max_unavailable));
@@ -143,9 +164,9 @@ fn is_old_revision_shrinking(snapshot: &LwsSnapshot, desired: &str, now: Timesta
     (all - starting) as i64 > (i64::from(spec.replicas()) - max_unavailable).max(0)
 }
 
-/// Counts the groups that have pods but no live leader, unless they have stopped and only another
-/// program keeps them.
-fn terminating_groups(pods: &[Arc<Pod>]) -> usize {
+/// Counts the groups that have pods but no live leader, unless they are `unreplaced`, or have
+/// stopped and only another program keeps them.
+fn terminating_groups(pods: &[Arc<Pod>], unreplaced: &[String]) -> usize {
     let index = |pod: &Arc<Pod>| pod.meta.label(label::GROUP_INDEX).to_owned();
     let all: BTreeSet<String> = pods.iter().map(index).collect();
     let live: BTreeSet<String> = pods.iter().filter(|pod| is_live(pod)).map(index).collect();
@@ -155,7 +176,7 @@ fn terminating_groups(pods: &[Arc<Pod>]) -> usize {
             && members().all(|pod| pod.has_stopped() && !pod.is_exhausted())
     };
     all.difference(&live)
-        .filter(|group| !is_only_lingering(group))
+        .filter(|group| !is_only_lingering(group) && !unreplaced.contains(group))
         .count()
 }
 

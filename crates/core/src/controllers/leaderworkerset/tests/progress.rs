@@ -6,11 +6,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use lws_api::names::annotation::{PAUSED, ROLLOUT_STALLED};
 use serde_json::json;
 
-use super::fixture::{Replicas, converged, reconcile, running, store_status, two_ready_groups};
+use super::fixture::{
+    Replicas, change_leader_sts, converged, reconcile, reconcile_at, running, store_status,
+    two_ready_groups,
+};
 use crate::controllers::leaderworkerset::LwsSnapshot;
-use crate::testing::{NOW, demo_with};
+use crate::testing::{NOW, cached_map, demo_with};
 
 /// Makes a group become available `seconds` from now.
 fn available_in(mut snapshot: LwsSnapshot, group: usize, seconds: u64) -> LwsSnapshot {
@@ -130,4 +134,63 @@ fn deadline_does_not_apply_once_the_rollout_reaches_its_partition() {
         let since = &status["rolloutProgress"]["lastProgressTime"];
         assert_eq!(since.is_string(), has_deadline, "{groups} at {partition}");
     }
+}
+
+/// Returns a set of 2 groups whose rollout last progressed at second 0, with a deadline of 60.
+fn with_deadline(partition: u32, groups: &str) -> LwsSnapshot {
+    let lws = demo_with(json!({"spec": {"progressDeadlineSeconds": 60}}));
+    let mut snapshot = converged(running(lws, Replicas(2).partition(partition), groups));
+    snapshot.applied = None;
+    snapshot
+}
+
+#[test]
+fn scale_up_uses_the_old_revision_once_the_deadline_has_passed() {
+    let mut snapshot = with_deadline(1, "On");
+    Arc::make_mut(&mut snapshot.lws).spec.replicas = Some(4);
+    let written_at = |seconds| reconcile_at(&snapshot, seconds, |_| None).written_sts();
+    assert_eq!(written_at(59), Replicas(4).partition(1));
+    assert_eq!(written_at(60), Replicas(4).partition(4));
+}
+
+#[test]
+fn stop_needs_a_failing_group_to_begin_and_outlasts_it() {
+    let mut snapshot = with_deadline(2, "OO");
+    let written = |snapshot: &LwsSnapshot| reconcile_at(snapshot, 60, |_| None).written_sts();
+    assert_eq!(written(&snapshot), Replicas(2).partition(1));
+    change_leader_sts(&mut snapshot, |sts| {
+        sts.meta.annotations = cached_map(json!({ROLLOUT_STALLED: "true"}));
+    });
+    assert_eq!(written(&snapshot), Replicas(2).partition(2));
+}
+
+#[test]
+fn other_limits_restart_the_deadline_of_an_incomplete_rollout_only() {
+    let strategy = json!({"rollingUpdateConfiguration": {"maxUnavailable": 2}});
+    let spec = json!({"progressDeadlineSeconds": 60, "rolloutStrategy": strategy});
+    for (before, after, has_deadline) in [("On", "On", true), ("NN", "Nn", false)] {
+        let mut lws = demo_with(json!({"spec": spec}));
+        lws.status = with_deadline(1, before).lws.status.clone();
+        let result = reconcile_at(&running(lws, Replicas(2).partition(1), after), 60, |_| None);
+        assert_eq!(result.condition("Stalled"), None);
+        let status = result.status();
+        assert_eq!(
+            status["rolloutProgress"]["lastProgressTime"].is_string(),
+            has_deadline
+        );
+    }
+}
+
+#[test]
+fn paused_rollout_replaces_no_group_and_has_no_deadline() {
+    let mut snapshot = with_deadline(1, "ON");
+    Arc::make_mut(&mut snapshot.lws).meta.annotations = cached_map(json!({PAUSED: "true"}));
+    let result = reconcile_at(&snapshot, 600, |_| None);
+    assert_eq!(result.written_sts(), Replicas(2).partition(1));
+    assert_eq!(result.condition("Stalled"), None);
+    assert_eq!(
+        result.condition("Reconciling").unwrap(),
+        "True RolloutPaused"
+    );
+    assert!(result.status()["rolloutProgress"].is_null());
 }

@@ -15,7 +15,7 @@ use crate::controllers::leaderworkerset::tests::fixture::{
     Reconciled, as_stored, key_of, reconcile, reconcile_with, revision, stored_service,
     without_children,
 };
-use crate::model::{Kind, Lws, Phase};
+use crate::model::{Kind, Lws, Phase, Uid};
 use crate::plan::Reason;
 use crate::resources::leader_deployment::leader_deployment;
 use crate::resources::leader_template::LeaderTemplate;
@@ -59,10 +59,58 @@ fn running(lws: Lws, pods: Vec<Arc<Pod>>) -> LwsSnapshot {
     snapshot.deployment = Some(Arc::new(decode(stored_deployment(&lws))));
     snapshot.service = Some(Arc::new(stored_service(shared_service(&lws))));
     snapshot.revisions = vec![revision(&lws, &key, 1)];
-    snapshot.replica_sets = [crate::model::Uid::from("rs1")].into();
+    add_replica_set(&mut snapshot, "rs1", &key, 2);
     snapshot.leaders = pods.iter().filter(|pod| pod.is_leader()).cloned().collect();
     snapshot.pods = pods;
     snapshot
+}
+
+fn add_replica_set(snapshot: &mut LwsSnapshot, name: &str, revision_key: &str, replicas: i32) {
+    let built = testing::replica_set("demo", name)
+        .uid(name)
+        .revision(revision_key)
+        .replicas(replicas);
+    snapshot.replica_sets.insert(name.into(), built.shared());
+}
+
+/// Returns a set of 4 groups that is paused at 2 ready old groups and 2 unready new ones.
+fn paused_halfway() -> LwsSnapshot {
+    let metadata = json!({"annotations": {annotation::PAUSED: "true"}});
+    let lws = hash_lws(json!({"metadata": metadata, "spec": {"replicas": 4}}));
+    let old = |group| {
+        let leader = hash_leader(group).revision("r0").ready();
+        leader.controlled_by("ReplicaSet", "rs0", "rs0").shared()
+    };
+    let mut snapshot = running(lws, vec![old("a"), old("b"), admitted("c"), admitted("d")]);
+    add_replica_set(&mut snapshot, "rs0", "r0", 2);
+    snapshot
+}
+
+#[test]
+fn deployment_is_paused_only_while_it_has_old_groups() {
+    let mut snapshot = paused_halfway();
+    let result = reconcile(&snapshot);
+    assert_eq!(result.body("Deployment")["spec"]["paused"], true);
+    assert_eq!(result.condition("Paused").unwrap(), "True RolloutPaused");
+
+    snapshot.replica_sets.remove(&Uid::from("rs0"));
+    assert!(reconcile(&snapshot).body("Deployment")["spec"]["paused"].is_null());
+}
+
+#[test]
+fn paused_set_shrinks_its_idle_replica_set_before_its_deployment() {
+    let mut snapshot = paused_halfway();
+    Arc::make_mut(&mut snapshot.lws).spec.replicas = Some(2);
+    let pausing = reconcile(&snapshot);
+    assert!(pausing.writes_to("ReplicaSet").is_empty());
+    assert_eq!(pausing.body("Deployment")["spec"]["replicas"], 4);
+
+    Arc::make_mut(snapshot.deployment.as_mut().unwrap()).is_paused = true;
+    let shrinking = reconcile(&snapshot);
+    assert_eq!(shrinking.body("ReplicaSet")["spec"]["replicas"], 0);
+    assert_eq!(shrinking.body("Deployment")["spec"]["replicas"], 4);
+    let steps = shrinking.plan.plan.steps;
+    assert_requires_current(Kind::LeaderWorkerSet, &steps, Reason::ReplicaSetIdle);
 }
 
 /// Returns an LWS with a gated leader, and merges `patch` into the metadata of its Deployment.
@@ -243,7 +291,7 @@ fn leader_stays_gated_without_its_service_or_replica_set() {
             .contains(&"patch Pod gate_removed".to_owned())
     };
     assert!(!removes_gate(&snapshot), "there is no Service");
-    snapshot.leaders_with_service = [crate::model::Uid::from("g")].into();
+    snapshot.leaders_with_service = [Uid::from("g")].into();
     assert!(removes_gate(&snapshot));
     snapshot.replica_sets.clear();
     assert!(!removes_gate(&snapshot), "its ReplicaSet is foreign");

@@ -15,7 +15,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::controllers::hash_leaders::LeaderState;
 use crate::controllers::leaderworkerset::hash::replacement::{
-    GateDecision, ReplacementInput, decide,
+    GateDecision, ReplacementInput, decide, unreplaced_groups,
 };
 
 /// Returns the decisions by leader name, for `maxSurge: 1` and `maxUnavailable: 2`.
@@ -33,6 +33,7 @@ fn decide_by_name(
         min_ready: replicas.saturating_sub(2),
         policy,
         yielded: &[],
+        unreplaced: &[],
     };
     let mut decisions: Vec<_> = decide(&input, |_| false)
         .into_iter()
@@ -92,6 +93,59 @@ fn leaders_wait_for_a_slot_and_for_terminating_groups() {
     }
 }
 
+/// Returns the input for a set that was scaled down to one group.
+fn one_replica<'a>(pods: &'a [Arc<Pod>], unreplaced: &'a [String]) -> ReplacementInput<'a> {
+    ReplacementInput {
+        pods,
+        revision: REVISION,
+        replicas: 1,
+        max_groups: 1,
+        min_ready: 0,
+        policy: PostTermination,
+        yielded: &[],
+        unreplaced,
+    }
+}
+
+#[test]
+fn replacement_waits_only_for_the_group_that_it_replaces() {
+    let draining = || vec![terminating("a"), hash_worker("b").terminating().shared()];
+    let scaled_down = [draining(), vec![ready("c")]].concat();
+    let unreplaced = unreplaced_groups(&one_replica(&scaled_down, &[]), 1);
+    assert_eq!(unreplaced, ["a", "b"]);
+
+    for (rest, expected) in [
+        (
+            vec![terminating("c"), gated_leader()],
+            GateDecision::Defer { groups: 1 },
+        ),
+        (vec![gated_leader()], GateDecision::Admit),
+    ] {
+        let pods = [draining(), rest].concat();
+        let input = one_replica(&pods, &unreplaced);
+        assert_eq!(decide(&input, |_| false)[0].1, expected);
+        assert_eq!(unreplaced_groups(&input, 1), unreplaced);
+    }
+    assert!(unreplaced_groups(&one_replica(&[ready("c")], &unreplaced), 1).is_empty());
+}
+
+#[test]
+fn group_whose_place_is_vacant_gets_a_replacement() {
+    let failed = hash_leader("a")
+        .terminating()
+        .metadata(serde_json::json!({"finalizers": ["foregroundDeletion"]}))
+        .shared();
+    for (pods, places, expected) in [
+        (vec![terminating("a")], 1, ""),
+        (vec![terminating("a"), ready("b")], 2, ""),
+        (vec![exhausted("a", 0), ready("b")], 1, ""),
+        (vec![failed, terminating("b"), terminating("c")], 1, "b c"),
+    ] {
+        let keys = unreplaced_groups(&one_replica(&pods, &[]), places);
+        assert_eq!(keys.join(" "), expected, "{pods:?}");
+    }
+}
+
 #[test]
 fn workers_count_with_the_group_of_their_leader() {
     let pods = [
@@ -148,6 +202,7 @@ fn leader_removed_from_its_replica_set_is_replaced() {
             min_ready: 2,
             policy: PostTermination,
             yielded: &[],
+            unreplaced: &[],
         };
         decide(&input, |_| false)[0].1
     };
@@ -183,6 +238,7 @@ fn each_yielded_group_holds_back_one_leader() {
             min_ready: 3,
             policy,
             yielded: &["yielded"],
+            unreplaced: &[],
         };
         let decisions: Vec<_> = decide(&input, |_| false)
             .into_iter()
@@ -214,6 +270,7 @@ fn failed_old_group_is_replaced_while_the_rollout_is_stuck() {
             min_ready: 3,
             policy: PostTermination,
             yielded: &[],
+            unreplaced: &[],
         };
         assert_eq!(
             decide(&input, |_| false)[0].1,
