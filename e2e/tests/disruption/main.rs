@@ -2,4 +2,5 @@
 //! `disruption`, and each runs many scenarios at once.
 
 mod budgets;
+mod pause;
 mod shared_cause;
