@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt as _;
+use jiff::Timestamp;
 use kube::Client;
 use lws_core::runtime::Runtime;
 use lws_webhook::{Tls, TlsError};
@@ -499,6 +500,7 @@ async fn reconcile(
         result = may_start => result?,
     }
     context.runtime.update(Runtime::start_leading);
+    context.metrics.progress.groups.start(Timestamp::now());
     let (runtime, metrics) = (context.runtime.clone(), context.metrics.clone());
     controller::run(runtime, metrics, stop, move |controller, key| {
         context.reconcile(controller, key)

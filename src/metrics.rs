@@ -6,15 +6,22 @@
 mod access;
 mod buckets;
 mod client;
+#[cfg(test)]
+mod fixtures;
+mod groups;
+mod memory_limit;
 mod objects;
 mod progress;
+mod role;
 mod server;
+mod serving;
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 pub use access::{AuthError, Authorizer};
 pub use client::CountRequests;
+pub use groups::GroupMetrics;
 use jiff::Timestamp;
 use lws_core::runtime::Controller;
 use lws_core::runtime::workqueue::{ReconcileResult, Retry};
@@ -52,6 +59,7 @@ pub struct Metrics {
     watch_errors: IntCounterVec,
     failing_watches: IntGaugeVec,
     undecodable_objects: IntGaugeVec,
+    memory_limit: IntGauge,
     /// Admission request metrics.
     pub admission: lws_webhook::Metrics,
     /// Certificate reload metrics.
@@ -160,12 +168,19 @@ impl Metrics {
                 "Expiry of the webhook certificates, in Unix seconds",
                 &["kind"],
             )?,
+            memory_limit: IntGauge::new(
+                "lws_memory_limit_bytes",
+                "Memory limit of the container, or 0 if it has none",
+            )?,
             admission: lws_webhook::Metrics::register(&registry)?,
             certificates: lws_webhook::CertMetrics::register(&registry)?,
             progress: Progress::register(&registry)?,
             registry,
             runtime: OnceLock::new(),
         };
+        metrics
+            .registry
+            .register(Box::new(metrics.memory_limit.clone()))?;
         metrics.register_unused()?;
         metrics.build_info()?;
         metrics.initialize_series();
@@ -260,11 +275,15 @@ impl Metrics {
     /// # Errors
     /// Fails if a metric family is malformed.
     pub fn encode(&self) -> prometheus::Result<String> {
-        let mut families = self.registry.gather();
-        if let Some(runtime) = self.runtime.get() {
-            families.extend(objects::gather(runtime, &self.progress)?);
-            families.sort_by(|a, b| a.name().cmp(b.name()));
-        }
+        // The limit changes if the pod is resized in place.
+        self.memory_limit.set(memory_limit::read().unwrap_or(0));
+        // This comes first, because it adds and removes the registry's series of each set.
+        let mut families = match self.runtime.get() {
+            Some(runtime) => objects::gather(runtime, &self.progress)?,
+            None => Vec::new(),
+        };
+        families.extend(self.registry.gather());
+        families.sort_by(|a, b| a.name().cmp(b.name()));
         TextEncoder::new().encode_to_string(&families)
     }
 

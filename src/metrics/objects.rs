@@ -14,7 +14,8 @@ use lws_webhook::Registrar;
 use prometheus::proto::MetricFamily;
 use prometheus::{Registry, Result};
 
-use super::progress::{Counter, Progress};
+use super::progress::{Counter, Progress, RECREATION_LABELS};
+use super::serving;
 use crate::runtime::{SharedRuntime, Watched};
 
 const OBJECT_LABELS: &[&str] = &["namespace", "name"];
@@ -33,6 +34,8 @@ pub(super) fn gather(shared: &SharedRuntime, progress: &Progress) -> Result<Vec<
         export_roles(register, cache, &keys.ds)?;
         export_deadlines(register, cache, &keys.lws, &keys.ds)?;
         export_avoided_nodes(register, cache, &keys.lws, &keys.ds)?;
+        let roles = serving::export(register, cache, &keys)?;
+        progress.groups.export(register, cache, roles)?;
         export_queues(register, runtime, shared.now())
     })?;
     let blocked = register.gauges(
@@ -124,6 +127,9 @@ fn export_restarts(register: Registrar<'_>, progress: &Progress, keys: &Keys) ->
         // Exported at zero, so that `increase()` sees the first event.
         let backoffs = backoffs.with_label_values(&[namespace, name]);
         let exhaustions = exhaustions.with_label_values(&[namespace, name]);
+        for (reason, cause) in RECREATION_LABELS {
+            recreations.with_label_values(&[namespace, name, reason, cause]);
+        }
         for (counter, count) in progress.counters(key) {
             match counter {
                 Counter::Backoffs => backoffs.inc_by(count),

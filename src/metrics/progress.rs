@@ -1,24 +1,39 @@
-//! Derives rollout, group startup and recreation metrics from finished reconciles.
+//! Derives rollout and recreation metrics from finished reconciles.
 
 use std::collections::BTreeMap;
 use std::mem::{Discriminant, discriminant};
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use lws_core::controllers::group::GroupSnapshot;
-use lws_core::model::{GroupView, ObjectKey, Uid};
+use lws_core::model::{Kind, ObjectKey, Uid};
 use lws_core::plan::outcome::Outcome;
 use lws_core::plan::{Intervention, Plan, PodFailureKind};
 use lws_core::runtime::{Controller, Planned, Reconcile};
 use lws_core::status::conditions::find_true;
 use lws_webhook::Registrar;
 use parking_lot::Mutex;
-use prometheus::{Histogram, HistogramOpts, HistogramVec, Registry};
+use prometheus::{HistogramVec, Registry};
 
 use super::buckets;
+use super::groups::GroupMetrics;
 
 /// Maximum number of slices per DisaggregatedSet that get a series.
 const MAX_SLICES: u32 = 256;
+
+/// The `reason` and `cause` of every [`Counter::Recreations`].
+pub(super) const RECREATION_LABELS: [(&str, &str); 11] = [
+    ("NodeLost", "node_lost"),
+    ("PodRestart", "backoff_ended"),
+    ("PodRestart", "container_restarted"),
+    ("PodRestart", "pod_deleted"),
+    ("PodRestart", "pod_disrupted"),
+    ("PodRestart", "pod_over"),
+    ("PodRestart", "startup_deadline"),
+    ("PodRestart", "unready_deadline"),
+    ("UpgradeSplit", "gang_split"),
+    ("Yield", "competitor"),
+    ("Yield", "domain_too_small"),
+];
 
 /// A counter of the actions taken on the failed groups of one LeaderWorkerSet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -65,7 +80,8 @@ impl Counter {
 /// Lifecycle metrics, and the state needed to detect transitions between reconciles.
 pub struct Progress {
     rollouts: HistogramVec,
-    startups: Histogram,
+    /// Startup, recovery and node failure metrics.
+    pub groups: GroupMetrics,
     state: Mutex<State>,
 }
 
@@ -73,8 +89,6 @@ pub struct Progress {
 struct State {
     /// Start times of rollouts in progress, by kind and object.
     rolling: BTreeMap<(&'static str, ObjectKey), Timestamp>,
-    /// The leader UID of each group, and whether the group has been ready with that leader.
-    groups: BTreeMap<ObjectKey, (Uid, bool)>,
     /// Counter values by LeaderWorkerSet.
     counters: BTreeMap<ObjectKey, BTreeMap<Counter, u64>>,
     /// The leader and action last counted for each group, so that a repeated write counts once.
@@ -91,20 +105,14 @@ impl Progress {
             &["kind", "outcome"],
             buckets::minutes(),
         )?;
-        let startups = Histogram::with_opts(
-            HistogramOpts::new(
-                "lws_group_ready_duration_seconds",
-                "Time from the creation of a leader until its group was ready",
-            )
-            .buckets(buckets::minutes()),
-        )?;
-        registry.register(Box::new(startups.clone()))?;
         for kind in ["lws", "ds"] {
-            rollouts.with_label_values(&[kind, "completed"]);
+            for outcome in ["completed", "deleted"] {
+                rollouts.with_label_values(&[kind, outcome]);
+            }
         }
         Ok(Self {
             rollouts,
-            startups,
+            groups: GroupMetrics::register(registry)?,
             state: Mutex::default(),
         })
     }
@@ -113,6 +121,7 @@ impl Progress {
     pub fn record_reconcile(&self, key: &ObjectKey, reconcile: &Reconcile, now: Timestamp) {
         match reconcile.planned() {
             Planned::LeaderWorkerSet(snapshot, _) => {
+                self.groups.observe_scale(&snapshot.lws);
                 let conditions = &snapshot.lws.status.conditions;
                 let rolling = find_true(conditions, "UpdateInProgress");
                 // A rollout is timed until its groups are ready, after `UpdateInProgress` ends.
@@ -121,7 +130,13 @@ impl Progress {
                 }
             }
             Planned::Group(snapshot, planned) => {
-                self.observe_group(key, snapshot, now);
+                // Until all writes succeed, the failure may be an artifact of a stale cache.
+                let failure = if reconcile.executor.outcome().is_complete() {
+                    planned.failure.as_ref()
+                } else {
+                    None
+                };
+                self.groups.observe(snapshot, failure, now);
                 if let (Some(lws), Some(leader)) = (&snapshot.lws, &snapshot.leader) {
                     self.record_group_writes(
                         lws.key(),
@@ -152,9 +167,18 @@ impl Progress {
     /// Discards the state of a deleted object.
     pub fn record_deletion(&self, controller: Controller, key: &ObjectKey, now: Timestamp) {
         match controller {
-            Controller::LeaderWorkerSet => self.forget_object("lws", key, now),
-            Controller::Group => self.forget_group(key),
-            Controller::DisaggregatedSet => self.forget_object("ds", key, now),
+            Controller::LeaderWorkerSet => {
+                self.forget_object("lws", key, now);
+                self.groups.forget_set(Kind::LeaderWorkerSet, key);
+            }
+            Controller::Group => {
+                self.state.lock().counted.remove(key);
+                self.groups.forget_group(key);
+            }
+            Controller::DisaggregatedSet => {
+                self.forget_object("ds", key, now);
+                self.groups.forget_set(Kind::DisaggregatedSet, key);
+            }
         }
     }
 
@@ -196,39 +220,6 @@ impl Progress {
         self.rollouts
             .with_label_values(&[kind, outcome])
             .observe(now.duration_since(since).as_secs_f64().max(0.0));
-    }
-
-    /// Records the startup time when a group first becomes ready. Skips groups that were already
-    /// ready when first observed, because their startup time is unknown.
-    pub fn observe_group(&self, key: &ObjectKey, group: &GroupSnapshot, now: Timestamp) {
-        let Some(leader) = &group.leader else {
-            return;
-        };
-        let is_ready = group.view().is_some_and(GroupView::is_ready);
-        let mut state = self.state.lock();
-        // `None` if this leader is observed for the first time.
-        let was_ready = match state.groups.get(key) {
-            Some((uid, was_ready)) if *uid == leader.meta.uid => Some(*was_ready),
-            Some(_) | None => None,
-        };
-        if was_ready == Some(false)
-            && is_ready
-            && let Some(created) = leader.meta.creation_timestamp
-        {
-            let duration = now.duration_since(created).as_secs_f64();
-            self.startups.observe(duration.max(0.0));
-        }
-        let has_been_ready = is_ready || was_ready == Some(true);
-        state
-            .groups
-            .insert(key.clone(), (leader.meta.uid.clone(), has_been_ready));
-    }
-
-    /// Discards the state of a deleted group.
-    fn forget_group(&self, key: &ObjectKey) {
-        let mut state = self.state.lock();
-        state.groups.remove(key);
-        state.counted.remove(key);
     }
 
     /// Increments the [`Counter`] of each successful write in the reconcile of a group of `lws`.
@@ -276,7 +267,7 @@ impl Progress {
 
 #[cfg(test)]
 mod tests {
-    use lws_core::model::{Kind, Target};
+    use lws_core::model::Target;
     use lws_core::plan::outcome::StepResult;
     use lws_core::plan::{Intent, Precondition, Propagation, Step};
 
@@ -291,6 +282,34 @@ mod tests {
         assert!(progress.blocked().contains_key(&key));
         progress.record_deletion(Controller::DisaggregatedSet, &key, Timestamp::UNIX_EPOCH);
         assert!(progress.blocked().is_empty());
+    }
+
+    #[test]
+    fn every_recreation_has_a_zero_sample() {
+        let kinds = [
+            PodFailureKind::Restarted,
+            PodFailureKind::StartupDeadline,
+            PodFailureKind::UnreadyDeadline,
+            PodFailureKind::Disrupted("Evicted".into()),
+            PodFailureKind::Deleted,
+            PodFailureKind::Terminated,
+            PodFailureKind::BackoffEnded,
+        ];
+        let mut counters: Vec<_> = kinds
+            .map(Intervention::RecreationAfterFailure)
+            .iter()
+            .chain(&[
+                Intervention::RecreationAfterNodeLoss,
+                Intervention::RecreationOfSplitGang,
+                Intervention::YieldToCompetitor,
+                Intervention::YieldOfDomain,
+            ])
+            .map(Counter::new)
+            .collect();
+        counters.sort();
+        let exported =
+            RECREATION_LABELS.map(|(reason, cause)| Counter::Recreations { reason, cause });
+        assert_eq!(counters, exported);
     }
 
     #[test]

@@ -1,6 +1,5 @@
 use lws_core::cache::{Cache, Change};
-use lws_core::controllers::group::GroupSnapshot;
-use lws_core::model::{Kind, Lws, ObjectKey, wire};
+use lws_core::model::{Kind, Lws, ObjectKey};
 use serde_json::json;
 
 use super::*;
@@ -104,6 +103,12 @@ fn object_series_are_deleted_with_the_object() {
             format!("lws_leaderworkerset_{name}replicas{{name=\"demo\",namespace=\"ns\"}}");
         assert_exports(&metrics, &format!("{sample} {value}"));
     }
+    for zero in [
+        r#"lws_group_recreations_total{cause="node_lost",name="demo",namespace="ns",reason="NodeLost"} 0"#,
+        r#"lws_group_recovery_duration_seconds_count{kind="LeaderWorkerSet",name="demo",namespace="ns",role=""} 0"#,
+    ] {
+        assert_exports(&metrics, zero);
+    }
     let workers = "controller_runtime_max_concurrent_reconciles{controller=\"pod\"} 16";
     assert_exports(&metrics, workers);
     assert_exports(&metrics, "lws_cache_synced{kind=\"LeaderWorkerSet\"} 0");
@@ -136,53 +141,4 @@ fn rollouts_are_timed_from_their_condition() {
     progress.forget_object("lws", &key, at(200));
     let sum = "lws_rollout_duration_seconds_sum{kind=\"lws\",outcome=\"deleted\"} 100";
     assert_exports(&metrics, sum);
-}
-
-/// Returns a group of `size` pods of which only the leader exists. It was created at second 100.
-fn group(uid: &str, size: &str, is_ready: bool) -> GroupSnapshot {
-    let labels = json!({"leaderworkerset.sigs.k8s.io/name": "demo", "leaderworkerset.sigs.k8s.io/worker-index": "0"});
-    let annotations = json!({"leaderworkerset.sigs.k8s.io/size": size});
-    let ready = if is_ready { "True" } else { "False" };
-    let pod = json!({
-        "metadata": {"namespace": "ns", "name": "demo-0", "uid": uid, "labels": labels, "annotations": annotations, "creationTimestamp": "1970-01-01T00:01:40Z"},
-        "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": ready}]},
-    });
-    let pod: wire::WirePod = serde_json::from_value(pod).unwrap();
-    let mut cache = Cache::default();
-    cache.apply_pods(Change::Applied(pod.into()));
-    lws_core::controllers::group::observe(&ObjectKey::new("ns", "demo-0"), &cache).unwrap()
-}
-
-#[test]
-fn ready_leader_without_its_workers_does_not_end_the_startup() {
-    let metrics = metrics();
-    let key = ObjectKey::new("ns", "demo-0");
-    let now = jiff::Timestamp::from_second(130).unwrap();
-    for is_leader_ready in [false, true] {
-        metrics
-            .progress
-            .observe_group(&key, &group("a", "2", is_leader_ready), now);
-    }
-    assert_exports(&metrics, "lws_group_ready_duration_seconds_count 0");
-}
-
-#[test]
-fn group_startup_is_timed_once() {
-    let metrics = metrics();
-    let key = ObjectKey::new("ns", "demo-0");
-    let observe = |uid, is_ready, seconds| {
-        let now = jiff::Timestamp::from_second(seconds).unwrap();
-        metrics
-            .progress
-            .observe_group(&key, &group(uid, "1", is_ready), now);
-    };
-    // A group that is already ready when it is first observed is not timed.
-    observe("a", true, 130);
-    assert_exports(&metrics, "lws_group_ready_duration_seconds_count 0");
-    observe("b", false, 140);
-    observe("b", true, 145);
-    observe("b", false, 150);
-    observe("b", true, 155);
-    assert_exports(&metrics, "lws_group_ready_duration_seconds_count 1");
-    assert_exports(&metrics, "lws_group_ready_duration_seconds_sum 45");
 }

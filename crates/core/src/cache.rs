@@ -169,6 +169,11 @@ impl Cache {
         self.nodes.get(&ObjectKey::new("", name))
     }
 
+    /// Returns the names of all Nodes.
+    pub fn node_names(&self) -> impl Iterator<Item = &str> {
+        self.nodes.keys().map(|key| &*key.name)
+    }
+
     /// Returns whether a namespace is being deleted.
     pub fn is_namespace_terminating(&self, name: &str) -> bool {
         self.namespaces

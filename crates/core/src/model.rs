@@ -1,5 +1,6 @@
 //! Cached objects, trimmed to the fields that the controllers read, and shared value types.
 
+mod accelerators;
 pub mod availability;
 mod capabilities;
 mod compact;

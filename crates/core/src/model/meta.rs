@@ -212,7 +212,7 @@ impl Meta {
     }
 
     /// Returns the controller reference if it has this kind, in any API group.
-    pub(crate) fn controller_of_kind(&self, kind: Kind) -> Option<&ControllerRef> {
+    pub fn controller_of_kind(&self, kind: Kind) -> Option<&ControllerRef> {
         self.controller_ref
             .as_ref()
             .filter(|owner| owner.kind == kind.name())

@@ -9,7 +9,7 @@ use lws_api::names::{
 use serde::{Deserialize, Serialize};
 
 use super::state::recent_failures::truncate;
-use super::{Meta, ObjectKey, PartialReadiness, PodConditions, state, wire};
+use super::{Meta, ObjectKey, PartialReadiness, PodConditions, accelerators, state, wire};
 
 const DEFAULT_GRACE_PERIOD_SECONDS: u32 = 30;
 /// The number of characters that are kept of the scheduler's message.
@@ -89,6 +89,8 @@ pub struct Pod {
     pub awaits_only_finalizers: bool,
     /// Whether a container or init container requests TPUs.
     pub requests_tpus: bool,
+    /// The number of GPUs, TPUs and similar devices that the pod gets from device plugins.
+    pub accelerators: u32,
     /// `status.phase`, which is `Pending` until the kubelet reports one.
     pub phase: Phase,
     /// Condition `Ready` is True.
@@ -295,6 +297,7 @@ impl From<wire::WirePod> for Pod {
                 == Some(0),
             meta: pod.metadata.meta,
             requests_tpus: requests_tpus(&spec),
+            accelerators: accelerators::count(&spec),
             node_preferences: node_preferences(&spec),
             hostname: spec.hostname.unwrap_or_default().into(),
             subdomain: spec.subdomain.unwrap_or_default().into(),

@@ -1,0 +1,325 @@
+//! Follows each group through its reconciles, to time its startup and its recovery, and to count
+//! failures by node.
+//!
+//! Only the manager that holds the Lease reconciles, and it records only what began after its
+//! election. A sum over all managers therefore counts nothing twice, even if a new leader starts
+//! from an older cache than its predecessor had.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use jiff::{SignedDuration, Timestamp};
+use lws_api::failure::RecentFailure;
+use lws_core::cache::Cache;
+use lws_core::controllers::group::GroupSnapshot;
+use lws_core::model::{GroupView, Kind, Lws, ObjectKey, Pod, Uid};
+use lws_webhook::Registrar;
+use parking_lot::Mutex;
+use prometheus::{Histogram, HistogramOpts, HistogramVec, Registry, Result};
+
+use super::buckets;
+use super::role::Role;
+
+/// The reasons of the failures in which someone removed a pod that its node was running well.
+const REMOVALS: [&str; 4] = [
+    "Deleted",
+    "EvictionByEvictionAPI",
+    "PreemptionByScheduler",
+    "WorkerLost",
+];
+/// The most nodes with a failure. Only a scrape removes the deleted ones, and there may be none.
+const MAX_FAILED_NODES: usize = 20_000;
+/// The time by which a replacement may seem to precede its cause, because the timestamps come from
+/// different clocks and have whole seconds.
+const CLOCK_SKEW: SignedDuration = SignedDuration::from_secs(5);
+
+/// The metrics of groups, and the state needed to detect transitions between reconciles.
+pub struct GroupMetrics {
+    startups: Histogram,
+    scheduling: HistogramVec,
+    loading: HistogramVec,
+    recoveries: HistogramVec,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    /// The time at which this manager began to reconcile.
+    elected: Option<Timestamp>,
+    /// By leader pod.
+    groups: BTreeMap<ObjectKey, TrackedGroup>,
+    /// By LeaderWorkerSet, oldest first.
+    outages: BTreeMap<ObjectKey, Vec<Outage>>,
+    /// The roles that have series in the histograms.
+    roles: BTreeSet<Role>,
+    node_failures: BTreeMap<String, u64>,
+}
+
+/// What is known about the group of one leader pod.
+#[derive(Default)]
+struct TrackedGroup {
+    leader: Uid,
+    placed_at: Option<Timestamp>,
+    has_served: bool,
+    /// The time since which a group that has served is not ready.
+    unready_since: Option<Timestamp>,
+    has_failed: bool,
+    /// The nodes that its failure is counted against. Several reconciles can report one failure.
+    blamed_nodes: BTreeSet<String>,
+}
+
+/// The absence of a group that served and failed. It lasts until a replacement is ready, however
+/// many attempts that takes.
+struct Outage {
+    lws: Uid,
+    /// The highest `spec.replicas` since the failure.
+    replicas: i32,
+    leader: ObjectKey,
+    since: Timestamp,
+    failed_at: Timestamp,
+}
+
+impl Outage {
+    /// Returns whether `leader` can be the replacement. An Ordinal one has the name of the failed
+    /// leader. Hash groups are interchangeable, so any later one is.
+    fn is_ended_by(&self, leader: &Pod) -> bool {
+        if !leader.is_hash() {
+            return self.leader == *leader.key();
+        }
+        let created = leader.meta.creation_timestamp;
+        created.is_some_and(|created| self.failed_at.duration_since(created) <= CLOCK_SKEW)
+    }
+}
+
+impl GroupMetrics {
+    pub(super) fn register(registry: &Registry) -> Result<Self> {
+        let by_role = |name: &str, help: &str| {
+            Registrar(registry).histograms(name, help, &Role::LABELS, buckets::minutes())
+        };
+        let startups = Histogram::with_opts(
+            HistogramOpts::new(
+                "lws_group_ready_duration_seconds",
+                "Time from the creation of a leader until its group was ready",
+            )
+            .buckets(buckets::minutes()),
+        )?;
+        registry.register(Box::new(startups.clone()))?;
+        Ok(Self {
+            startups,
+            scheduling: by_role(
+                "lws_group_schedule_duration_seconds",
+                "Time from the creation of a leader until all pods of its group had a node",
+            )?,
+            loading: by_role(
+                "lws_group_load_duration_seconds",
+                "Time from the scheduling of the last pod of a group until the group was ready",
+            )?,
+            recoveries: by_role(
+                "lws_group_recovery_duration_seconds",
+                "Time from the failure of a group until its replacement was ready",
+            )?,
+            state: Mutex::default(),
+        })
+    }
+
+    /// Starts recording. Call this when the manager begins to reconcile.
+    pub fn start(&self, now: Timestamp) {
+        self.state.lock().elected = Some(now);
+    }
+
+    /// Records the transitions since the last reconcile of a group, and the `failure` that this
+    /// one has handled.
+    pub(super) fn observe(
+        &self,
+        snapshot: &GroupSnapshot,
+        failure: Option<&RecentFailure>,
+        now: Timestamp,
+    ) {
+        let (Some(lws), Some(leader)) = (&snapshot.lws, &snapshot.leader) else {
+            return;
+        };
+        let view = GroupView::new(leader, snapshot.worker_sts.as_deref());
+        let mut state = self.state.lock();
+        let mut group = match state.groups.remove(leader.key()) {
+            Some(group) if group.leader == leader.meta.uid => group,
+            Some(_) | None => TrackedGroup {
+                leader: leader.meta.uid.clone(),
+                ..TrackedGroup::default()
+            },
+        };
+        // An older group may have been ready before, and the previous manager may have timed it.
+        let created = leader
+            .meta
+            .creation_timestamp
+            .filter(|time| state.is_since_election(*time));
+
+        if group.placed_at.is_none() {
+            let members: Vec<_> = view
+                .named_members(&snapshot.workers)
+                .filter(|pod| !pod.meta.is_terminating())
+                .collect();
+            group.placed_at = view.placed_at(&members);
+            if let (Some(created), Some(placed)) = (created, group.placed_at) {
+                state.record(&self.scheduling, lws, seconds(created, placed));
+            }
+        }
+
+        // The containers of a group that waits for its backoff can become ready again.
+        let serves = view.is_ready() && !view.is_terminating() && !leader.is_recreate_pending();
+        if serves && !group.has_served {
+            if let (Some(created), Some(placed)) = (created, group.placed_at) {
+                self.startups.observe(seconds(created, now));
+                state.record(&self.loading, lws, seconds(placed, now));
+            }
+            if let Some(outage) = state.end_outage(lws, leader) {
+                state.record(&self.recoveries, lws, seconds(outage.since, now));
+            }
+        }
+        if serves {
+            group.has_served = true;
+            group.unready_since = None;
+        } else if group.has_served && group.unready_since.is_none() {
+            group.unready_since = Some(now);
+        }
+
+        if let Some(failure) = failure
+            && let Some(time) = &failure.time
+            && state.is_since_election(time.0)
+        {
+            state.blame_node(&mut group, failure);
+            state.begin_outage(&mut group, lws, leader, time.0);
+        }
+        state.groups.insert(leader.key().clone(), group);
+    }
+
+    /// Discards the outages that a scale-down of `lws` may have ended. Otherwise the group of a
+    /// later scale-up would count as a slow recovery.
+    pub(super) fn observe_scale(&self, lws: &Lws) {
+        let mut state = self.state.lock();
+        let Some(outages) = state.outages.get_mut(lws.key()) else {
+            return;
+        };
+        let replicas = lws.spec.replicas();
+        outages.retain(|outage| outage.lws == lws.meta.uid && outage.replicas <= replicas);
+        for outage in outages {
+            outage.replicas = replicas;
+        }
+    }
+
+    /// Discards the state of a deleted group.
+    pub(super) fn forget_group(&self, leader: &ObjectKey) {
+        self.state.lock().groups.remove(leader);
+    }
+
+    /// Discards the state and the series of a deleted set.
+    pub(super) fn forget_set(&self, kind: Kind, set: &ObjectKey) {
+        let mut state = self.state.lock();
+        if kind == Kind::LeaderWorkerSet {
+            state.outages.remove(set);
+        }
+        self.retain_roles(&mut state, |role| role.kind != kind || role.set != *set);
+    }
+
+    /// Gives exactly `roles` their series in the histograms, and exports the failures of each
+    /// existing node. New series start at zero, so that `increase()` sees the first event.
+    pub(super) fn export(
+        &self,
+        register: Registrar<'_>,
+        cache: &Cache,
+        roles: BTreeSet<Role>,
+    ) -> Result<()> {
+        let failures = register.counters(
+            "lws_node_failures_total",
+            "Group failures by the node of the failed pod",
+            &["node"],
+        )?;
+        let mut state = self.state.lock();
+        self.retain_roles(&mut state, |role| roles.contains(role));
+        for role in &roles {
+            for histograms in self.by_role() {
+                histograms.with_label_values(&role.labels());
+            }
+        }
+        state.roles = roles;
+        state
+            .node_failures
+            .retain(|name, _| cache.node(name).is_some());
+        for name in cache.node_names() {
+            let count = state.node_failures.get(name).copied().unwrap_or_default();
+            failures.with_label_values(&[name]).inc_by(count);
+        }
+        Ok(())
+    }
+
+    fn retain_roles(&self, state: &mut State, keep: impl Fn(&Role) -> bool) {
+        for role in state.roles.iter().filter(|role| !keep(role)) {
+            for histograms in self.by_role() {
+                // Before its first scrape, a role has only the series that were observed.
+                let _ = histograms.remove_label_values(&role.labels());
+            }
+        }
+        state.roles.retain(keep);
+    }
+
+    fn by_role(&self) -> [&HistogramVec; 3] {
+        [&self.scheduling, &self.loading, &self.recoveries]
+    }
+}
+
+impl State {
+    fn is_since_election(&self, time: Timestamp) -> bool {
+        self.elected.is_some_and(|elected| time >= elected)
+    }
+
+    fn record(&mut self, histograms: &HistogramVec, lws: &Lws, seconds: f64) {
+        let role = Role::of(lws);
+        histograms
+            .with_label_values(&role.labels())
+            .observe(seconds);
+        self.roles.insert(role);
+    }
+
+    fn blame_node(&mut self, group: &mut TrackedGroup, failure: &RecentFailure) {
+        if let Some(node) = &failure.node
+            && !REMOVALS.contains(&failure.reason.as_str())
+            && self.node_failures.len() < MAX_FAILED_NODES
+            && group.blamed_nodes.insert(node.clone())
+        {
+            *self.node_failures.entry(node.clone()).or_default() += 1;
+        }
+    }
+
+    fn begin_outage(&mut self, group: &mut TrackedGroup, lws: &Lws, leader: &Pod, time: Timestamp) {
+        if !group.has_served || group.has_failed {
+            return;
+        }
+        group.has_failed = true;
+        let replicas = lws.spec.replicas();
+        // During a surge or a scale-down, the group may never get a replacement.
+        if lws.status.replicas > replicas {
+            return;
+        }
+        let outage = Outage {
+            lws: lws.meta.uid.clone(),
+            replicas,
+            leader: leader.key().clone(),
+            // A lost node or a deadline becomes a failure only after the group has been unready.
+            since: group.unready_since.map_or(time, |since| since.min(time)),
+            failed_at: time,
+        };
+        let outages = self.outages.entry(lws.key().clone()).or_default();
+        outages.push(outage);
+    }
+
+    fn end_outage(&mut self, lws: &Lws, leader: &Pod) -> Option<Outage> {
+        let outages = self.outages.get_mut(lws.key())?;
+        let position = outages.iter().position(|it| it.is_ended_by(leader))?;
+        Some(outages.remove(position))
+    }
+}
+
+fn seconds(from: Timestamp, until: Timestamp) -> f64 {
+    until.duration_since(from).as_secs_f64().max(0.0)
+}
+
+#[cfg(test)]
+mod tests;

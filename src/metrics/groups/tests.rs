@@ -1,0 +1,223 @@
+use std::sync::Arc;
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use lws_api::names::annotation;
+use lws_core::cache::Change;
+use lws_core::model::wire::WireNode;
+use serde_json::{Value, json};
+
+use super::*;
+use crate::metrics::fixtures::{
+    at, child, decode_lws, decode_pod, lws, pod, running, samples, values,
+};
+
+/// A manager that was elected at second 100, and the set whose groups it reconciles.
+struct Manager {
+    registry: Registry,
+    metrics: GroupMetrics,
+    lws: Arc<Lws>,
+}
+
+impl Manager {
+    fn new(set: Value) -> Self {
+        let registry = Registry::new();
+        let metrics = GroupMetrics::register(&registry).unwrap();
+        metrics.start(at(100));
+        let lws = Arc::new(decode_lws(set));
+        Self {
+            registry,
+            metrics,
+            lws,
+        }
+    }
+
+    fn reconcile(&self, leader: &Value, failure: Option<&RecentFailure>, second: i64) {
+        let snapshot = GroupSnapshot {
+            lws: Some(self.lws.clone()),
+            leader: Some(Arc::new(decode_pod(leader.clone()))),
+            ..GroupSnapshot::default()
+        };
+        self.metrics.observe(&snapshot, failure, at(second));
+    }
+
+    fn see_ready(&self, leader: &Value, second: i64) {
+        self.reconcile(&running(leader.clone(), second, true), None, second);
+    }
+
+    fn see_unready(&self, leader: &Value, second: i64) {
+        self.reconcile(&running(leader.clone(), second, false), None, second);
+    }
+
+    fn see_failure(&self, leader: &Value, reason: &str, second: i64) {
+        let failure = RecentFailure {
+            node: Some("a".to_owned()),
+            reason: reason.to_owned(),
+            time: Some(Time(at(second))),
+            ..RecentFailure::default()
+        };
+        let leader = running(leader.clone(), second, false);
+        self.reconcile(&leader, Some(&failure), second.max(100));
+    }
+
+    /// Returns the count and the sum of `lws_group_<phase>_duration_seconds`.
+    fn timed(&self, phase: &str) -> (f64, f64) {
+        let total = |suffix: &str| -> f64 {
+            let name = format!("lws_group_{phase}_duration_seconds_{suffix}");
+            values(&self.registry.gather(), &name).iter().sum()
+        };
+        (total("count"), total("sum"))
+    }
+
+    /// Scrapes a cluster that has these nodes and roles, and returns the failures by node.
+    fn scrape(&self, nodes: &[&str], roles: &[Role]) -> Vec<String> {
+        let mut cache = Cache::default();
+        for name in nodes {
+            let node = json!({"metadata": {"name": name}}).to_string();
+            let node: WireNode = serde_json::from_str(&node).unwrap();
+            cache.apply_nodes(Change::Applied(node.into()));
+        }
+        let (registry, roles) = (Registry::new(), roles.iter().cloned().collect());
+        let register = Registrar(&registry);
+        self.metrics.export(register, &cache, roles).unwrap();
+        samples(&registry.gather(), "lws_node_failures_total")
+    }
+}
+
+/// Returns the only pod of an Ordinal group. Its UID is the second of its creation.
+fn ordinal(index: u32, created: i64) -> Value {
+    let mut leader = pod("demo", index, 0, 1);
+    leader["metadata"]["uid"] = json!(created.to_string());
+    leader["metadata"]["creationTimestamp"] = json!(at(created).to_string());
+    leader
+}
+
+/// Returns the only pod of a Hash group, whose name is never reused.
+fn hash(index: u32, created: i64) -> Value {
+    let mut leader = ordinal(index, created);
+    leader["metadata"]["name"] = json!(format!("demo-abc-{created}"));
+    leader["metadata"]["annotations"][annotation::GROUP_IDENTITY] = json!("Hash");
+    leader
+}
+
+const IDENTITIES: [fn(u32, i64) -> Value; 2] = [ordinal, hash];
+
+#[test]
+fn startup_is_split_at_scheduling_and_timed_once() {
+    let (manager, leader) = (Manager::new(lws("demo", 1)), ordinal(0, 110));
+    manager.reconcile(&leader, None, 110);
+    assert_eq!(manager.timed("schedule"), (0.0, 0.0));
+    manager.see_unready(&leader, 140);
+    assert_eq!(manager.timed("schedule"), (1.0, 30.0));
+    manager.see_ready(&leader, 200);
+    manager.see_unready(&leader, 210);
+    manager.see_ready(&leader, 220);
+    assert_eq!(manager.timed("schedule"), (1.0, 30.0));
+    assert_eq!(manager.timed("load"), (1.0, 60.0));
+    assert_eq!(manager.timed("ready"), (1.0, 90.0));
+    assert_eq!(manager.timed("recovery"), (0.0, 0.0));
+}
+
+#[test]
+fn ready_leader_without_its_workers_does_not_end_the_startup() {
+    let (manager, mut leader) = (Manager::new(lws("demo", 1)), ordinal(0, 110));
+    leader["metadata"]["annotations"][annotation::SIZE] = json!("2");
+    manager.see_ready(&leader, 130);
+    for phase in ["schedule", "load", "ready"] {
+        assert_eq!(manager.timed(phase), (0.0, 0.0), "{phase}");
+    }
+}
+
+#[test]
+fn new_manager_leaves_earlier_startups_and_failures_to_its_predecessor() {
+    let (manager, leader) = (Manager::new(lws("demo", 1)), ordinal(0, 50));
+    manager.see_unready(&leader, 100);
+    manager.see_ready(&leader, 101);
+    manager.see_failure(&leader, "OOMKilled", 99);
+    for phase in ["schedule", "load", "ready"] {
+        assert_eq!(manager.timed(phase), (0.0, 0.0), "{phase}");
+    }
+    assert_eq!(manager.scrape(&["a"], &[]), [r#"{node="a"} 0"#]);
+}
+
+#[test]
+fn recovery_lasts_from_the_loss_of_readiness_through_all_attempts() {
+    for leader in IDENTITIES {
+        let manager = Manager::new(lws("demo", 2));
+        manager.see_ready(&leader(0, 50), 100);
+        manager.see_unready(&leader(0, 50), 200);
+        manager.see_failure(&leader(0, 50), "NodeLost", 260);
+        manager.see_failure(&leader(0, 50), "NodeLost", 261);
+        // This group was already starting, so it replaces none.
+        manager.see_ready(&leader(1, 230), 270);
+        manager.see_failure(&leader(0, 262), "Error", 280);
+        assert_eq!(manager.timed("recovery"), (0.0, 0.0));
+        manager.see_ready(&leader(0, 281), 500);
+        // A rollout replaces the group later.
+        manager.see_ready(&leader(0, 900), 950);
+        assert_eq!(manager.timed("recovery"), (1.0, 300.0));
+    }
+}
+
+#[test]
+fn scale_up_is_no_recovery_from_a_failure_before_a_scale_down() {
+    for leader in IDENTITIES {
+        let manager = Manager::new(lws("demo", 2));
+        manager.see_ready(&leader(1, 50), 100);
+        manager.see_failure(&leader(1, 50), "Error", 200);
+        manager.metrics.observe_scale(&decode_lws(lws("demo", 1)));
+        manager.metrics.observe_scale(&manager.lws);
+        manager.see_ready(&leader(1, 900), 950);
+        assert_eq!(manager.timed("recovery"), (0.0, 0.0));
+    }
+}
+
+#[test]
+fn later_rollout_is_no_recovery_from_the_failure_of_a_surge_group() {
+    for leader in IDENTITIES {
+        let mut surging = lws("demo", 1);
+        surging["status"]["replicas"] = json!(2);
+        let manager = Manager::new(surging);
+        manager.see_ready(&leader(1, 50), 100);
+        manager.see_failure(&leader(1, 50), "Error", 200);
+        manager.see_ready(&leader(1, 900), 950);
+        assert_eq!(manager.timed("recovery"), (0.0, 0.0));
+    }
+}
+
+#[test]
+fn node_is_blamed_once_for_each_group_that_fails_on_it() {
+    let manager = Manager::new(lws("demo", 1));
+    for (created, reason) in [
+        (110, "OOMKilled"),
+        (110, "OOMKilled"),
+        (120, "UnexpectedAdmissionError"),
+        (130, "EvictionByEvictionAPI"),
+        (140, "Deleted"),
+    ] {
+        manager.see_failure(&ordinal(0, created), reason, 200);
+    }
+    let both = [r#"{node="a"} 2"#, r#"{node="b"} 0"#];
+    assert_eq!(manager.scrape(&["a", "b"], &[]), both);
+    assert_eq!(manager.scrape(&["b"], &[]), [r#"{node="b"} 0"#]);
+    // A new node has the name of the deleted one.
+    assert_eq!(manager.scrape(&["a"], &[]), [r#"{node="a"} 0"#]);
+}
+
+#[test]
+fn series_of_a_role_outlast_its_children_but_not_its_set() {
+    let manager = Manager::new(child("demo", 1));
+    let role = Role::of(&manager.lws);
+    let counts = || {
+        let name = "lws_group_load_duration_seconds_count";
+        samples(&manager.registry.gather(), name)
+    };
+    let labels = r#"{kind="DisaggregatedSet",name="llm",namespace="ns",role="decode"}"#;
+    manager.scrape(&[], std::slice::from_ref(&role));
+    assert_eq!(counts(), [format!("{labels} 0")]);
+    manager.see_ready(&ordinal(0, 110), 120);
+    let metrics = &manager.metrics;
+    metrics.forget_set(Kind::LeaderWorkerSet, manager.lws.key());
+    assert_eq!(counts(), [format!("{labels} 1")]);
+    metrics.forget_set(Kind::DisaggregatedSet, &role.set);
+    assert!(counts().is_empty());
+}

@@ -1,0 +1,55 @@
+//! The labels of the metrics that describe both kinds of set.
+
+use lws_api::names::ds_label;
+use lws_core::model::{Kind, Lws, ObjectKey};
+
+/// A role of a DisaggregatedSet, or a LeaderWorkerSet that is not part of one.
+///
+/// A DisaggregatedSet has a LeaderWorkerSet for each role, slice and revision. Series that were
+/// named after those would start anew with every rollout, and show each drained one as an outage.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Role {
+    pub kind: Kind,
+    pub set: ObjectKey,
+    /// Empty for a LeaderWorkerSet.
+    pub name: String,
+}
+
+impl Role {
+    /// The names of the [labels](Self::labels).
+    pub(super) const LABELS: [&'static str; 4] = ["kind", "namespace", "name", "role"];
+
+    /// Returns the role that `lws` runs.
+    pub(super) fn of(lws: &Lws) -> Self {
+        match lws.meta.controller_of_kind(Kind::DisaggregatedSet) {
+            Some(owner) => Self::of_ds(
+                &lws.key().sibling(&owner.name),
+                lws.meta.label(ds_label::ROLE),
+            ),
+            None => Self {
+                kind: Kind::LeaderWorkerSet,
+                set: lws.key().clone(),
+                name: String::new(),
+            },
+        }
+    }
+
+    /// Returns the role `name` of the DisaggregatedSet `set`.
+    pub(super) fn of_ds(set: &ObjectKey, name: &str) -> Self {
+        Self {
+            kind: Kind::DisaggregatedSet,
+            set: set.clone(),
+            name: name.to_owned(),
+        }
+    }
+
+    /// Returns the values of the labels.
+    pub(super) fn labels(&self) -> [&str; 4] {
+        [
+            self.kind.name(),
+            &*self.set.namespace,
+            &*self.set.name,
+            self.name.as_str(),
+        ]
+    }
+}

@@ -1,0 +1,194 @@
+//! Gauges that show whether sets serve, computed from the cache at scrape time.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use lws_core::cache::{Cache, Triggers};
+use lws_core::controllers::disruption::DISRUPTION_PROTECTED;
+use lws_core::model::{GroupView, Kind, Lws, Meta, ObjectKey, Pod};
+use lws_core::status::conditions::{NODE_LOST, find_true};
+use lws_webhook::Registrar;
+use prometheus::{IntGaugeVec, Result};
+
+use super::role::Role;
+
+/// Exports the gauges of the sets among `keys`, and returns the roles of those sets.
+pub(super) fn export(
+    register: Registrar<'_>,
+    cache: &Cache,
+    keys: &Triggers,
+) -> Result<BTreeSet<Role>> {
+    let gauges = Gauges::register(register)?;
+    let mut usage: BTreeMap<Role, Unused> = BTreeMap::new();
+    for lws in keys.lws.iter().filter_map(|key| cache.lws(key)) {
+        let role = Role::of(lws);
+        if role.kind == Kind::LeaderWorkerSet {
+            let (desired, ready) = (lws.spec.replicas(), lws.status.ready_replicas);
+            gauges.set_groups(&role, &lws.meta, Some(desired), ready);
+            gauges.set_conditions(role.kind, lws.key(), &lws.status.conditions);
+            usage.entry(role).or_default().add(lws, cache);
+        }
+    }
+    for ds in keys
+        .ds
+        .iter()
+        .filter_map(|key| cache.disaggregated_set(key))
+    {
+        for entry in ds.status.entries() {
+            let role = Role::of_ds(ds.key(), &entry.name);
+            gauges.set_groups(
+                &role,
+                &ds.meta,
+                entry.desired_replicas,
+                entry.ready_replicas,
+            );
+        }
+        gauges.set_conditions(Kind::DisaggregatedSet, ds.key(), &ds.status.conditions);
+        for role in &ds.spec.roles {
+            usage.entry(Role::of_ds(ds.key(), &role.name)).or_default();
+        }
+        // These include the roles that a rollout is removing.
+        for child in cache.children_of(ds.key()) {
+            if child.meta.is_controlled_by(&ds.meta.uid) {
+                usage.entry(Role::of(child)).or_default().add(child, cache);
+            }
+        }
+    }
+    for (role, unused) in &usage {
+        gauges.set_unused(role, unused);
+    }
+    Ok(usage.into_keys().collect())
+}
+
+/// What the groups that do not serve occupy.
+#[derive(Default)]
+struct Unused {
+    /// The groups that are [partial](GroupView::unplaced_member).
+    partial_groups: i64,
+    accelerators: i64,
+}
+
+impl Unused {
+    /// Adds the groups of `lws`.
+    fn add(&mut self, lws: &Lws, cache: &Cache) {
+        for key in cache.groups_of(lws.key()) {
+            let leader = cache.pod(key).filter(|pod| pod.is_leader());
+            if leader.is_some_and(|leader| serves(leader, cache)) {
+                continue;
+            }
+            // Workers keep their accelerators after their leader is gone.
+            let workers = cache
+                .group(key)
+                .into_iter()
+                .flat_map(|it| it.workers(cache));
+            let mut pods: Vec<&Pod> = leader.into_iter().chain(workers).map(Arc::as_ref).collect();
+            pods.retain(|pod| {
+                cache.is_member(lws, pod) && !pod.is_terminal() && !pod.has_stopped()
+            });
+            for pod in pods.iter().filter(|pod| pod.is_bound()) {
+                self.accelerators += i64::from(pod.accelerators);
+            }
+            pods.retain(|pod| !pod.meta.is_terminating());
+            if GroupView::unplaced_member(&pods).is_some() {
+                self.partial_groups += 1;
+            }
+        }
+    }
+}
+
+fn serves(leader: &Pod, cache: &Cache) -> bool {
+    let sts = cache
+        .worker_sts_of(leader)
+        .map(|sts| cache.with_ready_workers(sts));
+    let group = GroupView::new(leader, sts.as_deref());
+    group.is_ready() && !group.is_terminating()
+}
+
+struct Gauges {
+    desired: IntGaugeVec,
+    ready: IntGaugeVec,
+    partial: IntGaugeVec,
+    idle_accelerators: IntGaugeVec,
+    node_lost: IntGaugeVec,
+    unprotected: IntGaugeVec,
+}
+
+impl Gauges {
+    fn register(register: Registrar<'_>) -> Result<Self> {
+        // With the UID, an alert can tell a set that has served from a new one with its name.
+        let with_uid = [Role::LABELS.as_slice(), ["uid"].as_slice()].concat();
+        let set_labels = ["kind", "namespace", "name"];
+        Ok(Self {
+            desired: register.gauges(
+                "lws_role_desired_groups",
+                "Desired groups, or 0 while the set is being deleted",
+                &with_uid,
+            )?,
+            ready: register.gauges(
+                "lws_role_ready_groups",
+                "Ready groups of all revisions and slices",
+                &with_uid,
+            )?,
+            partial: register.gauges(
+                "lws_role_partial_groups",
+                "Groups that have both a scheduled and an unschedulable pod",
+                &Role::LABELS,
+            )?,
+            idle_accelerators: register.gauges(
+                "lws_role_idle_accelerators",
+                "Accelerators held by groups that are not ready or are terminating",
+                &Role::LABELS,
+            )?,
+            node_lost: register.gauges(
+                "lws_set_node_lost",
+                "Whether the condition NodeLost is True",
+                &set_labels,
+            )?,
+            unprotected: register.gauges(
+                "lws_set_disruption_unprotected",
+                "Whether the condition DisruptionProtected is False",
+                &set_labels,
+            )?,
+        })
+    }
+
+    fn set_groups(&self, role: &Role, set: &Meta, desired: Option<i32>, ready: i32) {
+        let [kind, namespace, name, role] = role.labels();
+        let labels = [kind, namespace, name, role, set.uid.as_str()];
+        self.ready.with_label_values(&labels).set(ready.into());
+        // A set that is being deleted loses its groups on purpose.
+        if set.is_terminating() {
+            self.desired.with_label_values(&labels).set(0);
+        } else if let Some(desired) = desired {
+            self.desired.with_label_values(&labels).set(desired.into());
+        }
+    }
+
+    fn set_unused(&self, role: &Role, unused: &Unused) {
+        let labels = role.labels();
+        self.partial
+            .with_label_values(&labels)
+            .set(unused.partial_groups);
+        self.idle_accelerators
+            .with_label_values(&labels)
+            .set(unused.accelerators);
+    }
+
+    fn set_conditions(&self, kind: Kind, set: &ObjectKey, conditions: &[Condition]) {
+        let labels = [kind.name(), &*set.namespace, &*set.name];
+        let has_lost_node = find_true(conditions, NODE_LOST).is_some();
+        self.node_lost
+            .with_label_values(&labels)
+            .set(has_lost_node.into());
+        let is_unprotected = conditions
+            .iter()
+            .any(|it| it.type_ == DISRUPTION_PROTECTED && it.status == "False");
+        self.unprotected
+            .with_label_values(&labels)
+            .set(is_unprotected.into());
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,127 @@
+use lws_api::disaggregatedset::DisaggregatedSet;
+use lws_core::cache::Change;
+use prometheus::Registry;
+use prometheus::proto::MetricFamily;
+use serde_json::{Value, json};
+
+use super::*;
+use crate::metrics::fixtures::{
+    at, child, decode_lws, decode_pod, lws, pod, running, samples, values,
+};
+
+fn cache_with(sets: Vec<Value>, pods: Vec<Value>) -> Cache {
+    let mut cache = Cache::default();
+    for set in sets {
+        cache.apply_leader_worker_sets(Change::Applied(decode_lws(set)));
+    }
+    for pod in pods {
+        cache.apply_pods(Change::Applied(decode_pod(pod)));
+    }
+    cache
+}
+
+fn scrape(cache: &Cache) -> Vec<MetricFamily> {
+    let registry = Registry::new();
+    export(Registrar(&registry), cache, &cache.all_keys()).unwrap();
+    registry.gather()
+}
+
+fn terminating(mut object: Value) -> Value {
+    object["metadata"]["deletionTimestamp"] = json!(at(9).to_string());
+    object
+}
+
+#[test]
+fn accelerators_are_idle_while_their_group_does_not_serve() {
+    let single = |is_ready| running(pod("demo", 0, 0, 1), 1, is_ready);
+    let leader = running(pod("demo", 0, 0, 2), 1, true);
+    let worker = pod("demo", 0, 1, 2);
+    let mut unschedulable = worker.clone();
+    unschedulable["status"]["conditions"] = json!([{
+        "type": "PodScheduled",
+        "status": "False",
+        "reason": "Unschedulable",
+        "lastTransitionTime": at(1).to_string(),
+    }]);
+    let mut failed = single(false);
+    failed["status"]["phase"] = json!("Failed");
+    let mut impostor = single(false);
+    impostor["metadata"]["name"] = json!("other");
+    for (case, pods, idle, partial) in [
+        ("no pods", vec![], 0.0, 0.0),
+        ("ready", vec![single(true)], 0.0, 0.0),
+        ("loading", vec![single(false)], 8.0, 0.0),
+        ("terminating", vec![terminating(single(true))], 8.0, 0.0),
+        ("failed", vec![failed], 0.0, 0.0),
+        ("copied labels", vec![impostor], 0.0, 0.0),
+        ("starting", vec![leader.clone(), worker.clone()], 8.0, 0.0),
+        ("partial", vec![leader, unschedulable], 8.0, 1.0),
+        ("without a leader", vec![running(worker, 1, true)], 8.0, 0.0),
+    ] {
+        let scraped = scrape(&cache_with(vec![lws("demo", 1)], pods));
+        let value = |name| values(&scraped, name);
+        assert_eq!(value("lws_role_idle_accelerators"), [idle], "{case}");
+        assert_eq!(value("lws_role_partial_groups"), [partial], "{case}");
+    }
+}
+
+#[test]
+fn children_count_as_the_role_that_they_run() {
+    let children = vec![child("old", 0), child("new", 1)];
+    let pods = vec![
+        terminating(running(pod("old", 0, 0, 1), 1, true)),
+        running(pod("new", 0, 0, 1), 1, false),
+    ];
+    let mut cache = cache_with(children, pods);
+    assert!(scrape(&cache).is_empty(), "the owner is not cached yet");
+
+    let ds: DisaggregatedSet = serde_json::from_value(json!({
+        "apiVersion": "disaggregatedset.x-k8s.io/v1",
+        "kind": "DisaggregatedSet",
+        "metadata": {"name": "llm", "namespace": "ns", "uid": "llm"},
+        "spec": {"roles": [{"name": "decode"}]},
+        "status": {"roleStatuses": [{"name": "decode", "desiredReplicas": 2, "readyReplicas": 1}]},
+    }))
+    .unwrap();
+    cache.apply_disaggregated_sets(Change::Applied(ds.into()));
+    let scraped = scrape(&cache);
+    let labels = r#"kind="DisaggregatedSet",name="llm",namespace="ns",role="decode""#;
+    assert_eq!(
+        samples(&scraped, "lws_role_ready_groups"),
+        [format!(r#"{{{labels},uid="llm"}} 1"#)]
+    );
+    assert_eq!(
+        samples(&scraped, "lws_role_idle_accelerators"),
+        [format!("{{{labels}}} 16")]
+    );
+}
+
+#[test]
+fn terminating_set_desires_no_groups() {
+    for (set, desired) in [(lws("demo", 3), 3.0), (terminating(lws("demo", 3)), 0.0)] {
+        let scraped = scrape(&cache_with(vec![set], Vec::new()));
+        assert_eq!(values(&scraped, "lws_role_desired_groups"), [desired]);
+    }
+}
+
+#[test]
+fn conditions_are_exported_only_with_their_alarming_status() {
+    for (type_, status, lost, unprotected) in [
+        (NODE_LOST, "True", 1.0, 0.0),
+        (DISRUPTION_PROTECTED, "True", 0.0, 0.0),
+        (DISRUPTION_PROTECTED, "False", 0.0, 1.0),
+    ] {
+        let mut set = lws("demo", 1);
+        set["status"]["conditions"] = json!([{
+            "type": type_,
+            "status": status,
+            "reason": "Test",
+            "message": "",
+            "lastTransitionTime": at(1).to_string(),
+        }]);
+        let scraped = scrape(&cache_with(vec![set], Vec::new()));
+        let value = |name| values(&scraped, name);
+        assert_eq!(value("lws_set_node_lost"), [lost], "{type_}");
+        assert_eq!(value("lws_set_disruption_unprotected"), [unprotected]);
+    }
+}
