@@ -24,8 +24,8 @@ pub(super) fn export(
     for lws in keys.lws.iter().filter_map(|key| cache.lws(key)) {
         let role = Role::of(lws);
         if role.kind == Kind::LeaderWorkerSet {
-            let (desired, ready) = (lws.spec.replicas(), lws.status.ready_replicas);
-            gauges.set_groups(&role, &lws.meta, Some(desired), ready);
+            let desired = desired_groups(&lws.meta, Some(lws.spec.replicas()), cache);
+            gauges.set_groups(&role, &lws.meta, desired, lws.status.ready_replicas);
             gauges.set_conditions(role.kind, lws.key(), &lws.status.conditions);
             usage.entry(role).or_default().add(lws, cache);
         }
@@ -37,12 +37,8 @@ pub(super) fn export(
     {
         for entry in ds.status.entries() {
             let role = Role::of_ds(ds.key(), &entry.name);
-            gauges.set_groups(
-                &role,
-                &ds.meta,
-                entry.desired_replicas,
-                entry.ready_replicas,
-            );
+            let desired = desired_groups(&ds.meta, entry.desired_replicas, cache);
+            gauges.set_groups(&role, &ds.meta, desired, entry.ready_replicas);
         }
         gauges.set_conditions(Kind::DisaggregatedSet, ds.key(), &ds.status.conditions);
         for role in &ds.spec.roles {
@@ -59,6 +55,15 @@ pub(super) fn export(
         gauges.set_unused(role, unused);
     }
     Ok(usage.into_keys().collect())
+}
+
+/// Returns 0 for a set that is going away, because it loses its groups on purpose. In a terminating
+/// namespace, the pods are deleted before the set is.
+fn desired_groups(set: &Meta, replicas: Option<i32>, cache: &Cache) -> Option<i32> {
+    if set.is_terminating() || cache.is_namespace_terminating(&set.key.namespace) {
+        return Some(0);
+    }
+    replicas
 }
 
 /// What the groups that do not serve occupy.
@@ -157,10 +162,7 @@ impl Gauges {
         let [kind, namespace, name, role] = role.labels();
         let labels = [kind, namespace, name, role, set.uid.as_str()];
         self.ready.with_label_values(&labels).set(ready.into());
-        // A set that is being deleted loses its groups on purpose.
-        if set.is_terminating() {
-            self.desired.with_label_values(&labels).set(0);
-        } else if let Some(desired) = desired {
+        if let Some(desired) = desired {
             self.desired.with_label_values(&labels).set(desired.into());
         }
     }
