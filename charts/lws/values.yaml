@@ -7,6 +7,21 @@ fullnameOverride: ""
 enablePrometheus: false
 serviceMonitor:
   extraLabels: {}
+# Creates the alerts, as a PrometheusRule. Requires the Prometheus Operator, and that the manager is
+# scraped through the Service of enablePrometheus.
+prometheusRule:
+  enabled: false
+  # The labels that the ruleSelector of your Prometheus requires.
+  extraLabels: {}
+  # The address of your copy of the troubleshooting guide. Each alert links to a section of it.
+  runbookURL: docs/tasks/troubleshooting.md
+# Creates the dashboard, as a ConfigMap. Grafana's sidecar loads those that have its label.
+grafanaDashboard:
+  enabled: false
+  # Defaults to the namespace of the release.
+  namespace: ""
+  labels:
+    grafana_dashboard: "1"
 
 # Uses cert-manager instead of the manager's built-in certificate rotation.
 enableCertManager: false
@@ -17,9 +32,18 @@ enableDisaggregatedSet: true
 
 # All replicas serve webhooks. Only the elected leader reconciles.
 replicaCount: 2
-podDisruptionBudget:
-  # Applies only if replicaCount is greater than 1.
+# The manager's PodDisruptionBudget. Applies only if replicaCount is greater than 1.
+pdb:
   enabled: true
+  minAvailable: 1
+  # Replaces minAvailable if it is set.
+  maxUnavailable: null
+  unhealthyPodEvictionPolicy: AlwaysAllow
+# The timing of the Lease. The defaults are 15s, 10s and 2s.
+leaderElection:
+  leaseDuration: ""
+  renewDeadline: ""
+  retryPeriod: ""
 
 imagePullSecrets: []
 image:
@@ -28,6 +52,8 @@ image:
     repository: localhost/lws
     # Defaults to the chart's appVersion.
     tag: ""
+    # Replaces the tag if it is set, for example to sha256:...
+    digest: ""
     pullPolicy: IfNotPresent
 
 podAnnotations: {}
@@ -42,6 +68,8 @@ securityContext:
   seccompProfile:
     type: RuntimeDefault
 serviceAccount:
+  # Defaults to the name of the Deployment.
+  name: ""
   annotations: {}
 
 service:

@@ -6,6 +6,7 @@ metadata:
   namespace: system
 spec:
   minAvailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:
       control-plane: controller-manager

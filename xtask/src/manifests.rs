@@ -1,5 +1,5 @@
-//! `cargo xtask manifests`: renders `config/` into `manifests.yaml` and the chart's RBAC rules, or
-//! checks that the committed files are up to date.
+//! `cargo xtask manifests`: renders `config/` into `manifests.yaml` and the chart's RBAC rules,
+//! alerts and dashboard, or checks that the committed files are up to date.
 
 mod chart_rules;
 
@@ -15,6 +15,9 @@ use crate::repository;
 /// The rendered file, relative to the repository root.
 pub const FILE: &str = "manifests.yaml";
 const SOURCE: &str = "config/default";
+/// The files of `config/components/prometheus` that the chart has a copy of. Helm reads no file
+/// outside of a chart.
+const MONITORING_FILES: [&str; 2] = ["dashboard.json", "rules.yaml"];
 /// Client-side apply stores the whole object in an annotation, which is limited to 256 KiB.
 const MAX_CRD_BYTES: usize = 200_000;
 
@@ -52,10 +55,15 @@ fn render() -> Result<Files> {
     command
         .arg("kustomize")
         .arg(repository::root().join(SOURCE));
-    Ok(vec![
+    let mut files = vec![
         (FILE.to_owned(), repository::output(&mut command)?),
         (chart_rules::FILE.to_owned(), chart_rules::render()?),
-    ])
+    ];
+    for name in MONITORING_FILES {
+        let content = repository::read(&format!("config/components/prometheus/{name}"))?;
+        files.push((format!("charts/lws/files/{name}"), content));
+    }
+    Ok(files)
 }
 
 fn check_sizes(manifests: &str) -> Result<()> {

@@ -38,6 +38,11 @@ app.kubernetes.io/instance: {{ .Release.Name }}
   "leaderElection" (dict "leaderElect" true)
   "internalCertManagement" (dict "enable" (not .Values.enableCertManager))
 }}
+{{- range $field, $value := .Values.leaderElection }}
+{{- if or $value (kindIs "bool" $value) }}
+{{- $_ := set $config.leaderElection $field $value }}
+{{- end }}
+{{- end }}
 {{- with .Values.gangSchedulingManagement }}
 {{- $_ := set $config "gangSchedulingManagement" (deepCopy .) }}
 {{- end }}
@@ -47,16 +52,29 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- toYaml (mergeOverwrite $config (deepCopy .Values.config)) }}
 {{- end }}
 
+{{- define "lws.image" -}}
+{{- $image := .Values.image.manager }}
+{{- if $image.digest }}
+{{- printf "%s@%s" $image.repository $image.digest }}
+{{- else }}
+{{- printf "%s:%s" $image.repository (default .Chart.AppVersion $image.tag) }}
+{{- end }}
+{{- end }}
+
+{{- define "lws.serviceAccount" -}}
+{{- .Values.serviceAccount.name | default (printf "%s-controller-manager" (include "lws.fullname" .)) }}
+{{- end }}
+
 {{- define "lws.subject" -}}
 - kind: ServiceAccount
-  name: {{ include "lws.fullname" . }}-controller-manager
+  name: {{ include "lws.serviceAccount" . }}
   namespace: {{ .Release.Namespace }}
 {{- end }}
 
 {{- /* Name of the leader election Lease. The flag overrides the configuration file. */}}
 {{- define "lws.leaseName" -}}
 {{- $flag := regexFindAll "-leader-elect-resource-name[= ][^ ]+" (join " " .Values.extraArgs) -1 | last | default "" }}
-{{- regexFind "[^= ]+$" $flag | default (dig "leaderElection" "resourceName" "" .Values.config) | default "b8b2488c.x-k8s.io" }}
+{{- regexFind "[^= ]+$" $flag | default (include "lws.config" . | fromYaml | dig "leaderElection" "resourceName" "") | default "b8b2488c.x-k8s.io" }}
 {{- end }}
 
 {{- /*

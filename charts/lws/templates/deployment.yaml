@@ -60,13 +60,13 @@ spec:
       {{- with .Values.priorityClassName }}
       priorityClassName: {{ . }}
       {{- end }}
-      serviceAccountName: {{ include "lws.fullname" . }}-controller-manager
+      serviceAccountName: {{ include "lws.serviceAccount" . }}
       terminationGracePeriodSeconds: 10
       securityContext:
         {{- toYaml .Values.podSecurityContext | nindent 8 }}
       containers:
       - name: manager
-        image: {{ printf "%s:%s" .Values.image.manager.repository (default .Chart.AppVersion .Values.image.manager.tag) }}
+        image: {{ include "lws.image" . }}
         imagePullPolicy: {{ .Values.image.manager.pullPolicy }}
         command:
         - /manager
@@ -131,7 +131,11 @@ spec:
           - {key: tls.crt, path: tls.crt}
           - {key: tls.key, path: tls.key}
       {{- end }}
-{{- if and .Values.podDisruptionBudget.enabled (gt (int .Values.replicaCount) 1) }}
+{{- if .Values.podDisruptionBudget }}
+{{- fail "the value podDisruptionBudget is now called pdb" }}
+{{- end }}
+{{- $pdb := .Values.pdb | default dict }}
+{{- if and $pdb.enabled (gt (int .Values.replicaCount) 1) }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -141,7 +145,14 @@ metadata:
   labels:
     {{- include "lws.labels" . | nindent 4 }}
 spec:
-  minAvailable: 1
+  {{- if kindIs "invalid" $pdb.maxUnavailable }}
+  minAvailable: {{ required "set pdb.minAvailable or pdb.maxUnavailable" $pdb.minAvailable }}
+  {{- else }}
+  maxUnavailable: {{ $pdb.maxUnavailable }}
+  {{- end }}
+  {{- with $pdb.unhealthyPodEvictionPolicy }}
+  unhealthyPodEvictionPolicy: {{ . }}
+  {{- end }}
   selector:
     matchLabels:
       {{- include "lws.selectorLabels" . | nindent 6 }}

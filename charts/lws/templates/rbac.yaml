@@ -2,7 +2,7 @@
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  name: {{ include "lws.fullname" . }}-controller-manager
+  name: {{ include "lws.serviceAccount" . }}
   namespace: {{ .Release.Namespace }}
   labels:
     {{- include "lws.labels" . | nindent 4 }}

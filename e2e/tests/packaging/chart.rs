@@ -242,6 +242,7 @@ tolerations=[{"operator":"Exists"}] | tolerations | [{"operator":"Exists"}]
 affinity={"nodeAffinity":{}} | affinity | {"nodeAffinity":{}}
 image.manager.repository="example.com/m" | containers/0/image | "example.com/m:vVERSION"
 image.manager.tag="t1" | containers/0/image | "localhost/lws:t1"
+image.manager={"tag":"t1","digest":"sha256:ab"} | containers/0/image | "localhost/lws@sha256:ab"
 image.manager.pullPolicy="Always" | containers/0/imagePullPolicy | "Always"
 securityContext={"privileged":false,"allowPrivilegeEscalation":null,"capabilities":null,"readOnlyRootFilesystem":null,"seccompProfile":null} | containers/0/securityContext | {"privileged":false}
 service.port=9444 | containers/0/ports/0/containerPort | 9444
@@ -384,7 +385,7 @@ fn disruption_budget_requires_multiple_replicas() {
     let table = [
         ("replicaCount=1", false),
         ("replicaCount=2", true),
-        ("replicaCount=2,podDisruptionBudget.enabled=false", false),
+        ("replicaCount=2,pdb.enabled=false", false),
     ];
     for (values, has_budget) in table {
         let documents = template("lws", &["--set", values]);
@@ -393,6 +394,76 @@ fn disruption_budget_requires_multiple_replicas() {
         if let Some(budget) = budget {
             assert_eq!(budget["spec"]["minAvailable"], 1);
         }
+    }
+}
+
+#[test]
+fn max_unavailable_replaces_min_available_in_the_disruption_budget() {
+    for (value, min, max) in [
+        ("pdb.minAvailable=2", json!(2), Value::Null),
+        (r#"pdb.maxUnavailable="50%""#, Value::Null, json!("50%")),
+        ("pdb.maxUnavailable=0", Value::Null, json!(0)),
+    ] {
+        let documents = chart_with(value);
+        let spec = &documents.get("PodDisruptionBudget", DEPLOYMENT)["spec"];
+        assert_eq!(spec["minAvailable"], min, "{value}");
+        assert_eq!(spec["maxUnavailable"], max, "{value}");
+        assert_eq!(spec["unhealthyPodEvictionPolicy"], "AlwaysAllow");
+    }
+}
+
+#[test]
+fn lease_timing_reaches_the_configuration() {
+    let values = "--set=leaderElection.leaseDuration=60s,leaderElection.renewDeadline=40s,\
+                  config.leaderElection.renewDeadline=45s";
+    assert_eq!(
+        template("lws", &[values]).config()["leaderElection"],
+        json!({"leaderElect": true, "leaseDuration": "60s", "renewDeadline": "45s"})
+    );
+}
+
+#[test]
+fn renamed_service_account_keeps_its_permissions() {
+    let documents = chart_with(r#"serviceAccount.name="own""#);
+    documents.get("ServiceAccount", "own");
+    assert_eq!(documents.pod()["spec"]["serviceAccountName"], "own");
+    for document in &documents.0 {
+        for subject in document["subjects"].as_array().into_iter().flatten() {
+            assert_eq!(subject["name"], "own", "{document}");
+        }
+    }
+}
+
+#[test]
+fn alerts_and_dashboard_are_optional_and_follow_the_names_of_the_release() {
+    let values = [
+        "--set=prometheusRule.enabled=true,grafanaDashboard.enabled=true,fullnameOverride=own",
+        "--set=prometheusRule.extraLabels.team=ml,prometheusRule.runbookURL=https://example.com/t",
+        "--set=config.leaderElection.resourceName=custom,grafanaDashboard.namespace=grafana",
+    ];
+    let documents = template("lws", &values);
+    let rules = documents.get("PrometheusRule", "own-controller-manager-rules");
+    assert_eq!(rules["metadata"]["labels"]["team"], "ml");
+    let first = &rules["spec"]["groups"][0]["rules"][0];
+    assert_eq!(
+        first["annotations"]["runbook_url"],
+        "https://example.com/t#lwsmanagerabsent"
+    );
+    let dashboard = documents.get("ConfigMap", "own-dashboard");
+    assert_eq!(dashboard["metadata"]["namespace"], "grafana");
+    assert_eq!(dashboard["metadata"]["labels"]["grafana_dashboard"], "1");
+    let panels: Value =
+        serde_json::from_str(dashboard["data"]["lws.json"].as_str().unwrap()).unwrap();
+    for text in [rules.to_string(), panels.to_string()] {
+        assert!(text.contains(r#"job=~\"own-controller-manager-metrics-service\""#));
+        assert!(text.contains(r#"name=\"custom\""#));
+    }
+
+    for (kind, name) in [
+        ("PrometheusRule", "lws-controller-manager-rules"),
+        ("ConfigMap", "lws-dashboard"),
+    ] {
+        assert!(default_chart().find(kind, name).is_none(), "{name}");
     }
 }
 

@@ -1,0 +1,42 @@
+{{- /*
+`cargo xtask manifests` copies the files from config/components/prometheus. Their queries find the
+manager by its job, which is the name of the metrics Service, and by the name of its Lease.
+*/}}
+{{- define "lws.monitoringFile" -}}
+{{- $root := index . 0 }}
+{{- $root.Files.Get (index . 1) | replace ".*lws.*" (include "lws.metricsService" $root) | replace "b8b2488c.x-k8s.io" (include "lws.leaseName" $root) }}
+{{- end }}
+
+{{- if (.Values.prometheusRule).enabled }}
+{{- $rules := include "lws.monitoringFile" (list . "files/rules.yaml") }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  name: {{ include "lws.fullname" . }}-controller-manager-rules
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- $defaults := set (include "lws.labels" . | fromYaml) "control-plane" "controller-manager" }}
+    {{- mergeOverwrite $defaults (.Values.prometheusRule.extraLabels | default dict) | toYaml | nindent 4 }}
+spec:
+  {{- $guide := "docs/tasks/troubleshooting.md" }}
+  {{- ($rules | replace $guide (.Values.prometheusRule.runbookURL | default $guide) | fromYaml).spec | toYaml | nindent 2 }}
+{{- end }}
+
+{{- if (.Values.grafanaDashboard).enabled }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ include "lws.fullname" . }}-dashboard
+  namespace: {{ .Values.grafanaDashboard.namespace | default .Release.Namespace }}
+  labels:
+    {{- include "lws.labels" . | nindent 4 }}
+    {{- range $label, $value := .Values.grafanaDashboard.labels }}
+    {{ $label }}: {{ $value | quote }}
+    {{- end }}
+data:
+  {{- /* The sidecar writes the keys of all ConfigMaps into one directory. */}}
+  lws.json: |
+    {{- include "lws.monitoringFile" (list . "files/dashboard.json") | trim | nindent 4 }}
+{{- end }}
