@@ -104,7 +104,7 @@ enum Suite {
     Karpenter,
     /// Installation with cert-manager, including a certificate renewal.
     CertManager,
-    /// The alerts and the dashboard, evaluated by promtool.
+    /// The alerts, and the dashboard on a real scrape, evaluated by promtool.
     Monitoring,
     /// The cluster simulator with all seeds and injected bugs, and its comparison with a real
     /// control plane.
@@ -304,6 +304,8 @@ impl Suite {
                 report.tests(tests.args(["--ignored", "cert_manager::"]))
             }),
             Self::Monitoring => report.step("monitoring", |report| {
+                let version = Tools::prebuilt_version()?;
+                Tools::ensure(&Cache::from_env()?, version, Progress::Lines)?;
                 Tools::ensure_one(Tool::Promtool, Progress::Lines)?;
                 report.tests(e2e(&["packaging"])?.args(["--ignored", "monitoring::"]))
             }),

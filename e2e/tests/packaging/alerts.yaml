@@ -1,4 +1,5 @@
-# promtool unit tests for the alerting rules.
+# promtool unit tests for the alerting rules. Each alert needs a case in which it fires, and one in
+# which it does not. `0x4` is five samples, and `_x4` is four missing ones.
 rule_files: [rules.json]
 evaluation_interval: 1m
 tests:
@@ -14,6 +15,7 @@ tests:
       exp_annotations:
         summary: Prometheus cannot scrape any lws manager.
         description: Without a manager, admission fails and failed groups are not recreated.
+        runbook_url: docs/tasks/troubleshooting.md#lwsmanagerabsent
 
 - name: a watch that keeps failing, and one that fails briefly
   interval: 1m
@@ -31,6 +33,7 @@ tests:
       exp_annotations:
         summary: a cannot watch Pod.
         description: Its cache is stale, so it misses changes and pod failures. Run `kubectl lws doctor`.
+        runbook_url: docs/tasks/troubleshooting.md#lwswatchfailing
   - {eval_time: 25m, alertname: LwsWatchFailing, exp_alerts: []}
 
 - name: no manager holds the Lease
@@ -50,6 +53,7 @@ tests:
       exp_annotations:
         summary: No lws manager holds the leader election Lease.
         description: Failover normally takes up to 20 seconds. Check the Lease b8b2488c.x-k8s.io and the logs.
+        runbook_url: docs/tasks/troubleshooting.md#lwsnoleader
 
 - name: certificates that are renewed too late
   interval: 1m
@@ -59,6 +63,7 @@ tests:
   - series: 'lws_certificate_expiry_timestamp_seconds{pod="a", kind="serving"}'
     values: 864000x200
   alert_rule_test:
+  - {eval_time: 30m, alertname: LwsCertificateExpires, exp_alerts: []}
   - eval_time: 3h
     alertname: LwsCertificateExpires
     exp_alerts:
@@ -66,6 +71,7 @@ tests:
       exp_annotations:
         summary: The serving certificate of a expires within 30 days.
         description: Renewal starts 90 days before expiry, so it is failing. Check the logs.
+        runbook_url: docs/tasks/troubleshooting.md#lwscertificateexpires
 
 - name: groups that are unready, are recreated or exceed maxGroupRestarts
   interval: 1m
@@ -99,6 +105,8 @@ tests:
       exp_annotations:
         summary: n/failing has had unready groups for 30 minutes.
         description: 2 groups are ready. Run `kubectl lws status failing -n n` for the cause.
+        runbook_url: docs/tasks/troubleshooting.md#leaderworkersetnotready
+  - {eval_time: 3m, alertname: LeaderWorkerSetGroupsRecreated, exp_alerts: []}
   - eval_time: 40m
     alertname: LeaderWorkerSetGroupsRecreated
     exp_alerts:
@@ -106,6 +114,7 @@ tests:
       exp_annotations:
         summary: Groups of n/failing are failing repeatedly.
         description: 30 recreations in 30 minutes. Consider maxGroupRestarts and restartBackoff.
+        runbook_url: docs/tasks/troubleshooting.md#leaderworkersetgroupsrecreated
   - {eval_time: 40m, alertname: LeaderWorkerSetRestartBudgetExhausted, exp_alerts: []}
   - eval_time: 50m
     alertname: LeaderWorkerSetRestartBudgetExhausted
@@ -114,6 +123,8 @@ tests:
       exp_annotations:
         summary: 2 groups of n/failing exhausted their restart budget.
         description: Inspect the retained pods, then run `kubectl lws recover failing -n n`.
+        runbook_url: docs/tasks/troubleshooting.md#leaderworkersetrestartbudgetexhausted
+
 - name: progress deadline
   interval: 1m
   input_series:
@@ -130,3 +141,341 @@ tests:
       exp_annotations:
         summary: The rollout of LeaderWorkerSet n/llm exceeded its progress deadline.
         description: Run `kubectl lws status llm -n n` for the cause, and `kubectl lws rollout undo llm -n n` to roll back.
+        runbook_url: docs/tasks/troubleshooting.md#lwsprogressdeadlineexceeded
+
+- name: a manager is scraped
+  interval: 1m
+  input_series:
+  - series: 'lws_build_info{pod="a"}'
+    values: 1x20
+  alert_rule_test:
+  - {eval_time: 15m, alertname: LwsManagerAbsent, exp_alerts: []}
+
+- name: two managers hold the Lease
+  interval: 1m
+  input_series:
+  - series: 'leader_election_master_status{name="b8b2488c.x-k8s.io", pod="a"}'
+    values: 1x20
+  - series: 'leader_election_master_status{name="b8b2488c.x-k8s.io", pod="b"}'
+    values: 0x4 1 0x4 1x9
+  alert_rule_test:
+  - {eval_time: 6m, alertname: LwsTwoLeaders, exp_alerts: []}
+  - eval_time: 15m
+    alertname: LwsTwoLeaders
+    exp_alerts:
+    - exp_labels: {severity: critical}
+      exp_annotations:
+        summary: Several lws managers report that they are the leader.
+        description: Check for a second installation in this cluster.
+        runbook_url: docs/tasks/troubleshooting.md#lwstwoleaders
+
+- name: a cache that does not sync, and one that takes two minutes
+  interval: 1m
+  input_series:
+  - series: 'lws_cache_synced{pod="a", kind="Pod"}'
+    values: 0x10
+  - series: 'lws_cache_synced{pod="b", kind="Pod"}'
+    values: 0 0 1x8
+  alert_rule_test:
+  - {eval_time: 3m, alertname: LwsCacheNotSynced, exp_alerts: []}
+  - eval_time: 8m
+    alertname: LwsCacheNotSynced
+    exp_alerts:
+    - exp_labels: {severity: warning, pod: a, kind: Pod}
+      exp_annotations:
+        summary: a has not synced its Pod cache.
+        description: Reconciliation waits for the cache. Check that the RBAC roles match the manager's version.
+        runbook_url: docs/tasks/troubleshooting.md#lwscachenotsynced
+
+- name: memory that grows toward its limit, and a manager without a limit
+  interval: 1m
+  input_series:
+  - series: 'process_resident_memory_bytes{pod="a"}'
+    values: 300x19 800x20
+  - series: 'lws_memory_limit_bytes{pod="a"}'
+    values: 1000x40
+  - series: 'process_resident_memory_bytes{pod="b"}'
+    values: 800x40
+  - series: 'lws_memory_limit_bytes{pod="b"}'
+    values: 0x40
+  alert_rule_test:
+  - {eval_time: 19m, alertname: LwsManagerMemoryHigh, exp_alerts: []}
+  - eval_time: 40m
+    alertname: LwsManagerMemoryHigh
+    exp_alerts:
+    - exp_labels: {severity: warning, pod: a}
+      exp_annotations:
+        summary: a uses 80% of its memory limit.
+        description: It may be killed the next time that it lists all objects. Raise the limit.
+        runbook_url: docs/tasks/troubleshooting.md#lwsmanagermemoryhigh
+
+- name: a controller that becomes unhealthy after half an hour
+  interval: 1m
+  input_series:
+  - series: 'controller_runtime_reconcile_errors_total{controller="pod", job="lws-metrics"}'
+    values: 0x30 60+60x30
+  - series: 'controller_runtime_reconcile_errors_total{controller="pod", job="other"}'
+    values: 0+600x60
+  - series: 'controller_runtime_reconcile_panics_total{controller="pod", job="lws-metrics"}'
+    values: 0x50 1x10
+  - series: 'workqueue_longest_running_processor_seconds{controller="pod", job="lws-metrics"}'
+    values: 1x30 60+60x30
+  - series: 'workqueue_depth{controller="pod", job="lws-metrics"}'
+    values: 5x30 200x30
+  - series: 'lws_events_dropped_total{controller="pod"}'
+    values: 0x30 9x30
+  alert_rule_test:
+  - {eval_time: 30m, alertname: LwsReconcileErrors, exp_alerts: []}
+  - eval_time: 55m
+    alertname: LwsReconcileErrors
+    exp_alerts:
+    - exp_labels: {severity: warning, controller: pod}
+      exp_annotations:
+        summary: The pod controller is failing to reconcile.
+        description: 1 errors per second. Check the events and logs.
+        runbook_url: docs/tasks/troubleshooting.md#lwsreconcileerrors
+  - {eval_time: 30m, alertname: LwsReconcilePanics, exp_alerts: []}
+  - eval_time: 55m
+    alertname: LwsReconcilePanics
+    exp_alerts:
+    - exp_labels: {severity: warning, controller: pod}
+      exp_annotations:
+        summary: The pod controller panicked.
+        description: This is a bug. The panic is logged and the reconcile is retried.
+        runbook_url: docs/tasks/troubleshooting.md#lwsreconcilepanics
+  - {eval_time: 30m, alertname: LwsQueueStuck, exp_alerts: []}
+  - eval_time: 55m
+    alertname: LwsQueueStuck
+    exp_alerts:
+    - exp_labels: {severity: warning, controller: pod}
+      exp_annotations:
+        summary: A pod reconcile has run for over 5 minutes.
+        description: Check the API server's latency and clientConnection.qps.
+        runbook_url: docs/tasks/troubleshooting.md#lwsqueuestuck
+  - {eval_time: 30m, alertname: LwsQueueGrows, exp_alerts: []}
+  - eval_time: 55m
+    alertname: LwsQueueGrows
+    exp_alerts:
+    - exp_labels: {severity: warning, controller: pod}
+      exp_annotations:
+        summary: The pod work queue has a backlog.
+        description: The queue depth has been at least 200 for 15 minutes.
+        runbook_url: docs/tasks/troubleshooting.md#lwsqueuegrows
+  - {eval_time: 30m, alertname: LwsEventsDropped, exp_alerts: []}
+  - eval_time: 55m
+    alertname: LwsEventsDropped
+    exp_alerts:
+    - exp_labels: {severity: info, controller: pod}
+      exp_annotations:
+        summary: Events of pod were dropped.
+        description: The event queue was full. The logs record the controller's actions.
+        runbook_url: docs/tasks/troubleshooting.md#lwseventsdropped
+
+- name: a webhook that becomes unhealthy after half an hour
+  interval: 1m
+  input_series:
+  - series: 'controller_runtime_webhook_requests_total{webhook="/mutate", code="200", job="lws-metrics"}'
+    values: 0+60x60
+  - series: 'controller_runtime_webhook_requests_total{webhook="/mutate", code="500", job="lws-metrics"}'
+    values: 0x30 1+1x30
+  - series: 'controller_runtime_webhook_panics_total{job="lws-metrics"}'
+    values: 0x50 1x10
+  - series: 'controller_runtime_webhook_latency_seconds_bucket{webhook="/mutate", le="1", job="lws-metrics"}'
+    values: 0+60x30 1800x29
+  - series: 'controller_runtime_webhook_latency_seconds_bucket{webhook="/mutate", le="10", job="lws-metrics"}'
+    values: 0+60x60
+  - series: 'controller_runtime_webhook_latency_seconds_bucket{webhook="/mutate", le="+Inf", job="lws-metrics"}'
+    values: 0+60x60
+  alert_rule_test:
+  - {eval_time: 30m, alertname: LwsAdmissionFails, exp_alerts: []}
+  - eval_time: 55m
+    alertname: LwsAdmissionFails
+    exp_alerts:
+    - exp_labels: {severity: critical, webhook: /mutate}
+      exp_annotations:
+        summary: The webhook /mutate is returning errors.
+        description: The API server rejects the affected requests. Check the logs.
+        runbook_url: docs/tasks/troubleshooting.md#lwsadmissionfails
+  - {eval_time: 30m, alertname: LwsAdmissionPanics, exp_alerts: []}
+  - eval_time: 55m
+    alertname: LwsAdmissionPanics
+    exp_alerts:
+    - exp_labels: {severity: critical}
+      exp_annotations:
+        summary: An admission handler panicked.
+        description: This is a bug. The panic is logged and the request was denied.
+        runbook_url: docs/tasks/troubleshooting.md#lwsadmissionpanics
+  - {eval_time: 30m, alertname: LwsAdmissionSlow, exp_alerts: []}
+  - eval_time: 55m
+    alertname: LwsAdmissionSlow
+    exp_alerts:
+    - exp_labels: {severity: warning, webhook: /mutate}
+      exp_annotations:
+        summary: The webhook /mutate is slow.
+        description: The p99 latency exceeds 1 second. By default, the API server rejects a request after 10 seconds.
+        runbook_url: docs/tasks/troubleshooting.md#lwsadmissionslow
+
+- name: a set loses its groups for hours, during which the manager is replaced
+  interval: 1m
+  input_series:
+  - series: 'lws_role_desired_groups{kind="LeaderWorkerSet", namespace="ns", name="llm", uid="u1", pod="a"}'
+    values: 2x29 stale
+  - series: 'lws_role_ready_groups{kind="LeaderWorkerSet", namespace="ns", name="llm", uid="u1", pod="a"}'
+    values: 2x9 0x19 stale
+  - series: 'lws_role_desired_groups{kind="LeaderWorkerSet", namespace="ns", name="llm", uid="u1", pod="b"}'
+    values: _x40 2x200
+  - series: 'lws_role_ready_groups{kind="LeaderWorkerSet", namespace="ns", name="llm", uid="u1", pod="b"}'
+    values: _x40 0x160 1x39
+  alert_rule_test:
+  - {eval_time: 11m, alertname: LwsNoReadyGroups, exp_alerts: []}
+  - eval_time: 12m
+    alertname: LwsNoReadyGroups
+    exp_alerts:
+    - exp_labels: {severity: critical, kind: LeaderWorkerSet, namespace: ns, name: llm, uid: u1}
+      exp_annotations:
+        summary: LeaderWorkerSet ns/llm has lost all of its ready groups.
+        description: Run `kubectl lws status llm -n ns` for the cause.
+        runbook_url: docs/tasks/troubleshooting.md#lwsnoreadygroups
+  - eval_time: 3h
+    alertname: LwsNoReadyGroups
+    exp_alerts:
+    - exp_labels: {severity: critical, kind: LeaderWorkerSet, namespace: ns, name: llm, uid: u1}
+      exp_annotations:
+        summary: LeaderWorkerSet ns/llm has lost all of its ready groups.
+        description: Run `kubectl lws status llm -n ns` for the cause.
+        runbook_url: docs/tasks/troubleshooting.md#lwsnoreadygroups
+  - {eval_time: 3h25m, alertname: LwsNoReadyGroups, exp_alerts: []}
+
+- name: sets that are starting, from creation, from zero, or with the name of a deleted set
+  interval: 1m
+  input_series:
+  - series: 'lws_role_desired_groups{kind="LeaderWorkerSet", namespace="ns", name="new", uid="u1"}'
+    values: 2x30
+  - series: 'lws_role_ready_groups{kind="LeaderWorkerSet", namespace="ns", name="new", uid="u1"}'
+    values: 0x30
+  - series: 'lws_role_desired_groups{kind="LeaderWorkerSet", namespace="ns", name="woken", uid="u2"}'
+    values: 1x4 0x4 1x20
+  - series: 'lws_role_ready_groups{kind="LeaderWorkerSet", namespace="ns", name="woken", uid="u2"}'
+    values: 1x5 0x24
+  - series: 'lws_role_desired_groups{kind="LeaderWorkerSet", namespace="ns", name="llm", uid="u3"}'
+    values: 1x4 stale
+  - series: 'lws_role_ready_groups{kind="LeaderWorkerSet", namespace="ns", name="llm", uid="u3"}'
+    values: 1x4 stale
+  - series: 'lws_role_desired_groups{kind="LeaderWorkerSet", namespace="ns", name="llm", uid="u4"}'
+    values: _x5 1x25
+  - series: 'lws_role_ready_groups{kind="LeaderWorkerSet", namespace="ns", name="llm", uid="u4"}'
+    values: _x5 0x25
+  alert_rule_test:
+  - {eval_time: 9m, alertname: LwsNoReadyGroups, exp_alerts: []}
+  - {eval_time: 20m, alertname: LwsNoReadyGroups, exp_alerts: []}
+
+- name: a rollout drains a child, and later one role fails
+  interval: 1m
+  input_series:
+  - series: 'lws_role_desired_groups{kind="DisaggregatedSet", namespace="ns", name="llm", role="decode", uid="u1"}'
+    values: 2x30
+  - series: 'lws_role_ready_groups{kind="DisaggregatedSet", namespace="ns", name="llm", role="decode", uid="u1"}'
+    values: 2x4 1x4 2x9 0x10
+  - series: 'lws_role_desired_groups{kind="DisaggregatedSet", namespace="ns", name="llm", role="prefill", uid="u1"}'
+    values: 1x30
+  - series: 'lws_role_ready_groups{kind="DisaggregatedSet", namespace="ns", name="llm", role="prefill", uid="u1"}'
+    values: 1x30
+  - series: 'lws_leaderworkerset_desired_replicas{namespace="ns", name="llm-0-old-decode"}'
+    values: 2x4 0x25
+  - series: 'lws_leaderworkerset_ready_replicas{namespace="ns", name="llm-0-old-decode"}'
+    values: 2x4 0x25
+  alert_rule_test:
+  - {eval_time: 15m, alertname: LwsNoReadyGroups, exp_alerts: []}
+  - eval_time: 25m
+    alertname: LwsNoReadyGroups
+    exp_alerts:
+    - exp_labels: {severity: critical, kind: DisaggregatedSet, namespace: ns, name: llm, role: decode, uid: u1}
+      exp_annotations:
+        summary: DisaggregatedSet ns/llm, role decode, has lost all of its ready groups.
+        description: Run `kubectl lws status llm -n ns` for the cause.
+        runbook_url: docs/tasks/troubleshooting.md#lwsnoreadygroups
+
+- name: a node is lost for one minute
+  interval: 1m
+  input_series:
+  - series: 'lws_set_node_lost{kind="LeaderWorkerSet", namespace="ns", name="llm", pod="a"}'
+    values: 0x9 1 0x20
+  - series: 'lws_set_node_lost{kind="LeaderWorkerSet", namespace="ns", name="llm", pod="b"}'
+    values: 0x9 1 0x20
+  alert_rule_test:
+  - {eval_time: 9m, alertname: LwsNodeLost, exp_alerts: []}
+  - eval_time: 15m
+    alertname: LwsNodeLost
+    exp_alerts:
+    - exp_labels: {severity: warning, kind: LeaderWorkerSet, namespace: ns, name: llm}
+      exp_annotations:
+        summary: LeaderWorkerSet ns/llm has lost a node.
+        description: Run `kubectl lws status llm -n ns` to find the node.
+        runbook_url: docs/tasks/troubleshooting.md#lwsnodelost
+  - {eval_time: 25m, alertname: LwsNodeLost, exp_alerts: []}
+
+- name: a group is partial until a node is added, and later for good
+  interval: 1m
+  input_series:
+  - series: 'lws_role_partial_groups{kind="DisaggregatedSet", namespace="ns", name="llm", role="decode"}'
+    values: 1x9 0x9 1x20
+  alert_rule_test:
+  - {eval_time: 16m, alertname: LwsPartialGroups, exp_alerts: []}
+  - eval_time: 40m
+    alertname: LwsPartialGroups
+    exp_alerts:
+    - exp_labels: {severity: warning, kind: DisaggregatedSet, namespace: ns, name: llm, role: decode}
+      exp_annotations:
+        summary: DisaggregatedSet ns/llm, role decode, has had partly scheduled groups for 15 minutes.
+        description: They occupy nodes but cannot serve. Run `kubectl lws status llm -n ns` for the scheduler's reason.
+        runbook_url: docs/tasks/troubleshooting.md#lwspartialgroups
+
+- name: a set lacks its budget briefly, and later for good
+  interval: 1m
+  input_series:
+  - series: 'lws_set_disruption_unprotected{kind="LeaderWorkerSet", namespace="ns", name="llm"}'
+    values: 1 0x18 1x20
+  alert_rule_test:
+  - {eval_time: 15m, alertname: LwsDisruptionUnprotected, exp_alerts: []}
+  - eval_time: 35m
+    alertname: LwsDisruptionUnprotected
+    exp_alerts:
+    - exp_labels: {severity: warning, kind: LeaderWorkerSet, namespace: ns, name: llm}
+      exp_annotations:
+        summary: The disruptionPolicy of LeaderWorkerSet ns/llm is not enforced.
+        description: A drain can take all of its groups at once. The condition DisruptionProtected gives the reason.
+        runbook_url: docs/tasks/troubleshooting.md#lwsdisruptionunprotected
+
+- name: a drain that waits for five minutes, and one that is stuck
+  interval: 1m
+  input_series:
+  - series: 'lws_evictions_refused_total{namespace="ns"}'
+    values: 0+12x5 60x24 72+12x30
+  alert_rule_test:
+  - {eval_time: 20m, alertname: LwsEvictionsBlocked, exp_alerts: []}
+  - eval_time: 55m
+    alertname: LwsEvictionsBlocked
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: ns}
+      exp_annotations:
+        summary: A disruption budget in ns has refused evictions for 15 minutes.
+        description: A drain is waiting, usually for a group that does not become ready.
+        runbook_url: docs/tasks/troubleshooting.md#lwsevictionsblocked
+
+- name: a rollout stays blocked through a failover
+  interval: 1m
+  input_series:
+  - series: 'disaggregatedset_rollout_blocked{namespace="ns", name="llm", slice="0", pod="a"}'
+    values: 0x19 1x9 stale
+  - series: 'disaggregatedset_rollout_blocked{namespace="ns", name="llm", slice="0", pod="b"}'
+    values: _x30 1x10
+  alert_rule_test:
+  - {eval_time: 19m, alertname: DisaggregatedSetRolloutBlocked, exp_alerts: []}
+  - eval_time: 36m
+    alertname: DisaggregatedSetRolloutBlocked
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: ns, name: llm, slice: "0"}
+      exp_annotations:
+        summary: The rollout of ns/llm, slice 0, is blocked.
+        description: New groups are not becoming ready. Run `kubectl describe disaggregatedset` to find the role.
+        runbook_url: docs/tasks/troubleshooting.md#disaggregatedsetrolloutblocked

@@ -1,21 +1,32 @@
-//! Alerts, the dashboard and the kube-state-metrics configuration use existing metrics and fields.
+//! Alerts, the dashboard and the kube-state-metrics configuration: their names exist, and their
+//! queries give the expected results.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::process::Command;
 
-use lws_e2e::documented_metrics;
+use anyhow::Result;
+use lws_e2e::{
+    Kind, LwsBuilder, Scraper, Shape, TestContext, documented_metrics, on_own_cluster, wait_for,
+};
 use lws_testenv::Tool;
 use serde_json::{Value, json};
 
 use crate::documents::{read, read_yaml, run, tool};
 
+const RULES: &str = "config/components/prometheus/rules.yaml";
+const ALERT_TESTS: &str = "e2e/tests/packaging/alerts.yaml";
+const GUIDE: &str = "docs/tasks/troubleshooting.md";
+/// The series that a recording rule writes, and a metric that has the same labels.
+const RECORDED: (&str, &str) = ("role:lws_has_served:bool", "lws_role_ready_groups");
 /// Labels that Prometheus gives every target.
 const TARGET_LABELS: [&str; 2] = ["job", "pod"];
 /// PromQL functions and Grafana variables that look like metric names.
-const FUNCTIONS: [&str; 4] = [
+const FUNCTIONS: [&str; 6] = [
     "avg_over_time",
     "histogram_quantile",
+    "last_over_time",
+    "max_over_time",
     "min_over_time",
     "__rate_interval",
 ];
@@ -44,7 +55,7 @@ fn tokens_between(expression: &str, open: &str, close: char) -> BTreeSet<String>
 /// Asserts that a PromQL expression has balanced brackets and only documented metrics and labels.
 fn check(expression: &str) {
     let known = documented_metrics();
-    let words = tokenize(expression);
+    let words = tokenize(&expression.replace(RECORDED.0, RECORDED.1));
     let metrics: Vec<_> = words
         .iter()
         .filter(|word| word.contains('_') && !FUNCTIONS.contains(&word.as_str()))
@@ -85,21 +96,28 @@ fn queries(dashboard: &Value) -> Vec<&str> {
         .collect()
 }
 
-#[test]
-fn alerts_use_existing_metrics() {
-    let rules = read_yaml("config/components/prometheus/rules.yaml");
-    let groups = rules["spec"]["groups"].as_array().expect("groups");
-    let rules: Vec<_> = groups
+/// Returns the alerting rules, without the recording rules.
+fn alerts() -> Vec<Value> {
+    let file = read_yaml(RULES);
+    let groups = file["spec"]["groups"].as_array().expect("groups");
+    groups
         .iter()
         .flat_map(|group| group["rules"].as_array().expect("rules"))
-        .collect();
+        .filter(|rule| rule.get("record").is_none())
+        .cloned()
+        .collect()
+}
+
+#[test]
+fn alerts_use_existing_metrics() {
+    let rules = alerts();
     assert!(rules.len() > 10);
     let names: BTreeSet<_> = rules
         .iter()
         .map(|rule| rule["alert"].as_str().expect("a name"))
         .collect();
     assert_eq!(names.len(), rules.len(), "names are unique");
-    for rule in rules {
+    for rule in &rules {
         check(rule["expr"].as_str().expect("an expression"));
         let severity = rule["labels"]["severity"].as_str();
         assert!(
@@ -109,6 +127,35 @@ fn alerts_use_existing_metrics() {
         for text in ["summary", "description"] {
             assert!(rule["annotations"][text].is_string(), "{rule}");
         }
+    }
+}
+
+#[test]
+fn every_alert_links_to_its_section_of_the_guide() {
+    let guide = read(GUIDE);
+    for rule in alerts() {
+        let name = rule["alert"].as_str().expect("a name");
+        let link = format!("{GUIDE}#{}", name.to_lowercase());
+        assert_eq!(rule["annotations"]["runbook_url"], link);
+        assert!(guide.contains(&format!("\n### {name}\n")), "{name}");
+    }
+}
+
+#[test]
+fn every_alert_has_a_firing_and_a_quiet_case() {
+    let file = read_yaml(ALERT_TESTS);
+    let tests = file["tests"].as_array().expect("tests");
+    let cases: Vec<_> = tests
+        .iter()
+        .flat_map(|test| test["alert_rule_test"].as_array().expect("cases"))
+        .collect();
+    for rule in alerts() {
+        let fires: BTreeSet<_> = cases
+            .iter()
+            .filter(|case| case["alertname"] == rule["alert"])
+            .map(|case| case["exp_alerts"] != json!([]))
+            .collect();
+        assert_eq!(fires, BTreeSet::from([false, true]), "{}", rule["alert"]);
     }
 }
 
@@ -165,35 +212,143 @@ fn kube_state_metrics_reads_existing_fields() {
     }
 }
 
-/// Wraps the dashboard's queries in recording rules, so that promtool can check them.
-fn recording_rules(dashboard: &Value) -> Vec<Value> {
-    let expressions = queries(dashboard).into_iter();
-    let expressions = expressions.map(|text| text.replace("$__rate_interval", "5m"));
-    expressions
-        .enumerate()
-        .map(|(number, expr)| json!({"record": format!("dashboard:{number}"), "expr": expr}))
-        .collect()
-}
-
-/// Checks the syntax of all queries and runs the alert tests in `alerts.yaml`.
 #[test]
 #[ignore = "suite monitoring: promtool takes minutes to build"]
-fn alerts_and_dashboard_pass_promtool() {
+fn alerts_fire_and_stay_quiet_as_their_cases_expect() {
+    test_with_promtool(&read(ALERT_TESTS));
+}
+
+/// Runs promtool's unit tests, which find the rules in `rules.json`.
+fn test_with_promtool(tests: &str) {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let mut rules = read_yaml("config/components/prometheus/rules.yaml")["spec"].clone();
-    let groups = rules["groups"].as_array_mut().expect("groups");
-    groups.push(json!({"name": "dashboard", "rules": recording_rules(&dashboard())}));
     // promtool reads YAML, of which JSON is a subset.
-    fs::write(dir.path().join("rules.json"), rules.to_string()).expect("a file");
-    let tests = read("e2e/tests/packaging/alerts.yaml");
-    fs::write(dir.path().join("alerts.yaml"), tests).expect("a file");
+    let rules = read_yaml(RULES)["spec"].to_string();
+    fs::write(dir.path().join("rules.json"), rules).expect("a file");
+    fs::write(dir.path().join("tests.yaml"), tests).expect("a file");
     let promtool = tool(Tool::Promtool);
     for arguments in [
         ["check", "rules", "rules.json"],
-        ["test", "rules", "alerts.yaml"],
+        ["test", "rules", "tests.yaml"],
     ] {
         let mut command = Command::new(&promtool);
         let printed = run(command.args(arguments).current_dir(dir.path()));
         assert!(printed.contains("SUCCESS"), "{printed}");
     }
+}
+
+type Samples = BTreeMap<String, f64>;
+
+#[tokio::test]
+#[ignore = "suite monitoring: promtool takes minutes to build"]
+async fn every_dashboard_query_returns_data_from_a_real_scrape() -> Result<()> {
+    on_own_cluster("dashboard", async |ctx| {
+        let scraper = Scraper::authorized(ctx.env().target())?;
+        let port = ctx.env().metrics_port()?;
+        create_sets(ctx).await?;
+        let before = scraper.samples(port).await?;
+        disturb_sets(ctx).await?;
+
+        let labels = |kind: &str, name: &str, role: &str| {
+            let namespace = ctx.namespace();
+            format!(r#"{{kind="{kind}",name="{name}",namespace="{namespace}",role="{role}"}}"#)
+        };
+        let mut changes = vec![(
+            r#"lws_rollout_duration_seconds_count{kind="lws",outcome="completed"}"#.to_owned(),
+            1.0,
+        )];
+        for role in [
+            labels("LeaderWorkerSet", "ordinal", ""),
+            labels("LeaderWorkerSet", "hash", ""),
+            labels("DisaggregatedSet", "split", "decode"),
+        ] {
+            let recoveries = format!("lws_group_recovery_duration_seconds_count{role}");
+            changes.push((recoveries, 1.0));
+        }
+        let partial = labels("LeaderWorkerSet", "partial", "");
+        changes.push((format!("lws_role_partial_groups{partial}"), 1.0));
+        changes.push((format!("lws_role_idle_accelerators{partial}"), 8.0));
+        for (sample, expected) in changes {
+            assert_eq!(before.get(&sample), Some(&0.0), "{sample}");
+            wait_for(&format!("{sample} is {expected}"), async || {
+                Ok(scraper.samples(port).await?.get(&sample) == Some(&expected))
+            })
+            .await?;
+        }
+        let after = scraper.samples(port).await?;
+        let node_failures: f64 = after
+            .iter()
+            .filter(|(sample, _)| sample.starts_with("lws_node_failures_total"))
+            .map(|(_, count)| count)
+            .sum();
+        assert_eq!(node_failures, 3.0);
+
+        test_with_promtool(&dashboard_tests(&before, &after).to_string());
+        Ok(())
+    })
+    .await
+}
+
+/// Creates a set of each shape with one group of two pods, and the set `partial` without groups.
+async fn create_sets(ctx: &TestContext) -> Result<()> {
+    let names = ["ordinal", "hash", "split"];
+    for (shape, name) in Shape::ALL.into_iter().zip(names) {
+        ctx.create(shape.build(LwsBuilder::new(name, 1, 2))).await?;
+    }
+    ctx.add_gpu_nodes("only", 1, 8).await?;
+    ctx.create(LwsBuilder::new("partial", 0, 2).pod(ctx.gpu_pod(8)))
+        .await?;
+    ctx.wait_for_available("ordinal").await?;
+    ctx.wait_for_available("hash").await?;
+    ctx.wait_for_ds_available("split").await?;
+    ctx.wait_for_steady_state().await
+}
+
+/// Crashes every worker, and then causes a rollout, a denial and a partial group.
+async fn disturb_sets(ctx: &TestContext) -> Result<()> {
+    let workers: Vec<String> = ctx
+        .state()
+        .all(Kind::Pod)
+        .filter(|pod| !pod.is_leader())
+        .map(|pod| pod.name().to_owned())
+        .collect();
+    let before = ctx.state().group_uids("ordinal", 0);
+    for worker in workers {
+        ctx.restart_container(&worker, "c").await?;
+    }
+    ctx.wait_for_replacement("ordinal", 0, &before).await?;
+    ctx.wait_for_steady_state().await?;
+    ctx.update_image("ordinal", "nginx:1.28").await?;
+    let invalid = LwsBuilder::new("invalid", 1, 2)
+        .max_surge(0)
+        .max_unavailable(0);
+    ctx.expect_create_denied(invalid).await?;
+    ctx.scale("partial", 1).await
+}
+
+/// Builds a promtool test in which every query of the dashboard must return a number.
+fn dashboard_tests(before: &Samples, after: &Samples) -> Value {
+    let mut series = Vec::new();
+    for (sample, value) in after {
+        let target = r#"job="lws-controller-manager-metrics-service",pod="manager""#;
+        let name = match sample.split_once('{') {
+            Some((metric, labels)) => format!("{metric}{{{target},{labels}"),
+            None => format!("{sample}{{{target}}}"),
+        };
+        let first = before.get(sample).map_or("_".to_owned(), f64::to_string);
+        series.push(json!({"series": name, "values": format!("{first} {value} {value}")}));
+    }
+    let mut cases = Vec::new();
+    for query in queries(&dashboard()) {
+        let query = query
+            .replace("$__rate_interval", "5m")
+            .replace("$namespace", ".*")
+            .replace("$name", ".*");
+        // The comparison drops NaN, which is the quantile of a histogram without events.
+        cases.push(json!({
+            "expr": format!("count(({query}) >= 0) > bool 0"),
+            "eval_time": "2m",
+            "exp_samples": [{"labels": "{}", "value": 1}],
+        }));
+    }
+    json!({"tests": [{"interval": "1m", "input_series": series, "promql_expr_test": cases}]})
 }
