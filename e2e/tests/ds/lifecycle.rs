@@ -7,7 +7,7 @@ use lws_api::names::{ds_annotation, ds_label};
 use lws_e2e::{DsBuilder, Kind, Verb, on_shared_cluster};
 use serde_json::{Value, json};
 
-/// Builds a DisaggregatedSet with the known revision hash `907fa611`.
+/// Builds a DisaggregatedSet whose revision upstream names `69150551`.
 fn nginx() -> DsBuilder {
     let container = json!({
         "name": "nginx", "image": "nginx:1.27",
@@ -30,8 +30,8 @@ async fn creates_a_labeled_child_for_each_role() -> Result<()> {
         assert_eq!(
             state.child_names("nginx-disagg"),
             [
-                "nginx-disagg-0-907fa611-decode",
-                "nginx-disagg-0-907fa611-prefill"
+                "nginx-disagg-0-69150551-decode",
+                "nginx-disagg-0-69150551-prefill"
             ]
         );
         assert!(state.is_role_ready("nginx-disagg", "prefill", 1));
@@ -45,15 +45,15 @@ async fn creates_a_labeled_child_for_each_role() -> Result<()> {
             set.true_conditions(),
             ["Available", "MinimumReplicasAvailable"]
         );
-        let child = state.lws("nginx-disagg-0-907fa611-prefill");
+        let child = state.lws("nginx-disagg-0-69150551-prefill");
         for (key, value) in [
             (ds_label::NAME, "nginx-disagg"),
             (ds_label::ROLE, "prefill"),
             (ds_label::SLICE, "0"),
-            (ds_label::REVISION, "907fa611"),
+            (ds_label::REVISION, "69150551"),
         ] {
             assert_eq!(child.label(key), Some(value));
-            let pod = state.pod("nginx-disagg-0-907fa611-prefill-0");
+            let pod = state.pod("nginx-disagg-0-69150551-prefill-0");
             assert_eq!(pod.label(key), Some(value));
         }
         assert_eq!(child.label("app"), Some("nginx-disagg-0-prefill"));
@@ -62,7 +62,7 @@ async fn creates_a_labeled_child_for_each_role() -> Result<()> {
         assert_eq!(owner["uid"], set.uid());
         assert_eq!(owner.get("blockOwnerDeletion"), None);
         let variables = state
-            .pod("nginx-disagg-0-907fa611-decode-1")
+            .pod("nginx-disagg-0-69150551-decode-1")
             .env_vars("nginx");
         let injected: Vec<&String> = variables
             .iter()
@@ -74,7 +74,7 @@ async fn creates_a_labeled_child_for_each_role() -> Result<()> {
                 "DISAGGREGATEDSET_NAME=nginx-disagg",
                 "DISAGGREGATEDSET_ROLE=decode",
                 "DISAGGREGATEDSET_SLICE=0",
-                "DISAGGREGATEDSET_REVISION=907fa611",
+                "DISAGGREGATEDSET_REVISION=69150551",
             ]
         );
         assert_eq!(

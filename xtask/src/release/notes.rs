@@ -11,9 +11,9 @@ const UPGRADE_NOTES: &str = "\
 Apply the CRDs first, then the manager: `kubectl apply --server-side -f manifests.yaml` does both in
 this order. Running groups are kept.
 
-Switching back to upstream v1.0.0 is not tested. LeaderWorkerSets should keep their groups, and a
-DisaggregatedSet whose current revision was created by this controller is rolled out once. See
-docs/getting-started/migration.md.
+Switching back to upstream v1.0.0 is not tested. Sets should keep their groups, except that a
+DisaggregatedSet is rolled out once if upstream would give its revision another name.
+`kubectl lws doctor --switch-back` lists those. See docs/getting-started/migration.md.
 ";
 
 /// Returns the release notes as Markdown: the changelog's section for `version`, or else its

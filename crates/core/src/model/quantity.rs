@@ -46,6 +46,28 @@ impl Quantity {
         Some(Self { decimal, format })
     }
 
+    /// Returns the text that Go writes for a quantity that it has read from `value`. Returns `None`
+    /// if that is not a quantity, is negative, or exceeds the 63 bits to which Go may cap it.
+    pub(crate) fn reencode(value: &Value) -> Option<String> {
+        let quantity = Self::parse(value)?;
+        if quantity.nanos()? / NANOS_PER_UNIT > i128::from(i64::MAX) {
+            return None;
+        }
+        if let Some(text) = value.as_str()
+            && passes_for_canonical(text)
+        {
+            return Some(text.to_owned());
+        }
+        let canonical = quantity.to_string();
+        let (number, suffix) = split_suffix(&canonical);
+        match (quantity.format, factor(suffix)?) {
+            (Format::DecimalExponent, Factor::Decimal(power)) if power != 0 => {
+                Some(format!("{number}e{power}"))
+            }
+            _ => Some(canonical),
+        }
+    }
+
     /// Returns the exact value without suffix, exponent or redundant zeros: `0.05` for `50m`.
     pub(crate) fn into_decimal(self) -> String {
         self.decimal
@@ -148,15 +170,43 @@ enum Factor {
     Binary(u32),
 }
 
+/// Repeats the quick check with which Go decides to keep the text of a quantity. It also accepts
+/// some that are not canonical: `1.250` is kept, whereas `1.25` becomes `1250m`.
+fn passes_for_canonical(text: &str) -> bool {
+    let (number, suffix) = split_suffix(text.trim_start_matches(['+', '0']));
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    let digits = format!("{whole}{fraction}");
+    let (Ok(value), Ok(places)) = (digits.parse::<u64>(), i32::try_from(fraction.len())) else {
+        return false;
+    };
+    if whole.is_empty() {
+        return false;
+    }
+    match factor(suffix) {
+        Some(Factor::Decimal(power)) => {
+            let scale = power - places;
+            digits.len() <= 18 && scale >= -9 && scale % 3 == 0 && !digits.ends_with("000")
+        }
+        Some(Factor::Binary(power)) => {
+            places == 0 && value.checked_ilog10().unwrap_or(0) + 3 * power < 14 && value & 7 != 0
+        }
+        None => false,
+    }
+}
+
+/// Splits an unsigned quantity into its number and its suffix.
+fn split_suffix(text: &str) -> (&str, &str) {
+    let end = text.find(|c: char| !c.is_ascii_digit() && c != '.');
+    end.and_then(|end| text.split_at_checked(end))
+        .unwrap_or((text, ""))
+}
+
 fn parse_decimal(text: &str) -> Option<String> {
     let (is_negative, unsigned) = match text.strip_prefix('-') {
         Some(rest) => (true, rest),
         None => (false, text.strip_prefix('+').unwrap_or(text)),
     };
-    let end = unsigned
-        .find(|c: char| !c.is_ascii_digit() && c != '.')
-        .unwrap_or(unsigned.len());
-    let (number, suffix) = unsigned.split_at_checked(end)?;
+    let (number, suffix) = split_suffix(unsigned);
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     if fraction.contains('.') || (whole.is_empty() && fraction.is_empty()) {
         return None;
@@ -327,6 +377,7 @@ mod tests {
         fn parsing_never_panics(text in ".*", number in "[-+]?[0-9.]{0,45}(Ei|e[-+]?[0-9]{0,12}|m)?") {
             canonical(&json!(text));
             canonical(&json!(number));
+            Quantity::reencode(&json!(number));
         }
     }
 }

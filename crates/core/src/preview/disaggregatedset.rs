@@ -126,7 +126,7 @@ pub fn preview_from_steady_state(
     old: &Ds,
     new: &Ds,
 ) -> Result<Vec<SlicePreview>, SlicePreviewError> {
-    let current = TargetRevision::resolve(old, &DsChildren::default()).revision;
+    let current = TargetRevision::resolve(old, &DsChildren::default());
     let before = resolved(old, |_| Some(1))?;
     let running = first_slice(old, &current, &before);
     let target = TargetRevision::resolve(new, &running).revision;
@@ -147,7 +147,7 @@ pub fn preview_from_steady_state(
         let children = if index < slices(old) {
             before
                 .iter()
-                .map(|role| ready_child(&current, role))
+                .map(|role| ready_child(&current.revision, role))
                 .collect()
         } else {
             Vec::new()
@@ -178,7 +178,7 @@ fn check_size(groups: u64) -> Result<(), SlicePreviewError> {
 
 /// Builds the children of slice 0 as they exist outside a rollout. The controller's own functions
 /// can then tell whether a new spec keeps them, and at which size a new scaler starts.
-fn first_slice(ds: &Ds, revision: &str, targets: &[RoleTarget]) -> DsChildren {
+fn first_slice(ds: &Ds, current: &TargetRevision, targets: &[RoleTarget]) -> DsChildren {
     let children = ds
         .spec
         .roles
@@ -190,8 +190,8 @@ fn first_slice(ds: &Ds, revision: &str, targets: &[RoleTarget]) -> DsChildren {
                 ds,
                 role,
                 slice: 0,
-                revision,
-                content_hash: revision,
+                revision: &current.revision,
+                content_hash: &current.hash,
                 replicas,
                 initial_replicas: replicas,
                 limits: ChildLimits::DEFAULT,
@@ -409,6 +409,13 @@ mod tests {
             serde_json::from_value(json!({"annotations": {key: "rack"}})).unwrap();
         new.spec.roles[0].spec.as_mut().unwrap().placement_policy =
             serde_json::from_value(policy).unwrap();
+        assert_eq!(outcomes(&old, &new), [SliceOutcome::Unchanged]);
+    }
+
+    #[test]
+    fn restart_limit_starts_no_rollout() {
+        let limited = json!({"leaderWorkerTemplate": {"maxGroupRestarts": 3}});
+        let (old, new) = (nginx(json!({}), json!({})), nginx(limited, json!({})));
         assert_eq!(outcomes(&old, &new), [SliceOutcome::Unchanged]);
     }
 

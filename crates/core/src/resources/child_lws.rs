@@ -30,9 +30,7 @@ pub struct ChildLws<'a> {
     pub slice: u32,
     /// The revision in the child's name and labels.
     pub revision: &'a str,
-    /// The hash of the current roles. It differs from `revision` if an equivalent revision already
-    /// ran under another hash, as after a migration from the upstream controller
-    /// (kubernetes-sigs/lws).
+    /// The content hash of the current roles, which identifies the revision whatever its name.
     pub content_hash: &'a str,
     /// The number of groups at creation.
     pub replicas: u32,

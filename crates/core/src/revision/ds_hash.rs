@@ -1,6 +1,7 @@
-//! The revision hash of a DisaggregatedSet.
+//! The *content hash*, which identifies a revision of a DisaggregatedSet.
 //!
-//! Child LeaderWorkerSets are named after this hash, so its input format must never change.
+//! Child LeaderWorkerSets record this hash, so its input format must never change. They are
+//! normally named after [another one](super::upstream_hash).
 
 use lws_api::disaggregatedset::Role;
 use lws_api::extensions::EXTENSIONS;
@@ -18,7 +19,12 @@ const IN_PLACE_TEMPLATE_FIELDS: [&str; 2] = ["maxGroupRestarts", "restartBackoff
 
 /// Returns the first 8 hex digits of the SHA-256 of the roles in the form of [`canonical_spec`].
 pub(crate) fn hash(roles: &[Role]) -> String {
-    let digest = Sha256::digest(serialize(roles).as_bytes());
+    short_sha256(&serialize(roles))
+}
+
+/// Returns the first 8 hex digits of the SHA-256 of `text`.
+pub(super) fn short_sha256(text: &str) -> String {
+    let digest = Sha256::digest(text.as_bytes());
     hex::encode(digest.get(..4).unwrap_or_default())
 }
 
@@ -80,7 +86,8 @@ pub(crate) fn canonical_json(spec: Value) -> Value {
     spec
 }
 
-fn remove(object: &mut Value, fields: &[&str]) {
+/// Removes `fields` if `object` is an object.
+pub(super) fn remove(object: &mut Value, fields: &[&str]) {
     if let Some(object) = object.as_object_mut() {
         object.retain(|name, _| !fields.contains(&name.as_str()));
     }

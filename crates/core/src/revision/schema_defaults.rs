@@ -63,6 +63,26 @@ impl SchemaDefaults {
         Some(defaults)
     }
 
+    /// Adds the absent fields that have a default, as the API server does.
+    pub(super) fn apply(&self, value: &mut Value) {
+        if let Some(fields) = value.as_object_mut() {
+            for (name, defaults) in &self.fields {
+                if let Some(default) = &defaults.default {
+                    fields.entry(name).or_insert_with(|| default.clone());
+                }
+                if let Some(field) = fields.get_mut(name) {
+                    defaults.apply(field);
+                }
+            }
+        }
+        // No map in the schema has values with defaults.
+        if let (Some(items), Some(defaults)) = (value.as_array_mut(), &self.elements) {
+            for item in items {
+                defaults.apply(item);
+            }
+        }
+    }
+
     /// Removes the fields that equal their default, and converts quantities to decimals.
     pub(super) fn reduce(&self, value: &mut Value) {
         if self.is_quantity

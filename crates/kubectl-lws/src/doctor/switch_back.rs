@@ -1,5 +1,8 @@
 //! Lists what to do before the upstream controller (kubernetes-sigs/lws v1.0.0) takes over again.
 
+use std::collections::BTreeSet;
+
+use anyhow::Result;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use kube::ResourceExt;
 use kube::api::{ApiResource, DynamicObject, ListParams};
@@ -7,10 +10,12 @@ use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::extensions::{PLACEMENT_POLICY, added_fields, specs};
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::{GROUP_READY, REPLACEMENT_GATE, ds_label, label, role};
+use lws_core::controllers::disaggregatedset::revision::upstream_hash;
+use lws_core::model::{Ds, Meta, state};
 use lws_core::status::conditions::{
     NODE_LOST, QUOTA_EXCEEDED, RECONCILING, RECREATION_DELAYED, REPLICA_FAILURE, STALLED,
 };
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::checks::Check;
 use super::stored::list;
@@ -79,10 +84,61 @@ pub async fn checks(cluster: &Cluster) -> Vec<Check> {
             Err(error) => checks.push(Check::unreadable(AREA, &error.to_string())),
         }
     }
+    match revision_checks(cluster).await {
+        Ok(found) => checks.extend(found),
+        Err(error) => checks.push(Check::unreadable(AREA, &error.to_string())),
+    }
     if checks.is_empty() {
         checks.push(Check::good(AREA, "upstream can take over every set"));
     }
     checks
+}
+
+/// Warns of each DisaggregatedSet that upstream would roll out, because of its revision's name.
+async fn revision_checks(cluster: &Cluster) -> Result<Vec<Check>> {
+    let resource = ApiResource::erase::<DisaggregatedSet>(&());
+    let sets = list(cluster, &resource, &ListParams::default()).await?;
+    let labeled = ListParams::default().labels(ds_label::NAME);
+    let children: Vec<Meta> = list(
+        cluster,
+        &ApiResource::erase::<LeaderWorkerSet>(&()),
+        &labeled,
+    )
+    .await?
+    .iter()
+    .map(|child| Meta::filtered(&child.object.metadata))
+    .collect();
+    let mut checks = Vec::new();
+    for set in sets {
+        // The check of the stored objects reports a set that cannot be decoded.
+        if let Ok(ds) = serde_json::from_value::<DisaggregatedSet>(json!(set.object)) {
+            let obstacles = in_revision(&Ds::from(ds), &children);
+            checks.extend(report(&resource.kind, &set.object, obstacles));
+        }
+    }
+    Ok(checks)
+}
+
+/// Compares the revision of the `children` that belong to `ds` with the one that upstream expects.
+fn in_revision(ds: &Ds, children: &[Meta]) -> Vec<Obstacle> {
+    // Such a set still runs the revision that an early version of upstream created, and upstream
+    // keeps that version's hash for it.
+    if !state::has_hash_version(&ds.meta) {
+        return Vec::new();
+    }
+    let revisions: BTreeSet<&str> = children
+        .iter()
+        .filter(|child| child.is_controlled_by(&ds.meta.uid))
+        .map(|child| child.label(ds_label::REVISION))
+        .collect();
+    let problem = match upstream_hash(ds) {
+        Some(name) if revisions.is_empty() || revisions.contains(name.as_str()) => {
+            return Vec::new();
+        }
+        Some(name) => format!("upstream would name its revision {name}, which no child has"),
+        None => "its roles have fields that upstream cannot read".to_owned(),
+    };
+    vec![(problem, "expect one rollout under upstream")]
 }
 
 fn report(kind: &str, object: &DynamicObject, obstacles: Vec<Obstacle>) -> Vec<Check> {
@@ -122,12 +178,6 @@ fn in_set(set: &Value) -> Vec<Obstacle> {
         obstacles.push((
             "a pod template lists the group-ready readiness gate".to_owned(),
             "remove it, which starts a rollout; under upstream, new pods would never be ready",
-        ));
-    }
-    if spec.get("roles").is_some() {
-        obstacles.push((
-            "upstream names revisions differently".to_owned(),
-            "expect one rollout, unless upstream created the current revision",
         ));
     }
     obstacles
@@ -197,7 +247,7 @@ fn items<'a>(object: &'a Value, pointer: &str) -> std::slice::Iter<'a, Value> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use lws_api::names::ds_annotation;
 
     use super::*;
 
@@ -232,13 +282,46 @@ mod tests {
             ),
             (
                 json!({"spec": {"roles": [role], "placementPolicy": {}}}),
-                vec![
-                    "upstream lacks spec.roles[a].spec.minReadySeconds",
-                    "upstream names revisions differently",
-                ],
+                vec!["upstream lacks spec.roles[a].spec.minReadySeconds"],
             ),
         ] {
             assert_eq!(problems(in_set(&set)), expected, "{set}");
+        }
+    }
+
+    #[test]
+    fn lists_disaggregated_sets_whose_revision_upstream_would_rename() {
+        let set = |annotations: &Value, pod: Value| {
+            let group = json!({"workerTemplate": {"spec": pod}});
+            let object = json!({
+                "metadata": {"name": "pd", "uid": "pd-uid", "annotations": annotations},
+                "spec": {"roles": [{"name": "a", "spec": {"leaderWorkerTemplate": group}}]},
+            });
+            Ds::from(serde_json::from_value::<DisaggregatedSet>(object).unwrap())
+        };
+        let child = |owner: &str, revision: &str| {
+            let owner = json!({"apiVersion": "disaggregatedset.x-k8s.io/v1",
+                "kind": "DisaggregatedSet", "name": "pd", "uid": owner, "controller": true});
+            let meta =
+                json!({"labels": {ds_label::REVISION: revision}, "ownerReferences": [owner]});
+            Meta::filtered(&serde_json::from_value(meta).unwrap())
+        };
+        let version = json!({ds_annotation::REVISION_HASH_VERSION: "v2"});
+        let (current, legacy) = (set(&version, json!({})), set(&json!({}), json!({})));
+        let unreadable = set(&version, json!({"future": true}));
+        let name = upstream_hash(&current).unwrap();
+        for (ds, children, expected) in [
+            (&current, vec![child("pd-uid", &name)], 0),
+            (&current, vec![child("other-uid", "a")], 0),
+            (
+                &current,
+                vec![child("pd-uid", "a"), child("other-uid", &name)],
+                1,
+            ),
+            (&legacy, vec![child("pd-uid", "a")], 0),
+            (&unreadable, vec![child("pd-uid", "a")], 1),
+        ] {
+            assert_eq!(in_revision(ds, &children).len(), expected, "{children:?}");
         }
     }
 

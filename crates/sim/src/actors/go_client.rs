@@ -43,7 +43,6 @@ static STRUCTS: LazyLock<BTreeMap<&str, Vec<GoField>>> = LazyLock::new(|| {
             omits_empty: columns.len() == 3,
         });
     }
-    structs.insert("PersistentVolumeClaimStatus", Vec::new());
     structs
 });
 

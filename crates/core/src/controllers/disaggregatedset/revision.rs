@@ -12,3 +12,4 @@ mod undo;
 pub use self::target::TargetRevision;
 pub(super) use self::target::needs_hash_version;
 pub use self::undo::{UndoError, undo_patch};
+pub use crate::revision::upstream_hash::upstream_hash;

@@ -2,6 +2,7 @@
 
 use lws_api::names::{ds_annotation as annotations, ds_label as labels};
 use lws_core::controllers::disaggregatedset::DsSnapshot;
+use lws_core::controllers::disaggregatedset::revision::upstream_hash;
 use lws_core::plan::Reason;
 use serde_json::Value;
 
@@ -226,7 +227,7 @@ fn check_creation(
     check_revision(history, child, snapshot)
 }
 
-/// Checks that a new child has the target revision, which is the spec's hash or an existing
+/// Checks that a new child has the target revision, which is a hash of the spec or an existing
 /// revision, and that hashes and templates correspond one to one.
 fn check_revision(
     history: &mut History,
@@ -241,7 +242,9 @@ fn check_revision(
         .created_from
         .insert(uid(child).to_owned(), revision_data.clone());
     let mut existing = snapshot.children.list.iter();
-    let is_known = name == target.hash || existing.any(|child| child.revision() == name);
+    let is_known = existing.any(|child| child.revision() == name)
+        || name == target.hash
+        || upstream_hash(&snapshot.ds).as_deref() == Some(name);
     if name != target.revision || !is_known {
         return Invariant::ChildCreation.fail(format!("{name} is not the target revision"));
     }

@@ -36,8 +36,7 @@ pub struct DsHistoryEntry {
     pub is_in_use: bool,
     /// The ControllerRevision, or `None` if the controller has yet to create it.
     pub object: Option<Arc<Revision>>,
-    /// The hash of the roles. It differs from `revision` if existing children were adopted under
-    /// their own revision label.
+    /// The content hash of the roles, which names the ControllerRevision.
     pub(crate) hash: String,
     /// The `data` field of the ControllerRevision.
     pub(crate) data: Packed,

@@ -11,24 +11,26 @@ use crate::controllers::disaggregatedset::children::{DsChild, DsChildren, newest
 use crate::model::{Ds, Revision, state};
 use crate::resources::ds_revision;
 use crate::revision::ds_hash;
+use crate::revision::upstream_hash::upstream_hash;
 use crate::status::conditions::{RECONCILING, STALLED, find_true};
 
 /// The [target](crate::controllers::disaggregatedset::planner::SliceRollout) of a rollout.
 ///
-/// A revision is normally named by a hash of the roles. If existing children match the roles but
-/// have another revision label, that revision is *adopted* as the target, so that a migration from
-/// upstream (the Go controller) restarts no pod. Neither does a client that writes the same roles
-/// in another form, for example without zero values.
+/// A revision has a name, and is identified by the content hash of its roles. A new one gets the
+/// name that upstream (the Go controller) would give it, so that upstream can take over again. If
+/// existing children match the roles, their revision is *adopted* as the target whatever its name,
+/// so that a migration from upstream restarts no pod. Neither does a client that writes the same
+/// roles in another form, for example without zero values.
 ///
-/// For example, upstream labeled the children `69150551`, and the same roles have the hash
-/// `907fa611` here. The first reconcile finds no child with that hash, compares the specs, and
-/// writes `907fa611` to the children's `content-hash` annotation. Later reconciles find the
-/// annotation, so the target stays `69150551` until the roles change.
+/// For example, upstream labeled the children `69150551`, and their roles have the content hash
+/// `907fa611`. The first reconcile finds no child with that hash, finds that the children match,
+/// and writes `907fa611` to their `content-hash` annotation. Later reconciles find the annotation,
+/// so the target stays `69150551` until the roles change.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TargetRevision {
     /// Value of the revision label, and part of the names of children.
     pub revision: String,
-    /// The hash of the current roles. It differs from `revision` after an adoption.
+    /// The content hash of the current roles.
     pub hash: String,
     /// The revision matches the roles, but some of its children do not record `hash` yet.
     pub needs_adoption: bool,
@@ -42,7 +44,7 @@ impl TargetRevision {
 
     /// Keeps the last target if its roles are equivalent to the current ones. Otherwise picks the
     /// revision whose children record the current hash. Without one, picks a revision whose
-    /// recorded roles or whose children match the roles, or else a new revision.
+    /// recorded roles, name or children match the roles, or else a new revision.
     pub fn resolve_with_history(ds: &Ds, children: &DsChildren, history: &[Arc<Revision>]) -> Self {
         let hash = ds_hash::hash(&ds.spec.roles);
         if let Some(revision) = equivalent_last_target(ds, &hash, children, history) {
@@ -59,10 +61,17 @@ impl TargetRevision {
                 hash,
             };
         }
-        let adopted =
-            recorded_equivalent(ds, children, history).or_else(|| adoptable(ds, children));
+        let upstream_name = upstream_hash(ds);
+        let adopted = recorded_equivalent(ds, children, history)
+            .or_else(|| created_by_upstream(upstream_name.as_deref()?, children))
+            .or_else(|| adoptable(ds, children));
+        let revision = match (adopted, upstream_name.as_deref()) {
+            (Some(revision), _) => revision,
+            (None, Some(name)) if !is_taken(name, ds, children, history) => name,
+            (None, _) => hash.as_str(),
+        };
         Self {
-            revision: adopted.unwrap_or(hash.as_str()).to_owned(),
+            revision: revision.to_owned(),
             needs_adoption: adopted.is_some(),
             hash,
         }
@@ -70,11 +79,47 @@ impl TargetRevision {
 }
 
 /// Checks whether to add the `revision-hash-version` annotation. A legacy DisaggregatedSet gets it
-/// only once it no longer targets an adopted revision.
+/// only once it no longer targets a revision with a legacy name.
 pub(crate) fn needs_hash_version(ds: &Ds, children: &DsChildren, target: &TargetRevision) -> bool {
-    is_legacy(ds)
-        && !target.needs_adoption
-        && (children.is_empty() || target.revision == target.hash)
+    if !is_legacy(ds) || target.needs_adoption {
+        return false;
+    }
+    children.is_empty()
+        || target.revision == target.hash
+        || upstream_hash(ds).as_ref() == Some(&target.revision)
+}
+
+/// Finds the revision that upstream created under `name`, which is its hash of the current roles.
+///
+/// The name shows that the roles match even if the children do not: a mutating webhook may have
+/// changed their templates, or upstream may have stopped before it created all of them.
+fn created_by_upstream<'a>(name: &str, children: &'a DsChildren) -> Option<&'a str> {
+    let named = || {
+        children
+            .list
+            .iter()
+            .filter(|child| child.revision() == name)
+    };
+    if named().any(|child| child.content_hash().is_some()) {
+        return None;
+    }
+    named().next().map(DsChild::revision)
+}
+
+/// Checks whether `name` stands for other roles than the current ones, given that no children could
+/// be adopted. Sharing it would mix two revisions, or leave one of them out of the history.
+fn is_taken(name: &str, ds: &Ds, children: &DsChildren, history: &[Arc<Revision>]) -> bool {
+    children.list.iter().any(|child| child.revision() == name)
+        || history.iter().any(|object| {
+            object.meta.is_controlled_by(&ds.meta.uid)
+                && object.meta.label(ds_label::REVISION) == name
+                && !records_current_roles(object, ds)
+        })
+}
+
+fn records_current_roles(object: &Revision, ds: &Ds) -> bool {
+    ds_revision::roles(&object.data.unpack())
+        .is_ok_and(|roles| ds_hash::are_equivalent(&roles, &ds.spec.roles))
 }
 
 /// Returns the last target in the history, if its roles are equivalent to the current ones and none
@@ -140,17 +185,23 @@ fn recorded_equivalent<'a>(
     let running = newest_first(own);
     let mut equivalent = BTreeSet::new();
     for object in history {
-        // Children are named after the hash if they were created again in a rollback.
-        let names = [
-            object.meta.label(ds_label::REVISION),
-            state::content_hash(&object.meta).unwrap_or_default(),
-        ];
+        let label = object.meta.label(ds_label::REVISION);
+        let hash = state::content_hash(&object.meta);
+        // Children may have another name than the recorded one if a rollback created them again.
+        let described: Vec<&str> = running
+            .iter()
+            .filter(|(revision, children)| {
+                *revision == label
+                    || Some(*revision) == hash
+                    || children.iter().any(|child| child.content_hash() == hash)
+            })
+            .map(|(revision, _)| *revision)
+            .collect();
         if object.meta.is_controlled_by(&ds.meta.uid)
-            && running.iter().any(|(revision, _)| names.contains(revision))
-            && let Ok(roles) = ds_revision::roles(&object.data.unpack())
-            && ds_hash::are_equivalent(&roles, &ds.spec.roles)
+            && !described.is_empty()
+            && records_current_roles(object, ds)
         {
-            equivalent.extend(names);
+            equivalent.extend(described);
         }
     }
     running
@@ -218,9 +269,11 @@ mod tests {
     use crate::resources::ds_revision::DsRevision;
     use crate::testing::{annotated, decode};
 
-    /// The name that upstream gave the revision of `default_ds`.
-    const UPSTREAM_HASH: &str = "69150551";
-    /// The name that this controller gives it.
+    /// Upstream's hash of `default_ds`.
+    const NAME: &str = "69150551";
+    /// A name that is no hash of any roles, like one from an earlier version of upstream.
+    const OTHER_NAME: &str = "eeeeeeee";
+    /// The content hash of `default_ds`.
     const HASH: &str = "907fa611";
 
     /// Returns the name of the target revision, and whether it needs adoption.
@@ -231,7 +284,7 @@ mod tests {
 
     /// Checks whether `ds` adopts the children that upstream created for `running`.
     fn adopts(ds: &Ds, running: &Ds) -> bool {
-        target(ds, upstream_children(running, UPSTREAM_HASH)).1
+        target(ds, upstream_children(running, OTHER_NAME)).1
     }
 
     fn default_ds() -> Ds {
@@ -244,12 +297,93 @@ mod tests {
             .to_vec()
     }
 
+    /// Builds a ControllerRevision of `set` whose name and content hash are `hash`.
+    fn recorded(set: &Ds, hash: &str, number: i64) -> Arc<Revision> {
+        let revision = DsRevision {
+            revision: hash,
+            hash,
+            number,
+            change_cause: None,
+            data: &ds_revision::data(&set.spec.roles),
+        };
+        Arc::new(decode(revision.build(set)))
+    }
+
+    #[test]
+    fn new_revision_gets_upstreams_name_and_the_content_hash() {
+        let target = TargetRevision::resolve(&default_ds(), &DsChildren::default());
+        assert_eq!((&*target.revision, &*target.hash), (NAME, HASH));
+    }
+
+    #[test]
+    fn children_that_are_named_after_the_content_hash_keep_their_name() {
+        let ds = default_ds();
+        let children = ["prefill", "decode"].map(|role| built_child(&ds, 0, HASH, role));
+        assert_eq!(target(&ds, children.to_vec()), (HASH.to_owned(), false));
+    }
+
+    #[test]
+    fn change_in_place_keeps_the_name_although_upstreams_hash_changes() {
+        let children = ["prefill", "decode"].map(|role| built_child(&default_ds(), 0, NAME, role));
+        let limited = with_template(json!({"maxGroupRestarts": 1}));
+        assert_eq!(
+            target(&limited, children.to_vec()),
+            (NAME.to_owned(), false)
+        );
+    }
+
+    #[test]
+    fn revision_that_upstream_cannot_hash_is_named_after_the_content_hash() {
+        let ds = with_pods(&json!({"spec": {"future": true}}));
+        assert_eq!(target(&ds, vec![]), (ds_hash::hash(&ds.spec.roles), false));
+    }
+
+    #[test]
+    fn name_of_other_children_is_not_used() {
+        let other = with_template(json!({"size": 2}));
+        let mut child = built_child(&other, 0, NAME, "prefill");
+        set_content_hash(&mut child, "dddddddd");
+        assert_eq!(target(&default_ds(), vec![child]), (HASH.to_owned(), false));
+    }
+
+    #[test]
+    fn name_in_the_history_is_used_again_only_for_equivalent_roles() {
+        for (spec, expected) in [
+            (json!({"hostNetwork": false}), NAME),
+            (json!({"hostNetwork": true}), HASH),
+        ] {
+            let history = [recorded(&with_pods(&json!({"spec": spec})), NAME, 1)];
+            let children = DsChildren::default();
+            let target = TargetRevision::resolve_with_history(&default_ds(), &children, &history);
+            assert_eq!(target.revision, expected, "{spec}");
+        }
+    }
+
+    #[test]
+    fn upstream_children_with_the_name_of_the_roles_are_adopted_even_if_mutated_or_incomplete() {
+        let injected = with_pods(&json!({"spec": {"schedulerName": "injected"}}));
+        let child = upstream_child(&injected, 0, NAME, "prefill");
+        assert_eq!(target(&default_ds(), vec![child]), (NAME.to_owned(), true));
+    }
+
+    #[test]
+    fn recorded_roles_identify_children_that_a_rollback_created_under_a_new_name() {
+        let old = with_pods(&json!({"spec": {"hostNetwork": false}}));
+        let history = [recorded(&old, &ds_hash::hash(&old.spec.roles), 1)];
+        let children = owned(vec![built_child(&old, 0, NAME, "prefill")]);
+        let target = TargetRevision::resolve_with_history(&default_ds(), &children, &history);
+        assert_eq!((&*target.revision, target.needs_adoption), (NAME, true));
+    }
+
     #[test]
     fn changed_role_prevents_adoption() {
         let ds = default_ds();
         let changed = nginx(json!({"startupPolicy": "LeaderReady"}), json!({}));
-        let (revision, needs_adoption) = target(&changed, upstream_children(&ds, UPSTREAM_HASH));
-        assert!(!needs_adoption && revision != UPSTREAM_HASH && revision != HASH);
+        let (revision, needs_adoption) = target(&changed, upstream_children(&ds, OTHER_NAME));
+        assert_eq!(
+            (Some(revision), needs_adoption),
+            (upstream_hash(&changed), false)
+        );
     }
 
     #[test]
@@ -267,7 +401,7 @@ mod tests {
         children.pop();
         assert_eq!(
             target(&new, children),
-            (HASH.to_owned(), false),
+            (NAME.to_owned(), false),
             "the target lacks a role"
         );
     }
@@ -275,19 +409,19 @@ mod tests {
     #[test]
     fn adoption_requires_all_roles_in_each_slice_that_has_children() {
         let ds = default_ds();
-        let mut children = upstream_children(&ds, UPSTREAM_HASH);
-        children.push(upstream_child(&ds, 1, UPSTREAM_HASH, "prefill"));
-        assert_eq!(target(&ds, children.clone()), (HASH.to_owned(), false));
-        children.push(upstream_child(&ds, 1, UPSTREAM_HASH, "decode"));
-        assert_eq!(target(&ds, children), (UPSTREAM_HASH.to_owned(), true));
+        let mut children = upstream_children(&ds, OTHER_NAME);
+        children.push(upstream_child(&ds, 1, OTHER_NAME, "prefill"));
+        assert_eq!(target(&ds, children.clone()), (NAME.to_owned(), false));
+        children.push(upstream_child(&ds, 1, OTHER_NAME, "decode"));
+        assert_eq!(target(&ds, children), (OTHER_NAME.to_owned(), true));
     }
 
     #[test]
     fn one_child_with_a_content_hash_preserves_the_adopted_revision() {
         let ds = default_ds();
-        let mut child = upstream_child(&ds, 0, UPSTREAM_HASH, "prefill");
+        let mut child = upstream_child(&ds, 0, OTHER_NAME, "prefill");
         set_content_hash(&mut child, HASH);
-        assert_eq!(target(&ds, vec![child]), (UPSTREAM_HASH.to_owned(), false));
+        assert_eq!(target(&ds, vec![child]), (OTHER_NAME.to_owned(), false));
     }
 
     fn set_content_hash(child: &mut DsChild, hash: &str) {
@@ -306,7 +440,7 @@ mod tests {
         assert_eq!(target(&ds, other.to_vec()), ("cccccccc".to_owned(), true));
         let mut labeled = other.clone();
         labeled[0] = patched(&labeled[0], json!({"metadata": {"labels": {"queue": "q"}}}));
-        assert_eq!(target(&ds, labeled.to_vec()), (HASH.to_owned(), false));
+        assert_eq!(target(&ds, labeled.to_vec()), (NAME.to_owned(), false));
     }
 
     /// Earlier builds included the readiness gate of a `disruptionPolicy` in the hash.
@@ -331,16 +465,6 @@ mod tests {
             json!({"disruptionPolicy": {"maxUnavailable": 1}}),
             json!({}),
         );
-        let recorded = |set: &Ds, hash: &str, number: i64| -> Arc<Revision> {
-            let revision = DsRevision {
-                revision: hash,
-                hash,
-                number,
-                change_cause: None,
-                data: &ds_revision::data(&set.spec.roles),
-            };
-            Arc::new(decode(revision.build(set)))
-        };
         let child = |revision: &str, hash: &str, year: u32| {
             let metadata = json!({
                 "creationTimestamp": format!("{year}-01-01T00:00:00Z"),
@@ -379,11 +503,11 @@ mod tests {
                 "spec": {"hostNetwork": false, "volumes": [], "securityContext": {}},
             }}},
         });
-        let children: Vec<DsChild> = upstream_children(&base, UPSTREAM_HASH)
+        let children: Vec<DsChild> = upstream_children(&base, OTHER_NAME)
             .iter()
             .map(|child| patched(child, added.clone()))
             .collect();
-        assert_eq!(target(&base, children), (UPSTREAM_HASH.to_owned(), true));
+        assert_eq!(target(&base, children), (OTHER_NAME.to_owned(), true));
         let labeled = ds("nginx-disagg", json!({"roles": labeled_roles(&base)}));
         assert!(!adopts(&labeled, &base), "a label that the child lacks");
     }
@@ -548,8 +672,8 @@ mod tests {
         roles[0]["metadata"] = json!({"annotations": {key: "rack"}});
         let base = ds("nginx-disagg", json!({"roles": roles}));
         assert_eq!(
-            target(&base, upstream_children(&base, UPSTREAM_HASH)).0,
-            UPSTREAM_HASH
+            target(&base, upstream_children(&base, OTHER_NAME)).0,
+            OTHER_NAME
         );
     }
 
@@ -597,7 +721,7 @@ mod tests {
             let label = json!({"app": format!("nginx-disagg-0-{role}")});
             let patch = json!({"metadata": {"labels": label},
                 "spec": {"leaderWorkerTemplate": {"workerTemplate": {"metadata": {"labels": label}}}}});
-            patched(&upstream_child(&ds, 0, UPSTREAM_HASH, role), patch)
+            patched(&upstream_child(&ds, 0, OTHER_NAME, role), patch)
         };
         assert!(
             TargetRevision::resolve(&ds, &owned(vec![app("prefill"), app("decode")]))
@@ -624,17 +748,17 @@ mod tests {
         ds.meta.annotations = Default::default();
         assert!(needs_version(&ds, vec![]));
         assert!(
-            !needs_version(&ds, upstream_children(&ds, UPSTREAM_HASH)),
+            !needs_version(&ds, upstream_children(&ds, OTHER_NAME)),
             "adopted"
         );
-        let mut adopted = upstream_children(&ds, UPSTREAM_HASH);
+        let mut adopted = upstream_children(&ds, OTHER_NAME);
         for child in &mut adopted {
             set_content_hash(child, HASH);
         }
         assert!(!needs_version(&ds, adopted), "was adopted before");
         let other = nginx(json!({}), json!({"leaderWorkerTemplate": {"size": 2}}));
         assert!(
-            needs_version(&ds, upstream_children(&other, UPSTREAM_HASH)),
+            needs_version(&ds, upstream_children(&other, OTHER_NAME)),
             "rollout to a new hash"
         );
     }

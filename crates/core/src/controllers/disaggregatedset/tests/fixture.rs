@@ -29,7 +29,7 @@ pub(crate) fn ds_with(name: &str, spec: Value, patch: Value) -> Ds {
 }
 
 /// Builds a DisaggregatedSet with 1 prefill and 2 decode groups, and a merge patch for each role's
-/// spec. Without patches its revision is `907fa611`.
+/// spec. Without patches its revision has the name `69150551` and the content hash `907fa611`.
 pub(crate) fn nginx(prefill: Value, decode: Value) -> Ds {
     let container = json!({"name": "nginx", "image": "nginx:1.27",
         "resources": {"requests": {"cpu": "50m", "memory": "64Mi"}}});
@@ -74,7 +74,8 @@ pub(crate) fn child(ds: &str, slice: u32, revision: &str, role: &str, patch: Val
     DsChild { lws, slice }
 }
 
-/// Builds a child as the controller creates it.
+/// Builds a child as the controller creates it. A `revision` other than the name of a new revision
+/// of `ds` is also used as the content hash.
 pub(crate) fn built_child(ds: &Ds, slice: u32, revision: &str, role: &str) -> DsChild {
     let role = ds
         .spec
@@ -84,12 +85,18 @@ pub(crate) fn built_child(ds: &Ds, slice: u32, revision: &str, role: &str) -> Ds
         .expect("a role");
     let replicas = role.spec.as_ref().map_or(1, |spec| spec.replicas());
     let replicas = u32::try_from(replicas).expect("a number of groups");
+    let new = TargetRevision::resolve(ds, &DsChildren::default());
+    let content_hash = if revision == new.revision {
+        new.hash.as_str()
+    } else {
+        revision
+    };
     let object = child_lws(&ChildLws {
         ds,
         role,
         slice,
         revision,
-        content_hash: revision,
+        content_hash,
         replicas,
         initial_replicas: replicas,
         limits: ChildLimits::DEFAULT,

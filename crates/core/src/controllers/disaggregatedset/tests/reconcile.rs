@@ -20,8 +20,8 @@ use crate::testing::{
     CacheExt, NOW, StepExt, annotated, deletes_only_if_unchanged, format_steps, terminating,
 };
 
-/// The revision of the unmodified `nginx` fixture. Upstream (the Go controller) names it
-/// `69150551`.
+/// The content hash of the unmodified `nginx` fixture, which the tests also use as the name of
+/// existing children. A new revision is named `69150551`.
 pub(super) const HASH: &str = "907fa611";
 
 /// Plans a reconcile without the checks of the cache, which [`super::stale_spec`] covers.
@@ -71,11 +71,15 @@ fn creates_children_in_spec_order() {
     assert_eq!(
         format_steps(steps),
         [
-            "create LeaderWorkerSet nginx-disagg-0-907fa611-prefill",
-            "create LeaderWorkerSet nginx-disagg-0-907fa611-decode",
+            "create LeaderWorkerSet nginx-disagg-0-69150551-prefill",
+            "create LeaderWorkerSet nginx-disagg-0-69150551-decode",
         ]
     );
     assert_eq!(steps[1].body()["spec"]["replicas"], 2);
+    assert_eq!(
+        steps[1].body()["metadata"]["annotations"][ds_annotation::CONTENT_HASH],
+        HASH
+    );
     assert_eq!(
         steps[1].body()["metadata"]["annotations"][ds_annotation::INITIAL_REPLICAS],
         "2"
@@ -275,14 +279,14 @@ fn ignored_children_stay_unreported_while_the_spec_is_undecodable() {
 fn name_conflict_is_reported_and_other_roles_continue() {
     let ds = nginx(json!({}), json!({}));
     let mut observed = snapshot(ds, vec![]);
-    let name = "nginx-disagg-0-907fa611-prefill";
+    let name = "nginx-disagg-0-69150551-prefill";
     observed
         .name_conflicts
         .insert(name.into(), lws(name, json!({})));
     let plan = planned(&observed);
     assert_eq!(
         format_steps(&plan.plan.steps),
-        ["create LeaderWorkerSet nginx-disagg-0-907fa611-decode"]
+        ["create LeaderWorkerSet nginx-disagg-0-69150551-decode"]
     );
     assert_eq!(reasons(&plan), ["LWSConflict"]);
     assert_eq!(
@@ -673,8 +677,8 @@ fn failed_write_skips_only_the_rest_of_its_slice() {
     assert_eq!(
         requested,
         [
-            "nginx-disagg-0-907fa611-prefill",
-            "nginx-disagg-1-907fa611-prefill"
+            "nginx-disagg-0-69150551-prefill",
+            "nginx-disagg-1-69150551-prefill"
         ]
     );
     let outcome = executor.finish();
@@ -688,10 +692,10 @@ fn snapshot_contains_children_scalers_and_name_conflicts() {
     let key = ds.key().clone();
     let mut cache = Cache::default();
     assert_eq!(observe(&key, &cache), None);
-    let hash = snapshot(ds.clone(), vec![]).target.hash;
+    let revision = snapshot(ds.clone(), vec![]).target.revision;
     let larger = json!({"spec": {"leaderWorkerTemplate": {"size": 2}}});
     let owned = child("pd", 0, "old", "a", larger);
-    let foreign = lws(&format!("pd-0-{hash}-a"), json!({}));
+    let foreign = lws(&format!("pd-0-{revision}-a"), json!({}));
     let triggers = cache.put(ds);
     assert!(triggers.ds.contains(&key) && triggers.ds_spec_changed.contains(&key));
     let triggers = cache.put(&owned.lws);
@@ -708,7 +712,7 @@ fn snapshot_contains_children_scalers_and_name_conflicts() {
     );
 
     let unlabeled = json!({"metadata": {"labels": {ds_label::NAME: null}}});
-    let unlabeled = child("pd", 0, &hash, "a", unlabeled).lws;
+    let unlabeled = child("pd", 0, &revision, "a", unlabeled).lws;
     cache.put(&unlabeled);
     let observed = observe(&key, &cache).expect("a snapshot");
     assert_eq!(observed.name_conflicts.len(), 1);
@@ -723,7 +727,7 @@ fn snapshot_contains_children_scalers_and_name_conflicts() {
 
     for (slice, conflicts) in [("0", 0), ("1", 1)] {
         let label = json!({"metadata": {"labels": {ds_label::SLICE: slice}}});
-        let relabeled = patched(&built_child(&observed.ds, 0, &hash, "a"), label).lws;
+        let relabeled = patched(&built_child(&observed.ds, 0, &revision, "a"), label).lws;
         cache.put(&relabeled);
         let observed = observe(&key, &cache).expect("a snapshot");
         assert_eq!(observed.name_conflicts.len(), conflicts, "slice {slice}");

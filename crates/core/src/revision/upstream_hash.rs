@@ -1,0 +1,177 @@
+//! The name that upstream (the Go controller) gives to a revision of a DisaggregatedSet.
+//!
+//! Upstream replaces every child that has another name, and programs that use its library look for
+//! the children by this one. The hash only names a revision. [`super::ds_hash`] identifies it.
+
+use lws_api::disaggregatedset::Role;
+use lws_api::extensions::EXTENSIONS;
+use serde_json::{Value, json};
+
+use super::ds_hash::{remove, short_sha256};
+use super::schema_defaults::SchemaDefaults;
+use super::{go_json, without_nulls};
+use crate::model::Ds;
+
+const SLICE_COMPUTE_DOMAIN: &str = "disaggregatedset.x-k8s.io/auto-compute-domain";
+const GROUP_COMPUTE_DOMAIN: &str = "leaderworkerset.sigs.k8s.io/auto-compute-domain";
+
+/// Returns upstream's `v2` revision hash of the roles of `ds`: the first 8 hex digits of the
+/// SHA-256 of Go's JSON encoding.
+///
+/// Returns `None` if a role has something that upstream's types cannot hold, such as a pod field of
+/// a newer Kubernetes version. Extensions do not count, because they are no part of a revision.
+pub fn upstream_hash(ds: &Ds) -> Option<String> {
+    Some(short_sha256(&serialize(ds)?))
+}
+
+fn serialize(ds: &Ds) -> Option<String> {
+    let mut sorted: Vec<&Role> = ds.spec.roles.iter().collect();
+    sorted.sort_by(|a, b| a.name.cmp(&b.name));
+    let roles = sorted
+        .into_iter()
+        .map(|role| json!({"name": role.name, "metadata": metadata(ds, role), "spec": spec(role)}))
+        .collect();
+    go_json::encode("[]Role", &Value::Array(roles))
+}
+
+/// Returns the labels and annotations of a role. A ComputeDomain for the whole slice counts as an
+/// annotation of each role that has not opted out, and `disabled` equals no annotation.
+fn metadata(ds: &Ds, role: &Role) -> Value {
+    let metadata = role.unpack_metadata();
+    let mut annotations = metadata.annotations.unwrap_or_default();
+    if ds.meta.annotations.get(SLICE_COMPUTE_DOMAIN) == Some("enabled") {
+        annotations
+            .entry(SLICE_COMPUTE_DOMAIN.to_owned())
+            .or_insert_with(|| "enabled".to_owned());
+    }
+    for key in [SLICE_COMPUTE_DOMAIN, GROUP_COMPUTE_DOMAIN] {
+        if annotations
+            .get(key)
+            .is_some_and(|value| value == "disabled")
+        {
+            annotations.remove(key);
+        }
+    }
+    json!({"labels": metadata.labels, "annotations": annotations})
+}
+
+/// Returns the fields of a role's spec that upstream hashes. It reads them from the API server, so
+/// they have their defaults.
+fn spec(role: &Role) -> Value {
+    let mut spec = without_nulls(&json!(role.spec));
+    SchemaDefaults::for_role().apply(&mut spec);
+    remove(
+        &mut spec,
+        &["replicas", "rolloutStrategy", "groupReplacementPolicy"],
+    );
+    remove(&mut spec, EXTENSIONS);
+    if spec.get("podTerminationPolicy").and_then(Value::as_str) == Some("Sequential") {
+        remove(&mut spec, &["podTerminationPolicy"]);
+    }
+    spec
+}
+
+#[cfg(test)]
+mod tests {
+    use lws_api::disaggregatedset::DisaggregatedSet;
+
+    use super::*;
+    use crate::testing::{annotated, disaggregated_set};
+
+    /// Builds a set with the roles `prefill` and `decode`, and merge patches for the set and for
+    /// `decode`.
+    fn nginx(set: Value, decode: &Value) -> Ds {
+        let container = json!({"name": "nginx", "image": "nginx:1.27",
+            "resources": {"requests": {"cpu": "50m", "memory": "64Mi"}}});
+        let template = json!({"workerTemplate": {"spec": {"containers": [container]}}});
+        let mut roles = ["prefill", "decode"]
+            .map(|name| json!({"name": name, "spec": {"leaderWorkerTemplate": template}}));
+        json_patch::merge(&mut roles[1], decode);
+        let spec = json!({"roles": roles});
+        disaggregated_set("pd").spec(spec).patch(set).build()
+    }
+
+    fn hash(decode: &Value) -> Option<String> {
+        upstream_hash(&nginx(json!({}), decode))
+    }
+
+    fn group(patch: Value) -> Value {
+        json!({"spec": {"leaderWorkerTemplate": patch}})
+    }
+
+    #[test]
+    fn golden_objects_have_the_names_of_their_children() {
+        let golden = include_str!("../../../../e2e/golden/v1-objects.yaml");
+        let objects: Vec<Value> = serde_saphyr::from_multiple(golden).unwrap();
+        let hashes: Vec<String> = objects
+            .into_iter()
+            .filter(|object| object["kind"] == "DisaggregatedSet")
+            .map(|object| serde_json::from_value::<DisaggregatedSet>(object).unwrap())
+            .map(|ds| upstream_hash(&ds.into()).unwrap())
+            .collect();
+        assert_eq!(hashes, ["69150551", "17bd5586"]);
+    }
+
+    #[test]
+    fn defaults_and_fields_that_upstream_clears_do_not_change_the_hash() {
+        for patch in [
+            json!({}),
+            json!({"scaling": {"mode": "External"}, "subRoles": [{"name": "a"}]}),
+            json!({"metadata": {"name": "unused", "labels": {}}}),
+            json!({"spec": {"replicas": 7, "groupReplacementPolicy": "Immediate"}}),
+            json!({"spec": {"rolloutStrategy": {"rollingUpdateConfiguration": {"maxSurge": 2}}}}),
+            json!({"spec": {"podTerminationPolicy": "Sequential", "groupIdentity": "Ordinal"}}),
+            json!({"spec": {"disruptionPolicy": {"maxUnavailable": 1}, "minReadySeconds": 1}}),
+            group(json!({"size": 1, "workerTemplate": {"spec": {"hostNetwork": false}}})),
+        ] {
+            assert_eq!(hash(&patch).as_deref(), Some("69150551"), "{patch}");
+        }
+    }
+
+    #[test]
+    fn hash_includes_fields_that_start_no_rollout_here() {
+        for patch in [
+            group(json!({"maxGroupRestarts": 0})),
+            group(json!({"restartBackoff": {}})),
+            json!({"spec": {"networkConfig": {"subdomainPolicy": "Shared"}}}),
+        ] {
+            assert_ne!(hash(&patch).unwrap(), "69150551", "{patch}");
+        }
+    }
+
+    #[test]
+    fn manifest_has_the_hash_of_the_stored_object() {
+        let with = |port: Value| {
+            let pod = json!({"spec": {"containers": [{"name": "c", "ports": [port]}]}});
+            hash(&group(json!({"workerTemplate": pod}))).unwrap()
+        };
+        assert_eq!(
+            with(json!({"containerPort": 80})),
+            with(json!({"containerPort": 80, "protocol": "TCP"}))
+        );
+    }
+
+    #[test]
+    fn role_with_a_field_that_upstream_lacks_has_no_hash() {
+        let patch = group(json!({"workerTemplate": {"spec": {"future": true}}}));
+        assert_eq!(hash(&patch), None);
+    }
+
+    #[test]
+    fn compute_domain_of_the_slice_counts_for_each_role_that_has_not_opted_out() {
+        let slice = |value: &str| annotated(SLICE_COMPUTE_DOMAIN, value);
+        let entry =
+            format!(r#""metadata":{{"annotations":{{"{SLICE_COMPUTE_DOMAIN}":"enabled"}}}}"#);
+        for (set, decode, roles) in [
+            (slice("enabled"), json!({}), 2),
+            (slice("enabled"), slice("disabled"), 1),
+            (slice("disabled"), json!({}), 0),
+            (json!({}), slice("disabled"), 0),
+            (json!({}), annotated(GROUP_COMPUTE_DOMAIN, "disabled"), 0),
+        ] {
+            let text = serialize(&nginx(set, &decode)).unwrap();
+            assert_eq!(text.matches(&entry).count(), roles, "{text}");
+            assert!(!text.contains("disabled"), "{text}");
+        }
+    }
+}
