@@ -5,6 +5,7 @@
 //! LeaderWorkerSets instead of updating the old ones.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
@@ -94,7 +95,7 @@ pub struct DisaggregatedSetSpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 100), extend("default" = 1))]
     pub slices: Option<i32>,
-    /// Determines when a lower replica count takes effect during a rollout.
+    /// Determines when a change of a replica count takes effect.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scaling_policy: Option<ScalingPolicy>,
     /// Placement of slices (copies of all roles) in topology domains, such as racks. A change
@@ -175,6 +176,24 @@ impl DisaggregatedSetSpec {
             .as_ref()
             .and_then(|policy| policy.scale_down_during_rollout)
             .unwrap_or_default()
+    }
+
+    /// Returns when a scale-up takes effect during a rollout.
+    pub fn scale_up_policy(&self) -> ScaleUpPolicy {
+        self.scaling_policy
+            .as_ref()
+            .and_then(|policy| policy.scale_up_during_rollout)
+            .unwrap_or_default()
+    }
+
+    /// Returns `subRoleScaleDelaySeconds`, limited to its valid range.
+    pub fn sub_role_scale_delay(&self) -> Duration {
+        let seconds = self
+            .scaling_policy
+            .as_ref()
+            .and_then(|policy| policy.sub_role_scale_delay_seconds)
+            .unwrap_or(DEFAULT_SUB_ROLE_SCALE_DELAY_SECONDS);
+        Duration::from_secs(seconds.clamp(0, 60).unsigned_abs().into())
     }
 
     /// Returns the placement type, by default `None`.
@@ -342,7 +361,10 @@ pub struct EmbeddedMetadata {
     pub namespace: Option<String>,
 }
 
-/// Scaling behavior during a rollout.
+/// The default of `subRoleScaleDelaySeconds`, also without a `scalingPolicy`.
+pub const DEFAULT_SUB_ROLE_SCALE_DELAY_SECONDS: i32 = 2;
+
+/// The timing of changes to replica counts.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ScalingPolicy {
@@ -354,6 +376,33 @@ pub struct ScalingPolicy {
     )]
     #[schemars(extend("default" = "Deferred"))]
     pub scale_down_during_rollout: Option<ScaleDownPolicy>,
+    /// Deferred (default) adds the groups of a raised replica count at the pace of the rollout, as
+    /// new groups become ready. Immediate adds them at once, with the new templates (newer than
+    /// upstream v1.0.0).
+    #[serde(
+        deserialize_with = "empty_as_absent",
+        skip_serializing_if = "Option::is_none"
+    )]
+    #[schemars(extend("default" = "Deferred"))]
+    pub scale_up_during_rollout: Option<ScaleUpPolicy>,
+    /// Seconds for which replica changes of a role's sub-roles are collected and then applied
+    /// together, so that groups move between them without a restart (newer than upstream v1.0.0).
+    /// Applies to roles with several sub-roles of which at least one is External, but not during a
+    /// rollout or when a sub-role is scaled up from 0. Defaults to 2; 0 disables the delay.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0, max = 60), extend("default" = 2))]
+    pub sub_role_scale_delay_seconds: Option<i32>,
+}
+
+/// The timing of a scale-up during a rollout.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[schemars(transform = remove_description)]
+pub enum ScaleUpPolicy {
+    /// As new groups become ready.
+    #[default]
+    Deferred,
+    /// At once.
+    Immediate,
 }
 
 /// The timing of a scale-down during a rollout.
@@ -522,6 +571,8 @@ mod tests {
             serde_json::from_value(json!({"roles": [{"name": "prefill"}]})).unwrap();
         assert_eq!(spec.slices(), 1);
         assert_eq!(spec.scale_down_policy(), ScaleDownPolicy::Deferred);
+        assert_eq!(spec.scale_up_policy(), ScaleUpPolicy::Deferred);
+        assert_eq!(spec.sub_role_scale_delay(), Duration::from_secs(2));
         assert_eq!(
             (spec.placement_type(), spec.placement_topology()),
             (PlacementType::None, "")
@@ -539,12 +590,15 @@ mod tests {
         let spec: DisaggregatedSetSpec = serde_json::from_value(json!({
             "roles": [{"name": "a", "subRoles": [{"name": "b", "replicas": 0, "scaling": {"mode": "External"}}]}],
             "slices": 3,
-            "scalingPolicy": {"scaleDownDuringRollout": "Immediate"},
+            "scalingPolicy": {"scaleDownDuringRollout": "Immediate",
+                "scaleUpDuringRollout": "Immediate", "subRoleScaleDelaySeconds": 0},
             "placementPolicy": {"type": "ExclusiveSlice", "topology": "example.com/rack"},
         }))
         .unwrap();
         assert_eq!(spec.slices(), 3);
         assert_eq!(spec.scale_down_policy(), ScaleDownPolicy::Immediate);
+        assert_eq!(spec.scale_up_policy(), ScaleUpPolicy::Immediate);
+        assert_eq!(spec.sub_role_scale_delay(), Duration::ZERO);
         assert_eq!(
             (spec.placement_type(), spec.placement_topology()),
             (PlacementType::ExclusiveSlice, "example.com/rack")

@@ -5,7 +5,9 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use serde_json::Value;
+use serde_json::{Value, json};
+
+use crate::disaggregatedset::{DEFAULT_SUB_ROLE_SCALE_DELAY_SECONDS, ScaleUpPolicy};
 
 /// The *extensions*: optional fields of a LeaderWorkerSet's spec, of a role's spec or of a
 /// DisaggregatedSet's spec. Adding, changing or removing one restarts no pod.
@@ -29,7 +31,7 @@ pub const PLACEMENT_POLICY: &str = "placementPolicy";
 pub struct AddedField<'a> {
     /// The role whose spec has the field, or `None` for the spec of the set itself.
     pub role: Option<&'a str>,
-    /// One of the [`EXTENSIONS`], or [`PLACEMENT_POLICY`].
+    /// One of the [`EXTENSIONS`], [`PLACEMENT_POLICY`], or the path of a field of `scalingPolicy`.
     pub name: &'static str,
 }
 
@@ -56,6 +58,24 @@ pub fn added_fields(spec: &Value) -> BTreeSet<AddedField<'_>> {
         if is_set(PLACEMENT_POLICY) && !is_set("roles") {
             let name = PLACEMENT_POLICY;
             fields.insert(AddedField { role, name });
+        }
+    }
+    // The API server adds these to every `scalingPolicy`, so only another value can get lost.
+    for (name, default) in [
+        (
+            "scalingPolicy.scaleUpDuringRollout",
+            json!(ScaleUpPolicy::default()),
+        ),
+        (
+            "scalingPolicy.subRoleScaleDelaySeconds",
+            json!(DEFAULT_SUB_ROLE_SCALE_DELAY_SECONDS),
+        ),
+    ] {
+        let value = name
+            .split('.')
+            .try_fold(spec, |parent, key| parent.get(key));
+        if value.is_some_and(|value| *value != default) {
+            fields.insert(AddedField { role: None, name });
         }
     }
     fields
@@ -90,6 +110,28 @@ mod tests {
             }
         }
         assert_eq!(Vec::from_iter(documented), EXTENSIONS);
+    }
+
+    #[test]
+    fn newer_fields_of_the_scaling_policy_count_unless_they_have_their_default() {
+        for (name, default, other) in [
+            (
+                "scaleUpDuringRollout",
+                json!("Deferred"),
+                json!("Immediate"),
+            ),
+            ("subRoleScaleDelaySeconds", json!(2), json!(0)),
+        ] {
+            let paths = |value: Value| -> Vec<String> {
+                let spec = json!({"scalingPolicy": {name: value}});
+                added_fields(&spec)
+                    .iter()
+                    .map(ToString::to_string)
+                    .collect()
+            };
+            assert!(paths(default).is_empty(), "{name}");
+            assert_eq!(paths(other), [format!("spec.scalingPolicy.{name}")]);
+        }
     }
 
     #[test]

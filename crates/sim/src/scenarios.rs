@@ -34,6 +34,7 @@ mod disruption;
 mod drains;
 mod ds;
 mod ds_safe_rollouts;
+mod ds_scaling_policy;
 mod ds_steps;
 mod failure_policy;
 mod gang;
@@ -90,6 +91,7 @@ pub fn suite(name: &str) -> Vec<Scenario> {
         "node_loss" => node_loss::scenarios(),
         "ds" => ds::scenarios(),
         "ds_safe_rollouts" => ds_safe_rollouts::scenarios(),
+        "ds_scaling_policy" => ds_scaling_policy::scenarios(),
         "ds_steps" => ds_steps::scenarios(),
         "rollouts" => rollouts::scenarios(),
         "min_ready" => min_ready::scenarios(),

@@ -108,6 +108,40 @@ async fn wait_for_rollout(ctx: &TestContext, set: &str, timeout_seconds: u64) ->
 }
 
 #[tokio::test]
+async fn only_an_immediate_scale_up_adds_groups_while_the_new_one_is_unready() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let set = |replicas| DsBuilder::new("llm", &[("decode", replicas)]).surge_one_at_a_time();
+        let sizes = |state: &NamespaceState| {
+            let children = state.children("llm");
+            BTreeSet::from_iter(children.iter().map(|child| child.int_at("/spec/replicas")))
+        };
+        ctx.create_ds_and_wait(set(4)).await?;
+        ctx.replace_ds_spec(set(4).manual_readiness()).await?;
+        ctx.wait_for("a new group starts", |state| {
+            sizes(state) == BTreeSet::from([4, 1])
+        })
+        .await?;
+
+        ctx.replace_ds_spec(set(10).manual_readiness()).await?;
+        ctx.wait_for("the scale-up is observed", |state| {
+            state.role_status("llm", "decode")[0] == 10
+        })
+        .await?;
+        ctx.wait_for_steady_state().await?;
+        assert_eq!(sizes(&ctx.state()), BTreeSet::from([4, 1]));
+
+        let policy = json!({"scalingPolicy": {"scaleUpDuringRollout": "Immediate"}});
+        ctx.replace_ds_spec(set(10).manual_readiness().spec(policy))
+            .await?;
+        ctx.wait_for("the missing groups start", |state| {
+            sizes(state) == BTreeSet::from([4, 6])
+        })
+        .await
+    })
+    .await
+}
+
+#[tokio::test]
 async fn rollout_of_20_groups_respects_the_limits_of_both_roles() -> Result<()> {
     check_rollout_limits([("prefill", 6), ("decode", 14)]).await
 }

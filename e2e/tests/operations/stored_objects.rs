@@ -40,7 +40,13 @@ fn assert_preserved(ctx: &TestContext, objects: &[Value], status: &str) {
         };
         let name = object["metadata"]["name"].as_str().expect("a name");
         let stored = state.get(kind, name);
-        assert_eq!(stored["spec"], object["spec"], "{name}");
+        let mut spec = object["spec"].clone();
+        // The API server adds the defaults of the fields that are newer than v1.0.0.
+        if let Some(policy) = spec.get_mut("scalingPolicy") {
+            policy["scaleUpDuringRollout"] = json!("Deferred");
+            policy["subRoleScaleDelaySeconds"] = json!(2);
+        }
+        assert_eq!(stored["spec"], spec, "{name}");
         assert!(!stored.is(UNSUPPORTED), "{name}");
         for part in ["/metadata/labels", "/metadata/annotations", status] {
             let expected = object.pointer(part).unwrap_or(&Value::Null);

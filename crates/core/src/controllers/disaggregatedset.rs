@@ -25,7 +25,7 @@
 //! 7. `planner/window.rs`: the proportion between the roles.
 //! 8. `planner/rename.rs`: the limits when roles are renamed.
 //!
-//! `sub_roles/` matters only for roles that have sub-roles.
+//! `sub_roles/` and `scale_delay.rs` matter only for roles that have sub-roles.
 
 pub mod children;
 mod claims;
@@ -36,6 +36,7 @@ pub mod planner;
 pub mod readiness;
 mod reconcile;
 pub mod revision;
+mod scale_delay;
 pub mod scalers;
 pub mod slice;
 mod snapshot;
@@ -48,6 +49,7 @@ mod writes;
 
 pub use output::DsPlan;
 pub use reconcile::plan;
+pub use scale_delay::ScaleDelays;
 pub use snapshot::{DsSnapshot, observe};
 pub(crate) use snapshot::{capture, resolve_target};
 pub use status::plan_status;

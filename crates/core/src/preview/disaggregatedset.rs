@@ -225,6 +225,7 @@ fn resolved(
 fn slice(ds: &Ds, revision: &str, roles: &[RoleTarget], children: Vec<ChildSummary>) -> Slice {
     Slice {
         policy: ds.spec.scale_down_policy(),
+        scale_up_policy: ds.spec.scale_up_policy(),
         revision: revision.into(),
         roles: roles.to_vec(),
         max_unavailable: MaxUnavailable::recorded(ds).into(),
@@ -410,6 +411,21 @@ mod tests {
         new.spec.roles[0].spec.as_mut().unwrap().placement_policy =
             serde_json::from_value(policy).unwrap();
         assert_eq!(outcomes(&old, &new), [SliceOutcome::Unchanged]);
+    }
+
+    #[test]
+    fn previews_an_immediate_scale_up() {
+        let old = nginx(json!({}), json!({}));
+        for (policy, first_step) in [("Deferred", [0, 1]), ("Immediate", [0, 6])] {
+            let mut new = nginx(new_image(), json!({"replicas": 8}));
+            let policy = json!({"scaleUpDuringRollout": policy});
+            new.spec.scaling_policy = serde_json::from_value(policy).unwrap();
+            let [SliceOutcome::Rolled { simulation, .. }] = &outcomes(&old, &new)[..] else {
+                panic!("no rollout");
+            };
+            assert_eq!(simulation.steps[0].target, first_step);
+            assert_eq!(simulation.steps.last().unwrap().target, [1, 8]);
+        }
     }
 
     #[test]

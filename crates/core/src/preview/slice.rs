@@ -4,7 +4,7 @@
 
 use std::iter::zip;
 
-use lws_api::disaggregatedset::ScaleDownPolicy;
+use lws_api::disaggregatedset::{ScaleDownPolicy, ScaleUpPolicy};
 
 use crate::controllers::disaggregatedset::planner::{
     ReplicaCounts, ReplicaStep, RoleState, RolloutDecision, SliceRollout, StepKind, decide,
@@ -81,6 +81,7 @@ pub fn simulate(mut rollout: SliceRollout) -> SliceSimulation {
 pub fn from_steady_state(before: &[u64], roles: Vec<RoleState>) -> SliceRollout {
     SliceRollout {
         policy: ScaleDownPolicy::default(),
+        scale_up_policy: ScaleUpPolicy::default(),
         roles,
         old: vec![
             before

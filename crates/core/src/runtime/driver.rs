@@ -13,6 +13,7 @@ use super::expectations::{ExpectationState, Expectations};
 use super::reconcile::{Completed, Observed, Planned, ReconcileOutcome, Snapshot};
 use super::workqueue::{WorkItem, WorkQueue, unit_interval};
 use crate::cache::{Cache, Triggers};
+use crate::controllers::disaggregatedset::ScaleDelays;
 use crate::controllers::leaderworkerset::{Applied, ReportedWrite, TemplateHashes};
 use crate::controllers::{disaggregatedset, group, leaderworkerset};
 use crate::model::state::recent_failures;
@@ -119,6 +120,8 @@ pub struct Runtime {
     failures: ObjectState<Vec<RecentFailure>>,
     /// The LeaderWorkerSets that each DisaggregatedSet ignores and has reported in an event.
     ignored_children: ObjectState<Vec<Arc<str>>>,
+    /// The changes to the sub-roles of each DisaggregatedSet that are not applied yet.
+    scale_delays: ObjectState<ScaleDelays>,
 }
 
 impl Runtime {
@@ -142,6 +145,7 @@ impl Runtime {
             reported_writes: BTreeMap::new(),
             failures: BTreeMap::new(),
             ignored_children: BTreeMap::new(),
+            scale_delays: BTreeMap::new(),
         }
     }
 
@@ -299,6 +303,8 @@ impl Runtime {
                 let mut snapshot = disaggregatedset::capture(key, &self.cache)?;
                 snapshot.reported_children =
                     state_of(&self.ignored_children, &snapshot.ds.meta).unwrap_or_default();
+                snapshot.scale_delays =
+                    state_of(&self.scale_delays, &snapshot.ds.meta).unwrap_or_default();
                 Snapshot::DisaggregatedSet(snapshot.into())
             }
         }))
@@ -382,6 +388,8 @@ impl Runtime {
                     let uid = snapshot.ds.meta.uid.clone();
                     self.ignored_children.insert(key.clone(), (uid, children));
                 }
+                let delays = Some(plan.scale_delays.clone());
+                set_state(&mut self.scale_delays, &snapshot.ds.meta, delays);
             }
         }
     }
@@ -407,7 +415,10 @@ impl Runtime {
                 self.reported_writes.remove(key);
                 self.failures.remove(key);
             }
-            Controller::DisaggregatedSet => drop(self.ignored_children.remove(key)),
+            Controller::DisaggregatedSet => {
+                self.ignored_children.remove(key);
+                self.scale_delays.remove(key);
+            }
             Controller::Group => {}
         }
     }

@@ -16,7 +16,7 @@ mod children;
 
 use std::iter::zip;
 
-use lws_api::disaggregatedset::ScaleDownPolicy;
+use lws_api::disaggregatedset::{ScaleDownPolicy, ScaleUpPolicy};
 
 pub use self::children::{sub_role_child, sub_role_counts};
 use crate::controllers::disaggregatedset::planner::{
@@ -123,6 +123,7 @@ fn set_each<T>(roles: &mut [T], values: impl AsRef<[u64]>, set: impl Fn(&mut T, 
 #[derive(Clone, Debug)]
 pub struct SliceModel {
     pub policy: ScaleDownPolicy,
+    pub scale_up_policy: ScaleUpPolicy,
     pub roles: Vec<RoleState>,
     /// The old revisions, newest first.
     pub old: Vec<Vec<ReplicaCounts>>,
@@ -137,7 +138,7 @@ pub struct SliceModel {
 /// Building a slice.
 impl SliceModel {
     /// Builds a slice without groups that has the defaults of the API: `maxSurge: 0`,
-    /// `maxUnavailable: 1` and deferred scale-downs.
+    /// `maxUnavailable: 1` and deferred scaling.
     pub fn desired(desired: impl AsRef<[u64]>) -> Self {
         let role = |desired: &u64| RoleState {
             desired: *desired,
@@ -146,6 +147,7 @@ impl SliceModel {
         };
         Self {
             policy: ScaleDownPolicy::Deferred,
+            scale_up_policy: ScaleUpPolicy::Deferred,
             roles: desired.as_ref().iter().map(role).collect(),
             old: Vec::new(),
             is_rollback: false,
@@ -203,6 +205,12 @@ impl SliceModel {
     /// Sets `scaleDownDuringRollout: Immediate`.
     pub fn immediate(mut self) -> Self {
         self.policy = ScaleDownPolicy::Immediate;
+        self
+    }
+
+    /// Sets `scaleUpDuringRollout: Immediate`.
+    pub fn immediate_scale_up(mut self) -> Self {
+        self.scale_up_policy = ScaleUpPolicy::Immediate;
         self
     }
 
@@ -272,6 +280,7 @@ impl SliceModel {
     pub fn rollout(&self) -> SliceRollout {
         let mut rollout = SliceRollout {
             policy: self.policy,
+            scale_up_policy: self.scale_up_policy,
             roles: self.roles.clone(),
             old: self.old.clone(),
             shared_children: Vec::new(),

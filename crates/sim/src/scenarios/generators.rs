@@ -295,6 +295,22 @@ pub fn ds_rollout(rng: &mut Rng) -> Case {
     add_faults(faults, case, rng).with(|setup| setup.fault_steps += 650)
 }
 
+/// Generates a DisaggregatedSet with `scaleUpDuringRollout: Immediate`, and a rollout during which
+/// its roles are scaled up and edited.
+pub fn ds_immediate_scale_ups(rng: &mut Rng) -> Case {
+    let mut spec = DsSpec::new([role("a", 3, rng), role("b", 3, rng)]);
+    spec.policy = ds_user::policy(rng);
+    let mut manifest = spec.manifest();
+    manifest["spec"]["scalingPolicy"]["scaleUpDuringRollout"] = json!("Immediate");
+    let mut case = Case::ds(manifest).then([Wait(2), images("v2")]);
+    for _ in 0..2 {
+        let scale_up = DsEdit::Replicas(rng.u64(..2), rng.i64(3..=6));
+        case = case.then([Wait(rng.u64(..5)), EditDs(scale_up)]);
+        case = case.then([Wait(rng.u64(..5)), EditDs(DsEdit::random(rng))]);
+    }
+    add_faults(Faults::random_subset(rng), case, rng)
+}
+
 /// Generates a DisaggregatedSet rollout whose children are run by the real controllers.
 pub fn ds_with_real_children(rng: &mut Rng) -> Case {
     let mut manifest = DsSpec::new([role("a", 2, rng), Role::new("b", 1, (1, 0))]).manifest();

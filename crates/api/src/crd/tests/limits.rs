@@ -189,6 +189,14 @@ fn ds_fields_have_limits_and_defaults() {
             json!({"type": "string", "default": "Deferred", "enum": ["Deferred", "Immediate"]}),
         ),
         (
+            "spec.scalingPolicy.scaleUpDuringRollout",
+            json!({"type": "string", "default": "Deferred", "enum": ["Deferred", "Immediate"]}),
+        ),
+        (
+            "spec.scalingPolicy.subRoleScaleDelaySeconds",
+            json!({"type": "integer", "format": "int32", "default": 2, "minimum": 0, "maximum": 60}),
+        ),
+        (
             "spec.placementPolicy.type",
             json!({"type": "string", "default": "None", "enum": ["None", "ExclusiveSlice", "ExclusiveTopology"]}),
         ),

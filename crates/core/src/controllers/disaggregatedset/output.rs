@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::scale_delay::ScaleDelays;
 use super::scalers::Scalers;
 use super::targets::DesiredRole;
 use crate::plan::Plan;
@@ -18,6 +19,8 @@ pub struct DsPlan {
     pub(super) status_input: Option<DsStatusInput>,
     /// The new value of the snapshot's `reported_children`, if it changed.
     pub ignored_children: Option<Vec<Arc<str>>>,
+    /// The `scale_delays` of the next snapshot.
+    pub scale_delays: ScaleDelays,
 }
 
 /// Results of planning that the status depends on.

@@ -38,6 +38,7 @@ pub fn plan(snapshot: &DsSnapshot, now: Timestamp) -> DsPlan {
             blocked: decisions.blocked_slices(),
             status_input: Some(status_input(&decisions)),
             ignored_children: None,
+            scale_delays: decisions.scale_delays,
         },
         DsVerdict::Reconcile(decisions) => reconcile(snapshot, &decisions, now),
     }
@@ -68,6 +69,7 @@ fn reconcile(snapshot: &DsSnapshot, decisions: &DsDecisions<'_>, now: Timestamp)
             ..status_input(decisions)
         }),
         ignored_children: writes.ignored_children.take(),
+        scale_delays: decisions.scale_delays.clone(),
         plan: writes.into_checked_plan(&decisions.scalers, requeue_after(snapshot, decisions, now)),
     }
 }
@@ -89,7 +91,10 @@ fn requeue_after(
     decisions: &DsDecisions<'_>,
     now: Timestamp,
 ) -> Option<Duration> {
-    let timer = timing::requeue_after(snapshot, now);
+    let timer = timing::requeue_after(snapshot, now)
+        .into_iter()
+        .chain(decisions.scale_delays.requeue_after(now))
+        .min();
     // Polling does not help while the API server rejects a template.
     if !decisions.is_in_progress() || decisions.templates.rejection().is_some() {
         return timer;

@@ -10,6 +10,7 @@ use super::children::{DsChild, DsChildren};
 use super::claims::DsClaims;
 use super::readiness::{self, Observation};
 use super::revision::TargetRevision;
+use super::scale_delay::ScaleDelays;
 use super::targets::external_leaves;
 use crate::cache::Cache;
 use crate::controllers::disruption::DisruptionBudgets;
@@ -42,6 +43,8 @@ pub struct DsSnapshot {
     pub scalers_by_name: BTreeMap<Arc<str>, Arc<RoleScaler>>,
     /// ControllerRevisions that are labeled with the DisaggregatedSet's name, regardless of owner.
     pub revisions: Vec<Arc<Revision>>,
+    /// The delays of the previous reconcile, which the runtime remembers.
+    pub scale_delays: ScaleDelays,
     /// Children without a valid slice label for which a warning event was already emitted. The
     /// runtime remembers them between reconciles.
     pub reported_children: Vec<Arc<str>>,
@@ -141,6 +144,7 @@ pub(crate) fn capture(key: &ObjectKey, cache: &Cache) -> Option<DsSnapshot> {
         scalers: cache.scalers_of(key).cloned().collect(),
         scalers_by_name: scalers_by_name(&ds, cache),
         revisions: cache.ds_revisions(key).cloned().collect(),
+        scale_delays: ScaleDelays::default(),
         reported_children: Vec::new(),
         observations,
         children,

@@ -5,6 +5,7 @@ pub(crate) mod fixture;
 mod history;
 mod limits;
 mod reconcile;
+mod scale_delay;
 mod stale_spec;
 mod sub_roles;
 mod timing;

@@ -14,6 +14,7 @@ pub(super) use self::new_child::NewChild;
 pub(super) use self::orphans::DsOrphans;
 pub(super) use self::slices::SliceDecision;
 pub(super) use self::template_check::DsTemplateCheck;
+use super::scale_delay::ScaleDelays;
 use super::scalers::Scalers;
 use super::snapshot::DsSnapshot;
 use super::targets::{self, DesiredRole, LeafKey, RoleTarget};
@@ -39,7 +40,9 @@ pub(super) struct DsDecisions<'a> {
     pub scalers: Scalers,
     pub missing_scalers: Vec<MissingScaler>,
     pub desired: Vec<DesiredRole>,
-    /// `None` while the replicas of a role are unknown.
+    pub scale_delays: ScaleDelays,
+    /// The replicas to scale to, which lack the changes that `scale_delays` holds back. `None`
+    /// while those of a role are unknown.
     pub targets: Option<Vec<RoleTarget>>,
     /// Empty without `targets`: roles roll out together, so one unknown count blocks all of them.
     pub slices: Vec<SliceDecision<'a>>,
@@ -85,7 +88,8 @@ impl<'a> DsDecisions<'a> {
         let ds = &snapshot.ds;
         let scalers = Scalers::new(ds, &snapshot.scalers);
         let desired = targets::desired_roles(&ds.spec, |leaf| scalers.replicas(leaf));
-        let targets = targets::targets(&ds.spec, &desired);
+        let scale_delays = ScaleDelays::decide(snapshot, &desired, now);
+        let targets = targets::targets(&ds.spec, &scale_delays.apply(&desired, now));
         let (slices, templates) = match &targets {
             Some(targets) => slices::decide(snapshot, targets, now),
             None => (Vec::new(), DsTemplateCheck::NotNeeded),
@@ -94,6 +98,7 @@ impl<'a> DsDecisions<'a> {
             missing_scalers: missing_scalers(snapshot, &scalers),
             scalers,
             desired,
+            scale_delays,
             targets,
             slices,
             templates,

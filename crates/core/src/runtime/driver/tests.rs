@@ -189,7 +189,7 @@ fn reported_ignored_children_are_remembered_until_the_disaggregated_set_is_delet
     assert_eq!(snapshot.reported_children, ["child".into()]);
     let deleted = ReconcileOutcome::NotFound;
     runtime.done(controller, ds.key(), &deleted, secs(0), 0.0);
-    assert!(runtime.ignored_children.is_empty());
+    assert!(runtime.ignored_children.is_empty() && runtime.scale_delays.is_empty());
 }
 
 #[test]

@@ -63,6 +63,7 @@ impl SliceModel {
         }
         Slice {
             policy: self.policy,
+            scale_up_policy: self.scale_up_policy,
             revision: target.to_string().into(),
             roles,
             max_unavailable: Arc::default(),

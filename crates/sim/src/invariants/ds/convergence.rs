@@ -132,7 +132,7 @@ impl Converged<'_> {
         }
         for sub_role in elements(&role["subRoles"]) {
             let name = str_at(sub_role, "/name").unwrap_or_default();
-            let desired = sub_role["replicas"].as_i64().unwrap_or(1);
+            let desired = self.desired_sub_role_replicas(role, sub_role);
             let found = pods
                 .iter()
                 .filter(|pod| label(pod, labels::SUBROLE) == name)
@@ -163,14 +163,15 @@ impl Converged<'_> {
         Ok(())
     }
 
-    /// Exactly the externally scaled roles have scalers, with a current status.
+    /// Exactly the externally scaled roles and sub-roles have scalers, with a current status.
     fn external_roles_have_current_scalers(&self) -> Result<(), Violation> {
-        let external = self
-            .roles()
-            .filter(|role| role["scaling"]["mode"] == "External");
-        let desired: BTreeSet<String> = external
-            .filter_map(|role| Some(format!("{}-{}", ds_user::NAME, str_at(role, "/name")?)))
-            .collect();
+        let mut desired = BTreeSet::new();
+        for role in self.roles() {
+            desired.extend(scaler_name(&[role]));
+            for sub_role in elements(&role["subRoles"]) {
+                desired.extend(scaler_name(&[role, sub_role]));
+            }
+        }
         let all = self.store.list(Kind::RoleScaler);
         let found: BTreeSet<String> = all
             .filter(|(_, scaler)| controller(scaler).is_some())
@@ -322,21 +323,27 @@ impl Converged<'_> {
     }
 
     fn desired_replicas(&self, role: &Value) -> i64 {
-        let name = str_at(role, "/name").unwrap_or_default();
         if let Some(all) = role["subRoles"].as_array() {
             return all
                 .iter()
-                .map(|child| child["replicas"].as_i64().unwrap_or(1))
+                .map(|sub_role| self.desired_sub_role_replicas(role, sub_role))
                 .sum();
         }
-        if role["scaling"]["mode"] == "External" {
-            let scaler = format!("{}-{name}", ds_user::NAME);
-            let scaler = self
-                .store
-                .get(&crate::actors::user::key(Kind::RoleScaler, &scaler));
-            return scaler.map_or(-1, |scaler| number(scaler, "/spec/replicas"));
-        }
-        number(role, "/spec/replicas")
+        self.scaler_replicas(&[role])
+            .unwrap_or_else(|| number(role, "/spec/replicas"))
+    }
+
+    fn desired_sub_role_replicas(&self, role: &Value, sub_role: &Value) -> i64 {
+        self.scaler_replicas(&[role, sub_role])
+            .or(sub_role["replicas"].as_i64())
+            .unwrap_or(1)
+    }
+
+    /// Returns the replicas of the scaler that [`scaler_name`] names, or -1 if it is missing.
+    fn scaler_replicas(&self, path: &[&Value]) -> Option<i64> {
+        let key = crate::actors::user::key(Kind::RoleScaler, &scaler_name(path)?);
+        let scaler = self.store.get(&key);
+        Some(scaler.map_or(-1, |scaler| number(scaler, "/spec/replicas")))
     }
 
     /// Returns whether the target revision has an unready group in the role and slice of `old`.
@@ -355,6 +362,18 @@ impl Converged<'_> {
             .list(Kind::Pod)
             .any(|(_, pod)| revision_and_slice(pod) == revision && is_ready(pod))
     }
+}
+
+/// Returns the name of the scaler for a role, or for a role and its sub-role, if that is External.
+fn scaler_name(path: &[&Value]) -> Option<String> {
+    if path.last()?["scaling"]["mode"] != "External" {
+        return None;
+    }
+    let names: Vec<&str> = path
+        .iter()
+        .filter_map(|part| part["name"].as_str())
+        .collect();
+    Some(format!("{}-{}", ds_user::NAME, names.join("-")))
 }
 
 fn revision_and_slice(object: &Value) -> (&str, &str) {

@@ -9,7 +9,7 @@ use crate::invariants::Violation;
 
 type Promise = fn(&RolloutStep) -> Result<(), Violation>;
 
-const PROMISES: [Promise; 9] = [
+const PROMISES: [Promise; 10] = [
     old_revisions_shrink_one_at_a_time,
     old_revisions_keep_all_roles_or_none,
     roles_keep_their_floor,
@@ -19,6 +19,7 @@ const PROMISES: [Promise; 9] = [
     room_is_made_only_for_pods_that_lack_it,
     roles_drain_in_proportion,
     scale_downs_are_deferred,
+    immediate_scale_ups_do_not_wait,
 ];
 
 /// Checks a step.
@@ -184,6 +185,23 @@ fn scale_downs_are_deferred(step: &RolloutStep) -> Result<(), Violation> {
             step.makes_room && step.replicas(role).after >= size_in_place(step, role);
         if new.removed() > 0 && !is_requested && !is_withdrawn {
             return RolesAdvanceTogether.fail(format!("{} loses new groups", role.name));
+        }
+    }
+    Ok(())
+}
+
+/// With `scaleUpDuringRollout: Immediate`, a step gives each role the groups that it lacks over all
+/// revisions. The exceptions are a role that a rename adds, and a cluster that is full.
+fn immediate_scale_ups_do_not_wait(step: &RolloutStep) -> Result<(), Violation> {
+    if !step.scales_up_immediately || step.lacks_capacity {
+        return Ok(());
+    }
+    for role in &step.roles {
+        let new = step.new.groups(role).replicas;
+        let old = step.replicas(role).before - new.before;
+        let is_added = step.added_roles().any(|added| added.name == role.name);
+        if old + new.after < role.replicas && !is_added {
+            return RoleLimits.fail(format!("{} waits for its scale-up", role.name));
         }
     }
     Ok(())

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use lws_api::disaggregatedset::{Role, ScaleDownPolicy, ScalingMode};
+use lws_api::disaggregatedset::{Role, ScaleDownPolicy, ScaleUpPolicy, ScalingMode};
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::ds_annotation;
 use lws_core::controllers::disaggregatedset::DsSnapshot;
@@ -151,6 +151,7 @@ pub fn rollout_step(
         old,
         new,
         scales_down_immediately: snapshot.ds.spec.scale_down_policy() == ScaleDownPolicy::Immediate,
+        scales_up_immediately: snapshot.ds.spec.scale_up_policy() == ScaleUpPolicy::Immediate,
         lacks_capacity,
         announces_bootstrap: has_warning(events, "BootstrapSurge", slice),
         announces_fallback: has_warning(events, "AvailabilityFallback", slice),

@@ -15,6 +15,8 @@ pub struct RolloutStep {
     pub new: Revision,
     /// `scaleDownDuringRollout` is `Immediate`.
     pub scales_down_immediately: bool,
+    /// `scaleUpDuringRollout` is `Immediate`.
+    pub scales_up_immediately: bool,
     /// A new pod has been unschedulable, or rejected by a ResourceQuota, for a minute.
     pub lacks_capacity: bool,
     /// The step comes with the Warning event `BootstrapSurge`.

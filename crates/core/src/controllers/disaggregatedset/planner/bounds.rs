@@ -3,7 +3,7 @@
 
 use std::iter::zip;
 
-use lws_api::disaggregatedset::ScaleDownPolicy;
+use lws_api::disaggregatedset::{ScaleDownPolicy, ScaleUpPolicy};
 
 use super::rename::{self, Rename, RenamePart};
 use super::state::{ReplicaCounts, RoleState, SliceRollout};
@@ -19,6 +19,8 @@ pub(super) struct Bounds {
     pub rename: Option<Rename>,
     /// The number of roles that are [owed room](RoleBounds::is_owed_room).
     pub owed_roles: usize,
+    /// Whether the groups that a role lacks over all revisions wait for the rollout.
+    pub scale_up_policy: ScaleUpPolicy,
 }
 
 /// The limits of one role, and its groups in all revisions.
@@ -87,6 +89,7 @@ impl Bounds {
         Self {
             allows_outage: allows_outage(&rows),
             owed_roles: rows.iter().filter(|row| row.is_owed_room(rename)).count(),
+            scale_up_policy: rollout.scale_up_policy,
             rows,
             rename,
         }

@@ -147,6 +147,7 @@ impl<'a> StepChecker<'a> {
         );
         self.target().all(|(row, count)| {
             count <= row.target.replicas
+                || count <= scale_up::immediate_replicas(&self.bounds, row)
                 || window.is_some_and(|window| count <= window.max_progress(needed(row)))
         })
     }

@@ -2,6 +2,8 @@
 
 use std::iter::zip;
 
+use lws_api::disaggregatedset::ScaleUpPolicy;
+
 use super::bounds::{Bounds, RoleBounds};
 use super::capacity;
 use super::rename::RenamePart;
@@ -12,14 +14,14 @@ use super::window::Window;
 pub(super) struct GrowthLimit {
     /// Replicas needed to replace the active revision.
     pub needed: u64,
-    /// Replicas that the ceiling and the limit on starting groups allow.
+    /// Replicas that the ceiling and the limit on starting groups allow, or [`immediate_replicas`].
     pub allowed: u64,
 }
 
 /// Returns the next replicas of the target, never fewer than it has.
 ///
 /// The window holds every role close to the one that can grow least, so that no role takes capacity
-/// for groups that the others cannot match.
+/// for groups that the others cannot match. Only [`immediate_replicas`] are exempt.
 ///
 /// For example, prefill and decode have 8 and 4 groups and `maxSurge: 2`, so their ceilings are 10
 /// and 6. Next to 6 and 2 old groups, there is room for 4 new ones of each. But prefill is then at
@@ -30,7 +32,10 @@ pub(super) fn next_replicas(bounds: &Bounds, limits: &[GrowthLimit]) -> Vec<u64>
     zip(&bounds.rows, limits)
         .map(|(row, limit)| {
             let max_progress = window.map_or(u64::MAX, |window| window.max_progress(limit.needed));
-            proposal(limit).min(max_progress).max(row.target.replicas)
+            proposal(limit)
+                .min(max_progress)
+                .max(immediate_replicas(bounds, row))
+                .max(row.target.replicas)
         })
         .collect()
 }
@@ -57,6 +62,21 @@ pub(super) fn needed_replicas(bounds: &Bounds, row: &RoleBounds) -> u64 {
     needed.max(desired.min(1)).max(row.target.replicas)
 }
 
+/// Returns the replicas that `scaleUpDuringRollout: Immediate` gives a role of the target at once,
+/// whatever is ready and however far the other roles are: those that no old revision provides.
+///
+/// Unready old groups count, so that a failure alone adds nothing. For example, with 4 old groups
+/// and 10 desired, the result is 6.
+pub(super) fn immediate_replicas(bounds: &Bounds, row: &RoleBounds) -> u64 {
+    // The groups that a successor replaces have another name, so it only seems to lack them all.
+    if bounds.scale_up_policy == ScaleUpPolicy::Deferred || row.rename_part.is_successor() {
+        return 0;
+    }
+    let missing = row.role.desired.saturating_sub(row.old_replicas);
+    // On a full cluster, they must not take the room without which the rollout cannot finish.
+    missing.min(capacity::growth_limit(bounds, row).unwrap_or(u64::MAX))
+}
+
 fn allowed_replicas(bounds: &Bounds, row: &RoleBounds, largest: u64) -> u64 {
     let role = row.role;
     // Old replicas count as observed, not as they will be after this step's drain, which may fail.
@@ -76,6 +96,7 @@ fn allowed_replicas(bounds: &Bounds, row: &RoleBounds, largest: u64) -> u64 {
         .min(below_ceiling)
         .min(paced)
         .min(capacity::growth_limit(bounds, row).unwrap_or(u64::MAX))
+        .max(immediate_replicas(bounds, row))
         .max(row.target.replicas)
 }
 

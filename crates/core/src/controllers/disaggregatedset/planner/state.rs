@@ -5,7 +5,7 @@
 
 use std::iter::zip;
 
-use lws_api::disaggregatedset::ScaleDownPolicy;
+use lws_api::disaggregatedset::{ScaleDownPolicy, ScaleUpPolicy};
 
 /// One slice in a rollout.
 ///
@@ -15,6 +15,8 @@ use lws_api::disaggregatedset::ScaleDownPolicy;
 pub struct SliceRollout {
     /// The policy for a scale-down that is requested during the rollout.
     pub policy: ScaleDownPolicy,
+    /// The policy for a scale-up that is requested during the rollout.
+    pub scale_up_policy: ScaleUpPolicy,
     /// The roles of the spec and the removed roles that old revisions still have. Each sub-role
     /// counts as a role.
     pub roles: Vec<RoleState>,

@@ -10,6 +10,7 @@ mod renames;
 mod revision_order;
 mod rollouts;
 mod scale_down;
+mod scale_up;
 mod single_steps;
 mod unready_old_groups;
 mod violations;

@@ -84,6 +84,7 @@ pub(super) fn planner_input(
     }
     Some(SliceRollout {
         policy: slice.policy,
+        scale_up_policy: slice.scale_up_policy,
         roles: leaves
             .iter()
             .map(RolloutLeaf::role_state)

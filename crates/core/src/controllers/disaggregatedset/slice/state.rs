@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use lws_api::disaggregatedset::ScaleDownPolicy;
+use lws_api::disaggregatedset::{ScaleDownPolicy, ScaleUpPolicy};
 
 use crate::controllers::disaggregatedset::children::DsChild;
 use crate::controllers::disaggregatedset::max_unavailable::MaxUnavailable;
@@ -18,6 +18,8 @@ use crate::controllers::disaggregatedset::targets::{LeafKey, RoleTarget};
 pub struct Slice {
     /// The policy for a scale-down that is requested during a rollout.
     pub policy: ScaleDownPolicy,
+    /// The policy for a scale-up that is requested during a rollout.
+    pub scale_up_policy: ScaleUpPolicy,
     /// The revision label of the target revision.
     pub revision: Arc<str>,
     /// The current roles, in the order of the spec.

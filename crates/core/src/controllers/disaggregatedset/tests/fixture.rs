@@ -210,6 +210,7 @@ pub(crate) fn snapshot(ds: Ds, children: Vec<DsChild>) -> DsSnapshot {
         orphans: Vec::new(),
         scalers: Vec::new(),
         scalers_by_name: Default::default(),
+        scale_delays: Default::default(),
         reported_children: Vec::new(),
         observations: Default::default(),
     }

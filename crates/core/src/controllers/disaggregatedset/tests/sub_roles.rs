@@ -14,19 +14,19 @@ use crate::plan::{Intent, OnError, Reason};
 use crate::testing::{NOW, StepExt, assert_requires_current, format_steps, parse_sub_roles};
 
 /// Builds a DisaggregatedSet with one role and these sub-roles, which may be null.
-fn sample_ds(sub_roles: Value, patch: Value) -> Ds {
+pub(super) fn sample_ds(sub_roles: Value, patch: Value) -> Ds {
     let mut role = json!({"name": "a", "subRoles": sub_roles,
         "spec": {"leaderWorkerTemplate": {"workerTemplate": {"spec": {"containers": []}}}}});
     json_patch::merge(&mut role, &patch);
     ds("pd", json!({"roles": [role]}))
 }
 
-fn sub_role_specs(x: u32, y: u32) -> Value {
+pub(super) fn sub_role_specs(x: u32, y: u32) -> Value {
     json!([{"name": "x", "replicas": x}, {"name": "y", "replicas": y}])
 }
 
 /// Builds the child of the target revision.
-fn current(ds: &Ds, replicas: u32, annotations: Value) -> DsChild {
+pub(super) fn current(ds: &Ds, replicas: u32, annotations: Value) -> DsChild {
     let revision = snapshot(ds.clone(), vec![]).target.hash;
     let patch = json!({"metadata": {"annotations": {
             ds_annotation::CONTENT_HASH: revision, ds_annotation::INITIAL_REPLICAS: replicas.to_string()}},
@@ -36,12 +36,12 @@ fn current(ds: &Ds, replicas: u32, annotations: Value) -> DsChild {
 }
 
 /// Builds the annotations of a converged child.
-fn count_annotations(counts: &str) -> Value {
+pub(super) fn count_annotations(counts: &str) -> Value {
     json!({ds_annotation::SUBROLE_REPLICAS: counts, ds_annotation::INITIAL_SUBROLE_REPLICAS: counts})
 }
 
 /// Builds a snapshot from one string per group with one sub-role word per pod.
-fn with_groups(ds: Ds, child: DsChild, groups: &[&str]) -> DsSnapshot {
+pub(super) fn with_groups(ds: Ds, child: DsChild, groups: &[&str]) -> DsSnapshot {
     let groups = (0..).zip(groups).map(|(ordinal, labels)| {
         let labels = parse_sub_roles(labels).map(|word| word.label.unwrap_or_default());
         labeled_group("c", ordinal, &labels.collect::<Vec<_>>())
@@ -369,7 +369,9 @@ fn old_group_without_a_sub_role_still_counts_for_its_role() {
 fn sub_roles_are_not_changed_from_a_stale_spec_or_scaler() {
     let specs =
         json!([{"name": "x", "scaling": {"mode": "External"}}, {"name": "y", "replicas": 1}]);
-    let ds = sample_ds(specs, json!({}));
+    let mut ds = sample_ds(specs, json!({}));
+    let no_delay = json!({"subRoleScaleDelaySeconds": 0});
+    ds.spec.scaling_policy = serde_json::from_value(no_delay).expect("a policy");
     let child = current(&ds, 3, count_annotations(r#"{"x":2,"y":1}"#));
     let mut observed = with_groups(ds, child, &["x", "x", "y"]);
     observed.scalers = vec![scaler("pd", "a", "x", 1)];

@@ -65,6 +65,7 @@ pub(super) fn decide<'a>(
     for index in snapshot.children.slices_to_reconcile(snapshot.slices()) {
         let slice = Slice {
             policy: snapshot.ds.spec.scale_down_policy(),
+            scale_up_policy: snapshot.ds.spec.scale_up_policy(),
             revision: snapshot.target.revision.as_str().into(),
             roles: targets.to_vec(),
             max_unavailable: max_unavailable.clone(),

@@ -75,6 +75,7 @@ impl<'a> DsWrites<'a> {
             blocked: Vec::new(),
             status_input: None,
             ignored_children: self.ignored_children,
+            scale_delays: self.snapshot.scale_delays.clone(),
         }
     }
 

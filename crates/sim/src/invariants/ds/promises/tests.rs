@@ -284,3 +284,18 @@ fn shrinking_the_new_revision_is_reported() {
             .updated(&[NONE, ready(3).unready(3).to(1)])),
     ]);
 }
+
+#[test]
+#[rustfmt::skip]
+fn immediate_scale_up_that_waits_is_reported() {
+    let immediate = |step| RolloutStep { scales_up_immediately: true, ..step };
+    let slice = |new| desired(&[10]).limits(1, 0).old(&[ready(4)]).updated(&[NONE.to(new)]);
+    assert_steps(immediate_scale_ups_do_not_wait, [
+        (Kept, "deferred", slice(1)),
+        (Broken, "some of the groups", immediate(slice(5))),
+        (Kept, "all of them", immediate(slice(6))),
+        (Kept, "full cluster", immediate(slice(1)).unschedulable()),
+        (Kept, "renamed role", immediate(desired(&[0, 4]).limits(1, 0).old(&[ready(4), NONE])
+            .updated(&[NONE, NONE.to(1)]))),
+    ]);
+}

@@ -56,7 +56,7 @@ fn surge_group_gives_back_the_room_that_another_role_freed() {
 /// All roles change their number of groups and the size of each group by the same factors.
 #[test]
 fn rollout_whose_end_state_fits_finishes_within_its_budget() {
-    for seed in 0..2_000 {
+    for seed in 0..2_500 {
         let mut rng = Rng::with_seed(seed);
         let (old_cost, new_cost, before, after) =
             [(2, 2, 1, 1), (2, 1, 1, 2), (1, 2, 2, 1), (2, 3, 1, 1)][rng.usize(..4)];
@@ -71,6 +71,9 @@ fn rollout_whose_end_state_fits_finishes_within_its_budget() {
         let mut slice = SliceModel::template_change(sizes(before)).scaled_to(sizes(after));
         for role in &mut slice.roles {
             (role.max_surge, role.max_unavailable) = (rng.u64(..=3), rng.u64(1..=2));
+        }
+        if seed >= 2_000 {
+            slice = slice.immediate_scale_up();
         }
         let floors = Vec::from_iter(zip(&slice.roles, sizes(before)).map(|(role, before)| {
             before

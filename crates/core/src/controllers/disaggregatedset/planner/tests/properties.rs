@@ -281,6 +281,9 @@ fn random_slice(rng: &mut Rng) -> SliceModel {
         slice = slice.old(ready(replicas).baseline(baseline));
     }
     if one_in(3, rng) {
+        slice = slice.immediate_scale_up();
+    }
+    if one_in(3, rng) {
         slice.immediate()
     } else {
         slice

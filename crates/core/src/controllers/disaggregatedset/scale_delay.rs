@@ -1,0 +1,122 @@
+//! Applies `subRoleScaleDelaySeconds`.
+//!
+//! Each sub-role has its own scaler, so an autoscaler that moves capacity between two of them makes
+//! two writes. Applied one by one, they would stop a loaded group and start another. Applied
+//! together, they only relabel one.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use super::readiness::Observation;
+use super::snapshot::DsSnapshot;
+use super::sub_roles::{SubRoleCounts, SubRoleState};
+use super::targets::DesiredRole;
+use crate::model::availability::until_next;
+
+/// The roles whose sub-roles have a change of replicas that is not applied yet.
+///
+/// Only the manager's memory holds them. After a restart the delay begins again, which is harmless.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ScaleDelays(BTreeMap<Arc<str>, ScaleDelay>);
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct ScaleDelay {
+    /// The replicas that apply during the delay.
+    counts: SubRoleCounts,
+    /// Later changes do not move this time, or a busy autoscaler could postpone them forever.
+    ends_at: Timestamp,
+}
+
+impl ScaleDelays {
+    /// Continues the delays of the previous reconcile, starts new ones, and drops those whose
+    /// change has been applied or withdrawn.
+    pub(super) fn decide(snapshot: &DsSnapshot, desired: &[DesiredRole], now: Timestamp) -> Self {
+        let spec = &snapshot.ds.spec;
+        let delay = spec.sub_role_scale_delay();
+        // A rollout sets its own pace. Admission allows scalers only with a single slice.
+        if delay.is_zero() || snapshot.has_old_children() || spec.slices() != 1 {
+            return Self::default();
+        }
+        let mut delays = BTreeMap::new();
+        for role in desired {
+            let Some(counts) = applied_counts(snapshot, &role.role) else {
+                continue;
+            };
+            if !has_delayable_change(role, &counts) {
+                continue;
+            }
+            let new_end = now.checked_add(delay).unwrap_or(now);
+            let ends_at = match snapshot.scale_delays.0.get(&role.role) {
+                // The spec may have shortened the delay.
+                Some(running) if running.counts == counts => running.ends_at.min(new_end),
+                Some(_) | None => new_end,
+            };
+            delays.insert(role.role.clone(), ScaleDelay { counts, ends_at });
+        }
+        Self(delays)
+    }
+
+    /// Returns `desired` without the changes whose delay is still running.
+    pub(super) fn apply(&self, desired: &[DesiredRole], now: Timestamp) -> Vec<DesiredRole> {
+        let mut roles = desired.to_vec();
+        for role in &mut roles {
+            if let Some(delay) = self.0.get(&role.role)
+                && now < delay.ends_at
+            {
+                role.replicas = Some(delay.counts.sum());
+                for leaf in &mut role.leaves {
+                    let name = leaf.key.sub_role.as_deref().unwrap_or_default();
+                    leaf.replicas = Some(delay.counts.get(name));
+                }
+            }
+        }
+        roles
+    }
+
+    /// Returns the time until the next delay ends.
+    pub(super) fn requeue_after(&self, now: Timestamp) -> Option<Duration> {
+        until_next(self.0.values().map(|delay| delay.ends_at), now)
+    }
+}
+
+/// Returns the replicas that the child of `role` has or is being scaled to, for each sub-role that
+/// has any.
+fn applied_counts(snapshot: &DsSnapshot, role: &str) -> Option<SubRoleCounts> {
+    let child = snapshot
+        .target_children()
+        .find(|child| child.role() == role && !child.is_terminating())?;
+    let state = SubRoleState::new(child, &Observation::default()).ok()?;
+    let counts = state.plan.or(state.current_counts)?;
+    Some(
+        counts
+            .iter()
+            .filter(|(_, count)| *count > 0)
+            .map(|(name, count)| (name.clone(), count))
+            .collect(),
+    )
+}
+
+/// Checks whether `role` asks for other replicas than the `applied` ones, and can wait for them.
+fn has_delayable_change(role: &DesiredRole, applied: &SubRoleCounts) -> bool {
+    let leaves = &role.leaves;
+    if role.replicas.is_none() || leaves.len() < 2 || !leaves.iter().any(|leaf| leaf.is_external) {
+        return false;
+    }
+    let desired: SubRoleCounts = leaves
+        .iter()
+        .filter_map(|leaf| Some((leaf.key.sub_role.clone()?, leaf.replicas?)))
+        .collect();
+    // No group can serve the requests for such a sub-role in the meantime.
+    let scales_from_zero = desired
+        .iter()
+        .any(|(name, count)| count > 0 && applied.get(name) == 0);
+    // Its groups cannot be kept, because the spec no longer has a place for them.
+    let removes_sub_role = applied.iter().any(|(name, _)| !desired.contains(name));
+    let is_changed = desired
+        .iter()
+        .any(|(name, count)| count != applied.get(name));
+    is_changed && !scales_from_zero && !removes_sub_role
+}
