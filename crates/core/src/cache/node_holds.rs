@@ -54,8 +54,13 @@ impl Cache {
 
     /// Returns the pod with this UID if the scheduler still counts it against `node`.
     pub fn occupant(&self, node: &str, uid: &str) -> Option<&Arc<Pod>> {
-        self.pods_on(node)
-            .find(|pod| pod.meta.uid.as_str() == uid && !pod.is_terminal())
+        self.occupants(node)
+            .find(|pod| pod.meta.uid.as_str() == uid)
+    }
+
+    /// Returns the pods of all namespaces that the scheduler counts against `node` as bound.
+    pub fn occupants<'a>(&'a self, node: &str) -> impl Iterator<Item = &'a Arc<Pod>> + use<'a> {
+        self.pods_on(node).filter(|pod| !pod.is_terminal())
     }
 
     /// Returns whether a node exists, is ready and is not cordoned.

@@ -26,7 +26,7 @@ pub use self::observed::NodeHolds;
 pub(super) use self::observed::{
     HeldRank, ObservedHold, can_claim, has_surge, is_live, other_revisions,
 };
-pub(super) use self::reserve::{Departure, NewHold};
+pub(super) use self::reserve::{Departure, NewHold, NewPlaceholder};
 
 /// The interval at which a hold is checked again. It depends on the time, on nodes and on the pods
 /// of other sets, and lasts only while a group is replaced.

@@ -57,11 +57,13 @@ fn replacements(identity: &str) -> Vec<Scenario> {
     }
     // Pods that share a node, a Deployment and a deleted pod wait only so long for a stalled watch.
     let both = vec![crash(1), DisruptPod(1, 1, PodFault::Event(Event::Restart))];
+    let staggered = vec![crash(1), Wait(15), DisruptPod(1, 1, PodFault::Event(Event::Restart))];
     let deleted = |worker| vec![DisruptPod(0, worker, PodFault::Delete)];
     for (title, capacity, spec, seconds, actions) in [
         ("crash_on_one_node", [3, 0, 0], spec(1, 3), 0, vec![crash(1)]),
         ("crash_beside_another_group", [2, 2, 2], spec(2, 3), 20, vec![crash(0)]),
         ("two_crashes_on_shared_nodes", [2, 2, 2], spec(2, 3), 20, both),
+        ("staggered_crashes_on_shared_nodes", [2, 2, 2], spec(2, 3), 20, staggered),
         ("rollout", [2, 2, 2], spec(3, 2), 0, vec![image("v2")]),
         ("rollout_of_single_pods", [1, 1, 1], spec(3, 1), 0, vec![image("v2")]),
         ("rollout_with_slow_termination", [2, 2, 0], spec(2, 2).with(parallel), 20, vec![image("v2")]),

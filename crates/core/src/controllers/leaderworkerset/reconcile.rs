@@ -56,6 +56,7 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
             return LwsPlan::without_status(builder.finish());
         }
     };
+    holds::restore::emit(snapshot, &hold_verdicts, &mut builder, now);
     holds::start::after_deletion(&context, &mut builder, now);
 
     // Decide the next rollout step, and whether the template of the spec may be used.

@@ -13,7 +13,7 @@ use jiff::{SignedDuration, Timestamp};
 use lws_api::node_hold::NodeHold;
 
 use crate::cache::Cache;
-use crate::model::{Lws, Pod, state};
+use crate::model::{Lws, Pod, Uid, state};
 
 /// The time past its grace period after which a successor no longer waits for a pod.
 pub(super) const STUCK_AFTER: SignedDuration = SignedDuration::from_secs(30);
@@ -110,6 +110,32 @@ impl Neighbor {
 pub(super) fn has_pending_leader(lws: &Lws, node: &str, cache: &Cache) -> bool {
     nominated_in_namespace(lws, node, cache)
         .any(|pod| pod.is_leader() && pod.scheduling_group.is_empty())
+}
+
+/// Returns whether a successor other than the pods `own` is nominated to `node`.
+pub(super) fn has_other_successor(lws: &Lws, node: &str, own: &[Uid], cache: &Cache) -> bool {
+    nominated_in_namespace(lws, node, cache)
+        .any(|pod| pod.placeholder_for().is_none() && !own.contains(&pod.meta.uid))
+}
+
+/// Returns when a pod of the namespace that the hold `own` does not replace was last bound to
+/// `node`.
+pub(super) fn last_binding(
+    lws: &Lws,
+    own: &NodeHold,
+    node: &str,
+    cache: &Cache,
+) -> Option<Timestamp> {
+    let is_replaced = |pod: &Pod| {
+        own.nodes
+            .iter()
+            .any(|it| it.pod_uid == pod.meta.uid.as_str())
+    };
+    cache
+        .occupants(node)
+        .filter(|pod| pod.key().namespace == lws.key().namespace && !is_replaced(pod))
+        .filter_map(|pod| pod.conditions.scheduled_at())
+        .max()
 }
 
 /// Returns whether a pod of a successor is new enough to wait for the handovers of others.

@@ -9,7 +9,9 @@ use lws_api::leaderworkerset::{GroupIdentity, GroupReplacementPolicy};
 use lws_api::names::{ds_label, label};
 use lws_api::node_hold::NodeHold;
 
-use super::neighbors::{Neighbor, STUCK_AFTER, has_pending_leader};
+use super::neighbors::{
+    Neighbor, STUCK_AFTER, has_other_successor, has_pending_leader, last_binding,
+};
 use crate::cache::Cache;
 use crate::model::membership::worker_ordinal_of;
 use crate::model::node_hold::hold_period;
@@ -71,6 +73,10 @@ pub(crate) struct HeldRank {
     pub neighbors: Vec<Neighbor>,
     /// See [`has_pending_leader`].
     pub has_pending_leader: bool,
+    /// See [`has_other_successor`].
+    pub has_other_successor: bool,
+    /// See [`last_binding`].
+    pub last_binding: Option<Timestamp>,
     /// The successor's pod of this rank.
     pub successor: Option<Arc<Pod>>,
 }
@@ -219,6 +225,7 @@ impl ObservedHold {
                 }
             }
         }
+        let own: Vec<_> = pods.values().map(|pod| pod.meta.uid.clone()).collect();
         let mut ranks = Vec::new();
         for (rank, node) in (0..).zip(&record.nodes) {
             let key = lws.key().sibling(&placeholder_name(lws, id, rank));
@@ -234,6 +241,8 @@ impl ObservedHold {
                 placeholder: placeholder.cloned(),
                 neighbors: Neighbor::observe(lws, record, &node.name, cache),
                 has_pending_leader: has_pending_leader(lws, &node.name, cache),
+                has_other_successor: has_other_successor(lws, &node.name, &own, cache),
+                last_binding: last_binding(lws, record, &node.name, cache),
                 successor: pods.remove(&rank),
             });
         }
@@ -321,6 +330,13 @@ impl HeldRank {
     pub fn is_overbooked(&self) -> bool {
         let is_placed = self.successor.as_deref().is_some_and(Pod::is_bound);
         self.is_usable && !is_placed && self.neighbors.iter().any(Neighbor::counts_twice)
+    }
+
+    /// Returns whether a reservation would count twice now, and keep the successor of another hold
+    /// from the node.
+    pub fn would_overbook(&self) -> bool {
+        let is_handover_due = self.neighbors.iter().any(|other| !other.counts_twice());
+        self.predecessor.is_some() && (self.has_other_successor || is_handover_due)
     }
 
     /// Returns whether only the placeholder keeps the successor from the node.

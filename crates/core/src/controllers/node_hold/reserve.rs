@@ -50,7 +50,8 @@ pub(crate) struct NewHold<'a> {
     placeholders: Vec<NewPlaceholder>,
 }
 
-struct NewPlaceholder {
+/// The placeholder of one rank, before it is created.
+pub(crate) struct NewPlaceholder {
     name: String,
     manifest: Value,
     /// A placeholder of that name whose creation was interrupted before it got its node. Only a pod
@@ -82,7 +83,6 @@ impl<'a> NewHold<'a> {
             return None;
         }
 
-        let templates = &group.spec.leader_worker_template;
         let mut placeholders = Vec::new();
         for (rank, node) in (0..).zip(&nodes) {
             let name = placeholder_name(holder, id, rank);
@@ -90,16 +90,9 @@ impl<'a> NewHold<'a> {
             if !is_usable(node) || found.is_some_and(|pod| !pod.nominated_node.is_empty()) {
                 continue;
             }
-            let template = match rank {
-                0 => templates.leader_template(),
-                _ => &templates.worker_template,
-            };
-            let mut manifest = placeholder(holder, &name, template, &node.pod_uid);
-            json_patch::merge(&mut manifest, &steps::nomination(Some(&node.name)));
             placeholders.push(NewPlaceholder {
-                name,
-                manifest,
                 incomplete: found.cloned(),
+                ..NewPlaceholder::new(holder, id, rank, node, group.spec)
             });
         }
         let record = NodeHold {
@@ -157,13 +150,7 @@ impl<'a> NewHold<'a> {
                 let step = Step::new(Reason::NodesHeld, delete).in_batch(batch);
                 all.push(step.on_error(OnError::Tolerate));
             }
-            let on_already_exists = OnAlreadyExists::AcceptIfControlled {
-                controller: controller(holder),
-                foreign: format!("pod {} already exists", new.name),
-            };
-            let target = Target::new(Kind::Pod, holder.key().sibling(&new.name));
-            let intent = Intent::create(target, new.manifest, on_already_exists);
-            all.push(optional(Step::new(Reason::NodesHeld, intent)));
+            all.push(optional(new.create(holder)));
         }
         all
     }
@@ -176,6 +163,42 @@ impl<'a> NewHold<'a> {
             self.record.group
         );
         Event::normal(self.holder, "NodesHeld", Action::Create, note).related(self.leader)
+    }
+}
+
+impl NewPlaceholder {
+    /// Builds the placeholder for one rank of the hold `id`. `spec` is that of the replaced pod.
+    pub fn new(
+        holder: &Lws,
+        id: &str,
+        rank: u32,
+        node: &HeldNode,
+        spec: &LeaderWorkerSetSpec,
+    ) -> Self {
+        let templates = &spec.leader_worker_template;
+        let template = match rank {
+            0 => templates.leader_template(),
+            _ => &templates.worker_template,
+        };
+        let name = placeholder_name(holder, id, rank);
+        let mut manifest = placeholder(holder, &name, template, &node.pod_uid);
+        json_patch::merge(&mut manifest, &steps::nomination(Some(&node.name)));
+        Self {
+            name,
+            manifest,
+            incomplete: None,
+        }
+    }
+
+    /// Builds the write that creates and nominates the pod.
+    pub fn create(self, holder: &Lws) -> Step {
+        let on_already_exists = OnAlreadyExists::AcceptIfControlled {
+            controller: controller(holder),
+            foreign: format!("pod {} already exists", self.name),
+        };
+        let target = Target::new(Kind::Pod, holder.key().sibling(&self.name));
+        let intent = Intent::create(target, self.manifest, on_already_exists);
+        Step::new(Reason::NodesHeld, intent)
     }
 }
 

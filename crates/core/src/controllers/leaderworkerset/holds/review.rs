@@ -119,6 +119,7 @@ fn end_of(snapshot: &LwsSnapshot, hold: &ObservedHold, now: Timestamp) -> Option
         let has_had_its_turn = !rank.is_usable
             || (rank.predecessor.is_none()
                 && rank.placeholder.is_none()
+                && !rank.is_overbooked()
                 && pod.nominated_node != rank.node);
         pod.is_unschedulable() && has_had_its_turn
     };

@@ -351,6 +351,23 @@ fn neighbor_loses_a_shared_node_unless_it_leaves_at_about_the_same_time() {
 
 #[test]
 #[rustfmt::skip]
+fn neighbor_gives_way_only_while_the_scheduler_cannot_clear_the_nomination() {
+    let new = || worker("demo", 1, 1).size(2);
+    for (name, worker, expected) in [
+        ("about to be tried", nominated(new(), "b"), vec![]),
+        ("rejected", unschedulable(new()), vec![r#"nominate demo-1-1 "b""#, "delete other"]),
+    ] {
+        let later = neighbor(1).created_at(at(11));
+        let mut cache = cluster(claimed(), [successor().on_node("a"), worker, later, pod("x").on_node("b")]);
+        cache.put(worker_sts("demo", 1));
+        cache.delete(stand_in(0));
+        cache.delete(stand_in(1));
+        assert_eq!(pod_writes(&lws_steps(&cache, 20)), expected, "{name}");
+    }
+}
+
+#[test]
+#[rustfmt::skip]
 fn workers_take_turns_with_the_pods_that_share_their_nodes() {
     let new = || worker("demo", 1, 1).size(2).gated().created_at(NOW);
     let pending = || nominated(leader("other", 0), "b");

@@ -119,7 +119,7 @@ fn advance(
             RankChange::FreeQuota(placeholder) => all.push(free_quota(&snapshot.lws, placeholder)),
             RankChange::HandOver(pod) => all.extend(steps::hand_over(rank, pod)),
         }
-        if can_start && rank.is_overbooked() {
+        if can_start && rank.is_overbooked() && !awaits_scheduler(rank) {
             for neighbor in &rank.neighbors {
                 if neighbor.must_give_way(hold.since(), now) {
                     let placeholder = &neighbor.placeholder;
@@ -129,6 +129,17 @@ fn advance(
         }
     }
     all
+}
+
+/// Returns whether the scheduler may try to place the successor's pod at any moment.
+///
+/// A neighbor does not give way then. If the attempt came just before the deletion, the pod would
+/// lose its nomination, and nothing would reserve the node.
+fn awaits_scheduler(rank: &HeldRank) -> bool {
+    rank.successor.as_deref().is_some_and(|pod| {
+        let is_released = !pod.is_gated() || !pod.is_leader();
+        is_released && pod.nominated_node == rank.node && !pod.is_unschedulable()
+    })
 }
 
 /// Returns whether Kubernetes tries to create the successor's leader. A StatefulSet needs the name
@@ -161,7 +172,12 @@ fn rank_change<'a>(
     let Some(placeholder) = rank.placeholder.as_deref() else {
         // Without a placeholder, the nomination is all that reserves the node.
         return match pod {
-            Some(pod) if rank.is_usable && pod.is_leader() && pod.is_gated() => {
+            _ if !rank.is_usable || rank.would_overbook() => RankChange::Keep,
+            Some(pod) if pod.is_leader() && pod.is_gated() => RankChange::HandOver(pod),
+            // The scheduler has rejected the pod, and cleared its nomination, because of a neighbor.
+            Some(pod)
+                if pod.is_unschedulable() && rank.predecessor.is_none() && rank.is_overbooked() =>
+            {
                 RankChange::HandOver(pod)
             }
             _ => RankChange::Keep,

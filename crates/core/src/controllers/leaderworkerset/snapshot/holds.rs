@@ -9,7 +9,7 @@ use lws_api::names::ds_label;
 
 use crate::cache::Cache;
 use crate::controllers::node_hold::{NodeHolds, can_claim, is_live, other_revisions};
-use crate::model::{Ds, Lws, Pod, Uid, state};
+use crate::model::{Ds, Lws, Pod, Revision, Uid, state};
 use crate::status::conditions::{QUOTA_EXCEEDED, find_true};
 
 /// The state of `holdNodesSeconds`. It is empty for an LWS that has never used it.
@@ -39,6 +39,7 @@ pub(crate) struct OtherRevision {
     /// The groups that it has yet to start in this rollout, and for which it holds no nodes.
     pub vacancies: usize,
     pub placeholders: Vec<Arc<Pod>>,
+    pub revisions: Vec<Arc<Revision>>,
 }
 
 impl HoldSnapshot {
@@ -74,6 +75,7 @@ impl HoldSnapshot {
                 lws: other.clone(),
                 vacancies: vacancies(other, final_replicas(other), cache.leaders_of(other.key())),
                 placeholders: cache.placeholders_of(other).cloned().collect(),
+                revisions: cache.revisions_of(other.key()).cloned().collect(),
             })
             .collect();
         if !snapshot.other_revisions.is_empty()
