@@ -5,8 +5,8 @@
 //!
 //! 1. Whichever controller is about to remove the predecessor records the hold and creates a
 //!    [placeholder](crate::model::Pod::placeholder_for) on each node (`reserve`).
-//! 2. The LeaderWorkerSet controller assigns the hold to a new, gated leader. That leader *claims*
-//!    it, and its group is the *successor*.
+//! 2. The LeaderWorkerSet controller assigns the hold to a leader whose group needs nodes. That
+//!    leader *claims* it, and its group is the *successor*.
 //! 3. Each pod of the successor is nominated to the node of its rank, the placeholder is deleted,
 //!    and the pod's gate is removed, in that order. This is the *handover*.
 //! 4. The LeaderWorkerSet controller ends the hold, at the latest when its time is up.
@@ -24,7 +24,7 @@ use std::time::Duration;
 pub(super) use self::neighbors::waits_its_turn;
 pub use self::observed::NodeHolds;
 pub(super) use self::observed::{
-    HeldRank, ObservedHold, can_claim, has_surge, is_live, other_revisions,
+    HeldRank, ObservedHold, can_claim, has_surge, is_live, is_unplaced, other_revisions,
 };
 pub(super) use self::reserve::{Departure, NewHold, NewPlaceholder};
 

@@ -72,6 +72,13 @@ fn replacements(identity: &str) -> Vec<Scenario> {
     ] {
         all.push(without_faults(&name(identity, title), case(capacity, spec, seconds, actions)));
     }
+    // An Ordinal hold is for the group with the same index, whatever the surge.
+    if identity == "Hash" {
+        for (title, capacity, replicas) in [("surge", [2, 2, 2], 3), ("surge_of_one_group", [1, 1, 0], 1)] {
+            let case = case(capacity, spec(replicas, 2).limits(1, 1), 20, vec![image("v2")]);
+            all.push(without_faults(&name(identity, title), case));
+        }
+    }
     for (title, action) in [("crashes_in_a_recovery", crash(1)), ("crashes_in_a_rollout", image("v2"))] {
         let case = case([1, 1, 0], spec(1, 2), 0, vec![action]);
         all.push(crashes::case_at_every_request(&name(identity, title), case));
@@ -177,7 +184,23 @@ fn quotas(identity: &str) -> Vec<Scenario> {
 
 /// Rollouts that move the nodes from one LeaderWorkerSet to another.
 fn ds_rollouts(identity: &str) -> Vec<Scenario> {
-    let mut manifest = DsSpec::uniform(&[2, 1], (0, 1)).manifest();
+    [
+        ("ds_rollout", 0, 0),
+        ("ds_rollout_with_slow_termination", 0, 20),
+        ("ds_rollout_with_surge", 1, 20),
+    ]
+    .map(|(title, surge, seconds)| {
+        let ds = Case::ds_with_real_children(holding_ds(identity, surge));
+        let case = contested([2, 2, 2], ds)
+            .termination_seconds(seconds)
+            .then([images("v2")]);
+        without_faults(&name(identity, title), case.check(gets_its_nodes_back))
+    })
+    .into()
+}
+
+fn holding_ds(identity: &str, surge: i64) -> Value {
+    let mut manifest = DsSpec::uniform(&[2, 1], (surge, 1)).manifest();
     for role in manifest["spec"]["roles"]
         .as_array_mut()
         .into_iter()
@@ -187,13 +210,7 @@ fn ds_rollouts(identity: &str) -> Vec<Scenario> {
         json_patch::merge(&mut role["spec"], &fields);
         json_patch::merge(&mut role["spec"], &policy(600));
     }
-    let full = || contested([2, 2, 2], Case::ds_with_real_children(manifest.clone()));
-    [("ds_rollout", 0), ("ds_rollout_with_slow_termination", 20)]
-        .map(|(title, seconds)| {
-            let case = full().termination_seconds(seconds).then([images("v2")]);
-            without_faults(&name(identity, title), case.check(gets_its_nodes_back))
-        })
-        .into()
+    manifest
 }
 
 fn name(identity: &str, title: &str) -> String {

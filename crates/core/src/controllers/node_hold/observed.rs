@@ -140,8 +140,8 @@ impl NodeHolds {
             .chain(avoided.into_iter().map(Box::from))
             .collect();
         if has_gated_leader {
-            holds.expects_drain = !has_surge(lws)
-                && other_revisions(lws, cache).any(|other| has_surplus(other, cache));
+            holds.expects_drain =
+                other_revisions(lws, cache).any(|other| has_surplus(other, cache));
             holds.unrecorded_since = newest_unrecorded(lws, cache);
         }
         holds
@@ -348,6 +348,15 @@ impl HeldRank {
 /// Returns whether a leader can be given a hold: it waits for this controller, and for no other.
 pub(crate) fn can_claim(leader: &Pod) -> bool {
     is_live(leader) && leader.is_gated() && !leader.has_foreign_gate()
+}
+
+/// Returns whether a group is *unplaced*: it has been admitted, but not all its pods have a node.
+/// On a full cluster, a surge group stays so until it gets the nodes of an old group.
+pub(crate) fn is_unplaced(leader: &Pod, workers: &[Arc<Pod>]) -> bool {
+    let bound = workers.iter().filter(|pod| pod.is_bound()).count();
+    let size = usize::try_from(leader.group_size().unwrap_or(1)).unwrap_or_default();
+    let is_admitted = is_live(leader) && !leader.is_gated() && !leader.has_foreign_gate();
+    is_admitted && !leader.is_exhausted() && (!leader.is_bound() || bound + 1 < size)
 }
 
 /// Returns whether a pod runs or is expected to.

@@ -65,7 +65,9 @@ impl<'a> HashDepartures<'a> {
         };
         let (new, old): (Vec<_>, Vec<_>) =
             live.partition(|leader| leader.meta.label(label::REVISION) == context.revision.key);
-        if old.is_empty() || has_surge(context.lws) {
+        // Without `maxUnavailable`, an old group goes only once its replacement runs elsewhere.
+        let is_surge_only = has_surge(context.lws) && floor >= context.limits.desired_replicas;
+        if old.is_empty() || is_surge_only {
             return Self::default();
         }
         let availability = &snapshot.availability;

@@ -123,7 +123,8 @@ fn end_of(snapshot: &LwsSnapshot, hold: &ObservedHold, now: Timestamp) -> Option
                 && pod.nominated_node != rank.node);
         pod.is_unschedulable() && has_had_its_turn
     };
-    if hold.ranks.iter().any(does_not_fit) {
+    // While the predecessor terminates, a hold that has ended would start again.
+    if hold.ranks.iter().any(does_not_fit) && !hold.awaits_predecessor(now) {
         return Some(HoldEnd::DoesNotFit);
     }
     None
@@ -142,12 +143,15 @@ fn is_scheduled(hold: &ObservedHold) -> bool {
         })
 }
 
-/// The groups that an LWS has yet to start, and that have no hold.
+/// The groups that an LWS has yet to place, and that have no hold.
 struct Vacancies<'a> {
     /// The gated leaders in the order in which they are admitted: by revision, then by age.
     leaders: Vec<&'a Pod>,
     /// The number of leaders that are missing from `spec.replicas`.
     missing: usize,
+    /// The leaders of [unplaced](crate::controllers::node_hold::is_unplaced) groups, in the same
+    /// order. They cannot be gated again, so they are the second choice.
+    unplaced: Vec<&'a Pod>,
     /// The number of further leaders that a rollout can add: up to the final size of the role in a
     /// DisaggregatedSet, and otherwise up to `maxSurge`.
     planned: usize,
@@ -180,12 +184,14 @@ impl<'a> Vacancies<'a> {
         };
         let missing = replicas.saturating_sub(staying.len());
         let planned = most.saturating_sub(replicas.max(staying.len()));
-        staying.retain(|leader| {
-            can_claim(leader) && snapshot.holds.state.claimed_by(leader, now).is_none()
-        });
+        staying.retain(|leader| snapshot.holds.state.claimed_by(leader, now).is_none());
+        let (leaders, mut unplaced): (Vec<&Pod>, Vec<&Pod>) =
+            staying.into_iter().partition(|leader| can_claim(leader));
+        unplaced.retain(|leader| snapshot.holds.unplaced.contains(&leader.meta.uid));
         Self {
-            leaders: staying,
+            leaders,
             missing,
+            unplaced,
             planned,
         }
     }
@@ -215,6 +221,9 @@ impl<'a> Vacancies<'a> {
         if self.missing > 0 {
             self.missing -= 1;
             return HoldVerdict::AwaitSuccessor;
+        }
+        if !self.unplaced.is_empty() {
+            return HoldVerdict::Claim(self.unplaced.remove(0));
         }
         // The next step of a rollout may wait for the very pod that needs these nodes.
         let is_needed = snapshot.holds.has_unschedulable_pod && !hold.awaits_predecessor(now);

@@ -10,7 +10,7 @@ use crate::controllers::leaderworkerset::builder::LwsPlanBuilder;
 use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::leaderworkerset::snapshot::holds::{OtherRevision, vacancies};
-use crate::controllers::node_hold::{Departure, NewHold, has_surge};
+use crate::controllers::node_hold::{Departure, NewHold, has_surge, is_live};
 use crate::controllers::stored_revisions::{by_key, restore};
 use crate::model::{Lws, Pod, state};
 use crate::revision::ds_hash;
@@ -90,7 +90,7 @@ fn reserve(
         return;
     }
     let mut own = Holder::own(context, leaders);
-    let mut target = Holder::target_revision(snapshot);
+    let mut target = Holder::target_revision(snapshot, leaders);
     for &(leader, since) in leaders {
         let holder = if own.has_vacancy_for(context, leader) {
             &mut own
@@ -151,11 +151,17 @@ fn whole_group<'a>(snapshot: &'a LwsSnapshot, leader: &'a Pod) -> Option<Vec<&'a
     Some(members)
 }
 
+fn is_among(leaving: &[(&Pod, Timestamp)], leader: &Pod) -> bool {
+    leaving
+        .iter()
+        .any(|(other, _)| other.meta.uid == leader.meta.uid)
+}
+
 /// A LeaderWorkerSet that can create successors.
 struct Holder<'a> {
     lws: &'a Lws,
     placeholders: &'a [Arc<Pod>],
-    /// The number of groups that it has yet to start, and for which it holds no nodes.
+    /// The number of groups that it has yet to place, and for which it holds no nodes.
     vacancies: usize,
     /// See [`NewHold::room`].
     room: usize,
@@ -165,15 +171,14 @@ impl<'a> Holder<'a> {
     /// Describes the reconciled set as it is once the `leaving` groups are gone.
     fn own(context: &LwsContext<'a>, leaving: &[(&Pod, Timestamp)]) -> Self {
         let (snapshot, lws) = (context.snapshot, &*context.snapshot.lws);
-        let staying = snapshot.leaders.iter().filter(|leader| {
-            let mut uids = leaving.iter().map(|(other, _)| &other.meta.uid);
-            !uids.any(|uid| *uid == leader.meta.uid)
+        let placed = snapshot.leaders.iter().filter(|leader| {
+            !is_among(leaving, leader) && !snapshot.holds.unplaced.contains(&leader.meta.uid)
         });
         let replicas = usize::try_from(context.limits.desired_replicas).unwrap_or_default();
         Self {
             lws,
             placeholders: &snapshot.holds.placeholders,
-            vacancies: vacancies(lws, replicas, staying),
+            vacancies: vacancies(lws, replicas, placed),
             room: NewHold::room(lws),
         }
     }
@@ -185,31 +190,32 @@ impl<'a> Holder<'a> {
                 .meta
                 .group_index()
                 .is_some_and(|index| index < context.limits.desired_replicas),
-            GroupIdentity::Hash => {
-                // With surge, the replacement of an old group has started elsewhere, or waits for
-                // these nodes already.
-                let is_old = leader.meta.label(label::REVISION) != context.revision.key;
-                has_hold(self.lws, leader)
-                    || (self.vacancies > 0 && !(is_old && has_surge(self.lws)))
-            }
+            GroupIdentity::Hash => has_hold(self.lws, leader) || self.vacancies > 0,
         }
     }
 
-    /// Finds the set to which a DisaggregatedSet moves the groups of this one, without surge.
-    fn target_revision(snapshot: &'a LwsSnapshot) -> Option<Self> {
+    /// Finds the set to which a DisaggregatedSet moves the groups of this one.
+    fn target_revision(snapshot: &'a LwsSnapshot, leaving: &[(&Pod, Timestamp)]) -> Option<Self> {
         let hash = ds_hash::hash(&snapshot.holds.ds.as_ref()?.spec.roles);
         let is_target = |other: &&OtherRevision| {
             let meta = &other.lws.meta;
             state::content_hash(meta).unwrap_or(meta.label(ds_label::REVISION)) == hash
         };
         let target = snapshot.holds.other_revisions.iter().find(is_target)?;
-        if has_surge(&target.lws) {
-            return None;
+        // A surge group that has found room needs no nodes, and the next one need not wait for any.
+        // So only the groups by which the role falls short of its size count.
+        let mut vacancies = target.vacancies;
+        if has_surge(&target.lws) && !target.has_unschedulable_pod {
+            let staying = snapshot
+                .leaders
+                .iter()
+                .filter(|leader| is_live(leader) && !is_among(leaving, leader));
+            vacancies = vacancies.saturating_sub(staying.count());
         }
         Some(Self {
             lws: &target.lws,
             placeholders: &target.placeholders,
-            vacancies: target.vacancies,
+            vacancies,
             room: NewHold::room(&target.lws),
         })
     }

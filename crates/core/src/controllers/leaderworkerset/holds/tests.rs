@@ -145,7 +145,8 @@ fn unschedulable(pod: Builder<Pod>) -> Builder<Pod> {
 fn hold_is_claimed_or_ends() {
     let spec = |patch| holder().spec(patch);
     let hash = || holder().hash_identity();
-    let running = |name: &str| leader("demo", name).hash_identity();
+    let pending = |name: &str| leader("demo", name).hash_identity().size(1).on_node("");
+    let running = |name: &str| pending(name).on_node("c");
     let drained = |planned: u32| {
         let lws = hash().replicas(1).annotation("disaggregatedset.x-k8s.io/initial-replicas", planned);
         with_hold(lws, json!({"source": "old"}))
@@ -170,12 +171,16 @@ fn hold_is_claimed_or_ends() {
         ("smaller successor", claimed(), vec![successor().size(1).on_node("a")], 0, "Scheduled"),
         ("unschedulable before its turn", claimed(), vec![unschedulable(successor())], 0, "HandOver"),
         ("successor replaced", claimed(), vec![successor().uid("next").gated()], 0, "Claim(demo-1)"),
-        ("any Hash leader", hash(), vec![running("x"), running("y").gated()], 0, "Claim(demo-y)"),
+        ("any Hash leader", hash(), vec![running("x"), pending("y").gated()], 0, "Claim(demo-y)"),
         ("Hash leader missing", hash(), vec![running("x")], 0, "AwaitSuccessor"),
         ("Hash scale-down", hash().replicas(1), vec![running("x")], 0, "NoSuccessor"),
         ("role will grow", drained(2), vec![running("x")], 0, "AwaitRollout"),
         ("role is complete", drained(1), vec![running("x")], 0, "NoSuccessor"),
-        ("role needs the nodes", drained(2), vec![unschedulable(running("x"))], 0, "NoSuccessor"),
+        ("role needs the nodes", drained(2), vec![running("x"), unschedulable(worker("demo", 7, 1))], 0, "NoSuccessor"),
+        ("pending surge group", hash(), vec![running("x"), pending("y")], 0, "Claim(demo-y)"),
+        ("partial surge group", hash(), vec![running("x"), running("y").size(2)], 0, "Claim(demo-y)"),
+        ("gated before pending", hash(), vec![pending("x"), pending("y").gated()], 0, "Claim(demo-y)"),
+        ("missing before pending", hash(), vec![pending("x")], 0, "AwaitSuccessor"),
     ] {
         assert_eq!(verdict(&cluster(lws, pods), second), expected, "{name}");
     }

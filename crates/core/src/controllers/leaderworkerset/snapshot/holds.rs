@@ -1,14 +1,14 @@
 //! What a LeaderWorkerSet (LWS) needs to start, assign and end its
 //! [holds](crate::controllers::node_hold).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use jiff::Timestamp;
 use lws_api::names::ds_label;
 
 use crate::cache::Cache;
-use crate::controllers::node_hold::{NodeHolds, can_claim, is_live, other_revisions};
+use crate::controllers::node_hold::{NodeHolds, can_claim, is_live, is_unplaced, other_revisions};
 use crate::model::{Ds, Lws, Pod, Revision, Uid, state};
 use crate::status::conditions::{QUOTA_EXCEEDED, find_true};
 
@@ -20,6 +20,8 @@ pub struct HoldSnapshot {
     pub(crate) placeholders: Vec<Arc<Pod>>,
     /// The workers of each leader, by its UID.
     pub(crate) workers: BTreeMap<Uid, Vec<Arc<Pod>>>,
+    /// The UIDs of the leaders whose groups are [unplaced](is_unplaced).
+    pub(crate) unplaced: BTreeSet<Uid>,
     /// The creation time of each ReplicaSet.
     pub(crate) replica_sets: BTreeMap<Uid, Option<Timestamp>>,
     /// Whether a pod of the LWS, or of its slice of a DisaggregatedSet, is unschedulable. It is
@@ -36,8 +38,9 @@ pub struct HoldSnapshot {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct OtherRevision {
     pub lws: Arc<Lws>,
-    /// The groups that it has yet to start in this rollout, and for which it holds no nodes.
+    /// The groups that it has yet to place in this rollout, and for which it holds no nodes.
     pub vacancies: usize,
+    pub has_unschedulable_pod: bool,
     pub placeholders: Vec<Arc<Pod>>,
     pub revisions: Vec<Arc<Revision>>,
 }
@@ -54,6 +57,9 @@ impl HoldSnapshot {
         }
         for leader in leaders {
             let workers = cache.workers_of(cache.group_view(leader));
+            if is_unplaced(leader, &workers) {
+                snapshot.unplaced.insert(leader.meta.uid.clone());
+            }
             snapshot.workers.insert(leader.meta.uid.clone(), workers);
         }
         snapshot.replica_sets = cache
@@ -70,10 +76,19 @@ impl HoldSnapshot {
                 .map(|condition| condition.last_transition_time.0)
                 .min();
         }
+        let is_placed =
+            |leader: &Pod| !is_unplaced(leader, &cache.workers_of(cache.group_view(leader)));
         snapshot.other_revisions = other_revisions(lws, cache)
             .map(|other| OtherRevision {
                 lws: other.clone(),
-                vacancies: vacancies(other, final_replicas(other), cache.leaders_of(other.key())),
+                vacancies: vacancies(
+                    other,
+                    final_replicas(other),
+                    cache
+                        .leaders_of(other.key())
+                        .filter(|leader| is_placed(leader)),
+                ),
+                has_unschedulable_pod: cache.pods_of(other.key()).any(|pod| pod.is_unschedulable()),
                 placeholders: cache.placeholders_of(other).cloned().collect(),
                 revisions: cache.revisions_of(other.key()).cloned().collect(),
             })
@@ -94,7 +109,8 @@ pub(crate) fn final_replicas(lws: &Lws) -> usize {
     usize::try_from(replicas.max(planned)).unwrap_or(usize::MAX)
 }
 
-/// Returns how many of its `groups` an LWS has neither started nor held nodes for.
+/// Returns how many of its `groups` an LWS has neither placed nor held nodes for. `leaders` must
+/// not include those of [unplaced](is_unplaced) groups.
 pub(crate) fn vacancies<'a>(
     lws: &Lws,
     groups: usize,
