@@ -593,6 +593,7 @@ impl Cache {
         self.index_orphan(Kind::Pod, delta, triggers);
         self.index_ready_worker(delta, triggers);
         self.track_rejected_pod(delta, triggers);
+        self.track_rejecting_node(delta);
         self.trigger_for_lost_pod(delta, triggers);
         self.trigger_for_budget(delta, triggers);
         self.trigger_for_pod(delta, triggers, waiting);

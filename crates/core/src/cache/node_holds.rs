@@ -1,12 +1,15 @@
 //! Indexes [placeholders](Pod::placeholder_for) and the LeaderWorkerSets that hold nodes.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
+
+use jiff::Timestamp;
 
 use super::change::Delta;
 use super::index::{Index, KeySet};
 use super::triggers::{WaitingGroups, controlling_lws};
 use super::{Cache, Triggers, replace};
-use crate::model::{Lws, NodeState, ObjectKey, Pod};
+use crate::model::{Lws, NodeState, ObjectKey, Phase, Pod, Uid};
 
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub(super) struct HoldIndexes {
@@ -16,6 +19,9 @@ pub(super) struct HoldIndexes {
     /// Placeholders and other pods by their nominated node.
     nominated: Index<Box<str>>,
     strays: KeySet,
+    /// By the UID of a set, its [rejecting nodes](Cache::rejecting_nodes), each with the creation
+    /// time of the rejected pod.
+    rejections: BTreeMap<Uid, BTreeMap<Box<str>, Option<Timestamp>>>,
 }
 
 /// Returns whether a placeholder is a *stray*, which no reconcile of a LeaderWorkerSet may ever
@@ -67,6 +73,48 @@ impl Cache {
     pub fn accepts_pods(&self, node: &str) -> bool {
         self.node(node)
             .is_some_and(|node| matches!(node.state, NodeState::Ready(_)) && !node.is_cordoned)
+    }
+
+    /// Returns the nodes that have [rejected](Pod::is_rejected) a pod of a set with
+    /// `holdNodesSeconds`, and have not started a newer one since.
+    ///
+    /// Kubernetes deletes a rejected pod at once, so this is remembered. A new manager learns it
+    /// from the next rejection.
+    pub fn rejecting_nodes<'a>(&'a self, lws: &Lws) -> impl Iterator<Item = &'a str> + use<'a> {
+        let nodes = self.holds.rejections.get(&lws.meta.uid);
+        nodes.into_iter().flatten().map(|(node, _)| &**node)
+    }
+
+    /// Keeps the [rejecting nodes](Self::rejecting_nodes) of a pod's set.
+    pub(super) fn track_rejecting_node(&mut self, delta: &Delta<Pod>) {
+        let Some(pod) = &delta.new else {
+            return;
+        };
+        if delta.old.as_ref().is_some_and(|old| old.phase == pod.phase) {
+            return;
+        }
+        let Some(lws) = pod.meta.lws_key().and_then(|key| self.lws(&key).cloned()) else {
+            return;
+        };
+        let mut nodes = self
+            .holds
+            .rejections
+            .remove(&lws.meta.uid)
+            .unwrap_or_default();
+        let created = pod.meta.creation_timestamp;
+        if pod.is_rejected && lws.spec.hold_nodes().is_some() {
+            nodes.retain(|node, _| self.node(node).is_some());
+            nodes.insert(pod.node.clone(), created);
+        } else if pod.phase == Phase::Running
+            && nodes
+                .get(&pod.node)
+                .is_some_and(|rejected| created > *rejected)
+        {
+            nodes.remove(&pod.node);
+        }
+        if !nodes.is_empty() {
+            self.holds.rejections.insert(lws.meta.uid.clone(), nodes);
+        }
     }
 
     /// Applies the change of a pod that is a placeholder before or after it. Editing its labels can
@@ -121,6 +169,9 @@ impl Cache {
 
     /// Keeps the index of holders, and triggers the gated groups if the holds of their set changed.
     pub(super) fn index_holder(&mut self, delta: &Delta<Lws>, triggers: &mut Triggers) {
+        if let Some(deleted) = delta.deletion() {
+            self.holds.rejections.remove(&deleted.meta.uid);
+        }
         for (lws, edit) in delta.edits() {
             if !lws.status.node_holds.is_empty() {
                 let key = lws.key();

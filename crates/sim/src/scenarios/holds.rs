@@ -5,7 +5,8 @@
 
 use super::prelude::*;
 use super::{crashes, generators};
-use crate::actors::scheduler::node_name;
+use crate::actors::kubelet::{REJECTED, REJECTION};
+use crate::actors::scheduler::{node_name, nominated_node};
 use crate::invariants::holds::is_placeholder;
 
 /// The pod that waits for a node.
@@ -111,7 +112,19 @@ fn endings(identity: &str) -> Vec<Scenario> {
         .with(policy(100))
         .with(json!({"startupPolicy": "LeaderReady"}));
     let with_room = Case::running(spec()).with(|setup| setup.node_capacity = Some([3; 3]));
+    // The hold outlasts the rejection of the leader, because the worker does not exist yet.
+    let rejected = holding(identity, 1, 2)
+        .with(json!({"startupPolicy": "LeaderReady"}))
+        .backoff(120, 120);
     all.extend([
+        without_faults(
+            &name(identity, "rejecting_node"),
+            Case::running(rejected)
+                .with(|setup| setup.node_capacity = Some([1; 3]))
+                .then([image(REJECTED), Wait(200), image("v2")])
+                .check(no_return_to_a_rejecting_node)
+                .check(serving_pods(2)),
+        ),
         without_faults(
             &name(identity, "time_is_up"),
             full(never_ready)
@@ -259,6 +272,21 @@ fn batch_runs(world: &World) -> Result<(), String> {
 fn no_placeholder(world: &World) -> Result<(), String> {
     let placeholders = commits(world, Kind::Pod).filter(|commit| is_placeholder(&commit.object));
     equal("writes to placeholders", placeholders.count(), 0)
+}
+
+/// Checks that a node has rejected a pod, and that no pod was nominated to it afterwards.
+fn no_return_to_a_rejecting_node(world: &World) -> Result<(), String> {
+    let mut rejecting = Vec::new();
+    for commit in commits(world, Kind::Pod) {
+        if commit.object["status"]["reason"] == REJECTION {
+            rejecting.extend(node_name(&commit.object));
+        }
+        if let Some(node) = nominated_node(&commit.object) {
+            let message = format!("{} was nominated to {node}", commit.key);
+            ensure(!rejecting.contains(&node), message)?;
+        }
+    }
+    ensure(!rejecting.is_empty(), "no pod was rejected")
 }
 
 /// Checks that pods were replaced, and that each node serves the same ranks as before.

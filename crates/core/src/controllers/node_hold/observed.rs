@@ -32,7 +32,7 @@ pub struct NodeHolds {
     pub(crate) period: Option<Duration>,
     /// The holds, oldest first.
     pub(crate) list: Vec<ObservedHold>,
-    /// The avoided nodes, and those of the observed pods that accept no others.
+    /// The avoided and the rejecting nodes, and those of the observed pods that accept no others.
     pub(crate) unusable_nodes: BTreeSet<Box<str>>,
     /// Whether a successor stays gated until its predecessor has left the nodes.
     pub(crate) waits: bool,
@@ -65,7 +65,7 @@ pub(crate) struct ObservedHold {
 pub(crate) struct HeldRank {
     /// The name of the node, or an empty string.
     pub node: Box<str>,
-    /// Whether the node is neither missing, lost, cordoned nor avoided.
+    /// Whether the node is neither missing, lost, cordoned nor avoided, and does not reject pods.
     pub is_usable: bool,
     /// The replaced pod, while it occupies the node.
     pub predecessor: Option<Arc<Pod>>,
@@ -119,7 +119,11 @@ impl NodeHolds {
     ) -> Self {
         let mut holds = Self::default();
         let log = cache.failure_log_for(lws);
-        let avoided = log.as_ref().map(FailureLog::avoided).unwrap_or_default();
+        let mut avoided = log.as_ref().map(FailureLog::avoided).unwrap_or_default();
+        // A nomination would send every replacement back to the node that rejects it.
+        for node in cache.rejecting_nodes(lws) {
+            avoided.insert(node);
+        }
         for (id, record) in &lws.status.node_holds {
             if is_relevant(id, record) {
                 holds
@@ -135,7 +139,7 @@ impl NodeHolds {
         holds.has_placeholders = cache.placeholders_of(lws).next().is_some();
         holds.waits = lws.spec.group_replacement_policy() != GroupReplacementPolicy::Immediate;
         holds.unusable_nodes = pods
-            .filter(|pod| !pod.node.is_empty() && !cache.accepts_pods(&pod.node))
+            .filter(|pod| pod.is_bound() && (pod.is_rejected || !cache.accepts_pods(&pod.node)))
             .map(|pod| pod.node.clone())
             .chain(avoided.into_iter().map(Box::from))
             .collect();

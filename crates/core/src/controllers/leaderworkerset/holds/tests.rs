@@ -283,6 +283,19 @@ fn leader_is_nominated_before_its_placeholder_is_deleted_and_its_claim_is_stored
 }
 
 #[test]
+fn node_that_rejected_a_pod_is_not_held_until_it_starts_a_newer_one() {
+    let on_a = |name: &str, second| pod(name).of_lws("demo").on_node("a").created_at(at(second));
+    let rejected = || on_a("x", 0).status(json!({"phase": "Failed", "reason": "OutOfcpu"}));
+    let mut cache = cluster(holder(), [successor().gated(), rejected()]);
+    cache.delete(rejected());
+    assert_eq!(pod_writes(&lws_steps(&cache, 0)), ["delete hold-0"]);
+    cache.put(on_a("older", 0).phase("Running"));
+    assert_eq!(cache.rejecting_nodes(&holder().build()).count(), 1);
+    cache.put(on_a("newer", 1).phase("Running"));
+    assert_eq!(cache.rejecting_nodes(&holder().build()).count(), 0);
+}
+
+#[test]
 fn leader_is_nominated_without_a_placeholder() {
     let mut cache = cluster(holder(), []);
     cache.relist([successor().gated()]);

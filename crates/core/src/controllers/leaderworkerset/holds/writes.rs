@@ -270,7 +270,7 @@ fn ended(lws: &Lws, hold: &ObservedHold, end: HoldEnd) -> Event {
         HoldEnd::Expired => "holdNodesSeconds has passed",
         HoldEnd::NotReplaced => "it was not replaced",
         HoldEnd::Superseded => "its replacement has failed and holds them now",
-        HoldEnd::NodesUnusable => "they are lost, cordoned or avoided",
+        HoldEnd::NodesUnusable => "they are lost, cordoned or avoided, or reject pods",
         HoldEnd::DoesNotFit => "its replacement is unschedulable",
         HoldEnd::NoSuccessor => "no group replaces it",
     };
