@@ -174,7 +174,7 @@ fn rank_change<'a>(
         return match pod {
             _ if !rank.is_usable || rank.would_overbook() => RankChange::Keep,
             Some(pod) if pod.is_leader() && pod.is_gated() => RankChange::HandOver(pod),
-            // The scheduler has rejected the pod, and cleared its nomination, because of a neighbor.
+            // Because of a neighbor, the scheduler has rejected the pod and cleared its nomination.
             Some(pod)
                 if pod.is_unschedulable() && rank.predecessor.is_none() && rank.is_overbooked() =>
             {
