@@ -46,6 +46,7 @@ spec:
         'capacityPolicy',
         'disruptionPolicy',
         'failurePolicy',
+        'maxConcurrentSliceUpdates',
         'minReadySeconds',
         'progressDeadlineSeconds',
         'revisionHistoryLimit'

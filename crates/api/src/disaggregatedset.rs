@@ -95,6 +95,10 @@ pub struct DisaggregatedSetSpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 100), extend("default" = 1))]
     pub slices: Option<i32>,
+    /// Number of slices (copies of all roles) that a rollout updates at a time (extension): a
+    /// number, or a percentage of slices (rounded down, at least 1). Defaults to all slices.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_concurrent_slice_updates: Option<IntOrString>,
     /// Determines when a change of a replica count takes effect.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scaling_policy: Option<ScalingPolicy>,
@@ -476,6 +480,11 @@ pub struct DisaggregatedSetStatus {
     /// (extension).
     #[serde(skip_serializing_if = "String::is_empty")]
     pub role_summary: String,
+    /// Indexes of the slices (copies of all roles) that wait for others before their update begins
+    /// (extension).
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
+    pub waiting_slices: Vec<i32>,
     /// Progress of the latest rollout, if progressDeadlineSeconds is set (extension).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rollout_progress: Option<RolloutProgress>,
@@ -491,8 +500,8 @@ pub struct DisaggregatedSetStatus {
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub node_failures: BTreeMap<String, NodeFailure>,
     /// Conditions of type Available, Progressing, SubRolesAssigned, MinimumReplicasAvailable (newer
-    /// than upstream v1.0.0), Reconciling, Stalled, ReplicaFailure, DisruptionProtected, NodeLost
-    /// and UnsupportedFields.
+    /// than upstream v1.0.0), Reconciling, Stalled, Paused, ReplicaFailure, DisruptionProtected,
+    /// NodeLost and UnsupportedFields.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "conditions")]
     pub conditions: Vec<Condition>,

@@ -17,6 +17,7 @@ pub const EXTENSIONS: &[&str] = &[
     "capacityPolicy",
     "disruptionPolicy",
     "failurePolicy",
+    "maxConcurrentSliceUpdates",
     "minReadySeconds",
     "progressDeadlineSeconds",
     "revisionHistoryLimit",

@@ -216,6 +216,8 @@ pub mod ds_annotation {
     pub const INITIAL_REPLICAS: &str = "disaggregatedset.x-k8s.io/initial-replicas";
     /// JSON map on a DisaggregatedSet from `role` or `role/subRole` to its last `maxUnavailable`.
     pub const MAX_UNAVAILABLE: &str = "disaggregatedset.x-k8s.io/max-unavailable";
+    /// `true`, set by the user on a DisaggregatedSet: no further group is replaced. An extension.
+    pub const PAUSED: &str = "disaggregatedset.x-k8s.io/paused";
     /// On a child: the hash of the role templates that its revision represents.
     pub const CONTENT_HASH: &str = "disaggregatedset.x-k8s.io/content-hash";
     /// Version of the algorithm that computes a DisaggregatedSet's revision hashes.

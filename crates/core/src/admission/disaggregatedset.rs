@@ -40,6 +40,7 @@ pub fn validate(new: &Value, old: Option<&Value>, capabilities: &Capabilities) -
         return errors;
     }
     warnings::check_annotations(new, old, &mut errors);
+    rollout::check_paused(new, old, &mut errors);
     queues::check(new, old, capabilities, &mut errors);
     if old.is_some_and(|old| raw(old, "/spec") == raw(new, "/spec")) {
         return errors;
@@ -94,6 +95,7 @@ pub fn validate(new: &Value, old: Option<&Value>, capabilities: &Capabilities) -
         roles.push(view);
     }
     rollout::check_timings(&spec, &roles, &mut errors);
+    rollout::check_concurrent_slices(&spec, &mut errors);
     check_slices(&spec, &roles, &mut errors);
     for view in &roles {
         names::check_length(&name, spec.slices(), view, &mut errors);

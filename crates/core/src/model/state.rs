@@ -64,6 +64,7 @@
 //! | Child | `initial-replicas` | [`initial_replicas`] | DS | DS, LWS | DS uses `spec.replicas`; a scale-down deletes no claim |
 //! | Child | `subrole-replicas`, `initial-subrole-replicas`, `subrole-plan`, `subrole-scale-plan` | `disaggregatedset::sub_roles` | DS | DS | Missing: no sub-roles or no plan. Invalid: an error |
 //! | DisaggregatedSet | `max-unavailable` | [`max_unavailable`] | DS | DS | A removed role has the default limits |
+//! | DisaggregatedSet | `paused` | [`is_ds_paused`] | user, plugin | DS, plugin | Rollouts proceed |
 //! | DisaggregatedSet | `revision-hash-version` | [`has_hash_version`] | DS | DS | The revisions may have legacy hashes |
 //! | Both sets | `last-unready-recreation` | [`UnreadyRecreation`] | group | group | The next group is recreated at its deadline |
 //! | Both sets | `status.nodeFailures`, `status.avoidedNodes` | [`node_failures`] | group, LWS, DS | all, webhook, plugin | No node is avoided |
@@ -90,8 +91,9 @@ use lws_api::names::{annotation, ds_annotation};
 
 pub use self::annotated::Annotated;
 pub use self::disaggregatedset::{
-    content_hash, encode_content_hash, encode_hash_version, encode_initial_replicas,
-    encode_max_unavailable, has_hash_version, initial_replicas, max_unavailable,
+    content_hash, encode_content_hash, encode_ds_paused, encode_hash_version,
+    encode_initial_replicas, encode_max_unavailable, has_hash_version, initial_replicas,
+    is_ds_paused, max_unavailable,
 };
 pub use self::group::{
     encode_exhausted, encode_recovery_request, encode_recreate_pending, encode_was_ready,

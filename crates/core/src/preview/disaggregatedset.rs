@@ -4,6 +4,7 @@
 //! its pods.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::iter::zip;
 use std::sync::Arc;
 
 use lws_api::leaderworkerset::LeaderWorkerSet;
@@ -14,7 +15,9 @@ use crate::controllers::disaggregatedset::children::{DsChild, DsChildren};
 use crate::controllers::disaggregatedset::max_unavailable::MaxUnavailable;
 use crate::controllers::disaggregatedset::planner::ReplicaCounts;
 use crate::controllers::disaggregatedset::revision::TargetRevision;
-use crate::controllers::disaggregatedset::slice::{ChildSummary, Slice, planner_input};
+use crate::controllers::disaggregatedset::slice::{
+    ChildSummary, Slice, SlicePacing, SliceTurns, planner_input,
+};
 use crate::controllers::disaggregatedset::sub_roles::{self, SubRoleState};
 use crate::controllers::disaggregatedset::targets::{LeafKey, RoleTarget};
 use crate::controllers::disaggregatedset::{scalers, targets};
@@ -47,6 +50,8 @@ pub struct SlicePreview {
     pub roles: Vec<LeafKey>,
     /// The predicted change.
     pub outcome: SliceOutcome,
+    /// Its position, from 0, among the slices that wait for their turn. `None` if it does not wait.
+    pub queue_position: Option<usize>,
 }
 
 /// A change to a slice. Counts are groups per role.
@@ -108,13 +113,13 @@ pub fn preview(
     check_size(children.list.iter().map(groups).sum())?;
     let present = children.list.iter().map(|child| child.slice);
     let slices: BTreeSet<u32> = present.chain(0..desired).collect();
-    let previews = slices.into_iter().map(|index| {
+    let mut observed = Vec::new();
+    for &index in &slices {
         let summaries: Result<Vec<_>, SlicePreviewError> =
             children.in_slice(index).map(summarize).collect();
-        let slice = slice(ds, &revision, &roles, summaries?);
-        Ok(preview_slice(index, desired, &slice))
-    });
-    previews.collect()
+        observed.push(slice(ds, &revision, &roles, summaries?));
+    }
+    Ok(preview_slices(ds, slices, &observed))
 }
 
 /// Previews a change without a cluster. Assumes that all groups of `old` are ready and that each of
@@ -143,7 +148,8 @@ pub fn preview_from_steady_state(
     })?;
     check_size(total_groups(old, &before).max(total_groups(new, &after)))?;
     let slices = |ds: &Ds| u32::try_from(ds.spec.slices()).unwrap_or_default();
-    let previews = (0..slices(old).max(slices(new))).map(|index| {
+    let indexes = 0..slices(old).max(slices(new));
+    let observed = indexes.clone().map(|index| {
         let children = if index < slices(old) {
             before
                 .iter()
@@ -152,13 +158,32 @@ pub fn preview_from_steady_state(
         } else {
             Vec::new()
         };
-        let slice = Slice {
+        Slice {
             max_unavailable: MaxUnavailable::from_roles(&before).into(),
             ..slice(new, &target, &after, children)
-        };
-        preview_slice(index, slices(new), &slice)
+        }
     });
-    Ok(previews.collect())
+    Ok(preview_slices(new, indexes, &Vec::from_iter(observed)))
+}
+
+/// Previews `slices`, whose ascending `indexes` include every desired one.
+fn preview_slices(
+    ds: &Ds,
+    indexes: impl IntoIterator<Item = u32>,
+    slices: &[Slice],
+) -> Vec<SlicePreview> {
+    let desired = u32::try_from(ds.spec.slices()).unwrap_or_default();
+    let kept = usize::try_from(desired)
+        .ok()
+        .and_then(|count| slices.get(..count));
+    let turns = SliceTurns::decide(kept.unwrap_or(slices), SlicePacing::from_spec(&ds.spec));
+    zip(indexes, slices)
+        .enumerate()
+        .map(|(position, (index, slice))| SlicePreview {
+            queue_position: turns.queue.iter().position(|waiting| *waiting == position),
+            ..preview_slice(index, desired, slice)
+        })
+        .collect()
 }
 
 /// Counts the groups of all slices. An empty slice counts as one.
@@ -231,6 +256,7 @@ fn slice(ds: &Ds, revision: &str, roles: &[RoleTarget], children: Vec<ChildSumma
         max_unavailable: MaxUnavailable::recorded(ds).into(),
         children,
         is_soaking: false,
+        stop: None,
     }
 }
 
@@ -292,6 +318,7 @@ fn preview_slice(index: u32, desired: u32, slice: &Slice) -> SlicePreview {
             slice: index,
             roles: Vec::new(),
             outcome: SliceOutcome::Removed,
+            queue_position: None,
         };
     }
     let live = || slice.children.iter().filter(|child| !child.is_terminating);
@@ -310,6 +337,7 @@ fn preview_slice(index: u32, desired: u32, slice: &Slice) -> SlicePreview {
         slice: index,
         roles,
         outcome,
+        queue_position: None,
     }
 }
 
@@ -346,6 +374,7 @@ fn preview_rollout(index: u32, slice: &Slice) -> SlicePreview {
         slice: index,
         roles,
         outcome,
+        queue_position: None,
     }
 }
 

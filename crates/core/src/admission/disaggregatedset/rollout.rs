@@ -2,12 +2,15 @@
 
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use lws_api::disaggregatedset::DisaggregatedSetSpec;
+use lws_api::names::ds_annotation;
+use serde_json::Value;
 
 use super::role::{RoleView, static_replicas};
 use crate::admission::lws::rollout::{
     BOTH_ZERO, CONFIGURATION_PATH, blocks_rollout, check_limit, check_timing,
 };
-use crate::model::ErrorList;
+use crate::admission::object::raw;
+use crate::model::{ErrorList, IntOrPercent};
 
 /// Validates `maxSurge` and `maxUnavailable` of a role and of the sub-roles that override them.
 pub(super) fn check(view: &RoleView<'_>, is_changed: bool, errors: &mut ErrorList) {
@@ -67,6 +70,30 @@ pub(super) fn check_timings(
                 format!("must be less than spec.progressDeadlineSeconds ({deadline})"),
             );
         }
+    }
+}
+
+/// Denies a new value of the `paused` annotation that the controller would ignore.
+pub(super) fn check_paused(new: &Value, old: Option<&Value>, errors: &mut ErrorList) {
+    let key = ds_annotation::PAUSED;
+    if let Some(value) = raw(new, "/metadata/annotations").get(key)
+        && old.is_none_or(|old| raw(old, "/metadata/annotations").get(key) != Some(value))
+        && !matches!(value.as_str(), Some("true" | "false"))
+    {
+        let path = format!("metadata.annotations[{key}]");
+        errors.invalid(path, value, "must be \"true\" or \"false\"");
+    }
+}
+
+/// Validates `maxConcurrentSliceUpdates`.
+pub(super) fn check_concurrent_slices(spec: &DisaggregatedSetSpec, errors: &mut ErrorList) {
+    const PATH: &str = "spec.maxConcurrentSliceUpdates";
+    let Some(value) = &spec.max_concurrent_slice_updates else {
+        return;
+    };
+    if check_limit(PATH.to_owned(), value, errors).is_some_and(IntOrPercent::is_zero) {
+        let detail = "must not be 0; to stop a rollout, run `kubectl lws rollout pause`";
+        errors.invalid(PATH, value, detail);
     }
 }
 

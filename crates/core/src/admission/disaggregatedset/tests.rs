@@ -692,6 +692,32 @@ fn reports_invalid_timing_fields_at_the_level_that_sets_them() {
 }
 
 #[test]
+fn max_concurrent_slice_updates_must_be_a_positive_number_or_percentage() {
+    let errors = |value: &Value| {
+        let spec = json!({"spec": {"maxConcurrentSliceUpdates": value}});
+        create(&ds_with(spec, json!({})))
+    };
+    for valid in [json!(1), json!(200), json!("1%"), json!("100%")] {
+        assert!(errors(&valid).is_empty(), "{valid}");
+    }
+    for invalid in [json!(0), json!(-1), json!("0%"), json!("101%"), json!("1")] {
+        let expected = ["spec.maxConcurrentSliceUpdates: Invalid value"];
+        assert_eq!(errors(&invalid), expected, "{invalid}");
+    }
+}
+
+#[test]
+fn paused_annotation_must_be_true_or_false_unless_it_is_stored() {
+    let paused = |value: &str| {
+        let annotations = json!({lws_api::names::ds_annotation::PAUSED: value});
+        ds_with(json!({"metadata": {"annotations": annotations}}), json!({}))
+    };
+    assert!(update(&paused("false"), &paused("true")).is_empty());
+    assert_eq!(update(&paused("false"), &paused("yes")).len(), 1);
+    assert!(update(&paused("yes"), &paused("yes")).is_empty());
+}
+
+#[test]
 fn size_limit_of_templates_applies_to_all_roles_together() {
     let pod = json!({"spec": {"tolerations": vec![json!({"key": "a"}); 4000]}});
     let large = json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": pod}}});

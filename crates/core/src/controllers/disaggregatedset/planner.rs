@@ -13,6 +13,7 @@ mod scale_up;
 mod selection;
 mod state;
 mod step;
+mod stopped;
 mod sub_roles;
 mod window;
 
@@ -23,6 +24,7 @@ pub use self::state::{
     ReplicaCounts, ReplicaStep, RoleState, SharedChild, SharedSubRole, SliceRollout, StepKind,
     SubRoleGroups,
 };
+pub use self::stopped::{RunningRevision, RunningSlice, StoppedSize};
 use self::sub_roles::SubRoleDrain;
 
 /// The planner's verdict on one slice.

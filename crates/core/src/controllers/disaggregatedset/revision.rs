@@ -9,6 +9,7 @@ pub mod history;
 mod target;
 mod undo;
 
+pub(super) use self::adoption::original_role;
 pub use self::target::TargetRevision;
 pub(super) use self::target::needs_hash_version;
 pub use self::undo::{UndoError, undo_patch};

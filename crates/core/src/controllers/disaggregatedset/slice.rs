@@ -8,16 +8,20 @@ mod creation;
 mod leaves;
 mod revisions;
 mod rollout;
+mod running;
 mod scaling;
 mod state;
+mod stopped;
 mod sync;
+mod turns;
 
 pub use self::actions::{
     MissingChild, Scale, SliceAction, SliceError, SliceEvent, SlicePlan, SliceVerdict,
 };
 pub use self::creation::CreationHold;
 use self::revisions::Revisions;
-pub use self::state::{ChildSummary, Slice};
+pub use self::state::{ChildSummary, Slice, SliceStop};
+pub use self::turns::{SlicePacing, SliceTurns};
 use super::planner::SliceRollout;
 use super::targets::LeafKey;
 
@@ -26,10 +30,13 @@ pub fn missing_children(slice: &Slice) -> Vec<MissingChild> {
     creation::missing(slice, &Revisions::new(slice))
 }
 
-/// Plans a rollout step while an old child exists, and plain scaling otherwise.
+/// Plans a rollout step while an old child exists and nothing stops the rollout, and plain
+/// scaling otherwise.
 pub fn plan(slice: &Slice, hold: &CreationHold) -> SlicePlan {
     let revisions = Revisions::new(slice);
-    if revisions.old.is_empty() {
+    if let Some(stop) = slice.stop {
+        stopped::plan(slice, &revisions, hold, stop)
+    } else if revisions.old.is_empty() {
         scaling::plan(slice, &revisions, hold)
     } else {
         rollout::plan(slice, &revisions, hold)

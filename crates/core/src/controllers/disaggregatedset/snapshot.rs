@@ -15,7 +15,7 @@ use super::targets::external_leaves;
 use crate::cache::Cache;
 use crate::controllers::disruption::DisruptionBudgets;
 use crate::model::state::node_failures::FailureLog;
-use crate::model::{Ds, Lws, ObjectKey, Revision, RoleScaler};
+use crate::model::{Ds, Lws, ObjectKey, Revision, RoleScaler, state};
 use crate::resources::{child_lws, role_scaler};
 
 /// The input of one reconcile.
@@ -48,7 +48,7 @@ pub struct DsSnapshot {
     /// Children without a valid slice label for which a warning event was already emitted. The
     /// runtime remembers them between reconciles.
     pub reported_children: Vec<Arc<str>>,
-    /// Groups by child name, only for children that are in a rollout or have sub-roles.
+    /// Groups by child name, only for children that may be in a rollout or have sub-roles.
     pub observations: BTreeMap<Arc<str>, Result<Observation, String>>,
 }
 
@@ -69,6 +69,11 @@ impl DsSnapshot {
             .list
             .iter()
             .any(|child| !self.is_target(child))
+    }
+
+    /// Checks whether the user has paused a rollout that has old children left to replace.
+    pub(super) fn is_paused(&self) -> bool {
+        state::is_ds_paused(&self.ds.meta) && self.has_old_children()
     }
 
     /// Lists the children of the target revision, except those of removed slices.
@@ -156,6 +161,15 @@ pub(crate) fn capture(key: &ObjectKey, cache: &Cache) -> Option<DsSnapshot> {
 /// Lists the children whose pods must be read: those in a rollout and those with sub-roles. For the
 /// others, the child's status is sufficient.
 fn children_to_observe<'a>(ds: &Ds, children: &'a DsChildren) -> Vec<&'a DsChild> {
+    // A stopped rollout also depends on the slices that have a single revision, and it is not known
+    // yet whether that is the target.
+    let progress = ds.status.rollout_progress.as_ref();
+    if state::is_ds_paused(&ds.meta)
+        || ds.spec.max_concurrent_slice_updates.is_some()
+        || progress.is_some_and(|progress| progress.last_progress_time.is_some())
+    {
+        return children.list.iter().collect();
+    }
     let mut revisions: BTreeMap<u32, BTreeSet<&str>> = BTreeMap::new();
     for child in &children.list {
         revisions

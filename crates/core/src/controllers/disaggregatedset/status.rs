@@ -48,6 +48,7 @@ pub fn plan_status(
     let dry_run = template_check::Report::new(&snapshot.target.revision, rejection, None);
     let status = DisaggregatedSetStatus {
         dry_run_failure: dry_run.failure,
+        waiting_slices: status_input.waiting_slices.clone(),
         ..ds_status(
             snapshot,
             &status_input.desired,
@@ -89,6 +90,7 @@ fn ds_status(
         role_statuses,
         rollout_progress: None,
         dry_run_failure: None,
+        waiting_slices: Vec::new(),
         avoided_nodes: snapshot.ds.status.avoided_nodes.clone(),
         node_failures: snapshot.ds.status.node_failures.clone(),
         conditions: Vec::new(),

@@ -7,5 +7,6 @@ mod limits;
 mod reconcile;
 mod scale_delay;
 mod stale_spec;
+mod stopped;
 mod sub_roles;
 mod timing;

@@ -3,6 +3,7 @@
 //! Progress is tracked for all roles and slices together, because a role that waits for another
 //! one is not stalled.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -11,10 +12,12 @@ use lws_api::progress::RolloutProgress;
 
 use super::children::DsChild;
 use super::readiness::ChildGroup;
+use super::scalers::Scalers;
 use super::snapshot::DsSnapshot;
+use super::targets::desired_roles;
 use crate::model::availability::until_next;
 use crate::status::node_failures;
-use crate::status::progress::{ObservedRollout, time_left};
+use crate::status::progress::{ObservedRollout, exceeded, time_left};
 
 /// Checks whether a group is *soaking*: it is ready, but not yet for `minReadySeconds`, so a
 /// rollout must wait before it relies on the group.
@@ -53,25 +56,50 @@ pub(super) fn is_slice_soaking(snapshot: &DsSnapshot, slice: u32, now: Timestamp
     has_soaking
 }
 
-/// Returns the next `status.rolloutProgress`, or `None` if no role has a deadline.
+/// Returns the next `status.rolloutProgress`, or `None` if no role has a deadline. A pause removes
+/// it too, so that the deadline starts again when the rollout is resumed.
 pub(super) fn track(
     snapshot: &DsSnapshot,
     is_complete: bool,
     now: Timestamp,
 ) -> Option<RolloutProgress> {
+    if snapshot.is_paused() && !is_complete {
+        return None;
+    }
     let ds = &snapshot.ds;
+    let any_deadline = ds
+        .spec
+        .roles
+        .iter()
+        .find_map(|role| ds.spec.progress_deadline_for(role));
+    let stored = ds.status.rollout_progress.as_ref();
+    observe_rollout(snapshot, is_complete).track(stored, any_deadline, now)
+}
+
+fn observe_rollout(snapshot: &DsSnapshot, is_complete: bool) -> ObservedRollout {
+    let incomplete_slices: BTreeSet<u32> = snapshot
+        .target_children()
+        .filter(|child| child.replicas() > 0 && child.lws.status.ready_replicas <= 0)
+        .map(|child| child.slice)
+        .collect();
+    let counted = |child: &DsChild| {
+        // While one role has no ready group, the groups that an autoscaler adds to another one
+        // become ready without bringing the rollout any further.
+        if incomplete_slices.contains(&child.slice) {
+            child.replicas().min(1)
+        } else {
+            child.replicas()
+        }
+    };
     let sum_target = |count: fn(&DsChild) -> i32| {
         snapshot
             .target_children()
-            .map(|child| unsigned(count(child)).min(child.replicas()))
+            .map(|child| unsigned(count(child)).min(counted(child)))
             .fold(0, u32::saturating_add)
     };
-    let rollout = ObservedRollout {
+    ObservedRollout {
         target: snapshot.target.revision.clone(),
-        replicas: snapshot
-            .target_children()
-            .map(DsChild::full_size)
-            .fold(0, u32::saturating_add),
+        replicas: desired_groups(snapshot),
         outdated: snapshot
             .children
             .list
@@ -83,13 +111,25 @@ pub(super) fn track(
         ready: sum_target(|child| child.lws.status.ready_replicas),
         available: sum_target(DsChild::available_replicas),
         is_complete,
-    };
-    let any_deadline = ds
-        .spec
-        .roles
+    }
+}
+
+/// Returns the desired groups of all roles and slices. They come from the spec and the scalers and
+/// not from the children, so that scaling is known before any of its effects.
+fn desired_groups(snapshot: &DsSnapshot) -> u32 {
+    let scalers = Scalers::new(&snapshot.ds, &snapshot.scalers);
+    let per_slice: u64 = desired_roles(&snapshot.ds.spec, |leaf| scalers.replicas(leaf))
         .iter()
-        .find_map(|role| ds.spec.progress_deadline_for(role));
-    rollout.track(ds.status.rollout_progress.as_ref(), any_deadline, now)
+        .filter_map(|role| role.replicas)
+        .sum();
+    u32::try_from(per_slice.saturating_mul(snapshot.slices().into())).unwrap_or(u32::MAX)
+}
+
+/// Checks whether an unfinished rollout has missed its deadline. Progress that the status does not
+/// record yet counts, such as that made while no manager was running.
+pub(super) fn is_overdue(snapshot: &DsSnapshot, now: Timestamp) -> bool {
+    let progress = track(snapshot, false, now);
+    exceeded(progress.as_ref(), deadline(snapshot), now).is_some()
 }
 
 /// Returns the deadline in seconds: the longest of the roles whose new groups are not available,

@@ -1,5 +1,6 @@
 //! Decides what a DisaggregatedSet needs, before any write is planned.
 
+mod copies;
 mod creations;
 mod limits;
 mod new_child;
@@ -10,7 +11,6 @@ mod template_check;
 use jiff::Timestamp;
 
 pub(super) use self::limits::{resolve_limits, role_and_replicas, saturating_u32};
-pub(super) use self::new_child::NewChild;
 pub(super) use self::orphans::DsOrphans;
 pub(super) use self::slices::SliceDecision;
 pub(super) use self::template_check::DsTemplateCheck;
@@ -127,6 +127,15 @@ impl<'a> DsDecisions<'a> {
             .iter()
             .filter(|slice| slice.is_blocked())
             .map(|slice| slice.index)
+            .collect()
+    }
+
+    /// Returns the indexes of the slices that wait for their turn.
+    pub fn waiting_slices(&self) -> Vec<i32> {
+        self.slices
+            .iter()
+            .filter(|slice| slice.awaits_turn)
+            .filter_map(|slice| i32::try_from(slice.index).ok())
             .collect()
     }
 

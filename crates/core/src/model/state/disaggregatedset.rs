@@ -61,3 +61,13 @@ pub fn has_hash_version(ds: &Meta) -> bool {
 pub fn encode_hash_version() -> Annotation {
     (ds_annotation::REVISION_HASH_VERSION, "v2".to_owned())
 }
+
+/// Returns whether the user has paused the rollouts of a DisaggregatedSet.
+pub fn is_ds_paused(ds: &Meta) -> bool {
+    ds.annotation(ds_annotation::PAUSED) == "true"
+}
+
+/// Encodes [`is_ds_paused`].
+pub fn encode_ds_paused() -> Annotation {
+    (ds_annotation::PAUSED, "true".to_owned())
+}

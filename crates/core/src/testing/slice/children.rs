@@ -69,6 +69,7 @@ impl SliceModel {
             max_unavailable: Arc::default(),
             children,
             is_soaking: false,
+            stop: None,
         }
     }
 }

@@ -10,7 +10,8 @@ use lws_api::disaggregatedset::{ScaleDownPolicy, ScaleUpPolicy};
 /// One slice in a rollout.
 ///
 /// The *target* is the revision of the current spec, and all others are *old*. A rollout grows the
-/// target and *drains* (scales down) the old revisions, which never grow again.
+/// target and *drains* (scales down) the old revisions, which grow only while it is
+/// [stopped](super::RunningSlice).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SliceRollout {
     /// The policy for a scale-down that is requested during the rollout.

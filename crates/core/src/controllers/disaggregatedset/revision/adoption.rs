@@ -98,7 +98,7 @@ pub(super) fn is_legacy(ds: &Ds) -> bool {
 }
 
 /// Derives the role that `child` was created from. Its [`distance`] from the child is minimal.
-pub(super) fn original_role(ds: &Ds, child: &DsChild) -> Option<Role> {
+pub(crate) fn original_role(ds: &Ds, child: &DsChild) -> Option<Role> {
     let app = default_app(&ds.key().name, child.slice, child.role());
     let user_defined = |map: &CompactMap| {
         let map = string_map(

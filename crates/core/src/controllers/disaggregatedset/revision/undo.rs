@@ -3,12 +3,13 @@
 use lws_api::disaggregatedset::{Role, ScalingMode, SubRole};
 use lws_api::leaderworkerset::{LeaderWorkerSetSpec, LeaderWorkerTemplate};
 use lws_api::names::annotation::CHANGE_CAUSE;
-use serde_json::{Value, json};
+use lws_api::names::ds_annotation;
+use serde_json::{Map, Value, json};
 
 use super::history::DsHistoryEntry;
 use crate::controllers::disaggregatedset::children::{DsChild, DsChildren};
 use crate::controllers::disaggregatedset::sub_roles;
-use crate::model::Ds;
+use crate::model::{Ds, state};
 use crate::resources::{ds_revision, int32};
 use crate::revision::ds_hash::canonical_spec;
 
@@ -79,11 +80,17 @@ pub fn undo_patch(
         .object
         .as_ref()
         .and_then(|object| object.change_cause());
+    let mut annotations = Map::new();
+    annotations.insert(CHANGE_CAUSE.to_owned(), json!(cause));
+    // A rollback that stayed paused would leave the failed groups in place.
+    if state::is_ds_paused(&ds.meta) {
+        annotations.insert(ds_annotation::PAUSED.to_owned(), Value::Null);
+    }
     Ok(json!({
         "metadata": {
             "uid": ds.meta.uid.as_str(),
             "resourceVersion": &*ds.meta.resource_version,
-            "annotations": {CHANGE_CAUSE: cause},
+            "annotations": annotations,
         },
         "spec": {"roles": roles},
     }))

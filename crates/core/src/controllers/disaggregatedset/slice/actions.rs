@@ -22,7 +22,7 @@ pub struct SlicePlan {
 /// The state of a slice in one reconcile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SliceVerdict {
-    /// There is no rollout, so each role moves directly to its desired replicas.
+    /// There is no rollout or it is stopped, so each role moves directly to its desired replicas.
     Scaling {
         /// A child is terminating, or its sub-roles need further reconciles.
         is_unfinished: bool,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::actions::{MissingChild, SliceAction};
 use super::revisions::Revisions;
-use super::state::Slice;
+use super::state::{Slice, SliceStop};
 use crate::controllers::disaggregatedset::targets::RoleTarget;
 
 /// The creations that must wait for a reason outside the slice. The default holds back nothing.
@@ -19,6 +19,14 @@ pub struct CreationHold {
 
 /// Lists the missing children in the order of the spec's roles.
 pub(super) fn missing(slice: &Slice, revisions: &Revisions<'_>) -> Vec<MissingChild> {
+    // The first child of the target begins the rollout, and takes a turn.
+    let may_begin = match slice.stop {
+        Some(SliceStop::Paused | SliceStop::AwaitingTurn) => false,
+        Some(SliceStop::DeadlineExceeded) | None => true,
+    };
+    if revisions.target.is_empty() && !may_begin {
+        return Vec::new();
+    }
     slice
         .roles
         .iter()

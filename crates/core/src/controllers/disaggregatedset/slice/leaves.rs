@@ -66,6 +66,14 @@ pub(super) fn list<'a>(slice: &Slice, revisions: &Revisions<'a>) -> Vec<RolloutL
     leaves
 }
 
+/// Checks whether a slice would take too long to plan.
+///
+/// Planning is quadratic in `revisions` and `roles`, and a user can raise both by creating
+/// LeaderWorkerSets with the DisaggregatedSet's owner reference. A spec has at most 320 sub-roles.
+pub(super) fn is_too_large(revisions: usize, roles: usize) -> bool {
+    revisions > 128 || roles > 1024 || revisions * roles > 16_384
+}
+
 /// Builds the planner's input. Returns `None` while any child's readiness is unknown.
 pub(super) fn planner_input(
     slice: &Slice,

@@ -84,7 +84,7 @@ fn assess<'a>(
     if revisions.target.values().any(|child| child.is_terminating) {
         return RolloutStage::AwaitDeletion;
     }
-    if is_too_large(revisions.old.len(), leaves.len()) {
+    if leaves::is_too_large(revisions.old.len(), leaves.len()) {
         return RolloutStage::TooLarge;
     }
     let unsynced = unsynced_children(slice, revisions, leaves);
@@ -129,14 +129,6 @@ impl RolloutStage<'_> {
             },
         }
     }
-}
-
-/// Checks whether a slice would take too long to plan.
-///
-/// Planning is quadratic in `revisions` and `roles`, and a user can raise both by creating
-/// LeaderWorkerSets with the DisaggregatedSet's owner reference. A spec has at most 320 sub-roles.
-fn is_too_large(revisions: usize, roles: usize) -> bool {
-    revisions > 128 || roles > 1024 || revisions * roles > 16_384
 }
 
 /// Lists the children whose sub-roles have not converged, old ones first. Only the target follows

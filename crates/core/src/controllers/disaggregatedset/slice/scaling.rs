@@ -1,7 +1,7 @@
 //! Scales a slice that has no old revision. Rollout limits do not apply, so each role moves
 //! directly to its desired replicas.
 
-use super::actions::{MissingChild, Scale, SliceAction, SlicePlan, SliceVerdict};
+use super::actions::{MissingChild, SlicePlan, SliceVerdict};
 use super::creation::CreationHold;
 use super::revisions::Revisions;
 use super::state::{ChildSummary, Slice};
@@ -35,7 +35,8 @@ pub(super) fn plan(slice: &Slice, revisions: &Revisions<'_>, hold: &CreationHold
         match role {
             RoleScaling::Create(child) => actions.extend(child.create(hold)),
             RoleScaling::AwaitDeletion => {}
-            RoleScaling::Resize(child, desired) => actions.extend(resize(child, desired)),
+            // The next rollout measures its drain against the baseline.
+            RoleScaling::Resize(child, desired) => actions.extend(child.resize(desired, desired)),
             RoleScaling::SyncSubRoles(sync) => match sync {
                 ChildSync::Write(action) => actions.push(*action),
                 ChildSync::Invalid(error) => errors.push(error),
@@ -84,27 +85,4 @@ fn sync_request(role: &RoleTarget) -> SyncRequest {
         spec_counts: Some(counts),
         is_only_revision: true,
     }
-}
-
-/// Sets `spec.replicas` and `initial-replicas`, which the next rollout measures its drain against.
-fn resize(child: &ChildSummary, desired: u64) -> Option<SliceAction> {
-    let (mut initial, mut replicas) = (None, None);
-    if child.initial != Some(desired) {
-        initial = Some(desired);
-    }
-    if child.replicas != desired {
-        replicas = Some(Scale {
-            from: child.replicas,
-            to: desired,
-            emits_event: false,
-        });
-    }
-    if initial.is_none() && replicas.is_none() {
-        return None;
-    }
-    Some(SliceAction::Update {
-        child: child.name.clone(),
-        initial,
-        replicas,
-    })
 }

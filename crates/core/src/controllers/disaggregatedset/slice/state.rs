@@ -5,6 +5,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use lws_api::disaggregatedset::{ScaleDownPolicy, ScaleUpPolicy};
 
+use super::actions::{Scale, SliceAction};
 use crate::controllers::disaggregatedset::children::DsChild;
 use crate::controllers::disaggregatedset::max_unavailable::MaxUnavailable;
 use crate::controllers::disaggregatedset::planner::ReplicaCounts;
@@ -31,6 +32,20 @@ pub struct Slice {
     /// All groups of the target are ready, but some have not been for `minReadySeconds`. Only a
     /// rollout reads this, so it is false outside of one.
     pub is_soaking: bool,
+    /// The reason why its rollout does not continue for now, if there is one.
+    pub stop: Option<SliceStop>,
+}
+
+/// The reason why the rollout of a slice is *stopped*: no group is replaced, but the slice is still
+/// scaled, with a revision that serves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SliceStop {
+    /// The user has paused the DisaggregatedSet.
+    Paused,
+    /// Other slices must finish or recover before this one begins.
+    AwaitingTurn,
+    /// The progress deadline has passed, and the target still lacks a child or a ready group.
+    DeadlineExceeded,
 }
 
 /// The names and counts of one [`DsChild`].
@@ -88,6 +103,30 @@ impl ChildSummary {
             has_exiting_pod: false,
             sub_role_state: None,
         }
+    }
+
+    /// Returns the action that sets `spec.replicas` and `initial-replicas` outside a rollout step,
+    /// unless both have these values.
+    pub(super) fn resize(&self, to: u64, baseline: u64) -> Option<SliceAction> {
+        let (mut initial, mut replicas) = (None, None);
+        if self.initial != Some(baseline) {
+            initial = Some(baseline);
+        }
+        if self.replicas != to {
+            replicas = Some(Scale {
+                from: self.replicas,
+                to,
+                emits_event: false,
+            });
+        }
+        if initial.is_none() && replicas.is_none() {
+            return None;
+        }
+        Some(SliceAction::Update {
+            child: self.name.clone(),
+            initial,
+            replicas,
+        })
     }
 
     /// Returns the sub-role state, unless there is none or its annotations are invalid.

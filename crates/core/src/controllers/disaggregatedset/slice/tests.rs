@@ -2,7 +2,9 @@
 
 mod rollout;
 mod scaling;
+mod stopped;
 mod sub_roles;
+mod turns;
 
 use super::*;
 use crate::testing::slice::{SliceModel, ready, replicas};

@@ -12,10 +12,11 @@ use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
 use crate::controllers::disaggregatedset::sub_roles;
 use crate::controllers::disaggregatedset::targets::{DesiredRole, unresolved};
 use crate::controllers::disaggregatedset::timing;
+use crate::model::state;
 use crate::plan::batch::truncate_messages;
 use crate::status::conditions::{
-    self, ConditionDetail, NODE_LOST, RECONCILING, RECREATION_DELAYED, REPLICA_FAILURE, STALLED,
-    UNSCHEDULABLE, find_true, waiting_for,
+    self, ConditionDetail, NODE_LOST, PAUSED, RECONCILING, RECREATION_DELAYED, REPLICA_FAILURE, ROLLOUT_PAUSED,
+    STALLED, UNSCHEDULABLE, find_true, waiting_for,
 };
 use crate::status::progress::exceeded;
 
@@ -127,6 +128,7 @@ pub(super) fn conditions(
         (REPLICA_FAILURE, while_true(health.failure.as_ref())),
         (NODE_LOST, while_true(node_lost.as_ref())),
         (RECREATION_DELAYED, while_true(delayed.as_ref())),
+        (PAUSED, paused(snapshot)),
     ] {
         match desired {
             Some((value, detail)) => put(&mut conditions, kind, value, detail, generation, now),
@@ -134,6 +136,14 @@ pub(super) fn conditions(
         }
     }
     conditions
+}
+
+fn paused(snapshot: &DsSnapshot) -> DsCondition {
+    if !state::is_ds_paused(&snapshot.ds.meta) {
+        return None;
+    }
+    let message = "No further group is updated until the rollout is resumed";
+    Some(("True", ConditionDetail::new(ROLLOUT_PAUSED, message)))
 }
 
 fn while_true(detail: Option<&ConditionDetail>) -> DsCondition {
@@ -182,8 +192,13 @@ fn pending(
             "{desired} desired, {total} total, {ready} ready, {updated} updated"
         ))
     })?;
+    let reason = if snapshot.is_paused() {
+        ROLLOUT_PAUSED
+    } else {
+        "RolloutInProgress"
+    };
     Some(ConditionDetail::new(
-        "RolloutInProgress",
+        reason,
         format!(
             "Waiting for {roles}{}",
             waiting_for(&awaited_groups(snapshot))

@@ -1,9 +1,11 @@
 //! Decides what each slice needs.
 
+use std::iter::zip;
 use std::sync::Arc;
 
 use jiff::{SignedDuration, Timestamp};
 
+use super::copies::{self, ChildCopy};
 use super::creations::SliceCreations;
 use super::template_check::DsTemplateCheck;
 use crate::controllers::disaggregatedset::children::DsChild;
@@ -11,12 +13,12 @@ use crate::controllers::disaggregatedset::max_unavailable::MaxUnavailable;
 use crate::controllers::disaggregatedset::planner::ReplicaCounts;
 use crate::controllers::disaggregatedset::readiness::Observation;
 use crate::controllers::disaggregatedset::slice::{
-    self, ChildSummary, Slice, SliceError, SlicePlan, SliceVerdict,
+    self, ChildSummary, Slice, SliceError, SlicePacing, SlicePlan, SliceTurns, SliceVerdict,
 };
 use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
 use crate::controllers::disaggregatedset::sub_roles::{SubRoleCountsError, SubRoleState};
 use crate::controllers::disaggregatedset::targets::RoleTarget;
-use crate::controllers::disaggregatedset::timing::{is_slice_soaking, is_soaking};
+use crate::controllers::disaggregatedset::timing::{is_overdue, is_slice_soaking, is_soaking};
 use crate::plan::batch::CreateBatch;
 use crate::status::conditions::{QUOTA_EXCEEDED, find_true};
 
@@ -28,6 +30,10 @@ pub(crate) struct SliceDecision<'a> {
     pub index: u32,
     pub plan: SlicePlan,
     pub creations: SliceCreations<'a>,
+    /// The children of an old revision to create, because the rollout may not begin.
+    pub copies: Vec<ChildCopy>,
+    /// The slice has an old revision, and waits for other slices before it begins.
+    pub awaits_turn: bool,
 }
 
 impl SliceDecision<'_> {
@@ -52,7 +58,8 @@ impl SliceDecision<'_> {
     }
 }
 
-/// Decides which children may be created, and then plans each slice independently.
+/// Decides whose rollout continues and which children may be created, and then plans each slice
+/// independently.
 pub(super) fn decide<'a>(
     snapshot: &'a DsSnapshot,
     targets: &[RoleTarget],
@@ -60,10 +67,10 @@ pub(super) fn decide<'a>(
 ) -> (Vec<SliceDecision<'a>>, DsTemplateCheck) {
     let max_unavailable = Arc::new(MaxUnavailable::recorded(&snapshot.ds));
     let is_rollout = snapshot.has_old_children();
-    let mut batch = CreateBatch::default();
-    let mut slices = Vec::new();
-    for index in snapshot.children.slices_to_reconcile(snapshot.slices()) {
-        let slice = Slice {
+    let indexes = Vec::from_iter(snapshot.children.slices_to_reconcile(snapshot.slices()));
+    let observed: Vec<Slice> = indexes
+        .iter()
+        .map(|&index| Slice {
             policy: snapshot.ds.spec.scale_down_policy(),
             scale_up_policy: snapshot.ds.spec.scale_up_policy(),
             revision: snapshot.target.revision.as_str().into(),
@@ -75,24 +82,56 @@ pub(super) fn decide<'a>(
                 .map(|child| summarize(snapshot, child, now))
                 .collect(),
             is_soaking: is_rollout && is_slice_soaking(snapshot, index, now),
-        };
+            stop: None,
+        })
+        .collect();
+    let turns = SliceTurns::decide(&observed, pacing(snapshot, now));
+
+    let mut batch = CreateBatch::default();
+    let mut slices = Vec::new();
+    for (position, (&index, mut slice)) in zip(&indexes, observed).enumerate() {
+        slice.stop = turns.stops.get(&position).copied();
         let creations = SliceCreations::decide(snapshot, index, &slice, &mut batch);
-        slices.push((index, slice, creations));
+        let mut copies = Vec::new();
+        if slice.stop.is_some()
+            && let Some((model, revision)) = &turns.model
+            && let Some(&from) = indexes.get(*model)
+        {
+            copies = copies::decide(snapshot, revision, from, index, &mut batch);
+        }
+        slices.push((index, slice, creations, copies));
     }
 
     let new_children = slices
         .iter()
-        .flat_map(|(_, _, creations)| &creations.new_children);
+        .flat_map(|(_, _, creations, _)| &creations.new_children);
     let templates = DsTemplateCheck::decide(snapshot, new_children);
     let decisions = slices
         .into_iter()
-        .map(|(index, slice, creations)| SliceDecision {
-            index,
-            plan: slice::plan(&slice, &creations.hold(&templates)),
-            creations,
-        })
+        .enumerate()
+        .map(
+            |(position, (index, slice, creations, copies))| SliceDecision {
+                index,
+                plan: slice::plan(&slice, &creations.hold(&templates)),
+                creations,
+                copies,
+                awaits_turn: turns.queue.contains(&position),
+            },
+        )
         .collect();
     (decisions, templates)
+}
+
+/// Returns what can stop the rollout, which is nothing if there is none.
+fn pacing(snapshot: &DsSnapshot, now: Timestamp) -> SlicePacing {
+    if !snapshot.has_old_children() {
+        return SlicePacing::default();
+    }
+    SlicePacing {
+        is_paused: snapshot.is_paused(),
+        is_overdue: is_overdue(snapshot, now),
+        ..SlicePacing::from_spec(&snapshot.ds.spec)
+    }
 }
 
 /// Converts a child and the observed state of its pods into the input of slice planning.

@@ -7,6 +7,7 @@ use std::time::Duration;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use lws_api::leaderworkerset::{LeaderWorkerSetSpec, PodTerminationPolicy};
 use lws_api::names::ds_annotation;
+use serde_json::Value;
 
 use super::builder::{DsWrites, StaleSpecRisk, create_owned};
 use super::in_place;
@@ -17,7 +18,7 @@ use crate::controllers::disaggregatedset::slice::{Scale, SliceAction, SliceEvent
 use crate::controllers::disaggregatedset::sub_roles::{self, SyncStep};
 use crate::controllers::disaggregatedset::targets::RoleTarget;
 use crate::controllers::disaggregatedset::verdict::{
-    DsTemplateCheck, NewChild, SliceDecision, resolve_limits, role_and_replicas, saturating_u32,
+    DsTemplateCheck, SliceDecision, resolve_limits, role_and_replicas, saturating_u32,
 };
 use crate::model::{Kind, Lws, Target, state};
 use crate::plan::events::Event;
@@ -65,7 +66,7 @@ impl<'a> DsWrites<'a> {
                             // These are not part of the batch: if one fails, no slice may continue.
                             slice.others.extend(self.dry_runs(slices));
                         }
-                        slice.push_creation(self.create_child(child));
+                        slice.push_creation(self.create_child(&child.name, &child.body));
                     }
                     SliceAction::Update {
                         child,
@@ -79,6 +80,9 @@ impl<'a> DsWrites<'a> {
                     } => self.sync_sub_roles(child, step, *emits_event, &mut slice),
                     SliceAction::Delete { child } => self.remove_drained(child, &mut slice),
                 }
+            }
+            for copy in &decision.copies {
+                slice.push_creation(self.create_child(&copy.name, &copy.body));
             }
             self.sync_in_place_fields(&mut slice);
             if slice.is_destructive || slice.patches.changes_a_child() {
@@ -220,10 +224,10 @@ impl<'a> DsWrites<'a> {
         steps
     }
 
-    fn create_child(&self, child: &NewChild<'_>) -> Step {
-        let (ds, name) = (self.ds(), &child.name);
+    fn create_child(&self, name: &str, body: &Value) -> Step {
+        let ds = self.ds();
         let foreign = events::foreign_child(ds, name);
-        let intent = create_owned(ds, Kind::LeaderWorkerSet, name, child.body.clone(), foreign);
+        let intent = create_owned(ds, Kind::LeaderWorkerSet, name, body.clone(), foreign);
         Step::new(Reason::ChildMissing, intent)
             .purpose(Purpose::DsCreate)
             .event_on_failure(events::child_not_created(ds, name))

@@ -1,0 +1,245 @@
+//! Scales a slice whose rollout is stopped.
+//!
+//! No group is replaced, so the replicas change only as far as the desired size requires. Growth
+//! goes to a revision that serves, and a scale-down removes the groups that serve last.
+
+use std::iter::zip;
+
+use super::state::ReplicaCounts;
+
+/// The revisions of one slice. Every list has one entry per role, and each sub-role counts as one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RunningSlice {
+    /// Desired replicas; `None` for a role that was removed from the spec.
+    pub desired: Vec<Option<u64>>,
+    /// The revisions that have children, longest-running first.
+    pub revisions: Vec<RunningRevision>,
+}
+
+/// One revision of a [`RunningSlice`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RunningRevision {
+    /// It is the revision of the current spec.
+    pub is_target: bool,
+    /// The groups of each role; `None` if the revision has no child for the role.
+    pub roles: Vec<Option<ReplicaCounts>>,
+}
+
+/// The next size of one role in one revision.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct StoppedSize {
+    /// `spec.replicas`.
+    pub replicas: u64,
+    /// The [baseline](ReplicaCounts::baseline), from which the rollout continues.
+    pub baseline: u64,
+}
+
+impl RunningSlice {
+    /// Returns the next sizes, indexed like [`Self::revisions`] and their roles.
+    pub fn next_sizes(&self) -> Vec<Vec<Option<StoppedSize>>> {
+        let serves: Vec<bool> = self.revisions.iter().map(|r| self.serves(r)).collect();
+        let is_settled = self.is_settled();
+        let growing = self.growing_revisions(&serves, is_settled);
+        let mut sizes: Vec<Vec<Option<StoppedSize>>> = vec![Vec::new(); self.revisions.len()];
+        for (role, desired) in self.desired.iter().enumerate() {
+            let current: Vec<u64> = self.counts(role).map(|counts| counts.replicas).collect();
+            let next = match *desired {
+                Some(desired) if is_settled && self.is_scaled_down(role, desired) => {
+                    self.shrunk(role, desired, &serves)
+                }
+                Some(_) | None => current.clone(),
+            };
+            let next = self.grown(role, next, &growing);
+            let is_final = is_settled && next == current;
+            for ((revision, sizes), replicas) in zip(zip(&self.revisions, &mut sizes), next) {
+                sizes.push(revision.role(role).map(|counts| StoppedSize {
+                    replicas,
+                    baseline: match *desired {
+                        // A baseline would make the revision depend on a role that it never ran.
+                        Some(_) if !revision.is_target && counts.baseline() + replicas == 0 => 0,
+                        Some(desired) if is_final => desired,
+                        // The higher baseline is the record of a scale-down that is not finished.
+                        Some(desired) => desired.max(counts.initial),
+                        None => counts.initial,
+                    },
+                }));
+            }
+        }
+        sizes
+    }
+
+    /// Checks whether every role that `revision` requires has a ready group. Groups of the target
+    /// count only once they are committed.
+    pub fn serves(&self, revision: &RunningRevision) -> bool {
+        let mut required = self.required_roles(revision).peekable();
+        required.peek().is_some()
+            && required.all(|role| {
+                let counts = revision.role(role).unwrap_or_default();
+                if revision.is_target {
+                    counts.committed > 0
+                } else {
+                    counts.ready.min(counts.replicas) > 0
+                }
+            })
+    }
+
+    /// Checks whether every ready group is committed, so that it is known which groups serve.
+    pub fn is_settled(&self) -> bool {
+        let mut counts = self.revisions.iter().flat_map(|r| r.roles.iter().flatten());
+        !counts.any(|counts| counts.has_unobserved_write())
+    }
+
+    /// Returns the positions of the revisions that may get more groups, in the order of preference.
+    fn growing_revisions(&self, serves: &[bool], is_settled: bool) -> Vec<usize> {
+        // The preferred revision may turn out to serve in a moment.
+        if !is_settled && serves.first() != Some(&true) {
+            return Vec::new();
+        }
+        if serves.contains(&true) {
+            return zip(0.., serves)
+                .filter(|(_, serves)| **serves)
+                .map(|(index, _)| index)
+                .collect();
+        }
+        // Groups are of no use in a revision that would still lack one of its roles.
+        let can_serve = |revision: &RunningRevision| {
+            self.required_roles(revision).all(|role| {
+                revision
+                    .role(role)
+                    .is_some_and(|counts| counts.replicas > 0 || self.missing_groups(role) > 0)
+            })
+        };
+        Vec::from_iter(self.revisions.iter().position(can_serve))
+    }
+
+    /// Adds the missing groups of `role` to the first of the `growing` revisions that has the role.
+    fn grown(&self, role: usize, mut replicas: Vec<u64>, growing: &[usize]) -> Vec<u64> {
+        let has_role = |index: &&usize| {
+            let revision = self.revisions.get(**index);
+            revision.is_some_and(|revision| revision.role(role).is_some())
+        };
+        if let Some(index) = growing.iter().find(has_role)
+            && let Some(count) = replicas.get_mut(*index)
+        {
+            *count += self.missing_groups(role);
+        }
+        replicas
+    }
+
+    /// Returns the groups that `role` lacks over all revisions.
+    fn missing_groups(&self, role: usize) -> u64 {
+        let desired = self.desired.get(role).copied().flatten().unwrap_or(0);
+        let is_added = self.old_revisions().all(|old| old.role(role).is_none());
+        let needed = if is_added {
+            self.successor_share(desired)
+        } else {
+            desired
+        };
+        needed.saturating_sub(self.counts(role).map(|counts| counts.replicas).sum())
+    }
+
+    /// Returns the part of an added role's `desired` groups that removed roles no longer cover.
+    fn successor_share(&self, desired: u64) -> u64 {
+        let mut share = desired;
+        for (role, in_spec) in self.desired.iter().enumerate() {
+            if in_spec.is_some() {
+                continue;
+            }
+            let old = || self.old_revisions().filter_map(move |old| old.role(role));
+            let size = old().map(ReplicaCounts::baseline).max().unwrap_or(0);
+            let drained = size.saturating_sub(old().map(|counts| counts.replicas).sum());
+            if let Some(replaced) = desired.saturating_mul(drained).checked_div(size) {
+                share = share.min(replaced);
+            }
+        }
+        share
+    }
+
+    /// Checks whether the user has lowered the replicas of `role`. The total does not show that,
+    /// because a rollout can stop with surge groups.
+    fn is_scaled_down(&self, role: usize, desired: u64) -> bool {
+        let target = self.revisions.iter().find(|revision| revision.is_target);
+        let recorded = match target.and_then(|target| target.role(role)) {
+            Some(counts) => Some(counts.initial),
+            None => self.counts(role).map(|counts| counts.initial).max(),
+        };
+        recorded > Some(desired) || self.counts(role).any(|counts| counts.replicas > desired)
+    }
+
+    /// Returns the replicas of `role` in each revision after a scale-down to `desired`.
+    ///
+    /// Each revision keeps one group, because its other roles cannot serve without it, and because
+    /// a target without groups could not show that it has recovered.
+    ///
+    /// For example, 3 old groups serve and 1 new group is broken. For 2 replicas the result is 2
+    /// old groups and the new one: removing another old group would leave only 1 that serves.
+    fn shrunk(&self, role: usize, desired: u64, serves: &[bool]) -> Vec<u64> {
+        let mut rows: Vec<(ReplicaCounts, bool, u64)> = zip(self.counts(role), serves)
+            .map(|(counts, serves)| (counts, *serves, counts.replicas.min(desired)))
+            .collect();
+        let total: u64 = rows.iter().map(|(_, _, next)| next).sum();
+        let mut surplus = total.saturating_sub(desired);
+
+        // Groups that do not serve go first, starting with the newest revision.
+        let (mut serving, mut undivided) = (0_u64, 0_u64);
+        for (counts, serves, next) in rows.iter_mut().rev() {
+            let idle = if *serves {
+                counts.unready_tail.saturating_sub(counts.replicas - *next)
+            } else {
+                *next
+            };
+            let removed = surplus.min(idle).min(next.saturating_sub(1));
+            *next -= removed;
+            surplus -= removed;
+            if *serves {
+                serving += counts.committed.saturating_sub(counts.lost_at(*next));
+                undivided += *next;
+            }
+        }
+
+        // The serving revisions share the rest, which keeps the roles of each in proportion.
+        surplus = surplus.min(serving.saturating_sub(desired));
+        for (_, serves, next) in rows.iter_mut().rev() {
+            if !*serves || *next == 0 {
+                continue;
+            }
+            let removed = surplus.saturating_mul(*next).div_ceil(undivided);
+            let removed = removed.min(*next - 1);
+            undivided -= *next;
+            *next -= removed;
+            surplus -= removed;
+        }
+        rows.into_iter().map(|(_, _, next)| next).collect()
+    }
+
+    /// Lists the roles without which `revision` cannot serve.
+    fn required_roles(&self, revision: &RunningRevision) -> impl Iterator<Item = usize> {
+        self.desired
+            .iter()
+            .enumerate()
+            .filter(move |(role, desired)| match desired {
+                Some(0) => false,
+                Some(_) if revision.is_target => true,
+                None if revision.is_target => false,
+                Some(_) | None => revision.role(*role).is_some_and(|old| old.baseline() > 0),
+            })
+            .map(|(role, _)| role)
+    }
+
+    /// Lists the groups of `role` in each revision, with zeros where a revision lacks it.
+    fn counts(&self, role: usize) -> impl Iterator<Item = ReplicaCounts> {
+        self.revisions
+            .iter()
+            .map(move |revision| revision.role(role).unwrap_or_default())
+    }
+
+    fn old_revisions(&self) -> impl Iterator<Item = &RunningRevision> {
+        self.revisions.iter().filter(|revision| !revision.is_target)
+    }
+}
+
+impl RunningRevision {
+    fn role(&self, role: usize) -> Option<ReplicaCounts> {
+        self.roles.get(role).copied().flatten()
+    }
+}

@@ -1,0 +1,94 @@
+//! Describes the revisions of a slice, for the decisions about a stopped rollout.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::leaves::{self, RolloutLeaf};
+use super::revisions::{ByRole, Revisions};
+use super::state::{ChildSummary, Slice};
+use crate::controllers::disaggregatedset::planner::{RunningRevision, RunningSlice};
+use crate::controllers::disaggregatedset::targets::LeafKey;
+
+/// The children of one revision that are not terminating.
+pub(super) struct RevisionChildren<'a> {
+    pub revision: &'a Arc<str>,
+    pub by_role: ByRole<'a>,
+}
+
+/// Lists the revisions that have children, longest-running first.
+pub(super) fn by_age<'a>(slice: &'a Slice, revisions: &Revisions<'a>) -> Vec<RevisionChildren<'a>> {
+    let mut list: Vec<RevisionChildren<'a>> = revisions
+        .old
+        .iter()
+        .rev()
+        .map(|old| RevisionChildren {
+            revision: old.revision,
+            by_role: old.by_role.clone(),
+        })
+        .collect();
+    let mut by_role = revisions.target.clone();
+    by_role.retain(|_, child| !child.is_terminating);
+    if !by_role.is_empty() {
+        let position = if revisions.is_rollback() {
+            0
+        } else {
+            list.len()
+        };
+        let revision = &slice.revision;
+        list.insert(position, RevisionChildren { revision, by_role });
+    }
+    list
+}
+
+/// Counts the groups of `revisions`. Returns `None` while any child's readiness is unknown, or if
+/// the slice is too large to be planned.
+pub(super) fn count(
+    slice: &Slice,
+    revisions: &[RevisionChildren<'_>],
+    leaves: &[RolloutLeaf<'_>],
+) -> Option<RunningSlice> {
+    if leaves::is_too_large(revisions.len(), leaves.len()) {
+        return None;
+    }
+    let in_spec: BTreeMap<&LeafKey, u64> = slice
+        .roles
+        .iter()
+        .flat_map(|role| &role.leaves)
+        .map(|leaf| (&leaf.key, leaf.replicas))
+        .collect();
+    // A stopped rollout has no end to which a scale-down could be deferred. Only an autoscaler's
+    // scale-down to 0 is, because it would let a broken revision complete without any group.
+    let desired = |leaf: &RolloutLeaf<'_>| {
+        let replicas = *in_spec.get(&leaf.key)?;
+        Some(replicas.max(leaf.desired.min(1)))
+    };
+    let mut running = Vec::new();
+    for revision in revisions {
+        let mut roles = Vec::new();
+        for leaf in leaves {
+            let sub_role = leaf.key.sub_role.as_deref();
+            roles.push(match revision.by_role.get(&leaf.key.role) {
+                Some(child) if has_leaf(child, sub_role) => Some(child.counts_of(sub_role)?),
+                Some(_) | None => None,
+            });
+        }
+        running.push(RunningRevision {
+            is_target: *revision.revision == slice.revision,
+            roles,
+        });
+    }
+    Some(RunningSlice {
+        desired: leaves.iter().map(desired).collect(),
+        revisions: running,
+    })
+}
+
+/// Checks whether `child` can have groups of a sub-role, or for `None` groups without one.
+fn has_leaf(child: &ChildSummary, sub_role: Option<&str>) -> bool {
+    match sub_role {
+        Some(name) => child
+            .sub_role_replicas()
+            .is_some_and(|counts| counts.contains(name)),
+        None => child.sub_role_state.is_none(),
+    }
+}

@@ -1,0 +1,163 @@
+//! Plans one reconcile of a slice whose rollout is [stopped](SliceStop): it is only scaled.
+
+use std::iter::zip;
+
+use super::actions::{SliceError, SliceEvent, SlicePlan, SliceVerdict};
+use super::creation::{self, CreationHold};
+use super::leaves::{self, RolloutLeaf};
+use super::revisions::Revisions;
+use super::running::{self, RevisionChildren};
+use super::state::{ChildSummary, Slice, SliceStop};
+use super::sync::{ChildSync, sync_child};
+use crate::controllers::disaggregatedset::planner::StoppedSize;
+use crate::controllers::disaggregatedset::sub_roles::{SubRoleCounts, SyncRequest};
+use crate::controllers::disaggregatedset::targets::RoleTarget;
+
+/// The message for a rollout that is stopped by its deadline.
+const AWAITS_RECOVERY: &str =
+    "the progress deadline has passed, so no group is replaced until all new groups are available";
+
+/// The next change of one child.
+enum StoppedChange<'a> {
+    /// The child has no sub-roles, so one patch brings it to this size.
+    Resize(&'a ChildSummary, StoppedSize),
+    SyncSubRoles(ChildSync),
+}
+
+/// The changes that a stopped slice needs.
+struct StoppedScaling<'a> {
+    changes: Vec<StoppedChange<'a>>,
+    /// More may be needed once the groups have been observed, for which no watch event is certain.
+    is_unsettled: bool,
+}
+
+/// Scales the children of all revisions, and creates the missing ones of a rollout that has begun.
+pub(super) fn plan(
+    slice: &Slice,
+    revisions: &Revisions<'_>,
+    hold: &CreationHold,
+    stop: SliceStop,
+) -> SlicePlan {
+    let leaves = leaves::list(slice, revisions);
+    let by_age = running::by_age(slice, revisions);
+    if leaves::is_too_large(by_age.len(), leaves.len()) {
+        return SlicePlan {
+            verdict: SliceVerdict::TooLarge,
+            actions: Vec::new(),
+            events: Vec::new(),
+            errors: vec![SliceError::TooLarge {
+                revisions: revisions.old.len(),
+                roles: leaves.len(),
+            }],
+        };
+    }
+    let missing = creation::missing(slice, revisions);
+    let scaling = assess(slice, &by_age, &leaves);
+
+    let mut events = Vec::new();
+    let verdict = if !missing.is_empty() {
+        if revisions.target.is_empty() && !hold.suppresses_start_event {
+            events.push(SliceEvent::Started);
+        }
+        SliceVerdict::CreatingTarget
+    } else if stop == SliceStop::DeadlineExceeded {
+        let reason = AWAITS_RECOVERY.to_owned();
+        events.push(SliceEvent::DrainBlocked { reason });
+        SliceVerdict::Blocked
+    } else {
+        SliceVerdict::Scaling {
+            is_unfinished: scaling.is_unsettled || stop == SliceStop::AwaitingTurn,
+        }
+    };
+
+    let (mut actions, mut errors) = (Vec::new(), Vec::new());
+    for change in scaling.changes {
+        match change {
+            StoppedChange::Resize(child, size) => {
+                actions.extend(child.resize(size.replicas, size.baseline));
+            }
+            StoppedChange::SyncSubRoles(sync) => match sync {
+                ChildSync::Write(action) => actions.push(*action),
+                ChildSync::Invalid(error) => errors.push(error),
+                ChildSync::NoSubRoles | ChildSync::Converged | ChildSync::Wait => {}
+            },
+        }
+    }
+    actions.extend(missing.into_iter().filter_map(|child| child.create(hold)));
+    SlicePlan {
+        verdict,
+        actions,
+        events,
+        errors,
+    }
+}
+
+fn assess<'a>(
+    slice: &Slice,
+    revisions: &[RevisionChildren<'a>],
+    leaves: &[RolloutLeaf<'_>],
+) -> StoppedScaling<'a> {
+    // Readiness per sub-role is reliable only once the labels match the recorded counts.
+    let unsynced: Vec<_> = revisions
+        .iter()
+        .flat_map(|revision| revision.by_role.values())
+        .map(|child| sync_child(child, &sync_request(slice, child), false))
+        .filter(|sync| !matches!(sync, ChildSync::NoSubRoles | ChildSync::Converged))
+        .map(StoppedChange::SyncSubRoles)
+        .collect();
+    let running = match running::count(slice, revisions, leaves) {
+        Some(running) if unsynced.is_empty() => running,
+        Some(_) | None => {
+            return StoppedScaling {
+                changes: unsynced,
+                is_unsettled: true,
+            };
+        }
+    };
+
+    let mut changes = Vec::new();
+    for (revision, sizes) in zip(revisions, running.next_sizes()) {
+        for &child in revision.by_role.values() {
+            let own: Vec<(&RolloutLeaf<'_>, StoppedSize)> = zip(leaves, &sizes)
+                .filter(|(leaf, _)| leaf.key.role == child.role)
+                .filter_map(|(leaf, size)| Some((leaf, (*size)?)))
+                .collect();
+            if child.sub_role_state.is_none() {
+                changes.extend(
+                    own.first()
+                        .map(|(_, size)| StoppedChange::Resize(child, *size)),
+                );
+                continue;
+            }
+            let by_sub_role = |count: fn(&StoppedSize) -> u64| -> SubRoleCounts {
+                own.iter()
+                    .filter_map(|(leaf, size)| Some((leaf.key.sub_role.clone()?, count(size))))
+                    .collect()
+            };
+            let request = SyncRequest {
+                target: Some(by_sub_role(|size| size.replicas)),
+                baseline: Some(by_sub_role(|size| size.baseline)),
+                is_only_revision: revisions.len() == 1,
+                ..sync_request(slice, child)
+            };
+            let sync = sync_child(child, &request, false);
+            changes.push(StoppedChange::SyncSubRoles(sync));
+        }
+    }
+    StoppedScaling {
+        changes,
+        is_unsettled: !running.is_settled(),
+    }
+}
+
+/// Requests the current size. Only the target follows the sub-roles of the spec.
+fn sync_request(slice: &Slice, child: &ChildSummary) -> SyncRequest {
+    if child.revision != slice.revision {
+        return SyncRequest::default();
+    }
+    let in_spec = slice.roles.iter().find(|role| role.role == child.role);
+    SyncRequest {
+        spec_counts: in_spec.map(RoleTarget::sub_role_counts),
+        ..SyncRequest::default()
+    }
+}

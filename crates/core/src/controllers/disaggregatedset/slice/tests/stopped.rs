@@ -1,0 +1,145 @@
+//! Slices whose rollout is stopped.
+
+use super::*;
+use crate::testing::slice::sub_role_child;
+
+fn stopped(model: SliceModel, stop: SliceStop) -> Slice {
+    Slice {
+        stop: Some(stop),
+        ..model.with_children()
+    }
+}
+
+/// Returns the replicas of the children after one reconcile of a paused slice, the target's last.
+fn paused(model: SliceModel) -> Vec<u64> {
+    replicas_after_reconcile(&mut stopped(model, SliceStop::Paused))
+}
+
+fn replicas_after_reconcile(slice: &mut Slice) -> Vec<u64> {
+    slice.reconcile();
+    slice.children.iter().map(|child| child.replicas).collect()
+}
+
+#[test]
+fn slice_that_is_not_scaled_keeps_its_groups_and_needs_no_requeue() {
+    for model in [
+        SliceModel::template_change([4]),
+        SliceModel::desired([4]).old(ready([3])).target(ready([1])),
+        surging([4]).old(ready([4])).target(ready([1])),
+    ] {
+        let slice_plan = plan(&stopped(model, SliceStop::Paused));
+        assert_eq!(slice_plan.actions, []);
+        assert!(!slice_plan.verdict.needs_requeue());
+    }
+}
+
+#[test]
+fn only_a_missed_deadline_lets_the_first_new_child_be_created() {
+    for (stop, expected) in [
+        (SliceStop::Paused, vec![]),
+        (SliceStop::AwaitingTurn, vec![]),
+        (SliceStop::DeadlineExceeded, vec![create("a", 0, 4)]),
+    ] {
+        let slice = stopped(SliceModel::template_change([4]), stop);
+        assert_eq!(plan(&slice).actions, expected, "{stop:?}");
+    }
+}
+
+#[test]
+fn scaling_down_and_up_again_loses_no_serving_group() {
+    let stalled = |desired: u64, old: u64| {
+        SliceModel::desired([desired])
+            .old(ready([old]))
+            .target(replicas([1]))
+    };
+    assert_eq!(paused(stalled(4, 3).scaled_to([2])), [2, 1]);
+    assert_eq!(paused(stalled(4, 3).scaled_to([1])), [1, 1]);
+    assert_eq!(paused(stalled(2, 2).scaled_to([4])), [3, 1]);
+    assert_eq!(paused(stalled(4, 1)), [3, 1], "scaled before the stop");
+}
+
+#[test]
+fn scale_up_uses_the_longest_running_revision_that_serves() {
+    let scaled =
+        |model: SliceModel, old, target| paused(model.old(old).target(target).scaled_to([3, 2]));
+    let (update, rollback) = (
+        || SliceModel::desired([2, 2]),
+        || SliceModel::desired([2, 2]).rollback(),
+    );
+    let (serving, broken) = (|| ready([1, 1]), || replicas([1, 1]).ready([1, 0]));
+    assert_eq!(scaled(update(), serving(), serving()), [2, 1, 1, 1]);
+    assert_eq!(scaled(update(), broken(), serving()), [1, 1, 2, 1]);
+    assert_eq!(scaled(update(), broken(), broken()), [2, 1, 1, 1]);
+    assert_eq!(scaled(rollback(), serving(), serving()), [1, 1, 2, 1]);
+}
+
+#[test]
+fn pause_between_drain_and_growth_restores_the_old_groups() {
+    let drained = SliceModel::desired([1, 1])
+        .old(ready([0, 0]))
+        .target(ready([0, 0]));
+    assert_eq!(paused(drained), [1, 1, 0, 0]);
+}
+
+#[test]
+fn scale_down_removes_unready_groups_first_and_divides_the_rest() {
+    let scaled = |old, target| {
+        let model = SliceModel::desired([8]).old(old).target(target);
+        paused(model.scaled_to([6]))
+    };
+    let half_ready = || replicas([4]).ready([2]);
+    assert_eq!(scaled(ready([4]), ready([4])), [3, 3]);
+    assert_eq!(scaled(ready([4]), replicas([4])), [4, 2]);
+    assert_eq!(
+        scaled(half_ready().unready_at_the_end(), ready([4])),
+        [2, 4]
+    );
+    assert_eq!(scaled(half_ready(), ready([4])), [4, 4], "only 6 serve");
+}
+
+#[test]
+fn scale_down_waits_until_the_last_write_is_observed() {
+    let model = SliceModel::desired([8]).old(ready([4])).target(ready([4]));
+    let mut slice = stopped(model.scaled_to([6]), SliceStop::Paused);
+    slice.child("2-a").counts.as_mut().unwrap().committed = 0;
+    let slice_plan = plan(&slice);
+    assert_eq!(slice_plan.actions, []);
+    assert!(slice_plan.verdict.needs_requeue());
+}
+
+#[test]
+fn rollout_continues_from_the_size_to_which_the_slice_was_scaled() {
+    for desired in [2, 6] {
+        let model = SliceModel::template_change([4]).scaled_to([desired]);
+        let mut slice = stopped(model, SliceStop::Paused);
+        slice.converge();
+        let old = slice.child("1-a");
+        assert_eq!((old.replicas, old.initial), (desired, Some(desired)));
+    }
+}
+
+#[test]
+fn renamed_role_keeps_its_groups_and_its_successor_only_its_share() {
+    for (desired, expected) in [(4, 2), (8, 4)] {
+        let model = SliceModel::desired([4, 4, 4])
+            .old(ready([2, 2, 0]))
+            .target(ready([2, 0, 2]))
+            .scaled_to([4, 0, desired]);
+        let mut slice = stopped(model, SliceStop::Paused);
+        slice.roles.remove(1);
+        slice
+            .children
+            .retain(|child| !["1-c", "2-b"].contains(&&*child.name));
+        assert_eq!(replicas_after_reconcile(&mut slice), [2, 2, 2, expected]);
+    }
+}
+
+#[test]
+fn sub_roles_of_an_old_revision_are_scaled() {
+    let mut slice = stopped(SliceModel::desired([2]), SliceStop::Paused)
+        .with_sub_roles(&[("x", 2), ("y", 1)])
+        .with_child(sub_role_child(0, &[("x", 1), ("y", 1)]));
+    slice.converge();
+    assert_eq!(child_names(&slice), ["0-a"]);
+    assert_eq!(slice.child("0-a").sub_roles().labels(), "x y x");
+}

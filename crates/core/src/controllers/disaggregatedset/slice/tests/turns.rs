@@ -1,0 +1,124 @@
+//! The slices whose rollout may continue.
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+use serde_json::json;
+
+use super::*;
+
+/// Builds a slice of two roles with one group each for every word:
+///
+/// - `empty` has no children.
+/// - `old` serves with the old revision, and `down` has lost a group of it.
+/// - `trial` has replaced its groups with new ones that do not serve.
+/// - `ready` has new groups that serve, next to the old ones.
+/// - `updated` serves with the target alone, and `failed` has lost a group of it.
+fn slices(states: &str) -> Vec<Slice> {
+    let slice = |state: &str| {
+        let (serving, broken) = (ready([1, 1]), replicas([1, 1]).ready([0, 1]));
+        let model = SliceModel::desired([1, 1]);
+        let mut slice = match state {
+            "empty" | "old" => model.old(serving),
+            "down" => model.old(broken),
+            "trial" | "failed" => model.old(ready([0, 0])).target(broken),
+            "ready" | "updated" => model.old(serving.clone()).target(serving),
+            _ => panic!("unknown state {state}"),
+        }
+        .with_children();
+        if matches!(state, "empty" | "updated" | "failed") {
+            slice.children.retain(|child| &*child.revision == "2");
+        }
+        slice
+    };
+    states.split(' ').map(slice).collect()
+}
+
+fn at_most(slices: usize) -> SlicePacing {
+    SlicePacing {
+        max_updating: Some(slices),
+        ..SlicePacing::default()
+    }
+}
+
+#[test]
+fn slices_wait_while_others_use_all_turns() {
+    for (states, limit, waiting) in [
+        ("old old old", 1, vec![1, 2]),
+        ("old old old", 2, vec![2]),
+        ("trial old old", 1, vec![1, 2]),
+        ("ready old old", 1, vec![1, 2]),
+        ("updated old old", 1, vec![2]),
+        ("failed old old", 1, vec![1, 2]),
+        ("old old empty", 1, vec![0, 1]),
+        ("trial trial old", 1, vec![2]),
+    ] {
+        let turns = SliceTurns::decide(&slices(states), at_most(limit));
+        assert_eq!(turns.queue, waiting, "{states}");
+        assert_eq!(Vec::from_iter(turns.stops.into_keys()), waiting, "{states}");
+    }
+}
+
+#[test]
+fn slice_that_cannot_serve_needs_no_turn_unless_the_target_is_on_trial() {
+    for (states, waiting) in [
+        ("old down down", vec![0]),
+        ("ready old down", vec![1]),
+        ("trial old down", vec![2, 1]),
+    ] {
+        let turns = SliceTurns::decide(&slices(states), at_most(1));
+        assert_eq!(turns.queue, waiting, "{states}");
+    }
+}
+
+#[test]
+fn rollback_does_not_wait_while_the_restored_revision_serves() {
+    for (states, waiting) in [("old old updated", vec![]), ("old old trial", vec![0, 1])] {
+        let mut slices = slices(states);
+        slices[2].child("2-a").created = Some(Timestamp::UNIX_EPOCH);
+        let turns = SliceTurns::decide(&slices, at_most(1));
+        assert_eq!(turns.queue, waiting, "{states}");
+    }
+}
+
+#[test]
+fn pause_stops_every_slice_that_has_something_to_replace() {
+    let pacing = SlicePacing {
+        is_paused: true,
+        ..SlicePacing::default()
+    };
+    let turns = SliceTurns::decide(&slices("updated ready trial old down empty"), pacing);
+    let expected: BTreeMap<_, _> = (1..=5).map(|index| (index, SliceStop::Paused)).collect();
+    assert_eq!(turns.stops, expected);
+    assert_eq!(turns.model, Some((1, "1".into())));
+}
+
+#[test]
+fn missed_deadline_stops_a_slice_until_its_new_groups_are_ready() {
+    let pacing = SlicePacing {
+        is_overdue: true,
+        ..SlicePacing::default()
+    };
+    let turns = SliceTurns::decide(&slices("trial ready old empty"), pacing);
+    let expected = [
+        (0, SliceStop::DeadlineExceeded),
+        (2, SliceStop::AwaitingTurn),
+        (3, SliceStop::AwaitingTurn),
+    ];
+    assert_eq!(turns.stops, BTreeMap::from(expected));
+}
+
+#[test]
+fn limit_rounds_down_but_is_at_least_one() {
+    for (value, expected) in [
+        (json!(null), None),
+        (json!(2), Some(2)),
+        (json!("50%"), Some(2)),
+        (json!("1%"), Some(1)),
+        (json!("many"), Some(1)),
+    ] {
+        let spec = json!({"slices": 5, "maxConcurrentSliceUpdates": value});
+        let pacing = SlicePacing::from_spec(&serde_json::from_value(spec).unwrap());
+        assert_eq!(pacing.max_updating, expected, "{value}");
+    }
+}

@@ -1,0 +1,252 @@
+//! Decides, over all slices, whose rollout may continue.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::iter::zip;
+use std::sync::Arc;
+
+use jiff::Timestamp;
+use lws_api::disaggregatedset::DisaggregatedSetSpec;
+
+use super::leaves;
+use super::revisions::Revisions;
+use super::running;
+use super::state::{Slice, SliceStop};
+use crate::model::{IntOrPercent, Round};
+
+/// The settings and the state that can stop a rollout. The default stops none.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct SlicePacing {
+    /// The user has paused the rollout.
+    pub is_paused: bool,
+    /// The progress deadline has passed.
+    pub is_overdue: bool,
+    /// `maxConcurrentSliceUpdates`, in slices; `None` if there is no limit.
+    pub max_updating: Option<usize>,
+}
+
+impl SlicePacing {
+    /// Returns the pacing that follows from the spec alone. A limit is at least 1, also if it is
+    /// malformed.
+    pub fn from_spec(spec: &DisaggregatedSetSpec) -> Self {
+        let slices = u32::try_from(spec.slices()).unwrap_or_default();
+        let max_updating = spec.max_concurrent_slice_updates.as_ref().map(|value| {
+            let limit = IntOrPercent::resolve(value, slices, Round::Down).unwrap_or_default();
+            usize::try_from(limit.max(1)).unwrap_or(usize::MAX)
+        });
+        Self {
+            max_updating,
+            ..Self::default()
+        }
+    }
+}
+
+/// The decision for all slices. They are named by their position in the input.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SliceTurns {
+    /// The reason why the rollout of a slice is stopped, for those where it is.
+    pub stops: BTreeMap<usize, SliceStop>,
+    /// The slices that wait for their turn, in the order in which they will get it.
+    pub queue: Vec<usize>,
+    /// The slice and the old revision from which a stopped slice copies the children that it lacks.
+    pub model: Option<(usize, Arc<str>)>,
+}
+
+impl SliceTurns {
+    /// Decides for `slices`, whose `stop` is ignored.
+    pub fn decide(slices: &[Slice], pacing: SlicePacing) -> Self {
+        if pacing == SlicePacing::default() {
+            return Self::default();
+        }
+        let standings: Vec<SliceStanding> = slices.iter().map(SliceStanding::new).collect();
+        let first_created = first_created(slices);
+        let model = model(slices, &standings, &first_created);
+        let queue = if pacing.is_paused {
+            Vec::new()
+        } else {
+            queue(&standings, pacing, is_rollback(slices, &first_created))
+        };
+
+        let mut stops = BTreeMap::new();
+        for (index, slice) in standings.iter().enumerate() {
+            if slice.has_nothing_to_replace() || (slice.is_empty() && model.is_none()) {
+                continue;
+            }
+            let stop = if pacing.is_paused {
+                SliceStop::Paused
+            } else if queue.contains(&index) || (pacing.is_overdue && slice.is_empty()) {
+                SliceStop::AwaitingTurn
+            } else if pacing.is_overdue && (slice.is_starting || slice.lacks_children) {
+                SliceStop::DeadlineExceeded
+            } else {
+                continue;
+            };
+            stops.insert(index, stop);
+        }
+        Self {
+            stops,
+            queue,
+            model,
+        }
+    }
+}
+
+/// How far one slice is in the rollout.
+struct SliceStanding {
+    /// It has a child of the target revision.
+    has_begun: bool,
+    /// It lacks a child of the target revision.
+    lacks_children: bool,
+    /// The number of its old revisions.
+    old_revisions: usize,
+    /// An old revision has replicas.
+    has_old_groups: bool,
+    /// A group of the target is not known to be committed.
+    is_starting: bool,
+    /// The revisions that serve; `None` while that is unknown.
+    serving: Option<BTreeSet<Arc<str>>>,
+    target_serves: bool,
+}
+
+impl SliceStanding {
+    fn new(slice: &Slice) -> Self {
+        let revisions = Revisions::new(slice);
+        let by_age = running::by_age(slice, &revisions);
+        let leaves = leaves::list(slice, &revisions);
+        let serving: Option<BTreeSet<Arc<str>>> =
+            running::count(slice, &by_age, &leaves).map(|running| {
+                zip(&by_age, &running.revisions)
+                    .filter(|(_, counts)| running.serves(counts))
+                    .map(|(children, _)| children.revision.clone())
+                    .collect()
+            });
+        Self {
+            has_begun: !revisions.target.is_empty(),
+            lacks_children: slice
+                .roles
+                .iter()
+                .any(|role| !revisions.target.contains_key(&role.role)),
+            old_revisions: revisions.old.len(),
+            has_old_groups: revisions.old.iter().any(|old| !old.is_drained()),
+            is_starting: revisions
+                .target
+                .values()
+                .any(|child| child.counts.map_or(0, |counts| counts.committed) < child.replicas),
+            target_serves: serving
+                .as_ref()
+                .is_some_and(|serving| serving.contains(&slice.revision)),
+            serving,
+        }
+    }
+
+    /// Checks whether the slice was just added.
+    fn is_empty(&self) -> bool {
+        !self.has_begun && self.old_revisions == 0
+    }
+
+    fn needs_turn(&self) -> bool {
+        !self.has_begun && self.old_revisions > 0
+    }
+
+    /// Checks whether the slice counts against `maxConcurrentSliceUpdates`. An updated slice does
+    /// while it cannot serve, or a revision that fails late would take one slice after another.
+    fn uses_turn(&self) -> bool {
+        !self.needs_turn() && (self.old_revisions > 0 || !self.target_serves)
+    }
+
+    /// Checks whether the target has taken over, so that a stop would protect nothing.
+    fn has_nothing_to_replace(&self) -> bool {
+        self.has_begun && (self.old_revisions == 0 || (!self.has_old_groups && self.target_serves))
+    }
+
+    fn is_down(&self) -> bool {
+        self.serving.as_ref().is_some_and(BTreeSet::is_empty)
+    }
+}
+
+/// Returns the slices that must wait before they begin, in the order in which they will.
+fn queue(slices: &[SliceStanding], pacing: SlicePacing, is_rollback: bool) -> Vec<usize> {
+    let mut candidates: Vec<(usize, &SliceStanding)> = slices
+        .iter()
+        .enumerate()
+        .filter(|(_, slice)| slice.needs_turn())
+        .collect();
+    // Slices that have nothing to lose come first, then those of an interrupted rollout.
+    candidates.sort_by_key(|(_, slice)| (!slice.is_down(), slice.old_revisions == 1));
+
+    let is_starting = slices.iter().any(|slice| slice.is_starting);
+    let target_serves = slices.iter().any(|slice| slice.target_serves);
+    let updating = slices.iter().filter(|slice| slice.uses_turn()).count();
+    let limit = pacing.max_updating.unwrap_or(usize::MAX);
+    let mut free = limit.saturating_sub(updating);
+    let mut queue = Vec::new();
+    for (index, slice) in candidates {
+        let may_begin = if pacing.is_overdue && is_starting {
+            false
+        } else if is_rollback && target_serves {
+            // The restored revision serves elsewhere, so no outage follows from hurrying.
+            true
+        } else if slice.is_down() && (target_serves || !is_starting) {
+            // Not while the target is on trial: if it is broken, a slice that has only lost a pod
+            // would give up the revision with which it recovers.
+            true
+        } else {
+            free > 0
+        };
+        if may_begin {
+            free = free.saturating_sub(1);
+        } else {
+            queue.push(index);
+        }
+    }
+    queue
+}
+
+/// The creation time of the first child of each revision.
+type FirstCreated<'a> = BTreeMap<&'a Arc<str>, Option<Timestamp>>;
+
+fn first_created(slices: &[Slice]) -> FirstCreated<'_> {
+    let mut times = FirstCreated::new();
+    for child in slices.iter().flat_map(|slice| &slice.children) {
+        let first = times.entry(&child.revision).or_insert(child.created);
+        *first = (*first).min(child.created);
+    }
+    times
+}
+
+/// Checks whether the target has run for longer than another revision.
+fn is_rollback(slices: &[Slice], first_created: &FirstCreated<'_>) -> bool {
+    let target = slices
+        .first()
+        .and_then(|slice| first_created.get(&slice.revision));
+    target.is_some_and(|target| first_created.values().any(|other| other > target))
+}
+
+/// Picks the longest-running revision that serves, or else the longest-running one, in the slice
+/// that has most of its children. Returns `None` if that is the target.
+fn model(
+    slices: &[Slice],
+    standings: &[SliceStanding],
+    first_created: &FirstCreated<'_>,
+) -> Option<(usize, Arc<str>)> {
+    let mut candidates = Vec::new();
+    for (index, (slice, standing)) in zip(slices, standings).enumerate() {
+        let mut sizes: BTreeMap<&Arc<str>, usize> = BTreeMap::new();
+        for child in slice.children.iter().filter(|child| !child.is_terminating) {
+            *sizes.entry(&child.revision).or_default() += 1;
+        }
+        for (revision, children) in sizes {
+            let serving = standing.serving.as_ref();
+            let is_down = serving.is_some_and(|serving| !serving.contains(revision));
+            let created = first_created.get(revision).copied().flatten();
+            let is_target = *revision == slice.revision;
+            let rank = (is_down, created, is_target, Reverse(children));
+            candidates.push((rank, index, revision));
+        }
+    }
+    let ((_, _, is_target, _), index, revision) = candidates.into_iter().min()?;
+    if is_target {
+        return None;
+    }
+    Some((index, revision.clone()))
+}

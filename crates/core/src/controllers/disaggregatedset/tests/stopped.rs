@@ -1,0 +1,102 @@
+//! Rollouts that are paused, past their deadline or limited to some slices.
+
+use std::sync::Arc;
+
+use lws_api::names::ds_annotation;
+use serde_json::{Value, json};
+
+use super::fixture::{ds_with, nginx};
+use super::reconcile::{Ready, planned, rolling, status_steps};
+use crate::controllers::disaggregatedset::revision::{history, undo_patch};
+use crate::controllers::disaggregatedset::{DsSnapshot, plan, plan_status};
+use crate::model::Ds;
+use crate::plan::outcome::Outcome;
+use crate::testing::{StepExt, at, format_steps};
+
+/// Builds the `nginx` fixture with a merge patch.
+fn nginx_with(patch: Value) -> Ds {
+    ds_with(
+        "nginx-disagg",
+        json!(nginx(json!({}), json!({})).spec),
+        patch,
+    )
+}
+
+fn paused(spec: Value) -> Ds {
+    nginx_with(json!({"metadata": {"annotations": {ds_annotation::PAUSED: "true"}}, "spec": spec}))
+}
+
+/// Builds a rollout whose next step would drain the old groups.
+fn surged(ds: &Ds) -> DsSnapshot {
+    rolling(ds, [Ready { old: 1, new: 1 }, Ready { old: 2, new: 1 }])
+}
+
+#[test]
+fn pause_is_reported_and_stops_the_steps_and_the_deadline() {
+    let observed = surged(&paused(json!({"progressDeadlineSeconds": 60})));
+    let planned = planned(&observed);
+    assert_eq!(planned.plan.steps, []);
+    assert!(planned.blocked.is_empty());
+    let status = status_steps(&observed)[0].body()["status"].clone();
+    assert_eq!(status["rolloutProgress"], Value::Null);
+    let conditions = status["conditions"].as_array().unwrap();
+    for kind in ["Paused", "Progressing", "Reconciling"] {
+        let found = conditions.iter().find(|found| found["type"] == kind);
+        assert_eq!(found.unwrap()["reason"], "RolloutPaused", "{kind}");
+    }
+}
+
+#[test]
+fn slice_that_is_added_during_a_pause_gets_the_old_revision() {
+    let steps = planned(&surged(&paused(json!({"slices": 2})))).plan.steps;
+    assert_eq!(
+        format_steps(&steps),
+        [
+            "create LeaderWorkerSet nginx-disagg-1-old-prefill",
+            "create LeaderWorkerSet nginx-disagg-1-old-decode",
+        ]
+    );
+    let spec = &steps[1].body()["spec"];
+    assert_eq!(spec["replicas"], 2);
+    let labels = &spec["leaderWorkerTemplate"]["workerTemplate"]["metadata"]["labels"];
+    assert_eq!(labels["app"], "nginx-disagg-1-decode");
+}
+
+#[test]
+fn undo_resumes() {
+    let observed = surged(&paused(json!({})));
+    let entries = history::list(&observed.ds, &observed.children, &observed.revisions);
+    let patch = undo_patch(&observed.ds, &observed.children, &entries[0]).unwrap();
+    let annotations = &patch["metadata"]["annotations"];
+    assert_eq!(annotations.get(ds_annotation::PAUSED), Some(&Value::Null));
+}
+
+#[test]
+fn missed_deadline_keeps_the_old_groups_until_the_new_ones_are_ready() {
+    for (is_ready, second, expected) in [(false, 59, true), (false, 60, false), (true, 60, true)] {
+        let mut observed = surged(&nginx_with(
+            json!({"spec": {"progressDeadlineSeconds": 60}}),
+        ));
+        for (name, observation) in &mut observed.observations {
+            for group in &mut observation.as_mut().unwrap().groups {
+                group.is_ready = is_ready || name.contains("-old-");
+            }
+        }
+        let written = plan_status(
+            &observed,
+            &plan(&observed, at(0)),
+            &Outcome::default(),
+            at(0),
+        );
+        let progress = written[0].body()["status"]["rolloutProgress"].clone();
+        let mut stored = json!({});
+        json_patch::merge(&mut stored, &progress);
+        Arc::make_mut(&mut observed.ds).status.rollout_progress =
+            serde_json::from_value(stored).unwrap();
+        let steps = plan(&observed, at(second)).plan.steps;
+        let drains = format_steps(&steps)
+            .iter()
+            .any(|step| step.contains("-old-"));
+        assert_eq!(drains, expected, "{is_ready} after {second}s");
+    }
+}

@@ -1,0 +1,85 @@
+//! Gives a slice that may not begin its rollout the children of an old revision that it lacks.
+//!
+//! The spec no longer describes that revision, so they are copied from another slice.
+
+use lws_api::names::ds_annotation;
+use lws_api::packed::Packed;
+use serde_json::Value;
+
+use super::limits::{resolve_limits, saturating_u32};
+use crate::controllers::disaggregatedset::children::DsChild;
+use crate::controllers::disaggregatedset::revision::original_role;
+use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
+use crate::controllers::disaggregatedset::sub_roles;
+use crate::plan::batch::CreateBatch;
+use crate::resources::child_lws::{self, ChildLws};
+
+/// A child of an old revision that is to be created.
+pub(crate) struct ChildCopy {
+    pub name: String,
+    pub body: Value,
+}
+
+/// Copies the children of `revision` from the slice `from` that the slice `to` lacks, and records
+/// them in `batch`. A slice that runs any other revision gets none.
+pub(super) fn decide(
+    snapshot: &DsSnapshot,
+    revision: &str,
+    from: u32,
+    to: u32,
+    batch: &mut CreateBatch,
+) -> Vec<ChildCopy> {
+    let existing = || snapshot.children.in_slice(to);
+    let runs_another =
+        existing().any(|child| child.revision() != revision && !child.is_terminating());
+    if runs_another || batch.is_full() {
+        return Vec::new();
+    }
+    let mut copies = Vec::new();
+    for original in snapshot.children.in_slice(from) {
+        let is_copied = original.revision() == revision
+            && !original.is_terminating()
+            // The cache lacks the values that this version does not know.
+            && !original.lws.unsupported.blocks_rollout()
+            && !existing()
+                .any(|child| child.revision() == revision && child.role() == original.role());
+        if is_copied && let Some(copy) = copy(snapshot, original, to) {
+            batch.record(&copy.body);
+            copies.push(copy);
+        }
+    }
+    copies
+}
+
+/// Builds the equivalent of `original` in another slice, at its full size.
+fn copy(snapshot: &DsSnapshot, original: &DsChild, slice: u32) -> Option<ChildCopy> {
+    let ds = &*snapshot.ds;
+    let mut role = original_role(ds, original)?;
+    let mut replicas = original.full_size();
+    // The sub-roles of an old child are only those that are recorded on it.
+    if let Some(counts) = sub_roles::recorded_baseline(original) {
+        replicas = saturating_u32(counts.sum());
+        let mut metadata = role.unpack_metadata();
+        for key in [
+            ds_annotation::SUBROLE_REPLICAS,
+            ds_annotation::INITIAL_SUBROLE_REPLICAS,
+        ] {
+            let annotations = metadata.annotations.get_or_insert_default();
+            annotations.insert(key.to_owned(), counts.to_json());
+        }
+        role.metadata = Some(Packed::new(&metadata));
+    }
+    let revision = original.revision();
+    let body = child_lws::child_lws(&ChildLws {
+        ds,
+        role: &role,
+        slice,
+        revision,
+        content_hash: original.content_hash().unwrap_or(revision),
+        replicas,
+        initial_replicas: replicas,
+        limits: resolve_limits(Some((&role, replicas.into()))),
+    });
+    let name = child_lws::name(&ds.key().name, slice, revision, &role.name);
+    Some(ChildCopy { name, body })
+}
