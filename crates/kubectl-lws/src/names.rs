@@ -180,10 +180,7 @@ impl Selection {
         }
         let mut names = Vec::new();
         for name in qualify(&self.name) {
-            let name = match kinds {
-                [Kind::LeaderWorkerSet] => name.resolve_preferring_lws(cluster).await?,
-                _ => name.resolve(cluster).await?,
-            };
+            let name = name.resolve(cluster).await?;
             if !names.contains(&name) {
                 names.push(name);
             }

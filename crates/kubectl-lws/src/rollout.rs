@@ -2,6 +2,7 @@
 //!
 //! Pausing sets an annotation, which clients with upstream's API types preserve.
 
+pub mod ds_pause;
 mod history;
 pub mod lws_pause;
 mod verify;
@@ -100,7 +101,6 @@ If no rollout is in progress, the next template change replaces no group until i
 /// Runs a subcommand on each selected object.
 pub async fn run(connection: &Connection, command: &Command, colors: Colors) -> Result<ExitCode> {
     let cluster = &connection.connect().await?;
-    let lws_only = [Kind::LeaderWorkerSet];
     match command {
         Command::Status {
             selection,
@@ -125,20 +125,27 @@ pub async fn run(connection: &Connection, command: &Command, colors: Colors) -> 
         }
         Command::Pause { selection } => {
             let plan = async |name: &ObjectName| {
-                let object = get_pausable_lws(cluster, name).await?;
+                if name.kind == Kind::DisaggregatedSet {
+                    return ds_pause::plan(cluster, name, true).await;
+                }
+                let object = get_standalone_lws(cluster, name).await?;
                 lws_pause::pause(&object)
             };
-            update(cluster, selection, &lws_only, "pause", plan).await?;
+            update(cluster, selection, &Kind::ALL, "pause", plan).await?;
         }
         Command::Resume {
             selection,
             partition,
         } => {
             let plan = async |name: &ObjectName| {
-                let object = get_pausable_lws(cluster, name).await?;
+                if name.kind == Kind::DisaggregatedSet {
+                    anyhow::ensure!(*partition == 0, "a DisaggregatedSet has no partition");
+                    return ds_pause::plan(cluster, name, false).await;
+                }
+                let object = get_standalone_lws(cluster, name).await?;
                 lws_pause::resume(&object, *partition)
             };
-            update(cluster, selection, &lws_only, "resume", plan).await?;
+            update(cluster, selection, &Kind::ALL, "resume", plan).await?;
         }
     }
     Ok(ExitCode::SUCCESS)
@@ -279,6 +286,8 @@ pub fn ds_progress(object: &DisaggregatedSet) -> Progress {
     let roles = roles.join("; ");
     if is_complete && is_true(&status.conditions, "Available") {
         Progress::Done(format!("{name} is rolled out: {roles}"))
+    } else if let Some(wait) = ds_pause::describe_wait(object) {
+        Progress::Waiting(format!("{name}: {roles}; {wait}"))
     } else {
         Progress::Waiting(format!("{name}: {roles}"))
     }
@@ -361,13 +370,6 @@ async fn get_standalone_lws(cluster: &Cluster, name: &ObjectName) -> Result<Lead
     Ok(object)
 }
 
-async fn get_pausable_lws(cluster: &Cluster, name: &ObjectName) -> Result<LeaderWorkerSet> {
-    if name.kind == Kind::DisaggregatedSet {
-        bail!("a DisaggregatedSet has no partition");
-    }
-    get_standalone_lws(cluster, name).await
-}
-
 async fn plan_restart(cluster: &Cluster, name: &ObjectName) -> Result<Update> {
     let patch = match name.kind {
         Kind::LeaderWorkerSet => {
@@ -377,8 +379,9 @@ async fn plan_restart(cluster: &Cluster, name: &ObjectName) -> Result<Update> {
         }
         Kind::DisaggregatedSet => {
             let object = cluster.api::<DisaggregatedSet>().get(&name.name).await?;
-            let object = serde_json::to_value(objects::with_complete_spec(object)?)?;
-            restart_roles(object, Timestamp::now())
+            let object = objects::with_complete_spec(object)?;
+            ds_pause::ensure_not_paused(&object)?;
+            restart_roles(serde_json::to_value(object)?, Timestamp::now())
         }
     };
     Ok(Update {

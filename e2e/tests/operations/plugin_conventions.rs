@@ -140,7 +140,8 @@ async fn names_and_selectors_find_both_kinds() -> Result<()> {
         fails(ctx, "rollout restart -l a=c", "nothing matches").await?;
         fails(ctx, "rollout restart -l a=(", "unable to parse").await?;
 
-        succeeds(ctx, "rollout pause llm", "paused").await?;
+        succeeds(ctx, "rollout pause -l a=b", "paused").await?;
+        fails(ctx, "rollout restart dset/llm", "is paused").await?;
         let before = spec(ctx, Kind::Lws, "other").await?;
         fails(ctx, "rollout restart other lws/llm", "is paused").await?;
         succeeds(ctx, "rollout resume -l a=b", "resumed").await?;

@@ -55,6 +55,7 @@ fn render_report(report: &Report, colors: Colors) -> String {
             }
         }
     }
+    text.push_str(&slice_order(&report.slices));
     for preview in &report.slices {
         text.push_str(&slice(preview, colors));
     }
@@ -151,6 +152,31 @@ fn hash_groups(groups: &HashGroups) -> String {
 fn numbers<T: ToString>(list: &[T]) -> String {
     let list: Vec<String> = list.iter().map(ToString::to_string).collect();
     list.join(" ")
+}
+
+/// Describes the order of the updates, if some slice waits for its turn.
+fn slice_order(slices: &[Slice]) -> String {
+    let mut updated: Vec<&Slice> = slices
+        .iter()
+        .filter(|slice| !slice.steps.is_empty())
+        .collect();
+    updated.sort_by_key(|slice| slice.queue_position);
+    let (first, waiting): (Vec<&Slice>, Vec<&Slice>) = updated
+        .into_iter()
+        .partition(|slice| slice.queue_position.is_none());
+    let indexes = |slices: &[&Slice]| numbers(&Vec::from_iter(slices.iter().map(|s| s.slice)));
+    let mut text = String::new();
+    if waiting.is_empty() {
+        return text;
+    }
+    if !first.is_empty() {
+        text += &format!("Slices that are updated first: {}\n", indexes(&first));
+    }
+    text += &format!(
+        "Slices that wait for their turn, in order: {}\n",
+        indexes(&waiting)
+    );
+    text
 }
 
 fn slice(slice: &Slice, colors: Colors) -> String {
@@ -255,6 +281,27 @@ mod tests {
             let text = preview(&new, Some(&old));
             assert!(text.contains(expected), "{text}");
             assert!(!preview(&old, Some(&old)).contains(expected), "{expected}");
+        }
+    }
+
+    #[test]
+    fn slices_are_updated_in_order_or_can_all_be_down_at_once() {
+        let update = |spec: &str| {
+            let [old, new] = ["old", "new"].map(|image| ds_manifest(image, spec, "", ""));
+            preview(&new, Some(&old))
+        };
+        let (warning, order) = (
+            "all 3 slices can be down at once",
+            "updated first: 0\nSlices that wait for their turn, in order: 1 2\n",
+        );
+        for (spec, waits) in [
+            ("slices: 3", false),
+            ("slices: 3, maxConcurrentSliceUpdates: 3", false),
+            ("slices: 3, maxConcurrentSliceUpdates: 1", true),
+        ] {
+            let text = update(spec);
+            assert_eq!(text.contains(order), waits, "{text}");
+            assert_eq!(text.contains(warning), !waits, "{text}");
         }
     }
 

@@ -137,6 +137,9 @@ pub struct Slice {
     pub slice: u32,
     /// `created`, `removed`, `scaled`, `rolled` or `unchanged`.
     pub outcome: &'static str,
+    /// Its position, from 0, among the slices that wait because of `maxConcurrentSliceUpdates`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub queue_position: Option<usize>,
     /// Role names, in the order of the counts below.
     pub roles: Vec<String>,
     /// Groups before the change.
@@ -316,6 +319,9 @@ impl Report {
         if self.slices.iter().all(|slice| slice.steps.is_empty()) {
             return;
         }
+        if lws_core::model::state::is_ds_paused(&ds.meta) {
+            self.warnings.push(super::slice_warnings::PAUSED.to_owned());
+        }
         let (spec, roles) = (&ds.spec, &ds.spec.roles);
         let first = roles
             .first()
@@ -408,6 +414,7 @@ impl Slice {
             slice,
             roles,
             outcome,
+            queue_position,
         } = preview;
         let mut min_ready_seconds: Vec<i32> = roles
             .iter()
@@ -424,6 +431,7 @@ impl Slice {
         let plain = |outcome, from, to| Self {
             slice,
             outcome,
+            queue_position,
             roles,
             from,
             to,

@@ -3,9 +3,13 @@
 use lws_core::preview::disaggregatedset::{SliceOutcome, SlicePreview};
 use lws_core::preview::slice::{SliceSimulation, SliceStep};
 
+/// The warning for a change that needs a rollout while rollouts are paused.
+pub const PAUSED: &str =
+    "the DisaggregatedSet is paused; no group is replaced until `kubectl lws rollout resume`";
+
 /// Returns the warnings for all slices.
 pub fn warnings(previews: &[SlicePreview]) -> Vec<String> {
-    let mut warnings = Vec::new();
+    let mut warnings = Vec::from_iter(outage_of_all_slices(previews));
     for preview in previews {
         let SliceOutcome::Rolled {
             simulation: rollout,
@@ -24,6 +28,32 @@ pub fn warnings(previews: &[SlicePreview]) -> Vec<String> {
         }
     }
     warnings
+}
+
+/// Describes the outage of the whole service, if several slices exist and none keeps serving.
+fn outage_of_all_slices(previews: &[SlicePreview]) -> Option<String> {
+    let mut down = 0;
+    for preview in previews {
+        match &preview.outcome {
+            // Such a slice does not serve yet, or no longer.
+            SliceOutcome::Created(_) | SliceOutcome::Removed => {}
+            SliceOutcome::Rolled { simulation, .. }
+                if preview.queue_position.is_none() && outage(preview, simulation).is_some() =>
+            {
+                down += 1;
+            }
+            SliceOutcome::Rolled { .. } | SliceOutcome::Scaled { .. } | SliceOutcome::Unchanged => {
+                return None;
+            }
+        }
+    }
+    if down < 2 {
+        return None;
+    }
+    Some(format!(
+        "gap in serving: all {down} slices can be down at once; to keep some of them serving, set \
+         spec.maxConcurrentSliceUpdates below {down}"
+    ))
 }
 
 /// Describes the outage, if some step leaves no revision with a ready group of every role.

@@ -11,6 +11,7 @@ use super::reasons::{avoided_nodes, ignored_disruption_policy, refused_eviction}
 use super::render;
 use super::report::{Report, Snapshot, events_for, report};
 use crate::output::{Colors, Style, one_line};
+use crate::rollout::ds_pause::describe_wait;
 
 /// The reason of the event for an old revision that cannot be scaled down yet. It is the only
 /// Normal event that explains why a rollout is not progressing.
@@ -29,6 +30,9 @@ pub struct DsReport {
     /// The reason why the DisaggregatedSet is failing or waiting.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
+    /// The pause or the limit on slices that holds back a rollout.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub wait: Option<String>,
     /// One explanation for each node that the pods of all roles avoid.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub avoided_nodes: Vec<String>,
@@ -52,6 +56,7 @@ impl DsReport {
             roles: status.entries(),
             reason: reason(object, &status.conditions, events)
                 .or_else(|| refused_eviction(events, &object.metadata, sets.first()?.now)),
+            wait: describe_wait(object),
             avoided_nodes: avoided_nodes(&status.avoided_nodes, &status.node_failures),
             sets: sets.iter().map(report).collect(),
         }
@@ -80,6 +85,9 @@ impl DsReport {
         );
         if !self.conditions.is_empty() {
             text.push_str(&format!(" ({})", self.conditions.join(", ")));
+        }
+        if let Some(wait) = &self.wait {
+            text.push_str(&format!("; {wait}"));
         }
         let mut text = one_line(&text) + "\n";
         for reason in self.reason.iter().chain(&self.avoided_nodes) {
