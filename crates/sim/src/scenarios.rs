@@ -36,6 +36,7 @@ mod ds;
 mod ds_safe_rollouts;
 mod ds_scaling_policy;
 mod ds_steps;
+mod ds_stopped;
 mod failure_policy;
 mod gang;
 mod generators;

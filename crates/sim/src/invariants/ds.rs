@@ -11,6 +11,7 @@ mod history;
 mod promises;
 mod read;
 mod rollout_step;
+mod stopped;
 
 pub use commits::check_commit;
 pub use convergence::check_converged;

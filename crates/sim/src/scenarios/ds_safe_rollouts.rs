@@ -53,6 +53,7 @@ pub fn scenarios() -> Vec<Scenario> {
         scenarios.push(fails_after_ready(name, manifest.clone(), image, max_lost));
         scenarios.push(old_groups_recover(name, manifest, image, max_lost));
     }
+    scenarios.extend(super::ds_stopped::scenarios());
     scenarios
 }
 

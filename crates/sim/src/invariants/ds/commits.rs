@@ -71,7 +71,13 @@ pub fn check_commit(
             check_deletion(history, before, context, snapshot)?;
         }
         (Kind::LeaderWorkerSet, Some(before)) => {
-            check_update(history, commit, before, snapshot)?;
+            let is_stopped =
+                read::may_stop(snapshot) && context.reason != Some(Reason::ChildRolled);
+            if is_stopped {
+                let child = uid(before).to_owned();
+                history.scaled_while_stopped.insert(child);
+            }
+            check_update(history, commit, before, snapshot, is_stopped)?;
             if strict_limits && history.was_available {
                 check_ready_groups(store, snapshot)?;
             }
@@ -208,7 +214,13 @@ fn check_creation(
     let [slice_label, role] = [labels::SLICE, labels::ROLE].map(|name| label(child, name));
     let name = format!("{}-{slice_label}-{}-{role}", ds.key().name, revision(child));
     let slices = u32::try_from(ds.spec.slices()).unwrap_or_default();
-    let is_role = ds.spec.roles.iter().any(|desired| desired.name == role);
+    // A stopped rollout copies the children of an old revision from another slice.
+    let is_copy = read::may_stop(snapshot)
+        && snapshot.children.list.iter().any(|other| {
+            read::is_old(snapshot, other)
+                && (other.revision(), other.role()) == (revision(child), role)
+        });
+    let is_role = is_copy || ds.spec.roles.iter().any(|desired| desired.name == role);
     if *commit.key.name != *name || !is_role || slice(child) >= slices {
         return Invariant::ChildCreation.fail(format!("{} should be {name}", commit.key));
     }
@@ -223,6 +235,9 @@ fn check_creation(
         .filter(|(_, other)| is_same(other));
     if duplicates.count() > 1 {
         return Invariant::ChildCreation.fail(format!("{} is a duplicate", commit.key));
+    }
+    if is_copy {
+        return Ok(());
     }
     check_revision(history, child, snapshot)
 }
@@ -304,12 +319,14 @@ fn check_deletion(
     Ok(())
 }
 
-/// Checks an update of a child: its fields, its precondition and the direction of scaling.
+/// Checks an update of a child: its fields, its precondition and the direction of scaling. A
+/// rollout that `is_stopped` scales any revision, and `stopped` checks how.
 fn check_update(
     history: &History,
     commit: &Commit,
     before: &Value,
     snapshot: &DsSnapshot,
+    is_stopped: bool,
 ) -> Result<(), Violation> {
     let (key, child) = (&commit.key, &*commit.object);
     if immutable_fields(before) != immutable_fields(child) {
@@ -335,6 +352,9 @@ fn check_update(
     if !was_observed {
         let message = format!("{key} was patched from a stale snapshot");
         return Invariant::Preconditions.fail(message);
+    }
+    if is_stopped {
+        return check_sub_role_sum(key, child);
     }
     // Added groups can be withdrawn on a full cluster. `promises` checks how far.
     let mut observations = snapshot.observations.values().flatten();
@@ -405,8 +425,10 @@ fn check_initial_replicas(
         .unwrap_or_default();
     let known = history.sizes.get(&(ds_uid, revision_data, role.to_owned()));
     let is_known = known.is_none_or(|known| size(child).is_none_or(|size| known.contains(&size)));
-    let follows_spec =
-        !history.tampered.contains(uid(child)) && !is_scaled && !has_sub_roles(child);
+    let follows_spec = !history.tampered.contains(uid(child))
+        && !history.scaled_while_stopped.contains(uid(child))
+        && !is_scaled
+        && !has_sub_roles(child);
     if is_old && follows_spec && !history.disrupted && !is_known {
         return Invariant::InitialReplicas.fail(format!(
             "{key} never had a desired size of {:?} groups",

@@ -30,6 +30,9 @@ pub fn check_converged(store: &Store, history: &History, may_stall: bool) -> Res
     }
     let converged = Converged { store, history, ds };
     converged.only_matching_groups_are_reported_as_updated()?;
+    if annotation(ds, annotations::PAUSED) == "true" {
+        return Ok(());
+    }
     converged.incomplete_revisions_are_removed()?;
     converged.rollout_completes(may_stall)
 }

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 use lws_api::disaggregatedset::Role;
+use lws_api::names::ds_label;
 use lws_core::controllers::disaggregatedset::DsSnapshot;
 use lws_core::controllers::disaggregatedset::children::DsChild;
 use lws_core::model::Kind;
@@ -13,7 +14,7 @@ use lws_core::plan::events::Event;
 use lws_core::plan::{Intent, Reason, Step, Subresource};
 use serde_json::Value;
 
-use super::{promises, read};
+use super::{promises, read, stopped};
 use crate::actors::kubelet::is_condition_true;
 use crate::invariants::objects::elements;
 use crate::invariants::{Invariant, Violation};
@@ -149,11 +150,12 @@ impl<'a> SlicePlan<'a> {
         Ok(())
     }
 
-    /// A rollout creates children with 0 replicas, so all growth is subject to the limits.
+    /// A rollout creates its children with 0 replicas, so all growth is subject to the limits.
     fn new_children_start_empty(&self) -> Result<(), Violation> {
         for step in &self.steps {
             if let Intent::Create { body, target, .. } = &step.intent
                 && body["spec"]["replicas"] != 0
+                && body["metadata"]["labels"][ds_label::REVISION] == self.snapshot.target.revision
             {
                 let name = &target.key.name;
                 return Invariant::ChildCreation
@@ -217,11 +219,27 @@ impl<'a> SlicePlan<'a> {
             return Ok(());
         }
         match read::rollout_step(self.snapshot, self.slice, &replicas, events, now) {
+            Some(step) if self.is_stopped() => {
+                let desired = |name: &str| {
+                    let roles = &self.snapshot.ds.spec.roles;
+                    read::desired(self.snapshot, roles.iter().find(|role| role.name == name)?)
+                };
+                stopped::check(&step, desired)
+            }
+            Some(step) if read::is_paused(self.snapshot) && step.running().next().is_some() => {
+                Invariant::RoleLimits.fail(format!("a paused rollout continues: {step:?}"))
+            }
             Some(step) => promises::check(&step),
             None => Invariant::RoleLimits.fail(format!(
                 "scaling to {replicas:?} although the cache is incomplete"
             )),
         }
+    }
+
+    /// Returns whether the plan only scales the slice, because its rollout is stopped.
+    fn is_stopped(&self) -> bool {
+        let is_step = |step: &&Step| step.reason == Reason::ChildRolled;
+        read::may_stop(self.snapshot) && !self.steps.iter().any(is_step)
     }
 
     /// Lists the children that the plan scales, with their new replicas.

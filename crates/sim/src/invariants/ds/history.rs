@@ -31,6 +31,8 @@ pub struct History {
     pub created_from: BTreeMap<String, String>,
     /// UIDs of the children that a user edited.
     pub tampered: BTreeSet<String>,
+    /// UIDs of the children that were scaled while their rollout was stopped.
+    pub scaled_while_stopped: BTreeSet<String>,
     /// The UIDs of the leaders that were deleted to make room for another group.
     pub displaced: BTreeSet<String>,
     /// Something other than the controller removed a ready group or edited a child.

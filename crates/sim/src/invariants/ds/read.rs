@@ -91,6 +91,19 @@ pub fn is_rolling(snapshot: &DsSnapshot, slice: u32) -> bool {
     children(snapshot, slice).any(|child| is_old(snapshot, child))
 }
 
+/// Returns whether the user has paused the DisaggregatedSet.
+pub fn is_paused(snapshot: &DsSnapshot) -> bool {
+    snapshot.ds.meta.annotation(ds_annotation::PAUSED) == "true"
+}
+
+/// Returns whether a pause, a limit on slices or a running deadline can stop a rollout.
+pub fn may_stop(snapshot: &DsSnapshot) -> bool {
+    let progress = snapshot.ds.status.rollout_progress.as_ref();
+    is_paused(snapshot)
+        || snapshot.ds.spec.max_concurrent_slice_updates.is_some()
+        || progress.is_some_and(|progress| progress.last_progress_time.is_some())
+}
+
 /// Returns the observed groups of a child, or `None` if the cache lacks some of them.
 pub fn observation<'a>(snapshot: &'a DsSnapshot, child: &DsChild) -> Option<&'a Observation> {
     let observation = snapshot.observations.get(child.name())?.as_ref().ok()?;
