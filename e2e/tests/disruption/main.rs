@@ -4,3 +4,4 @@
 mod budgets;
 mod pause;
 mod shared_cause;
+mod slices;
