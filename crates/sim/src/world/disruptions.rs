@@ -7,7 +7,7 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::NodeSpec;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Preconditions};
 use lws_core::admission::eviction::{
-    EvictionDecision, EvictionRequest, decide, is_draining, may_be_uncached,
+    EvictionDecision, EvictionRequest, decide, is_draining, is_new,
 };
 use lws_core::model::{Meta, ObjectKey};
 use serde::Deserialize;
@@ -123,7 +123,7 @@ impl World {
         self.store
             .get(key)
             .and_then(|pod| ObjectMeta::deserialize(&pod["metadata"]).ok())
-            .is_some_and(|meta| may_be_uncached(&Meta::filtered(&meta), self.manager_clock()))
+            .is_some_and(|meta| is_new(&Meta::filtered(&meta), self.manager_clock()))
     }
 
     /// Asks a manager, whose cache may be stale. The webhook fails open if none is ready.

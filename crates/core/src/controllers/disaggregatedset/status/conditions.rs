@@ -15,8 +15,8 @@ use crate::controllers::disaggregatedset::timing;
 use crate::model::state;
 use crate::plan::batch::truncate_messages;
 use crate::status::conditions::{
-    self, ConditionDetail, NODE_LOST, PAUSED, RECONCILING, RECREATION_DELAYED, REPLICA_FAILURE, ROLLOUT_PAUSED,
-    STALLED, UNSCHEDULABLE, find_true, waiting_for,
+    self, ConditionDetail, NODE_LOST, PAUSED, RECONCILING, RECREATION_DELAYED, REPLICA_FAILURE,
+    ROLLOUT_PAUSED, STALLED, UNSCHEDULABLE, find_true, waiting_for,
 };
 use crate::status::progress::exceeded;
 

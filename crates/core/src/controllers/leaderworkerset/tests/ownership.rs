@@ -250,7 +250,7 @@ fn replica_set_with_too_few_leaders_is_reported_as_lacking_pods() {
         cache.put(deployment("demo").orphaned());
         cache.put(replica_set("demo", "demo-r").replicas(replicas));
         let snapshot = observe(lws.key(), &cache).unwrap();
-        let uid = snapshot.replica_sets.first().expect("a ReplicaSet");
+        let uid = snapshot.replica_sets.keys().next().expect("a ReplicaSet");
         assert_eq!(incomplete_owners(&snapshot, &cache).remove(uid), expected);
     }
 }
