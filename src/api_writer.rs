@@ -138,6 +138,7 @@ fn verb(request: &Request) -> &'static str {
         Request::Create { .. } => "create",
         Request::DryRun { .. } => "dry-run",
         Request::ListQuotas { .. } => "list the quotas for",
+        Request::ListDomainPods { .. } => "list the pods of",
         Request::Read { .. } => "get",
         Request::Apply { .. } => "apply",
         Request::Patch { .. } | Request::MergeStatus { .. } => "patch",

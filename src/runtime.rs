@@ -156,7 +156,7 @@ impl SharedRuntime {
         items
     }
 
-    /// Stores which gang scheduling features are available, and requeues all objects.
+    /// Stores which optional features are available, and requeues all objects.
     pub fn set_capabilities(&self, capabilities: Capabilities) {
         self.update(|runtime, now| {
             runtime.cache_mut().set_capabilities(capabilities);

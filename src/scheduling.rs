@@ -1,13 +1,13 @@
-//! Discovers whether the API of the configured gang scheduler is served.
+//! Discovers whether the APIs of the configured gang scheduler and of ComputeDomains are served.
 //!
-//! Its kinds are watched only once they are served. The controllers learn of a newly served API
+//! Their kinds are watched only once they are served. The controllers learn of a newly served API
 //! after the initial LISTs, so that they never plan from an empty cache. The result is a
 //! [`Capabilities`].
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use lws_core::model::{Capabilities, Kind, SchedulerProvider, ServedKinds};
+use lws_core::model::{Capabilities, DomainSupport, Kind, SchedulerProvider, ServedKinds};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -37,6 +37,11 @@ pub fn configured(configuration: &Configuration) -> Capabilities {
             Some(_) | None => None,
         },
         served: ServedKinds::default(),
+        compute_domains: if gates.is_enabled("AutoComputeDomain") {
+            DomainSupport::Unserved
+        } else {
+            DomainSupport::Disabled
+        },
     }
 }
 
@@ -72,7 +77,7 @@ fn are_required_kinds_served(provider: SchedulerProvider, served: ServedKinds) -
     }
 }
 
-/// The discovery state of the gang scheduling API.
+/// The discovery state of the optional APIs.
 pub struct Discovery {
     clients: Clients,
     runtime: Arc<SharedRuntime>,
@@ -105,6 +110,16 @@ impl Discovery {
                 discovery.start_watches(provider);
             }
         }
+        if capabilities.compute_domains == DomainSupport::Unserved {
+            if discovery.watch_compute_domains_if_served().await {
+                capabilities.compute_domains = DomainSupport::Served;
+            } else {
+                tracing::warn!(
+                    target: "setup",
+                    "ComputeDomains are not served: sets that opt in to them will be rejected"
+                );
+            }
+        }
         discovery.publish(capabilities);
         discovery
     }
@@ -116,7 +131,40 @@ impl Discovery {
 
     /// Polls until all required kinds are served, so that steady state needs no discovery requests.
     pub async fn poll(self) {
-        let mut capabilities = *self.capabilities_tx.borrow();
+        futures::future::join(self.poll_gang_scheduling(), self.poll_compute_domains()).await;
+    }
+
+    async fn poll_compute_domains(&self) {
+        let mut backoff = MIN_BACKOFF;
+        while self.current().compute_domains == DomainSupport::Unserved {
+            tokio::time::sleep(backoff).await;
+            backoff = (backoff * 2).min(MAX_BACKOFF);
+            if self.watch_compute_domains_if_served().await {
+                tracing::info!("ComputeDomains are served");
+                self.publish(Capabilities {
+                    compute_domains: DomainSupport::Served,
+                    ..self.current()
+                });
+            }
+        }
+    }
+
+    /// Returns whether the watch was started. Nothing but the groups that need a domain waits for
+    /// its initial LIST.
+    async fn watch_compute_domains_if_served(&self) -> bool {
+        let kind = Kind::ComputeDomain;
+        let served = self.kinds(kind.api_version()).await.unwrap_or_default();
+        if !served.iter().any(|name| name == kind.name()) {
+            return false;
+        }
+        let client = &self.clients.watches;
+        let tasks = watches::start_compute_domains(client, &self.runtime, &self.recorder);
+        tokio::spawn(tasks.join_all());
+        true
+    }
+
+    async fn poll_gang_scheduling(&self) {
+        let mut capabilities = self.current();
         let Some(provider) = capabilities.scheduler_provider else {
             return;
         };
@@ -138,9 +186,16 @@ impl Discovery {
                 self.start_watches(provider);
                 self.runtime.wait_for_sync().await;
             }
-            capabilities.served = served;
+            capabilities = Capabilities {
+                served,
+                ..self.current()
+            };
             self.publish(capabilities);
         }
+    }
+
+    fn current(&self) -> Capabilities {
+        *self.capabilities_tx.borrow()
     }
 
     /// Passes the capabilities to the controllers and the webhooks.
@@ -159,7 +214,16 @@ impl Discovery {
 
     /// Returns the served kinds, or `None` if the request failed.
     async fn discover(&self, provider: SchedulerProvider) -> Option<ServedKinds> {
-        let api = api(provider);
+        let kinds = self.kinds(api(provider)).await?;
+        let is_served = |kind: &str| kinds.iter().any(|name| name == kind);
+        Some(ServedKinds {
+            workload: is_served("Workload"),
+            pod_group: is_served("PodGroup"),
+        })
+    }
+
+    /// Returns the kinds of an API group and version, or `None` if the request failed.
+    async fn kinds(&self, api: &str) -> Option<Vec<String>> {
         let request = self.clients.requests.list_api_group_resources(api);
         let found = match timeout(DISCOVERY_TIMEOUT, request).await {
             Ok(Ok(list)) => list.resources,
@@ -173,11 +237,7 @@ impl Discovery {
                 return None;
             }
         };
-        let is_served = |kind| found.iter().any(|resource| resource.kind == kind);
-        Some(ServedKinds {
-            workload: is_served("Workload"),
-            pod_group: is_served("PodGroup"),
-        })
+        Some(found.into_iter().map(|resource| resource.kind).collect())
     }
 }
 

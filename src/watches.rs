@@ -28,7 +28,8 @@ use lws_api::rolescaler::DisaggregatedSetRoleScaler;
 use lws_core::cache::{Cache, Change, Object, Triggers};
 use lws_core::model::unsupported::Unsupported;
 use lws_core::model::{
-    Ds, Kind, Lws, RoleScaler, SchedulerProvider, VolcanoGroup, VolcanoGroupSpec, wire,
+    ComputeDomain, Ds, Kind, Lws, RoleScaler, SchedulerProvider, VolcanoGroup, VolcanoGroupSpec,
+    wire,
 };
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -91,6 +92,56 @@ impl From<VolcanoPodGroup> for VolcanoGroup {
     }
 }
 
+/// The part of a ComputeDomain that the controller reads.
+#[derive(Clone, Debug, Deserialize)]
+struct WireComputeDomain {
+    metadata: ObjectMeta,
+}
+
+impl k8s_openapi::Resource for WireComputeDomain {
+    const API_VERSION: &'static str = "resource.nvidia.com/v1beta1";
+    const GROUP: &'static str = "resource.nvidia.com";
+    const KIND: &'static str = "ComputeDomain";
+    const VERSION: &'static str = "v1beta1";
+    const URL_PATH_SEGMENT: &'static str = "computedomains";
+    type Scope = k8s_openapi::NamespaceResourceScope;
+}
+
+impl k8s_openapi::Metadata for WireComputeDomain {
+    type Ty = ObjectMeta;
+
+    fn metadata(&self) -> &ObjectMeta {
+        &self.metadata
+    }
+
+    fn metadata_mut(&mut self) -> &mut ObjectMeta {
+        &mut self.metadata
+    }
+}
+
+impl From<WireComputeDomain> for ComputeDomain {
+    fn from(domain: WireComputeDomain) -> Self {
+        Self::new(&domain.metadata)
+    }
+}
+
+/// Starts the watch of ComputeDomains. It runs until the result is dropped.
+pub fn start_compute_domains(
+    client: &Client,
+    runtime: &Arc<SharedRuntime>,
+    recorder: &EventRecorder,
+) -> JoinSet<()> {
+    let mut watches = Watches::new(client, runtime, recorder);
+    // No selector: a domain of another owner can have a name that a group needs.
+    watches.add(
+        Kind::ComputeDomain,
+        watcher::Config::default(),
+        trim::<WireComputeDomain, _>,
+        Cache::apply_compute_domains,
+    );
+    watches.tasks
+}
+
 /// Starts the watches of a gang scheduling provider. They run until the result is dropped.
 pub fn start_gang_scheduling(
     provider: SchedulerProvider,
@@ -146,8 +197,7 @@ pub fn start_priority_classes(
     watches.tasks
 }
 
-/// Starts all watches except those of [`start_gang_scheduling`] and [`start_priority_classes`].
-/// They run until the result is dropped.
+/// Starts the watches that every installation needs. They run until the result is dropped.
 pub fn start(
     client: &Client,
     runtime: &Arc<SharedRuntime>,

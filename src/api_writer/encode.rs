@@ -3,7 +3,7 @@
 use http::Method;
 use http::header::{ACCEPT, CONTENT_TYPE};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{DeleteOptions, Preconditions};
-use lws_api::names::{FIELD_MANAGER, PATCH_FIELD_MANAGER};
+use lws_api::names::{FIELD_MANAGER, PATCH_FIELD_MANAGER, label};
 use lws_core::model::{Kind, Target};
 use lws_core::plan::Subresource;
 use lws_core::plan::executor::Request;
@@ -43,6 +43,16 @@ pub(super) fn encode(request: &Request) -> Result<http::Request<Vec<u8>>, tower:
         ),
         Request::ListQuotas { target } => {
             let path = format!("/api/v1/namespaces/{}/resourcequotas", target.key.namespace);
+            (Method::GET, path, JSON, Vec::new())
+        }
+        Request::ListDomainPods { target } => {
+            // The name of an object needs no escaping.
+            let path = format!(
+                "/api/v1/namespaces/{}/pods?labelSelector={}%3D{}&limit=1",
+                target.key.namespace,
+                label::COMPUTE_DOMAIN,
+                target.key.name
+            );
             (Method::GET, path, JSON, Vec::new())
         }
         Request::Read { target } => (Method::GET, object_path(target)?, JSON, Vec::new()),

@@ -5,7 +5,10 @@ use std::collections::BTreeMap;
 use lws_core::model::{FieldError, FieldErrorType};
 
 /// Names of all gates, with their defaults, sorted. All are alpha.
-pub const GATES: &[(&str, bool)] = &[("WorkloadAwareScheduling", false)];
+pub const GATES: &[(&str, bool)] = &[
+    ("AutoComputeDomain", false),
+    ("WorkloadAwareScheduling", false),
+];
 
 const ALL_ALPHA: &str = "AllAlpha";
 const ALL_BETA: &str = "AllBeta";
@@ -92,13 +95,15 @@ mod tests {
     #[test]
     fn explicit_gate_overrides_all_alpha() {
         let effective = |text: &str| FeatureGates::effective(&parse(text).expect(text)).to_string();
-        assert_eq!(effective(""), "WorkloadAwareScheduling=false");
-        assert_eq!(effective("AllAlpha=true"), "WorkloadAwareScheduling=true");
-        assert_eq!(effective("AllBeta=true"), "WorkloadAwareScheduling=false");
-        assert_eq!(
-            effective("AllAlpha=true,WorkloadAwareScheduling=false"),
-            "WorkloadAwareScheduling=false"
-        );
+        for (given, domains, gangs) in [
+            ("", false, false),
+            ("AllAlpha=true", true, true),
+            ("AllBeta=true", false, false),
+            ("AllAlpha=true,WorkloadAwareScheduling=false", true, false),
+        ] {
+            let expected = format!("AutoComputeDomain={domains},WorkloadAwareScheduling={gangs}");
+            assert_eq!(effective(given), expected);
+        }
     }
 
     #[test]

@@ -10,7 +10,7 @@ use kube::core::{DynamicObject, Status};
 use lws_api::json_size::JsonSize;
 use lws_core::admission::nomination;
 use lws_core::admission::template_edit::ObjectUpdate;
-use lws_core::admission::{disaggregatedset, lws, pod, reservation, write_back};
+use lws_core::admission::{compute_domain, disaggregatedset, lws, pod, reservation, write_back};
 use lws_core::model::{Capabilities, Node, ObjectKey, decode};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -172,6 +172,8 @@ impl Webhook {
                 }
                 if self == Self::MutateLws {
                     patch.0.extend(lws::mutate(object).unwrap_or_default().0);
+                } else if let Some(old) = old {
+                    patch.0.extend(compute_domain::mark_request(object, old));
                 }
                 if patch.is_empty() { None } else { Some(patch) }
             }

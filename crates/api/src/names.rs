@@ -45,6 +45,10 @@ pub mod label {
     /// Name of the LeaderWorkerSet, on a placeholder pod that reserves a node for it. The [`NAME`]
     /// label of that pod is empty. An extension.
     pub const PLACEHOLDER_FOR: &str = "leaderworkerset.sigs.k8s.io/placeholder-for";
+    /// Name of the ComputeDomain that a pod refers to. An extension.
+    pub const COMPUTE_DOMAIN: &str = "leaderworkerset.sigs.k8s.io/compute-domain";
+    /// UID of the set that a ComputeDomain was created for, in place of an owner reference.
+    pub const COMPUTE_DOMAIN_OWNER: &str = "leaderworkerset.sigs.k8s.io/compute-domain-owner-uid";
     /// Identifies the ReplicaSet of a Deployment's pod. Set by Kubernetes.
     pub const POD_TEMPLATE_HASH: &str = "pod-template-hash";
     /// Identifies the StatefulSet revision of a pod. Set by Kubernetes.
@@ -141,6 +145,16 @@ pub mod annotation {
     pub const IGNORED_RESTARTS: &str = "leaderworkerset.sigs.k8s.io/ignored-restarts";
     /// On a placeholder pod: the UID of the pod whose node it reserves. An extension.
     pub const REPLACED_POD: &str = "leaderworkerset.sigs.k8s.io/replaced-pod";
+    /// `enabled`, set by the user on a LeaderWorkerSet or role: each group gets a ComputeDomain.
+    pub const AUTO_COMPUTE_DOMAIN: &str = "leaderworkerset.sigs.k8s.io/auto-compute-domain";
+    /// Comma-separated names, set by the user on a pod template: the containers that join the
+    /// ComputeDomain, in place of those that request GPUs.
+    pub const COMPUTE_DOMAIN_CONTAINERS: &str =
+        "leaderworkerset.sigs.k8s.io/compute-domain-containers";
+    /// On the leader template: the start of the names of the groups' ComputeDomains.
+    pub const COMPUTE_DOMAIN_PREFIX: &str = "leaderworkerset.sigs.k8s.io/compute-domain-prefix";
+    /// Name of the group's own ComputeDomain, on its pods and the template of its workers.
+    pub const COMPUTE_DOMAIN_NAME: &str = "leaderworkerset.sigs.k8s.io/compute-domain-name";
     /// The unit of Kubernetes gang scheduling, as in [`super::label::SCHEDULING_LEVEL`].
     pub const WORKLOAD_AWARE_SCHEDULING: &str =
         "leaderworkerset.sigs.k8s.io/workload-aware-scheduling";
@@ -222,6 +236,12 @@ pub mod ds_annotation {
     pub const CONTENT_HASH: &str = "disaggregatedset.x-k8s.io/content-hash";
     /// Version of the algorithm that computes a DisaggregatedSet's revision hashes.
     pub const REVISION_HASH_VERSION: &str = "disaggregatedset.x-k8s.io/revision-hash-version";
+    /// `enabled`, set by the user on a DisaggregatedSet: each slice and revision gets a
+    /// ComputeDomain. `disabled` on a role keeps its pods out of it.
+    pub const AUTO_COMPUTE_DOMAIN: &str = "disaggregatedset.x-k8s.io/auto-compute-domain";
+    /// `true` on a DisaggregatedSet once an update has enabled [`AUTO_COMPUTE_DOMAIN`]. An
+    /// extension.
+    pub const COMPUTE_DOMAIN_REQUESTED: &str = "disaggregatedset.x-k8s.io/compute-domain-requested";
     /// On a child: the groups currently allocated to each sub-role.
     pub const SUBROLE_REPLICAS: &str = "disaggregatedset.x-k8s.io/subrole-replicas";
     /// On a child: the desired replicas of each sub-role while its revision was the current one.
@@ -258,6 +278,12 @@ pub const REPLACEMENT_GATE: &str = "leaderworkerset.sigs.k8s.io/group-replacemen
 pub const PLACEHOLDER_GATE: &str = "leaderworkerset.sigs.k8s.io/placeholder";
 /// Readiness gate that keeps a pod unready until the rest of its group is ready.
 pub const GROUP_READY: &str = "leaderworkerset.sigs.k8s.io/group-ready";
+/// Finalizer that keeps a deleted ComputeDomain, and so its name, while pods run in it.
+pub const COMPUTE_DOMAIN_FINALIZER: &str = "leaderworkerset.sigs.k8s.io/compute-domain-protection";
+/// Name of the resource claim through which a pod joins a ComputeDomain.
+pub const COMPUTE_DOMAIN_CLAIM: &str = "lws-compute-domain-channel";
+/// Extended resource of NVIDIA GPUs.
+pub const GPU_RESOURCE: &str = "nvidia.com/gpu";
 /// Extended resource of TPU pods.
 pub const TPU_RESOURCE: &str = "google.com/tpu";
 

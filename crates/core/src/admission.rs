@@ -1,10 +1,11 @@
 //! The decisions of the admission webhooks: defaulting, validation and pod mutation.
 //!
 //! Except for those that enforce a `disruptionPolicy`, `avoidNodes` or a reservation, a decision
-//! depends only on the request and on the [gang scheduling support](crate::model::Capabilities) of
+//! depends only on the request and on the [optional features](crate::model::Capabilities) of
 //! the installation. Objects arrive as untrusted JSON. Validation decodes them; mutation edits the
 //! JSON, so that fields of a newer API version are preserved.
 
+pub mod compute_domain;
 pub mod disaggregatedset;
 pub mod eviction;
 #[cfg(test)]

@@ -8,6 +8,7 @@
 //! Iteration is ordered by name, so plans do not depend on the order of watch events.
 
 mod change;
+mod compute_domains;
 mod deleted_worker_sts;
 mod disruption;
 mod index;
@@ -90,6 +91,7 @@ pub struct Cache {
     /// By the UID of the set that will store them.
     unstored_failures: BTreeMap<Uid, node_failures::UnstoredFailures>,
     gangs: Gangs,
+    domains: compute_domains::ComputeDomains,
     disruptions: disruption::Disruptions,
     latest_versions: BTreeMap<Kind, Arc<str>>,
 }
@@ -331,6 +333,7 @@ impl Cache {
                 .groups
                 .keys()
                 .chain(self.stray_placeholders())
+                .chain(self.compute_domain_keys())
                 .cloned()
                 .collect(),
             ds: self.disaggregated_sets.keys().cloned().collect(),
@@ -403,6 +406,7 @@ impl Cache {
             Kind::Node => meta_in(&self.nodes, &target.key),
             Kind::DisaggregatedSet => meta_in(&self.disaggregated_sets, &target.key),
             Kind::RoleScaler => meta_in(&self.scalers, &target.key),
+            Kind::ComputeDomain => self.compute_domain(&target.key).map(|domain| &domain.meta),
             Kind::Workload => self.workload(&target.key).map(|workload| &workload.meta),
             Kind::PodGroup => self.pod_groups().get(&target.key).map(|group| &group.meta),
             Kind::VolcanoPodGroup => self
@@ -429,6 +433,7 @@ impl Cache {
             self.track_lws_failures(&delta, &mut triggers);
             self.forget_evictions(&delta);
             self.index_holder(&delta, &mut triggers);
+            self.index_domain_lws(&delta, &mut triggers);
             self.trigger_for_lws(&delta, &mut triggers);
             self.trigger_for_yields(&delta, &mut triggers, &mut contested);
         }
@@ -586,6 +591,7 @@ impl Cache {
         let sts_owner = delta.deletion().and_then(|pod| self.sts_owner(pod));
         self.pods.apply(delta, sts_owner);
         self.gangs.index_member(delta);
+        self.index_domain_pod(delta, triggers);
         self.record_eviction(delta);
         if let Some(old) = delta.deletion() {
             self.worker_sts_deletions.forget(&old.meta.uid);

@@ -6,6 +6,7 @@
 //! No controller imports from another. What several of them need is in the other modules here.
 
 mod claim_retention;
+pub mod compute_domain;
 pub mod disaggregatedset;
 pub mod disruption;
 pub mod group;

@@ -4,6 +4,7 @@ mod accelerators;
 pub mod availability;
 mod capabilities;
 mod compact;
+pub(crate) mod compute_domain;
 pub mod decode;
 mod deployment;
 mod disaggregatedset;
@@ -38,8 +39,9 @@ mod volume_claim;
 pub mod wire;
 mod workload_fields;
 
-pub use capabilities::{Capabilities, SchedulerProvider, ServedKinds};
+pub use capabilities::{Capabilities, DomainSupport, SchedulerProvider, ServedKinds};
 pub use compact::{CompactList, CompactMap};
+pub use compute_domain::ComputeDomain;
 pub use deployment::{Deployment, DeploymentStatus, ReplicaSet};
 pub use disaggregatedset::{Ds, RoleScaler};
 pub use disruption_budget::{MemberLabels, Pdb, PdbSelector};

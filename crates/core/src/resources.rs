@@ -7,6 +7,7 @@
 pub mod affinity;
 pub mod child_lws;
 pub mod claims;
+pub(crate) mod compute_domain;
 pub(crate) mod disruption_budget;
 pub(crate) mod ds_revision;
 pub mod leader_deployment;

@@ -32,7 +32,7 @@ pub(crate) use self::cache::*;
 pub(crate) use self::notation::*;
 pub(crate) use self::objects::*;
 pub(crate) use self::steps::*;
-use crate::model::{Capabilities, ObjectKey, SchedulerProvider, ServedKinds};
+use crate::model::{Capabilities, DomainSupport, ObjectKey, SchedulerProvider, ServedKinds};
 
 /// The time at which a test starts.
 pub(crate) const NOW: Timestamp = Timestamp::UNIX_EPOCH;
@@ -66,6 +66,15 @@ pub(crate) fn native() -> Capabilities {
             workload: true,
             pod_group: true,
         },
+        ..Capabilities::default()
+    }
+}
+
+/// Returns the capabilities of a cluster with this support for ComputeDomains.
+pub(crate) fn with_domains(compute_domains: DomainSupport) -> Capabilities {
+    Capabilities {
+        compute_domains,
+        ..Capabilities::default()
     }
 }
 

@@ -4,7 +4,7 @@ use anyhow::{Context, Result, ensure};
 use json_patch::Patch;
 use lws_api::names::label;
 use lws_core::admission::pod;
-use lws_core::model::{Capabilities, SchedulerProvider, ServedKinds, decode};
+use lws_core::model::{Capabilities, DomainSupport, SchedulerProvider, ServedKinds, decode};
 use serde_json::{Value, json};
 
 /// The namespace of all requests.
@@ -22,6 +22,7 @@ pub(crate) fn capability_sets() -> [Capabilities; 3] {
             workload,
             pod_group: true,
         },
+        compute_domains: DomainSupport::Served,
     };
     [
         Capabilities::default(),

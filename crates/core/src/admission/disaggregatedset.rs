@@ -20,11 +20,11 @@ use serde_json::Value;
 
 use self::names::ScalerNames;
 use self::role::{RoleView, static_replicas};
-use super::lws;
 use super::lws::rollout::CONFIGURATION_PATH;
 use super::lws::{LwsView, RoleContext};
 use super::object::{SubmittedMetadata, decode, decode_stored, is_terminating, raw};
 use super::write_back::warn_of_removed_fields;
+use super::{compute_domain, lws};
 use crate::model::{Capabilities, ErrorList};
 
 const MAX_ROLES: usize = 10;
@@ -42,6 +42,8 @@ pub fn validate(new: &Value, old: Option<&Value>, capabilities: &Capabilities) -
     warnings::check_annotations(new, old, &mut errors);
     rollout::check_paused(new, old, &mut errors);
     queues::check(new, old, capabilities, &mut errors);
+    let support = capabilities.compute_domains;
+    compute_domain::check_ds(new, old, MAX_ROLES, support, &mut errors);
     if old.is_some_and(|old| raw(old, "/spec") == raw(new, "/spec")) {
         return errors;
     }

@@ -30,6 +30,7 @@ pub(super) use replicas::{MAX_PODS, MAX_REPLICAS};
 use serde_json::Value;
 pub(super) use view::{LwsView, TEMPLATE_PATH};
 
+use super::compute_domain;
 use super::object::{SubmittedMetadata, decode, decode_stored, is_terminating, raw};
 use super::write_back::warn_of_removed_fields;
 use crate::model::{Capabilities, ErrorList};
@@ -80,6 +81,7 @@ pub fn validate(new: &Value, old: Option<&Value>, capabilities: &Capabilities) -
         Err(error) => return error.into(),
     };
     metadata::check(metadata, &mut errors);
+    compute_domain::check_lws(new, old, capabilities.compute_domains, &mut errors);
 
     let old_metadata: SubmittedMetadata = old
         .and_then(|old| decode_stored(old, "metadata"))

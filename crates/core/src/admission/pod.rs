@@ -6,6 +6,7 @@
 //! identity.
 
 mod avoided_nodes;
+mod compute_domain;
 mod env;
 mod gang;
 mod object;
@@ -38,7 +39,7 @@ pub struct PodRequest<'a> {
     pub pod: &'a Value,
     /// The namespace of the request, which applies if the pod names none.
     pub namespace: &'a str,
-    /// A random number, from which Hash group keys and PodGroup names are derived.
+    /// A random number, for Hash group keys and the names of PodGroups and ComputeDomains.
     pub random: u128,
     /// Whether the LeaderWorkerSet that [`led_lws`] names has a `disruptionPolicy`. False if that
     /// is not known yet, for which the PodDisruptionBudget compensates.
@@ -132,6 +133,7 @@ pub fn mutate(
     }
     avoided_nodes::prefer_others(&mut pod, request.avoided_nodes);
     gang::join(&mut pod, capabilities, request.random)?;
+    compute_domain::join(&mut pod, capabilities.compute_domains, request.random);
     let tpu = tpu::variables(&pod, size)?;
     env::inject(&mut pod, &tpu)?;
     let patch = json_patch::diff(request.pod, &pod.json);

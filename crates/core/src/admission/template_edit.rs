@@ -28,7 +28,8 @@ use serde_json::{Value, json};
 
 use super::object::{decode_stored, is_terminating, raw};
 use crate::model::Kind;
-use crate::resources::revision::revision_data;
+use crate::model::state::compute_domain::is_per_group;
+use crate::resources::revision::{revision_data, with_compute_domains};
 use crate::revision::normalize;
 
 const TEMPLATE: &str = "/spec/template";
@@ -362,7 +363,7 @@ fn replicas(workload: &Value) -> i64 {
 /// Returns the normalized fields of a LeaderWorkerSet whose change starts a rollout.
 fn revision_of(lws: &Value) -> Value {
     let spec: LeaderWorkerSetSpec = decode_stored(lws, "spec").unwrap_or_default();
-    normalize(&revision_data(&spec))
+    with_compute_domains(normalize(&revision_data(&spec)), is_per_group(lws))
 }
 
 /// Returns the name of the object's controller, if it is of this kind.

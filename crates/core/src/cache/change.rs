@@ -8,8 +8,8 @@ use lws_api::names::label;
 use super::Cache;
 use super::index::Edit;
 use crate::model::{
-    Deployment, Ds, Lws, Meta, Node, ObjectKey, Pdb, Pod, PodGroup, PriorityClass, ReplicaSet,
-    Revision, RoleScaler, Service, StatefulSet, VolcanoGroup, VolumeClaim, Workload,
+    ComputeDomain, Deployment, Ds, Lws, Meta, Node, ObjectKey, Pdb, Pod, PodGroup, PriorityClass,
+    ReplicaSet, Revision, RoleScaler, Service, StatefulSet, VolcanoGroup, VolumeClaim, Workload,
 };
 
 /// A watch event or a LIST response for one kind.
@@ -89,6 +89,7 @@ impl_object!(Workload);
 impl_object!(PodGroup);
 impl_object!(VolcanoGroup);
 impl_object!(PriorityClass);
+impl_object!(ComputeDomain);
 
 impl Object for Meta {
     fn meta(&self) -> &Meta {

@@ -76,6 +76,11 @@ impl<V: Ord + Clone> Index<V> {
         self.0.get(value).into_iter().flat_map(KeySet::iter)
     }
 
+    /// Iterates over the values that have a key.
+    pub(super) fn values(&self) -> impl Iterator<Item = &V> {
+        self.0.keys()
+    }
+
     /// Iterates over those of `objects` that are indexed under `value`, ordered by name.
     pub(super) fn lookup<'a, T>(
         &'a self,

@@ -98,7 +98,7 @@ impl Gangs {
 }
 
 impl Cache {
-    /// Returns the gang scheduling configuration and the kinds that the API server serves.
+    /// Returns the optional features and the kinds that the API server serves.
     pub fn capabilities(&self) -> Capabilities {
         self.gangs.capabilities
     }

@@ -27,7 +27,7 @@ use crate::model::{
 pub struct Triggers {
     /// The keys for the LeaderWorkerSet controller.
     pub lws: BTreeSet<ObjectKey>,
-    /// The keys for the group controller, each of which names a leader pod.
+    /// The keys for the group controller, each of which names a leader pod or a ComputeDomain.
     pub groups: BTreeSet<ObjectKey>,
     /// The LeaderWorkerSets whose generation changed, which resets their retry backoff.
     pub lws_spec_changed: BTreeSet<ObjectKey>,

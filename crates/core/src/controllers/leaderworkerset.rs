@@ -27,6 +27,7 @@
 mod builder;
 mod children;
 mod claims;
+mod compute_domains;
 pub(crate) mod context;
 mod create_retry;
 mod events;

@@ -1,6 +1,6 @@
-//! The gang scheduling support of the manager and the cluster.
+//! The optional features of the manager and the cluster.
 
-/// The gang scheduling features that the manager's configuration and the cluster's APIs enable.
+/// The features that the manager's configuration and the cluster's APIs enable.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Capabilities {
     /// Whether the feature gate `WorkloadAwareScheduling` is enabled.
@@ -9,6 +9,20 @@ pub struct Capabilities {
     pub scheduler_provider: Option<SchedulerProvider>,
     /// Kinds of the configured scheduler that the API server serves.
     pub served: ServedKinds,
+    /// Whether sets can request ComputeDomains.
+    pub compute_domains: DomainSupport,
+}
+
+/// The support for [ComputeDomains](super::ComputeDomain).
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum DomainSupport {
+    /// The feature gate `AutoComputeDomain` is disabled.
+    #[default]
+    Disabled,
+    /// The feature gate is enabled, but the API server does not serve the kind.
+    Unserved,
+    /// The feature gate is enabled, and the kind is served.
+    Served,
 }
 
 /// A gang scheduling implementation.

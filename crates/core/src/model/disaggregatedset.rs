@@ -14,7 +14,8 @@ use crate::model::unsupported::Unsupported;
 pub struct Ds {
     /// Metadata, with only the labels and annotations that the controllers read.
     pub meta: Meta,
-    /// The spec. It may have bypassed defaulting and validation, so use its accessors.
+    /// The spec. It may have bypassed defaulting and validation, so use its accessors. Each
+    /// role that shares the ComputeDomain of its slice has the set's annotation for that.
     pub spec: DisaggregatedSetSpec,
     /// Status as last written.
     pub status: DisaggregatedSetStatus,
@@ -53,6 +54,7 @@ impl From<DisaggregatedSet> for Ds {
             status: ds.status.unwrap_or_default(),
             unsupported: Unsupported::default(),
         }
+        .with_marked_roles()
     }
 }
 

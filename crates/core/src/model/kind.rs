@@ -37,6 +37,8 @@ pub enum Kind {
     VolcanoPodGroup,
     /// The budget that enforces a `disruptionPolicy`.
     PodDisruptionBudget,
+    /// The pods that share GPU memory across nodes (`resource.nvidia.com`).
+    ComputeDomain,
 }
 
 impl Kind {
@@ -52,6 +54,7 @@ impl Kind {
             Self::Workload | Self::PodGroup => "scheduling.k8s.io/v1beta1",
             Self::VolcanoPodGroup => "scheduling.volcano.sh/v1beta1",
             Self::PodDisruptionBudget => "policy/v1",
+            Self::ComputeDomain => "resource.nvidia.com/v1beta1",
         }
     }
 
@@ -77,6 +80,7 @@ impl Kind {
             Self::Workload => "workloads",
             Self::PodGroup | Self::VolcanoPodGroup => "podgroups",
             Self::PodDisruptionBudget => "poddisruptionbudgets",
+            Self::ComputeDomain => "computedomains",
         }
     }
 }

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use lws_api::names::{
-    EXHAUSTED_FINALIZER, GROUP_READY, REPLACEMENT_GATE, TPU_RESOURCE, annotation, label,
+    COMPUTE_DOMAIN_CLAIM, EXHAUSTED_FINALIZER, GROUP_READY, REPLACEMENT_GATE, TPU_RESOURCE,
+    annotation, label,
 };
 use serde::{Deserialize, Serialize};
 
 use super::state::recent_failures::truncate;
-use super::{Meta, ObjectKey, PartialReadiness, PodConditions, accelerators, state, wire};
+use super::{ComputeDomain, Meta, ObjectKey, PartialReadiness, PodConditions, accelerators, state, wire};
 
 const DEFAULT_GRACE_PERIOD_SECONDS: u32 = 30;
 /// The number of characters that are kept of the scheduler's message.
@@ -79,6 +80,9 @@ pub struct Pod {
     pub node_preferences: Option<Box<str>>,
     /// `spec.schedulingGroup.podGroupName`, empty if absent.
     pub scheduling_group: Box<str>,
+    /// The name of the ComputeDomain whose channel the pod claims, or else that of its group's own
+    /// domain. Empty if there is neither.
+    pub compute_domain: Box<str>,
     /// Whether `spec.readinessGates` lists `group-ready`, which keeps the pod unready until the
     /// rest of its group is ready.
     pub has_group_gate: bool,
@@ -293,6 +297,7 @@ impl From<wire::WirePod> for Pod {
                 .flatten()
                 .any(|gate| gate.condition_type == GROUP_READY),
             claims: claims(&pod.metadata.meta, &spec),
+            compute_domain: compute_domain(&pod.metadata.meta, &spec),
             awaits_only_finalizers: pod.metadata.object_meta.deletion_grace_period_seconds
                 == Some(0),
             meta: pod.metadata.meta,
@@ -368,6 +373,17 @@ fn claims(meta: &Meta, spec: &wire::PodSpec) -> Box<[Box<str>]> {
         }
     }
     names.into()
+}
+
+fn compute_domain(meta: &Meta, spec: &wire::PodSpec) -> Box<str> {
+    let mut claims = spec.resource_claims.iter().flatten();
+    claims
+        .find(|claim| claim.name == COMPUTE_DOMAIN_CLAIM)
+        .and_then(|channel| channel.resource_claim_template_name.as_deref())
+        .filter(|name| ComputeDomain::is_valid_name(name))
+        .or_else(|| state::compute_domain::name(meta))
+        .unwrap_or_default()
+        .into()
 }
 
 fn node_preferences(spec: &wire::PodSpec) -> Option<Box<str>> {

@@ -1,10 +1,13 @@
 //! ControllerRevisions.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::api::apps::v1 as apps;
 use lws_api::names::{annotation, label};
 use lws_api::packed::Packed;
 
 use super::Meta;
+use super::state::compute_domain;
 
 /// The cached fields of a ControllerRevision.
 #[derive(Clone, Debug, PartialEq)]
@@ -31,6 +34,13 @@ impl Revision {
     /// for a `disruptionPolicy`. Only earlier builds created such revisions.
     pub fn has_template_gate(&self) -> bool {
         self.data.get::<bool>("/leaderReadinessGate").is_some()
+    }
+
+    /// Returns whether each group of this revision gets a ComputeDomain.
+    pub fn has_compute_domains(&self) -> bool {
+        self.data
+            .get::<BTreeMap<String, String>>("/metadata/annotations")
+            .is_some_and(|annotations| compute_domain::is_per_group(&annotations))
     }
 
     /// Returns the user's description of the change that led to this revision.

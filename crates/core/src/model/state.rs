@@ -46,6 +46,8 @@
 //! | Leader Deployment | `rollout-idle-limit` | [`idle_limit`] | LWS | LWS | The ReplicaSets keep their sizes |
 //! | Leader workload | `template-restored` | [`restored_generation`] | LWS | LWS, webhook | The template was never restored |
 //! | Leader workload, worker StatefulSet | `create-retry` | [`encode_create_retry`] | LWS | LWS | The next retry is due |
+//! | Pod | `compute-domain-prefix`, `compute-domain-name` | [`compute_domain`] | LWS, webhook, group | LWS, group, webhook, plugin | The group has no ComputeDomain of its own |
+//! | DisaggregatedSet | `compute-domain-requested` | [`compute_domain::is_requested`] | webhook | DS | Slices get ComputeDomains with the next new revision |
 //! | Placeholder | `replaced-pod` | [`replaced_pod`] | group, LWS | group, LWS | The replaced pod has left its node |
 //! | ControllerRevision | `placement-recorded` | [`records_placement`] | LWS | LWS, group | The data may omit the placement |
 //! | ControllerRevision | `change-cause` | [`Revision::change_cause`](super::Revision::change_cause) | LWS, DS | LWS, DS, plugin | The change has no description |
@@ -74,6 +76,7 @@
 //! is copied, or compared with the new one to avoid repeating an event or a status write.
 
 mod annotated;
+pub mod compute_domain;
 mod disaggregatedset;
 mod group;
 mod ignored_restarts;
@@ -130,6 +133,7 @@ pub const ON_SETS: &[&str] = &[
     annotation::GROUP_RESTART_CHARGED_LEADERS,
     annotation::GROUP_RESTART_COUNTS,
     annotation::LAST_UNREADY_RECREATION,
+    ds_annotation::COMPUTE_DOMAIN_REQUESTED,
     ds_annotation::CONTENT_HASH,
     ds_annotation::INITIAL_REPLICAS,
     ds_annotation::INITIAL_SUBROLE_REPLICAS,

@@ -64,6 +64,7 @@ pub struct PodSpec {
     pub(super) volumes: Option<Vec<Volume>>,
     pub(super) scheduling_gates: Option<Vec<core::PodSchedulingGate>>,
     pub(super) scheduling_group: Option<core::PodSchedulingGroup>,
+    pub(super) resource_claims: Option<Vec<core::PodResourceClaim>>,
     pub(super) containers: Option<Vec<Container>>,
     pub(super) init_containers: Option<Vec<Container>>,
     pub(super) affinity: Option<Affinity>,

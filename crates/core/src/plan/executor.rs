@@ -15,7 +15,9 @@ use crate::model::{Kind, Meta, Service, Target, Uid, wire};
 use crate::plan::denial::ApiDenial;
 use crate::plan::outcome::{ErrorKind, Expectation, Failure, Outcome, StepResult, Written};
 use crate::plan::ownership::{Ownership, classify};
-use crate::plan::{Intent, OnAlreadyExists, OnError, Precondition, Propagation, Step, Subresource};
+use crate::plan::{
+    Intent, OnAlreadyExists, OnError, Precondition, Propagation, Requirement, Step, Subresource,
+};
 
 /// One request to the API server.
 #[derive(Clone, Debug, PartialEq)]
@@ -39,6 +41,11 @@ pub enum Request {
     /// A LIST of ResourceQuotas.
     ListQuotas {
         /// An object in the namespace.
+        target: Target,
+    },
+    /// A LIST of at most one pod that is labeled with the name of a ComputeDomain.
+    ListDomainPods {
+        /// The ComputeDomain.
         target: Target,
     },
     /// A GET of one object.
@@ -92,6 +99,7 @@ impl Request {
             Self::Create { target, .. }
             | Self::DryRun { target, .. }
             | Self::ListQuotas { target }
+            | Self::ListDomainPods { target }
             | Self::Read { target }
             | Self::Apply { target, .. }
             | Self::Patch { target, .. }
@@ -110,7 +118,7 @@ impl Request {
             Self::Patch { .. } | Self::MergeStatus { .. } | Self::DryRun { .. } => true,
             // The response to a DELETE can be a `Status`.
             Self::Read { .. } | Self::Apply { .. } | Self::Delete { .. } => false,
-            Self::ListQuotas { .. } => false,
+            Self::ListQuotas { .. } | Self::ListDomainPods { .. } => false,
         }
     }
 
@@ -118,7 +126,10 @@ impl Request {
     pub fn is_write(&self) -> bool {
         !matches!(
             self,
-            Self::Read { .. } | Self::ListQuotas { .. } | Self::DryRun { .. }
+            Self::Read { .. }
+                | Self::ListQuotas { .. }
+                | Self::ListDomainPods { .. }
+                | Self::DryRun { .. }
         )
     }
 }
@@ -449,6 +460,7 @@ impl Executor {
             | OnAlreadyExists::AcceptIfSelectorMatches { controller, .. }
             | OnAlreadyExists::AcceptUnlessTerminating { controller, .. }
             | OnAlreadyExists::AcceptIfSameData { controller } => controller,
+            OnAlreadyExists::AcceptAny => return self.accept(step, object),
         };
         let meta = metadata(&object);
         let ownership = classify(&meta, controller);
@@ -479,7 +491,7 @@ impl Executor {
             {
                 self.stop_on_conflict()
             }
-            (_, Ownership::Owned) => self.accept(step, object),
+            (_, Ownership::Owned) | (OnAlreadyExists::AcceptAny, _) => self.accept(step, object),
             (_, Ownership::Leftover) => self.stop_on_conflict(),
             (OnAlreadyExists::AcceptUnlessTerminating { foreign, .. }, Ownership::Foreign) => {
                 self.outcome.events.push((**foreign).clone());
@@ -653,6 +665,10 @@ fn conflicting_version(intent: &Intent) -> Option<Written> {
 /// Returns the main request of an intent.
 fn request(intent: Intent) -> Request {
     match intent {
+        Intent::Verify {
+            target,
+            requirement: Requirement::NoPodInDomain,
+        } => Request::ListDomainPods { target },
         Intent::Verify { target, .. } => Request::Read { target },
         Intent::CheckQuotas { target, .. } => Request::ListQuotas { target },
         Intent::DryRun { target, body, .. } => Request::DryRun { target, body },

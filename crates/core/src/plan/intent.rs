@@ -46,8 +46,8 @@ pub enum Intent {
         /// The usage of the whole group.
         usage: GroupUsage,
     },
-    /// GET. If the requirement is not met, the step's failure event and error policy apply, but the
-    /// reconcile is not retried.
+    /// GET, or a LIST for [`Requirement::NoPodInDomain`]. If the requirement is not met, the step's
+    /// failure event and error policy apply, but the reconcile is not retried.
     Verify {
         /// The object to read.
         target: Target,
@@ -325,6 +325,9 @@ pub enum OnAlreadyExists {
         /// [`Step::on_failure`](super::Step::on_failure).
         foreign: Box<Event>,
     },
+    /// Accepts any object. This is for a kind that is watched without a selector, so that the next
+    /// reconcile finds the object in the cache, and checks its owner.
+    AcceptAny,
     /// Accepts a ControllerRevision with the expected controller and the same `data`.
     AcceptIfSameData {
         /// The owner that the existing object must have.

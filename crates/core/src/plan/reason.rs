@@ -140,6 +140,12 @@ pub enum Reason {
     PodGroupDiffers,
     /// Nothing needs the PodGroup any more.
     PodGroupObsolete,
+    /// A group or slice has no ComputeDomain.
+    ComputeDomainMissing,
+    /// Nothing refers to a ComputeDomain any more.
+    ComputeDomainUnused,
+    /// No pod runs in a deleted ComputeDomain, whose finalizer is removed.
+    ComputeDomainReleased,
     /// The workers of a group do not join the PodGroup of their leader.
     GroupSplit,
     /// An incomplete group makes room for the one that capacity is reserved for.

@@ -15,6 +15,8 @@ pub enum Requirement {
     SharedClaim,
     /// The pod does not exist, or has no node.
     Unbound,
+    /// No pod is labeled with the name of the ComputeDomain. This is checked on the list of them.
+    NoPodInDomain,
     /// The LeaderWorkerSet still has the `failurePolicy` that the cache shows. Other changes, such
     /// as those of an autoscaler, do not matter.
     FailurePolicy {
@@ -42,6 +44,10 @@ impl Requirement {
                 modes.is_some_and(|modes| modes.iter().all(is_shared))
             }
             Self::Unbound => object.pointer("/spec/nodeName").is_none(),
+            Self::NoPodInDomain => {
+                let next_page = object.pointer("/metadata/continue").and_then(Value::as_str);
+                object.pointer("/items/0").is_none() && next_page.is_none_or(str::is_empty)
+            }
             Self::FailurePolicy { generation, policy } => {
                 if object.pointer("/metadata/generation") == Some(&Value::from(*generation)) {
                     return true;

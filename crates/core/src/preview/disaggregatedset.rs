@@ -14,7 +14,7 @@ use super::slice::{SliceSimulation, simulate};
 use crate::controllers::disaggregatedset::children::{DsChild, DsChildren};
 use crate::controllers::disaggregatedset::max_unavailable::MaxUnavailable;
 use crate::controllers::disaggregatedset::planner::ReplicaCounts;
-use crate::controllers::disaggregatedset::revision::TargetRevision;
+use crate::controllers::disaggregatedset::revision::{TargetRevision, without_ineffective_request};
 use crate::controllers::disaggregatedset::slice::{
     ChildSummary, Slice, SlicePacing, SliceTurns, planner_input,
 };
@@ -92,6 +92,8 @@ pub fn preview(
     children: &DsChildren,
     scaler: impl Fn(&LeafKey) -> Option<i32>,
 ) -> Result<Vec<SlicePreview>, SlicePreviewError> {
+    let effective = without_ineffective_request(ds, children, &[], true);
+    let ds = effective.as_ref().unwrap_or(ds);
     let revision = TargetRevision::resolve(ds, children).revision;
     let initial = |leaf: &_| {
         i32::try_from(scalers::initial_replicas(

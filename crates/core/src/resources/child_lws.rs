@@ -11,10 +11,11 @@ use lws_api::template::PodTemplate;
 use serde_json::{Value, json};
 
 use super::affinity::Placement;
+use super::compute_domain::add_claim;
 use super::{
     StringMap, custom_resource, int32, non_default_fields, owned_metadata, spec_patch, string_map,
 };
-use crate::model::{Ds, Kind, Lws, state};
+use crate::model::{ComputeDomain, Ds, Kind, Lws, state};
 
 /// The label that selects one role of one slice across revisions, unless the user sets it.
 pub const APP_LABEL: &str = "app";
@@ -162,6 +163,10 @@ impl ChildLws<'_> {
         let labels = self.labels(template.pointer("/metadata/labels/app").is_some());
         json_patch::merge(&mut template, &json!({"metadata": {"labels": labels}}));
         Placement::new(&self.ds.key().name, &self.ds.spec, self.slice).add_to(&mut template);
+        if self.ds.shares_slice_domain(self.role) {
+            let domain = ComputeDomain::slice_name(&self.ds.meta, self.slice, self.revision);
+            add_claim(&mut template, &domain);
+        }
         PodTemplate::new(template)
     }
 }

@@ -26,6 +26,8 @@ pub struct LeaderTemplate<'a> {
     pub keeps_template_gate: bool,
     /// The PodGroup settings of the leaders, if gang scheduling is enabled.
     pub pod_group: Option<&'a PodGroupRef>,
+    /// The start of the names of the groups' own ComputeDomains, if they get any.
+    pub domain_prefix: Option<&'a str>,
 }
 
 impl<'a> LeaderTemplate<'a> {
@@ -37,6 +39,7 @@ impl<'a> LeaderTemplate<'a> {
             parallel_termination: false,
             keeps_template_gate: false,
             pod_group: None,
+            domain_prefix: None,
         }
     }
 
@@ -70,6 +73,9 @@ impl<'a> LeaderTemplate<'a> {
         }
         if self.parallel_termination {
             patch.store(state::encode_parallel_termination());
+        }
+        if let Some(prefix) = self.domain_prefix {
+            patch.store(state::compute_domain::encode_prefix(prefix));
         }
         patch
     }

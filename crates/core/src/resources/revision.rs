@@ -38,6 +38,19 @@ pub fn revision_data(spec: &LeaderWorkerSetSpec) -> Value {
     json!({"spec": stored})
 }
 
+/// Adds the request for a ComputeDomain per group to [`revision_data`], if it `is_enabled`. It is
+/// left out otherwise, so that `disabled` starts no rollout.
+pub fn with_compute_domains(mut data: Value, is_enabled: bool) -> Value {
+    if is_enabled {
+        let annotations = json!({annotation::AUTO_COMPUTE_DOMAIN: state::compute_domain::ENABLED});
+        json_patch::merge(
+            &mut data,
+            &json!({"metadata": {"annotations": annotations}}),
+        );
+    }
+    data
+}
+
 /// Serializes revision data like Go's `encoding/json`: with sorted keys and HTML escaping.
 pub fn canonical(data: &Value) -> String {
     let mut sorted = data.clone();

@@ -89,6 +89,9 @@ fn template(group: &WorkerSts<'_>, labels: StringMap) -> Value {
     if leader.requests_tpus {
         patch.store(state::encode_leader_requests_tpus());
     }
+    if let Some(name) = state::compute_domain::name(&leader.meta) {
+        patch.store(state::compute_domain::encode_name(name));
+    }
     patch.spec.node_selector = group.topology.map(|label| string_map([label]));
     let mut template = patch.apply(&group.spec.leader_worker_template.worker_template);
     // The pod webhook sets this label. A value copied from a leader would mark workers as leaders.

@@ -16,8 +16,8 @@ use serde_json::Value;
 use super::Builder;
 use crate::cache::{Cache, Change, Triggers};
 use crate::model::{
-    Deployment, Ds, Kind, Lws, Node, Pdb, Pod, PodGroup, ReplicaSet, Revision, RoleScaler, Service,
-    StatefulSet, VolcanoGroup, VolumeClaim, Workload, wire,
+    ComputeDomain, Deployment, Ds, Kind, Lws, Node, Pdb, Pod, PodGroup, ReplicaSet, Revision,
+    RoleScaler, Service, StatefulSet, VolcanoGroup, VolumeClaim, Workload, wire,
 };
 
 /// Watch events for any kind. Each method returns the keys that the event enqueues.
@@ -153,6 +153,7 @@ impl_cached! {
     PodGroup: Some(Kind::PodGroup), via::<scheduling::PodGroup, _>, apply_pod_groups;
     VolcanoGroup: Some(Kind::VolcanoPodGroup), decode_volcano_group, apply_volcano_groups;
     VolumeClaim: Some(Kind::PersistentVolumeClaim), decode_claim, apply_claims;
+    ComputeDomain: Some(Kind::ComputeDomain), decode_compute_domain, apply_compute_domains;
 }
 
 fn via<Api: DeserializeOwned + Into<T>, T>(object: Value) -> T {
@@ -166,6 +167,10 @@ fn decode_volcano_group(object: Value) -> VolcanoGroup {
 
 fn decode_claim(object: Value) -> VolumeClaim {
     VolumeClaim::new(&metadata_of(object))
+}
+
+fn decode_compute_domain(object: Value) -> ComputeDomain {
+    ComputeDomain::new(&metadata_of(object))
 }
 
 fn metadata_of(mut object: Value) -> ObjectMeta {
@@ -189,6 +194,7 @@ fn deliver_json(kind: Kind, change: Change<Value>, cache: &mut Cache) -> Trigger
         Kind::PodGroup => deliver_as::<PodGroup>,
         Kind::VolcanoPodGroup => deliver_as::<VolcanoGroup>,
         Kind::PersistentVolumeClaim => deliver_as::<VolumeClaim>,
+        Kind::ComputeDomain => deliver_as::<ComputeDomain>,
     };
     deliver(change, cache)
 }

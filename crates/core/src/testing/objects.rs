@@ -11,8 +11,8 @@ use serde_json::{Value, json};
 
 use super::{Builder, Cached};
 use crate::model::{
-    Deployment, Ds, Kind, Lws, Node, Pod, PodGroup, ReplicaSet, Revision, RoleScaler, Service,
-    StatefulSet, VolcanoGroup, VolumeClaim, Workload,
+    ComputeDomain, Deployment, Ds, Kind, Lws, Node, Pod, PodGroup, ReplicaSet, Revision,
+    RoleScaler, Service, StatefulSet, VolcanoGroup, VolumeClaim, Workload,
 };
 
 /// Starts a LeaderWorkerSet whose pods have no containers.
@@ -159,6 +159,10 @@ pub(crate) fn pod_group(name: &str) -> Builder<PodGroup> {
 }
 
 pub(crate) fn volcano_group(name: &str) -> Builder<VolcanoGroup> {
+    object(name)
+}
+
+pub(crate) fn compute_domain(name: &str) -> Builder<ComputeDomain> {
     object(name)
 }
 

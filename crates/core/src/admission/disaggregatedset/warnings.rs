@@ -15,6 +15,7 @@ pub(super) fn check_annotations(new: &Value, old: Option<&Value>, errors: &mut E
         annotation::EXCLUSIVE_TOPOLOGY,
         annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY,
         annotation::RECREATE_AFTER_START,
+        annotation::AUTO_COMPUTE_DOMAIN,
     ] {
         let is_set = |ds: &Value| raw(ds, "/metadata/annotations").get(key).is_some();
         if is_set(new) && !old.is_some_and(is_set) {

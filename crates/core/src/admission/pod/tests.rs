@@ -1,6 +1,7 @@
 //! Fixtures for pod admission tests.
 
 mod avoided_nodes;
+mod compute_domain;
 mod denials;
 mod env;
 mod gang;

@@ -6,10 +6,12 @@
 
 mod adoption;
 pub mod history;
+mod slice_domains;
 mod target;
 mod undo;
 
 pub(super) use self::adoption::original_role;
+pub(crate) use self::slice_domains::without_ineffective_request;
 pub use self::target::TargetRevision;
 pub(super) use self::target::needs_hash_version;
 pub use self::undo::{UndoError, undo_patch};

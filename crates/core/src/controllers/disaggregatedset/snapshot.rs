@@ -9,13 +9,13 @@ use lws_api::names::ds_label;
 use super::children::{DsChild, DsChildren};
 use super::claims::DsClaims;
 use super::readiness::{self, Observation};
-use super::revision::TargetRevision;
+use super::revision::{TargetRevision, without_ineffective_request};
 use super::scale_delay::ScaleDelays;
 use super::targets::external_leaves;
 use crate::cache::Cache;
 use crate::controllers::disruption::DisruptionBudgets;
 use crate::model::state::node_failures::FailureLog;
-use crate::model::{Ds, Lws, ObjectKey, Revision, RoleScaler, state};
+use crate::model::{DomainSupport, Ds, Lws, ObjectKey, Revision, RoleScaler, state};
 use crate::resources::{child_lws, role_scaler};
 
 /// The input of one reconcile.
@@ -29,6 +29,8 @@ pub struct DsSnapshot {
     pub claims: DsClaims,
     /// The revision that matches the spec.
     pub target: TargetRevision,
+    /// The support for ComputeDomains. A request for them that has no effect is removed from `ds`.
+    pub domain_support: DomainSupport,
     /// LeaderWorkerSets that have the name of a target child but another owner or other labels.
     pub name_conflicts: BTreeMap<Arc<str>, Arc<Lws>>,
     /// LeaderWorkerSets that are labeled with the DisaggregatedSet's name and have no owner.
@@ -118,6 +120,12 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<DsSnapshot> {
 /// Completes a [`capture`]. This hashes and compares pod templates, so the runtime calls it after
 /// releasing the cache.
 pub(crate) fn resolve_target(snapshot: &mut DsSnapshot) {
+    let is_enabled = snapshot.domain_support != DomainSupport::Disabled;
+    let (children, history) = (&snapshot.children, &snapshot.revisions);
+    let effective = without_ineffective_request(&snapshot.ds, children, history, is_enabled);
+    if let Some(ds) = effective {
+        snapshot.ds = Arc::new(ds);
+    }
     snapshot.target =
         TargetRevision::resolve_with_history(&snapshot.ds, &snapshot.children, &snapshot.revisions);
     snapshot.name_conflicts = name_conflicts(snapshot);
@@ -135,6 +143,7 @@ pub(crate) fn capture(key: &ObjectKey, cache: &Cache) -> Option<DsSnapshot> {
         .collect();
     Some(DsSnapshot {
         claims: DsClaims::observe(&ds, &children, cache),
+        domain_support: cache.capabilities().compute_domains,
         name_conflicts: cache
             .lws_with_prefix(key)
             .map(|lws| (lws.key().name.clone(), lws.clone()))

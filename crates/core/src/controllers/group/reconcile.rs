@@ -99,6 +99,9 @@ pub fn plan(snapshot: &GroupSnapshot, now: Timestamp) -> GroupPlan {
     emit(snapshot, verdict, now, &mut plan);
     plan.steps.extend(stalled.iter().map(StalledDeletion::step));
     plan.steps.extend(node_loss::remove(&stuck_pods));
+    if let Some(domain) = &snapshot.domain {
+        domain.emit(&mut plan);
+    }
     GroupPlan {
         plan,
         handled_tombstones,

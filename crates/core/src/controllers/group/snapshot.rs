@@ -1,5 +1,6 @@
 //! The cached objects that one reconcile of a group reads.
 
+use std::slice;
 use std::sync::Arc;
 
 use lws_api::leaderworkerset::GroupIdentity;
@@ -7,6 +8,7 @@ use lws_api::names::label;
 
 use super::pacing::PacingSnapshot;
 use crate::cache::{Cache, LostNodes, Tombstone, WorkerStsDeletions};
+use crate::controllers::compute_domain::{AwaitedDomain, DomainSnapshot};
 use crate::controllers::node_hold::NodeHolds;
 use crate::controllers::node_pool::NodePools;
 use crate::controllers::stored_revisions::by_key;
@@ -81,15 +83,24 @@ pub struct GroupSnapshot {
     pub holds: NodeHolds,
     /// A placeholder that has the key of this reconcile, and is orphaned or terminating.
     pub stray_placeholder: Option<Arc<Pod>>,
+    /// The ComputeDomain that the leader waits for.
+    pub awaited_domain: Option<AwaitedDomain>,
+    /// A ComputeDomain that has the key of this reconcile.
+    pub domain: Option<DomainSnapshot>,
 }
 
 /// Takes a snapshot of the group whose leader pod is `key`. Returns `None` if the group has neither
-/// pods nor tombstones.
+/// pods nor tombstones, and the key names nothing else that this controller reconciles.
 pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<GroupSnapshot> {
     let stray_placeholder = cache.stray_placeholder(key).cloned();
+    let domain = DomainSnapshot::observe(key, cache);
     let Some(group) = cache.group(key) else {
-        return stray_placeholder.map(|stray| GroupSnapshot {
-            stray_placeholder: Some(stray),
+        if stray_placeholder.is_none() && domain.is_none() {
+            return None;
+        }
+        return Some(GroupSnapshot {
+            stray_placeholder,
+            domain,
             ..GroupSnapshot::default()
         });
     };
@@ -117,6 +128,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<GroupSnapshot> {
         workers,
         tombstones,
         stray_placeholder,
+        domain,
         ..GroupSnapshot::default()
     };
     if let Some(lws_key) = &lws_key {
@@ -168,6 +180,8 @@ fn observe_leader(leader: &Arc<Pod>, cache: &Cache, snapshot: &mut GroupSnapshot
         }
         snapshot.pacing = PacingSnapshot::observe(lws, leader, &snapshot.workers, cache);
         snapshot.gangs = GangSnapshot::observe_group(lws, leader, cache);
+        snapshot.awaited_domain =
+            AwaitedDomain::of_leaders(lws, slice::from_ref(leader), cache).remove(&leader.meta.uid);
         snapshot.holds = NodeHolds::of_group(lws, leader, snapshot.pods_with_index.iter(), cache);
     }
 }

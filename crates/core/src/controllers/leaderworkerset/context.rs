@@ -5,6 +5,7 @@ use lws_api::leaderworkerset::PodTerminationPolicy;
 use lws_api::names::label;
 use serde_json::Value;
 
+use super::compute_domains;
 use super::leader_workload::{LeaderWorkload, WorkloadOwnership, workload_kind};
 use super::limits::{InvalidLimit, RolloutLimits};
 use super::revisions::{self, CurrentRevision, RevisionObject};
@@ -29,6 +30,8 @@ pub(crate) struct LwsContext<'a> {
     /// The template has changed, but is not rolled out because the spec has unsupported values.
     /// `revision` is then that of the leader workload.
     pub withholds_template: bool,
+    /// The start of the names of the ComputeDomains of `revision`, if its groups get any.
+    domain_prefix: Option<String>,
 }
 
 /// A reason why no write can be planned.
@@ -56,6 +59,7 @@ impl<'a> LwsContext<'a> {
             _ => (desired, false),
         };
         Ok(Self {
+            domain_prefix: compute_domains::prefix_of(snapshot, workload.owned(), &revision),
             snapshot,
             lws,
             kind,
@@ -86,6 +90,7 @@ impl<'a> LwsContext<'a> {
             parallel_termination: self.parallel_termination(),
             keeps_template_gate: self.keeps_template_gate(),
             pod_group,
+            domain_prefix: self.domain_prefix.as_deref(),
         }
     }
 
@@ -142,7 +147,23 @@ pub(crate) fn current_revision(
     kind: Kind,
     workload: Option<LeaderWorkload<'_>>,
 ) -> CurrentRevision {
-    let lws = &*snapshot.lws;
+    if workload.is_some_and(|workload| compute_domains::is_dormant(snapshot, workload)) {
+        let without_domains = snapshot.lws.with_group_domains(false);
+        let revision = revision_of(&without_domains, snapshot, kind, workload);
+        // A rollback must return to the key that the remaining groups have.
+        if !revision.template_changed || matches!(revision.object, RevisionObject::Existing(_)) {
+            return revision;
+        }
+    }
+    revision_of(&snapshot.lws, snapshot, kind, workload)
+}
+
+fn revision_of(
+    lws: &Lws,
+    snapshot: &LwsSnapshot,
+    kind: Kind,
+    workload: Option<LeaderWorkload<'_>>,
+) -> CurrentRevision {
     let key = workload.map(|workload| workload.meta.label(label::REVISION));
     let leader = workload.map(|workload| workload.template_annotations);
     revisions::current(lws, &snapshot.revisions, key, leader, || {
@@ -171,6 +192,11 @@ fn running_revision(
 
 /// Builds the leader template from the live spec, labeled with the workload's revision.
 fn template(lws: &Lws, kind: Kind, workload: &LeaderWorkload<'_>) -> Value {
+    let domain_prefix = if state::compute_domain::is_per_group(&lws.meta) {
+        compute_domains::prefix(lws, Some(workload.template_annotations))
+    } else {
+        None
+    };
     let leaders = LeaderTemplate {
         lws,
         revision_key: workload.meta.label(label::REVISION),
@@ -178,6 +204,7 @@ fn template(lws: &Lws, kind: Kind, workload: &LeaderWorkload<'_>) -> Value {
         keeps_template_gate: workload.has_template_gate(),
         // Gang annotations are derived from other fields, so they need no comparison.
         pod_group: None,
+        domain_prefix: domain_prefix.as_deref(),
     };
     match kind {
         Kind::Deployment => resources::leader_deployment::template(&leaders),

@@ -7,13 +7,14 @@ use json_patch::{AddOperation, Patch, PatchOperation, RemoveOperation, TestOpera
 use lws_api::failure::FailurePolicy;
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::annotation::{
-    CHANGE_CAUSE, EXCLUSIVE_TOPOLOGY, PAUSED, SUBGROUP_EXCLUSIVE_TOPOLOGY,
+    AUTO_COMPUTE_DOMAIN, CHANGE_CAUSE, EXCLUSIVE_TOPOLOGY, PAUSED, SUBGROUP_EXCLUSIVE_TOPOLOGY,
 };
 use lws_api::names::label;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
 use crate::controllers::stored_revisions::{eligible, placement_of, restore};
+use crate::model::state::compute_domain::{ENABLED, is_per_group};
 use crate::model::{Lws, Pod, Revision};
 use crate::resources::revision::revision_data;
 use crate::resources::to_json;
@@ -61,6 +62,17 @@ pub fn entries(
         .filter_map(entry)
         .collect();
     entries.sort_by_key(|entry| entry.revision.number);
+    // A request for ComputeDomains that no revision records is dormant, and is no difference.
+    let has_same_domains =
+        |entry: &LwsHistoryEntry| entry.revision.has_compute_domains() == is_per_group(&lws.meta);
+    if entries
+        .iter()
+        .any(|it| it.is_current && has_same_domains(it))
+    {
+        for entry in &mut entries {
+            entry.is_current = entry.is_current && has_same_domains(entry);
+        }
+    }
     entries
 }
 
@@ -78,9 +90,9 @@ fn remove_restart_settings(spec: &mut LeaderWorkerSetSpec) {
     });
 }
 
-/// Builds the JSON Patch (RFC 6902) that restores the templates, network configuration, placement
-/// and change cause of `entry`, and resumes a paused rollout. It fails if the spec has changed
-/// since `lws` was read.
+/// Builds the JSON Patch (RFC 6902) that restores the templates, network configuration, placement,
+/// ComputeDomains and change cause of `entry`, and resumes a paused rollout. It fails if the spec
+/// has changed since `lws` was read.
 pub fn undo_patch(lws: &Lws, entry: &LwsHistoryEntry) -> Patch {
     let (spec, stored) = (&entry.spec, &lws.meta.annotations);
     let test = |field: &str, value: Value| {
@@ -101,10 +113,15 @@ pub fn undo_patch(lws: &Lws, entry: &LwsHistoryEntry) -> Patch {
     if spec.failure_policy != lws.spec.failure_policy {
         patch.push(add(["spec", "failurePolicy"], &spec.failure_policy));
     }
-    let mut annotations = vec![
-        (CHANGE_CAUSE, entry.revision.change_cause()),
-        (PAUSED, None),
-    ];
+    let mut annotations = vec![(CHANGE_CAUSE, entry.revision.change_cause()), (PAUSED, None)];
+    match (
+        entry.revision.has_compute_domains(),
+        is_per_group(&lws.meta),
+    ) {
+        (true, false) => annotations.push((AUTO_COMPUTE_DOMAIN, Some(ENABLED))),
+        (false, true) => annotations.push((AUTO_COMPUTE_DOMAIN, None)),
+        (true, true) | (false, false) => {}
+    }
     if spec.placement_policy != lws.spec.placement_policy {
         // Placement is set by a field or by annotations. Use the same form as the user's manifest,
         // or applying it again could be denied because the field contradicts the annotations. The

@@ -100,7 +100,8 @@ pub(super) fn workload_kind(lws: &Lws) -> Kind {
 }
 
 /// The annotations of a leader template that stand for optional fields of its revision.
-const OPTIONAL_ANNOTATIONS: [&str; 4] = [
+const OPTIONAL_ANNOTATIONS: [&str; 5] = [
+    annotation::COMPUTE_DOMAIN_PREFIX,
     annotation::EXCLUSIVE_TOPOLOGY,
     annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY,
     annotation::SUBGROUP_SIZE,

@@ -221,6 +221,7 @@ fn can_join(leader: &Pod, workers: &Meta, annotations: &CompactMap) -> bool {
             .all(|key| workers.label(key) == leader.meta.label(key))
         && state::leader_address(annotations).is_none_or(|found| found == address)
         && state::workload_name(annotations) == state::workload_name(&leader.meta)
+        && state::compute_domain::name(annotations) == state::compute_domain::name(&leader.meta)
 }
 
 /// Leader pods by group index.

@@ -11,9 +11,12 @@ use lws_api::names::label;
 use serde_json::Value;
 
 use crate::controllers::stored_revisions::{by_key, eligible, placement_of, restore};
+use crate::model::state::compute_domain::is_per_group;
 use crate::model::{CompactMap, GroupView, Lws, Pod, Revision, Uid, state};
 use crate::plan::ownership::is_named_after;
-use crate::resources::revision::{canonical, revision_data, revision_hash, revision_name};
+use crate::resources::revision::{
+    canonical, revision_data, revision_hash, revision_name, with_compute_domains,
+};
 use crate::revision::normalize;
 
 /// The reason for creating a revision, reported in the `CreatingRevision` event.
@@ -82,7 +85,10 @@ pub fn current(
     leader: Option<&CompactMap>,
     matches_spec: impl FnOnce() -> bool,
 ) -> CurrentRevision {
-    let desired = DesiredData(revision_data(&lws.spec));
+    let desired = DesiredData(with_compute_domains(
+        revision_data(&lws.spec),
+        is_per_group(&lws.meta),
+    ));
     let key = workload_key.unwrap_or_default();
     if workload_key.is_none()
         && let Some(revision) = desired.newest_equivalent(lws, revisions)
@@ -135,8 +141,11 @@ impl DesiredData {
 
     fn semantic_eq(&self, lws: &Lws, stored: &Revision) -> bool {
         stored.data.unpack() == self.0
-            || restore(lws, stored)
-                .is_ok_and(|restored| normalize(&revision_data(&restored)) == normalize(&self.0))
+            || restore(lws, stored).is_ok_and(|restored| {
+                let has_domains = stored.has_compute_domains();
+                let data = with_compute_domains(revision_data(&restored), has_domains);
+                normalize(&data) == normalize(&self.0)
+            })
     }
 
     /// Finds the revision of the leaders that a deleted workload may have left running. Its key is

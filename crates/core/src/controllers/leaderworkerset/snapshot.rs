@@ -22,6 +22,7 @@ use self::node_loss::NodeLoss;
 use self::retention::Retention;
 use super::leader_workload::{Applied, LeaderWorkload, TemplateHashes};
 use crate::cache::Cache;
+use crate::controllers::compute_domain::AwaitedDomain;
 use crate::controllers::disruption::DisruptionBudgets;
 use crate::model::state::node_failures::FailureLog;
 use crate::model::{
@@ -53,6 +54,8 @@ pub struct LwsSnapshot {
     pub pods: Vec<Arc<Pod>>,
     /// Those leaders with a scheduling gate whose per-group Service exists.
     pub leaders_with_service: BTreeSet<Uid>,
+    /// The ComputeDomains that leaders with a scheduling gate wait for, by the leader's UID.
+    pub awaited_domains: BTreeMap<Uid, AwaitedDomain>,
     /// The Service with the LWS's name, regardless of its owner.
     pub service: Option<Arc<Service>>,
     /// PersistentVolumeClaims that are labeled with the LWS's name.
@@ -138,6 +141,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<LwsSnapshot> {
             .filter(|leader| has_own_service(leader, cache))
             .map(|leader| leader.meta.uid.clone())
             .collect(),
+        awaited_domains: AwaitedDomain::of_leaders(&lws, &leaders, cache),
         leader_sts: cache.stateful_set(key).cloned(),
         service: cache.service(key).cloned(),
         claims: cache.claims_of(key).cloned().collect(),

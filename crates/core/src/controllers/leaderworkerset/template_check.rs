@@ -15,6 +15,7 @@ use super::leader_workload::{LeaderWorkload, WorkloadOwnership};
 use super::ordinal::groups::effective_partition;
 use super::snapshot::LwsSnapshot;
 use crate::controllers::stored_revisions::{by_key, placement_of, restore};
+use crate::model::state::compute_domain::is_per_group;
 use crate::model::{Deployment, Lws};
 use crate::status::template_check::{self, Rejection};
 
@@ -114,10 +115,12 @@ pub(super) fn with_previous_template(snapshot: &LwsSnapshot) -> Option<LwsSnapsh
         }
         GroupIdentity::Hash => *limits = stored_limits(snapshot.deployment.as_deref()?)?,
     }
+    // The workload would otherwise inherit the rejected request, which would make it dormant.
+    let has_domains = revision.has_compute_domains() || is_per_group(workload.meta);
     Some(LwsSnapshot {
         lws: Arc::new(Lws {
             spec,
-            ..lws.clone()
+            ..lws.with_group_domains(has_domains)
         }),
         ..snapshot.clone()
     })

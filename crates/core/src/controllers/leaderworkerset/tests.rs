@@ -1,6 +1,7 @@
 //! Complete reconciles of a LeaderWorkerSet: from a snapshot to writes, events and status.
 
 mod blocked;
+mod compute_domains;
 pub(crate) mod fixture;
 mod full_cluster;
 mod history;

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use serde_json::Value;
+
 use crate::model::{CompactMap, Meta};
 
 /// An object or template that has annotations. It lets the controllers, the webhook and the plugin
@@ -20,6 +22,13 @@ impl Annotated for Meta {
 impl Annotated for CompactMap {
     fn get_annotation(&self, key: &str) -> Option<&str> {
         self.get(key)
+    }
+}
+
+/// An object, template or role as JSON.
+impl Annotated for Value {
+    fn get_annotation(&self, key: &str) -> Option<&str> {
+        self.pointer("/metadata/annotations")?.get(key)?.as_str()
     }
 }
 

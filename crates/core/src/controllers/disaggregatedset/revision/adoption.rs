@@ -10,8 +10,11 @@ use lws_api::packed::Packed;
 use serde_json::Value;
 
 use crate::controllers::disaggregatedset::children::DsChild;
+use crate::model::compute_domain::set_slice_domain;
+use crate::model::state::compute_domain::{DISABLED, ENABLED};
 use crate::model::{CompactMap, Ds, state};
 use crate::resources::child_lws::{APP_LABEL, default_app};
+use crate::resources::compute_domain::{needs_domain, remove_claim};
 use crate::resources::{affinity, int32, string_map, to_json};
 use crate::revision::ds_hash::{canonical_json, canonical_spec, templates};
 use crate::revision::normalize;
@@ -33,6 +36,10 @@ pub(super) fn distance(ds: &Ds, role: &Role, child: &DsChild, is_edited: bool) -
     let metadata = &role.unpack_metadata();
     let annotations = metadata.annotations.as_ref();
     let spec = &role.spec.clone()?.with_effective_placement(annotations);
+    let claims_channel = ds.shares_slice_domain(role) && needs_domain(&spec.leader_worker_template);
+    if claims_channel != child.lws.slice_domain().is_some() {
+        return None;
+    }
     let app = default_app(&ds.key().name, child.slice, child.role());
     // Upstream overwrites the user's `app` label, so its children do not show that value.
     let drops_app = child.content_hash().is_none() && child.lws.meta.label(APP_LABEL) == app;
@@ -123,7 +130,7 @@ pub(crate) fn original_role(ds: &Ds, child: &DsChild) -> Option<Role> {
     if annotated.placement_policy != placement {
         spec.placement_policy = placement;
     }
-    Some(Role {
+    let mut role = Role {
         name: child.role().to_owned(),
         metadata: if metadata == EmbeddedMetadata::default() {
             None
@@ -132,7 +139,11 @@ pub(crate) fn original_role(ds: &Ds, child: &DsChild) -> Option<Role> {
         },
         spec: Some(spec),
         ..Role::default()
-    })
+    };
+    if child.lws.slice_domain().is_some() {
+        set_slice_domain(&mut role, Some(ENABLED));
+    }
+    Some(role)
 }
 
 /// Returns whether a controller wrote this label or annotation of a child.
@@ -142,6 +153,11 @@ fn is_managed(key: &str, value: &str, app: &str) -> bool {
         || key == annotation::GROUP_RESTART_COUNTS
         || key == annotation::GROUP_RESTART_CHARGED_LEADERS
         || key == annotation::LAST_UNREADY_RECREATION
+}
+
+/// Returns whether an annotation only spells out the default, so that it equals a missing one.
+fn is_default(key: &str, value: &str) -> bool {
+    (key, value) == (annotation::AUTO_COMPUTE_DOMAIN, DISABLED)
 }
 
 /// Returns whether Kueue's webhook writes this key. The `podset` keys are written by users.
@@ -166,10 +182,11 @@ fn extra_metadata<'a>(role: &EmbeddedMetadata, child: &'a DsChild) -> Vec<&'a st
         .collect()
 }
 
-/// Removes the labels and affinity that the controller injects, and empty `env` lists.
+/// Removes the labels, affinity and claim that the controller injects, and empty `env` lists.
 fn without_injected(mut spec: Value, ds: &Ds, slice: u32, app: &str, drops_app: bool) -> Value {
     for template in templates(&mut spec) {
         affinity::remove_from(template, &ds.key().name, slice);
+        remove_claim(template);
         if let Some(labels) = template
             .pointer_mut("/metadata/labels")
             .and_then(Value::as_object_mut)
@@ -227,6 +244,7 @@ fn take_template_metadata(spec: &mut Value) -> BTreeSet<(String, String, String)
 fn has_same_metadata(role: &EmbeddedMetadata, child: &DsChild, app: &str) -> bool {
     let is_user_defined = |&(key, value): &(&str, &str)| {
         !is_managed(key, value, app)
+            && !is_default(key, value)
             // Placement is compared in the spec, whether it comes from a field or an annotation.
             && key != annotation::EXCLUSIVE_TOPOLOGY
             && key != annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY
@@ -247,6 +265,7 @@ fn has_metadata(role: &EmbeddedMetadata, child: &DsChild, drops_app: bool) -> bo
     let has = |desired: Vec<(&str, &str)>, current: &CompactMap| {
         desired.into_iter().all(|(key, value)| {
             key.starts_with(MANAGED_PREFIX)
+                || is_default(key, value)
                 || (drops_app && key == APP_LABEL)
                 || current.get(key) == Some(value)
         })

@@ -13,6 +13,7 @@ use lws_api::names::ds_label;
 use lws_api::packed::Packed;
 
 use super::adoption::original_role;
+use super::slice_domains::without_ineffective_request;
 use super::target::TargetRevision;
 use crate::controllers::disaggregatedset::children::{DsChild, DsChildren, newest_first};
 use crate::model::{Ds, Revision, state};
@@ -84,6 +85,8 @@ impl DsHistoryEntry {
 /// For example, after updates from A to B to C, the history is 1 A, 2 B, 3 C. An undo to A gives
 /// 2 B, 3 C, 4 A, as for a Deployment.
 pub fn list(ds: &Ds, children: &DsChildren, revisions: &[Arc<Revision>]) -> Vec<DsHistoryEntry> {
+    let effective = without_ineffective_request(ds, children, revisions, true);
+    let ds = effective.as_ref().unwrap_or(ds);
     entries(
         ds,
         children,

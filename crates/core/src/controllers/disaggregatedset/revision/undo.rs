@@ -1,15 +1,19 @@
 //! Restores the roles of an earlier revision.
 
+use std::collections::BTreeMap;
+
 use lws_api::disaggregatedset::{Role, ScalingMode, SubRole};
 use lws_api::leaderworkerset::{LeaderWorkerSetSpec, LeaderWorkerTemplate};
 use lws_api::names::annotation::CHANGE_CAUSE;
-use lws_api::names::ds_annotation;
-use serde_json::{Map, Value, json};
+use lws_api::names::ds_annotation::{AUTO_COMPUTE_DOMAIN, PAUSED};
+use serde_json::{Value, json};
 
 use super::history::DsHistoryEntry;
 use crate::controllers::disaggregatedset::children::{DsChild, DsChildren};
 use crate::controllers::disaggregatedset::sub_roles;
 use crate::model::{Ds, state};
+use crate::model::compute_domain::{role_annotations, set_slice_domain};
+use crate::model::state::compute_domain::{DISABLED, ENABLED, is_per_slice};
 use crate::resources::{ds_revision, int32};
 use crate::revision::ds_hash::canonical_spec;
 
@@ -80,11 +84,15 @@ pub fn undo_patch(
         .object
         .as_ref()
         .and_then(|object| object.change_cause());
-    let mut annotations = Map::new();
-    annotations.insert(CHANGE_CAUSE.to_owned(), json!(cause));
+    let mut annotations = BTreeMap::from([(CHANGE_CAUSE, cause)]);
     // A rollback that stayed paused would leave the failed groups in place.
     if state::is_ds_paused(&ds.meta) {
-        annotations.insert(ds_annotation::PAUSED.to_owned(), Value::Null);
+        annotations.insert(PAUSED, None);
+    }
+    if unmark_roles(&mut roles) {
+        annotations.insert(AUTO_COMPUTE_DOMAIN, Some(ENABLED));
+    } else if is_per_slice(&ds.meta) {
+        annotations.insert(AUTO_COMPUTE_DOMAIN, None);
     }
     Ok(json!({
         "metadata": {
@@ -94,6 +102,24 @@ pub fn undo_patch(
         },
         "spec": {"roles": roles},
     }))
+}
+
+/// Returns whether the stored `roles` have a ComputeDomain per slice. A revision marks the roles
+/// that share it, whereas a user opts the others out, so this converts them to the user's form.
+fn unmark_roles(roles: &mut [Role]) -> bool {
+    let is_marked = |role: &Role| is_per_slice(&role_annotations(role));
+    if !roles.iter().any(is_marked) {
+        return false;
+    }
+    for role in roles {
+        let value = if is_marked(role) {
+            None
+        } else {
+            Some(DISABLED)
+        };
+        set_slice_domain(role, value);
+    }
+    true
 }
 
 /// Copies the fields that change without a rollout from the `live` spec into the `stored` one.

@@ -1,6 +1,7 @@
 //! Keeps the scheduling gate of a leader with `groupIdentity: Ordinal` until the previous group
 //! with its index is gone, so that the two do not compete for capacity. If that group
-//! has yielded, the gate also stays until other groups have taken its nodes.
+//! has yielded, the gate also stays until other groups have taken its nodes. With either identity,
+//! it stays until the group's ComputeDomain exists.
 
 use std::time::Duration;
 
@@ -10,8 +11,9 @@ use super::obstacle::Obstacle;
 use crate::controllers::group::context::{GroupContext, Timers};
 use crate::controllers::node_hold::POLL_INTERVAL;
 use crate::model::membership::is_worker;
-use crate::model::state::yields;
+use crate::model::state::{compute_domain, yields};
 use crate::model::{Pod, StatefulSet, state};
+use crate::plan::events::Action;
 use crate::plan::ownership::{Ownership, classify};
 use crate::plan::scheduling_gate;
 
@@ -20,6 +22,14 @@ pub(super) fn check_removable(
     group: &GroupContext<'_>,
     timers: &mut Timers,
 ) -> Result<(), Obstacle> {
+    if let Some(domain) = &group.snapshot.awaited_domain {
+        return Err(match domain.problem() {
+            Some((reason, note)) => {
+                Obstacle::Event(Box::new(group.warning(reason, Action::Wait, note)))
+            }
+            None => Obstacle::Pending,
+        });
+    }
     match group.lws.spec.group_identity() {
         GroupIdentity::Ordinal => {}
         // The LeaderWorkerSet controller removes these gates, because it must consider all groups.
@@ -72,8 +82,11 @@ fn is_old_worker(group: &GroupContext<'_>, pod: &Pod) -> bool {
             let sts = group.snapshot.controller_sts(owner);
             owner.kind == "StatefulSet" && sts.is_none_or(|sts| is_leftover(group, sts))
         }
-        // The LeaderWorkerSet controller deletes an orphan of another gang.
-        None => state::workload_name(&pod.meta) != state::workload_name(&group.leader.meta),
+        // The LeaderWorkerSet controller deletes an orphan of another gang or ComputeDomain.
+        None => {
+            state::workload_name(&pod.meta) != state::workload_name(&group.leader.meta)
+                || compute_domain::name(&pod.meta) != compute_domain::name(&group.leader.meta)
+        }
     }
 }
 

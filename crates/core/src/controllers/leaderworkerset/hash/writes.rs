@@ -247,8 +247,8 @@ fn update_restart_counts(
     builder.push_counts_patch(patch);
 }
 
-/// Returns whether the leader belongs to the LWS's Deployment and has the Service and PodGroups
-/// that it needs before it is scheduled.
+/// Returns whether the leader belongs to the LWS's Deployment and has the Service, PodGroups and
+/// ComputeDomain that it needs before it is scheduled.
 fn is_prepared(snapshot: &LwsSnapshot, leader: &Pod) -> bool {
     let is_owned = leader
         .meta
@@ -259,4 +259,5 @@ fn is_prepared(snapshot: &LwsSnapshot, leader: &Pod) -> bool {
     is_owned
         && (!needs_service || snapshot.leaders_with_service.contains(&leader.meta.uid))
         && snapshot.gangs.has_pod_groups(leader, &snapshot.lws)
+        && !snapshot.awaited_domains.contains_key(&leader.meta.uid)
 }

@@ -9,7 +9,7 @@ use lws_api::names::{ds_label, label};
 use crate::controllers::leaderworkerset::builder::LwsPlanBuilder;
 use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
-use crate::controllers::leaderworkerset::snapshot::holds::{OtherRevision, vacancies};
+use crate::controllers::leaderworkerset::snapshot::holds::vacancies;
 use crate::controllers::node_hold::{Departure, NewHold, has_surge, is_live};
 use crate::controllers::stored_revisions::{by_key, restore};
 use crate::model::{Lws, Pod, state};
@@ -196,12 +196,20 @@ impl<'a> Holder<'a> {
 
     /// Finds the set to which a DisaggregatedSet moves the groups of this one.
     fn target_revision(snapshot: &'a LwsSnapshot, leaving: &[(&Pod, Timestamp)]) -> Option<Self> {
-        let hash = ds_hash::hash(&snapshot.holds.ds.as_ref()?.spec.roles);
-        let is_target = |other: &&OtherRevision| {
-            let meta = &other.lws.meta;
+        let (ds, others) = (snapshot.holds.ds.as_ref()?, &snapshot.holds.other_revisions);
+        let has_hash = |child: &Lws, hash: &str| {
+            let meta = &child.meta;
             state::content_hash(meta).unwrap_or(meta.label(ds_label::REVISION)) == hash
         };
-        let target = snapshot.holds.other_revisions.iter().find(is_target)?;
+        let mut hash = ds_hash::hash(&ds.spec.roles);
+        // A request for ComputeDomains that has no effect is not part of the target.
+        if state::compute_domain::is_per_slice(&ds.meta)
+            && !has_hash(&snapshot.lws, &hash)
+            && !others.iter().any(|other| has_hash(&other.lws, &hash))
+        {
+            hash = ds_hash::hash(&ds.without_slice_domains().spec.roles);
+        }
+        let target = others.iter().find(|other| has_hash(&other.lws, &hash))?;
         // A surge group that has found room needs no nodes, and the next one need not wait for any.
         // So only the groups by which the role falls short of its size count.
         let mut vacancies = target.vacancies;

@@ -9,6 +9,7 @@ use lws_api::names::label;
 
 use super::unschedulable;
 use crate::cache::Cache;
+use crate::controllers::compute_domain::AwaitedDomain;
 use crate::controllers::leaderworkerset::snapshot::{LwsSnapshot, ReportedWrite};
 use crate::controllers::leaderworkerset::summary::{
     AVAILABLE, EXHAUSTED, PROGRESSING, StatusSummary, UPDATING,
@@ -50,7 +51,9 @@ pub(super) fn diagnose(
             let message = format!("{}: {}", write.event.note, write.error);
             Some(ConditionDetail::new(write.event.reason, message))
         }
-        None => other_failure.map(|failure| ConditionDetail::new(FAILED_CREATE, &failure.message)),
+        None => blocking_domain(snapshot).or_else(|| {
+            other_failure.map(|failure| ConditionDetail::new(FAILED_CREATE, &failure.message))
+        }),
     };
     summary.exceeds_quota = failed_writes
         .iter()
@@ -71,6 +74,13 @@ pub(super) fn diagnose(
     {
         summary.stalled = exhausted(snapshot, revision_key, summary.desired);
     }
+}
+
+/// Describes a ComputeDomain that keeps a leader gated until someone acts.
+fn blocking_domain(snapshot: &LwsSnapshot) -> Option<ConditionDetail> {
+    let mut domains = snapshot.awaited_domains.values();
+    let (reason, message) = domains.find_map(AwaitedDomain::problem)?;
+    Some(ConditionDetail::new(reason, message))
 }
 
 /// Lists the updated groups that are not ready, if an old group has yet to be replaced.
@@ -219,7 +229,7 @@ pub(super) fn pod_failure_event(snapshot: &LwsSnapshot) -> Option<Event> {
 }
 
 /// Returns the StatefulSets, ReplicaSets and leader pods that have yet to get a pod, worker
-/// StatefulSet or Service, each with the kind of the missing object.
+/// StatefulSet, Service or ComputeDomain, each with the kind of the missing object.
 ///
 /// Events are not cached, so the manager looks for a `FailedCreate` event only about these objects.
 pub fn incomplete_owners(snapshot: &LwsSnapshot, cache: &Cache) -> BTreeMap<Uid, Kind> {
@@ -271,6 +281,10 @@ fn missing_child(snapshot: &LwsSnapshot, leader: &Pod, cache: &Cache) -> Option<
         if !service.is_some_and(|service| service.meta.is_controlled_by(uid)) {
             return Some(Kind::Service);
         }
+    }
+    let awaited = snapshot.awaited_domains.get(uid);
+    if awaited.is_some_and(AwaitedDomain::is_missing) {
+        return Some(Kind::ComputeDomain);
     }
     if !cache.group_view(leader).lacks_worker_sts() {
         return None;

@@ -32,7 +32,12 @@ impl Replicas {
 
 /// Returns the revision key of the spec: the value of the `template-revision-hash` label.
 pub(crate) fn key_of(lws: &Lws) -> String {
-    revision_hash(&canonical(&revision_data(&lws.spec)))
+    revision_hash(&canonical(&data_of(lws)))
+}
+
+fn data_of(lws: &Lws) -> Value {
+    let has_domains = crate::model::state::compute_domain::is_per_group(&lws.meta);
+    resources::revision::with_compute_domains(revision_data(&lws.spec), has_domains)
 }
 
 /// Returns a snapshot of an LWS without children.
@@ -46,6 +51,7 @@ pub(crate) fn without_children(lws: Lws) -> LwsSnapshot {
         node_loss: Default::default(),
         capacity: Default::default(),
         leaders_with_service: Default::default(),
+        awaited_domains: Default::default(),
         service: None,
         claims: Vec::new(),
         retention: None,
@@ -158,7 +164,7 @@ pub(crate) fn stored_service(object: Value) -> Service {
 
 pub(crate) fn revision(lws: &Lws, key: &str, number: i64) -> Arc<Revision> {
     let name = format!("demo-{key}-{number}");
-    let object = resources::revision::revision(lws, &name, key, number, &revision_data(&lws.spec));
+    let object = resources::revision::revision(lws, &name, key, number, &data_of(lws));
     Builder::from_json(object)
         .uid(&format!("{name}-uid"))
         .shared()
@@ -327,7 +333,7 @@ fn stub_response(snapshot: &LwsSnapshot, request: &Request) -> Value {
         | Request::Patch { body, .. }
         | Request::MergeStatus { body, .. } => body.clone(),
         Request::Read { .. } | Request::DryRun { .. } | Request::Delete { .. } => json!({}),
-        Request::ListQuotas { .. } => json!({"items": []}),
+        Request::ListQuotas { .. } | Request::ListDomainPods { .. } => json!({"items": []}),
     };
     let identity = json!({"metadata": {"name": &*request.target().key.name, "namespace": "ns", "resourceVersion": "99"}});
     json_patch::merge(&mut object, &identity);

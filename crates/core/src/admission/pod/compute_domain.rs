@@ -1,0 +1,45 @@
+//! Connects a pod to the [`ComputeDomain`] of its group or slice.
+
+use lws_api::names::label;
+
+use super::object::{MemberRole, SubmittedPod, list_at};
+use crate::model::state::compute_domain;
+use crate::model::{ComputeDomain, DomainSupport};
+use crate::resources::compute_domain::add_claim;
+
+/// Claims the channel of the group's own domain, and labels the pod with the domain that it refers
+/// to. The claim of a slice's domain is in the template already.
+pub(super) fn join(pod: &mut SubmittedPod<'_>, support: DomainSupport, random: u128) {
+    // Without the feature gate nothing would create the domain, and the pod would never start.
+    if pod.role == MemberRole::Leader && support != DomainSupport::Disabled {
+        name_domain(pod, random);
+    }
+    let own = compute_domain::name(&pod.json).map(str::to_owned);
+    if let Some(name) = &own {
+        add_claim(&mut pod.json, name);
+    }
+    let claimed = ComputeDomain::claimed_by(list_at(&pod.json, "/spec/resourceClaims"));
+    let domain = claimed.map(str::to_owned).or(own);
+    if let Some(name) = domain {
+        pod.set_label(label::COMPUTE_DOMAIN, name);
+    }
+}
+
+/// Names the domain of a leader whose template asks for one, even if only its workers have GPUs. A
+/// leader that is restored from a backup keeps the domain of its workers.
+fn name_domain(leader: &mut SubmittedPod<'_>, random: u128) {
+    let Some(prefix) = compute_domain::prefix(&leader.json) else {
+        return;
+    };
+    if compute_domain::name(&leader.json).is_some() {
+        return;
+    }
+    let name = ComputeDomain::group_name(
+        prefix,
+        leader.label_or_empty(label::REVISION),
+        leader.label_or_empty(label::GROUP_INDEX),
+        random,
+    );
+    let (key, value) = compute_domain::encode_name(&name);
+    leader.set_annotation(key, value);
+}

@@ -1,0 +1,142 @@
+//! Caches ComputeDomains, and indexes the pods and LeaderWorkerSets that refer to them.
+//!
+//! The group controller reconciles a domain under the domain's own name, so its key is one of
+//! [`Triggers::groups`].
+
+use std::sync::Arc;
+
+use super::change::{Change, Delta, Objects, deltas};
+use super::index::Index;
+use super::{Cache, Triggers, replace};
+use crate::model::state::compute_domain;
+use crate::model::{ComputeDomain, Kind, Lws, ObjectKey, Pod};
+
+#[derive(Clone, Debug, PartialEq, Eq, Default)]
+pub(super) struct ComputeDomains {
+    objects: Objects<ComputeDomain>,
+    is_listed: bool,
+    /// Pods by the domain that they refer to.
+    pods: Index<ObjectKey>,
+    /// The children of DisaggregatedSets by the domain that their templates claim.
+    children: Index<ObjectKey>,
+}
+
+impl Cache {
+    /// Returns whether ComputeDomains have been listed. The other controllers do not wait for that,
+    /// so that a missing CRD or permission affects only the sets that need a domain.
+    pub fn has_listed_compute_domains(&self) -> bool {
+        self.domains.is_listed
+    }
+
+    /// Returns the ComputeDomain with this key, regardless of its owner.
+    pub fn compute_domain(&self, key: &ObjectKey) -> Option<&Arc<ComputeDomain>> {
+        self.domains.objects.get(key)
+    }
+
+    /// Returns the pods that [refer to](Pod::compute_domain) a domain.
+    pub fn pods_in_domain<'a>(
+        &'a self,
+        domain: &ObjectKey,
+    ) -> impl Iterator<Item = &'a Arc<Pod>> + use<'a> {
+        self.domains.pods.lookup(domain, &self.pods.objects)
+    }
+
+    /// Returns the LeaderWorkerSets whose [slice domain](Lws::slice_domain) this is.
+    pub fn children_in_domain<'a>(
+        &'a self,
+        domain: &ObjectKey,
+    ) -> impl Iterator<Item = &'a Arc<Lws>> + use<'a> {
+        self.domains
+            .children
+            .lookup(domain, &self.leader_worker_sets)
+    }
+
+    /// Applies a change of ComputeDomains.
+    pub fn apply_compute_domains(&mut self, change: Change<ComputeDomain>) -> Triggers {
+        self.record_latest_version(Kind::ComputeDomain, &change);
+        let is_first_list = !self.domains.is_listed && matches!(change, Change::Relisted(_));
+        let mut triggers = Triggers::default();
+        for delta in deltas(&self.domains.objects, change) {
+            replace(&mut self.domains.objects, &delta);
+            if let Some(domain) = delta.versions().next() {
+                self.trigger_for_domain(&domain.meta.key, &mut triggers);
+            }
+        }
+        if is_first_list {
+            self.domains.is_listed = true;
+            for key in self.compute_domain_keys() {
+                self.trigger_for_domain(key, &mut triggers);
+            }
+        }
+        triggers
+    }
+
+    /// Iterates over the keys of all domains that exist or are referred to, with repetitions.
+    pub(super) fn compute_domain_keys(&self) -> impl Iterator<Item = &ObjectKey> {
+        self.domains
+            .objects
+            .keys()
+            .chain(self.domains.pods.values())
+            .chain(self.domains.children.values())
+    }
+
+    /// Triggers a domain, and the groups and LeaderWorkerSets of the leaders that wait for it.
+    fn trigger_for_domain(&self, key: &ObjectKey, triggers: &mut Triggers) {
+        triggers.groups.insert(key.clone());
+        for pod in self.pods_in_domain(key) {
+            if pod.is_leader() && pod.is_gated() {
+                triggers.groups.insert(pod.key().clone());
+                triggers.lws.extend(pod.meta.lws_key());
+            }
+        }
+        // A leader without GPUs has no claim, but waits for the domain of its workers.
+        for child in self.domains.children.get(key) {
+            for leader in self.pods.gated.get(child) {
+                triggers.groups.insert(leader.clone());
+                triggers.lws.insert(child.clone());
+            }
+        }
+    }
+
+    /// Indexes a pod, and triggers its domain unless only the pod's readiness or the like changed.
+    pub(super) fn index_domain_pod(&mut self, delta: &Delta<Pod>, triggers: &mut Triggers) {
+        let is_routine = match (&delta.old, &delta.new) {
+            (Some(old), Some(new)) => {
+                old.compute_domain == new.compute_domain
+                    && old.meta.labels == new.meta.labels
+                    && old.meta.controller_ref == new.meta.controller_ref
+                    && old.is_terminal() == new.is_terminal()
+            }
+            (None, _) | (_, None) => false,
+        };
+        for (pod, edit) in delta.edits() {
+            if pod.compute_domain.is_empty() {
+                continue;
+            }
+            let domain = pod.key().sibling(&pod.compute_domain);
+            self.domains.pods.edit(edit, &domain, pod.key());
+            if !is_routine {
+                triggers.groups.insert(domain);
+            }
+        }
+    }
+
+    /// Indexes a LeaderWorkerSet, and triggers the domains that may have been waiting for it.
+    pub(super) fn index_domain_lws(&mut self, delta: &Delta<Lws>, triggers: &mut Triggers) {
+        for (lws, edit) in delta.edits() {
+            if let Some(name) = lws.slice_domain() {
+                let domain = lws.key().sibling(&name);
+                self.domains.children.edit(edit, &domain, lws.key());
+                triggers.groups.insert(domain);
+            }
+        }
+        if let (None, Some(added)) = (&delta.old, &delta.new) {
+            for leader in self.leaders_of(added.key()) {
+                let name = compute_domain::name(&leader.meta);
+                triggers
+                    .groups
+                    .extend(name.map(|name| added.key().sibling(name)));
+            }
+        }
+    }
+}

@@ -1,0 +1,109 @@
+//! Finds the leaders that keep their scheduling gate because of a ComputeDomain.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::lifecycle::slice_owner;
+use crate::cache::Cache;
+use crate::model::state::compute_domain;
+use crate::model::{DomainSupport, Kind, Lws, ObjectKey, Pod, Uid};
+
+const UNEXPECTED_OWNER: &str = "UnexpectedComputeDomainOwner";
+const UNAVAILABLE: &str = "ComputeDomainUnavailable";
+/// The reasons of the events and conditions that report a leader which a domain blocks.
+pub const BLOCKED_REASONS: [&str; 2] = [UNEXPECTED_OWNER, UNAVAILABLE];
+
+/// The ComputeDomain that a gated leader waits for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AwaitedDomain {
+    name: Arc<str>,
+    state: DomainState,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum DomainState {
+    /// The manager cannot list ComputeDomains.
+    Unknown,
+    Missing,
+    /// Someone has deleted the domain. It is created again once it is gone.
+    Terminating,
+    /// The name is taken. Joining that domain would share GPU memory with unrelated pods.
+    Foreign,
+}
+
+impl AwaitedDomain {
+    /// Returns the domain that each of the `leaders` of `lws` waits for, by the leader's UID.
+    /// Without the feature gate nothing would create it, so no leader waits.
+    pub(crate) fn of_leaders(
+        lws: &Lws,
+        leaders: &[Arc<Pod>],
+        cache: &Cache,
+    ) -> BTreeMap<Uid, Self> {
+        let is_waiting = |leader: &&Arc<Pod>| leader.is_gated() && !leader.meta.is_terminating();
+        let mut awaited = BTreeMap::new();
+        if cache.capabilities().compute_domains == DomainSupport::Disabled
+            || !leaders.iter().any(|leader| is_waiting(&leader))
+        {
+            return awaited;
+        }
+        let slice_domain = lws.slice_domain();
+        for leader in leaders.iter().filter(is_waiting) {
+            let (name, owner) = match (compute_domain::name(&leader.meta), &slice_domain) {
+                (Some(name), _) => (name, (&*lws.key().name, &lws.meta.uid)),
+                (None, Some(name)) => (name.as_str(), slice_owner(lws)),
+                (None, None) => continue,
+            };
+            let key = lws.key().sibling(name);
+            if let Some(state) = unusable(&key, owner, cache) {
+                let name = key.name;
+                awaited.insert(leader.meta.uid.clone(), Self { name, state });
+            }
+        }
+        awaited
+    }
+
+    /// Returns whether the domain only has to be created.
+    pub(crate) fn is_missing(&self) -> bool {
+        self.state == DomainState::Missing
+    }
+
+    /// Returns one of the [`BLOCKED_REASONS`] and a message, unless the wait is routine.
+    pub(crate) fn problem(&self) -> Option<(&'static str, String)> {
+        let (reason, cause) = match self.state {
+            DomainState::Missing => return None,
+            DomainState::Unknown => (
+                UNAVAILABLE,
+                format!(
+                    "cannot be created: {} is not served, or the manager may not list it",
+                    Kind::ComputeDomain.api_version()
+                ),
+            ),
+            DomainState::Terminating => (
+                UNAVAILABLE,
+                "was deleted, and is created again once the pods that use it have ended".to_owned(),
+            ),
+            DomainState::Foreign => (
+                UNEXPECTED_OWNER,
+                "has another owner, so no leader is scheduled into it".to_owned(),
+            ),
+        };
+        Some((reason, format!("ComputeDomain {} {cause}", self.name)))
+    }
+}
+
+/// Returns the state that keeps the pods of a set out of a domain, if any.
+fn unusable(key: &ObjectKey, (set, uid): (&str, &Uid), cache: &Cache) -> Option<DomainState> {
+    if !cache.has_listed_compute_domains() {
+        return Some(DomainState::Unknown);
+    }
+    let Some(domain) = cache.compute_domain(key) else {
+        return Some(DomainState::Missing);
+    };
+    if !domain.belongs_to(set, uid.as_str()) {
+        return Some(DomainState::Foreign);
+    }
+    if domain.meta.is_terminating() {
+        return Some(DomainState::Terminating);
+    }
+    None
+}

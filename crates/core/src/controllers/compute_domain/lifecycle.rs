@@ -1,0 +1,194 @@
+//! Creates and deletes one ComputeDomain.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use lws_api::names::{COMPUTE_DOMAIN_FINALIZER, ds_label, label};
+use serde_json::json;
+
+use crate::cache::Cache;
+use crate::model::state::compute_domain;
+use crate::model::{ComputeDomain, Kind, Lws, ObjectKey, Pod, Target, Uid};
+use crate::plan::events::{Action, Event};
+use crate::plan::{Intent, OnAlreadyExists, Plan, Reason, Requirement, Step};
+use crate::resources;
+
+/// The interval at which a deletion is tried again. The pod that prevented it may not be watched.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(30);
+
+/// A ComputeDomain that exists or is needed, and what refers to it.
+#[derive(Clone, Debug, PartialEq)]
+pub struct DomainSnapshot {
+    key: ObjectKey,
+    /// The object of that name, regardless of its owner.
+    stored: Option<Arc<ComputeDomain>>,
+    /// The set that needs the domain, if it is missing.
+    demand: Option<Demand>,
+    /// Whether a pod in any state, or the template of a child, refers to the domain.
+    is_referenced: bool,
+    /// Whether one of those pods is on a node and has not ended.
+    has_running_pod: bool,
+}
+
+/// A set that is not being deleted, and whose pods need a domain.
+#[derive(Clone, Debug, PartialEq)]
+enum Demand {
+    Group {
+        lws: Arc<Lws>,
+        leader: Arc<Pod>,
+    },
+    Slice {
+        child: Arc<Lws>,
+        /// A leader that waits for the domain, which the event of a failure names.
+        leader: Option<Arc<Pod>>,
+    },
+}
+
+/// The action to take on a domain in this reconcile.
+enum DomainVerdict<'a> {
+    Keep,
+    Create(&'a Demand),
+    Delete(&'a ComputeDomain),
+    /// The finalizer of a terminating domain is removed.
+    Release(&'a ComputeDomain),
+}
+
+impl DomainSnapshot {
+    /// Returns `None` unless a domain with this key exists or has to be created.
+    pub(crate) fn observe(key: &ObjectKey, cache: &Cache) -> Option<Self> {
+        if !cache.has_listed_compute_domains() {
+            return None;
+        }
+        let stored = cache.compute_domain(key).cloned();
+        let demand = match stored {
+            Some(_) => None,
+            None => Some(group_demand(key, cache).or_else(|| slice_demand(key, cache))?),
+        };
+        Some(Self {
+            key: key.clone(),
+            stored,
+            demand,
+            is_referenced: cache.pods_in_domain(key).next().is_some()
+                || cache.children_in_domain(key).next().is_some(),
+            has_running_pod: cache
+                .pods_in_domain(key)
+                .any(|pod| pod.is_bound() && !pod.is_terminal()),
+        })
+    }
+
+    fn assess(&self) -> DomainVerdict<'_> {
+        let Some(domain) = self.stored.as_deref() else {
+            return match &self.demand {
+                Some(demand) => DomainVerdict::Create(demand),
+                None => DomainVerdict::Keep,
+            };
+        };
+        if domain.meta.is_terminating() {
+            // Pods without a node wait for a new domain of this name, so waiting for them in turn
+            // would never end.
+            if domain.meta.has_finalizer(COMPUTE_DOMAIN_FINALIZER) && !self.has_running_pod {
+                return DomainVerdict::Release(domain);
+            }
+            return DomainVerdict::Keep;
+        }
+        if domain.is_managed() && !self.is_referenced {
+            return DomainVerdict::Delete(domain);
+        }
+        DomainVerdict::Keep
+    }
+
+    /// Adds the writes that the domain needs.
+    pub(crate) fn emit(&self, plan: &mut Plan) {
+        match self.assess() {
+            DomainVerdict::Keep => {}
+            DomainVerdict::Create(demand) => plan.steps.push(create(&self.key, demand)),
+            DomainVerdict::Delete(domain) => {
+                // The driver disconnects the pods as soon as the deletion starts, whatever the
+                // finalizers. The cache may not show a pod yet, so the API server is asked too.
+                let target = Target::of(Kind::ComputeDomain, &domain.meta);
+                for intent in [
+                    Intent::verify(target, Requirement::NoPodInDomain),
+                    Intent::delete_unchanged(Kind::ComputeDomain, &domain.meta),
+                ] {
+                    plan.steps
+                        .push(Step::new(Reason::ComputeDomainUnused, intent));
+                }
+                plan.requeue(RECHECK_INTERVAL);
+            }
+            DomainVerdict::Release(domain) => plan.steps.push(release(domain)),
+        }
+    }
+}
+
+/// Returns the name and UID of the set that owns the slice domain of `child`. An orphaned child
+/// stands in for its DisaggregatedSet.
+pub(super) fn slice_owner(child: &Lws) -> (&str, &Uid) {
+    let uid = match child.meta.controller_of_kind(Kind::DisaggregatedSet) {
+        Some(ds) => &ds.uid,
+        None => &child.meta.uid,
+    };
+    (child.meta.label(ds_label::NAME), uid)
+}
+
+fn group_demand(key: &ObjectKey, cache: &Cache) -> Option<Demand> {
+    let leader = cache.pods_in_domain(key).find(|pod| {
+        pod.is_leader()
+            && !pod.meta.is_terminating()
+            && compute_domain::name(&pod.meta) == Some(&*key.name)
+    })?;
+    let lws = cache.lws(&leader.meta.lws_key()?)?;
+    if lws.meta.is_terminating() || !cache.is_member(lws, leader) {
+        return None;
+    }
+    Some(Demand::Group {
+        lws: lws.clone(),
+        leader: leader.clone(),
+    })
+}
+
+fn slice_demand(key: &ObjectKey, cache: &Cache) -> Option<Demand> {
+    let child = cache
+        .children_in_domain(key)
+        .find(|child| !child.meta.is_terminating())?;
+    let leader = cache.leaders_of(child.key()).find(|pod| pod.is_gated());
+    Some(Demand::Slice {
+        child: child.clone(),
+        leader: leader.cloned(),
+    })
+}
+
+fn create(key: &ObjectKey, demand: &Demand) -> Step {
+    let build = resources::compute_domain::compute_domain;
+    let (lws, leader, body) = match demand {
+        Demand::Group { lws, leader } => {
+            let labels = [label::NAME, label::GROUP_INDEX, label::REVISION];
+            let body = build(key, &lws.meta.uid, &leader.meta, labels);
+            (lws, Some(leader), body)
+        }
+        Demand::Slice { child, leader } => {
+            let (_, owner) = slice_owner(child);
+            let labels = [ds_label::NAME, ds_label::SLICE, ds_label::REVISION];
+            (
+                child,
+                leader.as_ref(),
+                build(key, owner, &child.meta, labels),
+            )
+        }
+    };
+    let note = format!("Failed to create ComputeDomain {}", key.name);
+    let mut failure = Event::warning(lws.as_ref(), "FailedCreate", Action::Create, note);
+    if let Some(leader) = leader {
+        failure = failure.related(leader.as_ref());
+    }
+    let target = Target::new(Kind::ComputeDomain, key.clone());
+    let intent = Intent::create(target, body, OnAlreadyExists::AcceptAny);
+    Step::new(Reason::ComputeDomainMissing, intent).event_on_failure(failure)
+}
+
+fn release(domain: &ComputeDomain) -> Step {
+    let mut finalizers: Vec<&str> = domain.meta.finalizers.iter().collect();
+    finalizers.retain(|name| *name != COMPUTE_DOMAIN_FINALIZER);
+    let body = json!({"metadata": {"finalizers": finalizers}});
+    let intent = Intent::patch_unchanged(Kind::ComputeDomain, &domain.meta, body);
+    Step::new(Reason::ComputeDomainReleased, intent)
+}

@@ -1,0 +1,240 @@
+//! The leader `demo-0` of the set `demo` has the domain `d`, and so do the templates of [`child`].
+
+use lws_api::names::{COMPUTE_DOMAIN_CLAIM, COMPUTE_DOMAIN_FINALIZER, annotation, ds_label, label};
+use serde_json::{Value, json};
+
+use super::*;
+use crate::cache::Cache;
+use crate::controllers::group;
+use crate::model::{ComputeDomain, DomainSupport, Lws, Pod};
+use crate::plan::executor::{Executor, Request};
+use crate::plan::{Plan, Step};
+use crate::testing::{
+    Builder, CacheExt, NOW, StepExt, compute_domain, demo, format_steps, key, leader, lws,
+    with_domains, worker,
+};
+
+const DELETION: [&str; 2] = ["verify ComputeDomain d", "delete ComputeDomain d"];
+
+fn unlisted_cache() -> Cache {
+    let mut cache = Cache::default();
+    cache.set_capabilities(with_domains(DomainSupport::Served));
+    cache.put(demo());
+    cache
+}
+
+fn cache() -> Cache {
+    let mut cache = unlisted_cache();
+    cache.relist(Vec::<ComputeDomain>::new());
+    cache
+}
+
+fn domain() -> Builder<ComputeDomain> {
+    compute_domain("d")
+        .of_lws("demo")
+        .label(label::COMPUTE_DOMAIN_OWNER, "demo-uid")
+        .metadata(json!({"finalizers": [COMPUTE_DOMAIN_FINALIZER, "driver"]}))
+}
+
+fn gated_leader() -> Builder<Pod> {
+    leader("demo", 0)
+        .revision("r")
+        .annotation(annotation::COMPUTE_DOMAIN_NAME, "d")
+        .gated()
+}
+
+fn claims() -> Value {
+    json!({"resourceClaims": [{"name": COMPUTE_DOMAIN_CLAIM, "resourceClaimTemplateName": "d"}]})
+}
+
+fn claiming_worker() -> Builder<Pod> {
+    worker("demo", 0, 1).spec(claims())
+}
+
+fn child() -> Builder<Lws> {
+    lws("pd-0-r-decode")
+        .labels(json!({ds_label::NAME: "pd", ds_label::SLICE: "0", ds_label::REVISION: "r"}))
+        .controlled_by("DisaggregatedSet", "pd", "pd-uid")
+        .spec(json!({"leaderWorkerTemplate": {"workerTemplate": {"spec": claims()}}}))
+}
+
+fn plan(cache: &Cache) -> Plan {
+    match group::observe(&key("d"), cache) {
+        Some(snapshot) => group::plan(&snapshot, NOW).plan,
+        None => Plan::default(),
+    }
+}
+
+fn steps(cache: &Cache) -> Vec<Step> {
+    plan(cache).steps
+}
+
+/// Returns `None` if the leader may start, and otherwise the reason that is reported, if any.
+fn wait(cache: &Cache, lws: &Lws, leader: Builder<Pod>) -> Option<Option<&'static str>> {
+    let (_, awaited) = AwaitedDomain::of_leaders(lws, &[leader.shared()], cache).pop_first()?;
+    Some(awaited.problem().map(|(reason, _)| reason))
+}
+
+#[test]
+fn leader_gets_a_protected_domain_without_an_owner_reference() {
+    let mut cache = cache();
+    assert!(cache.put(gated_leader()).groups.contains(&key("d")));
+    let body = steps(&cache)[0].body();
+    let labels = json!({
+        label::NAME: "demo", label::GROUP_INDEX: "0", label::REVISION: "r",
+        label::COMPUTE_DOMAIN_OWNER: "demo-uid",
+    });
+    let finalizers = [COMPUTE_DOMAIN_FINALIZER];
+    assert_eq!(
+        body["metadata"],
+        json!({"name": "d", "namespace": "ns", "labels": labels, "finalizers": finalizers})
+    );
+    assert_eq!(
+        body["spec"],
+        json!({"numNodes": 0, "channel": {"resourceClaimTemplate": {"name": "d"}}})
+    );
+}
+
+#[test]
+fn child_gets_the_domain_of_its_slice_and_keeps_it_without_pods() {
+    let mut cache = cache();
+    assert!(cache.put(child()).groups.contains(&key("d")));
+    let labels = steps(&cache)[0].body()["metadata"]["labels"].take();
+    assert_eq!(labels[label::COMPUTE_DOMAIN_OWNER], "pd-uid");
+    cache.put(compute_domain("d").labels(labels));
+    assert_eq!(steps(&cache), []);
+    assert!(cache.delete(child()).groups.contains(&key("d")));
+    assert_eq!(format_steps(&steps(&cache)), DELETION);
+}
+
+#[test]
+fn nothing_is_created_for_a_group_or_set_that_is_going_away() {
+    let changes: [fn(&mut Cache); 6] = [
+        |cache| drop(cache.put(gated_leader().terminating())),
+        |cache| drop(cache.put(gated_leader().name("impostor"))),
+        |cache| drop(cache.put(claiming_worker())),
+        |cache| drop(cache.put(child().terminating())),
+        |cache| drop((cache.put(gated_leader()), cache.put(demo().terminating()))),
+        |cache| drop((cache.put(gated_leader()), cache.delete(demo()))),
+    ];
+    for (index, change) in changes.into_iter().enumerate() {
+        let mut cache = cache();
+        change(&mut cache);
+        assert_eq!(steps(&cache), [], "{index}");
+    }
+}
+
+#[test]
+fn set_that_is_cached_after_its_leader_triggers_the_domain() {
+    let mut cache = cache();
+    cache.delete(demo());
+    cache.put(gated_leader());
+    assert!(cache.put(demo()).groups.contains(&key("d")));
+}
+
+#[test]
+fn domain_outlives_its_set_until_the_last_pod_is_gone() {
+    for pod in [
+        gated_leader(),
+        claiming_worker().terminating(),
+        claiming_worker().phase("Failed"),
+    ] {
+        let mut cache = cache();
+        cache.put(domain());
+        cache.put(pod.clone());
+        cache.delete(demo());
+        assert_eq!(steps(&cache), [], "{pod:?}");
+        assert!(cache.delete(pod).groups.contains(&key("d")));
+        assert_eq!(format_steps(&steps(&cache)), DELETION);
+        assert!(cache.all_keys().groups.contains(&key("d")));
+    }
+}
+
+#[test]
+fn domain_is_kept_if_the_api_server_has_a_pod_that_the_cache_lacks() {
+    let mut cache = cache();
+    cache.put(domain());
+    assert!(plan(&cache).requeue_after.is_some());
+    for (list, is_deleted) in [
+        (json!({"metadata": {}, "items": []}), true),
+        (json!({"metadata": {}, "items": [{}]}), false),
+        (json!({"metadata": {"continue": "a"}, "items": []}), false),
+    ] {
+        let mut executor = Executor::new(steps(&cache));
+        let first = executor.next_request();
+        assert!(matches!(first, Some(Request::ListDomainPods { .. })));
+        executor.handle_response(Ok(list));
+        assert_eq!(executor.next_request().is_some(), is_deleted);
+    }
+}
+
+#[test]
+fn foreign_domain_is_never_changed() {
+    for foreign in [
+        domain().without_label(label::COMPUTE_DOMAIN_OWNER),
+        domain().without_label(label::NAME),
+        domain()
+            .metadata(json!({"finalizers": ["driver"]}))
+            .terminating(),
+    ] {
+        let mut cache = cache();
+        cache.put(foreign.clone());
+        assert_eq!(steps(&cache), [], "{foreign:?}");
+    }
+}
+
+#[test]
+fn deleted_domain_is_released_once_no_pod_runs_in_it() {
+    let mut cache = cache();
+    cache.put(domain().terminating());
+    cache.put(gated_leader());
+    cache.put(claiming_worker().on_node("n").terminating());
+    assert_eq!(steps(&cache), []);
+    let triggers = cache.put(claiming_worker().on_node("n").phase("Failed"));
+    assert!(triggers.groups.contains(&key("d")));
+    let released = json!({"metadata": {"finalizers": ["driver"]}});
+    assert_eq!(steps(&cache)[0].body(), released);
+}
+
+#[test]
+fn leader_waits_for_a_live_domain_of_its_own_set() {
+    let set = demo().build();
+    let [foreign, unavailable] = BLOCKED_REASONS.map(|reason| Some(Some(reason)));
+    assert_eq!(wait(&unlisted_cache(), &set, gated_leader()), unavailable);
+    assert_eq!(wait(&Cache::default(), &set, gated_leader()), None);
+    assert_eq!(wait(&cache(), &set, gated_leader()), Some(None));
+    assert_eq!(wait(&cache(), &set, leader("demo", 0).gated()), None);
+    for (stored, expected) in [
+        (domain(), None),
+        (domain().terminating(), unavailable),
+        (domain().label(label::COMPUTE_DOMAIN_OWNER, "a"), foreign),
+        (compute_domain("d"), foreign),
+    ] {
+        let mut cache = cache();
+        cache.put(gated_leader());
+        let triggers = cache.put(stored);
+        assert!(triggers.groups.contains(&key("demo-0")) && triggers.lws.contains(&key("demo")));
+        assert_eq!(wait(&cache, &set, gated_leader()), expected);
+    }
+}
+
+#[test]
+fn leader_without_gpus_waits_for_the_domain_of_its_slice() {
+    let mut cache = cache();
+    let leader = leader("pd-0-r-decode", 0).gated();
+    cache.put(child());
+    cache.put(leader.clone());
+    assert_eq!(wait(&cache, &child().build(), leader.clone()), Some(None));
+    let triggers = cache.put(domain().label(label::COMPUTE_DOMAIN_OWNER, "pd-uid"));
+    assert!(triggers.groups.contains(&key("pd-0-r-decode-0")));
+    assert_eq!(wait(&cache, &child().build(), leader), None);
+}
+
+#[test]
+fn first_list_triggers_the_domains_that_are_missing() {
+    let mut cache = unlisted_cache();
+    cache.put(gated_leader());
+    assert_eq!(steps(&cache), []);
+    let triggers = cache.relist(Vec::<ComputeDomain>::new());
+    assert_eq!(Vec::from_iter(triggers.groups), [key("d"), key("demo-0")]);
+}

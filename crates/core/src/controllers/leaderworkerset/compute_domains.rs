@@ -1,0 +1,72 @@
+//! Decides whether the leaders of a revision get [ComputeDomains](ComputeDomain) of their own.
+//!
+//! This depends on neither the feature gate nor the CRD, so that a change of the installation never
+//! changes a pod template.
+
+use lws_api::names::label;
+
+use super::leader_workload::LeaderWorkload;
+use super::revisions::{CurrentRevision, RevisionObject};
+use super::snapshot::LwsSnapshot;
+use crate::controllers::stored_revisions::by_key;
+use crate::model::state::compute_domain;
+use crate::model::{CompactMap, ComputeDomain, Lws, Meta};
+use crate::resources::compute_domain::needs_domain;
+
+/// Returns whether the request for domains is *dormant*: a controller that ignored the annotation
+/// has copied it to the leader workload. It then takes effect only with the next new revision, so
+/// that an upgrade restarts no pod.
+///
+/// This controller writes the annotation together with a revision that records it.
+pub(super) fn is_dormant(snapshot: &LwsSnapshot, workload: LeaderWorkload<'_>) -> bool {
+    let lws = &snapshot.lws.meta;
+    let key = workload.meta.label(label::REVISION);
+    compute_domain::is_per_group(lws)
+        && compute_domain::is_per_group(workload.meta)
+        && compute_domain::prefix(workload.template_annotations).is_none()
+        && !by_key(&snapshot.revisions, &lws.uid, key)
+            .is_some_and(|stored| stored.has_compute_domains())
+}
+
+/// Returns the [prefix](compute_domain::prefix) in the leader template of `revision`, or `None` if
+/// its groups get no domains.
+pub(super) fn prefix_of(
+    snapshot: &LwsSnapshot,
+    workload: Option<LeaderWorkload<'_>>,
+    revision: &CurrentRevision,
+) -> Option<String> {
+    let has_domains = match &revision.object {
+        RevisionObject::Existing(stored) => stored.has_compute_domains(),
+        RevisionObject::New(new) => compute_domain::is_per_group(&new.data),
+    };
+    if !has_domains {
+        return None;
+    }
+    let is_current = |meta: &Meta| meta.label(label::REVISION) == revision.key;
+    let running = match workload {
+        Some(workload) if is_current(workload.meta) => Some(workload.template_annotations),
+        Some(_) | None => snapshot
+            .leaders
+            .iter()
+            .find(|leader| is_current(&leader.meta))
+            .map(|leader| &leader.meta.annotations),
+    };
+    prefix(&snapshot.lws, running)
+}
+
+/// Returns the prefix for a set that requests domains. That in the annotations of its `running`
+/// leaders stays, because a set that has adopted them has another UID, and must not restart them.
+pub(super) fn prefix(lws: &Lws, running: Option<&CompactMap>) -> Option<String> {
+    if let Some(annotations) = running
+        && let Some(stored) = compute_domain::prefix(annotations)
+    {
+        return Some(stored.to_owned());
+    }
+    if !needs_domain(&lws.spec.leader_worker_template) {
+        return None;
+    }
+    Some(ComputeDomain::prefix(
+        &lws.key().name,
+        lws.meta.uid.as_str(),
+    ))
+}

@@ -1,0 +1,252 @@
+//! NVIDIA's ComputeDomains, their names, and the settings of both kinds of set that request them.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use lws_api::disaggregatedset::{EmbeddedMetadata, Role};
+use lws_api::names::{COMPUTE_DOMAIN_CLAIM, annotation, ds_annotation, label};
+use lws_api::packed::Packed;
+use serde_json::Value;
+
+use super::identity::{safe_string, sha256_hex, short_key};
+use super::state::compute_domain::{ENABLED, is_per_group, is_per_slice, opts_out};
+use super::{CompactMap, Ds, Lws, Meta};
+
+/// The limit on a name, which is also used as a label value.
+const MAX_NAME_LENGTH: usize = 63;
+/// The number of characters that are kept of a longer name. A dash and a digest follow them.
+const KEPT_LENGTH: usize = 52;
+/// The length of the digest of an owner's UID, and of the random part of a group's domain.
+const TOKEN_LENGTH: usize = 5;
+
+/// A cached ComputeDomain of `resource.nvidia.com/v1beta1`, or *domain*: the pods that may share
+/// GPU memory across nodes, over NVLink.
+///
+/// NVIDIA's driver creates a ResourceClaimTemplate for it, which has the same name here. A pod
+/// joins the domain through a claim from that template, its *channel*.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ComputeDomain {
+    /// Metadata, with only the labels and annotations that the controllers read.
+    pub meta: Meta,
+}
+
+impl ComputeDomain {
+    /// Extracts the cached fields.
+    pub fn new(meta: &ObjectMeta) -> Self {
+        Self {
+            meta: Meta::filtered(meta),
+        }
+    }
+
+    /// Returns whether the domain was created for a set, which need not exist any more.
+    pub fn is_managed(&self) -> bool {
+        !self.meta.label(label::COMPUTE_DOMAIN_OWNER).is_empty()
+            && (self.meta.lws_key().is_some() || self.meta.ds_key().is_some())
+            && Self::is_valid_name(&self.meta.key.name)
+    }
+
+    /// Returns whether the domain belongs to the set with this name and UID.
+    ///
+    /// A set that is restored, or recreated after an orphaning deletion, has a new UID and adopts
+    /// templates with the old domain names. So the UID from which the name was derived counts too.
+    pub fn belongs_to(&self, set: &str, uid: &str) -> bool {
+        let owner = self.meta.label(label::COMPUTE_DOMAIN_OWNER);
+        let prefix = Self::prefix(set, owner);
+        let kept = prefix.get(..KEPT_LENGTH).unwrap_or(&prefix);
+        !owner.is_empty() && (owner == uid || self.meta.key.name.starts_with(kept))
+    }
+
+    /// Returns the start of the names of a set's domains. The UID keeps a new set of the same name
+    /// out of the domains that the pods of a deleted one still use.
+    pub fn prefix(set: &str, uid: &str) -> String {
+        let digest: String = sha256_hex(uid).chars().take(TOKEN_LENGTH).collect();
+        format!("{set}-{digest}")
+    }
+
+    /// Returns a name for the domain of a new leader. It has a random part, so that a recreated
+    /// group never shares a domain with the pods that it replaces.
+    pub fn group_name(prefix: &str, revision: &str, group_index: &str, random: u128) -> String {
+        let (group, token) = (short_key(group_index), safe_string(random, TOKEN_LENGTH));
+        shorten(format!("{prefix}-{revision}-{group}-{token}"))
+    }
+
+    /// Returns the name of the domain of one slice and revision.
+    pub fn slice_name(ds: &Meta, slice: u32, revision: &str) -> String {
+        let prefix = Self::prefix(&ds.key.name, ds.uid.as_str());
+        shorten(format!("{prefix}-s{slice}-{revision}"))
+    }
+
+    /// Returns whether `name` is a valid label value in lower case. Names are read from tenants'
+    /// objects, and end up in labels and selectors.
+    pub fn is_valid_name(name: &str) -> bool {
+        let is_alphanumeric = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
+        name.len() <= MAX_NAME_LENGTH
+            && name.starts_with(is_alphanumeric)
+            && name.ends_with(is_alphanumeric)
+            && name
+                .chars()
+                .all(|c| is_alphanumeric(c) || c == '-' || c == '.')
+    }
+
+    /// Returns the domain whose channel is among the `resourceClaims` of a pod or template.
+    pub fn claimed_by(claims: &[Value]) -> Option<&str> {
+        let channel = claims.iter().find(|claim| Self::is_channel(claim))?;
+        let name = channel.get("resourceClaimTemplateName")?.as_str();
+        name.filter(|name| Self::is_valid_name(name))
+    }
+
+    /// Returns whether a claim of a pod or container has the name that is reserved for the channel.
+    pub fn is_channel(claim: &Value) -> bool {
+        claim.get("name").and_then(Value::as_str) == Some(COMPUTE_DOMAIN_CLAIM)
+    }
+}
+
+fn shorten(name: String) -> String {
+    if name.len() <= MAX_NAME_LENGTH {
+        return name;
+    }
+    let kept: String = name.chars().take(KEPT_LENGTH).collect();
+    let digest_length = MAX_NAME_LENGTH - KEPT_LENGTH - 1;
+    let digest: String = sha256_hex(&name).chars().take(digest_length).collect();
+    format!("{}-{digest}", kept.trim_end_matches(['-', '.']))
+}
+
+impl Lws {
+    /// Returns the domain that the pod templates of a DisaggregatedSet's child claim. This scans
+    /// them, so call it outside loops.
+    pub fn slice_domain(&self) -> Option<String> {
+        self.meta.ds_key()?;
+        let group = &self.spec.leader_worker_template;
+        let mut templates = group.leader_template.iter().chain([&group.worker_template]);
+        templates.find_map(|template| {
+            ComputeDomain::claimed_by(&template.resource_claims()).map(str::to_owned)
+        })
+    }
+
+    /// Returns a copy that does, or does not, request a domain for each group.
+    #[must_use]
+    pub fn with_group_domains(&self, is_enabled: bool) -> Self {
+        let mut lws = self.clone();
+        if is_per_group(&self.meta) != is_enabled {
+            let value = if is_enabled { Some(ENABLED) } else { None };
+            set_annotation(&mut lws.meta, annotation::AUTO_COMPUTE_DOMAIN, value);
+        }
+        lws
+    }
+}
+
+impl Ds {
+    /// Returns whether the pods of `role` join the domain of their slice.
+    pub fn shares_slice_domain(&self, role: &Role) -> bool {
+        is_per_slice(&self.meta) && !opts_out(&role_annotations(role))
+    }
+
+    /// Copies the set's request for slice domains to the roles that share them. A revision consists
+    /// of the roles, so that makes the request a part of it.
+    pub(super) fn with_marked_roles(mut self) -> Self {
+        if is_per_slice(&self.meta) {
+            for role in &mut self.spec.roles {
+                if !opts_out(&role_annotations(role)) {
+                    set_slice_domain(role, Some(ENABLED));
+                }
+            }
+        }
+        self
+    }
+
+    /// Returns a copy that does not request slice domains.
+    #[must_use]
+    pub fn without_slice_domains(&self) -> Self {
+        let mut ds = self.clone();
+        for role in &mut ds.spec.roles {
+            if self.shares_slice_domain(role) {
+                set_slice_domain(role, None);
+            }
+        }
+        set_annotation(&mut ds.meta, ds_annotation::AUTO_COMPUTE_DOMAIN, None);
+        ds
+    }
+}
+
+/// Returns the annotations of a role.
+pub(crate) fn role_annotations(role: &Role) -> BTreeMap<String, String> {
+    role.unpack_metadata().annotations.unwrap_or_default()
+}
+
+/// Sets or removes the annotation that says whether a role shares the domain of its slice.
+pub(crate) fn set_slice_domain(role: &mut Role, value: Option<&str>) {
+    let mut metadata = role.unpack_metadata();
+    let mut annotations = metadata.annotations.take().unwrap_or_default();
+    set_entry(&mut annotations, ds_annotation::AUTO_COMPUTE_DOMAIN, value);
+    if !annotations.is_empty() {
+        metadata.annotations = Some(annotations);
+    }
+    role.metadata = if metadata == EmbeddedMetadata::default() {
+        None
+    } else {
+        Some(Packed::new(&metadata))
+    };
+}
+
+fn set_annotation(meta: &mut Meta, key: &str, value: Option<&str>) {
+    let mut annotations: BTreeMap<String, String> = meta
+        .annotations
+        .iter()
+        .map(|(key, value)| (key.to_owned(), value.to_owned()))
+        .collect();
+    set_entry(&mut annotations, key, value);
+    meta.annotations = CompactMap::all(Some(&annotations));
+}
+
+fn set_entry(map: &mut BTreeMap<String, String>, key: &str, value: Option<&str>) {
+    match value {
+        Some(value) => map.insert(key.to_owned(), value.to_owned()),
+        None => map.remove(key),
+    };
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{compute_domain, disaggregated_set};
+
+    #[test]
+    fn long_names_stay_valid_and_distinct() {
+        let prefix = ComputeDomain::prefix(&"a".repeat(51), "uid");
+        let [first, second] =
+            [1, 2].map(|random| ComputeDomain::group_name(&prefix, "59c4bf5ddd", "0", random));
+        assert_ne!(first, second);
+        assert!(ComputeDomain::is_valid_name(&first), "{first}");
+    }
+
+    #[test]
+    fn only_lower_case_label_values_are_valid_names() {
+        for (name, is_valid) in [
+            ("a.b-0", true),
+            ("", false),
+            ("a-", false),
+            ("A", false),
+            ("a,b=c", false),
+            ("a".repeat(64).as_str(), false),
+        ] {
+            assert_eq!(ComputeDomain::is_valid_name(name), is_valid, "{name}");
+        }
+    }
+
+    #[test]
+    fn domain_belongs_to_its_owner_and_to_a_set_that_has_adopted_its_name() {
+        let name = ComputeDomain::slice_name(&disaggregated_set("pd").build().meta, 0, "907fa611");
+        for (owner, set_uid, expected) in [
+            ("pd-uid", "pd-uid", true),
+            ("pd-uid", "restored-uid", true),
+            ("restored-uid", "restored-uid", true),
+            ("other-uid", "pd-uid", false),
+            ("", "pd-uid", false),
+        ] {
+            let domain = compute_domain(&name)
+                .label(label::COMPUTE_DOMAIN_OWNER, owner)
+                .build();
+            assert_eq!(domain.belongs_to("pd", set_uid), expected, "{owner}");
+        }
+    }
+}
