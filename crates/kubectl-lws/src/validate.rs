@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use anyhow::Result;
 use clap::ValueEnum;
 use lws_core::admission;
-use lws_core::model::{Capabilities, SchedulerProvider, ServedKinds};
+use lws_core::model::{Capabilities, DomainSupport, SchedulerProvider, ServedKinds};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -66,6 +66,8 @@ impl AssumedConfig {
                 workload: is_native,
                 pod_group: is_native,
             },
+            // A manifest that opts in is meant for a cluster that has them.
+            compute_domains: DomainSupport::Served,
         }
     }
 }

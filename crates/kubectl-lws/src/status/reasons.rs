@@ -12,11 +12,14 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 use kube::ResourceExt;
 use lws_api::capacity::NodeFailure;
 use lws_api::leaderworkerset::{GroupIdentity, StartupPolicy, SubdomainPolicy};
-use lws_api::names::{EXHAUSTED_FINALIZER, GROUP_READY, REPLACEMENT_GATE, annotation, label};
+use lws_api::names::{
+    COMPUTE_DOMAIN_CLAIM, EXHAUSTED_FINALIZER, GROUP_READY, REPLACEMENT_GATE, annotation, label,
+};
 use lws_core::admission::eviction::EVICTION_REFUSED;
+use lws_core::controllers::compute_domain::BLOCKED_REASONS;
 use lws_core::controllers::disruption::{BUDGET_MANAGED, DISRUPTION_PROTECTED};
 use lws_core::model;
-use lws_core::model::state::yields;
+use lws_core::model::state::{compute_domain, yields};
 use lws_core::model::{Lws, Meta, state};
 use lws_core::plan::denial::{ApiDenial, WebhookFailure};
 use lws_core::resources::service::shared_selector;
@@ -101,6 +104,7 @@ pub fn lws(snapshot: &Snapshot) -> Vec<String> {
     reasons.extend(yielding(snapshot));
     reasons.extend(held_nodes(snapshot));
     reasons.extend(service_conflict(snapshot));
+    reasons.extend(groups_without_domain(snapshot));
     if let Some(status) = &snapshot.lws.status {
         reasons.extend(avoided_nodes(&status.avoided_nodes, &status.node_failures));
     }
@@ -160,6 +164,33 @@ fn held_nodes(snapshot: &Snapshot) -> Vec<String> {
         ));
     }
     reasons
+}
+
+/// Explains that groups run without the ComputeDomain that their set requests.
+fn groups_without_domain(snapshot: &Snapshot) -> Option<String> {
+    if !compute_domain::is_per_group(snapshot.lws.annotations()) {
+        return None;
+    }
+    let leaders = snapshot.pods.iter().filter(|pod| is_leader(pod));
+    let groups = leaders
+        .filter(|leader| compute_domain::name(leader.annotations()).is_none())
+        .count();
+    if groups == 0 {
+        return None;
+    }
+    Some(format!(
+        "{groups} group(s) have no ComputeDomain, which needs the feature gate AutoComputeDomain, \
+         a container with GPUs, and a rollout since both"
+    ))
+}
+
+/// Returns the message about a ComputeDomain that keeps leaders gated.
+fn blocking_domain(snapshot: &Snapshot) -> Option<&str> {
+    let failure = find_true(snapshot.conditions(), REPLICA_FAILURE)?;
+    if !BLOCKED_REASONS.contains(&failure.reason.as_str()) {
+        return None;
+    }
+    Some(failure.message.as_str())
 }
 
 /// Explains that another Service has the name that the shared headless Service needs.
@@ -463,6 +494,11 @@ fn gated(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
     let gates = pod.spec.as_ref()?.scheduling_gates.as_ref()?;
     let names: Vec<&str> = gates.iter().map(|gate| gate.name.as_str()).collect();
     let first = *names.first()?;
+    if first == REPLACEMENT_GATE
+        && let Some(message) = blocking_domain(snapshot)
+    {
+        return Some(format!("gated: {message}"));
+    }
     Some(match first {
         REPLACEMENT_GATE if !is_leader(pod) => {
             "gated: waiting to take over the node that is held for it".to_owned()
@@ -492,6 +528,18 @@ fn holds_successors(snapshot: &Snapshot) -> bool {
     yields.is_some_and(|yields| !yields.groups.is_empty())
 }
 
+/// Returns the ComputeDomain for whose channel Kubernetes has yet to create the pod's
+/// ResourceClaim. The scheduler reports nothing until then.
+fn unclaimed_domain<'a>(pod: &'a Pod, status: &PodStatus) -> Option<&'a str> {
+    let mut created = status.resource_claim_statuses.iter().flatten();
+    if created.any(|claim| claim.name == COMPUTE_DOMAIN_CLAIM) {
+        return None;
+    }
+    let claims = pod.spec.as_ref()?.resource_claims.as_ref()?;
+    let channel = claims.iter().find(|it| it.name == COMPUTE_DOMAIN_CLAIM)?;
+    channel.resource_claim_template_name.as_deref()
+}
+
 /// Explains why a pod without scheduling gates is not bound to a node.
 fn unscheduled(pod: &Pod, status: &PodStatus) -> Option<String> {
     // Removing the last gate does not change the condition. Only a scheduler does.
@@ -504,6 +552,12 @@ fn unscheduled(pod: &Pod, status: &PodStatus) -> Option<String> {
     }
     if node_name(pod).is_some() || status.phase.as_deref() == Some("Failed") {
         return None;
+    }
+    if let Some(domain) = unclaimed_domain(pod, status) {
+        return Some(format!(
+            "waiting for its claim; the NVIDIA DRA driver must create the \
+             ResourceClaimTemplate of ComputeDomain {domain}"
+        ));
     }
     let spec = pod.spec.as_ref()?;
     let scheduler = spec

@@ -93,6 +93,34 @@ fn failed_create(uid: &str, message: &str) -> Event {
 }
 
 #[test]
+fn explains_the_waits_for_a_compute_domain() {
+    let mut snapshot = healthy();
+    let request = [(
+        annotation::AUTO_COMPUTE_DOMAIN.to_owned(),
+        "enabled".to_owned(),
+    )];
+    snapshot.lws.metadata.annotations = Some(request.into());
+    assert_reason(&snapshot, "1 group(s) have no ComputeDomain");
+
+    let pending = |spec: Value| {
+        leader(json!({"spec": spec, "status": {"phase": "Pending", "conditions": null}}))
+    };
+    let name = lws_api::names::COMPUTE_DOMAIN_CLAIM;
+    let claims = json!([{"name": name, "resourceClaimTemplateName": "d"}]);
+    snapshot.pods = vec![pending(json!({"nodeName": null, "resourceClaims": claims}))];
+    assert_reason(&snapshot, "ResourceClaimTemplate of ComputeDomain d");
+
+    let gates = json!([{"name": lws_api::names::REPLACEMENT_GATE}]);
+    snapshot.pods = vec![pending(json!({"nodeName": null, "schedulingGates": gates}))];
+    snapshot.lws.status = Some(from_json(json!({"conditions": [{
+        "type": "ReplicaFailure", "status": "True", "reason": "UnexpectedComputeDomainOwner",
+        "message": "ComputeDomain d has another owner",
+        "lastTransitionTime": "1970-01-01T00:00:00Z",
+    }]})));
+    assert_reason(&snapshot, "gated: ComputeDomain d has another owner");
+}
+
+#[test]
 fn renders_a_healthy_lws() {
     let snapshot = healthy();
     let report = report(&snapshot);
