@@ -110,6 +110,10 @@ extraArgs: []
 
 # Set schedulerProvider to volcano or kubernetes to enable gang scheduling.
 gangSchedulingManagement: {}
+computeDomainManagement:
+  # Grants the permissions for NVIDIA ComputeDomains, as AutoComputeDomain in featureGates also
+  # does. It does not enable that feature gate.
+  enabled: false
 # For example, WorkloadAwareScheduling: true.
 featureGates: {}
 # Merged into the generated configuration file. Fields set here take precedence.

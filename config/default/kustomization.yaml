@@ -23,9 +23,10 @@ resources:
 # ServiceMonitor, alerts and dashboard; needs the Prometheus operator.
 # - ../prometheus
 
-# Optional: gang scheduling with Volcano, a priority class, and a NetworkPolicy.
+# Optional: gang scheduling with Volcano, ComputeDomains, a priority class, and a NetworkPolicy.
 # components:
 # - ../components/volcano
+# - ../components/computedomain
 # - ../components/priority-class
 # - ../components/network-policy
 

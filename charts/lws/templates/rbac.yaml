@@ -28,6 +28,12 @@ rules:
 # Gang scheduling with Volcano.
 {{ include "lws.rules.volcano" . }}
 {{- end }}
+{{- $gates := (include "lws.config" . | fromYaml).featureGates | default dict }}
+{{- $domains := .Values.computeDomainManagement | default dict }}
+{{- if or $domains.enabled (dig "AutoComputeDomain" (dig "AllAlpha" false $gates) $gates) }}
+# NVIDIA ComputeDomains.
+{{ include "lws.rules.computedomain" . }}
+{{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

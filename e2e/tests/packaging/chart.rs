@@ -352,6 +352,26 @@ fn configures_gang_scheduling_and_feature_gates() {
 }
 
 #[test]
+fn grants_compute_domains_with_their_value_or_their_feature_gate() {
+    let has_rule = |documents: &Documents| {
+        let role = documents.get("ClusterRole", "lws-manager-role");
+        role["rules"].to_string().contains("computedomains")
+    };
+    assert!(!has_rule(default_chart()));
+    for (value, expected) in [
+        (r#"computeDomainManagement={"enabled":true}"#, true),
+        (r#"featureGates={"AutoComputeDomain":true}"#, true),
+        (r#"featureGates={"AllAlpha":true}"#, true),
+        (
+            r#"featureGates={"AllAlpha":true,"AutoComputeDomain":false}"#,
+            false,
+        ),
+    ] {
+        assert_eq!(has_rule(&chart_with(value)), expected, "{value}");
+    }
+}
+
+#[test]
 fn config_value_is_merged_over_the_defaults() {
     let documents =
         chart_with(r#"config={"webhook":{"port":9444},"leaderElection":{"leaseDuration":"30s"}}"#);

@@ -441,6 +441,7 @@ fn provides_the_directories_that_overlays_refer_to() {
         "webhook",
         "internalcert",
         "certmanager",
+        "components/computedomain",
         "components/prometheus",
         "components/volcano",
         "prometheus",
@@ -521,13 +522,14 @@ fn namespace_can_be_changed() {
 }
 
 #[test]
-fn volcano_component_adds_its_permissions() {
+fn components_add_their_permissions() {
     let documents = render_edited(|text| uncomment(text, "# components:"));
     let volcano = "scheduling.volcano.sh | podgroups | create delete get list patch watch";
     let priorities = "scheduling.k8s.io | priorityclasses | list watch";
+    let domains = "resource.nvidia.com | computedomains | create delete get list patch watch";
     assert_eq!(
         permissions(documents.get("ClusterRole", "lws-manager-role")),
-        granted(&format!("{MANAGER}\n{volcano}\n{priorities}"))
+        granted(&format!("{MANAGER}\n{volcano}\n{priorities}\n{domains}"))
     );
 }
 

@@ -16,8 +16,9 @@ const ROLES: [(&str, &str); 5] = [
     ("leaderElection", "leader_election_role.yaml"),
     ("certificates", "certificates_role.yaml"),
 ];
-const VOLCANO_PATCH: &str = "config/components/volcano/role_patch.yaml";
-/// The text that precedes each rule in that patch.
+/// The directories in `config/components` that add rules. Each has a template of the same name.
+const COMPONENTS: [&str; 2] = ["volcano", "computedomain"];
+/// The text that precedes each rule in the patch of a component.
 const ADD_RULE: &str = "- op: add\n  path: /rules/-\n  value:\n    ";
 /// The `resourceNames` that the chart spells differently. Its Lease can be renamed, and kustomize
 /// adds the prefix to the name of the Secret.
@@ -36,12 +37,15 @@ pub fn render() -> Result<String> {
         let rules = text_after(&format!("config/rbac/{role}"), "\nrules:\n")?;
         file.push_str(&define(name, &rules));
     }
-    let mut rules = String::new();
-    for rule in repository::read(VOLCANO_PATCH)?.split(ADD_RULE).skip(1) {
-        rules.push_str("- ");
-        rules.push_str(&rule.replace("\n    ", "\n  "));
+    for name in COMPONENTS {
+        let path = format!("config/components/{name}/role_patch.yaml");
+        let mut rules = String::new();
+        for rule in repository::read(path.as_str())?.split(ADD_RULE).skip(1) {
+            rules.push_str("- ");
+            rules.push_str(&rule.replace("\n    ", "\n  "));
+        }
+        file.push_str(&define(name, &rules));
     }
-    file.push_str(&define("volcano", &rules));
     for (in_config, in_chart) in RESOURCE_NAMES {
         file = file.replace(in_config, in_chart);
     }
