@@ -2,6 +2,7 @@
 //! cluster.
 
 mod lws {
+    mod compute_domains;
     mod disruption_policy;
     mod karpenter;
     mod large_rollout;

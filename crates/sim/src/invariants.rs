@@ -12,6 +12,7 @@
 pub(crate) mod capacity;
 mod claims;
 mod commits;
+pub mod compute_domains;
 mod convergence;
 mod decisions;
 pub(crate) mod disruption;
@@ -104,6 +105,8 @@ pub enum Invariant {
     SchedulingObjects,
     /// A PodGroup is deleted exactly when no pod needs it.
     PodGroupLifetime,
+    /// A ComputeDomain exists before its leader is admitted, and exactly as long as it is claimed.
+    ComputeDomainLifetime,
     /// A new child is unique, has the target revision, and starts empty in a rollout.
     ChildCreation,
     /// The template of a child LeaderWorkerSet is never edited.

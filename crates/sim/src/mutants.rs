@@ -99,6 +99,8 @@ pub enum Mutant {
     IgnoresGangPolicy,
     /// Never deletes unused PodGroups.
     KeepsPodGroups,
+    /// Never deletes unused ComputeDomains.
+    KeepsComputeDomains,
     /// Creates children with one replica during a rollout.
     StartsNonEmpty,
     /// Changes the template of a draining child.
@@ -306,6 +308,7 @@ fn drops(mutant: Mutant, step: &Step) -> bool {
         | (SkipsCountInheritance, Reason::CountInherited)
         | (NeverYields, Reason::GroupYields)
         | (KeepsPlaceholders, Reason::NodeReleased)
+        | (KeepsComputeDomains, Reason::ComputeDomainUnused)
         | (KeepsPodGroups, Reason::PodGroupObsolete) => true,
         (SkipsRestartCount, Reason::GroupFailed) | (YieldsWithoutChecks, Reason::GroupYields) => {
             is_patch

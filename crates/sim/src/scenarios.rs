@@ -29,6 +29,7 @@ mod avoidance;
 mod budgets;
 mod case;
 mod checks;
+mod compute_domains;
 mod crashes;
 mod disruption;
 mod drains;
@@ -85,6 +86,7 @@ pub fn suite(name: &str) -> Vec<Scenario> {
         "hash" => hash::scenarios(),
         "failure_policy" => failure_policy::scenarios(),
         "rejections" => rejections::scenarios(),
+        "compute_domains" => compute_domains::scenarios(),
         "gang" => gang::scenarios(),
         "disruption" => disruption::scenarios(),
         "drains" => drains::scenarios(),

@@ -187,6 +187,11 @@ impl World {
             store.set_admission(GangConfig::capabilities());
             gangs::set_capacity(&mut store, &config.capacity);
         }
+        if setup.compute_domains {
+            let mut capabilities = store.admission();
+            capabilities.compute_domains = lws_core::model::DomainSupport::Served;
+            store.set_admission(capabilities);
+        }
         if let Some(capacity) = &setup.node_capacity {
             gangs::set_capacity(&mut store, capacity);
         }

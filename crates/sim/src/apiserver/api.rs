@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::LeaderWorkerSet;
+use lws_api::names::label;
 use lws_core::admission::template_edit::ObjectUpdate;
 use lws_core::admission::{disaggregatedset, lws, pod};
 use lws_core::model::state::node_failures::FailureLog;
@@ -35,6 +36,14 @@ fn dispatch(store: &mut Store, by: &'static str, request: &Request) -> Response 
         Request::DryRun { body, .. } => dry_run(store, &key, (**body).clone()),
         // The simulated quota is no object.
         Request::ListQuotas { .. } => Ok(Arc::new(json!({"items": []}))),
+        Request::ListDomainPods { .. } => {
+            let mut pods = store.list(Kind::Pod).map(|(_, pod)| &**pod);
+            let first = pods.find(|pod| {
+                pod["metadata"]["namespace"] == *key.namespace
+                    && pod["metadata"]["labels"][label::COMPUTE_DOMAIN] == *key.name
+            });
+            Ok(Arc::new(json!({"items": Vec::from_iter(first)})))
+        }
         Request::Read { .. } => store.read(&key),
         Request::Apply { body, .. } => store.admit_apply(by, &key, body, admission),
         Request::Patch {

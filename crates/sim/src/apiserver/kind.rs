@@ -42,6 +42,8 @@ pub enum Kind {
     Lease,
     /// `policy/v1`.
     PodDisruptionBudget,
+    /// `resource.nvidia.com/v1beta1`.
+    ComputeDomain,
 }
 
 impl From<lws_core::model::Kind> for Kind {
@@ -63,6 +65,7 @@ impl From<lws_core::model::Kind> for Kind {
             Core::Workload => Self::Workload,
             Core::PodGroup => Self::PodGroup,
             Core::VolcanoPodGroup => Self::VolcanoPodGroup,
+            Core::ComputeDomain => Self::ComputeDomain,
         }
     }
 }

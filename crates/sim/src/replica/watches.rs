@@ -12,7 +12,7 @@ use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::label;
 use lws_api::rolescaler::DisaggregatedSetRoleScaler;
 use lws_core::cache::{Cache, Change, Triggers};
-use lws_core::model::{Meta, VolcanoGroup, VolumeClaim, wire};
+use lws_core::model::{ComputeDomain, Meta, VolcanoGroup, VolumeClaim, wire};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -53,6 +53,7 @@ pub(super) fn writable_kind(kind: Kind) -> Option<lws_core::model::Kind> {
         Kind::Workload => Some(Core::Workload),
         Kind::PodGroup => Some(Core::PodGroup),
         Kind::VolcanoPodGroup => Some(Core::VolcanoPodGroup),
+        Kind::ComputeDomain => Some(Core::ComputeDomain),
         Kind::Node | Kind::Namespace | Kind::Lease => None,
     }
 }
@@ -115,6 +116,9 @@ impl Update<'_> {
                 cache.apply_claims(self.map(|o| VolumeClaim::new(&metadata(o))))
             }
             Kind::Namespace => cache.apply_namespaces(self.map(|o| Meta::filtered(&metadata(o)))),
+            Kind::ComputeDomain => {
+                cache.apply_compute_domains(self.map(|o| ComputeDomain::new(&metadata(o))))
+            }
             Kind::Lease => Triggers::default(),
         }
     }

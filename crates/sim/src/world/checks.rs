@@ -12,7 +12,7 @@ use crate::invariants::objects::{controller_uid, lws_of};
 use crate::invariants::{
     Invariant, Violation, WriteContext, check_commit, check_converged, check_deletions,
 };
-use crate::invariants::{capacity, disruption, ds, failure_policy, gang, holds};
+use crate::invariants::{capacity, compute_domains, disruption, ds, failure_policy, gang, holds};
 use crate::replica::ManagerState;
 
 impl World {
@@ -33,6 +33,11 @@ impl World {
                 continue;
             }
             failure_policy::check_pace(&self.store, &commit)?;
+            compute_domains::check_commit(&self.store, &commit, context)?;
+            // A ComputeDomain has no owner reference, by which the other invariants go.
+            if commit.key.kind == Kind::ComputeDomain {
+                continue;
+            }
             capacity::check_commit(&self.store, &commit, context)?;
             disruption::check_commit(&self.store, &commit)?;
             if let Some(ds) = self.setup.ds {
@@ -74,6 +79,7 @@ impl World {
         }
         disruption::check_converged(&self.store, &self.drains.nodes)?;
         holds::check_converged(&self.store)?;
+        compute_domains::check_converged(&self.store)?;
         let lacks_room = self.setup.node_capacity.is_some() && capacity::lacks_room(&self.store);
         if self.setup.node_capacity.is_some() {
             capacity::check_converged(&self.store)?;

@@ -52,6 +52,8 @@ pub struct Setup {
     pub claims: bool,
     /// Watches PodDisruptionBudgets.
     pub pdbs: bool,
+    /// Enables the feature gate `AutoComputeDomain`, and watches ComputeDomains.
+    pub compute_domains: bool,
     /// Enables gang scheduling.
     pub gangs: Option<GangConfig>,
     /// Makes the scheduler respect node selectors and affinity. Each node is its own rack.
@@ -81,6 +83,7 @@ impl Default for Setup {
             hash_identity: false,
             claims: false,
             pdbs: false,
+            compute_domains: false,
             gangs: None,
             racks: false,
             standalone: false,
@@ -138,6 +141,7 @@ impl Setup {
         ]
         .into_iter()
         .filter_map(|(kind, is_needed)| (is_needed || self.needs_all_controllers()).then_some(kind))
+        .chain(self.compute_domains.then_some(Kind::ComputeDomain))
         .collect()
     }
 
@@ -250,6 +254,7 @@ impl GangConfig {
                 workload: true,
                 pod_group: true,
             },
+            ..Capabilities::default()
         }
     }
 }

@@ -56,6 +56,7 @@ const DETECTIONS: &[(Mutant, Invariant, &str)] = &[
     (WorkersLeaveGang, GangMembership, "gang/second_group_waits_for_capacity"),
     (IgnoresGangPolicy, SchedulingObjects, "gang/min_count_follows_size"),
     (KeepsPodGroups, PodGroupLifetime, "gang/pod_groups_follow_scaling"),
+    (KeepsComputeDomains, ComputeDomainLifetime, "compute_domains/ordinal_recreation"),
     (StartsNonEmpty, ChildCreation, "ds/rollout_without_surge"),
     (EditsChildTemplate, ChildTemplateUnchanged, "ds/rollout_without_surge"),
     (GrowsInOneStep, RoleLimits, "ds/rollout_without_surge"),
