@@ -51,9 +51,9 @@ pub(super) fn assess<'a>(
         Workers::Unprepared(_) if children.has_changes() => None,
         _ => readiness_gate::assess(group, children.creates_workers()),
     };
-    // A record has a resourceVersion precondition, which an earlier write could invalidate. For
-    // the same reason, only one kind of record is written at a time. Restarts come first, because
-    // init retries are no longer forgiven once the start is recorded.
+    // Restarts are recorded with a resourceVersion precondition, which an earlier write could
+    // invalidate. The workers wait for them, because init retries are no longer forgiven once the
+    // start is recorded.
     let record = if children.has_changes() || gates.is_some() {
         None
     } else {
@@ -136,10 +136,7 @@ impl Upkeep<'_> {
         }
         match self.record {
             Some(DueRecord::Workers { pods, started }) => {
-                let record = WorkerRecord::encode(&leader.meta, &pods, started);
-                let body = MetadataPatch::annotations(record).body();
-                plan.steps
-                    .push(steps::patch_pod(leader, body, Reason::WorkersRecorded));
+                plan.steps.push(record_workers(leader, &pods, started));
             }
             Some(DueRecord::IgnoredRestarts(restarts)) => {
                 for (pod, restart) in restarts {
@@ -168,6 +165,17 @@ impl Upkeep<'_> {
             ));
         }
     }
+}
+
+/// Stores the [`WorkerRecord`] on the leader.
+///
+/// The scheduler and the kubelet update the leader at just this time, so a resourceVersion
+/// precondition would often fail. None is needed: however stale the cache is, `workers` were once
+/// the complete group of this leader, and the loss of any of them since then is a failure.
+fn record_workers(leader: &Pod, workers: &[&Pod], started: bool) -> Step {
+    let record = WorkerRecord::encode(&leader.meta, workers, started);
+    let body = MetadataPatch::annotations(record).body();
+    steps::patch(Kind::Pod, &leader.meta, body, Reason::WorkersRecorded)
 }
 
 /// Records all restarts of `pod` as ignored. The event names `restart`.

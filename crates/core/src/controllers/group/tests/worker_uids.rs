@@ -56,6 +56,13 @@ fn worker_uids_are_recorded_once_when_all_workers_exist() {
 }
 
 #[test]
+fn recording_the_worker_uids_does_not_conflict_with_updates_of_the_leader() {
+    let mut fixture = group(ON_RESTART);
+    assert_eq!(fixture.reconcile("x-0").version_checks(), [false]);
+    assert_eq!(record(&fixture), json!(format!("{RECORD}:started")));
+}
+
+#[test]
 fn worker_uids_are_not_recorded_while_a_worker_is_missing() {
     let mut fixture = group(ON_RESTART);
     fixture.remove(Kind::Pod, "x-0-1");
