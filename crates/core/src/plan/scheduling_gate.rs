@@ -6,7 +6,7 @@
 //! The workers of a group for which nodes are held have the same gate, until each has taken over
 //! the reservation of its node.
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::PodSchedulingGate;
 use lws_api::names::{REPLACEMENT_GATE, annotation};
 use serde_json::{Value, json};
@@ -19,6 +19,9 @@ use crate::plan::{Intent, Precondition, Reason, Step};
 /// The pod deletion cost that makes a ReplicaSet scale down the leaders with this gate first.
 pub(crate) const COST_WHILE_GATED: &str = "-100";
 
+/// The age from which a leader counts as having waited for its admission.
+const NOTICEABLE_WAIT: SignedDuration = SignedDuration::from_secs(10);
+
 /// Builds the step that removes the gate and its deletion cost. The patch replaces the whole list
 /// of gates, so it needs a resourceVersion precondition.
 ///
@@ -30,9 +33,7 @@ pub(crate) fn remove_gate(lws: &Lws, leader: &Pod, now: Timestamp) -> Step {
         json_patch::merge(&mut patch, &json!({"spec": {"affinity": affinity}}));
     }
     let intent = Intent::patch_unchanged(Kind::Pod, &leader.meta, patch);
-    let note = format!("Leader pod {} admitted for scheduling", leader.key().name);
-    let event = new_event(lws, leader, "GroupReplacementAdmitted", note);
-    Step::new(Reason::GateRemoved, intent).event_on_success(event)
+    Step::new(Reason::GateRemoved, intent).events_on_success(admitted(lws, leader, now))
 }
 
 /// Builds the step that removes the gate of a worker.
@@ -58,6 +59,17 @@ pub(crate) fn deferred(lws: &Lws, leader: &Pod, groups: usize) -> Event {
         leader.key().name
     );
     new_event(lws, leader, "GroupReplacementDeferred", note)
+}
+
+/// Builds the event that ends a leader's wait. Every leader is created with the gate and most lose
+/// it at once, which is not worth a request.
+fn admitted(lws: &Lws, leader: &Pod, now: Timestamp) -> Option<Event> {
+    let created = leader.meta.creation_timestamp?;
+    if now.duration_since(created) < NOTICEABLE_WAIT {
+        return None;
+    }
+    let note = format!("Leader pod {} admitted for scheduling", leader.key().name);
+    Some(new_event(lws, leader, "GroupReplacementAdmitted", note))
 }
 
 fn new_event(lws: &Lws, leader: &Pod, reason: &'static str, note: String) -> Event {

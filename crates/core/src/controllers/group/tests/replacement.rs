@@ -107,14 +107,21 @@ fn gate_is_removed_when_the_index_is_free() {
         "groups of other indexes do not matter"
     );
     assert_eq!(
-        result.events()[0],
-        "GroupReplacementAdmitted: Leader pod x-2 admitted for scheduling"
-    );
-    assert_eq!(
         fixture.pod("x-2")["spec"]["schedulingGates"],
         json!([{"name": "third-party"}])
     );
     assert!(result.version_checks()[0]);
+}
+
+#[test]
+fn admission_is_reported_only_if_the_leader_has_waited() {
+    let admitted = "GroupReplacementAdmitted: Leader pod x-2 admitted for scheduling";
+    let created = "GroupsProgressing: Created worker statefulset for leader pod x-2";
+    for (seconds, events) in [(9, vec![created]), (10, vec![admitted, created])] {
+        let mut fixture = gated();
+        fixture.now_seconds += seconds;
+        assert_eq!(fixture.reconcile("x-2").events(), events, "{seconds} s");
+    }
 }
 
 #[test]

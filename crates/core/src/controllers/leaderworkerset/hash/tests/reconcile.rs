@@ -241,7 +241,7 @@ fn failed_deployment_writes_are_reported() {
 
 #[test]
 fn admitted_leader_loses_its_gate_and_deletion_cost() {
-    let snapshot = running(hash_lws(json!({})), vec![admitted("a"), gated("g", 10)]);
+    let snapshot = running(hash_lws(json!({})), vec![admitted("a"), gated("g", -10)]);
     let result = reconcile(&snapshot);
     assert_eq!(result.writes()[0], "patch Pod gate_removed");
     assert_eq!(
