@@ -59,6 +59,8 @@ pub struct ManagerState {
     pub listed: BTreeSet<Kind>,
     /// The running reconciles.
     pub reconciles: Vec<RunningReconcile>,
+    /// Number of events that reconciles have emitted, by reason, before any deduplication.
+    pub events: BTreeMap<&'static str, u64>,
     watched: Vec<Kind>,
     mutation: Mutation,
 }
@@ -90,6 +92,7 @@ impl ManagerState {
             stalled: BTreeMap::new(),
             listed: BTreeSet::new(),
             reconciles: Vec::new(),
+            events: BTreeMap::new(),
             watched,
             mutation,
         }
@@ -300,7 +303,11 @@ impl ManagerState {
             }
             NextAction::Finish => {
                 let running = self.reconciles.remove(index);
-                let outcome = ReconcileOutcome::Completed(running.reconcile.finish(at).into());
+                let completed = running.reconcile.finish(at);
+                for event in &completed.events {
+                    *self.events.entry(event.reason).or_default() += 1;
+                }
+                let outcome = ReconcileOutcome::Completed(completed.into());
                 self.runtime
                     .done(running.controller, &running.key, &outcome, now, JITTER);
             }

@@ -50,6 +50,7 @@ mod ordinal;
 mod other_writers;
 mod ownership;
 mod rejections;
+mod requests;
 mod rollouts;
 mod stopped;
 mod write_back;
@@ -87,6 +88,7 @@ pub fn suite(name: &str) -> Vec<Scenario> {
         "failure_policy" => failure_policy::scenarios(),
         "rejections" => rejections::scenarios(),
         "compute_domains" => compute_domains::scenarios(),
+        "requests" => requests::scenarios(),
         "gang" => gang::scenarios(),
         "disruption" => disruption::scenarios(),
         "drains" => drains::scenarios(),

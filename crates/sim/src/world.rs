@@ -25,6 +25,7 @@ use std::time::Duration;
 
 pub use faults::Faults;
 use jiff::{SignedDuration, Timestamp};
+use lws_core::plan::Reason;
 use serde_json::json;
 pub use setup::{ChildMode, Crash, CrashPoint, DsConfig, GangConfig, Setup};
 
@@ -133,6 +134,8 @@ pub struct World {
     pub steps: u64,
     /// Number of requests that managers have sent.
     pub requests: u64,
+    /// Number of requests that have reached the API server, including failed ones, by reason.
+    pub requests_by_reason: BTreeMap<Reason, u64>,
     /// The reason that the manager gave for each of its writes, by store version.
     pub reasons: BTreeMap<u64, String>,
     /// The fault coverage: each injected fault, with the reason of the request that it affected.
@@ -207,6 +210,7 @@ impl World {
             gang_history: gang::History::default(),
             steps: 0,
             requests: 0,
+            requests_by_reason: BTreeMap::new(),
             reasons: BTreeMap::new(),
             coverage: BTreeSet::new(),
             user_actions: setup.user_actions.iter().cloned().collect(),

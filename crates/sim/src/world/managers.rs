@@ -310,6 +310,9 @@ impl World {
             Some(Intent::Delete { precondition, .. }) => Some(precondition.uid.as_str().to_owned()),
             _ => None,
         };
+        if let Some(reason) = reason {
+            *self.requests_by_reason.entry(reason).or_default() += 1;
+        }
         let fault = self.random_request_fault(request);
         if let Some(fault) = fault {
             self.history.writes_may_repeat |= fault == "lost response";

@@ -19,13 +19,13 @@ use crate::{full_cluster, recovery};
 /// The number of workers that the `recreate` case deletes to measure the median latency.
 const DELETIONS: u32 = 11;
 /// The manager's requests for a new group: 3 writes (remove the leader's scheduling gate, create
-/// the worker StatefulSet, record the workers' UIDs), events for the first 2, and 2 status updates
-/// (when the group appears and when it becomes ready).
-const REQUESTS_PER_CREATED_GROUP: u32 = 3 + 2 + 2;
+/// the worker StatefulSet, record the workers' UIDs), an event for the second, and 2 status
+/// updates (when the group appears and when it becomes ready).
+const REQUESTS_PER_CREATED_GROUP: u32 = 3 + 1 + 2;
 /// The manager's requests for a group that a rollout replaces: those for a new group, a partition
-/// update with its event and its check of the spec, an event while the new leader waits for the old
-/// workers to terminate, and a status update when the old group stops.
-const REQUESTS_PER_REPLACED_GROUP: u32 = REQUESTS_PER_CREATED_GROUP + 3 + 1 + 1;
+/// update with its event and its check of the spec, 2 events around the new leader's wait for the
+/// old workers to terminate, and a status update when the old group stops.
+const REQUESTS_PER_REPLACED_GROUP: u32 = REQUESTS_PER_CREATED_GROUP + 3 + 2 + 1;
 /// The manager's requests per LeaderWorkerSet: 4 writes (ControllerRevisions, Service, leader
 /// StatefulSet), 4 dry runs or LISTs of events, 4 events, and 3 status updates for conditions.
 const REQUESTS_PER_SET: u32 = 4 + 4 + 4 + 3;
@@ -249,10 +249,22 @@ impl Fixture {
         results.extend([
             count_requests("requests", &creation.requests)
                 .limit(self.request_limit(REQUESTS_PER_CREATED_GROUP)),
+            self.pod_patches(),
             Measurement::seconds("manager CPU", creation.manager_cpu_seconds),
             Measurement::new("peak RSS", Unit::MiB, rss).limit(Limit::AtMost(max_rss_mib)),
         ]);
         Ok(results)
+    }
+
+    /// Counts the manager's pod patches, including rejected ones. A group needs two, and the limit
+    /// leaves 10% for conflicts.
+    fn pod_patches(&self) -> Measurement {
+        let patches = self.creation.requests.iter().filter(|request| {
+            is_counted(request) && request.verb == "patch" && request.resource == "pods"
+        });
+        let needed = 2 * self.shape.sets * self.shape.groups;
+        Measurement::count("pod patches", patches.count())
+            .limit(Limit::AtMost((needed + needed / 10).into()))
     }
 
     fn status_lag(&self) -> Result<Vec<Measurement>> {
