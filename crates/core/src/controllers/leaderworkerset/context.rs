@@ -131,13 +131,18 @@ impl<'a> LwsContext<'a> {
     /// template. Replicas that were added together with the rejected one do not count against
     /// `maxUnavailable` until they are ready.
     pub fn pending_baseline(&self) -> Option<u32> {
-        let stalled = find_true(&self.lws.status.conditions, STALLED)?;
-        if stalled.reason != TEMPLATE_REJECTED {
+        if !self.reports_rejection() {
             return None;
         }
         let workload = self.workload.owned()?;
         let recorded = workload.baseline().or(workload.desired_replicas())?;
         Some(recorded.max(u32::try_from(self.lws.status.ready_replicas).unwrap_or_default()))
+    }
+
+    /// Returns whether the status reports that the API server rejects a template.
+    pub fn reports_rejection(&self) -> bool {
+        find_true(&self.lws.status.conditions, STALLED)
+            .is_some_and(|stalled| stalled.reason == TEMPLATE_REJECTED)
     }
 }
 

@@ -35,9 +35,18 @@ impl StopCause {
         if state::is_lws_paused(&lws.meta) {
             return Some(Self::Paused);
         }
-        let progress = lws.status.rollout_progress.as_ref()?;
-        let is_overdue = progress.target == progress_target(lws, &context.revision.key)
-            && exceeded(Some(progress), lws.spec.progress_deadline_seconds, now).is_some();
+        let was_stalled = state::is_rollout_stalled(context.workload.owned()?.meta);
+        let deadline = lws.spec.progress_deadline_seconds;
+        let is_overdue = match &lws.status.rollout_progress {
+            Some(progress) => {
+                progress.target == progress_target(lws, &context.revision.key)
+                    && exceeded(Some(progress), deadline, now).is_some()
+            }
+            // A rejected template clears the progress, but leaves the previous rollout in place.
+            None => {
+                was_stalled && context.reports_rejection() && !context.revision.template_changed
+            }
+        };
         if !is_overdue {
             return None;
         }
@@ -45,7 +54,7 @@ impl StopCause {
         // nothing could recover and end the stop, so the stop needs one to begin. It then outlasts
         // a scale-down that removes that group.
         let is_failing = match new.requested {
-            0 => state::is_rollout_stalled(context.workload.owned()?.meta),
+            0 => was_stalled,
             requested => new.available < requested,
         };
         if is_failing {

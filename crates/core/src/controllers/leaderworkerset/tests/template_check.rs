@@ -9,8 +9,8 @@ use lws_api::names::{annotation, label};
 use serde_json::json;
 
 use super::fixture::{
-    Reconciled, Replicas, key_of, reconcile, reconcile_at, reconcile_with, running, store_status,
-    two_ready_groups,
+    Reconciled, Replicas, change_leader_sts, key_of, reconcile, reconcile_at, reconcile_with,
+    running, store_status, two_ready_groups,
 };
 use crate::controllers::leaderworkerset::{CreateFailure, LwsSnapshot};
 use crate::model::Kind;
@@ -18,7 +18,7 @@ use crate::plan::Reason;
 use crate::plan::executor::Request;
 use crate::plan::outcome::ErrorKind;
 use crate::status::conditions::{STALLED, find_true};
-use crate::testing::{default_lws, demo_with, failure};
+use crate::testing::{cached_map, default_lws, demo_with, failure};
 
 const INVALID: &str = r#"Pod "demo-0" is invalid: no such volume"#;
 const ABOVE_HARD_LIMIT: &str = "exceeded quota: q, requested: cpu=5, used: cpu=1, limited: cpu=4";
@@ -130,6 +130,26 @@ fn stalled_lws_scales_on_its_previous_revision() {
         assert_eq!(runs_dry_run(&second), is_retried);
         assert_eq!(record(&mut snapshot, &second), !is_retried);
     }
+}
+
+#[test]
+fn rollout_past_its_deadline_stays_stopped_until_a_template_is_accepted() {
+    let mut snapshot = running(default_lws(), Replicas(2).partition(1), "On");
+    change_leader_sts(&mut snapshot, |sts| {
+        sts.meta.annotations = cached_map(json!({annotation::ROLLOUT_STALLED: "true"}));
+    });
+    let is_stopped = |result: &Reconciled| {
+        result.body("StatefulSet")["metadata"]["annotations"][annotation::ROLLOUT_STALLED] == "true"
+    };
+    edit(&mut snapshot, 4, 4);
+    let rejected = denied(&snapshot, ErrorKind::Rejected, INVALID);
+    assert!(record(&mut snapshot, &rejected));
+    let scaled = reconcile(&snapshot);
+    assert_eq!(scaled.written_sts(), Replicas(4).partition(4));
+    assert!(is_stopped(&scaled));
+
+    edit(&mut snapshot, 4, 5);
+    assert!(!is_stopped(&reconcile(&snapshot)));
 }
 
 #[test]
