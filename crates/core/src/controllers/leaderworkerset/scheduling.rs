@@ -62,8 +62,11 @@ pub(super) fn prepare_gangs(
     (planned.readiness, Some(planned.status))
 }
 
-/// Returns the key of the newest other revision, if a leader below the partition can still be
-/// created from it.
+/// Returns the key of the revision from which a leader below the partition is created, or `None`
+/// after a complete rollout.
+///
+/// That is the `currentRevision` of the StatefulSet, whose key only a leader can tell. Without such
+/// a leader, the newest other revision is assumed.
 fn previous_revision<'a>(context: &LwsContext<'a>) -> Option<&'a str> {
     let (snapshot, current) = (context.snapshot, context.revision.key.as_str());
     // After a complete rollout the other revisions are kept only for rollbacks, and no new leader
@@ -79,6 +82,14 @@ fn previous_revision<'a>(context: &LwsContext<'a>) -> Option<&'a str> {
             .all(|leader| leader.meta.label(label::REVISION) == current);
     if is_rolled_out {
         return None;
+    }
+    if let Some(sts) = &snapshot.leader_sts
+        && let Some(leader) = snapshot.leaders.iter().find(|leader| {
+            let hash = leader.meta.labels.get(label::CONTROLLER_REVISION_HASH);
+            hash == Some(&*sts.status.current_revision)
+        })
+    {
+        return Some(leader.meta.label(label::REVISION));
     }
     eligible(&snapshot.revisions, &context.lws.meta.uid)
         .filter(|revision| revision.key() != current)

@@ -21,7 +21,9 @@ use crate::controllers::leaderworkerset::tests::fixture::{
 use crate::controllers::leaderworkerset::{LwsSnapshot, plan};
 use crate::model::{Capabilities, Kind, Lws, ServedKinds};
 use crate::plan::Reason;
-use crate::testing::{NOW, controlled_by, default_lws, demo_with, leader, volcano, volcano_group};
+use crate::testing::{
+    NOW, cached_map, controlled_by, default_lws, demo_with, leader, volcano, volcano_group,
+};
 
 fn with_scheduling(scheduling: Value) -> Lws {
     demo_with(json!({"spec": {"scheduling": scheduling}}))
@@ -124,6 +126,15 @@ fn pod_groups_below_the_partition_keep_their_revision() {
     assert_revisions(&snapshot, 0, [&current, &current, &current]);
     assert_revisions(&snapshot, 2, ["old", &current, &current]);
     assert_revisions(&snapshot, 3, ["old", &current, "second"]);
+    // The rollout of `second` never completed, so the StatefulSet still creates `old` leaders.
+    let mut interrupted = snapshot.clone();
+    change_leader_sts(&mut interrupted, |sts| {
+        sts.status.current_revision = "a".into()
+    });
+    Arc::make_mut(&mut interrupted.leaders[0]).meta.labels = cached_map(json!({
+        label::GROUP_INDEX: "0", label::REVISION: "old", label::CONTROLLER_REVISION_HASH: "a",
+    }));
+    assert_revisions(&interrupted, 3, ["old", &current, "old"]);
     let mut rolled_out = snapshot.clone();
     rolled_out.leaders.remove(0);
     assert_revisions(&rolled_out, 3, [&current, &current, &current]);
