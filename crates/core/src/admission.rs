@@ -14,6 +14,7 @@ pub mod formats;
 pub mod lws;
 pub mod nomination;
 mod object;
+mod pause;
 pub mod pod;
 pub mod reservation;
 pub mod template_edit;

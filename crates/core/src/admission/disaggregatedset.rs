@@ -23,6 +23,7 @@ use self::role::{RoleView, static_replicas};
 use super::lws::rollout::CONFIGURATION_PATH;
 use super::lws::{LwsView, RoleContext};
 use super::object::{SubmittedMetadata, decode, decode_stored, is_terminating, raw};
+use super::pause;
 use super::write_back::warn_of_removed_fields;
 use super::{compute_domain, lws};
 use crate::model::{Capabilities, ErrorList};
@@ -40,7 +41,7 @@ pub fn validate(new: &Value, old: Option<&Value>, capabilities: &Capabilities) -
         return errors;
     }
     warnings::check_annotations(new, old, &mut errors);
-    rollout::check_paused(new, old, &mut errors);
+    pause::check_ds(new, old, &mut errors);
     queues::check(new, old, capabilities, &mut errors);
     let support = capabilities.compute_domains;
     compute_domain::check_ds(new, old, MAX_ROLES, support, &mut errors);
@@ -147,11 +148,9 @@ fn check_role(
         |metadata, errors| {
             let path = view.field_path("metadata");
             lws::check_labels(&format!("{path}.labels"), &metadata.labels, errors);
-            lws::check_annotations(
-                &format!("{path}.annotations"),
-                &metadata.annotations,
-                errors,
-            );
+            let path = format!("{path}.annotations");
+            lws::check_annotations(&path, &metadata.annotations, errors);
+            pause::check_role(&path, &metadata.annotations, errors);
         },
     );
     let child = LwsView {

@@ -32,6 +32,7 @@ pub(super) use view::{LwsView, TEMPLATE_PATH};
 
 use super::compute_domain;
 use super::object::{SubmittedMetadata, decode, decode_stored, is_terminating, raw};
+use super::pause;
 use super::write_back::warn_of_removed_fields;
 use crate::model::{Capabilities, ErrorList};
 
@@ -91,7 +92,7 @@ pub fn validate(new: &Value, old: Option<&Value>, capabilities: &Capabilities) -
         spec: decode_stored(old, "spec").unwrap_or_default(),
         raw_spec: raw(old, "/spec"),
     });
-    metadata::check_paused(metadata, &old_metadata, &mut errors);
+    pause::check_lws(new, old, &mut errors);
     if let Some(old) = &old_lws {
         scheduling::check_owner(metadata, old, &mut errors);
     }

@@ -2,14 +2,11 @@
 
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use lws_api::disaggregatedset::DisaggregatedSetSpec;
-use lws_api::names::ds_annotation;
-use serde_json::Value;
 
 use super::role::{RoleView, static_replicas};
 use crate::admission::lws::rollout::{
     BOTH_ZERO, CONFIGURATION_PATH, blocks_rollout, check_limit, check_timing,
 };
-use crate::admission::object::raw;
 use crate::model::{ErrorList, IntOrPercent};
 
 /// Validates `maxSurge` and `maxUnavailable` of a role and of the sub-roles that override them.
@@ -70,18 +67,6 @@ pub(super) fn check_timings(
                 format!("must be less than spec.progressDeadlineSeconds ({deadline})"),
             );
         }
-    }
-}
-
-/// Denies a new value of the `paused` annotation that the controller would ignore.
-pub(super) fn check_paused(new: &Value, old: Option<&Value>, errors: &mut ErrorList) {
-    let key = ds_annotation::PAUSED;
-    if let Some(value) = raw(new, "/metadata/annotations").get(key)
-        && old.is_none_or(|old| raw(old, "/metadata/annotations").get(key) != Some(value))
-        && !matches!(value.as_str(), Some("true" | "false"))
-    {
-        let path = format!("metadata.annotations[{key}]");
-        errors.invalid(path, value, "must be \"true\" or \"false\"");
     }
 }
 

@@ -718,6 +718,17 @@ fn paused_annotation_must_be_true_or_false_unless_it_is_stored() {
 }
 
 #[test]
+fn role_cannot_be_paused() {
+    use lws_api::names::{annotation, ds_annotation};
+
+    for key in [annotation::PAUSED, ds_annotation::PAUSED] {
+        let paused = role(json!({"metadata": {"annotations": {key: "true"}}}));
+        let expected = format!("spec.roles[0].metadata.annotations[{key}]: Forbidden");
+        assert_eq!(create(&paused), [expected]);
+    }
+}
+
+#[test]
 fn size_limit_of_templates_applies_to_all_roles_together() {
     let pod = json!({"spec": {"tolerations": vec![json!({"key": "a"}); 4000]}});
     let large = json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": pod}}});

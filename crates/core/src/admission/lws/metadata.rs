@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use lws_api::names::annotation;
 use serde_json::Value;
 
 use super::identity::{MAX_LABEL_LENGTH, REVISION_SUFFIX_LENGTH};
@@ -42,22 +41,6 @@ pub(super) fn check(metadata: &SubmittedMetadata, errors: &mut ErrorList) {
         errors.required("metadata.namespace", "a LeaderWorkerSet is namespaced");
     }
     check_common(metadata, errors);
-}
-
-/// Denies a new value of the `paused` annotation that the controller would ignore.
-pub(super) fn check_paused(
-    new: &SubmittedMetadata,
-    old: &SubmittedMetadata,
-    errors: &mut ErrorList,
-) {
-    let key = annotation::PAUSED;
-    if let Some(value) = new.annotation(key)
-        && old.annotation(key) != Some(value)
-        && !matches!(value, "true" | "false")
-    {
-        let path = format!("metadata.annotations[{key}]");
-        errors.invalid(path, value, "must be \"true\" or \"false\"");
-    }
 }
 
 /// Validates the metadata of any custom resource as the API server does.
