@@ -1,10 +1,7 @@
 //! `kubectl lws rollout`: follow, restart, pause, resume and undo.
-//!
-//! Pausing sets an annotation, which clients with upstream's API types preserve.
 
-pub mod ds_pause;
 mod history;
-pub mod lws_pause;
+pub mod pause;
 mod verify;
 
 use std::process::ExitCode;
@@ -25,6 +22,7 @@ use lws_core::model::decode::Lenient;
 use lws_core::status::conditions::{REPLICA_FAILURE, STALLED, find_true};
 use serde_json::{Value, json};
 
+use self::pause::PauseState;
 use crate::cluster::{Cluster, Connection, Kind};
 use crate::names::{self, ObjectName, Selection};
 use crate::output::{self, Colors};
@@ -124,13 +122,7 @@ pub async fn run(connection: &Connection, command: &Command, colors: Colors) -> 
             update(cluster, selection, &Kind::ALL, "restart", plan).await?;
         }
         Command::Pause { selection } => {
-            let plan = async |name: &ObjectName| {
-                if name.kind == Kind::DisaggregatedSet {
-                    return ds_pause::plan(cluster, name, true).await;
-                }
-                let object = get_standalone_lws(cluster, name).await?;
-                lws_pause::pause(&object)
-            };
+            let plan = async |name: &ObjectName| PauseState::fetch(cluster, name).await?.pause();
             update(cluster, selection, &Kind::ALL, "pause", plan).await?;
         }
         Command::Resume {
@@ -138,12 +130,7 @@ pub async fn run(connection: &Connection, command: &Command, colors: Colors) -> 
             partition,
         } => {
             let plan = async |name: &ObjectName| {
-                if name.kind == Kind::DisaggregatedSet {
-                    anyhow::ensure!(*partition == 0, "a DisaggregatedSet has no partition");
-                    return ds_pause::plan(cluster, name, false).await;
-                }
-                let object = get_standalone_lws(cluster, name).await?;
-                lws_pause::resume(&object, *partition)
+                PauseState::fetch(cluster, name).await?.resume(*partition)
             };
             update(cluster, selection, &Kind::ALL, "resume", plan).await?;
         }
@@ -228,8 +215,8 @@ pub fn progress(object: &LeaderWorkerSet) -> Progress {
         let mut text = format!(
             "{updated} of {to_update} groups of {name} are updated, {ready} of {desired} are ready"
         );
-        if lws_pause::is_paused(object) {
-            text.push_str("; the rollout is paused");
+        if PauseState::of_lws(object).is_paused {
+            text += &format!("; {}", pause::PAUSED);
         }
         return Progress::Waiting(text);
     }
@@ -286,7 +273,7 @@ pub fn ds_progress(object: &DisaggregatedSet) -> Progress {
     let roles = roles.join("; ");
     if is_complete && is_true(&status.conditions, "Available") {
         Progress::Done(format!("{name} is rolled out: {roles}"))
-    } else if let Some(wait) = ds_pause::describe_wait(object) {
+    } else if let Some(wait) = pause::describe_wait(object) {
         Progress::Waiting(format!("{name}: {roles}; {wait}"))
     } else {
         Progress::Waiting(format!("{name}: {roles}"))
@@ -374,13 +361,13 @@ async fn plan_restart(cluster: &Cluster, name: &ObjectName) -> Result<Update> {
     let patch = match name.kind {
         Kind::LeaderWorkerSet => {
             let object = get_standalone_lws(cluster, name).await?;
-            lws_pause::ensure_not_paused(&object)?;
+            PauseState::of_lws(&object).ensure_not_paused()?;
             restart(&object, Timestamp::now())
         }
         Kind::DisaggregatedSet => {
             let object = cluster.api::<DisaggregatedSet>().get(&name.name).await?;
             let object = objects::with_complete_spec(object)?;
-            ds_pause::ensure_not_paused(&object)?;
+            PauseState::of_ds(&object).ensure_not_paused()?;
             restart_roles(serde_json::to_value(object)?, Timestamp::now())
         }
     };

@@ -24,8 +24,8 @@ use crate::validate::AssumedConfig;
 
 const OUTAGE_WARNING: &str = "gap in serving: no group is ready during part of this change. \
     A rollout with maxUnavailable: 0 and maxSurge: 1 avoids that, but needs room for another group";
-const PAUSE_WARNING: &str = "the LeaderWorkerSet is paused; groups are replaced as shown only \
-    after `kubectl lws rollout resume`";
+const PAUSE_WARNING: &str =
+    "the set is paused; groups are replaced as shown only after `kubectl lws rollout resume`";
 
 /// The predicted effect of applying one object.
 #[derive(Clone, Debug, Serialize)]
@@ -319,8 +319,8 @@ impl Report {
         if self.slices.iter().all(|slice| slice.steps.is_empty()) {
             return;
         }
-        if lws_core::model::state::is_ds_paused(&ds.meta) {
-            self.warnings.push(super::slice_warnings::PAUSED.to_owned());
+        if state::is_ds_paused(&ds.meta) {
+            self.warnings.push(PAUSE_WARNING.to_owned());
         }
         let (spec, roles) = (&ds.spec, &ds.spec.roles);
         let first = roles

@@ -3,10 +3,6 @@
 use lws_core::preview::disaggregatedset::{SliceOutcome, SlicePreview};
 use lws_core::preview::slice::{SliceSimulation, SliceStep};
 
-/// The warning for a change that needs a rollout while rollouts are paused.
-pub const PAUSED: &str =
-    "the DisaggregatedSet is paused; no group is replaced until `kubectl lws rollout resume`";
-
 /// Returns the warnings for all slices.
 pub fn warnings(previews: &[SlicePreview]) -> Vec<String> {
     let mut warnings = Vec::from_iter(outage_of_all_slices(previews));

@@ -33,7 +33,7 @@ use super::report::{
     Snapshot, events_for, is_controlled_by, is_leader, is_ready, label_value, node_name, warnings,
 };
 use crate::objects::last_observed;
-use crate::rollout::lws_pause::describe_stop;
+use crate::rollout::pause::describe_stop;
 
 /// Prefix of Kueue's scheduling gates.
 const KUEUE_GATES: &str = "kueue.x-k8s.io/";

@@ -11,7 +11,7 @@ use super::reasons::{avoided_nodes, ignored_disruption_policy, refused_eviction}
 use super::render;
 use super::report::{Report, Snapshot, events_for, report};
 use crate::output::{Colors, Style, one_line};
-use crate::rollout::ds_pause::describe_wait;
+use crate::rollout::pause::describe_wait;
 
 /// The reason of the event for an old revision that cannot be scaled down yet. It is the only
 /// Normal event that explains why a rollout is not progressing.
