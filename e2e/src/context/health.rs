@@ -12,7 +12,8 @@ use crate::object::{Kind, Object};
 const CHECKS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../config/argo-cd/health.yaml");
 
 impl TestContext {
-    /// Returns the Argo CD health of an object: `Healthy`, `Progressing` or `Degraded`.
+    /// Returns the Argo CD health of an object: `Healthy`, `Progressing`, `Suspended` or
+    /// `Degraded`.
     pub async fn argo_cd_health(&self, kind: Kind, name: &str) -> Result<String> {
         let object = self.state().get(kind, name).clone();
         let target = self.env().target().clone();

@@ -144,6 +144,7 @@ async fn check_pause(ctx: &TestContext, identity: &str) -> Result<()> {
     start_rollout(ctx, set(identity)).await?;
     rollout(ctx, "pause").await?;
     ctx.wait_for_condition("demo", "Paused").await?;
+    assert_eq!(ctx.argo_cd_health(Kind::Lws, "demo").await?, "Suspended");
     ctx.patch_spec("demo", json!({"progressDeadlineSeconds": 1}))
         .await?;
     let before = uids(ctx, OLD);

@@ -159,6 +159,8 @@ async fn paused_rollout_survives_a_restart_scales_up_and_finishes_on_resume() ->
             state.get(Kind::DisaggregatedSet, "llm").is("Paused")
         })
         .await?;
+        let health = ctx.argo_cd_health(Kind::DisaggregatedSet, "llm").await?;
+        assert_eq!(health, "Suspended");
         make_new_pods_ready(ctx, |state| {
             ready(state, "prefill", NEW) == 2 && state.role_status("llm", "decode")[2] == 8
         })
