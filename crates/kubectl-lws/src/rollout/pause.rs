@@ -216,7 +216,11 @@ mod tests {
             (annotation::PAUSED, lws("false", 0), lws("true", 0)),
             (ds_annotation::PAUSED, of_ds("false"), of_ds("true")),
         ] {
-            let patch = |value: Option<&str>| json!({"metadata": {"uid": "u", "resourceVersion": "7", "annotations": {key: value}}});
+            let patch = |value: Option<&str>| {
+                let metadata =
+                    json!({"uid": "u", "resourceVersion": "7", "annotations": {key: value}});
+                json!({"metadata": metadata})
+            };
             assert_eq!(body(running.pause()), patch(Some("true")));
             assert_eq!(body(paused.resume(0)), patch(None));
             assert!(paused.pause().is_err() && running.resume(0).is_err());
