@@ -10,7 +10,9 @@ use lws_api::names::{
 use serde::{Deserialize, Serialize};
 
 use super::state::recent_failures::truncate;
-use super::{ComputeDomain, Meta, ObjectKey, PartialReadiness, PodConditions, accelerators, state, wire};
+use super::{
+    ComputeDomain, Meta, ObjectKey, PartialReadiness, PodConditions, accelerators, state, wire,
+};
 
 const DEFAULT_GRACE_PERIOD_SECONDS: u32 = 30;
 /// The number of characters that are kept of the scheduler's message.

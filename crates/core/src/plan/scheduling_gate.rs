@@ -61,11 +61,17 @@ pub(crate) fn deferred(lws: &Lws, leader: &Pod, groups: usize) -> Event {
     new_event(lws, leader, "GroupReplacementDeferred", note)
 }
 
-/// Builds the event that ends a leader's wait. Every leader is created with the gate and most lose
-/// it at once, which is not worth a request.
+/// Builds the event that ends a leader's wait. The first leaders of a set replace nothing and lose
+/// the gate at once, which is not worth a request.
 fn admitted(lws: &Lws, leader: &Pod, now: Timestamp) -> Option<Event> {
     let created = leader.meta.creation_timestamp?;
-    if now.duration_since(created) < NOTICEABLE_WAIT {
+    // A set gets this condition when it first becomes available, and then keeps it.
+    let has_started = lws
+        .status
+        .conditions
+        .iter()
+        .any(|it| it.type_ == "Available");
+    if !has_started && now.duration_since(created) < NOTICEABLE_WAIT {
         return None;
     }
     let note = format!("Leader pod {} admitted for scheduling", leader.key().name);

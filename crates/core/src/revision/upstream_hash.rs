@@ -12,8 +12,8 @@ use super::schema_defaults::SchemaDefaults;
 use super::{go_json, without_nulls};
 use crate::model::Ds;
 
-const SLICE_COMPUTE_DOMAIN: &str = "disaggregatedset.x-k8s.io/auto-compute-domain";
-const GROUP_COMPUTE_DOMAIN: &str = "leaderworkerset.sigs.k8s.io/auto-compute-domain";
+const SLICE_COMPUTE_DOMAIN: &str = lws_api::names::ds_annotation::AUTO_COMPUTE_DOMAIN;
+const GROUP_COMPUTE_DOMAIN: &str = lws_api::names::annotation::AUTO_COMPUTE_DOMAIN;
 
 /// Returns upstream's `v2` revision hash of the roles of `ds`: the first 8 hex digits of the
 /// SHA-256 of Go's JSON encoding.

@@ -113,7 +113,10 @@ pub fn undo_patch(lws: &Lws, entry: &LwsHistoryEntry) -> Patch {
     if spec.failure_policy != lws.spec.failure_policy {
         patch.push(add(["spec", "failurePolicy"], &spec.failure_policy));
     }
-    let mut annotations = vec![(CHANGE_CAUSE, entry.revision.change_cause()), (PAUSED, None)];
+    let mut annotations = vec![
+        (CHANGE_CAUSE, entry.revision.change_cause()),
+        (PAUSED, None),
+    ];
     match (
         entry.revision.has_compute_domains(),
         is_per_group(&lws.meta),

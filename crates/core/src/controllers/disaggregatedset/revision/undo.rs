@@ -11,9 +11,9 @@ use serde_json::{Value, json};
 use super::history::DsHistoryEntry;
 use crate::controllers::disaggregatedset::children::{DsChild, DsChildren};
 use crate::controllers::disaggregatedset::sub_roles;
-use crate::model::{Ds, state};
 use crate::model::compute_domain::{role_annotations, set_slice_domain};
 use crate::model::state::compute_domain::{DISABLED, ENABLED, is_per_slice};
+use crate::model::{Ds, state};
 use crate::resources::{ds_revision, int32};
 use crate::revision::ds_hash::canonical_spec;
 
