@@ -24,7 +24,7 @@ pub use self::state::{
     ReplicaCounts, ReplicaStep, RoleState, SharedChild, SharedSubRole, SliceRollout, StepKind,
     SubRoleGroups,
 };
-pub use self::stopped::{RunningRevision, RunningSlice, StoppedSize};
+pub use self::stopped::{RunningBudget, RunningRevision, RunningSlice, StoppedSize};
 use self::sub_roles::SubRoleDrain;
 
 /// The planner's verdict on one slice.

@@ -26,7 +26,13 @@ fn broken_promise(step: &RolloutStep, role: &Role, desired: Option<i64>) -> Opti
     let total = step.replicas(role);
     let desired = desired.unwrap_or(total.before);
     if total.added() > 0 && total.after > desired.max(role.replicas) {
-        return Some("grows beyond its replicas");
+        let floor = desired.max(role.replicas) - role.max_unavailable;
+        if total.after > desired.max(role.replicas) + role.max_surge {
+            return Some("exceeds maxSurge");
+        }
+        if step.serving(role).before >= floor {
+            return Some("grows beyond its replicas although enough groups serve");
+        }
     }
     if total.falls_below(desired) {
         return Some("shrinks below its replicas");

@@ -12,8 +12,19 @@ use super::state::ReplicaCounts;
 pub struct RunningSlice {
     /// Desired replicas; `None` for a role that was removed from the spec.
     pub desired: Vec<Option<u64>>,
+    /// The rollout limits of each role.
+    pub budgets: Vec<RunningBudget>,
     /// The revisions that have children, longest-running first.
     pub revisions: Vec<RunningRevision>,
+}
+
+/// The rollout limits of one role of a [`RunningSlice`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RunningBudget {
+    /// `maxSurge`, in groups.
+    pub max_surge: u64,
+    /// `maxUnavailable`, in groups.
+    pub max_unavailable: u64,
 }
 
 /// One revision of a [`RunningSlice`].
@@ -49,23 +60,41 @@ impl RunningSlice {
                 }
                 Some(_) | None => current.clone(),
             };
-            let next = self.grown(role, next, &growing);
+            let next = self.grown(role, next, &growing, &serves);
             let is_final = is_settled && next == current;
             for ((revision, sizes), replicas) in zip(zip(&self.revisions, &mut sizes), next) {
-                sizes.push(revision.role(role).map(|counts| StoppedSize {
+                sizes.push(revision.role(role).map(|_| StoppedSize {
                     replicas,
-                    baseline: match *desired {
-                        // A baseline would make the revision depend on a role that it never ran.
-                        Some(_) if !revision.is_target && counts.baseline() + replicas == 0 => 0,
-                        Some(desired) if is_final => desired,
-                        // The higher baseline is the record of a scale-down that is not finished.
-                        Some(desired) => desired.max(counts.initial),
-                        None => counts.initial,
-                    },
+                    baseline: self.baseline(revision, role, is_final),
                 }));
             }
         }
         sizes
+    }
+
+    /// Returns the next baseline of `role` in `revision`. It falls only once the replicas are
+    /// final, because until then it is the record of a scale-down.
+    fn baseline(&self, revision: &RunningRevision, role: usize, is_final: bool) -> u64 {
+        let counts = revision.role(role).unwrap_or_default();
+        let Some(&Some(desired)) = self.desired.get(role) else {
+            return counts.initial;
+        };
+        let reached = if revision.is_target {
+            desired
+        } else if counts.baseline() == 0 {
+            // A baseline would make the revision depend on a role that it never ran.
+            0
+        } else {
+            // On a full cluster, a rollout makes room down to the old size. A
+            // size that the role has never reached would leave it none to make.
+            self.counts(role).map(|counts| counts.committed).sum()
+        };
+        let baseline = counts.initial.max(reached.min(desired));
+        if is_final {
+            baseline.min(desired)
+        } else {
+            baseline
+        }
     }
 
     /// Checks whether every role that `revision` requires has a ready group. Groups of the target
@@ -113,7 +142,13 @@ impl RunningSlice {
     }
 
     /// Adds the missing groups of `role` to the first of the `growing` revisions that has the role.
-    fn grown(&self, role: usize, mut replicas: Vec<u64>, growing: &[usize]) -> Vec<u64> {
+    fn grown(
+        &self,
+        role: usize,
+        mut replicas: Vec<u64>,
+        growing: &[usize],
+        serves: &[bool],
+    ) -> Vec<u64> {
         let has_role = |index: &&usize| {
             let revision = self.revisions.get(**index);
             revision.is_some_and(|revision| revision.role(role).is_some())
@@ -121,21 +156,57 @@ impl RunningSlice {
         if let Some(index) = growing.iter().find(has_role)
             && let Some(count) = replicas.get_mut(*index)
         {
-            *count += self.missing_groups(role);
+            let below_floor = self.groups_below_floor(role, *index, serves);
+            *count += self.missing_groups(role).max(below_floor);
         }
         replicas
+    }
+
+    /// Returns the groups that the revision at `growing` needs so that `role` meets
+    /// `maxUnavailable`, as far as `maxSurge` allows.
+    ///
+    /// For example, 4 old groups serve next to a broken surge group. A scale-up to 5 leaves no
+    /// group missing, but with `maxUnavailable: 0` all 5 must serve.
+    fn groups_below_floor(&self, role: usize, growing: usize, serves: &[bool]) -> u64 {
+        let (Some(&Some(desired)), Some(budget)) = (self.desired.get(role), self.budgets.get(role))
+        else {
+            return 0;
+        };
+        // An unfinished scale-down would take the groups away again before they are ready.
+        if serves.get(growing) != Some(&true)
+            || !self.is_settled()
+            || self.is_added(role)
+            || self.is_scaled_down(role, desired)
+        {
+            return 0;
+        }
+        let (mut total, mut usable) = (0, 0);
+        for (index, (counts, serves)) in zip(self.counts(role), serves).enumerate() {
+            total += counts.replicas;
+            if index == growing {
+                usable += counts.replicas;
+            } else if *serves {
+                usable += counts.committed;
+            }
+        }
+        let floor = desired.saturating_sub(budget.max_unavailable);
+        let room = (desired + budget.max_surge).saturating_sub(total);
+        floor.saturating_sub(usable).min(room)
     }
 
     /// Returns the groups that `role` lacks over all revisions.
     fn missing_groups(&self, role: usize) -> u64 {
         let desired = self.desired.get(role).copied().flatten().unwrap_or(0);
-        let is_added = self.old_revisions().all(|old| old.role(role).is_none());
-        let needed = if is_added {
+        let needed = if self.is_added(role) {
             self.successor_share(desired)
         } else {
             desired
         };
         needed.saturating_sub(self.counts(role).map(|counts| counts.replicas).sum())
+    }
+
+    fn is_added(&self, role: usize) -> bool {
+        self.old_revisions().all(|old| old.role(role).is_none())
     }
 
     /// Returns the part of an added role's `desired` groups that removed roles no longer cover.

@@ -19,7 +19,7 @@ pub(super) struct RolloutLeaf<'a> {
     pub key: LeafKey,
     /// Desired replicas; 0 if it was removed from the spec.
     pub desired: u64,
-    limits: RoleLimits,
+    pub limits: RoleLimits,
     /// The child of the target revision, if that can have groups of this leaf.
     target: Option<&'a ChildSummary>,
 }

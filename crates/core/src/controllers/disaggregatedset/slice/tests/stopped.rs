@@ -143,3 +143,26 @@ fn sub_roles_of_an_old_revision_are_scaled() {
     assert_eq!(child_names(&slice), ["0-a"]);
     assert_eq!(slice.child("0-a").sub_roles().labels(), "x y x");
 }
+
+#[test]
+fn broken_surge_group_does_not_take_the_place_of_one_that_serves() {
+    let stalled =
+        |desired: u64, old: u64| surging([desired]).old(ready([old])).target(replicas([1]));
+    assert_eq!(paused(stalled(4, 4)), [4, 1]);
+    assert_eq!(paused(stalled(4, 4).scaled_to([2])), [2, 1]);
+    assert_eq!(paused(stalled(2, 2).scaled_to([4])), [4, 1]);
+    assert_eq!(paused(stalled(4, 4).scaled_to([5])), [5, 1]);
+}
+
+#[test]
+fn resumed_rollout_still_makes_room_for_several_smaller_groups() {
+    let model = SliceModel::desired([2])
+        .old(ready([1]).baseline([1]))
+        .target(replicas([1]))
+        .unschedulable_role(0)
+        .at_standstill();
+    let mut slice = stopped(model, SliceStop::Paused);
+    assert_eq!(replicas_after_reconcile(&mut slice), [1, 1]);
+    slice.stop = None;
+    assert_eq!(replicas_after_reconcile(&mut slice), [0, 1]);
+}
