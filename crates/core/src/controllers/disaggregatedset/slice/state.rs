@@ -44,7 +44,7 @@ pub enum SliceStop {
     Paused,
     /// Other slices must finish or recover before this one begins.
     AwaitingTurn,
-    /// The progress deadline has passed, and the target still lacks a child or a ready group.
+    /// The progress deadline has passed, and the target may be broken.
     DeadlineExceeded,
 }
 

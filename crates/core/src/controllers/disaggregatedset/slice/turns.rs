@@ -67,6 +67,7 @@ impl SliceTurns {
             queue(&standings, pacing, is_rollback(slices, &first_created))
         };
 
+        let target_serves = standings.iter().any(|slice| slice.target_serves);
         let mut stops = BTreeMap::new();
         for (index, slice) in standings.iter().enumerate() {
             if slice.has_nothing_to_replace() || (slice.is_empty() && model.is_none()) {
@@ -76,7 +77,7 @@ impl SliceTurns {
                 SliceStop::Paused
             } else if queue.contains(&index) || (pacing.is_overdue && slice.is_empty()) {
                 SliceStop::AwaitingTurn
-            } else if pacing.is_overdue && (slice.is_starting || slice.lacks_children) {
+            } else if pacing.is_overdue && slice.may_be_broken(target_serves) {
                 SliceStop::DeadlineExceeded
             } else {
                 continue;
@@ -103,6 +104,8 @@ struct SliceStanding {
     has_old_groups: bool,
     /// A group of the target is not known to be committed.
     is_starting: bool,
+    /// Groups of the target find no room, and none is loading.
+    is_starved: bool,
     /// The revisions that serve; `None` while that is unknown.
     serving: Option<BTreeSet<Arc<str>>>,
     target_serves: bool,
@@ -120,7 +123,10 @@ impl SliceStanding {
                     .map(|(children, _)| children.revision.clone())
                     .collect()
             });
+        let target = || revisions.target.values();
         Self {
+            is_starved: target().any(|child| child.has_unschedulable_pod)
+                && !target().any(|child| child.has_loading_group),
             has_begun: !revisions.target.is_empty(),
             lacks_children: slice
                 .roles
@@ -128,9 +134,7 @@ impl SliceStanding {
                 .any(|role| !revisions.target.contains_key(&role.role)),
             old_revisions: revisions.old.len(),
             has_old_groups: revisions.old.iter().any(|old| !old.is_drained()),
-            is_starting: revisions
-                .target
-                .values()
+            is_starting: target()
                 .any(|child| child.counts.map_or(0, |counts| counts.committed) < child.replicas),
             target_serves: serving
                 .as_ref()
@@ -157,6 +161,12 @@ impl SliceStanding {
     /// Checks whether the target has taken over, so that a stop would protect nothing.
     fn has_nothing_to_replace(&self) -> bool {
         self.has_begun && (self.old_revisions == 0 || (!self.has_old_groups && self.target_serves))
+    }
+
+    /// Checks whether the target itself may be why the slice makes no progress. One that serves in
+    /// some slice and only lacks room is not, and would never get that room if it were stopped.
+    fn may_be_broken(&self, target_serves: bool) -> bool {
+        self.lacks_children || (self.is_starting && !(self.is_starved && target_serves))
     }
 
     fn is_down(&self) -> bool {

@@ -12,6 +12,7 @@ use super::*;
 /// - `empty` has no children.
 /// - `old` serves with the old revision, and `down` has lost a group of it.
 /// - `trial` has replaced its groups with new ones that do not serve.
+/// - `starved` is like `trial`, but the new groups find no room. In `loading`, only one finds none.
 /// - `ready` has new groups that serve, next to the old ones.
 /// - `updated` serves with the target alone, and `failed` has lost a group of it.
 fn slices(states: &str) -> Vec<Slice> {
@@ -22,6 +23,15 @@ fn slices(states: &str) -> Vec<Slice> {
             "empty" | "old" => model.old(serving),
             "down" => model.old(broken),
             "trial" | "failed" => model.old(ready([0, 0])).target(broken),
+            "loading" => model
+                .old(ready([0, 0]))
+                .target(broken)
+                .unschedulable_role(0),
+            "starved" => model
+                .old(ready([0, 0]))
+                .target(broken)
+                .unschedulable_role(0)
+                .at_standstill(),
             "ready" | "updated" => model.old(serving.clone()).target(serving),
             _ => panic!("unknown state {state}"),
         }
@@ -106,6 +116,22 @@ fn missed_deadline_stops_a_slice_until_its_new_groups_are_ready() {
         (3, SliceStop::AwaitingTurn),
     ];
     assert_eq!(turns.stops, BTreeMap::from(expected));
+}
+
+#[test]
+fn missed_deadline_does_not_stop_a_revision_that_serves_and_only_lacks_room() {
+    let pacing = SlicePacing {
+        is_overdue: true,
+        ..SlicePacing::default()
+    };
+    for (states, is_stopped) in [
+        ("starved updated", false),
+        ("starved failed", true),
+        ("loading updated", true),
+    ] {
+        let turns = SliceTurns::decide(&slices(states), pacing);
+        assert_eq!(turns.stops.contains_key(&0), is_stopped, "{states}");
+    }
 }
 
 #[test]
