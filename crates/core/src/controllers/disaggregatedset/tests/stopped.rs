@@ -5,7 +5,7 @@ use std::sync::Arc;
 use lws_api::names::ds_annotation;
 use serde_json::{Value, json};
 
-use super::fixture::{ds_with, nginx};
+use super::fixture::{built_child, ds_with, nginx, snapshot};
 use super::reconcile::{Ready, planned, rolling, status_steps};
 use crate::controllers::disaggregatedset::revision::{history, undo_patch};
 use crate::controllers::disaggregatedset::{DsSnapshot, plan, plan_status};
@@ -60,6 +60,39 @@ fn slice_that_is_added_during_a_pause_gets_the_old_revision() {
     assert_eq!(spec["replicas"], 2);
     let labels = &spec["leaderWorkerTemplate"]["workerTemplate"]["metadata"]["labels"];
     assert_eq!(labels["app"], "nginx-disagg-1-decode");
+}
+
+#[test]
+fn waiting_slice_is_scaled_only_if_its_groups_keep_their_size() {
+    let old = nginx(json!({}), json!({}));
+    for (template, is_scaled) in [
+        (
+            json!({"workerTemplate": {"spec": {"hostname": "new"}}}),
+            true,
+        ),
+        (json!({"size": 2}), false),
+        (
+            json!({"workerTemplate": {"spec": {"resources": {"requests": {"cpu": "1"}}}}}),
+            false,
+        ),
+    ] {
+        let decode = json!({"replicas": 4, "leaderWorkerTemplate": template});
+        let limit = json!({"spec": {"slices": 2, "maxConcurrentSliceUpdates": 1}});
+        let ds = ds_with("nginx-disagg", json!(nginx(json!({}), decode).spec), limit);
+        let children = [(0, "prefill"), (0, "decode"), (1, "prefill"), (1, "decode")]
+            .map(|(slice, role)| built_child(&old, slice, "old", role));
+        let mut observed = snapshot(ds, children.to_vec());
+        for child in children {
+            let groups = (0..child.replicas()).map(|ordinal| labeled_group("x", ordinal, &[""]));
+            let observation = current_observation(child.replicas(), groups.collect());
+            observed
+                .observations
+                .insert(child.name().clone(), Ok(observation));
+        }
+        let steps = format_steps(&planned(&observed).plan.steps);
+        let patches = steps.iter().any(|step| step.contains("-1-old-decode"));
+        assert_eq!(patches, is_scaled, "{template}");
+    }
 }
 
 #[test]

@@ -4,6 +4,8 @@ use std::iter::zip;
 use std::sync::Arc;
 
 use jiff::{SignedDuration, Timestamp};
+use lws_api::leaderworkerset::LeaderWorkerSetSpec;
+use serde_json::json;
 
 use super::copies::{self, ChildCopy};
 use super::creations::SliceCreations;
@@ -20,6 +22,7 @@ use crate::controllers::disaggregatedset::sub_roles::{SubRoleCountsError, SubRol
 use crate::controllers::disaggregatedset::targets::RoleTarget;
 use crate::controllers::disaggregatedset::timing::{is_overdue, is_slice_soaking, is_soaking};
 use crate::plan::batch::CreateBatch;
+use crate::resources::requests::Requests;
 use crate::status::conditions::{QUOTA_EXCEEDED, find_true};
 
 /// The time for which a pod must be unschedulable before a rollout may exceed `maxUnavailable`.
@@ -85,12 +88,19 @@ pub(super) fn decide<'a>(
             stop: None,
         })
         .collect();
-    let turns = SliceTurns::decide(&observed, pacing(snapshot, now));
+    let pacing = pacing(snapshot, now);
+    let turns = SliceTurns::decide(&observed, pacing);
 
     let mut batch = CreateBatch::default();
     let mut slices = Vec::new();
     for (position, (&index, mut slice)) in zip(&indexes, observed).enumerate() {
         slice.stop = turns.stops.get(&position).copied();
+        if turns.queue.contains(&position) && !pacing.is_overdue {
+            // A role without desired replicas keeps those that it has.
+            slice
+                .roles
+                .retain(|role| !counts_other_groups(snapshot, index, role));
+        }
         let creations = SliceCreations::decide(snapshot, index, &slice, &mut batch);
         let mut copies = Vec::new();
         if slice.stop.is_some()
@@ -132,6 +142,25 @@ fn pacing(snapshot: &DsSnapshot, now: Timestamp) -> SlicePacing {
         is_overdue: is_overdue(snapshot, now),
         ..SlicePacing::from_spec(&snapshot.ds.spec)
     }
+}
+
+/// Checks whether the new replicas of `role` count groups of another size than a slice runs.
+///
+/// From 1 group with 4 GPUs to 2 groups with 2, a waiting slice would otherwise double its GPUs,
+/// and take the room that the updating slice frees. In reverse, it would lose half its capacity.
+fn counts_other_groups(snapshot: &DsSnapshot, slice: u32, role: &RoleTarget) -> bool {
+    let Some(spec) = snapshot
+        .role(&role.role)
+        .and_then(|role| role.spec.as_ref())
+    else {
+        return false;
+    };
+    let size = |spec: &LeaderWorkerSetSpec| (spec.size(), json!(Requests::for_group(spec)));
+    snapshot.children.in_slice(slice).any(|child| {
+        child.role() == &*role.role
+            && u64::from(child.replicas()) != role.replicas
+            && size(&child.lws.spec) != size(spec)
+    })
 }
 
 /// Converts a child and the observed state of its pods into the input of slice planning.
