@@ -234,6 +234,8 @@ pub mod ds_annotation {
     pub const PAUSED: &str = "disaggregatedset.x-k8s.io/paused";
     /// On a child: the hash of the role templates that its revision represents.
     pub const CONTENT_HASH: &str = "disaggregatedset.x-k8s.io/content-hash";
+    /// On a child that was copied from another slice: the creation time of the first original.
+    pub const ORIGINAL_CREATED: &str = "disaggregatedset.x-k8s.io/original-created";
     /// Version of the algorithm that computes a DisaggregatedSet's revision hashes.
     pub const REVISION_HASH_VERSION: &str = "disaggregatedset.x-k8s.io/revision-hash-version";
     /// `enabled`, set by the user on a DisaggregatedSet: each slice and revision gets a

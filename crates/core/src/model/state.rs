@@ -64,6 +64,7 @@
 //! | LeaderWorkerSet | `status.yields` | [`yields`] | LWS | LWS, group, plugin | No group yields, and no successor is held |
 //! | Child, ControllerRevision | `content-hash` | [`content_hash`] | DS | DS | A child's revision label is its hash |
 //! | Child | `initial-replicas` | [`initial_replicas`] | DS | DS, LWS | DS uses `spec.replicas`; a scale-down deletes no claim |
+//! | Child | `original-created` | [`original_created`] | DS | DS | The child's own creation time counts |
 //! | Child | `subrole-replicas`, `initial-subrole-replicas`, `subrole-plan`, `subrole-scale-plan` | `disaggregatedset::sub_roles` | DS | DS | Missing: no sub-roles or no plan. Invalid: an error |
 //! | DisaggregatedSet | `max-unavailable` | [`max_unavailable`] | DS | DS | A removed role has the default limits |
 //! | DisaggregatedSet | `paused` | [`is_ds_paused`] | user, plugin | DS, plugin | Rollouts proceed |
@@ -95,8 +96,8 @@ use lws_api::names::{annotation, ds_annotation};
 pub use self::annotated::Annotated;
 pub use self::disaggregatedset::{
     content_hash, encode_content_hash, encode_ds_paused, encode_hash_version,
-    encode_initial_replicas, encode_max_unavailable, has_hash_version, initial_replicas,
-    is_ds_paused, max_unavailable,
+    encode_initial_replicas, encode_max_unavailable, encode_original_created, has_hash_version,
+    initial_replicas, is_ds_paused, max_unavailable, original_created,
 };
 pub use self::group::{
     encode_exhausted, encode_recovery_request, encode_recreate_pending, encode_was_ready,
@@ -138,6 +139,7 @@ pub const ON_SETS: &[&str] = &[
     ds_annotation::INITIAL_REPLICAS,
     ds_annotation::INITIAL_SUBROLE_REPLICAS,
     ds_annotation::MAX_UNAVAILABLE,
+    ds_annotation::ORIGINAL_CREATED,
     ds_annotation::REVISION_HASH_VERSION,
     ds_annotation::SUBROLE_PLAN,
     ds_annotation::SUBROLE_REPLICAS,

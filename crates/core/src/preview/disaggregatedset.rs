@@ -218,7 +218,7 @@ fn first_slice(ds: &Ds, current: &TargetRevision, targets: &[RoleTarget]) -> DsC
                 role,
                 slice: 0,
                 revision: &current.revision,
-                content_hash: &current.hash,
+                content_hash: Some(&current.hash),
                 replicas,
                 initial_replicas: replicas,
                 limits: ChildLimits::DEFAULT,

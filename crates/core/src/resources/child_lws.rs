@@ -31,8 +31,9 @@ pub struct ChildLws<'a> {
     pub slice: u32,
     /// The revision in the child's name and labels.
     pub revision: &'a str,
-    /// The content hash of the current roles, which identifies the revision whatever its name.
-    pub content_hash: &'a str,
+    /// The content hash of the roles, which identifies the revision whatever its name. The copy of
+    /// a child that upstream created has none, or a rollback could not adopt their revision.
+    pub content_hash: Option<&'a str>,
     /// The number of groups at creation.
     pub replicas: u32,
     /// The number of groups after the rollout, for the `initial-replicas` annotation.
@@ -100,10 +101,11 @@ impl ChildLws<'_> {
         let mut labels = role.labels.unwrap_or_default();
         labels.extend(self.labels(labels.contains_key(APP_LABEL)));
         let mut annotations = role.annotations.unwrap_or_default();
-        annotations.extend(string_map([
-            state::encode_content_hash(self.content_hash),
-            state::encode_initial_replicas(self.initial_replicas.into()),
-        ]));
+        let initial = state::encode_initial_replicas(self.initial_replicas.into());
+        let hash = self.content_hash.map(state::encode_content_hash);
+        for (key, value) in hash.into_iter().chain([initial]) {
+            annotations.insert(key.to_owned(), value);
+        }
         let name = name(
             &self.ds.key().name,
             self.slice,
@@ -207,7 +209,7 @@ mod tests {
             role: &object.spec.roles[0],
             slice: 1,
             revision: "907fa611",
-            content_hash: "907fa611",
+            content_hash: Some("907fa611"),
             replicas: 0,
             initial_replicas: 4,
             limits: ChildLimits {

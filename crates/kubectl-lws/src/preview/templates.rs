@@ -82,7 +82,7 @@ fn leader_worker_sets(kind: Kind, object: &Value) -> Result<Vec<Lws>> {
             role,
             slice: 0,
             revision: REVISION,
-            content_hash: REVISION,
+            content_hash: Some(REVISION),
             replicas: 1,
             initial_replicas: 1,
             limits: ChildLimits::DEFAULT,

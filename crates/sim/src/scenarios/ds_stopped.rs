@@ -46,6 +46,11 @@ pub fn scenarios() -> Vec<Scenario> {
             .then([EditDs(DsEdit::Replicas(0, 2))])
             .check(serving_in_slices("v1", &[("0", 4), ("1", 4)]))
             .named("paused_set_adds_slices_and_groups_of_the_old_revision"),
+        one_at_a_time()
+            .then([pause(true), images("v2"), Wait(10)])
+            .then([EditDs(DsEdit::Slices(5)), Settle, pause(false)])
+            .check(updates_one_slice_at_a_time)
+            .named("slices_that_were_added_during_a_pause_take_turns"),
         Scenario::random("paused_halfway", [4, 60], paused_halfway),
         Scenario::random("random_pauses", [12, 600], random_pauses),
     ]

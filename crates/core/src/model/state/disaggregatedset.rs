@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use jiff::Timestamp;
 use lws_api::names::ds_annotation;
 use serde_json::json;
 
@@ -31,6 +32,18 @@ pub fn content_hash(object: &Meta) -> Option<&str> {
 /// Encodes [`content_hash`].
 pub fn encode_content_hash(hash: &str) -> Annotation {
     (ds_annotation::CONTENT_HASH, hash.to_owned())
+}
+
+/// Returns the creation time of a child, or for a copy that of its original. Revisions are ordered
+/// by it, so a late copy of an old revision must not make the target look like a rollback.
+pub fn original_created(child: &Meta) -> Option<Timestamp> {
+    let value = child.annotation(ds_annotation::ORIGINAL_CREATED);
+    value.parse().ok().or(child.creation_timestamp)
+}
+
+/// Encodes [`original_created`].
+pub fn encode_original_created(time: Timestamp) -> Annotation {
+    (ds_annotation::ORIGINAL_CREATED, time.to_string())
 }
 
 /// Returns the last `maxUnavailable`, in groups, by `role` or `role/subRole`. Malformed JSON has no

@@ -13,6 +13,7 @@ use crate::controllers::disaggregatedset::sub_roles::{
     SubRoleCounts, SubRoleCountsError, SubRoleState,
 };
 use crate::controllers::disaggregatedset::targets::{LeafKey, RoleTarget};
+use crate::model::state;
 
 /// The desired and observed state of a *slice*: an independent copy of all roles.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,7 +58,7 @@ pub struct ChildSummary {
     pub role: Arc<str>,
     /// The revision label.
     pub revision: Arc<str>,
-    /// The creation timestamp, which orders the revisions.
+    /// The [creation time](state::original_created), which orders the revisions.
     pub created: Option<Timestamp>,
     /// The child has a deletion timestamp.
     pub is_terminating: bool,
@@ -90,7 +91,7 @@ impl ChildSummary {
             name: child.name().clone(),
             role: child.role().into(),
             revision: child.revision().into(),
-            created: child.lws.meta.creation_timestamp,
+            created: state::original_created(&child.lws.meta),
             is_terminating: child.is_terminating(),
             is_deletion_blocked: false,
             replicas: child.replicas().into(),

@@ -96,7 +96,7 @@ pub(crate) fn built_child(ds: &Ds, slice: u32, revision: &str, role: &str) -> Ds
         role,
         slice,
         revision,
-        content_hash,
+        content_hash: Some(content_hash),
         replicas,
         initial_replicas: replicas,
         limits: ChildLimits::DEFAULT,

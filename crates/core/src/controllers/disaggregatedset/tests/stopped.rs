@@ -5,7 +5,7 @@ use std::sync::Arc;
 use lws_api::names::ds_annotation;
 use serde_json::{Value, json};
 
-use super::fixture::{built_child, ds_with, nginx, snapshot};
+use super::fixture::{built_child, ds_with, nginx, patched, snapshot};
 use super::reconcile::{Ready, planned, rolling, status_steps};
 use crate::controllers::disaggregatedset::revision::{history, undo_patch};
 use crate::controllers::disaggregatedset::{DsSnapshot, plan, plan_status};
@@ -60,6 +60,27 @@ fn slice_that_is_added_during_a_pause_gets_the_old_revision() {
     assert_eq!(spec["replicas"], 2);
     let labels = &spec["leaderWorkerTemplate"]["workerTemplate"]["metadata"]["labels"];
     assert_eq!(labels["app"], "nginx-disagg-1-decode");
+}
+
+#[test]
+fn copy_has_the_age_of_its_original_and_no_other_content_hash() {
+    let mut observed = surged(&paused(json!({"slices": 2})));
+    let from_upstream = json!({"metadata": {
+        "creationTimestamp": at(0).to_string(),
+        "annotations": {ds_annotation::CONTENT_HASH: null},
+    }});
+    for child in &mut observed.children.list {
+        if child.revision() == "old" {
+            *child = patched(child, from_upstream.clone());
+        }
+    }
+    let steps = planned(&observed).plan.steps;
+    let annotations = &steps[0].body()["metadata"]["annotations"];
+    assert_eq!(
+        annotations[ds_annotation::ORIGINAL_CREATED],
+        at(0).to_string()
+    );
+    assert_eq!(annotations.get(ds_annotation::CONTENT_HASH), None);
 }
 
 #[test]

@@ -11,6 +11,7 @@ use crate::controllers::disaggregatedset::children::DsChild;
 use crate::controllers::disaggregatedset::revision::original_role;
 use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
 use crate::controllers::disaggregatedset::sub_roles;
+use crate::model::state;
 use crate::plan::batch::CreateBatch;
 use crate::resources::child_lws::{self, ChildLws};
 
@@ -56,26 +57,30 @@ fn copy(snapshot: &DsSnapshot, original: &DsChild, slice: u32) -> Option<ChildCo
     let ds = &*snapshot.ds;
     let mut role = original_role(ds, original)?;
     let mut replicas = original.full_size();
+    let mut metadata = role.unpack_metadata();
+    let annotations = metadata.annotations.get_or_insert_default();
+    if let Some(created) = state::original_created(&original.lws.meta) {
+        let (key, value) = state::encode_original_created(created);
+        annotations.insert(key.to_owned(), value);
+    }
     // The sub-roles of an old child are only those that are recorded on it.
     if let Some(counts) = sub_roles::recorded_baseline(original) {
         replicas = saturating_u32(counts.sum());
-        let mut metadata = role.unpack_metadata();
         for key in [
             ds_annotation::SUBROLE_REPLICAS,
             ds_annotation::INITIAL_SUBROLE_REPLICAS,
         ] {
-            let annotations = metadata.annotations.get_or_insert_default();
             annotations.insert(key.to_owned(), counts.to_json());
         }
-        role.metadata = Some(Packed::new(&metadata));
     }
+    role.metadata = Some(Packed::new(&metadata));
     let revision = original.revision();
     let body = child_lws::child_lws(&ChildLws {
         ds,
         role: &role,
         slice,
         revision,
-        content_hash: original.content_hash().unwrap_or(revision),
+        content_hash: original.content_hash(),
         replicas,
         initial_replicas: replicas,
         limits: resolve_limits(Some((&role, replicas.into()))),

@@ -33,7 +33,7 @@ impl<'a> NewChild<'a> {
             role,
             slice,
             revision: &snapshot.target.revision,
-            content_hash: &snapshot.target.hash,
+            content_hash: Some(&snapshot.target.hash),
             replicas: saturating_u32(missing.replicas),
             initial_replicas: saturating_u32(missing.initial_replicas),
             limits: resolve_limits(Some((role, desired))),
