@@ -5,7 +5,9 @@ use std::sync::Arc;
 use lws_api::names::ds_annotation;
 use serde_json::{Value, json};
 
-use super::fixture::{built_child, ds_with, nginx, patched, snapshot};
+use super::fixture::{
+    built_child, current_observation, ds_with, labeled_group, nginx, patched, snapshot,
+};
 use super::reconcile::{Ready, planned, rolling, status_steps};
 use crate::controllers::disaggregatedset::revision::{history, undo_patch};
 use crate::controllers::disaggregatedset::{DsSnapshot, plan, plan_status};
