@@ -3,6 +3,8 @@
 //! The API server then counts the group against its PodDisruptionBudget atomically, and the
 //! leader finishes its requests while its workers still run. See `docs/design/evictions.md`.
 
+use std::sync::Arc;
+
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::NodeSpec;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Preconditions;
@@ -137,7 +139,10 @@ pub fn decide(request: &EvictionRequest, cache: &Cache, now: Timestamp) -> Evict
             created,
         };
     }
-    if has_overlapping_budgets(lws, cache) || has_unhandled_replacement(lws, cache, now) {
+    if has_overlapping_budgets(lws, cache)
+        || has_unhandled_replacement(lws, cache, now)
+        || (leader.ready && has_unreserved_worker(lws, cache, now))
+    {
         return EvictionDecision::Wait;
     }
     if pod.is_leader() {
@@ -216,16 +221,7 @@ fn decide_retained(pod: &Pod, cache: &Cache, now: Timestamp) -> Option<EvictionD
 ///
 /// After an outage, the pod webhook admits that worker before any replica has the Lease.
 fn has_unhandled_replacement(lws: &Lws, cache: &Cache, now: Timestamp) -> bool {
-    let mut sets = vec![lws.key()];
-    if let Some(ds) = lws.meta.ds_key() {
-        let role = lws.meta.label(ds_label::ROLE);
-        let siblings = cache
-            .children_of(&ds)
-            .filter(|child| child.key() != lws.key() && child.meta.label(ds_label::ROLE) == role);
-        sets.extend(siblings.map(|child| child.key()));
-    }
-    sets.into_iter()
-        .flat_map(|key| cache.leaders_of(key))
+    leaders_with_same_budget(lws, cache)
         .filter(|leader| leader.has_group_gate && leader.ready && !leader.meta.is_terminating())
         .any(|leader| {
             let is_replacement = |worker: &Meta| match leader.ready_transition {
@@ -235,6 +231,43 @@ fn has_unhandled_replacement(lws: &Lws, cache: &Cache, now: Timestamp) -> bool {
             let workers = cache.workers_of(cache.group_view(leader));
             workers.iter().any(|worker| is_replacement(&worker.meta))
         })
+}
+
+/// Returns whether the budget of `lws` may allow a disruption only because it selects a new worker
+/// of a group that is still starting. The controller's next update corrects that.
+fn has_unreserved_worker(lws: &Lws, cache: &Cache, now: Timestamp) -> bool {
+    let ds = lws.meta.controller_of_kind(Kind::DisaggregatedSet);
+    let selectors: Vec<_> = cache
+        .pdbs_controlled_by(ds.map_or(&lws.meta.uid, |ds| &ds.uid))
+        .filter(|pdb| pdb.meta.key.namespace == lws.key().namespace)
+        .filter(|pdb| !pdb.is_closed && !pdb.is_unlimited())
+        .filter_map(|pdb| pdb.selector())
+        .collect();
+    leaders_with_same_budget(lws, cache)
+        .filter(|leader| !leader.ready && !leader.meta.is_terminating())
+        .flat_map(|leader| cache.workers_of(cache.group_view(leader)))
+        .filter(|worker| is_new(&worker.meta, now))
+        .any(|worker| {
+            selectors
+                .iter()
+                .any(|selector| selector.matches(|key| worker.meta.labels.get(key)))
+        })
+}
+
+/// Returns the leaders of `lws`, and of the other LeaderWorkerSets of its DisaggregatedSet role.
+fn leaders_with_same_budget<'a>(
+    lws: &'a Lws,
+    cache: &'a Cache,
+) -> impl Iterator<Item = &'a Arc<Pod>> {
+    let mut sets = vec![lws.key()];
+    if let Some(ds) = lws.meta.ds_key() {
+        let role = lws.meta.label(ds_label::ROLE);
+        let siblings = cache
+            .children_of(&ds)
+            .filter(|child| child.key() != lws.key() && child.meta.label(ds_label::ROLE) == role);
+        sets.extend(siblings.map(|child| child.key()));
+    }
+    sets.into_iter().flat_map(move |key| cache.leaders_of(key))
 }
 
 /// Returns whether the budget of a role is replacing those of its slices. The API server responds

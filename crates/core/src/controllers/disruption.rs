@@ -389,16 +389,13 @@ fn has_wrong_selector(pdb: &Pdb, scope: &Scope, users: &UserBudgets<'_>) -> bool
     let Some(selector) = pdb.selector() else {
         return true;
     };
+    let for_any_group = selector.without_expressions_on(label::GROUP_KEY);
     scope.members().any(|pod| {
         let labels = &pod.meta.labels;
         if users.count(pod) > 0 {
             return selector.matches(|key| labels.get(key));
         }
-        let is_selected = selector.matches(|key| match key {
-            label::GROUP_KEY => None,
-            _ => labels.get(key),
-        });
-        users.is_remaining(pod) && !is_selected
+        users.is_remaining(pod) && !for_any_group.matches(|key| labels.get(key))
     })
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use lws_api::names::{ds_label, label};
 use lws_api::packed::Packed;
 
@@ -29,6 +30,11 @@ impl Pdb {
     /// Decodes the selector. As in `policy/v1`, an absent one matches no pod.
     pub fn selector(&self) -> Option<PdbSelector> {
         self.spec.unpack().selector.map(PdbSelector)
+    }
+
+    /// Returns whether it has `minAvailable: 0`, so that it refuses no eviction.
+    pub fn is_unlimited(&self) -> bool {
+        self.spec.unpack().min_available == Some(IntOrString::Int(0))
     }
 
     /// Returns whether it is labeled as the budget of one slice of a DisaggregatedSet `role`. Only
@@ -61,6 +67,16 @@ impl PdbSelector {
                     _ => false,
                 }
             })
+    }
+
+    /// Returns a copy whose `matchExpressions` do not mention the label `key`.
+    #[must_use]
+    pub fn without_expressions_on(&self, key: &str) -> Self {
+        let mut selector = self.0.clone();
+        if let Some(expressions) = &mut selector.match_expressions {
+            expressions.retain(|expression| expression.key != key);
+        }
+        Self(selector)
     }
 
     /// Returns whether `matchLabels` has all of `labels`.

@@ -29,8 +29,25 @@ pub(crate) struct Selection<'a> {
     /// The names of their LeaderWorkerSets, or an empty list for any.
     pub sets: Vec<&'a str>,
     pub members: SelectedMembers,
-    /// The keys of the groups that are left out.
-    pub excluded: BTreeSet<&'a str>,
+    pub groups: SelectedGroups<'a>,
+}
+
+/// The groups that a budget selects, by their `group-key` label.
+pub(crate) enum SelectedGroups<'a> {
+    /// These groups, of which there is at least one.
+    Only(BTreeSet<&'a str>),
+    /// All other groups, including future ones.
+    AllBut(BTreeSet<&'a str>),
+}
+
+impl SelectedGroups<'_> {
+    /// Returns whether the group with this `key` is one of them.
+    pub fn includes(&self, key: &str) -> bool {
+        match self {
+            Self::Only(keys) => keys.contains(key),
+            Self::AllBut(keys) => !keys.contains(key),
+        }
+    }
 }
 
 /// The pods of each group that a budget selects.
@@ -79,9 +96,13 @@ pub(crate) fn spec(selection: &Selection<'_>, min_pods: u32) -> PodDisruptionBud
             expressions.push(requirement(label::WORKER_INDEX, "NotIn", &["0"]));
         }
     }
-    if !selection.excluded.is_empty() {
-        let keys: Vec<&str> = selection.excluded.iter().copied().collect();
-        expressions.push(requirement(label::GROUP_KEY, "NotIn", &keys));
+    let (operator, keys) = match &selection.groups {
+        SelectedGroups::Only(keys) => ("In", keys),
+        SelectedGroups::AllBut(keys) => ("NotIn", keys),
+    };
+    if !keys.is_empty() {
+        let keys: Vec<&str> = keys.iter().copied().collect();
+        expressions.push(requirement(label::GROUP_KEY, operator, &keys));
     }
     let mut selector = match_labels(selection.labels.clone());
     if !expressions.is_empty() {

@@ -27,6 +27,9 @@ pub fn scenarios() -> Vec<Scenario> {
         scripted("drains_while_the_manager_is_down", move |set| {
             set.running(1).then([StopAllManagers(60)]).then(drains())
         }),
+        scripted("two_drains_that_may_take_two_groups", move |set| {
+            set.running(2).then(drains())
+        }),
         scripted("drain_waits_until_the_budget_opens", move |set| {
             set.running(0)
                 .then([Drain("node-a"), Settle, set.set_max_unavailable(1)])

@@ -1,7 +1,7 @@
 //! Eviction decisions before, during and after the replacement of a group. The group has the leader
 //! `x-0` and the worker `x-0-1`.
 
-use lws_api::names::ds_label;
+use lws_api::names::{ds_label, label};
 use serde_json::{Value, json};
 
 use super::{EvictionDecision, EvictionRequest, decide, is_draining, refusal};
@@ -393,6 +393,31 @@ fn eviction_waits_while_a_ready_leader_has_a_worker_that_is_newer() {
             expected,
             "{created} {now}"
         );
+    }
+}
+
+#[test]
+fn eviction_waits_while_an_open_budget_selects_a_new_worker_of_a_starting_group() {
+    let budget = |allowed| pdb("x-groups", allowed).controlled_by("LeaderWorkerSet", "x", "x-uid");
+    let first_group = json!({"selector": {"matchLabels": {label::GROUP_INDEX: "0"}}});
+    let unlimited = json!({"minAvailable": 0});
+    for (case, pdb, now, is_waiting) in [
+        ("outdated", budget(2), 0, true),
+        ("never updated", budget(2), 30, false),
+        ("updated", budget(1).spec(first_group), 0, false),
+        ("closed", budget(0), 0, false),
+        ("unlimited", budget(2).spec(unlimited), 0, false),
+        ("a user's", pdb("mine", 2), 0, false),
+    ] {
+        let mut cache = running(protected());
+        cache.put(leader("x", 0).uid("a").ready());
+        cache.put(leader("x", 1).size(2).unready());
+        cache.put(worker_sts("x", 1).controller_uid("x-1-pod"));
+        cache.put(worker("x", 1, 1).created_at(at(0)).ready());
+        cache.put(pdb);
+        let decision = evict(&cache, "x-0", None, now);
+        assert_eq!(decision == EvictionDecision::Wait, is_waiting, "{case}");
+        assert_eq!(evict(&cache, "x-1", None, now), EvictionDecision::Allow);
     }
 }
 

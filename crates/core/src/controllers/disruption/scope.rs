@@ -9,12 +9,15 @@ use lws_api::names::label;
 
 use crate::cache::Cache;
 use crate::model::{GroupView, Lws, Pod};
-use crate::resources::disruption_budget::{self, SelectedMembers, Selection};
+use crate::resources::disruption_budget::{self, SelectedGroups, SelectedMembers, Selection};
 use crate::resources::group_size;
 
 /// The maximum number of LeaderWorkerSets and groups that a selector lists. The cache drops a
 /// selector that has more than 1,000 terms.
 const MAX_LISTED: usize = 900;
+/// The maximum number of whole groups that a selector lists. A larger set nearly always has a group
+/// that is starting, and would write a long list for each.
+const MAX_WHOLE_LISTED: usize = 100;
 
 /// The groups that one budget counts: those of a LeaderWorkerSet, or those of one role of a
 /// DisaggregatedSet in all slices and revisions.
@@ -94,23 +97,43 @@ impl Scope {
         let min_groups = disruption_budget::min_available(&self.policy, replicas)?;
         let is_open = count(self.groups.iter().filter(|group| group.is_whole())) > min_groups;
         let sets = self.listed_sets();
+        let room = MAX_LISTED.saturating_sub(sets.len());
+        let existing = count(self.groups.iter().filter_map(LabeledGroup::leader));
+        let missing = replicas.saturating_sub(existing);
+        let reserve_of_new_group = members.count(self.largest_size()).saturating_sub(1);
 
-        // A ceded group comes first, because a pod that two budgets select cannot be evicted.
-        let ceded = self.groups.iter().filter(|group| is_ceded(group));
-        let obstructing = self
+        let whole: BTreeSet<&str> = self
             .groups
             .iter()
-            .filter(|group| min_groups > 0 && self.obstructs(group, members, is_open));
-        let excluded: BTreeSet<&str> = ceded
-            .chain(obstructing)
-            .map(|group| group.key.as_str())
-            .filter(|key| !key.is_empty())
-            .take(MAX_LISTED.saturating_sub(sets.len()))
+            .filter(|group| group.is_whole() && !is_ceded(group))
+            .filter_map(LabeledGroup::listable_key)
             .collect();
+        let expects_groups = missing > 0 || !self.groups.iter().all(LabeledGroup::is_whole);
+        // An open budget has no reserve for the groups to come, so each of their workers would add
+        // a disruption if it were selected.
+        let groups = if is_open
+            && min_groups > 0
+            && expects_groups
+            && reserve_of_new_group > 0
+            && (1..=MAX_WHOLE_LISTED.min(room)).contains(&whole.len())
+        {
+            SelectedGroups::Only(whole)
+        } else {
+            // A ceded group comes first, because a pod that two budgets select cannot be evicted.
+            let ceded = self.groups.iter().filter(|group| is_ceded(group));
+            let obstructing = self
+                .groups
+                .iter()
+                .filter(|group| min_groups > 0 && self.obstructs(group, members, is_open));
+            let keys = ceded
+                .chain(obstructing)
+                .filter_map(LabeledGroup::listable_key);
+            SelectedGroups::AllBut(keys.take(room).collect())
+        };
 
         let (mut needed_groups, mut reserve) = (min_groups, 0_u32);
         for group in &self.groups {
-            if !excluded.contains(group.key.as_str()) && members.count(group.size()) > 0 {
+            if groups.includes(&group.key) && members.count(group.size()) > 0 {
                 reserve = reserve.saturating_add(group.reserve(members));
             } else if group.is_whole() {
                 needed_groups = needed_groups.saturating_sub(1);
@@ -119,10 +142,7 @@ impl Scope {
         // A closed budget anticipates the groups that are about to be created. It then needs no
         // update while they start.
         if !is_open {
-            let existing = count(self.groups.iter().filter_map(LabeledGroup::leader));
-            let missing = replicas.saturating_sub(existing);
-            let each = members.count(self.largest_size()).saturating_sub(1);
-            reserve = reserve.saturating_add(missing.saturating_mul(each));
+            reserve = reserve.saturating_add(missing.saturating_mul(reserve_of_new_group));
         }
         let min_pods = match needed_groups {
             0 => 0,
@@ -132,7 +152,7 @@ impl Scope {
             labels: &self.labels,
             sets,
             members,
-            excluded,
+            groups,
         };
         Some(disruption_budget::spec(&selection, min_pods))
     }
@@ -206,6 +226,13 @@ impl LabeledGroup {
     /// Returns the size that the leader was created with, or 1 if there is none.
     fn size(&self) -> u32 {
         self.leader().and_then(Pod::group_size).unwrap_or(1)
+    }
+
+    fn listable_key(&self) -> Option<&str> {
+        if self.key.is_empty() {
+            return None;
+        }
+        Some(&self.key)
     }
 
     fn leader(&self) -> Option<&Pod> {

@@ -144,6 +144,43 @@ fn closed_budget_stays_the_same_while_a_group_is_recreated() {
 }
 
 #[test]
+fn open_budget_allows_no_more_when_the_workers_of_a_replacement_become_ready() {
+    let pods = group("x", 3, 4);
+    for (case, remaining) in [
+        ("gone", vec![]),
+        ("stopping", vec![pods[1].clone().terminating()]),
+        ("starting", vec![pods[0].clone().unready()]),
+    ] {
+        // A Hash group returns with another key.
+        for index in [3, 4] {
+            let mut cache = running(protected(4, 2), &[4; 3]);
+            for pod in remaining.clone() {
+                cache.put(pod);
+            }
+            let pdb = created(&observe(&cache));
+            cache.put_json(Kind::PodDisruptionBudget, pdb.clone());
+            assert!(observe(&cache).protection().unwrap().0.limits_evictions());
+            for worker in group("x", index, 4).into_iter().skip(1) {
+                cache.put(worker.version(2));
+            }
+            assert_eq!(allowed(&pdb, &cache), 1, "{case} {index}");
+        }
+    }
+}
+
+#[test]
+fn large_set_lists_the_groups_that_are_not_whole() {
+    let mut cache = running(protected(2, 1), &[2; 102]);
+    cache.put(group("x", 0, 2)[1].clone().unready());
+    let pdb = created(&observe(&cache));
+    assert_eq!(
+        pdb["spec"]["selector"]["matchExpressions"],
+        json!([{"key": label::GROUP_KEY, "operator": "NotIn", "values": ["x-0"]}])
+    );
+    assert_eq!(allowed(&pdb, &cache), 98);
+}
+
+#[test]
 fn leaving_groups_and_stray_pods_neither_add_nor_take_a_disruption() {
     let stray = || pod("stray").of_lws("x").size(1000);
     for (case, pods) in [
