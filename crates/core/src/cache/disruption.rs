@@ -83,6 +83,7 @@ impl Cache {
     pub(super) fn trigger_for_budget(&self, delta: &Delta<Pod>, triggers: &mut Triggers) {
         if let (Some(old), Some(new)) = (&delta.old, &delta.new)
             && old.is_running_and_ready() == new.is_running_and_ready()
+            && old.partial_readiness == new.partial_readiness
             && old.meta.is_terminating() == new.meta.is_terminating()
             && old.is_recreate_pending() == new.is_recreate_pending()
             && old.meta.labels == new.meta.labels

@@ -8,7 +8,7 @@ use lws_api::leaderworkerset::DisruptionPolicy;
 use lws_api::names::label;
 
 use crate::cache::Cache;
-use crate::model::{GroupView, Lws, Pod};
+use crate::model::{IgnoredContainers, Lws, Pod};
 use crate::resources::disruption_budget::{self, SelectedGroups, SelectedMembers, Selection};
 use crate::resources::group_size;
 
@@ -40,6 +40,7 @@ pub(super) struct LabeledGroup {
     pub members: Vec<Arc<Pod>>,
     /// The pods that only copy the labels. Kubernetes counts them all the same.
     strays: Vec<Arc<Pod>>,
+    ignored: IgnoredContainers,
 }
 
 impl Scope {
@@ -61,6 +62,7 @@ impl Scope {
                 };
                 let group = groups.entry((key, index)).or_insert_with(|| LabeledGroup {
                     key: key.to_owned(),
+                    ignored: IgnoredContainers::of(lws.spec.failure_policy.as_ref()),
                     ..LabeledGroup::default()
                 });
                 if cache.is_member(lws, pod) {
@@ -216,11 +218,16 @@ impl LabeledGroup {
 
     /// Returns whether the group is *whole*: all its pods exist and are [healthy](is_healthy), and
     /// it does not wait to be recreated after a backoff.
+    ///
+    /// A worker may be unready because of an ignored container. Its leader stays ready then, so a
+    /// budget that took the group for unavailable would let no group go, not even this one.
     fn is_whole(&self) -> bool {
-        let pods: Vec<&Pod> = self.members.iter().map(Arc::as_ref).collect();
-        self.leader().is_some_and(|leader| {
-            GroupView::of_leader(leader).is_ready_by_labels(&pods) && !leader.is_recreate_pending()
-        })
+        let serving = self.members.iter().filter(|pod| {
+            is_healthy(pod) || (self.ignored.excuse(pod) && !pod.meta.is_terminating())
+        });
+        self.leader()
+            .is_some_and(|leader| is_healthy(leader) && !leader.is_recreate_pending())
+            && count(serving) >= self.size()
     }
 
     /// Returns the size that the leader was created with, or 1 if there is none.

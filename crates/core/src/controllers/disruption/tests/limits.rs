@@ -181,6 +181,27 @@ fn large_set_lists_the_groups_that_are_not_whole() {
 }
 
 #[test]
+fn group_counts_as_whole_while_only_an_ignored_container_of_a_worker_is_down() {
+    let status = |name: &str| json!({"name": name, "restartCount": 0, "ready": name == "main"});
+    let containers = json!({"containerStatuses": [status("main"), status("log")]});
+    for (ignored, affected_groups, expected) in [("log", 1, 1), ("log", 4, 1), ("other", 1, 0)] {
+        let rules = json!([{"action": "Ignore", "containerNames": [ignored]}]);
+        let lws = protected(2, 1).spec(json!({"failurePolicy": {"rules": rules}}));
+        let mut cache = running(lws, &[2; 4]);
+        for index in 0..affected_groups {
+            let worker = group("x", index, 2).remove(1);
+            cache.put(worker.unready().status(containers.clone()));
+        }
+        let pdb = created(&observe(&cache));
+        assert_eq!(
+            allowed(&pdb, &cache),
+            expected,
+            "{ignored} {affected_groups}"
+        );
+    }
+}
+
+#[test]
 fn leaving_groups_and_stray_pods_neither_add_nor_take_a_disruption() {
     let stray = || pod("stray").of_lws("x").size(1000);
     for (case, pods) in [
