@@ -265,7 +265,23 @@ impl Evictions {
         Ok(match decision {
             EvictionDecision::Allow => Outcome::Allowed,
             EvictionDecision::Wait => Outcome::Waiting,
-            EvictionDecision::Conflict => Outcome::Conflict,
+            // Clients do not retry after a 404 or 409, so neither may rest on a stale cache.
+            EvictionDecision::Conflict => {
+                match self.send(pod, pods.get_metadata_opt(&pod.name)).await? {
+                    None => Outcome::NotFound,
+                    Some(stored) if request.matches(&Meta::filtered(&stored.metadata)) => {
+                        Outcome::Waiting
+                    }
+                    Some(_) => Outcome::Conflict,
+                }
+            }
+            EvictionDecision::Replaced { node, .. } if node.is_empty() => {
+                let stored = self.send(pod, pods.get_opt(&pod.name)).await?;
+                match stored.and_then(|stored| stored.spec?.node_name) {
+                    Some(_) => Outcome::Waiting,
+                    None => Outcome::NotFound,
+                }
+            }
             EvictionDecision::Replaced { .. } => Outcome::NotFound,
             EvictionDecision::Stopped => Outcome::Stopped,
             EvictionDecision::Uncached => {

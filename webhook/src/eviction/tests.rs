@@ -125,7 +125,6 @@ async fn replacement_is_evicted_only_from_a_node_that_is_being_drained() {
     for (node, is_cordoned, paths, expected) in [
         ("n", true, vec![read, LEADER_EVICTION], "429"),
         ("n", false, vec![read], "404"),
-        ("", true, vec![], "404"),
     ] {
         let object = json!({"metadata": {}, "spec": {"unschedulable": is_cordoned}});
         let fixture = Fixture::new(object, move |request| {
@@ -143,6 +142,26 @@ async fn replacement_is_evicted_only_from_a_node_that_is_being_drained() {
             "{node:?} {is_cordoned}"
         );
         assert_eq!(fixture.paths(), paths);
+    }
+}
+
+#[tokio::test]
+async fn client_is_told_to_retry_if_the_cache_is_behind() {
+    let unscheduled = EvictionDecision::Replaced {
+        node: "".into(),
+        created: Timestamp::UNIX_EPOCH,
+    };
+    let for_new = json!({"object": {"deleteOptions": {"preconditions": {"uid": "new"}}}});
+    for (decision, uid, node, expected) in [
+        (EvictionDecision::Conflict, "new", None, "429"),
+        (EvictionDecision::Conflict, "old", None, "409"),
+        (unscheduled.clone(), "new", Some("n"), "429"),
+        (unscheduled, "new", None, "404"),
+    ] {
+        let stored = json!({"metadata": {"uid": uid}, "spec": {"nodeName": node}});
+        let fixture = Fixture::new(stored, move |_| decision.clone());
+        let response = fixture.evict(TOKEN, for_new.clone()).await;
+        assert_eq!(response, expected, "{uid} {node:?}");
     }
 }
 

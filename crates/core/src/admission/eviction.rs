@@ -42,6 +42,16 @@ pub struct EvictionRequest {
     pub is_node_draining: bool,
 }
 
+impl EvictionRequest {
+    /// Returns whether `pod` meets the preconditions.
+    pub fn matches(&self, pod: &Meta) -> bool {
+        let uid = self.preconditions.uid.as_deref();
+        let version = self.preconditions.resource_version.as_deref();
+        uid.is_none_or(|uid| uid == pod.uid.as_str())
+            && version.is_none_or(|version| *version == *pod.resource_version)
+    }
+}
+
 /// The response to an eviction, or the API request that determines it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EvictionDecision {
@@ -50,7 +60,8 @@ pub enum EvictionDecision {
     /// Respond with 429, because the group is already terminating, or the controllers have to
     /// act first.
     Wait,
-    /// Respond with 409, because a precondition does not match.
+    /// The cached pod does not match a precondition. Respond with 409 only if the stored one does
+    /// not either, because Karpenter never retries after that.
     Conflict,
     /// Read the pod from the API server, because it is not cached. Allowing the eviction could
     /// evict a replacement pod that is created meanwhile.
@@ -58,7 +69,7 @@ pub enum EvictionDecision {
     /// Respond with 404 unless the node is being drained. The pod has just replaced an evicted one,
     /// and clients that retry by name would otherwise evict the group again and again.
     Replaced {
-        /// The pod's node, which is empty while it is unscheduled.
+        /// The pod's node, which is empty until the cache shows that it is scheduled.
         node: Box<str>,
         /// The pod's creation time.
         created: Timestamp,
@@ -88,7 +99,8 @@ pub fn decide(request: &EvictionRequest, cache: &Cache, now: Timestamp) -> Evict
             EvictionDecision::Allow
         };
     };
-    if let Some(decision) = decide_retained(pod, cache, now) {
+    let is_requested = request.matches(&pod.meta);
+    if is_requested && let Some(decision) = decide_retained(pod, cache, now) {
         return decision;
     }
     let lws = pod
@@ -104,13 +116,10 @@ pub fn decide(request: &EvictionRequest, cache: &Cache, now: Timestamp) -> Evict
     }
     // The API server never sees an eviction that is redirected, so its preconditions are checked
     // here.
-    let uid = request.preconditions.uid.as_deref();
-    let version = request.preconditions.resource_version.as_deref();
-    if uid.is_some_and(|uid| uid != pod.meta.uid.as_str())
-        || version.is_some_and(|version| *version != *pod.meta.resource_version)
-    {
+    if !is_requested {
         return EvictionDecision::Conflict;
     }
+    let uid = request.preconditions.uid.as_deref();
     if pod.meta.is_terminating() {
         // Without a UID precondition, the API server could apply the eviction to the replacement
         // pod.

@@ -16,8 +16,8 @@ use serde_json::json;
 use super::{Action, Actor, World};
 use crate::actors::eviction::{self, Eviction, Reply};
 use crate::actors::node_autoscaler::{self, Operation};
-use crate::actors::scheduler::pods_on;
-use crate::actors::{Write, preemption};
+use crate::actors::scheduler::{node_name, pods_on};
+use crate::actors::{Write, preemption, uid};
 use crate::apiserver::{Key, Kind};
 use crate::mutants::Mutant;
 
@@ -31,6 +31,9 @@ pub(super) struct Drains {
     pub nodes: BTreeSet<&'static str>,
     /// The pods that `kubectl drain` has yet to evict. It lists them once, and evicts them by name.
     pending: BTreeSet<Key>,
+    /// The UIDs of the pods whose eviction the autoscaler does not repeat. Karpenter stops after a
+    /// 404 or a 409, even if the pod remains.
+    finished: BTreeSet<String>,
     /// The time of the next attempt for each pod whose eviction was refused.
     pub retries: BTreeMap<Key, Duration>,
 }
@@ -66,6 +69,12 @@ impl World {
         });
         let by_autoscaler = node_autoscaler::next(&self.store)
             .into_iter()
+            .filter(|operation| match operation {
+                Operation::Evict(Eviction { uid: Some(uid), .. }) => {
+                    !self.drains.finished.contains(uid)
+                }
+                Operation::Evict(_) | Operation::Write(_) => true,
+            })
             .map(|operation| match operation {
                 Operation::Write(write) => Action::Write("node-autoscaler", write),
                 Operation::Evict(eviction) => Action::RequestEviction(eviction),
@@ -83,23 +92,30 @@ impl World {
 
     /// Sends a client's eviction, and records whether and when the client repeats it.
     pub(super) fn request_eviction(&mut self, request: &Eviction) {
-        let reply = self.serve_eviction(request);
-        let is_by_kubectl = request.uid.is_none();
-        if is_by_kubectl && reply == Reply::Done {
-            self.drains.pending.remove(&request.pod);
-            // Invalidate the cached actions, which may have changed without a write.
-            self.cached_actions.0 = 0;
-        } else {
-            // Whatever the reply, the autoscaler asks again if the pod remains.
+        if self.serve_eviction(request) == Reply::Retry {
             let due = self.now + RETRY_PERIOD;
             self.drains.retries.insert(request.pod.clone(), due);
+            return;
         }
+        match &request.uid {
+            Some(uid) => self.drains.finished.insert(uid.clone()),
+            None => self.drains.pending.remove(&request.pod),
+        };
+        // Invalidate the cached actions, which may have changed without a write.
+        self.cached_actions.0 = 0;
     }
 
     /// Executes the decision of the eviction webhook, as `lws-webhook` does.
     fn serve_eviction(&mut self, request: &Eviction) -> Reply {
+        let stored = self.store.get(&request.pod);
+        let is_requested = stored.is_some_and(|pod| request.uid.as_deref() == Some(uid(pod)));
+        let is_scheduled = stored.is_some_and(|pod| node_name(pod).is_some());
         match self.ask_webhook(request) {
             EvictionDecision::Wait => Reply::Retry,
+            EvictionDecision::Conflict if is_requested => Reply::Retry,
+            EvictionDecision::Replaced { node, .. } if node.is_empty() && is_scheduled => {
+                Reply::Retry
+            }
             EvictionDecision::Uncached if self.is_new_pod(&request.pod) => Reply::Retry,
             EvictionDecision::Allow | EvictionDecision::Uncached => {
                 eviction::evict(&mut self.store, request)

@@ -323,6 +323,8 @@ fn retained_pod_counts_as_gone_once_it_has_stopped() {
         }
         cache.put(exhausted.phase("Failed"));
         assert_eq!(evict(&cache, "x-0", None, 0), EvictionDecision::Stopped);
+        let for_successor = evict(&cache, "x-0", Some("b"), 0);
+        assert_ne!(for_successor, EvictionDecision::Stopped);
     }
 }
 
