@@ -119,7 +119,7 @@ impl Webhooks {
                 }
             })
         });
-        let runtime = self.runtime.clone();
+        let (runtime, counters) = (self.runtime.clone(), metrics.clone());
         let evictions = Evictions::new(
             client.clone(),
             metrics.admission.clone(),
@@ -131,11 +131,10 @@ impl Webhooks {
                 let refusal = self
                     .runtime
                     .read(|runtime| eviction::refusal(pod, runtime.cache()));
-                let Some(event) = refusal else {
-                    return false;
-                };
-                self.recorder.send(event);
-                true
+                if let Some((lws, event)) = refusal {
+                    counters.progress.groups.count_refused_eviction(&lws);
+                    self.recorder.send(event);
+                }
             },
         );
         let router = admission.into_router().merge(evictions.router());

@@ -14,7 +14,7 @@ use lws_core::controllers::group::GroupSnapshot;
 use lws_core::model::{GroupView, Kind, Lws, ObjectKey, Pod, Uid};
 use lws_webhook::Registrar;
 use parking_lot::Mutex;
-use prometheus::{Histogram, HistogramOpts, HistogramVec, Registry, Result};
+use prometheus::{Histogram, HistogramOpts, HistogramVec, IntCounterVec, Registry, Result};
 
 use super::buckets;
 use super::role::Role;
@@ -38,6 +38,7 @@ pub struct GroupMetrics {
     scheduling: HistogramVec,
     loading: HistogramVec,
     recoveries: HistogramVec,
+    refused_evictions: IntCounterVec,
     state: Mutex<State>,
 }
 
@@ -49,7 +50,7 @@ struct State {
     groups: BTreeMap<ObjectKey, TrackedGroup>,
     /// By LeaderWorkerSet, oldest first.
     outages: BTreeMap<ObjectKey, Vec<Outage>>,
-    /// The roles that have series in the histograms.
+    /// The roles that have series.
     roles: BTreeSet<Role>,
     node_failures: BTreeMap<String, u64>,
 }
@@ -116,6 +117,11 @@ impl GroupMetrics {
             recoveries: by_role(
                 "lws_group_recovery_duration_seconds",
                 "Time from the failure of a group until its replacement was ready",
+            )?,
+            refused_evictions: Registrar(registry).counters(
+                "lws_evictions_refused_total",
+                "Evictions under a disruptionPolicy that a PodDisruptionBudget refused",
+                &Role::LABELS,
             )?,
             state: Mutex::default(),
         })
@@ -205,6 +211,17 @@ impl GroupMetrics {
         }
     }
 
+    /// Counts a refused eviction of a pod of `lws`. This needs no Lease, because only one manager
+    /// receives each eviction.
+    pub fn count_refused_eviction(&self, lws: &Lws) {
+        let role = Role::of(lws);
+        let mut state = self.state.lock();
+        self.refused_evictions
+            .with_label_values(&role.labels())
+            .inc();
+        state.roles.insert(role);
+    }
+
     /// Discards the state of a deleted group.
     pub(super) fn forget_group(&self, leader: &ObjectKey) {
         self.state.lock().groups.remove(leader);
@@ -219,8 +236,8 @@ impl GroupMetrics {
         self.retain_roles(&mut state, |role| role.kind != kind || role.set != *set);
     }
 
-    /// Gives exactly `roles` their series in the histograms, and exports the failures of each
-    /// existing node. New series start at zero, so that `increase()` sees the first event.
+    /// Gives exactly `roles` their series, and exports the failures of each existing node. New
+    /// series start at zero, so that `increase()` sees the first event.
     pub(super) fn export(
         &self,
         register: Registrar<'_>,
@@ -238,6 +255,7 @@ impl GroupMetrics {
             for histograms in self.by_role() {
                 histograms.with_label_values(&role.labels());
             }
+            self.refused_evictions.with_label_values(&role.labels());
         }
         state.roles = roles;
         state
@@ -256,6 +274,7 @@ impl GroupMetrics {
                 // Before its first scrape, a role has only the series that were observed.
                 let _ = histograms.remove_label_values(&role.labels());
             }
+            let _ = self.refused_evictions.remove_label_values(&role.labels());
         }
         state.roles.retain(keep);
     }

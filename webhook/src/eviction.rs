@@ -118,7 +118,7 @@ impl From<Outcome> for Status {
 pub struct Evictions {
     client: Client,
     decide: Box<dyn Fn(&EvictionRequest) -> EvictionDecision + Send + Sync>,
-    report_refusal: Box<dyn Fn(&ObjectKey) -> bool + Send + Sync>,
+    report_refusal: Box<dyn Fn(&ObjectKey) + Send + Sync>,
     metrics: Metrics,
     token: Token,
     bodies: Semaphore,
@@ -130,12 +130,12 @@ impl Evictions {
     /// Creates the endpoint. Both functions read the cache, and are called on a blocking thread.
     ///
     /// `report_refusal` receives each pod whose eviction is left to the API server. If a budget is
-    /// going to refuse it, the function emits an event and returns true.
+    /// going to refuse it, the function emits an event and counts it.
     pub fn new(
         client: Client,
         metrics: Metrics,
         decide: impl Fn(&EvictionRequest) -> EvictionDecision + Send + Sync + 'static,
-        report_refusal: impl Fn(&ObjectKey) -> bool + Send + Sync + 'static,
+        report_refusal: impl Fn(&ObjectKey) + Send + Sync + 'static,
     ) -> Arc<Self> {
         metrics.init_series(PATH);
         metrics.init_evictions(<Outcome as strum::VariantNames>::VARIANTS);
@@ -232,11 +232,10 @@ impl Evictions {
 
     /// This precedes the response, because afterwards the eviction itself may close the budget.
     async fn record_if_refused(self: &Arc<Self>, pod: ObjectKey) {
-        let (this, namespace) = (self.clone(), pod.namespace.clone());
-        match tokio::task::spawn_blocking(move || (this.report_refusal)(&pod)).await {
-            Ok(true) => self.metrics.record_refused_eviction(&namespace),
-            Ok(false) => {}
-            Err(_) => self.metrics.record_panic(),
+        let this = self.clone();
+        let report = tokio::task::spawn_blocking(move || (this.report_refusal)(&pod));
+        if report.await.is_err() {
+            self.metrics.record_panic();
         }
     }
 

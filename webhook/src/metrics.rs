@@ -61,7 +61,6 @@ pub struct Metrics {
     panics: IntCounter,
     denied: IntCounterVec,
     evictions: IntCounterVec,
-    refused_evictions: IntCounterVec,
 }
 
 impl Metrics {
@@ -102,11 +101,6 @@ impl Metrics {
                 "Eviction requests by result",
                 &["result"],
             )?,
-            refused_evictions: register.counters(
-                "lws_evictions_refused_total",
-                "Evictions under a disruptionPolicy that a PodDisruptionBudget refused",
-                &["namespace"],
-            )?,
             denied: register.counters(
                 "lws_admission_denied_total",
                 "Denied admission requests by kind and first invalid field",
@@ -143,10 +137,6 @@ impl Metrics {
 
     pub(crate) fn record_eviction(&self, result: &str) {
         self.evictions.with_label_values(&[result]).inc();
-    }
-
-    pub(crate) fn record_refused_eviction(&self, namespace: &str) {
-        self.refused_evictions.with_label_values(&[namespace]).inc();
     }
 
     pub(crate) fn record_panic(&self) {

@@ -221,3 +221,15 @@ fn series_of_a_role_outlast_its_children_but_not_its_set() {
     metrics.forget_set(Kind::DisaggregatedSet, &role.set);
     assert!(counts().is_empty());
 }
+
+#[test]
+fn refused_evictions_start_at_zero_and_disappear_with_their_set() {
+    let manager = Manager::new(lws("demo", 1));
+    let refused = || values(&manager.registry.gather(), "lws_evictions_refused_total");
+    manager.scrape(&[], &[Role::of(&manager.lws)]);
+    assert_eq!(refused(), [0.0]);
+    manager.metrics.count_refused_eviction(&manager.lws);
+    assert_eq!(refused(), [1.0]);
+    manager.scrape(&[], &[]);
+    assert!(refused().is_empty());
+}

@@ -15,7 +15,7 @@ struct Fixture {
     evictions: Arc<Evictions>,
     /// The path and the body of each API request.
     requests: Arc<Mutex<Vec<(String, Value)>>>,
-    registry: prometheus::Registry,
+    refusals: Arc<Mutex<Vec<ObjectKey>>>,
 }
 
 impl Fixture {
@@ -45,14 +45,17 @@ impl Fixture {
             }
         };
         let client = Client::new(tower::service_fn(api_server), "default");
-        let registry = prometheus::Registry::new();
-        let metrics = Metrics::register(&registry).unwrap();
-        let evictions = Evictions::new(client, metrics, decide, |_| true);
+        let metrics = Metrics::register(&prometheus::Registry::new()).unwrap();
+        let refusals = Arc::new(Mutex::new(Vec::new()));
+        let reported = refusals.clone();
+        let evictions = Evictions::new(client, metrics, decide, move |pod| {
+            reported.lock().push(pod.clone());
+        });
         evictions.token.set(TOKEN);
         Self {
             evictions,
             requests,
-            registry,
+            refusals,
         }
     }
 
@@ -204,13 +207,7 @@ async fn refusal_is_counted_unless_the_eviction_is_a_dry_run() {
     for patch in [json!({}), json!({"dryRun": true})] {
         assert_eq!(fixture.evict(TOKEN, patch).await, "allowed");
     }
-    let text = prometheus::TextEncoder::new()
-        .encode_to_string(&fixture.registry.gather())
-        .unwrap();
-    assert!(
-        text.contains("lws_evictions_refused_total{namespace=\"ns\"} 1\n"),
-        "{text}"
-    );
+    assert_eq!(*fixture.refusals.lock(), [ObjectKey::new("ns", "x-0-1")]);
 }
 
 #[tokio::test]

@@ -161,11 +161,11 @@ pub fn decide(request: &EvictionRequest, cache: &Cache, now: Timestamp) -> Evict
     }
 }
 
-/// Returns the event for an eviction of `pod` that is left to the API server, if a closed
-/// PodDisruptionBudget is about to refuse it. Only the client learns the actual response.
+/// Returns the LeaderWorkerSet of `pod` and an event, if a closed PodDisruptionBudget is about to
+/// refuse an eviction that is left to the API server. Only the client learns the actual response.
 ///
 /// The event is about the LeaderWorkerSet or DisaggregatedSet that has the disruption policy.
-pub fn refusal(pod: &ObjectKey, cache: &Cache) -> Option<Event> {
+pub fn refusal(pod: &ObjectKey, cache: &Cache) -> Option<(Arc<Lws>, Event)> {
     let pod = cache.pod(pod)?;
     let lws = cache.lws(&pod.meta.lws_key()?)?;
     if !cache.has_disruption_policy(lws) || !pod.is_running_and_ready() || pod.meta.is_terminating()
@@ -191,12 +191,8 @@ pub fn refusal(pod: &ObjectKey, cache: &Cache) -> Option<Event> {
         "PodDisruptionBudget {} refuses evictions until more groups are ready",
         pdb.meta.key.name
     );
-    Some(Event::warning(
-        regarding,
-        EVICTION_REFUSED,
-        Action::Wait,
-        note,
-    ))
+    let event = Event::warning(regarding, EVICTION_REFUSED, Action::Wait, note);
+    Some((lws.clone(), event))
 }
 
 /// Returns whether a pod is so new that the cache or a controller may not have caught up with it.

@@ -373,7 +373,7 @@ fn closed_budget_is_reported_on_the_set_that_has_the_policy() {
         let mut cache = running(lws);
         cache.put(leader("x", 0).uid("a").ready_if(is_ready));
         cache.put(pdb("budget", allowed));
-        let regarding = refusal(&key("x-0"), &cache).map(|event| event.regarding.target.key);
+        let regarding = refusal(&key("x-0"), &cache).map(|(_, event)| event.regarding.target.key);
         assert_eq!(regarding, expected.map(key));
     }
 }
