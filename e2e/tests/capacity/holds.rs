@@ -170,16 +170,33 @@ async fn keeps_its_nodes(
     add_waiting_pod(ctx, None).await?;
     crash(ctx, &before).await?;
     let before = expect_same_nodes(ctx, &before, before.group.len()).await?;
+    rolls_on_the_same_nodes(ctx, shape, lws, &before).await
+}
 
+/// Updates all groups of `lws`, which are those that served `before`.
+async fn rolls_on_the_same_nodes(
+    ctx: &TestContext,
+    shape: Shape,
+    lws: LwsBuilder,
+    before: &Serving,
+) -> Result<()> {
     let annotated = lws.pod(json!({"metadata": {"annotations": {"version": "2"}}}));
     let patch = json!({"spec": shape.build(annotated)["spec"]});
     ctx.patch(kind(shape), "llm", patch).await?;
-    expect_same_nodes(ctx, &before, before.uids.len()).await?;
+    expect_same_nodes(ctx, before, before.uids.len()).await?;
     Ok(())
 }
 
 async fn crashed_and_rolled_groups_keep_their_nodes(ctx: &TestContext, shape: Shape) -> Result<()> {
     keeps_its_nodes(ctx, shape, set(ctx, 2, 2), (4, 1)).await
+}
+
+/// The surge group is pending like the waiting pod, which is ahead of it in the scheduler's queue.
+async fn rollout_with_surge_keeps_its_nodes(ctx: &TestContext, shape: Shape) -> Result<()> {
+    let lws = set(ctx, 2, 2).max_surge(1).max_unavailable(1);
+    let before = start(ctx, shape, &lws, (4, 1)).await?;
+    add_waiting_pod(ctx, None).await?;
+    rolls_on_the_same_nodes(ctx, shape, lws, &before).await
 }
 
 async fn waiting_pod_wins_without_the_policy(ctx: &TestContext, shape: Shape) -> Result<()> {
@@ -381,6 +398,7 @@ async fn every_kind_of_group_keeps_its_nodes() -> Result<()> {
             ctx.for_every_shape(1, single_pods),
             ctx.for_every_shape(1, leader_ready),
             ctx.for_every_shape(1, two_at_a_time),
+            ctx.for_every_shape(1, rollout_with_surge_keeps_its_nodes),
             ctx.for_every_shape(1, waiting_pod_wins_without_the_policy),
             ctx.for_every_shape(1, pod_of_higher_priority_wins),
             ctx.in_new_namespace(successor_does_not_wait_for_finalizers),

@@ -148,7 +148,8 @@ pub enum Reason {
     ComputeDomainReleased,
     /// The workers of a group do not join the PodGroup of their leader.
     GroupSplit,
-    /// An incomplete group makes room for the one that capacity is reserved for.
+    /// An incomplete group makes room for the one that capacity is reserved for, or for a
+    /// replacement that can take over held nodes.
     GroupDisplaced,
     /// A scaled-down group is removed, because its StatefulSet waits to create a pod first.
     GroupScaledDown,

@@ -173,7 +173,8 @@ pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> As
 ///   StatefulSet controller would not. An edit of the leaders' pod template by another client
 ///   starts a rollout too.
 /// - If the incomplete groups of a rollout block each other, `leaderworkerset::reservation`
-///   displaces all but one of them.
+///   displaces all but one of them. `leaderworkerset::holds` displaces an unschedulable surge
+///   group, whose replacement gets the nodes of an old group.
 /// - With a `disruptionPolicy`, `admission::eviction` evicts the leader in place of a worker.
 /// - A user or another controller can delete or evict it, as any pod.
 ///

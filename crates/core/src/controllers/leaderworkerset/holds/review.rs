@@ -17,16 +17,26 @@ use crate::model::Pod;
 /// The time within which the predecessor must start to terminate. A hold starts before Kubernetes
 /// acts on a rollout step, and a Deployment can choose another group than expected.
 const START_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
+/// The time after the start of a hold in which a new leader can be admitted without claiming it,
+/// because the cache lacks the hold.
+const CACHE_DELAY: SignedDuration = SignedDuration::from_secs(5);
 
 /// The decision about one hold.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum HoldVerdict<'a> {
-    /// The hold waits for its successor, which Kubernetes creates as soon as it can.
+    /// The hold waits for its successor, which Kubernetes creates as soon as it can, or which is
+    /// unplaced and has no use for the nodes until they are free.
     AwaitSuccessor,
     /// The hold waits for a successor that a later step of the rollout adds.
     AwaitRollout,
     /// This leader claims the hold.
     Claim(&'a Pod),
+    /// An unplaced group is deleted, so that its gated replacement can claim the hold.
+    Displace {
+        leader: &'a Pod,
+        /// A member that the scheduler has rejected.
+        unschedulable: &'a Pod,
+    },
     /// The successor has yet to be scheduled completely.
     HandOver,
     End(HoldEnd),
@@ -199,7 +209,7 @@ impl<'a> Vacancies<'a> {
     /// Gives an unclaimed hold the best vacancy that is left.
     fn assign(
         &mut self,
-        snapshot: &LwsSnapshot,
+        snapshot: &'a LwsSnapshot,
         hold: &ObservedHold,
         now: Timestamp,
     ) -> HoldVerdict<'a> {
@@ -223,7 +233,7 @@ impl<'a> Vacancies<'a> {
             return HoldVerdict::AwaitSuccessor;
         }
         if !self.unplaced.is_empty() {
-            return HoldVerdict::Claim(self.unplaced.remove(0));
+            return assign_unplaced(snapshot, hold, self.unplaced.remove(0), now);
         }
         // The next step of a rollout may wait for the very pod that needs these nodes.
         let is_needed = snapshot.holds.has_unschedulable_pod && !hold.awaits_predecessor(now);
@@ -252,5 +262,43 @@ impl<'a> Vacancies<'a> {
                 )
             })?;
         Some(self.leaders.remove(position))
+    }
+}
+
+/// Decides how the unplaced group of `leader` gets the nodes of `hold`.
+///
+/// A handover to a pod without a gate is a race. The deletion of one placeholder makes the
+/// scheduler try all waiting pods. One that is nominated to the node of another placeholder then
+/// loses its nomination, and nothing reserves that node once that placeholder is deleted too.
+fn assign_unplaced<'a>(
+    snapshot: &'a LwsSnapshot,
+    hold: &ObservedHold,
+    leader: &'a Pod,
+    now: Timestamp,
+) -> HoldVerdict<'a> {
+    // Meanwhile the group may find other nodes, or the rollout may add a gated leader.
+    if hold.awaits_predecessor(now) {
+        return HoldVerdict::AwaitSuccessor;
+    }
+    let mut members = vec![leader];
+    if let Some(workers) = snapshot.holds.workers.get(&leader.meta.uid) {
+        members.extend(workers.iter().map(Arc::as_ref));
+    }
+    let Some(unschedulable) = members.iter().copied().find(|pod| pod.is_unschedulable()) else {
+        return HoldVerdict::Claim(leader);
+    };
+    // A newer leader could not claim the hold while it was gated, and neither could the next one.
+    let created = leader.meta.creation_timestamp;
+    let is_newer = created.is_some_and(|time| time.duration_since(hold.since()) > CACHE_DELAY);
+    let is_preempting = members
+        .iter()
+        .any(|pod| !pod.is_bound() && !pod.nominated_node.is_empty());
+    // The deletion of a failed group would bypass its backoff.
+    if is_newer || is_preempting || leader.is_recreate_pending() {
+        return HoldVerdict::Claim(leader);
+    }
+    HoldVerdict::Displace {
+        leader,
+        unschedulable,
     }
 }

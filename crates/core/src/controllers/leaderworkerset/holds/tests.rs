@@ -12,7 +12,7 @@ use crate::cache::Cache;
 use crate::controllers::node_hold::{Departure, NewHold};
 use crate::controllers::{group, leaderworkerset};
 use crate::model::{Kind, Lws, Pod};
-use crate::plan::{OnError, Reason, Step};
+use crate::plan::{Intent, OnError, Reason, Step};
 use crate::resources::placeholder::{placeholder, placeholder_name};
 use crate::testing::*;
 
@@ -89,6 +89,7 @@ fn verdict(cache: &Cache, second: i64) -> String {
     let snapshot = leaderworkerset::observe(&key("demo"), cache).unwrap();
     match review(&snapshot, at(second))[0].1 {
         HoldVerdict::Claim(leader) => format!("Claim({})", leader.key().name),
+        HoldVerdict::Displace { leader, .. } => format!("Displace({})", leader.key().name),
         HoldVerdict::End(end) => format!("{end:?}"),
         other => format!("{other:?}"),
     }
@@ -184,6 +185,38 @@ fn hold_is_claimed_or_ends() {
     ] {
         assert_eq!(verdict(&cluster(lws, pods), second), expected, "{name}");
     }
+}
+
+#[test]
+#[rustfmt::skip]
+fn unschedulable_surge_group_is_replaced_by_a_gated_one_once_the_nodes_are_free() {
+    let named = |name: &str| leader("demo", name).hash_identity().size(1).on_node("");
+    let surge = || unschedulable(named("y").phase("Pending")).created_at(NOW);
+    let old_worker = pod("old").uid("old-worker").on_node("b").terminating();
+    let with = |mut pods: Vec<Builder<Pod>>| {
+        pods.push(named("x").on_node("c"));
+        cluster(holder().hash_identity(), pods)
+    };
+    for (name, pods, expected) in [
+        ("nodes are free", vec![surge()], "Displace(demo-y)"),
+        ("old worker", vec![surge(), old_worker], "AwaitSuccessor"),
+        ("gated leader", vec![surge(), named("z").gated()], "Claim(demo-z)"),
+        ("deleted", vec![surge().terminating()], "AwaitSuccessor"),
+        ("newer than the hold", vec![surge().created_at(at(6))], "Claim(demo-y)"),
+        ("preempting", vec![nominated(surge(), "d")], "Claim(demo-y)"),
+    ] {
+        assert_eq!(verdict(&with(pods), 10), expected, "{name}");
+    }
+
+    let steps = lws_steps(&with(vec![surge()]), 10);
+    assert_eq!(steps[0].reason, Reason::OwnerCheck);
+    assert!(matches!(steps[1].intent, Intent::Verify { .. }));
+    assert_eq!(steps[2].reason, Reason::GroupDisplaced);
+    assert!(deletes_only_if_unchanged(&steps[2]));
+    for step in &steps[..3] {
+        assert_eq!((step.batch, step.on_error), (steps[0].batch, OnError::TolerateAndSkipBatch));
+    }
+    assert!(steps.iter().all(|step| step.reason != Reason::NodeHandedOver));
 }
 
 #[test]

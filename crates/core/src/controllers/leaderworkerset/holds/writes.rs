@@ -12,10 +12,12 @@ use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::node_hold::{
     HeldRank, ObservedHold, POLL_INTERVAL, can_claim, is_live, steps,
 };
-use crate::model::{Kind, Lws, Pod};
+use crate::model::{Kind, Lws, Pod, Target};
 use crate::plan::events::{Action, Event};
 use crate::plan::ownership::check_owner;
-use crate::plan::{Intent, OnError, Reason, Step, Subresource};
+use crate::plan::{
+    Intent, OnError, Precondition, Propagation, Reason, Requirement, Step, Subresource,
+};
 
 /// The time for which a ResourceQuota may reject pods before all placeholders of the set give way.
 /// Until then only those of the missing pods do, which is usually enough.
@@ -53,10 +55,10 @@ pub(crate) fn emit(
             None => steps::clear_nomination(pod),
         });
     }
-    let (mut changes, mut events, mut not_replaced) = (Map::new(), Vec::new(), Vec::new());
+    let (mut changes, mut events, mut guarded_batches) = (Map::new(), Vec::new(), Vec::new());
     for &(hold, verdict) in verdicts {
         match verdict {
-            HoldVerdict::End(HoldEnd::NotReplaced) => not_replaced.push(hold),
+            HoldVerdict::End(HoldEnd::NotReplaced) => guarded_batches.push(cancel(lws, hold)),
             HoldVerdict::End(end) => {
                 all.extend(release(hold));
                 changes.insert(hold.id.clone(), Value::Null);
@@ -70,6 +72,10 @@ pub(crate) fn emit(
                 };
                 changes.insert(hold.id.clone(), json!({"successor": successor}));
             }
+            HoldVerdict::Displace {
+                leader,
+                unschedulable,
+            } => guarded_batches.push(displace(lws, hold, leader, unschedulable)),
             HoldVerdict::AwaitSuccessor | HoldVerdict::AwaitRollout | HoldVerdict::HandOver => {
                 all.extend(advance(snapshot, hold, None, now));
             }
@@ -80,8 +86,8 @@ pub(crate) fn emit(
         all.push(patch.events_on_success(events));
     }
     push_batch(all, builder);
-    for hold in not_replaced {
-        push_batch(cancel(lws, hold), builder);
+    for batch in guarded_batches {
+        push_batch(batch, builder);
     }
 }
 
@@ -233,6 +239,31 @@ fn cancel(lws: &Lws, hold: &ObservedHold) -> Vec<Step> {
     let removal = steps::patch_holds(lws, json!({&hold.id: null}), Reason::StatusDiffers);
     all.push(removal.event_on_success(ended(lws, hold, HoldEnd::NotReplaced)));
     all
+}
+
+/// Builds the deletion of an unplaced group. A stale cache could hide that the hold has been claimed,
+/// or that the group has found room.
+fn displace(lws: &Lws, hold: &ObservedHold, leader: &Pod, unschedulable: &Pod) -> Vec<Step> {
+    let note = format!(
+        "Deleted the unschedulable group of {}, so that its replacement gets the nodes of group {}",
+        leader.key().name,
+        hold.record.group
+    );
+    let event = Event::normal(lws, "GroupDisplaced", Action::Delete, note).related(leader);
+    let member = Target::new(Kind::Pod, unschedulable.key().clone());
+    let is_unbound = Intent::verify(member, Requirement::Unbound);
+    let delete = Intent::delete(
+        Target::of(Kind::Pod, &leader.meta),
+        Precondition::unchanged(&leader.meta),
+        Propagation::Foreground,
+    );
+    [
+        check_owner(Kind::LeaderWorkerSet, &lws.meta),
+        Step::new(Reason::GroupDisplaced, is_unbound),
+        Step::new(Reason::GroupDisplaced, delete).event_on_success(event),
+    ]
+    .map(|step| step.on_error(OnError::TolerateAndSkipBatch))
+    .into()
 }
 
 /// Returns the placeholders and leaders that reserve a node although they are in no hold.
