@@ -16,10 +16,12 @@ use crate::controllers::role_scope::RoleScope;
 use crate::model::state::{self, UnreadyRecreation};
 use crate::model::{Kind, Lws, Meta, Pod};
 use crate::plan::metadata_patch::MetadataPatch;
-use crate::plan::{Intent, Reason, Step};
+use crate::plan::{Intent, OnError, Reason, Step};
 
 /// The number of periods over which the recreation of all groups is spread, if there are as many.
 const PERIODS: u32 = 4;
+/// The number of unready deadlines after which a [`Turn`] is overdue: its own, and one per period.
+const OVERDUE_AFTER_DEADLINES: i32 = 5;
 
 /// What a group needs to know about the others to take its turn.
 #[derive(Clone, Debug, PartialEq)]
@@ -40,13 +42,21 @@ pub struct PacingSnapshot {
 }
 
 /// Whether a group that has exceeded its unready deadline is recreated now.
-pub(super) enum Pace {
+pub(super) enum Pace<'a> {
     /// It already has the turn.
     Proceed,
-    /// It is recreated if it can [take the turn](PacingSnapshot::take_turn).
-    TakeTurn,
+    /// It is recreated if it can take the turn.
+    TakeTurn(Turn<'a>),
     /// Another group was recreated too recently.
     Wait(Duration),
+}
+
+/// A turn that no group has taken.
+pub(super) struct Turn<'a> {
+    pacing: &'a PacingSnapshot,
+    /// Whether the group has waited so long that it is recreated even if the write fails, as it
+    /// would if an admission policy protects the set. A conflict still means that it came second.
+    is_overdue: bool,
 }
 
 impl PacingSnapshot {
@@ -105,9 +115,21 @@ impl PacingSnapshot {
     /// For example, 4 groups with deadlines of 120 s and 1800 s become unready at 0 s. The first is
     /// recreated at 120 s. If it is ready at 700 s, the others follow by 820 s, 940 s and 1060 s.
     /// If it never is, they follow at 1920 s, 3720 s and 5520 s.
-    pub(super) fn assess(&self, leader: &Pod, unready_since: Timestamp, now: Timestamp) -> Pace {
+    pub(super) fn assess(
+        &self,
+        leader: &Pod,
+        unready_since: Timestamp,
+        now: Timestamp,
+    ) -> Pace<'_> {
+        let patience = self
+            .unready_deadline
+            .saturating_mul(OVERDUE_AFTER_DEADLINES);
+        let turn = Turn {
+            pacing: self,
+            is_overdue: now.duration_since(unready_since) >= patience,
+        };
         let Some(last) = UnreadyRecreation::read(&self.keeper, &self.role) else {
-            return Pace::TakeTurn;
+            return Pace::TakeTurn(turn);
         };
         // Creation times have whole seconds.
         let onset = unready_since.min(last.time).as_second();
@@ -124,7 +146,7 @@ impl PacingSnapshot {
         let elapsed = now.duration_since(last.time);
         // A time far in the future comes from a wrong clock, and must not stop all recreations.
         if elapsed.abs() >= interval {
-            return Pace::TakeTurn;
+            return Pace::TakeTurn(turn);
         }
         if last.is_of(&leader.meta) {
             return Pace::Proceed;
@@ -133,12 +155,19 @@ impl PacingSnapshot {
         let wait = interval.saturating_sub(elapsed).min(self.unready_deadline);
         Pace::Wait(wait.unsigned_abs())
     }
+}
 
+impl Turn<'_> {
     /// Builds the write that gives the turn to the group of `leader`.
-    pub(super) fn take_turn(&self, leader: &Pod, now: Timestamp) -> Step {
-        let turn = UnreadyRecreation::encode(&self.keeper, &self.role, &leader.meta, now);
+    pub(super) fn take(&self, leader: &Pod, now: Timestamp) -> Step {
+        let pacing = self.pacing;
+        let turn = UnreadyRecreation::encode(&pacing.keeper, &pacing.role, &leader.meta, now);
         let body = MetadataPatch::annotations([turn]).body();
-        let intent = Intent::patch_unchanged(self.kind, &self.keeper, body);
-        Step::new(Reason::TurnTaken, intent)
+        let intent = Intent::patch_unchanged(pacing.kind, &pacing.keeper, body);
+        let step = Step::new(Reason::TurnTaken, intent);
+        if self.is_overdue {
+            return step.on_error(OnError::Continue);
+        }
+        step
     }
 }

@@ -145,8 +145,8 @@ fn emit(snapshot: &GroupSnapshot, verdict: GroupVerdict<'_>, now: Timestamp, pla
             plan.steps
                 .extend(respond::record_failure(&group, &failure, now));
         }
-        GroupVerdict::RecordInTurn(group, failure, pacing) => {
-            plan.steps.push(pacing.take_turn(group.leader, now));
+        GroupVerdict::RecordInTurn(group, failure, turn) => {
+            plan.steps.push(turn.take(group.leader, now));
             plan.steps
                 .extend(respond::record_failure(&group, &failure, now));
         }

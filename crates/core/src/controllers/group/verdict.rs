@@ -9,7 +9,7 @@ use super::children::{self, Workers};
 use super::context::{GroupContext, Timers};
 use super::exhausted::{self, Exhausted};
 use super::failure::{FailureKind, PodFailure, RecordedFailure};
-use super::pacing::{Pace, PacingSnapshot};
+use super::pacing::{Pace, Turn};
 use super::recreate::{self, Recreation};
 use super::respond::{self, Response};
 use super::snapshot::GroupSnapshot;
@@ -42,7 +42,7 @@ pub(super) enum GroupVerdict<'a> {
     /// A failure is stored on the leader, and the next reconcile responds to it.
     Record(GroupContext<'a>, PodFailure<'a>),
     /// Like `Record`, provided that the group can take its turn among the unready groups.
-    RecordInTurn(GroupContext<'a>, PodFailure<'a>, &'a PacingSnapshot),
+    RecordInTurn(GroupContext<'a>, PodFailure<'a>, Turn<'a>),
     /// A pod failed, and the restart budget and the backoff have selected the response.
     Respond(GroupContext<'a>, Response),
     /// The group is recreated regardless of the restart budget and the backoff.
@@ -236,8 +236,8 @@ fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'
         };
         match pacing.assess(group.leader, since, timers.now) {
             Pace::Proceed => return assess_failure(group, failure, handled, timers),
-            Pace::TakeTurn => {
-                return GroupVerdict::RecordInTurn(group, failure, pacing).handling(handled);
+            Pace::TakeTurn(turn) => {
+                return GroupVerdict::RecordInTurn(group, failure, turn).handling(handled);
             }
             Pace::Wait(delay) => {
                 timers.requeue(delay);

@@ -13,6 +13,7 @@ use crate::cache::Triggers;
 use crate::controllers::group::failure::RecordedFailure;
 use crate::model::Kind;
 use crate::model::state::UnreadyRecord;
+use crate::plan::OnError;
 use crate::testing::{CacheExt, disaggregated_set, key, lws, node, owner};
 
 /// Reports which of the containers `c` and `log` are unready. As the kubelet does, this changes the
@@ -190,6 +191,15 @@ fn turn_is_a_conditional_write_that_survives_an_interruption() {
     let unrecorded = json!({"metadata": {"annotations": {annotation::GROUP_FAILURE: null}}});
     fixture.edit_pod("x-0", unrecorded);
     fixture.assert_writes("x-0", ["verify LeaderWorkerSet x", "patch Pod x-0"]);
+}
+
+#[test]
+fn refused_turn_delays_a_group_only_for_four_more_deadlines() {
+    for (second, expected) in [(49, OnError::Stop), (50, OnError::Continue)] {
+        let mut fixture = overdue(2);
+        fixture.now_seconds = second;
+        assert_eq!(fixture.reconcile("x-0").steps()[0].on_error, expected);
+    }
 }
 
 #[test]
