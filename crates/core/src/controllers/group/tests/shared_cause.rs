@@ -414,6 +414,15 @@ fn crash_during_the_shutdown_of_a_peers_node_is_not_counted() {
 }
 
 #[test]
+fn crash_is_counted_if_the_node_was_not_ready_before_the_pod_existed() {
+    let mut fixture = one_pod_per_node(json!({"leaderWorkerTemplate": {"maxGroupRestarts": 1}}));
+    set_node(&mut fixture, "x-0-1", "False", -1);
+    fixture.restart("x-0");
+    fixture.reconcile("x-0");
+    assert!(!fixture.restart_counts().is_null());
+}
+
+#[test]
 fn crash_within_the_grace_period_before_a_kubelet_reports_a_disruption_is_its_consequence() {
     for (reported_at, expected) in [
         (30, FailureAction::RecreateGroupAndIgnoreMaxRestarts),
