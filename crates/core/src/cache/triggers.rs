@@ -89,6 +89,7 @@ impl Triggers {
                 (
                     label,
                     is_ready,
+                    pod.partial_readiness.clone(),
                     pod.meta.is_terminating(),
                     pod.unschedulable_since,
                 )

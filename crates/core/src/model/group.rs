@@ -159,14 +159,18 @@ impl<'a> GroupView<'a> {
     ///
     /// A DisaggregatedSet drains other groups on the strength of this one. So unlike
     /// [`is_ready`](Self::is_ready), this rejects a worker StatefulSet that was scaled to another
-    /// size than the leader's.
-    pub fn are_all_pods_ready(self, workers: &[Arc<Pod>]) -> bool {
+    /// size than the leader's. It also drains unready groups first, so a worker whose `ignored`
+    /// container is down counts as ready: its group still serves.
+    pub fn are_all_pods_ready(self, workers: &[Arc<Pod>], ignored: &IgnoredContainers) -> bool {
         let runs_exactly_these = |sts: &StatefulSet| {
             usize::try_from(sts.replicas) == Ok(workers.len()) && sts.has_one_revision()
         };
         self.has_all_workers(workers)
             && self.has_required_sts(runs_exactly_these)
-            && self.pods(workers).all(Pod::is_running_and_ready)
+            && self.leader.is_running_and_ready()
+            && workers
+                .iter()
+                .all(|pod| pod.is_running_and_ready() || ignored.excuse(pod))
     }
 
     /// Returns whether the leader is among enough ready pods that are not terminating. `pods` are

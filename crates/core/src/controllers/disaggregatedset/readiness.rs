@@ -14,7 +14,7 @@ use lws_api::leaderworkerset::GroupIdentity;
 pub use self::group::ChildGroup;
 use self::workload::ChildWorkload;
 use crate::cache::Cache;
-use crate::model::{Lws, Phase, Pod};
+use crate::model::{IgnoredContainers, Lws, Phase, Pod};
 use crate::status::conditions::{QUOTA_EXCEEDED, find_true};
 
 /// The observed groups of one child.
@@ -183,10 +183,11 @@ fn read_group(leader: &Arc<Pod>, child: &Lws, cache: &Cache) -> Result<ChildGrou
     }
     let view = cache.group_view(leader);
     let workers = cache.workers_of(view);
+    let ignored = IgnoredContainers::of(child.spec.failure_policy.as_ref());
     Ok(ChildGroup {
         leader: leader.clone(),
         ordinal: ordinal(&key.name, &child.key().name),
-        is_ready: view.are_all_pods_ready(&workers),
+        is_ready: view.are_all_pods_ready(&workers, &ignored),
         will_remain: view.is_stable(&workers),
         workers,
     })

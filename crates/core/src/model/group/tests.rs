@@ -192,7 +192,10 @@ fn readiness_depends_on_who_asks() {
                     &*pod.node == "lost"
                 }),
             ),
-            ("all pods", group.are_all_pods_ready(workers)),
+            (
+                "all pods",
+                group.are_all_pods_ready(workers, &IgnoredContainers::default()),
+            ),
             ("labels", group.is_ready_by_labels(&pods)),
         ]);
         assert_eq!(holding, *expected, "{case}");
@@ -362,4 +365,27 @@ fn default_size_applies_only_without_a_valid_annotation() {
             "{annotated:?}, {default}"
         );
     }
+}
+
+#[test]
+fn ignored_container_of_a_worker_keeps_a_group_ready_but_that_of_the_leader_does_not() {
+    let policy = json!({"rules": [{"action": "Ignore", "containerNames": ["log"]}]});
+    let ignored = IgnoredContainers::of(Some(&serde_json::from_value(policy).unwrap()));
+    let containers =
+        ["c", "log"].map(|name| json!({"name": name, "restartCount": 0, "ready": name == "c"}));
+    let status = json!({"containerStatuses": containers});
+    let degraded = crate::testing::pod("x").status(status).build();
+    let stop_log = |pod: &mut Pod| {
+        pod.ready = false;
+        pod.partial_readiness = degraded.partial_readiness.clone();
+    };
+    let is_ready = |objects: &Objects, ignored: &IgnoredContainers| {
+        objects.view().are_all_pods_ready(&objects.workers, ignored)
+    };
+    let mut objects = Objects::after(|_| {});
+    stop_log(Arc::make_mut(&mut objects.workers[0]));
+    assert!(is_ready(&objects, &ignored));
+    assert!(!is_ready(&objects, &IgnoredContainers::default()));
+    stop_log(&mut objects.leader);
+    assert!(!is_ready(&objects, &ignored));
 }

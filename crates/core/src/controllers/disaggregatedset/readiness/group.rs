@@ -33,7 +33,9 @@ impl ChildGroup {
     /// Returns the time from which the existing pods have been ready for `min_ready_seconds`. Use
     /// [`Self::is_available`] to also require that no pod is missing.
     pub fn available_at(&self, min_ready_seconds: Option<i32>) -> Option<Timestamp> {
-        available_at(self.pods().map(Arc::as_ref), min_ready_seconds)
+        // In a ready group, a pod can be unready only because of an ignored container.
+        let pods = self.pods().filter(|pod| pod.ready || !self.is_ready);
+        available_at(pods.map(Arc::as_ref), min_ready_seconds)
     }
 
     /// Checks whether the group has been ready for `min_ready_seconds`.
