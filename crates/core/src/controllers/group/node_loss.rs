@@ -66,8 +66,8 @@ impl<'a> LostPod<'a> {
     /// In a graceful shutdown, that report is the only sign until the pod's containers have exited.
     /// By the time that the pod gets the condition `DisruptionTarget`, its peers have crashed.
     ///
-    /// A pod that tolerates the node's taints can be scheduled there afterwards. If that one counted
-    /// too, its group could crash forever without a backoff or a limit.
+    /// A pod that tolerates the node's taints can be scheduled there afterwards. If that one
+    /// counted too, its group could crash forever without a backoff or a limit.
     fn is_interrupted_by_kubelet(self) -> bool {
         let NodeState::NotReady(since) = self.node else {
             return false;

@@ -241,8 +241,8 @@ fn cancel(lws: &Lws, hold: &ObservedHold) -> Vec<Step> {
     all
 }
 
-/// Builds the deletion of an unplaced group. A stale cache could hide that the hold has been claimed,
-/// or that the group has found room.
+/// Builds the deletion of an unplaced group. A stale cache could hide that the hold has been
+/// claimed, or that the group has found room.
 fn displace(lws: &Lws, hold: &ObservedHold, leader: &Pod, unschedulable: &Pod) -> Vec<Step> {
     let note = format!(
         "Deleted the unschedulable group of {}, so that its replacement gets the nodes of group {}",
