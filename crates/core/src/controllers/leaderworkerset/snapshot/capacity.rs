@@ -25,7 +25,7 @@ pub struct CapacitySnapshot {
     /// Empty unless this one has a group that may yield, or has yielded.
     pub contestants: Vec<Contestant>,
     /// The last time at which a group of a set that takes part was completely bound. It is observed
-    /// only while this set holds successors.
+    /// only while one of those sets holds successors.
     pub last_completion: Option<Timestamp>,
     /// The last time at which the leader of a group that is still *starting* was bound: its workers
     /// neither all have a node nor are unschedulable. It is observed like `last_completion`.
@@ -88,18 +88,16 @@ impl CapacitySnapshot {
             .filter(|set| cache.lacks_room(set))
             .map(|set| Contestant::observe(set, cache))
             .collect();
-        match record {
-            Some(record) if !record.groups.is_empty() => {
-                let completions = sets().flat_map(|set| completions(set, cache));
-                snapshot.last_completion = completions.max();
-                snapshot.last_start = sets().flat_map(|set| starts(set, cache)).max();
-            }
-            Some(_) => {
-                let desired = usize::try_from(lws.spec.replicas()).unwrap_or_default();
-                let existing = cache.leaders_of(lws.key()).count();
-                snapshot.is_placed = completions(lws, cache).count() >= desired.max(existing);
-            }
-            None => {}
+        let holds_successors =
+            |set: &Lws| yields::read(set).is_some_and(|it| !it.groups.is_empty());
+        if holds_successors(lws) || sets().any(|set| holds_successors(set)) {
+            snapshot.last_completion = sets().flat_map(|set| completions(set, cache)).max();
+            snapshot.last_start = sets().flat_map(|set| starts(set, cache)).max();
+        }
+        if record.is_some() && !holds_successors(lws) {
+            let desired = usize::try_from(lws.spec.replicas()).unwrap_or_default();
+            let existing = cache.leaders_of(lws.key()).count();
+            snapshot.is_placed = completions(lws, cache).count() >= desired.max(existing);
         }
         snapshot
     }

@@ -14,8 +14,8 @@ use crate::model::state::yields;
 use crate::model::{Lws, Pod, Uid};
 use crate::status::reservation;
 
-/// The time that the scheduler gets to use free room, unless the deadline is shorter. By default,
-/// kube-scheduler retries a pod within 10 seconds.
+/// The time that the scheduler gets to use free room. By default, kube-scheduler retries a pod
+/// within 10 seconds.
 const SETTLE_TIME: Duration = Duration::from_secs(15);
 
 /// The next step for all groups of a namespace that take part in yielding.
@@ -47,7 +47,7 @@ pub(super) fn decide(snapshot: &CapacitySnapshot, now: Timestamp) -> YieldVerdic
     let sets = &snapshot.contestants;
 
     // One group yields at a time, because its room may be enough for all others.
-    if let Some(until) = unfinished_yield(sets, now) {
+    if let Some(until) = unfinished_yield(snapshot, now) {
         return YieldVerdict::Wait { until };
     }
 
@@ -87,7 +87,9 @@ pub(super) fn decide(snapshot: &CapacitySnapshot, now: Timestamp) -> YieldVerdic
 }
 
 /// Returns the time until which an earlier yield is waited for, or `None` if all have finished.
-fn unfinished_yield(sets: &[Contestant], now: Timestamp) -> Option<Timestamp> {
+fn unfinished_yield(snapshot: &CapacitySnapshot, now: Timestamp) -> Option<Timestamp> {
+    let sets = &snapshot.contestants;
+    let last_binding = last_binding(snapshot);
     let is_room_wanted = is_room_wanted(sets);
     let mut ends = Vec::new();
     for set in sets {
@@ -98,7 +100,15 @@ fn unfinished_yield(sets: &[Contestant], now: Timestamp) -> Option<Timestamp> {
             match (stage, &group.vacated_time) {
                 (YieldStage::Vacated, _) if !is_room_wanted => {}
                 (YieldStage::Vacated, Some(vacated)) => {
-                    ends.push(after(vacated.0, settle_time(set)).min(timeout));
+                    // A short deadline must not end the wait before the scheduler has retried a
+                    // pod that is in its backoff, or the successor would get the room back.
+                    let is_room_used = last_binding > group.time.as_ref().map(|time| time.0);
+                    let wait = if is_room_used {
+                        settle_time(set)
+                    } else {
+                        SETTLE_TIME
+                    };
+                    ends.push(after(vacated.0, wait).min(timeout));
                 }
                 // A watch event normally ends these waits.
                 _ => ends.push(timeout),
@@ -106,6 +116,19 @@ fn unfinished_yield(sets: &[Contestant], now: Timestamp) -> Option<Timestamp> {
         }
     }
     ends.into_iter().filter(|end| *end > now).max()
+}
+
+/// Returns the last time at which a pod of a set that takes part was bound.
+fn last_binding(snapshot: &CapacitySnapshot) -> Option<Timestamp> {
+    snapshot
+        .contestants
+        .iter()
+        .flat_map(|set| &set.pending)
+        .flat_map(PendingGroup::members)
+        .filter_map(|pod| pod.conditions.scheduled_at())
+        .chain(snapshot.last_completion)
+        .chain(snapshot.last_start)
+        .max()
 }
 
 /// Returns the time until which the round waits for a group that has taken freed room for its
@@ -382,6 +405,7 @@ fn protected<'a>(stakes: &[Stake<'_, 'a>]) -> BTreeSet<&'a Uid> {
     leaders
 }
 
+/// Returns [`SETTLE_TIME`], or the deadline of `set` if that is shorter.
 fn settle_time(set: &Contestant) -> Duration {
     yields::deadline(&set.lws).map_or(SETTLE_TIME, |deadline| deadline.min(SETTLE_TIME))
 }
