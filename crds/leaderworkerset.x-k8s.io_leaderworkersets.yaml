@@ -113,7 +113,8 @@ spec:
               disruptionPolicy:
                 description: >-
                   Limits how many groups evictions, such as those of a node drain, can disrupt at
-                  once (extension). The controller creates a PodDisruptionBudget for it.
+                  once (extension). The controller creates a PodDisruptionBudget for it. In a
+                  DisaggregatedSet, it counts the role's groups in all slices.
                 properties:
                   maxUnavailable:
                     anyOf:
@@ -138,8 +139,8 @@ spec:
                     properties:
                       afterSeconds:
                         description: >-
-                          Seconds that a node may be not Ready before the groups with a pod on it are
-                          recreated. This does not count toward maxGroupRestarts. Disabled if unset.
+                          Seconds that a node may be not Ready or deleted before the groups with a pod on
+                          it are recreated. This does not count toward maxGroupRestarts. Disabled if unset.
                         format: int32
                         maximum: 2147483647
                         minimum: 0
@@ -254,7 +255,7 @@ spec:
                   unreadyDeadlineSeconds:
                     description: >-
                       Seconds that a pod may be unready after its group was ready once. The group is
-                      then recreated. Unlimited if unset.
+                      then recreated, in turn with others that are unready too. Unlimited if unset.
                     format: int32
                     maximum: 2147483647
                     minimum: 1
@@ -8573,7 +8574,8 @@ spec:
               progressDeadlineSeconds:
                 description: >-
                   Seconds without progress after which a rollout is reported by the Stalled
-                  condition (extension). It is not rolled back. Unlimited if unset.
+                  condition (extension). It is not rolled back, but replaces no further group until its
+                  new groups are available. Unlimited if unset.
                 format: int32
                 maximum: 2147483647
                 minimum: 1
@@ -8927,8 +8929,8 @@ spec:
               conditions:
                 description: >-
                   Conditions of type Available, Progressing, UpdateInProgress, Degraded,
-                  Reconciling, Stalled, ReplicaFailure, QuotaExceeded, DisruptionProtected, NodeLost,
-                  WorkloadSchedulingCreated and UnsupportedFields.
+                  Reconciling, Stalled, Paused, ReplicaFailure, QuotaExceeded, DisruptionProtected,
+                  NodeLost, WorkloadSchedulingCreated and UnsupportedFields.
                 items:
                   properties:
                     lastTransitionTime:
@@ -9118,16 +9120,31 @@ spec:
               rolloutProgress:
                 description: Progress of the latest rollout, if progressDeadlineSeconds is set (extension).
                 properties:
+                  available:
+                    description: >-
+                      Number of updated groups that were available, as the baseline for progress
+                      after scaling.
+                    format: int64
+                    type: integer
                   lastProgressTime:
                     description: >-
                       Time of the last progress. Absent once the rollout is complete or has updated
                       every group that rollingUpdateConfiguration.partition allows.
                     format: date-time
                     type: string
-                  replicas:
-                    description: Desired number of groups when the score was recorded.
+                  ready:
+                    description: Highest number of updated groups that were ready.
                     format: int64
                     type: integer
+                  replicas:
+                    description: Desired number of groups when the rollout was last observed.
+                    format: int64
+                    type: integer
+                  scaled:
+                    description: >-
+                      Whether the set was scaled since the last progress. Scaling changes the score,
+                      so only a rise above ready or available then counts as progress.
+                    type: boolean
                   score:
                     description: >-
                       Opaque measure of the furthest point that the rollout has reached. Only a
@@ -9138,6 +9155,15 @@ spec:
                     description: Opaque identifier of the rollout.
                     type: string
                 type: object
+              unreplacedGroups:
+                description: >-
+                  Keys of the terminating groups that get no replacement, as after a scale-down,
+                  with groupIdentity Hash. No new leader waits for them (extension).
+                items:
+                  type: string
+                maxItems: 256
+                type: array
+                x-kubernetes-list-type: atomic
               updatedReplicas:
                 default: 0
                 description: Number of groups that use the template in the spec, ready or not.

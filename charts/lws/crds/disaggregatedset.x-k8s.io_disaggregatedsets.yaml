@@ -65,6 +65,12 @@ spec:
           spec:
             description: Desired state of the DisaggregatedSet.
             properties:
+              maxConcurrentSliceUpdates:
+                anyOf:
+                - type: integer
+                - type: string
+                description: "Number of slices (copies of all roles) that a rollout updates at a time (extension): a number, or a percentage of slices (rounded down, at least 1). Defaults to all slices."
+                x-kubernetes-int-or-string: true
               minReadySeconds:
                 description: >-
                   Seconds that all pods of a group must be ready before it counts as available
@@ -212,7 +218,8 @@ spec:
                         disruptionPolicy:
                           description: >-
                             Limits how many groups evictions, such as those of a node drain, can disrupt at
-                            once (extension). The controller creates a PodDisruptionBudget for it.
+                            once (extension). The controller creates a PodDisruptionBudget for it. In a
+                            DisaggregatedSet, it counts the role's groups in all slices.
                           properties:
                             maxUnavailable:
                               anyOf:
@@ -237,8 +244,8 @@ spec:
                               properties:
                                 afterSeconds:
                                   description: >-
-                                    Seconds that a node may be not Ready before the groups with a pod on it are
-                                    recreated. This does not count toward maxGroupRestarts. Disabled if unset.
+                                    Seconds that a node may be not Ready or deleted before the groups with a pod on
+                                    it are recreated. This does not count toward maxGroupRestarts. Disabled if unset.
                                   format: int32
                                   maximum: 2147483647
                                   minimum: 0
@@ -353,7 +360,7 @@ spec:
                             unreadyDeadlineSeconds:
                               description: >-
                                 Seconds that a pod may be unready after its group was ready once. The group is
-                                then recreated. Unlimited if unset.
+                                then recreated, in turn with others that are unready too. Unlimited if unset.
                               format: int32
                               maximum: 2147483647
                               minimum: 1
@@ -8672,7 +8679,8 @@ spec:
                         progressDeadlineSeconds:
                           description: >-
                             Seconds without progress after which a rollout is reported by the Stalled
-                            condition (extension). It is not rolled back. Unlimited if unset.
+                            condition (extension). It is not rolled back, but replaces no further group until its
+                            new groups are available. Unlimited if unset.
                           format: int32
                           maximum: 2147483647
                           minimum: 1
@@ -9069,7 +9077,7 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               scalingPolicy:
-                description: Determines when a lower replica count takes effect during a rollout.
+                description: Determines when a change of a replica count takes effect.
                 properties:
                   scaleDownDuringRollout:
                     default: Deferred
@@ -9081,6 +9089,28 @@ spec:
                     - Deferred
                     - Immediate
                     type: string
+                  scaleUpDuringRollout:
+                    default: Deferred
+                    description: >-
+                      Deferred (default) adds the groups of a raised replica count at the pace of the
+                      rollout, as new groups become ready. Immediate adds them at once, with the new
+                      templates (newer than upstream v1.0.0).
+                    enum:
+                    - Deferred
+                    - Immediate
+                    type: string
+                  subRoleScaleDelaySeconds:
+                    default: 2
+                    description: >-
+                      Seconds for which replica changes of a role's sub-roles are collected and then
+                      applied together, so that groups move between them without a restart (newer than
+                      upstream v1.0.0). Applies to roles with several sub-roles of which at least one
+                      is External, but not during a rollout or when a sub-role is scaled up from 0.
+                      Defaults to 2; 0 disables the delay.
+                    format: int32
+                    maximum: 60
+                    minimum: 0
+                    type: integer
                 type: object
               slices:
                 default: 1
@@ -9121,8 +9151,8 @@ spec:
               conditions:
                 description: >-
                   Conditions of type Available, Progressing, SubRolesAssigned,
-                  MinimumReplicasAvailable (newer than upstream v1.0.0), Reconciling, Stalled, ReplicaFailure,
-                  DisruptionProtected, NodeLost and UnsupportedFields.
+                  MinimumReplicasAvailable (newer than upstream v1.0.0), Reconciling, Stalled, Paused,
+                  ReplicaFailure, DisruptionProtected, NodeLost and UnsupportedFields.
                 items:
                   properties:
                     lastTransitionTime:
@@ -9331,16 +9361,31 @@ spec:
               rolloutProgress:
                 description: Progress of the latest rollout, if progressDeadlineSeconds is set (extension).
                 properties:
+                  available:
+                    description: >-
+                      Number of updated groups that were available, as the baseline for progress
+                      after scaling.
+                    format: int64
+                    type: integer
                   lastProgressTime:
                     description: >-
                       Time of the last progress. Absent once the rollout is complete or has updated
                       every group that rollingUpdateConfiguration.partition allows.
                     format: date-time
                     type: string
-                  replicas:
-                    description: Desired number of groups when the score was recorded.
+                  ready:
+                    description: Highest number of updated groups that were ready.
                     format: int64
                     type: integer
+                  replicas:
+                    description: Desired number of groups when the rollout was last observed.
+                    format: int64
+                    type: integer
+                  scaled:
+                    description: >-
+                      Whether the set was scaled since the last progress. Scaling changes the score,
+                      so only a rise above ready or available then counts as progress.
+                    type: boolean
                   score:
                     description: >-
                       Opaque measure of the furthest point that the rollout has reached. Only a
@@ -9357,6 +9402,16 @@ spec:
                 format: int32
                 maximum: 2147483647
                 type: integer
+              waitingSlices:
+                description: >-
+                  Indexes of the slices (copies of all roles) that wait for others before their
+                  update begins (extension).
+                items:
+                  format: int32
+                  maximum: 2147483647
+                  type: integer
+                type: array
+                x-kubernetes-list-type: atomic
             type: object
         required:
         - spec

@@ -58,9 +58,10 @@
 - apiGroups: [apps]
   resources: [deployments]
   verbs: [create, delete, get, list, patch, update, watch]
+# A stopped rollout shrinks the ReplicaSets that have no ready group when the set is scaled.
 - apiGroups: [apps]
   resources: [replicasets]
-  verbs: [get, list, watch]
+  verbs: [get, list, patch, watch]
 # An empty patch checks that a cached StatefulSet is current before a rollout deletes leaders.
 - apiGroups: [apps]
   resources: [statefulsets/status]
@@ -141,4 +142,10 @@
   # To give a PodGroup the higher of the leader's and the workers' classes.
   resources: [priorityclasses]
   verbs: [list, watch]
+{{- end }}
+
+{{- define "lws.rules.computedomain" -}}
+- apiGroups: [resource.nvidia.com]
+  resources: [computedomains]
+  verbs: [create, delete, get, list, patch, watch]
 {{- end }}
