@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use lws_api::names::ds_annotation::{AUTO_COMPUTE_DOMAIN, COMPUTE_DOMAIN_REQUESTED};
+use lws_api::names::ds_annotation::{AUTO_COMPUTE_DOMAIN, COMPUTE_DOMAIN_REQUESTED, PAUSED};
 use lws_api::names::{GPU_RESOURCE, annotation};
 use serde_json::{Value, json};
 
 use super::fixture::{built_child, ds_with, snapshot};
+use super::reconcile::planned;
 use crate::controllers::disaggregatedset::children::DsChild;
 use crate::controllers::disaggregatedset::revision::{history, undo_patch};
 use crate::controllers::disaggregatedset::{DsSnapshot, plan, resolve_target};
@@ -124,6 +125,33 @@ fn recreated_child_joins_the_domain_of_adopted_ones() {
     let pod = creation.unwrap().body()["spec"]["leaderWorkerTemplate"]["workerTemplate"].take();
     let claimed = &pod["spec"]["resourceClaims"][0]["resourceClaimTemplateName"];
     assert_eq!(*claimed, json!(lost.lws.slice_domain().unwrap()));
+}
+
+#[test]
+fn slice_that_is_added_during_a_pause_has_a_domain_only_if_the_old_revision_does() {
+    for (running, value) in [
+        (annotated("v1"), "enabled"),
+        (annotated("v1"), "disabled"),
+        (plain("v1"), "enabled"),
+    ] {
+        let mut desired = set("v2", json!({AUTO_COMPUTE_DOMAIN: value, PAUSED: "true"}));
+        desired.spec.slices = Some(2);
+        let steps = planned(&observed(&running, desired, Served)).plan.steps;
+        for role in ROLES {
+            let expected = built_child(&running, 1, &ds_hash::hash(&running.spec.roles), role);
+            let copy = steps.iter().find(|step| {
+                let target = step.intent.target();
+                target.kind == Kind::LeaderWorkerSet && target.key.name == *expected.name()
+            });
+            let pod = copy.unwrap().body()["spec"]["leaderWorkerTemplate"]["workerTemplate"].take();
+            let claimed = &pod["spec"]["resourceClaims"][0]["resourceClaimTemplateName"];
+            assert_eq!(
+                *claimed,
+                json!(expected.lws.slice_domain()),
+                "{value} {role}"
+            );
+        }
+    }
 }
 
 #[test]

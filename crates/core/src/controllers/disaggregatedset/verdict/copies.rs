@@ -7,6 +7,7 @@ use lws_api::packed::Packed;
 use serde_json::Value;
 
 use super::limits::{resolve_limits, saturating_u32};
+use super::new_child::claim_slice_domain;
 use crate::controllers::disaggregatedset::children::DsChild;
 use crate::controllers::disaggregatedset::revision::original_role;
 use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
@@ -75,8 +76,9 @@ fn copy(snapshot: &DsSnapshot, original: &DsChild, slice: u32) -> Option<ChildCo
     }
     role.metadata = Some(Packed::new(&metadata));
     let revision = original.revision();
-    let body = child_lws::child_lws(&ChildLws {
-        ds,
+    let mut body = child_lws::child_lws(&ChildLws {
+        // The original shows whether its revision has ComputeDomains. The spec may differ.
+        ds: &ds.without_slice_domains(),
         role: &role,
         slice,
         revision,
@@ -85,6 +87,9 @@ fn copy(snapshot: &DsSnapshot, original: &DsChild, slice: u32) -> Option<ChildCo
         initial_replicas: replicas,
         limits: resolve_limits(Some((&role, replicas.into()))),
     });
+    if original.lws.slice_domain().is_some() {
+        claim_slice_domain(&mut body, snapshot, slice, revision);
+    }
     let name = child_lws::name(&ds.key().name, slice, revision, &role.name);
     Some(ChildCopy { name, body })
 }

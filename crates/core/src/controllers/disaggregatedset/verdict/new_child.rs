@@ -6,6 +6,7 @@ use super::limits::{resolve_limits, role_and_replicas, saturating_u32};
 use crate::controllers::disaggregatedset::slice::MissingChild;
 use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
 use crate::controllers::disaggregatedset::targets::RoleTarget;
+use crate::model::ComputeDomain;
 use crate::resources::child_lws::{self, ChildLws};
 use crate::resources::compute_domain::add_claim;
 use crate::revision::ds_hash::templates;
@@ -39,24 +40,30 @@ impl<'a> NewChild<'a> {
             limits: resolve_limits(Some((role, desired))),
         };
         let mut body = child_lws::child_lws(&input);
-        // The name of a ComputeDomain depends on the UID of the set. If the set has adopted the
-        // other children of the slice, their domain has another name, and this one must join it.
-        if snapshot.ds.shares_slice_domain(role)
-            && let Some(domain) = running_domain(snapshot, slice)
-            && let Some(spec) = body.get_mut("spec")
-        {
-            for template in templates(spec) {
-                add_claim(template, &domain);
-            }
+        if snapshot.ds.shares_slice_domain(role) {
+            claim_slice_domain(&mut body, snapshot, slice, input.revision);
         }
         Some(Self { name, input, body })
     }
 }
 
-/// Returns the ComputeDomain that the existing children of the target revision claim in `slice`.
-fn running_domain(snapshot: &DsSnapshot, slice: u32) -> Option<String> {
-    snapshot
-        .target_children()
-        .filter(|child| child.slice == slice)
-        .find_map(|child| child.lws.slice_domain())
+/// Makes the pods of `child` join the ComputeDomain of a slice and revision.
+///
+/// The name of a domain depends on the UID of the set. If the set has adopted other children of the
+/// slice, their domain has another name, and this child must join that one.
+pub(super) fn claim_slice_domain(
+    child: &mut Value,
+    snapshot: &DsSnapshot,
+    slice: u32,
+    revision: &str,
+) {
+    let domain = snapshot
+        .children
+        .in_slice(slice)
+        .filter(|sibling| sibling.revision() == revision)
+        .find_map(|sibling| sibling.lws.slice_domain())
+        .unwrap_or_else(|| ComputeDomain::slice_name(&snapshot.ds.meta, slice, revision));
+    for template in child.get_mut("spec").into_iter().flat_map(templates) {
+        add_claim(template, &domain);
+    }
 }
