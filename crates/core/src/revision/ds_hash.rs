@@ -11,6 +11,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::schema_defaults::SchemaDefaults;
 use super::{normalize, without_nulls};
+use crate::model::state::compute_domain::is_disabled;
 
 /// Fields of a role's spec that are updated in place, without a rollout, as the [`EXTENSIONS`] are.
 const IN_PLACE_FIELDS: [&str; 3] = ["replicas", "rolloutStrategy", "groupReplacementPolicy"];
@@ -31,7 +32,18 @@ pub(super) fn short_sha256(text: &str) -> String {
 /// Returns whether two lists of roles yield the same pods. Their hashes can still differ, for
 /// example if only one of them spells out `hostNetwork: false`.
 pub(crate) fn are_equivalent(roles: &[Role], others: &[Role]) -> bool {
-    normalize(&document(roles)) == normalize(&document(others))
+    comparable(roles) == comparable(others)
+}
+
+fn comparable(roles: &[Role]) -> Value {
+    let mut document = document(roles);
+    for role in document.as_array_mut().into_iter().flatten() {
+        if let Some(Value::Object(annotations)) = role.get_mut("annotations") {
+            annotations.retain(|key, value| !is_disabled(key, value.as_str().unwrap_or_default()));
+        }
+        drop_empty(role, &["annotations"]);
+    }
+    normalize(&document)
 }
 
 /// Serializes the roles as JSON, with sorted keys.
@@ -191,6 +203,21 @@ mod tests {
 
     fn image(image: &str) -> Value {
         json!([{"name": "nginx", "image": image, "resources": {"requests": {"cpu": "50m", "memory": "64Mi"}}}])
+    }
+
+    #[test]
+    fn disabled_compute_domains_are_equivalent_to_none() {
+        use lws_api::names::{annotation, ds_annotation};
+        let plain = nginx(json!({}), json!({}));
+        for key in [
+            annotation::AUTO_COMPUTE_DOMAIN,
+            ds_annotation::AUTO_COMPUTE_DOMAIN,
+        ] {
+            for (value, expected) in [("disabled", true), ("enabled", false)] {
+                let roles = nginx(crate::testing::annotated(key, value), json!({}));
+                assert_eq!(are_equivalent(&roles, &plain), expected, "{key}: {value}");
+            }
+        }
     }
 
     #[test]

@@ -11,9 +11,7 @@ use super::ds_hash::{remove, short_sha256};
 use super::schema_defaults::SchemaDefaults;
 use super::{go_json, without_nulls};
 use crate::model::Ds;
-
-const SLICE_COMPUTE_DOMAIN: &str = lws_api::names::ds_annotation::AUTO_COMPUTE_DOMAIN;
-const GROUP_COMPUTE_DOMAIN: &str = lws_api::names::annotation::AUTO_COMPUTE_DOMAIN;
+use crate::model::state::compute_domain;
 
 /// Returns upstream's `v2` revision hash of the roles of `ds`: the first 8 hex digits of the
 /// SHA-256 of Go's JSON encoding.
@@ -29,29 +27,17 @@ fn serialize(ds: &Ds) -> Option<String> {
     sorted.sort_by(|a, b| a.name.cmp(&b.name));
     let roles = sorted
         .into_iter()
-        .map(|role| json!({"name": role.name, "metadata": metadata(ds, role), "spec": spec(role)}))
+        .map(|role| json!({"name": role.name, "metadata": metadata(role), "spec": spec(role)}))
         .collect();
     go_json::encode("[]Role", &Value::Array(roles))
 }
 
-/// Returns the labels and annotations of a role. A ComputeDomain for the whole slice counts as an
-/// annotation of each role that has not opted out, and `disabled` equals no annotation.
-fn metadata(ds: &Ds, role: &Role) -> Value {
+/// Returns the labels and annotations of a role. As for upstream, they include the set's request for
+/// slice domains, which a [`Ds`] has copied to its roles.
+fn metadata(role: &Role) -> Value {
     let metadata = role.unpack_metadata();
     let mut annotations = metadata.annotations.unwrap_or_default();
-    if ds.meta.annotations.get(SLICE_COMPUTE_DOMAIN) == Some("enabled") {
-        annotations
-            .entry(SLICE_COMPUTE_DOMAIN.to_owned())
-            .or_insert_with(|| "enabled".to_owned());
-    }
-    for key in [SLICE_COMPUTE_DOMAIN, GROUP_COMPUTE_DOMAIN] {
-        if annotations
-            .get(key)
-            .is_some_and(|value| value == "disabled")
-        {
-            annotations.remove(key);
-        }
-    }
+    annotations.retain(|key, value| !compute_domain::is_disabled(key, value));
     json!({"labels": metadata.labels, "annotations": annotations})
 }
 
@@ -74,6 +60,7 @@ fn spec(role: &Role) -> Value {
 #[cfg(test)]
 mod tests {
     use lws_api::disaggregatedset::DisaggregatedSet;
+    use lws_api::names::{annotation, ds_annotation};
 
     use super::*;
     use crate::testing::{annotated, disaggregated_set};
@@ -159,15 +146,18 @@ mod tests {
 
     #[test]
     fn compute_domain_of_the_slice_counts_for_each_role_that_has_not_opted_out() {
-        let slice = |value: &str| annotated(SLICE_COMPUTE_DOMAIN, value);
-        let entry =
-            format!(r#""metadata":{{"annotations":{{"{SLICE_COMPUTE_DOMAIN}":"enabled"}}}}"#);
+        let (per_slice, per_group) = (
+            ds_annotation::AUTO_COMPUTE_DOMAIN,
+            annotation::AUTO_COMPUTE_DOMAIN,
+        );
+        let slice = |value: &str| annotated(per_slice, value);
+        let entry = format!(r#""metadata":{{"annotations":{{"{per_slice}":"enabled"}}}}"#);
         for (set, decode, roles) in [
             (slice("enabled"), json!({}), 2),
             (slice("enabled"), slice("disabled"), 1),
             (slice("disabled"), json!({}), 0),
             (json!({}), slice("disabled"), 0),
-            (json!({}), annotated(GROUP_COMPUTE_DOMAIN, "disabled"), 0),
+            (json!({}), annotated(per_group, "disabled"), 0),
         ] {
             let text = serialize(&nginx(set, &decode)).unwrap();
             assert_eq!(text.matches(&entry).count(), roles, "{text}");

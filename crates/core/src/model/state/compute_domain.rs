@@ -28,6 +28,16 @@ pub fn opts_out(role: &impl Annotated) -> bool {
     role.get_annotation(ds_annotation::AUTO_COMPUTE_DOMAIN) == Some(DISABLED)
 }
 
+/// Returns whether an annotation of a role equals a missing one in a revision, where the roles that
+/// share the domain of their slice are marked.
+pub fn is_disabled(key: &str, value: &str) -> bool {
+    let keys = [
+        annotation::AUTO_COMPUTE_DOMAIN,
+        ds_annotation::AUTO_COMPUTE_DOMAIN,
+    ];
+    value == DISABLED && keys.contains(&key)
+}
+
 /// Returns whether an update of a DisaggregatedSet has opted in while the annotation had an effect.
 /// An older annotation must not start a rollout by itself.
 pub fn is_requested(ds: &impl Annotated) -> bool {

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::controllers::disaggregatedset::children::DsChild;
 use crate::model::compute_domain::set_slice_domain;
-use crate::model::state::compute_domain::{DISABLED, ENABLED};
+use crate::model::state::compute_domain::{ENABLED, is_disabled};
 use crate::model::{CompactMap, Ds, state};
 use crate::resources::child_lws::{APP_LABEL, default_app};
 use crate::resources::compute_domain::{needs_domain, remove_claim};
@@ -155,11 +155,6 @@ fn is_managed(key: &str, value: &str, app: &str) -> bool {
         || key == annotation::LAST_UNREADY_RECREATION
 }
 
-/// Returns whether an annotation only spells out the default, so that it equals a missing one.
-fn is_default(key: &str, value: &str) -> bool {
-    (key, value) == (annotation::AUTO_COMPUTE_DOMAIN, DISABLED)
-}
-
 /// Returns whether Kueue's webhook writes this key. The `podset` keys are written by users.
 fn is_added_by_kueue(key: &str) -> bool {
     key.strip_prefix("kueue.x-k8s.io/")
@@ -244,7 +239,7 @@ fn take_template_metadata(spec: &mut Value) -> BTreeSet<(String, String, String)
 fn has_same_metadata(role: &EmbeddedMetadata, child: &DsChild, app: &str) -> bool {
     let is_user_defined = |&(key, value): &(&str, &str)| {
         !is_managed(key, value, app)
-            && !is_default(key, value)
+            && !is_disabled(key, value)
             // Placement is compared in the spec, whether it comes from a field or an annotation.
             && key != annotation::EXCLUSIVE_TOPOLOGY
             && key != annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY
@@ -265,7 +260,7 @@ fn has_metadata(role: &EmbeddedMetadata, child: &DsChild, drops_app: bool) -> bo
     let has = |desired: Vec<(&str, &str)>, current: &CompactMap| {
         desired.into_iter().all(|(key, value)| {
             key.starts_with(MANAGED_PREFIX)
-                || is_default(key, value)
+                || is_disabled(key, value)
                 || (drops_app && key == APP_LABEL)
                 || current.get(key) == Some(value)
         })
