@@ -14,6 +14,8 @@ const JSON: &str = "application/json";
 /// Requests a metadata-only response. Errors use the plain JSON fallback.
 const METADATA: &str =
     "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1, application/json";
+/// The escaped field selector of the pods that have not ended.
+const NOT_ENDED: &str = "status.phase%21%3DSucceeded%2Cstatus.phase%21%3DFailed";
 
 /// Builds the HTTP request. The client adds the server address.
 pub(super) fn encode(request: &Request) -> Result<http::Request<Vec<u8>>, tower::BoxError> {
@@ -45,14 +47,20 @@ pub(super) fn encode(request: &Request) -> Result<http::Request<Vec<u8>>, tower:
             let path = format!("/api/v1/namespaces/{}/resourcequotas", target.key.namespace);
             (Method::GET, path, JSON, Vec::new())
         }
-        Request::ListDomainPods { target } => {
-            // The name of an object needs no escaping.
-            let path = format!(
-                "/api/v1/namespaces/{}/pods?labelSelector={}%3D{}&limit=1",
-                target.key.namespace,
-                label::COMPUTE_DOMAIN,
-                target.key.name
-            );
+        Request::ListDomainPods {
+            target,
+            is_labeled,
+            page,
+        } => {
+            // Neither the name of an object nor a `continue` token needs escaping.
+            let (key, domain) = (label::COMPUTE_DOMAIN, &target.key);
+            let selection = if *is_labeled {
+                format!("labelSelector={key}%3D{}&limit=1", domain.name)
+            } else {
+                format!("labelSelector=%21{key}&fieldSelector={NOT_ENDED}&limit=50")
+            };
+            let namespace = &domain.namespace;
+            let path = format!("/api/v1/namespaces/{namespace}/pods?{selection}&continue={page}");
             (Method::GET, path, JSON, Vec::new())
         }
         Request::Read { target } => (Method::GET, object_path(target)?, JSON, Vec::new()),

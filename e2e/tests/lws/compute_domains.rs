@@ -167,6 +167,15 @@ async fn domains_outlive_their_sets_and_a_manager_outage(ctx: &TestContext) -> R
     let finalizers = |list: Value| json!({"metadata": {"finalizers": list}});
     ctx.patch(Kind::Pod, worker.name(), finalizers(json!([HOLD])))
         .await?;
+    let shared = domains(ctx, (label::NAME, "hash")).await?.pop_first();
+    let claim = json!({"name": "channel", "resourceClaimTemplateName": shared});
+    let gate = json!({"name": HOLD});
+    ctx.create(json!({
+        "apiVersion": "v1", "kind": "Pod", "metadata": {"name": "visitor"},
+        "spec": {"containers": [{"name": "c", "image": "i"}], "resourceClaims": [claim],
+            "schedulingGates": [gate]},
+    }))
+    .await?;
     ctx.env().terminate_manager()?;
     for (kind, name) in [
         (Kind::Lws, "ordinal"),
@@ -176,8 +185,9 @@ async fn domains_outlive_their_sets_and_a_manager_outage(ctx: &TestContext) -> R
     ] {
         ctx.delete(kind, name).await?;
     }
-    ctx.wait_for("only the held pod remains", |state| {
-        state.names(Kind::Pod) == [worker.name()]
+    ctx.wait_for("only the held pod remains of the sets", |state| {
+        let mut pods = state.all(Kind::Pod);
+        pods.all(|pod| [worker.name(), "visitor"].contains(&pod.name()))
     })
     .await?;
     let all = async || domain_api(ctx).list(&Default::default()).await;
@@ -185,10 +195,14 @@ async fn domains_outlive_their_sets_and_a_manager_outage(ctx: &TestContext) -> R
 
     start_manager(ctx)?;
     wait_for("unused domains are deleted", async || {
-        Ok(all().await?.items.len() == 1)
+        Ok(all().await?.items.len() == 2)
     })
     .await?;
     ctx.wait_for_steady_state().await?;
+    assert_eq!(
+        domains(ctx, (label::NAME, "hash")).await?.pop_first(),
+        shared
+    );
     let remaining = domain_api(ctx).get(kept).await?;
     assert_eq!(remaining.metadata.deletion_timestamp, None);
     ctx.patch(Kind::Pod, worker.name(), finalizers(Value::Null))

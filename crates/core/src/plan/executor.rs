@@ -43,10 +43,15 @@ pub enum Request {
         /// An object in the namespace.
         target: Target,
     },
-    /// A LIST of at most one pod that is labeled with the name of a ComputeDomain.
+    /// One page of a LIST of the pods that can refer to a ComputeDomain.
     ListDomainPods {
         /// The ComputeDomain.
         target: Target,
+        /// Selects the pods that are labeled with its name, or else those that are labeled with no
+        /// domain and have not ended.
+        is_labeled: bool,
+        /// The `continue` token of the previous page, or empty.
+        page: String,
     },
     /// A GET of one object.
     Read {
@@ -99,7 +104,7 @@ impl Request {
             Self::Create { target, .. }
             | Self::DryRun { target, .. }
             | Self::ListQuotas { target }
-            | Self::ListDomainPods { target }
+            | Self::ListDomainPods { target, .. }
             | Self::Read { target }
             | Self::Apply { target, .. }
             | Self::Patch { target, .. }
@@ -140,6 +145,8 @@ enum State {
     Ready,
     /// The main request of the step is next or in flight.
     Sent,
+    /// The page of a LIST with this `continue` token is next or in flight.
+    Paging(String),
     /// A create found the name taken, and the existing object is read.
     ReadingExisting,
     /// The `managedFields` are read so that they can be upgraded before an apply.
@@ -198,10 +205,11 @@ impl Executor {
                 Request::Read { target }
             }
             (State::Ready | State::Sent, intent) => {
-                let request = request(intent.clone());
+                let request = request(intent.clone(), "");
                 self.state = State::Sent;
                 request
             }
+            (State::Paging(page), intent) => request(intent.clone(), page),
             (State::ReadingExisting | State::ReadingManagedFields, _) => Request::Read { target },
             (State::UpgradingBeforeApply | State::UpgradingAfterCreate, _) => Request::Patch {
                 target,
@@ -243,7 +251,9 @@ impl Executor {
             return;
         };
         match (self.state.clone(), response) {
-            (State::Ready | State::Sent, Ok(object)) => self.handle_success(&step, object),
+            (State::Ready | State::Sent | State::Paging(_), Ok(object)) => {
+                self.handle_success(&step, object)
+            }
             (State::ReadingExisting, Ok(object)) => self.check_existing(&step, object),
             (State::ReadingManagedFields, Ok(object)) => self.upgrade_before_apply(&step, object),
             (State::UpgradingBeforeApply, Ok(object)) => {
@@ -298,6 +308,14 @@ impl Executor {
             Intent::Verify { requirement, .. } if !requirement.is_met_by(Some(&object)) => {
                 return self.handle_unmet_requirement(step);
             }
+            Intent::Verify { .. } => {
+                if let Some(Value::String(page)) = object.pointer("/metadata/continue")
+                    && !page.is_empty()
+                {
+                    self.state = State::Paging(page.clone());
+                    return;
+                }
+            }
             Intent::CheckQuotas { usage, .. } => {
                 if let Some(message) = usage.exceeded_limit(&object) {
                     let failure = Failure {
@@ -308,7 +326,7 @@ impl Executor {
                     return self.fail_with_event(step, failure, Some(ApiDenial::AboveHardLimit));
                 }
             }
-            Intent::DryRun { .. } | Intent::Verify { .. } => {}
+            Intent::DryRun { .. } => {}
         }
         self.outcome.events.extend(step.on_success.iter().cloned());
         match &step.intent {
@@ -662,13 +680,17 @@ fn conflicting_version(intent: &Intent) -> Option<Written> {
     })
 }
 
-/// Returns the main request of an intent.
-fn request(intent: Intent) -> Request {
+/// Returns the main request of an intent. `page` is the `continue` token of a LIST.
+fn request(intent: Intent, page: &str) -> Request {
     match intent {
         Intent::Verify {
             target,
-            requirement: Requirement::NoPodInDomain,
-        } => Request::ListDomainPods { target },
+            requirement: requirement @ (Requirement::NoPodInDomain | Requirement::NoClaimFrom(_)),
+        } => Request::ListDomainPods {
+            target,
+            is_labeled: requirement == Requirement::NoPodInDomain,
+            page: page.to_owned(),
+        },
         Intent::Verify { target, .. } => Request::Read { target },
         Intent::CheckQuotas { target, .. } => Request::ListQuotas { target },
         Intent::DryRun { target, body, .. } => Request::DryRun { target, body },

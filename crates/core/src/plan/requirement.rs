@@ -1,5 +1,7 @@
 //! Conditions that are checked against the API server before a write to another object.
 
+use std::sync::Arc;
+
 use lws_api::failure::FailurePolicy;
 use serde::Deserialize;
 use serde_json::Value;
@@ -17,6 +19,9 @@ pub enum Requirement {
     Unbound,
     /// No pod is labeled with the name of the ComputeDomain. This is checked on the list of them.
     NoPodInDomain,
+    /// No pod without that label has a claim from this ResourceClaimTemplate. This is checked on
+    /// each page of the list of them.
+    NoClaimFrom(Arc<str>),
     /// The LeaderWorkerSet still has the `failurePolicy` that the cache shows. Other changes, such
     /// as those of an autoscaler, do not matter.
     FailurePolicy {
@@ -44,10 +49,11 @@ impl Requirement {
                 modes.is_some_and(|modes| modes.iter().all(is_shared))
             }
             Self::Unbound => object.pointer("/spec/nodeName").is_none(),
-            Self::NoPodInDomain => {
-                let next_page = object.pointer("/metadata/continue").and_then(Value::as_str);
-                object.pointer("/items/0").is_none() && next_page.is_none_or(str::is_empty)
-            }
+            Self::NoPodInDomain => object.pointer("/items/0").is_none(),
+            Self::NoClaimFrom(template) => items(object, "/items")
+                .flat_map(|pod| items(pod, "/spec/resourceClaims"))
+                .filter_map(|claim| claim.get("resourceClaimTemplateName")?.as_str())
+                .all(|name| name != &**template),
             Self::FailurePolicy { generation, policy } => {
                 if object.pointer("/metadata/generation") == Some(&Value::from(*generation)) {
                     return true;
@@ -59,6 +65,11 @@ impl Requirement {
             }
         }
     }
+}
+
+fn items<'a>(object: &'a Value, list: &str) -> std::slice::Iter<'a, Value> {
+    let found = object.pointer(list).and_then(Value::as_array);
+    found.map(|items| items.iter()).unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -34,8 +34,11 @@ fn dispatch(store: &mut Store, by: &'static str, request: &Request) -> Response 
     match request {
         Request::Create { body, .. } => create(store, by, key, (**body).clone()),
         Request::DryRun { body, .. } => dry_run(store, &key, (**body).clone()),
-        // The simulated quota is no object.
-        Request::ListQuotas { .. } => Ok(Arc::new(json!({"items": []}))),
+        // The simulated quota is no object, and only the pods of sets have claims.
+        Request::ListQuotas { .. }
+        | Request::ListDomainPods {
+            is_labeled: false, ..
+        } => Ok(Arc::new(json!({"items": []}))),
         Request::ListDomainPods { .. } => {
             let mut pods = store.list(Kind::Pod).map(|(_, pod)| &**pod);
             let first = pods.find(|pod| {

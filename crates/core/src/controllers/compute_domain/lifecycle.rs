@@ -104,10 +104,12 @@ impl DomainSnapshot {
             DomainVerdict::Create(demand) => plan.steps.push(create(&self.key, demand)),
             DomainVerdict::Delete(domain) => {
                 // The driver disconnects the pods as soon as the deletion starts, whatever the
-                // finalizers. The cache may not show a pod yet, so the API server is asked too.
+                // finalizers. The cache may not show a pod of the set yet, and has none of other
+                // workloads, so the API server is asked too.
                 let target = Target::of(Kind::ComputeDomain, &domain.meta);
                 for intent in [
-                    Intent::verify(target, Requirement::NoPodInDomain),
+                    Intent::verify(target.clone(), Requirement::NoPodInDomain),
+                    Intent::verify(target, Requirement::NoClaimFrom(self.key.name.clone())),
                     Intent::delete_unchanged(Kind::ComputeDomain, &domain.meta),
                 ] {
                     plan.steps

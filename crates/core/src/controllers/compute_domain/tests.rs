@@ -14,7 +14,11 @@ use crate::testing::{
     with_domains, worker,
 };
 
-const DELETION: [&str; 2] = ["verify ComputeDomain d", "delete ComputeDomain d"];
+const DELETION: [&str; 3] = [
+    "verify ComputeDomain d",
+    "verify ComputeDomain d",
+    "delete ComputeDomain d",
+];
 
 fn unlisted_cache() -> Cache {
     let mut cache = Cache::default();
@@ -155,16 +159,32 @@ fn domain_is_kept_if_the_api_server_has_a_pod_that_the_cache_lacks() {
     let mut cache = cache();
     cache.put(domain());
     assert!(plan(&cache).requeue_after.is_some());
-    for (list, is_deleted) in [
-        (json!({"metadata": {}, "items": []}), true),
-        (json!({"metadata": {}, "items": [{}]}), false),
-        (json!({"metadata": {"continue": "a"}, "items": []}), false),
+    let list = |items: Value, next: &str| json!({"metadata": {"continue": next}, "items": items});
+    let (empty, claiming) = (list(json!([]), ""), list(json!([{"spec": claims()}]), ""));
+    let unrelated = |next: &str| list(json!([{"spec": {}}]), next);
+    // The pages of the pods with the label of the domain, and then of those without one.
+    for (pages, is_deleted) in [
+        (vec![empty.clone(), unrelated("")], true),
+        (vec![empty.clone(), unrelated("a"), empty.clone()], true),
+        (vec![unrelated("")], false),
+        (vec![list(json!([]), "a"), unrelated("")], false),
+        (vec![empty.clone(), claiming.clone()], false),
+        (vec![empty.clone(), unrelated("a"), claiming.clone()], false),
     ] {
         let mut executor = Executor::new(steps(&cache));
-        let first = executor.next_request();
-        assert!(matches!(first, Some(Request::ListDomainPods { .. })));
-        executor.handle_response(Ok(list));
-        assert_eq!(executor.next_request().is_some(), is_deleted);
+        let mut token = "";
+        for response in &pages {
+            let Some(Request::ListDomainPods { page, .. }) = executor.next_request() else {
+                panic!("{pages:?}");
+            };
+            assert_eq!(page, token);
+            token = response["metadata"]["continue"].as_str().unwrap();
+            executor.handle_response(Ok(response.clone()));
+        }
+        match executor.next_request() {
+            Some(request) => assert!(is_deleted && request.is_write(), "{pages:?}"),
+            None => assert!(!is_deleted, "{pages:?}"),
+        }
     }
 }
 
