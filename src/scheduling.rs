@@ -22,6 +22,8 @@ const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Backoff between discovery requests while the API is missing.
 const MIN_BACKOFF: Duration = Duration::from_secs(10);
 const MAX_BACKOFF: Duration = Duration::from_secs(300);
+/// The interval for ComputeDomains. It is short, because their groups cannot start meanwhile.
+const DOMAIN_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Returns the capabilities from the configuration alone, with no kinds served.
 pub fn configured(configuration: &Configuration) -> Capabilities {
@@ -111,7 +113,8 @@ impl Discovery {
             }
         }
         if capabilities.compute_domains == DomainSupport::Unserved {
-            if discovery.watch_compute_domains_if_served().await {
+            if discovery.serves_compute_domains().await == Some(true) {
+                discovery.watch_compute_domains();
                 capabilities.compute_domains = DomainSupport::Served;
             } else {
                 tracing::warn!(
@@ -135,32 +138,62 @@ impl Discovery {
     }
 
     async fn poll_compute_domains(&self) {
-        let mut backoff = MIN_BACKOFF;
-        while self.current().compute_domains == DomainSupport::Unserved {
-            tokio::time::sleep(backoff).await;
-            backoff = (backoff * 2).min(MAX_BACKOFF);
-            if self.watch_compute_domains_if_served().await {
-                tracing::info!("ComputeDomains are served");
-                self.publish(Capabilities {
-                    compute_domains: DomainSupport::Served,
-                    ..self.current()
-                });
+        match self.current().compute_domains {
+            DomainSupport::Served => return,
+            DomainSupport::Disabled => return self.watch_remaining_domains().await,
+            DomainSupport::Unserved => {}
+        }
+        loop {
+            tokio::time::sleep(DOMAIN_INTERVAL).await;
+            if self.serves_compute_domains().await == Some(true) {
+                break;
+            }
+        }
+        tracing::info!("ComputeDomains are served");
+        self.watch_compute_domains();
+        self.publish(Capabilities {
+            compute_domains: DomainSupport::Served,
+            ..self.current()
+        });
+    }
+
+    /// Watches ComputeDomains without the feature gate if some remain from when it was enabled.
+    /// Nothing else would delete them, and their finalizers would keep their namespaces.
+    async fn watch_remaining_domains(&self) {
+        loop {
+            match self.has_remaining_domains().await {
+                Some(true) => return self.watch_compute_domains(),
+                Some(false) => return,
+                None => tokio::time::sleep(DOMAIN_INTERVAL).await,
             }
         }
     }
 
-    /// Returns whether the watch was started. Nothing but the groups that need a domain waits for
-    /// its initial LIST.
-    async fn watch_compute_domains_if_served(&self) -> bool {
-        let kind = Kind::ComputeDomain;
-        let served = self.kinds(kind.api_version()).await.unwrap_or_default();
-        if !served.iter().any(|name| name == kind.name()) {
-            return false;
+    /// Returns `None` if a request failed for another reason than a missing permission.
+    async fn has_remaining_domains(&self) -> Option<bool> {
+        if !self.serves_compute_domains().await? {
+            return Some(false);
         }
+        let request = watches::has_managed_domain(&self.clients.requests);
+        match timeout(DISCOVERY_TIMEOUT, request).await.ok()? {
+            Ok(exists) => Some(exists),
+            Err(kube::Error::Api(status)) if status.code == 403 => Some(false),
+            Err(_) => None,
+        }
+    }
+
+    /// Returns `None` if the request failed.
+    async fn serves_compute_domains(&self) -> Option<bool> {
+        let kind = Kind::ComputeDomain;
+        let served = self.kinds(kind.api_version()).await?;
+        Some(served.iter().any(|name| name == kind.name()))
+    }
+
+    /// Nothing but the groups that need a domain waits for the initial LIST of this watch.
+    fn watch_compute_domains(&self) {
         let client = &self.clients.watches;
         let tasks = watches::start_compute_domains(client, &self.runtime, &self.recorder);
         tokio::spawn(tasks.join_all());
-        true
     }
 
     async fn poll_gang_scheduling(&self) {

@@ -18,7 +18,7 @@ use k8s_openapi::api::policy::v1 as policy;
 use k8s_openapi::api::scheduling::v1::PriorityClass;
 use k8s_openapi::api::scheduling::v1beta1 as scheduling;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kube::api::PartialObjectMeta;
+use kube::api::{ListParams, PartialObjectMeta};
 use kube::runtime::watcher;
 use kube::{Api, Client, Resource};
 use lws_api::disaggregatedset::DisaggregatedSet;
@@ -123,6 +123,18 @@ impl From<WireComputeDomain> for ComputeDomain {
     fn from(domain: WireComputeDomain) -> Self {
         Self::new(&domain.metadata)
     }
+}
+
+/// Returns whether any namespace has a ComputeDomain that was created for a set.
+///
+/// # Errors
+/// Fails if ComputeDomains cannot be listed.
+pub async fn has_managed_domain(client: &Client) -> Result<bool, kube::Error> {
+    let api = Api::<WireComputeDomain>::all(client.clone());
+    let first = ListParams::default()
+        .labels(label::COMPUTE_DOMAIN_OWNER)
+        .limit(1);
+    Ok(!api.list(&first).await?.items.is_empty())
 }
 
 /// Starts the watch of ComputeDomains. It runs until the result is dropped.

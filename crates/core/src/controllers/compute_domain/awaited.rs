@@ -33,7 +33,7 @@ enum DomainState {
 
 impl AwaitedDomain {
     /// Returns the domain that each of the `leaders` of `lws` waits for, by the leader's UID.
-    /// Without the feature gate nothing would create it, so no leader waits.
+    /// Without the feature gate no leader waits, unless the manager still maintains domains.
     pub(crate) fn of_leaders(
         lws: &Lws,
         leaders: &[Arc<Pod>],
@@ -41,9 +41,9 @@ impl AwaitedDomain {
     ) -> BTreeMap<Uid, Self> {
         let is_waiting = |leader: &&Arc<Pod>| leader.is_gated() && !leader.meta.is_terminating();
         let mut awaited = BTreeMap::new();
-        if cache.capabilities().compute_domains == DomainSupport::Disabled
-            || !leaders.iter().any(|leader| is_waiting(&leader))
-        {
+        let is_maintained = cache.capabilities().compute_domains != DomainSupport::Disabled
+            || cache.has_listed_compute_domains();
+        if !is_maintained || !leaders.iter().any(|leader| is_waiting(&leader)) {
             return awaited;
         }
         let slice_domain = lws.slice_domain();

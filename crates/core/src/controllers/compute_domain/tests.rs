@@ -239,6 +239,13 @@ fn leader_waits_for_a_live_domain_of_its_own_set() {
 }
 
 #[test]
+fn leader_waits_without_the_feature_gate_while_domains_are_maintained() {
+    let mut cache = cache();
+    cache.set_capabilities(with_domains(DomainSupport::Disabled));
+    assert_eq!(wait(&cache, &demo().build(), gated_leader()), Some(None));
+}
+
+#[test]
 fn leader_without_gpus_waits_for_the_domain_of_its_slice() {
     let mut cache = cache();
     let leader = leader("pd-0-r-decode", 0).gated();
