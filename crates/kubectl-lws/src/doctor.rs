@@ -4,6 +4,8 @@
 //! results. [`watches`], [`stored`] and [`switch_back`] read and evaluate their own objects.
 
 mod checks;
+mod compute_domains;
+mod configuration;
 mod gang;
 mod installation;
 mod permissions;

@@ -9,7 +9,7 @@ use serde::Serialize;
 use x509_parser::pem::Pem;
 
 use super::installation::{DryRunResult, Installation, Lookup, MUTATING, VALIDATING};
-use super::{gang, permissions, webhook_rules};
+use super::{compute_domains, gang, permissions, webhook_rules};
 
 /// The CRDs of an installation.
 pub const CRDS: [&str; 3] = [
@@ -112,6 +112,7 @@ pub fn checks(installation: &Installation) -> Vec<Check> {
     checks.push(lease(installation));
     checks.push(duplicate_installations(installation));
     checks.push(gang::check(installation));
+    checks.extend(compute_domains::check(installation));
     checks.push(permissions::check(installation));
     checks
 }

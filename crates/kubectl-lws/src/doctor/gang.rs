@@ -1,9 +1,7 @@
 //! Checks that the API of the configured gang scheduler is served.
 
-use k8s_openapi::api::core::v1::ConfigMap;
-use serde_json::Value;
-
 use super::checks::Check;
+use super::configuration::{is_gate_enabled, parse, scheduler_provider};
 use super::installation::Installation;
 
 const AREA: &str = "gang scheduling";
@@ -27,44 +25,21 @@ pub fn check(installation: &Installation) -> Check {
                 .advise("fix ConfigMap lws-manager-config and restart the manager");
         }
     };
-    match provider(&configuration) {
+    match scheduler_provider(&configuration) {
         Some("volcano") => check_api(
             ("scheduling.volcano.sh/v1beta1", &["PodGroup"]),
             &installation.volcano,
             "install Volcano; workers are not created without it",
         ),
-        Some("kubernetes") if is_feature_gate_enabled(&configuration) => check_api(
-            ("scheduling.k8s.io/v1beta1", &["Workload", "PodGroup"]),
-            &installation.scheduling,
-            "requires Kubernetes 1.37 or later with the GenericWorkload feature gate and --runtime-config=scheduling.k8s.io/v1beta1=true",
-        ),
+        Some("kubernetes") if is_gate_enabled(&configuration, "WorkloadAwareScheduling") => {
+            check_api(
+                ("scheduling.k8s.io/v1beta1", &["Workload", "PodGroup"]),
+                &installation.scheduling,
+                "requires Kubernetes 1.37 or later with the GenericWorkload feature gate and --runtime-config=scheduling.k8s.io/v1beta1=true",
+            )
+        }
         _ => Check::good(AREA, "disabled"),
     }
-}
-
-/// Returns whether the manager's ConfigMap selects Volcano.
-pub fn uses_volcano(map: &ConfigMap) -> bool {
-    parse(map).is_ok_and(|configuration| provider(&configuration) == Some("volcano"))
-}
-
-fn parse(map: &ConfigMap) -> Result<Value, serde_saphyr::Error> {
-    let file = map.data.as_ref().and_then(|data| data.values().next());
-    serde_saphyr::from_str(file.map_or("", String::as_str))
-}
-
-fn provider(configuration: &Value) -> Option<&str> {
-    configuration
-        .pointer("/gangSchedulingManagement/schedulerProvider")?
-        .as_str()
-}
-
-/// Resolves the feature gate as the manager does: an explicit value overrides `AllAlpha`.
-fn is_feature_gate_enabled(configuration: &Value) -> bool {
-    let gates = configuration.get("featureGates");
-    let gate = |name| gates?.get(name)?.as_bool();
-    gate("WorkloadAwareScheduling")
-        .or_else(|| gate("AllAlpha"))
-        .unwrap_or(false)
 }
 
 /// Checks that all `kinds` of the group version `api` are among `served_kinds`.

@@ -15,12 +15,13 @@ use kube::Client;
 use kube::api::{Api, ListParams, PostParams};
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::{env, label};
+use lws_core::model::Kind;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::checks::CRDS;
-use super::gang;
+use super::configuration;
 use super::permissions::{self, Permission};
 use crate::cluster::Cluster;
 use crate::objects;
@@ -74,6 +75,8 @@ pub struct Installation {
     pub scheduling: Vec<String>,
     /// Kinds of `scheduling.volcano.sh/v1beta1` that are served.
     pub volcano: Vec<String>,
+    /// Kinds of `resource.nvidia.com/v1beta1` that are served.
+    pub nvidia: Vec<String>,
     /// The permissions that the manager lacks, or `None` if the manager was not found.
     pub missing_permissions: Lookup<Vec<Permission>>,
     /// The namespace of the manager.
@@ -92,9 +95,9 @@ pub async fn gather(cluster: &Cluster, namespace: &str) -> Installation {
         get(&Api::namespaced(client.clone(), namespace), DEPLOYMENT).await;
     let configuration: Lookup<ConfigMap> =
         get(&Api::namespaced(client.clone(), namespace), CONFIG_MAP).await;
-    let uses_volcano = matches!(&configuration, Ok(Some(map)) if gang::uses_volcano(map));
+    let settings = configuration::or_default(&configuration);
     let missing_permissions = match &manager {
-        Ok(Some(manager)) => missing_permissions(cluster, namespace, manager, uses_volcano)
+        Ok(Some(manager)) => missing_permissions(cluster, namespace, manager, &settings)
             .await
             .map(Some),
         Ok(None) | Err(_) => Ok(None),
@@ -116,6 +119,7 @@ pub async fn gather(cluster: &Cluster, namespace: &str) -> Installation {
         configuration,
         scheduling: served_kinds(client, "scheduling.k8s.io/v1beta1").await,
         volcano: served_kinds(client, "scheduling.volcano.sh/v1beta1").await,
+        nvidia: served_kinds(client, Kind::ComputeDomain.api_version()).await,
         missing_permissions,
         manager,
         namespace: namespace.to_owned(),
@@ -207,7 +211,7 @@ async fn missing_permissions(
     cluster: &Cluster,
     namespace: &str,
     manager: &Deployment,
-    uses_volcano: bool,
+    settings: &Value,
 ) -> Result<Vec<Permission>, String> {
     let account = manager
         .spec
@@ -218,7 +222,7 @@ async fn missing_permissions(
         .unwrap_or("default");
     let user = format!("system:serviceaccount:{namespace}:{account}");
     let reviews: Api<SubjectAccessReview> = Api::all(cluster.client.clone());
-    let required = permissions::required(uses_volcano).map_err(|error| error.to_string())?;
+    let required = permissions::required(settings).map_err(|error| error.to_string())?;
     let (reviews, user) = (&reviews, &user);
     stream::iter(required)
         .map(|permission| async move {

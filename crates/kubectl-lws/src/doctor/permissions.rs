@@ -6,8 +6,11 @@ use std::fmt;
 use k8s_openapi::api::authorization::v1::ResourceAttributes;
 use k8s_openapi::api::rbac::v1::{ClusterRole, PolicyRule};
 use serde::Deserialize;
+use serde_json::Value;
 
 use super::checks::Check;
+use super::compute_domains;
+use super::configuration::{is_gate_enabled, scheduler_provider};
 use super::installation::Installation;
 
 const AREA: &str = "permissions";
@@ -16,6 +19,8 @@ const CLUSTER_ROLES: [&str; 2] = [
     include_str!("../../../../config/rbac/proxy_role.yaml"),
 ];
 const VOLCANO_PATCH: &str = include_str!("../../../../config/components/volcano/role_patch.yaml");
+const DOMAIN_PATCH: &str =
+    include_str!("../../../../config/components/computedomain/role_patch.yaml");
 
 /// A JSON Patch operation that adds a rule to a role.
 #[derive(Deserialize)]
@@ -65,16 +70,20 @@ impl fmt::Display for Permission {
     }
 }
 
-/// Returns the permissions of the manager's ClusterRoles.
-pub fn required(uses_volcano: bool) -> Result<Vec<Permission>, serde_saphyr::Error> {
+/// Returns the permissions of the ClusterRoles of a manager with this configuration.
+pub fn required(configuration: &Value) -> Result<Vec<Permission>, serde_saphyr::Error> {
     let mut rules = Vec::new();
     for role in CLUSTER_ROLES {
         let role: ClusterRole = serde_saphyr::from_str(role)?;
         rules.extend(role.rules.into_iter().flatten());
     }
-    if uses_volcano {
-        let patch: Vec<AddRule> = serde_saphyr::from_str(VOLCANO_PATCH)?;
-        rules.extend(patch.into_iter().map(|operation| operation.value));
+    let uses_volcano = scheduler_provider(configuration) == Some("volcano");
+    let uses_domains = is_gate_enabled(configuration, compute_domains::FEATURE_GATE);
+    for (is_used, patch) in [(uses_volcano, VOLCANO_PATCH), (uses_domains, DOMAIN_PATCH)] {
+        if is_used {
+            let patch: Vec<AddRule> = serde_saphyr::from_str(patch)?;
+            rules.extend(patch.into_iter().map(|operation| operation.value));
+        }
     }
     Ok(rules.iter().flat_map(granted_by).collect())
 }

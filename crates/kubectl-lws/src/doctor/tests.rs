@@ -91,6 +91,7 @@ fn healthy() -> Installation {
         ),
         scheduling: Vec::new(),
         volcano: Vec::new(),
+        nvidia: vec!["ComputeDomain".to_owned()],
         missing_permissions: Ok(Some(Vec::new())),
         namespace: "lws-system".to_owned(),
         now: "2030-01-01T00:00:10Z".parse::<Timestamp>().unwrap(),
@@ -104,9 +105,14 @@ fn problems(installation: &Installation) -> Vec<Check> {
         .collect()
 }
 
-/// Returns the required permission with this description.
-fn permission(description: &str, uses_volcano: bool) -> Option<Permission> {
-    required(uses_volcano)
+/// Returns the required permission with this description, with or without the optional components.
+fn permission(description: &str, has_components: bool) -> Option<Permission> {
+    let configuration = if has_components {
+        json!({"gangSchedulingManagement": {"schedulerProvider": "volcano"}, "featureGates": {"AutoComputeDomain": true}})
+    } else {
+        Value::Null
+    };
+    required(&configuration)
         .unwrap()
         .into_iter()
         .find(|permission| permission.to_string() == description)
@@ -115,7 +121,7 @@ fn permission(description: &str, uses_volcano: bool) -> Option<Permission> {
 #[test]
 fn required_permissions_are_those_of_the_cluster_roles() {
     let volcano = "create podgroups in scheduling.volcano.sh";
-    for (description, uses_volcano, is_required) in [
+    for (description, has_components, is_required) in [
         ("create pods", false, true),
         ("get nodes", false, true),
         ("patch statefulsets/status in apps", false, true),
@@ -124,9 +130,11 @@ fn required_permissions_are_those_of_the_cluster_roles() {
         ("delete nodes", false, false),
         (volcano, false, false),
         (volcano, true, true),
+        ("list computedomains in resource.nvidia.com", false, false),
+        ("list computedomains in resource.nvidia.com", true, true),
         ("watch priorityclasses in scheduling.k8s.io", true, true),
     ] {
-        let found = permission(description, uses_volcano);
+        let found = permission(description, has_components);
         assert_eq!(found.is_some(), is_required, "{description}");
     }
 }
@@ -145,7 +153,14 @@ fn healthy_installation_passes() {
 #[test]
 fn reports_each_problem_with_advice() {
     // The message of each expected check is a substring of the actual one.
-    let cases: [(Mutation, Check); 21] = [
+    let cases: [(Mutation, Check); 22] = [
+        (
+            |state| {
+                state.configuration = configured("featureGates: {AutoComputeDomain: true}");
+                state.nvidia.clear();
+            },
+            Check::warning("ComputeDomains", "does not serve ComputeDomain"),
+        ),
         (
             |state| {
                 state.leases = Ok(vec![

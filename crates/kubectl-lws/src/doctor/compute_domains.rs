@@ -1,0 +1,30 @@
+//! Checks that the API of ComputeDomains is served if their feature gate is enabled.
+
+use lws_core::model::Kind;
+
+use super::checks::Check;
+use super::configuration::{self, is_gate_enabled};
+use super::installation::Installation;
+
+pub const FEATURE_GATE: &str = "AutoComputeDomain";
+const AREA: &str = "ComputeDomains";
+
+/// Returns `None` without the feature gate.
+pub fn check(installation: &Installation) -> Option<Check> {
+    let configuration = configuration::or_default(&installation.configuration);
+    if !is_gate_enabled(&configuration, FEATURE_GATE) {
+        return None;
+    }
+    let (api, kind) = (
+        Kind::ComputeDomain.api_version(),
+        Kind::ComputeDomain.name(),
+    );
+    if installation.nvidia.iter().any(|served| served == kind) {
+        return Some(Check::good(AREA, format!("enabled, using {api}")));
+    }
+    let found = format!("enabled, but {api} does not serve {kind}");
+    Some(
+        Check::warning(AREA, found)
+            .advise("install NVIDIA's DRA driver; sets cannot opt in without it"),
+    )
+}
