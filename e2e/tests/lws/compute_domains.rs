@@ -205,11 +205,12 @@ async fn domains_outlive_their_sets_and_a_manager_outage(ctx: &TestContext) -> R
     );
     let remaining = domain_api(ctx).get(kept).await?;
     assert_eq!(remaining.metadata.deletion_timestamp, None);
-
-    // The remaining domains are deleted even without the feature gate.
-    ctx.env().terminate_manager()?;
     ctx.patch(Kind::Pod, worker.name(), finalizers(Value::Null))
         .await?;
+    wait_until_gone(ctx, kept).await?;
+
+    // The last domain is deleted even without the feature gate.
+    ctx.env().terminate_manager()?;
     ctx.delete(Kind::Pod, "visitor").await?;
     ctx.env().start_manager_configured(json!({}))?;
     wait_for("no domain is left", async || {

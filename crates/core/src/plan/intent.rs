@@ -46,8 +46,8 @@ pub enum Intent {
         /// The usage of the whole group.
         usage: GroupUsage,
     },
-    /// GET, or a LIST for a [`Requirement`] on several pods. If the requirement is not met, the step's
-    /// failure event and error policy apply, but the reconcile is not retried.
+    /// GET, or a LIST for a [`Requirement`] on several pods. If the requirement is not met, the
+    /// step's failure event and error policy apply, but the reconcile is not retried.
     Verify {
         /// The object to read.
         target: Target,

@@ -32,8 +32,8 @@ fn serialize(ds: &Ds) -> Option<String> {
     go_json::encode("[]Role", &Value::Array(roles))
 }
 
-/// Returns the labels and annotations of a role. As for upstream, they include the set's request for
-/// slice domains, which a [`Ds`] has copied to its roles.
+/// Returns the labels and annotations of a role. As for upstream, they include the set's request
+/// for slice domains, which a [`Ds`] has copied to its roles.
 fn metadata(role: &Role) -> Value {
     let metadata = role.unpack_metadata();
     let mut annotations = metadata.annotations.unwrap_or_default();
