@@ -26,10 +26,6 @@ grafanaDashboard:
 # Uses cert-manager instead of the manager's built-in certificate rotation.
 enableCertManager: false
 
-# Installs the DisaggregatedSet validating webhook and user roles. The CRDs, the controller and its
-# RBAC permissions are always installed.
-enableDisaggregatedSet: true
-
 # All replicas serve webhooks. Only the elected leader reconciles.
 replicaCount: 2
 # The manager's PodDisruptionBudget. Applies only if replicaCount is greater than 1.

@@ -131,11 +131,10 @@ spec:
           - {key: tls.crt, path: tls.crt}
           - {key: tls.key, path: tls.key}
       {{- end }}
-{{- if .Values.podDisruptionBudget }}
-{{- fail "the value podDisruptionBudget is now called pdb" }}
-{{- end }}
+{{- /* An upgrade with --reuse-values can lack pdb, and have its former name instead. */}}
 {{- $pdb := .Values.pdb | default dict }}
-{{- if and $pdb.enabled (gt (int .Values.replicaCount) 1) }}
+{{- $former := .Values.podDisruptionBudget | default dict }}
+{{- if and (dig "enabled" true $pdb) (dig "enabled" true $former) (gt (int .Values.replicaCount) 1) }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -146,7 +145,7 @@ metadata:
     {{- include "lws.labels" . | nindent 4 }}
 spec:
   {{- if kindIs "invalid" $pdb.maxUnavailable }}
-  minAvailable: {{ required "set pdb.minAvailable or pdb.maxUnavailable" $pdb.minAvailable }}
+  minAvailable: {{ dig "minAvailable" 1 $pdb }}
   {{- else }}
   maxUnavailable: {{ $pdb.maxUnavailable }}
   {{- end }}

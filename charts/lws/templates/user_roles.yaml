@@ -52,7 +52,6 @@ rules:
 - apiGroups: [leaderworkerset.x-k8s.io]
   resources: [leaderworkersets/scale]
   verbs: [get]
-{{- if .Values.enableDisaggregatedSet }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -107,4 +106,3 @@ rules:
 - apiGroups: [disaggregatedset.x-k8s.io]
   resources: [disaggregatedsetrolescalers/scale]
   verbs: [get]
-{{- end }}

@@ -22,7 +22,6 @@ webhooks:
   - {apiGroups: [leaderworkerset.x-k8s.io], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [leaderworkersets], scope: '*'}
   sideEffects: None
   timeoutSeconds: {{ .Values.webhook.timeoutSeconds }}
-{{- if .Values.enableDisaggregatedSet }}
 # Puts back the controller's annotations if an update omits them. It fails open, because replicas of
 # an earlier version do not serve it during an upgrade.
 - name: mdisaggregatedset.kb.io
@@ -38,7 +37,6 @@ webhooks:
   - {apiGroups: [disaggregatedset.x-k8s.io], apiVersions: [v1], operations: [UPDATE], resources: [disaggregatedsets], scope: '*'}
   sideEffects: None
   timeoutSeconds: {{ .Values.webhook.timeoutSeconds }}
-{{- end }}
 - name: mpod.kb.io
   admissionReviewVersions: [v1]
   clientConfig:
@@ -100,7 +98,6 @@ webhooks:
   - {apiGroups: [leaderworkerset.x-k8s.io], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [leaderworkersets], scope: '*'}
   sideEffects: None
   timeoutSeconds: {{ .Values.webhook.timeoutSeconds }}
-{{- if .Values.enableDisaggregatedSet }}
 - name: vdisaggregatedset.kb.io
   admissionReviewVersions: [v1]
   clientConfig:
@@ -113,7 +110,6 @@ webhooks:
   - {apiGroups: [disaggregatedset.x-k8s.io], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [disaggregatedsets], scope: '*'}
   sideEffects: None
   timeoutSeconds: {{ .Values.webhook.timeoutSeconds }}
-{{- end }}
 # Denies changes to pod templates that would replace groups outside the rollout budget. It fails
 # closed, because no pod of a group can be created while the manager is down.
 - name: vworkload.kb.io

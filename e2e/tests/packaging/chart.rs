@@ -116,26 +116,9 @@ fn sets_standard_labels_and_keeps_fixed_names() {
 }
 
 #[test]
-fn ds_webhook_and_cluster_roles_can_be_disabled() {
-    let configuration = "lws-validating-webhook-configuration";
-    let roles =
-        ["admin", "editor", "viewer"].map(|access| format!("lws-disaggregatedset-{access}-role"));
-    for (documents, entries) in [
-        (default_chart(), 5),
-        (&chart_with("enableDisaggregatedSet=false"), 4),
-    ] {
-        let hooks = &documents.get("ValidatingWebhookConfiguration", configuration)["webhooks"];
-        assert_eq!(hooks.as_array().unwrap().len(), entries);
-        for role in &roles {
-            assert_eq!(
-                documents.find("ClusterRole", role).is_some(),
-                entries == 5,
-                "{role}"
-            );
-        }
-        let rules = documents.get("ClusterRole", "lws-manager-role")["rules"].to_string();
-        assert!(rules.contains("disaggregatedsets"));
-    }
+fn disaggregated_sets_cannot_be_disabled() {
+    let documents = chart_with("enableDisaggregatedSet=false");
+    assert_eq!(documents.0, default_chart().0);
 }
 
 #[test]
@@ -406,6 +389,9 @@ fn disruption_budget_requires_multiple_replicas() {
         ("replicaCount=1", false),
         ("replicaCount=2", true),
         ("replicaCount=2,pdb.enabled=false", false),
+        ("podDisruptionBudget.enabled=false", false),
+        // What `helm upgrade --reuse-values` makes of the defaults of a chart without `pdb`.
+        ("podDisruptionBudget.enabled=true,pdb=null", true),
     ];
     for (values, has_budget) in table {
         let documents = template("lws", &["--set", values]);
