@@ -1,6 +1,9 @@
 //! Metrics computed from the cache and the work queues at scrape time.
 //!
 //! Each scrape registers them in a new registry, so deleted objects leave no series behind.
+//!
+//! Watches and work queues wait while the cache is locked, so code that visits groups locks it for
+//! one set at a time.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -26,15 +29,15 @@ type Keys = BTreeSet<ObjectKey>;
 pub(super) fn gather(shared: &SharedRuntime, progress: &Progress) -> Result<Vec<MetricFamily>> {
     let registry = Registry::new();
     let register = Registrar(&registry);
+    let keys = shared.read(|runtime| runtime.cache().all_keys());
+    export_replicas(register, shared, &keys.lws)?;
+    export_restarts(register, progress, &keys.lws)?;
+    let roles = serving::export(register, shared, &keys)?;
     shared.read(|runtime| {
         let cache = runtime.cache();
-        let keys = cache.all_keys();
-        export_replicas(register, cache, &keys.lws)?;
-        export_restarts(register, progress, &keys.lws)?;
         export_roles(register, cache, &keys.ds)?;
         export_deadlines(register, cache, &keys.lws, &keys.ds)?;
         export_avoided_nodes(register, cache, &keys.lws, &keys.ds)?;
-        let roles = serving::export(register, cache, &keys)?;
         progress.groups.export(register, cache, roles)?;
         export_queues(register, runtime, shared.now())
     })?;
@@ -62,7 +65,7 @@ pub(super) fn gather(shared: &SharedRuntime, progress: &Progress) -> Result<Vec<
     Ok(registry.gather())
 }
 
-fn export_replicas(register: Registrar<'_>, cache: &Cache, keys: &Keys) -> Result<()> {
+fn export_replicas(register: Registrar<'_>, shared: &SharedRuntime, keys: &Keys) -> Result<()> {
     let gauges = |name: &str, help: &str| {
         register.gauges(&format!("lws_leaderworkerset_{name}"), help, OBJECT_LABELS)
     };
@@ -84,8 +87,8 @@ fn export_replicas(register: Registrar<'_>, cache: &Cache, keys: &Keys) -> Resul
     )?;
     let holds = gauges("node_holds", "Replaced groups whose nodes are held")?;
     let placeholders = gauges("placeholders", "Pods that reserve a node for a replacement")?;
-    for lws in keys.iter().filter_map(|key| cache.lws(key)) {
-        let key = lws.key();
+    let export = |key: &ObjectKey, cache: &Cache| {
+        let Some(lws) = cache.lws(key) else { return };
         let labels = [&*key.namespace, &*key.name];
         let stopped = cache.leaders_of(key).filter(|leader| leader.is_exhausted());
         for (family, value) in [
@@ -100,6 +103,9 @@ fn export_replicas(register: Registrar<'_>, cache: &Cache, keys: &Keys) -> Resul
         ] {
             family.with_label_values(&labels).set(value);
         }
+    };
+    for key in keys {
+        shared.read(|runtime| export(key, runtime.cache()));
     }
     Ok(())
 }

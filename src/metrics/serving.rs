@@ -12,49 +12,58 @@ use lws_webhook::Registrar;
 use prometheus::{IntGaugeVec, Result};
 
 use super::role::Role;
+use crate::runtime::SharedRuntime;
 
 /// Exports the gauges of the sets among `keys`, and returns the roles of those sets.
 pub(super) fn export(
     register: Registrar<'_>,
-    cache: &Cache,
+    shared: &SharedRuntime,
     keys: &Triggers,
 ) -> Result<BTreeSet<Role>> {
     let gauges = Gauges::register(register)?;
-    let mut usage: BTreeMap<Role, Unused> = BTreeMap::new();
-    for lws in keys.lws.iter().filter_map(|key| cache.lws(key)) {
-        let role = Role::of(lws);
-        if role.kind == Kind::LeaderWorkerSet {
-            let desired = desired_groups(&lws.meta, Some(lws.spec.replicas()), cache);
-            gauges.set_groups(&role, &lws.meta, desired, lws.status.ready_replicas);
-            gauges.set_conditions(role.kind, lws.key(), &lws.status.conditions);
-            usage.entry(role).or_default().add(lws, cache);
-        }
+    let mut usage = Usage::new();
+    for key in &keys.lws {
+        shared.read(|runtime| export_lws(key, runtime.cache(), &gauges, &mut usage));
     }
-    for ds in keys
-        .ds
-        .iter()
-        .filter_map(|key| cache.disaggregated_set(key))
-    {
-        for entry in ds.status.entries() {
-            let role = Role::of_ds(ds.key(), &entry.name);
-            let desired = desired_groups(&ds.meta, entry.desired_replicas, cache);
-            gauges.set_groups(&role, &ds.meta, desired, entry.ready_replicas);
-        }
-        gauges.set_conditions(Kind::DisaggregatedSet, ds.key(), &ds.status.conditions);
-        for role in &ds.spec.roles {
-            usage.entry(Role::of_ds(ds.key(), &role.name)).or_default();
-        }
-        // These include the roles that a rollout is removing.
-        for child in cache.children_of(ds.key()) {
-            if child.meta.is_controlled_by(&ds.meta.uid) {
-                usage.entry(Role::of(child)).or_default().add(child, cache);
-            }
-        }
+    for key in &keys.ds {
+        shared.read(|runtime| export_ds(key, runtime.cache(), &gauges, &mut usage));
     }
     for (role, unused) in &usage {
         gauges.set_unused(role, unused);
     }
     Ok(usage.into_keys().collect())
+}
+
+fn export_lws(key: &ObjectKey, cache: &Cache, gauges: &Gauges, usage: &mut Usage) {
+    let Some(lws) = cache.lws(key) else { return };
+    let role = Role::of(lws);
+    if role.kind == Kind::LeaderWorkerSet {
+        let desired = desired_groups(&lws.meta, Some(lws.spec.replicas()), cache);
+        gauges.set_groups(&role, &lws.meta, desired, lws.status.ready_replicas);
+        gauges.set_conditions(role.kind, key, &lws.status.conditions);
+        usage.entry(role).or_default().add(lws, cache);
+    }
+}
+
+fn export_ds(key: &ObjectKey, cache: &Cache, gauges: &Gauges, usage: &mut Usage) {
+    let Some(ds) = cache.disaggregated_set(key) else {
+        return;
+    };
+    for entry in ds.status.entries() {
+        let role = Role::of_ds(key, &entry.name);
+        let desired = desired_groups(&ds.meta, entry.desired_replicas, cache);
+        gauges.set_groups(&role, &ds.meta, desired, entry.ready_replicas);
+    }
+    gauges.set_conditions(Kind::DisaggregatedSet, key, &ds.status.conditions);
+    for role in &ds.spec.roles {
+        usage.entry(Role::of_ds(key, &role.name)).or_default();
+    }
+    // These include the roles that a rollout is removing.
+    for child in cache.children_of(key) {
+        if child.meta.is_controlled_by(&ds.meta.uid) {
+            usage.entry(Role::of(child)).or_default().add(child, cache);
+        }
+    }
 }
 
 /// Returns 0 for a set that is going away, because it loses its groups on purpose. In a terminating
@@ -65,6 +74,8 @@ fn desired_groups(set: &Meta, replicas: Option<i32>, cache: &Cache) -> Option<i3
     }
     replicas
 }
+
+type Usage = BTreeMap<Role, Unused>;
 
 /// What the groups that do not serve occupy.
 #[derive(Default)]

@@ -9,20 +9,23 @@ use crate::metrics::fixtures::{
     at, child, decode_lws, decode_pod, lws, pod, running, samples, values,
 };
 
-fn cache_with(sets: Vec<Value>, pods: Vec<Value>) -> Cache {
-    let mut cache = Cache::default();
+fn runtime_with(sets: Vec<Value>, pods: Vec<Value>) -> SharedRuntime {
+    let shared = SharedRuntime::new(1, 1, 1);
     for set in sets {
-        cache.apply_leader_worker_sets(Change::Applied(decode_lws(set)));
+        let (kind, change) = (Kind::LeaderWorkerSet, Change::Applied(decode_lws(set)));
+        shared.apply(kind.into(), change, Cache::apply_leader_worker_sets);
     }
     for pod in pods {
-        cache.apply_pods(Change::Applied(decode_pod(pod)));
+        let change = Change::Applied(decode_pod(pod));
+        shared.apply(Kind::Pod.into(), change, Cache::apply_pods);
     }
-    cache
+    shared
 }
 
-fn scrape(cache: &Cache) -> Vec<MetricFamily> {
+fn scrape(shared: &SharedRuntime) -> Vec<MetricFamily> {
     let registry = Registry::new();
-    export(Registrar(&registry), cache, &cache.all_keys()).unwrap();
+    let keys = shared.read(|runtime| runtime.cache().all_keys());
+    export(Registrar(&registry), shared, &keys).unwrap();
     registry.gather()
 }
 
@@ -58,7 +61,7 @@ fn accelerators_are_idle_while_their_group_does_not_serve() {
         ("partial", vec![leader, unschedulable], 8.0, 1.0),
         ("without a leader", vec![running(worker, 1, true)], 8.0, 0.0),
     ] {
-        let scraped = scrape(&cache_with(vec![lws("demo", 1)], pods));
+        let scraped = scrape(&runtime_with(vec![lws("demo", 1)], pods));
         let value = |name| values(&scraped, name);
         assert_eq!(value("lws_role_idle_accelerators"), [idle], "{case}");
         assert_eq!(value("lws_role_partial_groups"), [partial], "{case}");
@@ -72,8 +75,8 @@ fn children_count_as_the_role_that_they_run() {
         terminating(running(pod("old", 0, 0, 1), 1, true)),
         running(pod("new", 0, 0, 1), 1, false),
     ];
-    let mut cache = cache_with(children, pods);
-    assert!(scrape(&cache).is_empty(), "the owner is not cached yet");
+    let shared = runtime_with(children, pods);
+    assert!(scrape(&shared).is_empty(), "the owner is not cached yet");
 
     let ds: DisaggregatedSet = serde_json::from_value(json!({
         "apiVersion": "disaggregatedset.x-k8s.io/v1",
@@ -83,8 +86,9 @@ fn children_count_as_the_role_that_they_run() {
         "status": {"roleStatuses": [{"name": "decode", "desiredReplicas": 2, "readyReplicas": 1}]},
     }))
     .unwrap();
-    cache.apply_disaggregated_sets(Change::Applied(ds.into()));
-    let scraped = scrape(&cache);
+    let (kind, change) = (Kind::DisaggregatedSet, Change::Applied(ds.into()));
+    shared.apply(kind.into(), change, Cache::apply_disaggregated_sets);
+    let scraped = scrape(&shared);
     let labels = r#"kind="DisaggregatedSet",name="llm",namespace="ns",role="decode""#;
     assert_eq!(
         samples(&scraped, "lws_role_ready_groups"),
@@ -99,7 +103,7 @@ fn children_count_as_the_role_that_they_run() {
 #[test]
 fn terminating_set_desires_no_groups() {
     for (set, desired) in [(lws("demo", 3), 3.0), (terminating(lws("demo", 3)), 0.0)] {
-        let scraped = scrape(&cache_with(vec![set], Vec::new()));
+        let scraped = scrape(&runtime_with(vec![set], Vec::new()));
         assert_eq!(values(&scraped, "lws_role_desired_groups"), [desired]);
     }
 }
@@ -119,7 +123,7 @@ fn conditions_are_exported_only_with_their_alarming_status() {
             "message": "",
             "lastTransitionTime": at(1).to_string(),
         }]);
-        let scraped = scrape(&cache_with(vec![set], Vec::new()));
+        let scraped = scrape(&runtime_with(vec![set], Vec::new()));
         let value = |name| values(&scraped, name);
         assert_eq!(value("lws_set_node_lost"), [lost], "{type_}");
         assert_eq!(value("lws_set_disruption_unprotected"), [unprotected]);
