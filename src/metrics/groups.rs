@@ -1,9 +1,9 @@
 //! Follows each group through its reconciles, to time its startup and its recovery, and to count
 //! failures by node.
 //!
-//! Only the manager that holds the Lease reconciles, and it records only what began after its
-//! election. A sum over all managers therefore counts nothing twice, even if a new leader starts
-//! from an older cache than its predecessor had.
+//! Only the manager that holds the Lease reconciles. It records what began after its election, and
+//! the earlier failures that no manager has acted on. A sum over all managers therefore counts
+//! nothing twice.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -44,8 +44,9 @@ pub struct GroupMetrics {
 
 #[derive(Default)]
 struct State {
-    /// The time at which this manager began to reconcile.
-    elected: Option<Timestamp>,
+    /// The Unix second in which this manager began to reconcile. The API stores whole seconds, so
+    /// with a fraction, a group of that second would seem to precede the election.
+    elected: Option<i64>,
     /// By leader pod.
     groups: BTreeMap<ObjectKey, TrackedGroup>,
     /// By LeaderWorkerSet, oldest first.
@@ -129,15 +130,17 @@ impl GroupMetrics {
 
     /// Starts recording. Call this when the manager begins to reconcile.
     pub fn start(&self, now: Timestamp) {
-        self.state.lock().elected = Some(now);
+        self.state.lock().elected = Some(now.as_second());
     }
 
     /// Records the transitions since the last reconcile of a group, and the `failure` that this
-    /// one has handled.
+    /// one has reported. `has_intervened` is whether it has recreated, delayed or stopped the
+    /// group.
     pub(super) fn observe(
         &self,
         snapshot: &GroupSnapshot,
         failure: Option<&RecentFailure>,
+        has_intervened: bool,
         now: Timestamp,
     ) {
         let (Some(lws), Some(leader)) = (&snapshot.lws, &snapshot.leader) else {
@@ -171,7 +174,7 @@ impl GroupMetrics {
 
         // The containers of a group that waits for its backoff can become ready again.
         let serves = view.is_ready() && !view.is_terminating() && !leader.is_recreate_pending();
-        if serves && !group.has_served {
+        if serves && !group.has_served && !group.has_failed {
             if let (Some(created), Some(placed)) = (created, group.placed_at) {
                 self.startups.observe(seconds(created, now));
                 state.record(&self.loading, lws, seconds(placed, now));
@@ -187,12 +190,17 @@ impl GroupMetrics {
             group.unready_since = Some(now);
         }
 
+        // The recreation after a backoff is the second response to its failure.
+        let is_first_response = has_intervened && !leader.is_recreate_pending();
         if let Some(failure) = failure
             && let Some(time) = &failure.time
-            && state.is_since_election(time.0)
+            && (is_first_response || state.is_since_election(time.0))
         {
             state.blame_node(&mut group, failure);
-            state.begin_outage(&mut group, lws, leader, time.0);
+            // A group that is older than the election may have served until it failed.
+            if group.has_served || created.is_none() {
+                state.begin_outage(&mut group, lws, leader, time.0);
+            }
         }
         state.groups.insert(leader.key().clone(), group);
     }
@@ -286,7 +294,8 @@ impl GroupMetrics {
 
 impl State {
     fn is_since_election(&self, time: Timestamp) -> bool {
-        self.elected.is_some_and(|elected| time >= elected)
+        self.elected
+            .is_some_and(|elected| time.as_second() >= elected)
     }
 
     fn record(&mut self, histograms: &HistogramVec, lws: &Lws, seconds: f64) {
@@ -308,7 +317,7 @@ impl State {
     }
 
     fn begin_outage(&mut self, group: &mut TrackedGroup, lws: &Lws, leader: &Pod, time: Timestamp) {
-        if !group.has_served || group.has_failed {
+        if group.has_failed {
             return;
         }
         group.has_failed = true;

@@ -136,7 +136,9 @@ impl Progress {
                 } else {
                     None
                 };
-                self.groups.observe(snapshot, failure, now);
+                let mut steps = planned.plan.steps.iter();
+                let has_intervened = steps.any(|step| step.intervention.is_some());
+                self.groups.observe(snapshot, failure, has_intervened, now);
                 if let (Some(lws), Some(leader)) = (&snapshot.lws, &snapshot.leader) {
                     self.record_group_writes(
                         lws.key(),

@@ -16,6 +16,8 @@ struct Manager {
     registry: Registry,
     metrics: GroupMetrics,
     lws: Arc<Lws>,
+    /// Whether its reconciles recreate the group whose failure they report.
+    intervenes: bool,
 }
 
 impl Manager {
@@ -28,6 +30,7 @@ impl Manager {
             registry,
             metrics,
             lws,
+            intervenes: false,
         }
     }
 
@@ -37,7 +40,8 @@ impl Manager {
             leader: Some(Arc::new(decode_pod(leader.clone()))),
             ..GroupSnapshot::default()
         };
-        self.metrics.observe(&snapshot, failure, at(second));
+        self.metrics
+            .observe(&snapshot, failure, self.intervenes, at(second));
     }
 
     fn see_ready(&self, leader: &Value, second: i64) {
@@ -137,6 +141,28 @@ fn new_manager_leaves_earlier_startups_and_failures_to_its_predecessor() {
         assert_eq!(manager.timed(phase), (0.0, 0.0), "{phase}");
     }
     assert_eq!(manager.scrape(&["a"], &[]), [r#"{node="a"} 0"#]);
+}
+
+#[test]
+fn new_manager_records_a_crash_that_happened_while_none_was_running() {
+    for leader in IDENTITIES {
+        let mut manager = Manager::new(lws("demo", 1));
+        manager.intervenes = true;
+        manager.see_failure(&leader(0, 50), "OOMKilled", 90);
+        manager.see_ready(&leader(0, 101), 150);
+        assert_eq!(manager.timed("recovery"), (1.0, 60.0));
+        assert_eq!(manager.scrape(&["a"], &[]), [r#"{node="a"} 1"#]);
+    }
+}
+
+#[test]
+fn group_that_is_created_in_the_second_of_the_election_is_timed() {
+    let manager = Manager::new(lws("demo", 1));
+    manager
+        .metrics
+        .start(at(100) + SignedDuration::from_millis(300));
+    manager.see_ready(&ordinal(0, 100), 130);
+    assert_eq!(manager.timed("ready"), (1.0, 30.0));
 }
 
 #[test]
