@@ -336,6 +336,14 @@ tests:
         summary: LeaderWorkerSet ns/llm has lost all of its ready groups.
         description: Run `kubectl lws status llm -n ns` for the cause.
         runbook_url: docs/tasks/troubleshooting.md#lwsnoreadygroups
+  - eval_time: 35m
+    alertname: LwsNoReadyGroups
+    exp_alerts:
+    - exp_labels: {severity: critical, kind: LeaderWorkerSet, namespace: ns, name: llm, uid: u1}
+      exp_annotations:
+        summary: LeaderWorkerSet ns/llm has lost all of its ready groups.
+        description: Run `kubectl lws status llm -n ns` for the cause.
+        runbook_url: docs/tasks/troubleshooting.md#lwsnoreadygroups
   - eval_time: 3h
     alertname: LwsNoReadyGroups
     exp_alerts:
@@ -345,6 +353,31 @@ tests:
         description: Run `kubectl lws status llm -n ns` for the cause.
         runbook_url: docs/tasks/troubleshooting.md#lwsnoreadygroups
   - {eval_time: 3h25m, alertname: LwsNoReadyGroups, exp_alerts: []}
+
+- name: a set loses its groups while no manager runs for hours, and is deleted later
+  interval: 1m
+  input_series:
+  - series: 'lws_cache_synced{kind="Pod", pod="a"}'
+    values: 1x9 stale
+  - series: 'lws_role_ready_groups{kind="LeaderWorkerSet", namespace="ns", name="llm", uid="u1", pod="a"}'
+    values: 2x9 stale
+  - series: 'lws_cache_synced{kind="Node", pod="b"}'
+    values: _x178 1x30
+  - series: 'lws_cache_synced{kind="LeaderWorkerSet", pod="b"}'
+    values: _x178 0 0 1x28
+  - series: 'lws_role_ready_groups{kind="LeaderWorkerSet", namespace="ns", name="llm", uid="u1", pod="b"}'
+    values: _x180 0x9 stale
+  alert_rule_test:
+  - {eval_time: 30m, alertname: LwsNoReadyGroups, exp_alerts: []}
+  - eval_time: 3h2m
+    alertname: LwsNoReadyGroups
+    exp_alerts:
+    - exp_labels: {severity: critical, kind: LeaderWorkerSet, namespace: ns, name: llm, uid: u1}
+      exp_annotations:
+        summary: LeaderWorkerSet ns/llm has lost all of its ready groups.
+        description: Run `kubectl lws status llm -n ns` for the cause.
+        runbook_url: docs/tasks/troubleshooting.md#lwsnoreadygroups
+  - {eval_time: 3h10m, alertname: LwsNoReadyGroups, exp_alerts: []}
 
 - name: sets that are starting, from creation, from zero, or with the name of a deleted set
   interval: 1m
@@ -365,6 +398,8 @@ tests:
     values: _x5 1x25
   - series: 'lws_role_ready_groups{kind="LeaderWorkerSet", namespace="ns", name="llm", uid="u4"}'
     values: _x5 0x25
+  - series: 'lws_cache_synced{kind="LeaderWorkerSet"}'
+    values: 1x30
   alert_rule_test:
   - {eval_time: 9m, alertname: LwsNoReadyGroups, exp_alerts: []}
   - {eval_time: 20m, alertname: LwsNoReadyGroups, exp_alerts: []}
@@ -449,17 +484,19 @@ tests:
 - name: a drain that waits for five minutes, and one that is stuck
   interval: 1m
   input_series:
-  - series: 'lws_evictions_refused_total{namespace="ns"}'
+  - series: 'lws_evictions_refused_total{kind="LeaderWorkerSet", namespace="ns", name="llm"}'
     values: 0+12x5 60x24 72+12x30
+  - series: 'lws_evictions_refused_total{kind="LeaderWorkerSet", namespace="ns", name="other"}'
+    values: 0x60
   alert_rule_test:
   - {eval_time: 20m, alertname: LwsEvictionsBlocked, exp_alerts: []}
   - eval_time: 55m
     alertname: LwsEvictionsBlocked
     exp_alerts:
-    - exp_labels: {severity: warning, namespace: ns}
+    - exp_labels: {severity: warning, kind: LeaderWorkerSet, namespace: ns, name: llm}
       exp_annotations:
-        summary: A disruption budget in ns has refused evictions for 15 minutes.
-        description: A drain is waiting, usually for a group that does not become ready.
+        summary: The disruptionPolicy of LeaderWorkerSet ns/llm keeps refusing evictions.
+        description: A drain is waiting, usually for an unready group. Run `kubectl lws status llm -n ns`.
         runbook_url: docs/tasks/troubleshooting.md#lwsevictionsblocked
 
 - name: a rollout stays blocked through a failover

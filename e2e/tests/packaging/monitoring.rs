@@ -17,8 +17,8 @@ use crate::documents::{read, read_yaml, run, tool};
 const RULES: &str = "config/components/prometheus/rules.yaml";
 const ALERT_TESTS: &str = "e2e/tests/packaging/alerts.yaml";
 const GUIDE: &str = "docs/tasks/troubleshooting.md";
-/// The series that a recording rule writes, and a metric that has the same labels.
-const RECORDED: (&str, &str) = ("role:lws_has_served:bool", "lws_role_ready_groups");
+/// The series that the recording rules write. They have the labels of `lws_role_ready_groups`.
+const RECORDED: [&str; 2] = ["role:lws_has_served:bool", "role:lws_ready_groups:max"];
 /// Labels that Prometheus gives every target.
 const TARGET_LABELS: [&str; 2] = ["job", "pod"];
 /// PromQL functions and Grafana variables that look like metric names.
@@ -55,7 +55,11 @@ fn tokens_between(expression: &str, open: &str, close: char) -> BTreeSet<String>
 /// Asserts that a PromQL expression has balanced brackets and only documented metrics and labels.
 fn check(expression: &str) {
     let known = documented_metrics();
-    let words = tokenize(&expression.replace(RECORDED.0, RECORDED.1));
+    let mut resolved = expression.to_owned();
+    for series in RECORDED {
+        resolved = resolved.replace(series, "lws_role_ready_groups");
+    }
+    let words = tokenize(&resolved);
     let metrics: Vec<_> = words
         .iter()
         .filter(|word| word.contains('_') && !FUNCTIONS.contains(&word.as_str()))
