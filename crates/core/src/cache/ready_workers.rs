@@ -10,7 +10,7 @@ use std::sync::Arc;
 use super::change::Delta;
 use super::{Cache, Triggers};
 use crate::model::identity::parse_ordinal;
-use crate::model::{Kind, ObjectKey, Pod, StatefulSet, Uid};
+use crate::model::{IgnoredContainers, Kind, Meta, ObjectKey, Pod, StatefulSet, Uid};
 
 /// The UID and key of a StatefulSet. A UID alone could be copied into another namespace.
 type StatefulSetId = (Uid, ObjectKey);
@@ -19,12 +19,16 @@ type StatefulSetId = (Uid, ObjectKey);
 pub(super) type ReadyWorkers = BTreeMap<StatefulSetId, BTreeSet<u32>>;
 
 impl Cache {
-    /// Returns a worker StatefulSet with `status.available` counted from the cached pods. Any other
+    /// Returns a worker StatefulSet with `status.available` counted from the cached pods. That
+    /// includes workers in which only [ignored containers](IgnoredContainers) are down. Any other
     /// StatefulSet is returned unchanged.
     pub fn with_ready_workers(&self, sts: &Arc<StatefulSet>) -> Arc<StatefulSet> {
         let mut sts = sts.clone();
         if leader_key(&sts).is_some() {
-            let ready = self.count_ready_workers(&sts);
+            let mut ready = self.count_ready_workers(&sts);
+            if ready < sts.replicas {
+                ready += self.count_excused_workers(&sts);
+            }
             if ready != sts.status.available {
                 let status = &mut Arc::make_mut(&mut sts).status;
                 status.available = ready;
@@ -37,6 +41,7 @@ impl Cache {
     /// Updates the index. Enqueues the group and its LeaderWorkerSet when the last worker becomes
     /// ready or the first one becomes unready.
     pub(super) fn index_ready_worker(&mut self, delta: &Delta<Pod>, triggers: &mut Triggers) {
+        self.trigger_for_excused_worker(delta, triggers);
         let old = delta.old.as_deref().and_then(index_entry);
         let new = delta.new.as_deref().and_then(index_entry);
         if old == new {
@@ -70,6 +75,49 @@ impl Cache {
             triggers.lws.extend(sts.meta.lws_key());
             triggers.groups.extend(leader_key(sts));
         }
+    }
+
+    /// Enqueues a LeaderWorkerSet with ignored containers for each change of a worker's readiness.
+    /// The index does not depend on the policy, so it cannot tell which change completes a group.
+    fn trigger_for_excused_worker(&self, delta: &Delta<Pod>, triggers: &mut Triggers) {
+        if let (Some(old), Some(new)) = (&delta.old, &delta.new)
+            && old.is_running_and_ready() == new.is_running_and_ready()
+            && old.is_terminal() == new.is_terminal()
+            && old.partial_readiness == new.partial_readiness
+        {
+            return;
+        }
+        for pod in delta.versions() {
+            if !pod.is_leader() && self.ignored_containers(&pod.meta).is_some() {
+                triggers.lws.extend(pod.meta.lws_key());
+            }
+        }
+    }
+
+    /// Counts the workers that only ignored containers keep from being ready.
+    fn count_excused_workers(&self, sts: &StatefulSet) -> i32 {
+        let Some(ignored) = self.ignored_containers(&sts.meta) else {
+            return 0;
+        };
+        let ordinals = 1..=u32::try_from(sts.replicas).unwrap_or(0);
+        let excused = self.pods_named_after(sts.key()).filter(|(ordinal, pod)| {
+            ordinals.contains(ordinal)
+                && pod.meta.is_controlled_by(&sts.meta.uid)
+                && !pod.is_running_and_ready()
+                && ignored.is_ready(pod)
+        });
+        i32::try_from(excused.count()).unwrap_or_default()
+    }
+
+    /// Returns the ignored containers of the LeaderWorkerSet that an object is labeled with, unless
+    /// there are none.
+    fn ignored_containers(&self, meta: &Meta) -> Option<IgnoredContainers> {
+        let lws = self.lws(&meta.lws_key()?)?;
+        let ignored = IgnoredContainers::of(lws.spec.failure_policy.as_ref());
+        if ignored.is_empty() {
+            return None;
+        }
+        Some(ignored)
     }
 
     /// Counts the ready pods with the ordinals `1..=replicas`. Higher ones are left over from a

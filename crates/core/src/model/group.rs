@@ -14,7 +14,8 @@ use super::{IgnoredContainers, Pod, StatefulSet, availability};
 /// A view borrows both and allocates nothing. Its predicates take constant time, except for those
 /// that take pods as an argument.
 ///
-/// Whether a group is ready depends on who asks. Each predicate explains how it differs:
+/// Whether a group is ready depends on who asks, but never on the
+/// [ignored containers](IgnoredContainers) of a worker. Each predicate explains how it differs:
 ///
 /// | Predicate | Used for | Reads the workers from |
 /// |---|---|---|
@@ -159,8 +160,7 @@ impl<'a> GroupView<'a> {
     ///
     /// A DisaggregatedSet drains other groups on the strength of this one. So unlike
     /// [`is_ready`](Self::is_ready), this rejects a worker StatefulSet that was scaled to another
-    /// size than the leader's. It also drains unready groups first, so a worker whose `ignored`
-    /// container is down counts as ready: its group still serves.
+    /// size than the leader's.
     pub fn are_all_pods_ready(self, workers: &[Arc<Pod>], ignored: &IgnoredContainers) -> bool {
         let runs_exactly_these = |sts: &StatefulSet| {
             usize::try_from(sts.replicas) == Ok(workers.len()) && sts.has_one_revision()
@@ -168,9 +168,7 @@ impl<'a> GroupView<'a> {
         self.has_all_workers(workers)
             && self.has_required_sts(runs_exactly_these)
             && self.leader.is_running_and_ready()
-            && workers
-                .iter()
-                .all(|pod| pod.is_running_and_ready() || ignored.excuse(pod))
+            && workers.iter().all(|pod| ignored.is_ready(pod))
     }
 
     /// Returns whether the leader is among enough ready pods that are not terminating. `pods` are
@@ -178,8 +176,8 @@ impl<'a> GroupView<'a> {
     ///
     /// This needs neither StatefulSets nor a running controller, so a client can use it to check a
     /// status that may be outdated.
-    pub fn is_ready_by_labels(self, pods: &[&Pod]) -> bool {
-        let is_up = |pod: &Pod| pod.is_running_and_ready() && !pod.meta.is_terminating();
+    pub fn is_ready_by_labels(self, pods: &[&Pod], ignored: &IgnoredContainers) -> bool {
+        let is_up = |pod: &Pod| ignored.is_ready(pod) && !pod.meta.is_terminating();
         is_up(self.leader) && count(pods.iter().filter(|pod| is_up(pod))) >= self.size.unwrap_or(1)
     }
 
@@ -190,12 +188,17 @@ impl<'a> GroupView<'a> {
     pub fn available_at(
         self,
         workers: &[Arc<Pod>],
+        ignored: &IgnoredContainers,
         min_ready_seconds: Option<i32>,
     ) -> Option<Timestamp> {
         if !self.has_all_workers(workers) {
             return None;
         }
-        availability::available_at(self.pods(workers), min_ready_seconds)
+        // A worker that only counts as ready reports no time at which it became so.
+        let pods = self
+            .pods(workers)
+            .filter(|pod| pod.ready || !ignored.is_ready(pod));
+        availability::available_at(pods, min_ready_seconds)
     }
 }
 

@@ -42,6 +42,12 @@ impl IgnoredContainers {
         !self.includes_unnamed && !self.named.values().any(|ignores| *ignores)
     }
 
+    /// Returns whether `pod` counts as ready for its group. A leader must really be ready, because
+    /// Kubernetes takes it out of its Services otherwise.
+    pub fn is_ready(&self, pod: &Pod) -> bool {
+        pod.is_running_and_ready() || (!pod.is_leader() && self.excuse(pod))
+    }
+
     /// Returns whether only ignored containers keep `pod` from being ready.
     ///
     /// Another container must be ready. A pod all of whose containers are ignored is one whose

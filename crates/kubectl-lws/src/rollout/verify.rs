@@ -11,7 +11,7 @@ use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::{ds_label, label};
 use lws_api::rolescaler::DisaggregatedSetRoleScaler;
 use lws_core::model::membership::retain_members;
-use lws_core::model::{GroupView, Lws, Pod, wire};
+use lws_core::model::{GroupView, IgnoredContainers, Lws, Pod, wire};
 
 use crate::cluster::{Cluster, Kind};
 use crate::names::ObjectName;
@@ -126,14 +126,18 @@ fn ready_groups(lws: &Lws, pods: &[Pod]) -> usize {
         let index = pod.meta.label(label::GROUP_INDEX);
         groups.entry(index).or_default().push(pod);
     }
-    groups.values().filter(|pods| is_ready(pods)).count()
+    let ignored = IgnoredContainers::of(lws.spec.failure_policy.as_ref());
+    groups
+        .values()
+        .filter(|pods| is_ready(pods, &ignored))
+        .count()
 }
 
 /// Returns whether the pods with one group index include the leader of a ready group.
-fn is_ready(pods: &[&Pod]) -> bool {
+fn is_ready(pods: &[&Pod], ignored: &IgnoredContainers) -> bool {
     pods.iter()
         .filter(|pod| pod.is_leader())
-        .any(|leader| GroupView::of_leader(leader).is_ready_by_labels(pods))
+        .any(|leader| GroupView::of_leader(leader).is_ready_by_labels(pods, ignored))
 }
 
 #[cfg(test)]

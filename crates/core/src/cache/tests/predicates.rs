@@ -142,3 +142,19 @@ fn worker_readiness_is_counted_from_pods_without_a_stateful_set_status() {
     );
     assert_eq!(apply(worker(0).uid("x-0-1").version(4)), (true, false));
 }
+
+#[test]
+fn worker_counts_as_ready_while_only_an_ignored_container_is_down() {
+    let rules = json!([{"action": "Ignore", "containerNames": ["log"]}]);
+    let mut cache = group();
+    cache.put(crate::testing::lws("x").spec(json!({"failurePolicy": {"rules": rules}})));
+    for (version, unready, expected) in [(2, "log", true), (3, "main", false), (4, "log", true)] {
+        let containers = ["main", "log"]
+            .map(|name| json!({"name": name, "restartCount": 0, "ready": name != unready}));
+        let status = json!({"containerStatuses": containers});
+        let triggers = cache.put(worker(0).version(version).phase("Running").status(status));
+        assert!(triggers.lws.contains(&key("x")), "{version}");
+        let sts = cache.with_ready_workers(cache.stateful_set(&key("x-0")).unwrap());
+        assert_eq!(sts.is_ready(), expected, "{version}");
+    }
+}

@@ -8,7 +8,7 @@ use lws_api::leaderworkerset::DisruptionPolicy;
 use lws_api::names::label;
 
 use crate::cache::Cache;
-use crate::model::{IgnoredContainers, Lws, Pod};
+use crate::model::{GroupView, IgnoredContainers, Lws, Pod};
 use crate::resources::disruption_budget::{self, SelectedGroups, SelectedMembers, Selection};
 use crate::resources::group_size;
 
@@ -222,12 +222,11 @@ impl LabeledGroup {
     /// A worker may be unready because of an ignored container. Its leader stays ready then, so a
     /// budget that took the group for unavailable would let no group go, not even this one.
     fn is_whole(&self) -> bool {
-        let serving = self.members.iter().filter(|pod| {
-            is_healthy(pod) || (self.ignored.excuse(pod) && !pod.meta.is_terminating())
-        });
-        self.leader()
-            .is_some_and(|leader| is_healthy(leader) && !leader.is_recreate_pending())
-            && count(serving) >= self.size()
+        let pods: Vec<&Pod> = self.members.iter().map(Arc::as_ref).collect();
+        self.leader().is_some_and(|leader| {
+            GroupView::of_leader(leader).is_ready_by_labels(&pods, &self.ignored)
+                && !leader.is_recreate_pending()
+        })
     }
 
     /// Returns the size that the leader was created with, or 1 if there is none.

@@ -196,7 +196,10 @@ fn readiness_depends_on_who_asks() {
                 "all pods",
                 group.are_all_pods_ready(workers, &IgnoredContainers::default()),
             ),
-            ("labels", group.is_ready_by_labels(&pods)),
+            (
+                "labels",
+                group.is_ready_by_labels(&pods, &IgnoredContainers::default()),
+            ),
         ]);
         assert_eq!(holding, *expected, "{case}");
     }
@@ -212,7 +215,10 @@ fn group_is_available_once_all_its_pods_have_stayed_ready() {
     ];
     for (case, change, expected) in cases {
         let objects = Objects::after(*change);
-        let time = objects.view().available_at(&objects.workers, Some(30));
+        let time =
+            objects
+                .view()
+                .available_at(&objects.workers, &IgnoredContainers::default(), Some(30));
         assert_eq!(time, expected.map(at), "{case}");
     }
 }
@@ -380,7 +386,15 @@ fn ignored_container_of_a_worker_keeps_a_group_ready_but_that_of_the_leader_does
         pod.partial_readiness = degraded.partial_readiness.clone();
     };
     let is_ready = |objects: &Objects, ignored: &IgnoredContainers| {
-        objects.view().are_all_pods_ready(&objects.workers, ignored)
+        let (view, workers) = (objects.view(), &objects.workers);
+        let is_ready = view.are_all_pods_ready(workers, ignored);
+        assert_eq!(
+            view.available_at(workers, ignored, Some(30)).is_some(),
+            is_ready
+        );
+        let pods: Vec<&Pod> = view.pods(workers).collect();
+        assert_eq!(view.is_ready_by_labels(&pods, ignored), is_ready);
+        is_ready
     };
     let mut objects = Objects::after(|_| {});
     stop_log(Arc::make_mut(&mut objects.workers[0]));

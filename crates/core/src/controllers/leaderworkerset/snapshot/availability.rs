@@ -8,7 +8,7 @@ use jiff::Timestamp;
 
 use crate::cache::Cache;
 use crate::model::availability::until_next;
-use crate::model::{Lws, Pod, Uid};
+use crate::model::{IgnoredContainers, Lws, Pod, Uid};
 use crate::resources::group_size;
 
 /// The time at which each group becomes available, by leader, or `None` if the group is unready.
@@ -22,11 +22,13 @@ impl Availability {
         if lws.spec.min_ready_seconds() == 0 {
             return Self::default();
         }
+        let ignored = IgnoredContainers::of(lws.spec.failure_policy.as_ref());
         let entry = |leader: &Arc<Pod>| {
             let group = cache
                 .group_view(leader)
                 .with_default_size(group_size(&lws.spec));
-            let time = group.available_at(&cache.workers_of(group), lws.spec.min_ready_seconds);
+            let workers = cache.workers_of(group);
+            let time = group.available_at(&workers, &ignored, lws.spec.min_ready_seconds);
             (leader.meta.uid.clone(), time)
         };
         Self(leaders.iter().map(entry).collect())
