@@ -25,14 +25,21 @@ pub struct Ds {
 
 impl Ds {
     /// Returns the disruption policy of the role that `child` runs, if this DisaggregatedSet
-    /// controls it.
-    pub fn disruption_policy_of(&self, child: &super::Lws) -> Option<&DisruptionPolicy> {
-        let name = child.meta.label(ds_label::ROLE);
-        let role = self.spec.roles.iter().find(|role| role.name == name)?;
+    /// controls it. The groups of a removed role serve until the rollout has drained them, so they
+    /// keep the policy that was last copied to the child.
+    pub fn disruption_policy_of<'a>(
+        &'a self,
+        child: &'a super::Lws,
+    ) -> Option<&'a DisruptionPolicy> {
         if !child.meta.is_controlled_by(&self.meta.uid) {
             return None;
         }
-        role.spec.as_ref()?.disruption_policy.as_ref()
+        let name = child.meta.label(ds_label::ROLE);
+        let spec = match self.spec.roles.iter().find(|role| role.name == name) {
+            Some(role) => role.spec.as_ref()?,
+            None => &child.spec,
+        };
+        spec.disruption_policy.as_ref()
     }
 
     /// Returns the namespace and name.

@@ -126,8 +126,17 @@ impl DsWrites<'_> {
 
     /// Sizes the PodDisruptionBudgets for the `desired` replicas in every slice.
     pub fn reconcile_disruption_budgets(&mut self, desired: &[DesiredRole]) {
-        let slices = self.snapshot.slices();
+        let snapshot = self.snapshot;
+        let slices = snapshot.slices();
         let replicas = |name: &str| {
+            // The budget of a removed role counts the groups that the rollout has yet to drain.
+            if snapshot.role(name).is_none() {
+                let children = snapshot.children.list.iter();
+                let remaining = children
+                    .filter(|child| child.role() == name && !child.is_terminating())
+                    .map(|child| child.replicas());
+                return Some(remaining.fold(0, u32::saturating_add));
+            }
             let role = desired.iter().find(|role| *role.role == *name)?;
             u32::try_from(role.replicas?).ok()?.checked_mul(slices)
         };

@@ -351,3 +351,32 @@ fn budget_of_a_slice_is_deleted_only_once_that_of_its_role_exists() {
         matches!(&steps[0].intent, Intent::Delete { target, .. } if target.key == key("pd-0-a-groups"))
     );
 }
+
+#[test]
+fn removed_role_keeps_its_budget_while_it_has_children() {
+    let mut cache = role_with_two_children();
+    let pdb = created(&observe_role(&cache));
+    cache.put_json(Kind::PodDisruptionBudget, pdb);
+    cache.put(
+        disaggregated_set("pd")
+            .version(2)
+            .spec(json!({"roles": [{"name": "b"}]})),
+    );
+    let child = |name: &str| {
+        lws(name)
+            .size(2)
+            .spec(json!({"disruptionPolicy": {"maxUnavailable": 1}}))
+            .labels(json!({ds_label::NAME: "pd", ds_label::ROLE: "a"}))
+            .controlled_by("DisaggregatedSet", "pd", "pd-uid")
+    };
+    for name in ["x", "y"] {
+        cache.put(child(name).version(2));
+    }
+    assert_eq!(step_reasons(&observe_role(&cache).plan(|_| Some(4))), []);
+
+    for name in ["x", "y"] {
+        cache.put(child(name).version(3).terminating());
+    }
+    let steps = observe_role(&cache).plan(|_| Some(0));
+    assert_eq!(step_reasons(&steps), [Reason::PdbObsolete]);
+}
