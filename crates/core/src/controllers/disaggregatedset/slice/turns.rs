@@ -58,13 +58,16 @@ impl SliceTurns {
         if pacing == SlicePacing::default() {
             return Self::default();
         }
-        let standings: Vec<SliceStanding> = slices.iter().map(SliceStanding::new).collect();
         let first_created = first_created(slices);
+        let standings: Vec<SliceStanding> = slices
+            .iter()
+            .map(|slice| SliceStanding::new(slice, &first_created))
+            .collect();
         let model = model(slices, &standings, &first_created);
         let queue = if pacing.is_paused {
             Vec::new()
         } else {
-            queue(&standings, pacing, is_rollback(slices, &first_created))
+            queue(&standings, pacing)
         };
 
         let target_serves = standings.iter().any(|slice| slice.target_serves);
@@ -106,13 +109,17 @@ struct SliceStanding {
     is_starting: bool,
     /// Groups of the target find no room, and none is loading.
     is_starved: bool,
+    /// The target has run for longer than each of its old revisions.
+    is_rollback: bool,
+    /// `maxUnavailable` lets its rollout stop all groups of a role.
+    may_go_down: bool,
     /// The revisions that serve; `None` while that is unknown.
     serving: Option<BTreeSet<Arc<str>>>,
     target_serves: bool,
 }
 
 impl SliceStanding {
-    fn new(slice: &Slice) -> Self {
+    fn new(slice: &Slice, first_created: &FirstCreated<'_>) -> Self {
         let revisions = Revisions::new(slice);
         let by_age = running::by_age(slice, &revisions);
         let leaves = leaves::list(slice, &revisions);
@@ -124,7 +131,16 @@ impl SliceStanding {
                     .collect()
             });
         let target = || revisions.target.values();
+        let target_created = first_created.get(&slice.revision);
         Self {
+            is_rollback: target_created.is_some()
+                && revisions
+                    .old
+                    .iter()
+                    .all(|old| first_created.get(old.revision) > target_created),
+            may_go_down: leaves
+                .iter()
+                .any(|leaf| (1..=leaf.limits.max_unavailable).contains(&leaf.desired)),
             is_starved: target().any(|child| child.has_unschedulable_pod)
                 && !target().any(|child| child.has_loading_group),
             has_begun: !revisions.target.is_empty(),
@@ -175,7 +191,7 @@ impl SliceStanding {
 }
 
 /// Returns the slices that must wait before they begin, in the order in which they will.
-fn queue(slices: &[SliceStanding], pacing: SlicePacing, is_rollback: bool) -> Vec<usize> {
+fn queue(slices: &[SliceStanding], pacing: SlicePacing) -> Vec<usize> {
     let mut candidates: Vec<(usize, &SliceStanding)> = slices
         .iter()
         .enumerate()
@@ -189,12 +205,18 @@ fn queue(slices: &[SliceStanding], pacing: SlicePacing, is_rollback: bool) -> Ve
     let updating = slices.iter().filter(|slice| slice.uses_turn()).count();
     let limit = pacing.max_updating.unwrap_or(usize::MAX);
     let mut free = limit.saturating_sub(updating);
+    let mut intact = candidates
+        .iter()
+        .filter(|(_, slice)| !slice.is_down())
+        .count();
     let mut queue = Vec::new();
     for (index, slice) in candidates {
         let may_begin = if pacing.is_overdue && is_starting {
             false
-        } else if is_rollback && target_serves {
-            // The restored revision serves elsewhere, so no outage follows from hurrying.
+        } else if slice.is_rollback
+            && (target_serves || slice.is_down() || !slice.may_go_down || intact > 1)
+        {
+            // Only the last slice that serves waits, until the restored revision serves elsewhere.
             true
         } else if slice.is_down() && (target_serves || !is_starting) {
             // Not while the target is on trial: if it is broken, a slice that has only lost a pod
@@ -205,6 +227,7 @@ fn queue(slices: &[SliceStanding], pacing: SlicePacing, is_rollback: bool) -> Ve
         };
         if may_begin {
             free = free.saturating_sub(1);
+            intact -= usize::from(!slice.is_down());
         } else {
             queue.push(index);
         }
@@ -222,14 +245,6 @@ fn first_created(slices: &[Slice]) -> FirstCreated<'_> {
         *first = (*first).min(child.created);
     }
     times
-}
-
-/// Checks whether the target has run for longer than another revision.
-fn is_rollback(slices: &[Slice], first_created: &FirstCreated<'_>) -> bool {
-    let target = slices
-        .first()
-        .and_then(|slice| first_created.get(&slice.revision));
-    target.is_some_and(|target| first_created.values().any(|other| other > target))
 }
 
 /// Picks the longest-running revision that serves, or else the longest-running one, in the slice

@@ -72,6 +72,7 @@ fn slices_wait_while_others_use_all_turns() {
 #[test]
 fn slice_that_cannot_serve_needs_no_turn_unless_the_target_is_on_trial() {
     for (states, waiting) in [
+        ("down down down", vec![]),
         ("old down down", vec![0]),
         ("ready old down", vec![1]),
         ("trial old down", vec![2, 1]),
@@ -82,13 +83,32 @@ fn slice_that_cannot_serve_needs_no_turn_unless_the_target_is_on_trial() {
 }
 
 #[test]
-fn rollback_does_not_wait_while_the_restored_revision_serves() {
-    for (states, waiting) in [("old old updated", vec![]), ("old old trial", vec![0, 1])] {
+fn rollback_waits_only_if_it_would_stop_the_last_slice_that_serves() {
+    for (states, max_unavailable, waiting) in [
+        ("old old updated", 1, vec![]),
+        ("down down trial", 1, vec![]),
+        ("old old trial", 0, vec![]),
+        ("old old trial", 1, vec![1]),
+        ("trial old trial", 1, vec![1]),
+    ] {
         let mut slices = slices(states);
         slices[2].child("2-a").created = Some(Timestamp::UNIX_EPOCH);
+        for role in slices.iter_mut().flat_map(|slice| &mut slice.roles) {
+            role.leaves[0].limits.max_unavailable = max_unavailable;
+        }
         let turns = SliceTurns::decide(&slices, at_most(1));
         assert_eq!(turns.queue, waiting, "{states}");
     }
+}
+
+#[test]
+fn return_to_an_earlier_bad_revision_is_no_rollback_for_slices_that_never_left_the_good_one() {
+    let mut slices = slices("trial old old");
+    let mut later = slices[0].child("2-a").clone();
+    (later.name, later.revision) = ("3-a".into(), "3".into());
+    later.created = Some(Timestamp::MAX);
+    slices[0].children.push(later);
+    assert_eq!(SliceTurns::decide(&slices, at_most(1)).queue, [1, 2]);
 }
 
 #[test]
