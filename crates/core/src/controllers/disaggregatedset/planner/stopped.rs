@@ -79,6 +79,11 @@ impl RunningSlice {
         let Some(&Some(desired)) = self.desired.get(role) else {
             return counts.initial;
         };
+        // A target that was scaled to 0 keeps a baseline of 0 until it gets a group. That tells it
+        // from one whose rollout is about to begin.
+        if revision.is_target && (desired == 0 || counts.baseline() == 0) {
+            return 0;
+        }
         let reached = if revision.is_target {
             desired
         } else if counts.baseline() == 0 {

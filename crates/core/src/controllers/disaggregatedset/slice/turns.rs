@@ -105,7 +105,8 @@ struct SliceStanding {
     old_revisions: usize,
     /// An old revision has replicas.
     has_old_groups: bool,
-    /// A group of the target is not known to be committed.
+    /// A group of the target is not known to be committed, or a stopped rollout has lost all of
+    /// them to a scale-down. Either way, the target has yet to show that it works.
     is_starting: bool,
     /// Groups of the target find no room, and none is loading.
     is_starved: bool,
@@ -131,6 +132,9 @@ impl SliceStanding {
                     .collect()
             });
         let target = || revisions.target.values();
+        let is_scaled_away = !revisions.target.is_empty()
+            && !revisions.old.is_empty()
+            && target().all(|child| child.replicas == 0 && child.initial == Some(0));
         let target_created = first_created.get(&slice.revision);
         Self {
             is_rollback: target_created.is_some()
@@ -150,8 +154,10 @@ impl SliceStanding {
                 .any(|role| !revisions.target.contains_key(&role.role)),
             old_revisions: revisions.old.len(),
             has_old_groups: revisions.old.iter().any(|old| !old.is_drained()),
-            is_starting: target()
-                .any(|child| child.counts.map_or(0, |counts| counts.committed) < child.replicas),
+            is_starting: is_scaled_away
+                || target().any(|child| {
+                    child.counts.map_or(0, |counts| counts.committed) < child.replicas
+                }),
             target_serves: serving
                 .as_ref()
                 .is_some_and(|serving| serving.contains(&slice.revision)),

@@ -166,3 +166,10 @@ fn resumed_rollout_still_makes_room_for_several_smaller_groups() {
     slice.stop = None;
     assert_eq!(replicas_after_reconcile(&mut slice), [0, 1]);
 }
+
+#[test]
+fn paused_slice_returns_from_0_replicas_on_the_old_revision() {
+    let none = || ready([0, 0]).baseline([0, 0]);
+    let model = SliceModel::desired([4, 2]).old(none()).target(none());
+    assert_eq!(paused(model), [4, 2, 0, 0]);
+}

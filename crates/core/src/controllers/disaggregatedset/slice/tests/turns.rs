@@ -168,3 +168,27 @@ fn limit_rounds_down_but_is_at_least_one() {
         assert_eq!(pacing.max_updating, expected, "{value}");
     }
 }
+
+#[test]
+fn rollout_that_missed_its_deadline_returns_from_0_replicas_on_the_old_revision() {
+    let pacing = SlicePacing {
+        is_overdue: true,
+        ..SlicePacing::default()
+    };
+    let mut slice = SliceModel::desired([4])
+        .old(ready([3]))
+        .target(replicas([1]))
+        .with_children();
+    for (desired, expected) in [(0, [0, 0]), (0, [0, 0]), (4, [4, 0]), (4, [4, 0])] {
+        slice.roles[0].replicas = desired;
+        slice.roles[0].leaves[0].replicas = desired;
+        let turns = SliceTurns::decide(std::slice::from_ref(&slice), pacing);
+        slice.stop = turns.stops.get(&0).copied();
+        assert_eq!(slice.stop, Some(SliceStop::DeadlineExceeded));
+        slice.reconcile();
+        assert_eq!(
+            ["1-a", "2-a"].map(|name| slice.child(name).replicas),
+            expected
+        );
+    }
+}
