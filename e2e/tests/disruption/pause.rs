@@ -102,6 +102,31 @@ async fn check_autoscaler(ctx: &TestContext, identity: &str) -> Result<()> {
     Ok(())
 }
 
+/// Scales a stopped rollout to 0 and back, and then lets it continue.
+async fn check_scale_to_zero(ctx: &TestContext, identity: &str, is_paused: bool) -> Result<()> {
+    if is_paused {
+        start_rollout(ctx, set(identity)).await?;
+        rollout(ctx, "pause").await?;
+        ctx.wait_for_condition("demo", "Paused").await?;
+    } else {
+        stall(ctx, identity).await?;
+    }
+    for replicas in [0, 4] {
+        ctx.scale("demo", replicas).await?;
+        wait_for_groups(ctx, usize::try_from(replicas)?, 0).await?;
+        ctx.wait_for_steady_state().await?;
+    }
+    assert!(uids(ctx, NEW).is_empty());
+
+    if is_paused {
+        rollout(ctx, "resume").await?;
+    } else {
+        ctx.patch_spec("demo", json!({"progressDeadlineSeconds": 600}))
+            .await?;
+    }
+    wait_for_groups(ctx, 3, 1).await
+}
+
 async fn check_recovery(ctx: &TestContext, identity: &str) -> Result<()> {
     stall(ctx, identity).await?;
     ctx.scale("demo", 8).await?;
@@ -197,6 +222,26 @@ async fn stalled_ordinal_rollout_adds_old_groups_and_continues_on_recovery() -> 
 #[tokio::test]
 async fn stalled_hash_rollout_adds_old_groups_and_continues_on_recovery() -> Result<()> {
     on_shared_cluster(async |ctx| check_recovery(ctx, "Hash").await).await
+}
+
+#[tokio::test]
+async fn paused_ordinal_rollout_returns_from_zero_on_the_old_revision() -> Result<()> {
+    on_shared_cluster(async |ctx| check_scale_to_zero(ctx, "Ordinal", true).await).await
+}
+
+#[tokio::test]
+async fn paused_hash_rollout_returns_from_zero_on_the_old_revision() -> Result<()> {
+    on_shared_cluster(async |ctx| check_scale_to_zero(ctx, "Hash", true).await).await
+}
+
+#[tokio::test]
+async fn stalled_ordinal_rollout_returns_from_zero_on_the_old_revision() -> Result<()> {
+    on_shared_cluster(async |ctx| check_scale_to_zero(ctx, "Ordinal", false).await).await
+}
+
+#[tokio::test]
+async fn stalled_hash_rollout_returns_from_zero_on_the_old_revision() -> Result<()> {
+    on_shared_cluster(async |ctx| check_scale_to_zero(ctx, "Hash", false).await).await
 }
 
 #[tokio::test]

@@ -40,6 +40,7 @@ pub mod ordinal;
 mod output;
 mod overruled;
 mod ownership;
+mod parking;
 mod reconcile;
 mod reservation;
 pub mod revisions;

@@ -131,6 +131,9 @@ pub(super) fn assess_workload<'a>(
         *template = crate::revision::without_nulls(&stored.unpack());
     }
     template.annotate(context, &mut desired);
+    if let Some(cause) = context.parked_by {
+        cause.record(&mut desired);
+    }
     let desired_hash = hash(Some(&desired));
     let change = match context.workload {
         WorkloadOwnership::Owned(workload)

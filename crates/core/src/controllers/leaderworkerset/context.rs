@@ -10,6 +10,7 @@ use super::leader_workload::{LeaderWorkload, WorkloadOwnership, workload_kind};
 use super::limits::{InvalidLimit, RolloutLimits};
 use super::revisions::{self, CurrentRevision, RevisionObject};
 use super::snapshot::LwsSnapshot;
+use super::stop::StopCause;
 use crate::controllers::stored_revisions::by_key;
 use crate::model::{Kind, Lws, Meta, PodGroupRef, Uid, state};
 use crate::plan::events::Reference;
@@ -30,6 +31,8 @@ pub(crate) struct LwsContext<'a> {
     /// The template has changed, but is not rolled out because the spec has unsupported values.
     /// `revision` is then that of the leader workload.
     pub withholds_template: bool,
+    /// Set if `lws` holds an old revision because its rollout is [parked](super::parking).
+    pub parked_by: Option<StopCause>,
     /// The start of the names of the ComputeDomains of `revision`, if its groups get any.
     domain_prefix: Option<String>,
 }
@@ -67,6 +70,7 @@ impl<'a> LwsContext<'a> {
             limits,
             revision,
             withholds_template,
+            parked_by: None,
         })
     }
 

@@ -41,6 +41,8 @@ pub(crate) struct LwsStatusInput {
     pub revision_key: String,
     /// The groups, compared with that revision.
     pub group_input: GroupStatusInput,
+    /// The rollout is [parked](super::parking), and so is incomplete although no old group exists.
+    pub is_parked: bool,
     /// `None` if gang scheduling blocks the leader workload.
     pub workload: Option<WorkloadWrite>,
     /// The input of the scheduling condition, if `spec.scheduling` is set.

@@ -15,6 +15,7 @@ use super::create_retry::CreateRetry;
 use super::hash::writes::HashRollout;
 use super::ordinal::writes::OrdinalRollout;
 use super::output::{GroupStatusInput, LwsPlan, LwsStatusInput};
+use super::parking::Parking;
 use super::snapshot::LwsSnapshot;
 use super::template_check::TemplateVerdict;
 use super::{
@@ -66,7 +67,16 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
         Some(_) => template_check::with_previous_template(snapshot),
         None => None,
     };
-    let verdict = template_check::assess(rejection.as_ref(), reverted.as_ref());
+    let parking = Parking::decide(&context, now);
+    let parked = parking.as_ref().and_then(Parking::context);
+    let is_parked = parked.is_some();
+    let verdict = match parked {
+        Some(previous) => TemplateVerdict::KeepPrevious {
+            previous: Box::new(previous),
+            retries: false,
+        },
+        None => template_check::assess(rejection.as_ref(), reverted.as_ref()),
+    };
     let reservation = reservation::assess(snapshot, now);
 
     // This precedes the rollout, because a retry changes the StatefulSets that it confirms.
@@ -104,6 +114,7 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
     let status_input = LwsStatusInput {
         revision_key: context.revision.key.clone(),
         group_input: rollout.status_input(&context),
+        is_parked,
         workload: emitted.workload,
         scheduling: emitted.scheduling,
         reservation: reservation.update(),

@@ -67,7 +67,7 @@ pub fn plan_status(
     // Summarize the groups, then add the reasons why they do not match the spec.
     let mut summary = summarize(snapshot, status_input, response, now);
     summary.is_paused = is_lws_paused(&lws.meta);
-    summary.is_update_done &= plan.rejection.is_none();
+    summary.is_update_done &= plan.rejection.is_none() && !status_input.is_parked;
     let dry_run = results
         .dry_run
         .lws_report(lws, key, plan.rejection.as_ref(), now);
@@ -167,10 +167,11 @@ fn track_progress(
 ) -> Option<RolloutProgress> {
     let (lws, key) = (&snapshot.lws, &status_input.revision_key);
     let deadline = lws.spec.progress_deadline_seconds?;
-    let rollout = match &status_input.group_input {
+    let mut rollout = match &status_input.group_input {
         GroupStatusInput::Ordinal(input) => ordinal::status::observed_rollout(snapshot, input, key),
         GroupStatusInput::Hash(_) => hash::status::observed_rollout(snapshot, summary, key, now),
     };
+    rollout.is_complete &= !status_input.is_parked;
     let stored = stop::stored_progress(lws, key);
     let progress = rollout.track(stored.as_ref(), Some(deadline), now)?;
     if summary.is_paused && progress.last_progress_time.is_some() {

@@ -23,8 +23,8 @@ use crate::status::template_check::{self, Rejection};
 pub(super) enum TemplateVerdict<'a> {
     /// The template of the spec is not known to be rejected.
     FollowSpec,
-    /// The API server rejects the template. The revision of the leader workload is reconciled
-    /// instead, so that scaling and repairs continue.
+    /// The API server rejects the template, or the rollout is [parked](super::parking). An earlier
+    /// revision is reconciled instead, so that scaling and repairs continue.
     KeepPrevious {
         /// The context for the spec as it is in that revision.
         previous: Box<LwsContext<'a>>,
@@ -59,7 +59,7 @@ pub(super) fn assess<'a>(
 
 /// Returns whether the template would replace groups, and so must be checked first.
 pub(super) fn is_needed(context: &LwsContext<'_>) -> bool {
-    if template_check::is_skipped(&context.lws.meta) {
+    if template_check::is_skipped(&context.lws.meta) || context.parked_by.is_some() {
         return false;
     }
     if context.revision.template_changed {
@@ -93,13 +93,15 @@ pub(super) fn dry_run(context: &LwsContext<'_>, builder: &mut LwsPlanBuilder<'_>
 
 /// Returns the snapshot with the spec reverted to the revision of the leader workload.
 pub(super) fn with_previous_template(snapshot: &LwsSnapshot) -> Option<LwsSnapshot> {
+    let workload = snapshot.leader_workload()?;
+    with_template_of(snapshot, workload.meta.label(label::REVISION))
+}
+
+/// Returns the snapshot with the spec reverted to the revision `key`.
+pub(super) fn with_template_of(snapshot: &LwsSnapshot, key: &str) -> Option<LwsSnapshot> {
     let lws = &*snapshot.lws;
     let workload = snapshot.leader_workload()?;
-    let revision = by_key(
-        &snapshot.revisions,
-        &lws.meta.uid,
-        workload.meta.label(label::REVISION),
-    )?;
+    let revision = by_key(&snapshot.revisions, &lws.meta.uid, key)?;
     let mut spec = restore(lws, revision).ok()?;
     spec.placement_policy = placement_of(lws, revision, Some(workload.template_annotations));
     // The limits in the spec are meant for the rejected template. They must not cause more groups
@@ -116,7 +118,8 @@ pub(super) fn with_previous_template(snapshot: &LwsSnapshot) -> Option<LwsSnapsh
         GroupIdentity::Hash => *limits = stored_limits(snapshot.deployment.as_deref()?)?,
     }
     // The workload would otherwise inherit the rejected request, which would make it dormant.
-    let has_domains = revision.has_compute_domains() || is_per_group(workload.meta);
+    let has_domains = revision.has_compute_domains()
+        || (workload.meta.label(label::REVISION) == key && is_per_group(workload.meta));
     Some(LwsSnapshot {
         lws: Arc::new(Lws {
             spec,

@@ -6,12 +6,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use lws_api::names::annotation::{PAUSED, ROLLOUT_STALLED};
+use lws_api::names::annotation::{PAUSED, REPLICAS, ROLLOUT_STALLED};
+use lws_api::names::label;
 use serde_json::json;
 
 use super::fixture::{
-    Replicas, change_leader_sts, converged, reconcile, reconcile_at, running, store_status,
-    two_ready_groups,
+    Replicas, change_leader_sts, converged, key_of, leader_sts, reconcile, reconcile_at, revision,
+    running, store_status, two_ready_groups,
 };
 use crate::controllers::leaderworkerset::LwsSnapshot;
 use crate::testing::{NOW, cached_map, demo_with};
@@ -193,4 +194,41 @@ fn paused_rollout_replaces_no_group_and_has_no_deadline() {
         "True RolloutPaused"
     );
     assert!(result.status()["rolloutProgress"].is_null());
+}
+
+#[test]
+fn stopped_rollout_keeps_the_old_template_through_0_replicas() {
+    let old = demo_with(json!({"spec": {"replicas": 0, "leaderWorkerTemplate": {"size": 4}}}));
+    for (is_paused, is_stalled) in [(true, false), (false, true), (false, false)] {
+        let mut snapshot = with_deadline(1, "On");
+        snapshot.revisions.push(revision(&old, "old", 0));
+        let new = key_of(&snapshot.lws);
+        let expected = if is_paused || is_stalled { "old" } else { &new };
+        Arc::make_mut(&mut snapshot.lws).meta.annotations =
+            cached_map(json!({PAUSED: is_paused.to_string()}));
+        // Scales a set whose StatefulSet has `applied` replicas, and returns the written revision.
+        let scale = |snapshot: &mut LwsSnapshot, applied: u32, replicas: i32| {
+            Arc::make_mut(&mut snapshot.lws).spec.replicas = Some(replicas);
+            let annotations =
+                json!({REPLICAS: applied.to_string(), ROLLOUT_STALLED: is_stalled.to_string()});
+            change_leader_sts(snapshot, |sts| {
+                sts.meta.annotations = cached_map(annotations)
+            });
+            let result = reconcile_at(snapshot, 60, |_| None);
+            store_status(snapshot, &result);
+            let sts = result.body("StatefulSet");
+            assert_eq!(sts["spec"]["replicas"], replicas);
+            assert_eq!(
+                sts["metadata"]["annotations"][ROLLOUT_STALLED] == "true",
+                is_stalled
+            );
+            sts["metadata"]["labels"][label::REVISION].clone()
+        };
+        assert_eq!(scale(&mut snapshot, 2, 0), expected);
+
+        snapshot.leaders.clear();
+        snapshot.leader_sts = Some(Arc::new(leader_sts(&old, "old", (0, 0))));
+        assert_eq!(scale(&mut snapshot, 0, 0), expected);
+        assert_eq!(scale(&mut snapshot, 0, 2), expected);
+    }
 }
