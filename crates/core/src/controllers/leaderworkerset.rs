@@ -13,7 +13,8 @@
 //! 2. `snapshot` is its input. `context` adds what all steps derive from it, above all the
 //!    [`limits`] and the current revision, which [`revisions`] selects.
 //! 3. [`ordinal`] and `hash` decide how far a rollout advances, one for each `groupIdentity`.
-//!    `stop` tells both whether it is paused or has missed its deadline.
+//!    `stop` tells both whether it is paused or has missed its deadline, and `parking` keeps it
+//!    so at 0 replicas.
 //! 4. `ownership`, `claims`, `template_check`, `scheduling` and `children` are the steps that both
 //!    identities share. They append to the plan in `builder`. So do `reservation` and
 //!    `create_retry`, which act only while groups wait for capacity. `stored_template` and

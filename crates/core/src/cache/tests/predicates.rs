@@ -147,7 +147,7 @@ fn worker_readiness_is_counted_from_pods_without_a_stateful_set_status() {
 fn worker_counts_as_ready_while_only_an_ignored_container_is_down() {
     let rules = json!([{"action": "Ignore", "containerNames": ["log"]}]);
     let mut cache = group();
-    cache.put(crate::testing::lws("x").spec(json!({"failurePolicy": {"rules": rules}})));
+    cache.put(testing::lws("x").spec(json!({"failurePolicy": {"rules": rules}})));
     for (version, unready, expected) in [(2, "log", true), (3, "main", false), (4, "log", true)] {
         let containers = ["main", "log"]
             .map(|name| json!({"name": name, "restartCount": 0, "ready": name != unready}));

@@ -63,7 +63,9 @@ impl DsHealth {
             .or_else(|| child_failure.clone());
         let failure = failure.or(child_failure);
 
-        let progress = timing::track(snapshot, pending.is_none(), now);
+        // A set without replicas waits for no group, but its missed deadline must stay in force.
+        let is_stopped = snapshot.has_old_children() && timing::is_overdue(snapshot, now);
+        let progress = timing::track(snapshot, pending.is_none() && !is_stopped, now);
         let mut overdue = None;
         if let Some(missed) = exceeded(progress.as_ref(), timing::deadline(snapshot), now)
             && let Some(detail) = failure.as_ref().or(pending.as_ref())

@@ -156,3 +156,29 @@ fn missed_deadline_keeps_the_old_groups_until_the_new_ones_are_ready() {
         assert_eq!(drains, expected, "{is_ready} after {second}s");
     }
 }
+
+#[test]
+fn missed_deadline_outlasts_a_scale_down_to_0() {
+    let none = || json!({"replicas": 0});
+    let deadline = json!({"spec": {"progressDeadlineSeconds": 60}});
+    let ds = ds_with("nginx-disagg", json!(nginx(none(), none()).spec), deadline);
+    let mut observed = rolling(&ds, [Ready { old: 0, new: 0 }, Ready { old: 0, new: 0 }]);
+    let progress = json!({
+        "target": observed.target.revision,
+        "replicas": 3,
+        "lastProgressTime": at(0).to_string(),
+    });
+    Arc::make_mut(&mut observed.ds).status.rollout_progress =
+        serde_json::from_value(progress).unwrap();
+    let written = plan_status(
+        &observed,
+        &plan(&observed, at(60)),
+        &Outcome::default(),
+        at(60),
+    );
+    let status = written[0].body()["status"].clone();
+    assert_eq!(
+        status["rolloutProgress"]["lastProgressTime"],
+        at(0).to_string()
+    );
+}

@@ -214,7 +214,7 @@ fn stopped_rollout_keeps_the_old_template_through_0_replicas() {
             change_leader_sts(snapshot, |sts| {
                 sts.meta.annotations = cached_map(annotations)
             });
-            let result = reconcile_at(snapshot, 60, |_| None);
+            let result = reconcile_at(snapshot, if is_stalled { 60 } else { 0 }, |_| None);
             store_status(snapshot, &result);
             let sts = result.body("StatefulSet");
             assert_eq!(sts["spec"]["replicas"], replicas);
@@ -227,6 +227,7 @@ fn stopped_rollout_keeps_the_old_template_through_0_replicas() {
         assert_eq!(scale(&mut snapshot, 2, 0), expected);
 
         snapshot.leaders.clear();
+        snapshot.stateful_sets.clear();
         snapshot.leader_sts = Some(Arc::new(leader_sts(&old, "old", (0, 0))));
         assert_eq!(scale(&mut snapshot, 0, 0), expected);
         assert_eq!(scale(&mut snapshot, 0, 2), expected);
