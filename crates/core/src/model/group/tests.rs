@@ -400,6 +400,7 @@ fn ignored_container_of_a_worker_keeps_a_group_ready_but_that_of_the_leader_does
     stop_log(Arc::make_mut(&mut objects.workers[0]));
     assert!(is_ready(&objects, &ignored));
     assert!(!is_ready(&objects, &IgnoredContainers::default()));
+    objects.leader.meta.labels = map(label::WORKER_INDEX, "0");
     stop_log(&mut objects.leader);
     assert!(!is_ready(&objects, &ignored));
 }
