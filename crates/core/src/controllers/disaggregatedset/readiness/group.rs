@@ -33,8 +33,12 @@ impl ChildGroup {
     /// Returns the time from which the existing pods have been ready for `min_ready_seconds`. Use
     /// [`Self::is_available`] to also require that no pod is missing.
     pub fn available_at(&self, min_ready_seconds: Option<i32>) -> Option<Timestamp> {
-        // In a ready group, a pod can be unready only because of an ignored container.
-        let pods = self.pods().filter(|pod| pod.ready || !self.is_ready);
+        // In a ready group, a worker can be unready only because of an ignored container.
+        let workers = self
+            .workers
+            .iter()
+            .filter(|pod| pod.ready || !self.is_ready);
+        let pods = std::iter::once(&self.leader).chain(workers);
         available_at(pods.map(Arc::as_ref), min_ready_seconds)
     }
 
