@@ -135,6 +135,11 @@ fn record(history: &mut History, commit: &Commit) {
     if by_user && is_descendant {
         history.disrupted = true;
     }
+    // Only while no manager runs is a worker evicted before its leader.
+    if commit.by == "eviction" && label(&commit.object, lws_api::names::label::WORKER_INDEX) != "0"
+    {
+        history.disrupted = true;
+    }
     if by_user && is_child {
         history.tampered.insert(uid(&commit.object).to_owned());
     }

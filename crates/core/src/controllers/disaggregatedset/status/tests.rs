@@ -482,7 +482,9 @@ fn reports_why_a_child_or_scaler_cannot_be_created() {
         let Intent::Patch { body, .. } = &steps[0].intent else {
             panic!("{steps:?}")
         };
-        let status = serde_json::from_value(body["status"].clone()).unwrap();
+        let mut status = json!({});
+        json_patch::merge(&mut status, &body["status"]);
+        let status = serde_json::from_value(status).unwrap();
         let found = find(&status, REPLICA_FAILURE).unwrap();
         assert!(found.message.ends_with(expected), "{found:?}");
     }

@@ -454,8 +454,10 @@ fn rejected_template_is_neither_polled_nor_announced_again() {
             retry_after: None,
         }));
         let written = plan_status(&observed, &first, executor.outcome(), NOW);
+        let mut stored = json!({});
+        json_patch::merge(&mut stored, &written[0].body()["status"]);
         let status = &mut Arc::make_mut(&mut observed.ds).status;
-        *status = serde_json::from_value(written[0].body()["status"].clone()).expect("a status");
+        *status = serde_json::from_value(stored).expect("a status");
         for condition in &mut status.conditions {
             condition.message = reworded.to_owned();
         }

@@ -74,6 +74,9 @@ fn copy_has_the_age_of_its_original_and_no_other_content_hash() {
     for child in &mut observed.children.list {
         if child.revision() == "old" {
             *child = patched(child, from_upstream.clone());
+        } else {
+            let newer = json!({"metadata": {"creationTimestamp": at(10).to_string()}});
+            *child = patched(child, newer);
         }
     }
     let steps = planned(&observed).plan.steps;
