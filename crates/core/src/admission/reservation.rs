@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::cache::Cache;
 use crate::model::Lws;
 use crate::plan::denial::RESERVATION_DENIAL;
-use crate::status::reservation::{held_since, peers};
+use crate::status::reservation::{peers, reserved_since};
 
 /// Returns whether a reservation applies to a new leader.
 ///
@@ -24,7 +24,7 @@ pub fn applies_to(leader: &Value) -> bool {
 pub fn denial(lws: &Arc<Lws>, cache: &Cache, now: Timestamp) -> Option<String> {
     let holder = peers(lws, cache)
         .into_iter()
-        .find(|peer| held_since(peer, now).is_some())?;
+        .find(|peer| reserved_since(peer, now).is_some())?;
     let name = &holder.key().name;
     Some(format!(
         "{RESERVATION_DENIAL} {name}; this leader is created once that group has its pods"

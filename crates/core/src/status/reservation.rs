@@ -30,7 +30,7 @@ pub fn unfinished(conditions: &[Condition]) -> Option<&Condition> {
 }
 
 /// Returns the time of the condition's last transition while a group of `lws` holds a reservation.
-pub(crate) fn held_since(lws: &Lws, now: Timestamp) -> Option<Timestamp> {
+pub(crate) fn reserved_since(lws: &Lws, now: Timestamp) -> Option<Timestamp> {
     let since = unfinished(&lws.status.conditions)?.last_transition_time.0;
     if lws.meta.is_terminating() || now.duration_since(since).abs() >= MAX_AGE {
         return None;

@@ -120,13 +120,13 @@ pub fn lws(snapshot: &Snapshot) -> Vec<String> {
 /// Explains which groups have yielded their nodes, or why none does for now.
 fn yielding(snapshot: &Snapshot) -> Option<String> {
     let lws = Lws::from(snapshot.lws.clone());
-    let held: Vec<_> = yields::held(&lws, snapshot.now)
+    let yielded: Vec<_> = yields::unreleased(&lws, snapshot.now)
         .map(|yielded| yielded.group.as_str())
         .collect();
-    if !held.is_empty() {
+    if !yielded.is_empty() {
         return Some(format!(
             "group(s) {} yielded their nodes; their replacements are gated until no other group can yield",
-            held.join(", ")
+            yielded.join(", ")
         ));
     }
     let end = yields::backoff_end(&lws, snapshot.now)?;
@@ -503,7 +503,7 @@ fn gated(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
         REPLACEMENT_GATE if !is_leader(pod) => {
             "gated: waiting to take over the node that is held for it".to_owned()
         }
-        REPLACEMENT_GATE if holds_successors(snapshot) => {
+        REPLACEMENT_GATE if gates_successors(snapshot) => {
             "gated: waiting until other groups have used the nodes that were yielded".to_owned()
         }
         REPLACEMENT_GATE => match pod_group_failure(snapshot) {
@@ -519,7 +519,7 @@ fn gated(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
     })
 }
 
-fn holds_successors(snapshot: &Snapshot) -> bool {
+fn gates_successors(snapshot: &Snapshot) -> bool {
     let yields = snapshot
         .lws
         .status

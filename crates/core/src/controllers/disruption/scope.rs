@@ -29,12 +29,12 @@ pub(super) struct Scope {
     /// The labels that all its pods have.
     pub labels: BTreeMap<String, String>,
     pub sets: Vec<Arc<Lws>>,
-    pub groups: Vec<LabeledGroup>,
+    pub groups: Vec<KeyedGroup>,
 }
 
 /// The pods that have the same group key, which a selector can only leave out together.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct LabeledGroup {
+pub(super) struct KeyedGroup {
     /// The `group-key` label, which is empty on pods that were created by hand.
     key: String,
     pub members: Vec<Arc<Pod>>,
@@ -52,7 +52,7 @@ impl Scope {
         sets: Vec<Arc<Lws>>,
         cache: &Cache,
     ) -> Self {
-        let mut groups: BTreeMap<(&str, &str), LabeledGroup> = BTreeMap::new();
+        let mut groups: BTreeMap<(&str, &str), KeyedGroup> = BTreeMap::new();
         for lws in &sets {
             for pod in cache.pods_of(lws.key()) {
                 let key = pod.meta.label(label::GROUP_KEY);
@@ -60,10 +60,10 @@ impl Scope {
                     "" => pod.meta.label(label::GROUP_INDEX),
                     _ => "",
                 };
-                let group = groups.entry((key, index)).or_insert_with(|| LabeledGroup {
+                let group = groups.entry((key, index)).or_insert_with(|| KeyedGroup {
                     key: key.to_owned(),
                     ignored: IgnoredContainers::of(lws.spec.failure_policy.as_ref()),
-                    ..LabeledGroup::default()
+                    ..KeyedGroup::default()
                 });
                 if cache.is_member(lws, pod) {
                     group.members.push(pod.clone());
@@ -87,20 +87,20 @@ impl Scope {
     /// budget.
     ///
     /// `minAvailable` is the number of groups that must stay whole, plus the
-    /// [reserve](LabeledGroup::reserve) of every selected group. Each whole group then adds one
+    /// [reserve](KeyedGroup::reserve) of every selected group. Each whole group then adds one
     /// allowed disruption and no other group adds any, however these groups change before the next
     /// update. For example, 4 groups of 2 pods with `maxUnavailable: 1` need 3 + 4 = 7 pods.
     pub fn spec(
         &self,
         replicas: u32,
         members: SelectedMembers,
-        is_ceded: impl Fn(&LabeledGroup) -> bool,
+        is_ceded: impl Fn(&KeyedGroup) -> bool,
     ) -> Option<PodDisruptionBudgetSpec> {
         let min_groups = disruption_budget::min_available(&self.policy, replicas)?;
         let is_open = count(self.groups.iter().filter(|group| group.is_whole())) > min_groups;
         let sets = self.listed_sets();
         let room = MAX_LISTED.saturating_sub(sets.len());
-        let existing = count(self.groups.iter().filter_map(LabeledGroup::leader));
+        let existing = count(self.groups.iter().filter_map(KeyedGroup::leader));
         let missing = replicas.saturating_sub(existing);
         let reserve_of_new_group = members.count(self.largest_size()).saturating_sub(1);
 
@@ -108,9 +108,9 @@ impl Scope {
             .groups
             .iter()
             .filter(|group| group.is_whole() && !is_ceded(group))
-            .filter_map(LabeledGroup::listable_key)
+            .filter_map(KeyedGroup::listable_key)
             .collect();
-        let expects_groups = missing > 0 || !self.groups.iter().all(LabeledGroup::is_whole);
+        let expects_groups = missing > 0 || !self.groups.iter().all(KeyedGroup::is_whole);
         // An open budget has no reserve for the groups to come, so each of their workers would add
         // a disruption if it were selected.
         let groups = if is_open
@@ -129,7 +129,7 @@ impl Scope {
                 .filter(|group| min_groups > 0 && self.obstructs(group, members, is_open));
             let keys = ceded
                 .chain(obstructing)
-                .filter_map(LabeledGroup::listable_key);
+                .filter_map(KeyedGroup::listable_key);
             SelectedGroups::AllBut(keys.take(room).collect())
         };
 
@@ -161,7 +161,7 @@ impl Scope {
 
     /// Returns whether `group` is not whole, and would block an eviction that the policy allows if
     /// the budget selected it. The budget *is open* if the policy lets one more whole group go.
-    fn obstructs(&self, group: &LabeledGroup, members: SelectedMembers, is_open: bool) -> bool {
+    fn obstructs(&self, group: &KeyedGroup, members: SelectedMembers, is_open: bool) -> bool {
         if group.is_whole() {
             return false;
         }
@@ -204,7 +204,7 @@ impl Scope {
     }
 }
 
-impl LabeledGroup {
+impl KeyedGroup {
     /// Returns how many of its selected pods can be healthy while the group is not whole. This
     /// *reserve* is usually the number of its workers.
     fn reserve(&self, members: SelectedMembers) -> u32 {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use lws_api::names::label;
 
-use super::scope::{LabeledGroup, Scope};
+use super::scope::{KeyedGroup, Scope};
 use crate::model::{MemberLabels, ObjectKey, Pdb, PdbSelector, Pod};
 use crate::resources::disruption_budget::SelectedMembers;
 
@@ -81,7 +81,7 @@ impl<'a> UserBudgets<'a> {
 
     /// Returns whether the controller's budget has to leave out all of `group`, because a user's
     /// budget selects some of its [remaining](Self::remainder) members.
-    pub fn is_ceded(&self, group: &LabeledGroup) -> bool {
+    pub fn is_ceded(&self, group: &KeyedGroup) -> bool {
         group
             .members
             .iter()

@@ -23,7 +23,7 @@ use crate::plan::batch::BATCH_SIZE;
 use crate::plan::events::{Action, Event};
 use crate::plan::{Intent, OnError, Precondition, Propagation, Reason, Requirement, Step};
 use crate::status::conditions::{ConditionDetail, QUOTA_EXCEEDED, find_true, put};
-use crate::status::reservation::{CAPACITY_RESERVED, held_since, unfinished};
+use crate::status::reservation::{CAPACITY_RESERVED, reserved_since, unfinished};
 
 /// The time for which a ResourceQuota must have kept a group incomplete.
 const QUOTA_DELAY: SignedDuration = SignedDuration::from_secs(10);
@@ -82,14 +82,14 @@ pub(super) fn assess(snapshot: &LwsSnapshot, now: Timestamp) -> ReservationVerdi
     let active = contention
         .reservations
         .iter()
-        .find_map(|(peer, _)| Some((&**peer, held_since(peer, now)?)));
+        .find_map(|(peer, _)| Some((&**peer, reserved_since(peer, now)?)));
     match active {
         Some((peer, since)) if peer.meta.uid == lws.meta.uid => {
             return assess_own(lws, contention, since, now);
         }
         // It has expired, or two peers began at the same time.
         _ if unfinished(conditions).is_some() => {
-            let timed_out = held_since(lws, now).is_none();
+            let timed_out = reserved_since(lws, now).is_none();
             return ReservationVerdict::End { timed_out };
         }
         Some((peer, _)) => {

@@ -3,7 +3,7 @@
 //!
 //! Every LeaderWorkerSet of a namespace computes the same verdict with [`decide`], and stores its
 //! own part in `status.yields`. The group controller deletes a group that is listed there, and
-//! whoever removes scheduling gates holds its successor.
+//! whoever removes scheduling gates leaves that of its successor in place.
 //!
 //! A *round* starts with the first yield, and ends when no further one is possible. All successors
 //! are then released.
@@ -38,7 +38,7 @@ pub(super) struct Yielding {
     pub requeue_after: Option<Duration>,
 }
 
-/// Decides whether a group of the set yields, and whether its successors stay held.
+/// Decides whether a group of the set yields, and whether its successors stay gated.
 pub(super) fn assess(snapshot: &LwsSnapshot, now: Timestamp) -> Yielding {
     let (lws, capacity) = (&snapshot.lws, &snapshot.capacity);
     let sets = &capacity.contestants;
@@ -48,7 +48,7 @@ pub(super) fn assess(snapshot: &LwsSnapshot, now: Timestamp) -> Yielding {
     let stored = yields::read(&own.lws).cloned().unwrap_or_default();
     let round_start = stored.groups.first().map(|group| group.time.clone());
     let mut status = YieldStatus {
-        groups: held_groups(own, now),
+        groups: unreleased_groups(own, now),
         ..stored
     };
     let recheck_at = match decide(capacity, now) {
@@ -85,9 +85,9 @@ pub(super) fn assess(snapshot: &LwsSnapshot, now: Timestamp) -> Yielding {
 }
 
 /// Returns the entries that still apply, with the time at which each group had left its nodes.
-fn held_groups(own: &Contestant, now: Timestamp) -> Vec<YieldedGroup> {
+fn unreleased_groups(own: &Contestant, now: Timestamp) -> Vec<YieldedGroup> {
     let mut groups = Vec::new();
-    for (stored, stage) in own.held(now) {
+    for (stored, stage) in own.unreleased(now) {
         let mut group = stored.clone();
         if stage != YieldStage::Vacated {
             // One of its own pending workers can take a freed node before it is deleted.

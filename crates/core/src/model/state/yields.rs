@@ -16,8 +16,8 @@ use crate::model::{Lws, Meta};
 /// The time within which a group must be deleted and leave its nodes. A pod that is stuck
 /// terminating then no longer delays the next yield.
 const YIELD_TIMEOUT: Duration = Duration::from_secs(600);
-/// The longest time for which the successor of a yielded group is held.
-const MAX_HOLD: Duration = Duration::from_secs(3600);
+/// The longest time for which the successor of a yielded group stays gated.
+const MAX_GATED_TIME: Duration = Duration::from_secs(3600);
 /// The longest backoff, unless the deadline itself is longer.
 const MAX_BACKOFF: Duration = Duration::from_secs(3600);
 /// The time after a release for which new leaders avoid the domains that were too small. It also
@@ -43,25 +43,26 @@ pub fn read(lws: &Lws) -> Option<&YieldStatus> {
     lws.status.yields.as_ref()
 }
 
-/// Returns the yielded groups whose successors are *held*: their leaders keep the scheduling gate,
-/// and so get no workers.
-pub fn held(lws: &Lws, now: Timestamp) -> impl Iterator<Item = &YieldedGroup> {
+/// Returns the yielded groups that are *unreleased*: the leaders of their successors keep the
+/// scheduling gate, and so get no workers.
+pub fn unreleased(lws: &Lws, now: Timestamp) -> impl Iterator<Item = &YieldedGroup> {
     read(lws)
         .into_iter()
         .flat_map(|status| &status.groups)
-        .filter(move |group| pending_end(group.time.as_ref(), MAX_HOLD, now).is_some())
+        .filter(move |group| pending_end(group.time.as_ref(), MAX_GATED_TIME, now).is_some())
 }
 
-/// Returns whether `leader` is the held successor of a yielded group with `groupIdentity: Ordinal`.
-pub fn holds(lws: &Lws, leader: &Meta, now: Timestamp) -> bool {
-    held(lws, now).any(|yielded| {
+/// Returns whether `leader` succeeds an [`unreleased`] group with `groupIdentity: Ordinal`.
+pub fn gates_successor(lws: &Lws, leader: &Meta, now: Timestamp) -> bool {
+    unreleased(lws, now).any(|yielded| {
         yielded.group == leader.label(label::GROUP_INDEX) && !is_about(yielded, leader)
     })
 }
 
 /// Returns the entry that tells the group of `leader` to yield now.
 pub fn due<'a>(lws: &'a Lws, leader: &Meta, now: Timestamp) -> Option<&'a YieldedGroup> {
-    held(lws, now).find(|yielded| is_about(yielded, leader) && timeout(yielded, now).is_some())
+    unreleased(lws, now)
+        .find(|yielded| is_about(yielded, leader) && timeout(yielded, now).is_some())
 }
 
 /// Returns whether `leader` is the leader of the group that yields, and not its successor.

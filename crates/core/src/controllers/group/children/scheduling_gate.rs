@@ -35,8 +35,8 @@ pub(super) fn check_removable(
         // The LeaderWorkerSet controller removes these gates, because it must consider all groups.
         GroupIdentity::Hash => return Err(Obstacle::Pending),
     }
-    if yields::holds(group.lws, &group.leader.meta, timers.now) {
-        // The release triggers a reconcile, but the expiry of the hold does not.
+    if yields::gates_successor(group.lws, &group.leader.meta, timers.now) {
+        // The release triggers a reconcile, but the expiry of the yield does not.
         timers.requeue(Duration::from_secs(60));
         return Err(Obstacle::Pending);
     }

@@ -28,7 +28,7 @@ pub(super) struct ReplacementInput<'a> {
     pub min_ready: usize,
     /// Determines whether a replacement waits until the group it replaces is gone.
     pub policy: GroupReplacementPolicy,
-    /// The keys of the groups that have yielded, and whose successors are held.
+    /// The keys of the groups that have yielded, and whose successors stay gated.
     pub yielded: &'a [&'a str],
     /// The stored result of [`unreplaced_groups`].
     pub unreplaced: &'a [String],
@@ -54,7 +54,7 @@ pub(super) enum GateDecision {
 /// 1. its revision is current, or the rollout still depends on old groups,
 /// 2. its ReplicaSet has a free slot,
 /// 3. it does not have to wait for another group to release its resources, and
-/// 4. it is not held as the successor of a group that has yielded.
+/// 4. it is not the successor of a group that has yielded.
 ///
 /// For example, with 4 replicas and `PostTermination`, 2 groups run, 1 is terminating and 2 leaders
 /// are gated. Both have a slot. The terminating group holds back one of them, so the older leader
@@ -65,7 +65,7 @@ pub(super) fn decide<'a>(
     is_delayed: impl Fn(&Pod) -> bool,
 ) -> Vec<(&'a Arc<Pod>, GateDecision)> {
     let mut ranked = ranked(input);
-    // By age alone, leaders that are held anyway could starve those that have a slot.
+    // By age alone, leaders that stay gated anyway could starve those that have a slot.
     ranked.sort_by_cached_key(|(leader, slot)| (*slot, is_delayed(leader)));
     if ranked.is_empty() {
         return Vec::new();
@@ -74,12 +74,12 @@ pub(super) fn decide<'a>(
     // one from the end of the queue. The others, such as those of a scale-up, need not wait.
     let blocking = blocking_groups(input);
     let free = ranked.len().saturating_sub(blocking);
-    let unheld = free.saturating_sub(held_successors(input));
+    let admissible = free.saturating_sub(gated_successors(input));
     ranked
         .into_iter()
         .enumerate()
         .map(|(rank, (leader, slot))| {
-            let decision = if slot == Slot::None || (unheld..free).contains(&rank) {
+            let decision = if slot == Slot::None || (admissible..free).contains(&rank) {
                 GateDecision::Hold
             } else if rank < free {
                 GateDecision::Admit
@@ -238,7 +238,7 @@ fn is_exhausted(members: &[&Pod]) -> bool {
 }
 
 /// Counts the yielded groups that the ReplicaSet replaces, because their leader was deleted.
-fn held_successors(input: &ReplacementInput<'_>) -> usize {
+fn gated_successors(input: &ReplacementInput<'_>) -> usize {
     let mut replaced: BTreeSet<&str> = input.yielded.iter().copied().collect();
     for leader in leaders(input.pods) {
         if LeaderState::from_pod(leader).is_live() {
@@ -280,7 +280,7 @@ impl GroupId<'_> {
 }
 
 /// Returns the pods of each group that has no live leader, except for groups that have stopped and
-/// are only [lingering](Pod::is_lingering). [`held_successors`] counts the `yielded` ones.
+/// are only [lingering](Pod::is_lingering). [`gated_successors`] counts the `yielded` ones.
 fn terminating_groups<'a>(
     pods: &'a [Arc<Pod>],
     yielded: &[&'a str],

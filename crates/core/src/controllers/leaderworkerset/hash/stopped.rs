@@ -1,9 +1,9 @@
-//! Holds the leader Deployment of a [stopped](StopCause) rollout, and steers its scaling.
+//! Pauses the leader Deployment of a [stopped](StopCause) rollout, and steers its scaling.
 //!
-//! The Deployment is paused. Kubernetes then scales its ReplicaSets in proportion to their sizes,
-//! whether they serve or not. It also keeps their sum constant: what one of them gives up goes to
-//! the largest. So the controller shrinks the [idle](Share::is_idle) ones, before a scale-down and
-//! after a scale-up, and Kubernetes moves those replicas to a ReplicaSet that serves.
+//! Kubernetes scales the ReplicaSets of a paused Deployment in proportion to their sizes, whether
+//! they serve or not. It also keeps their sum constant: what one of them gives up goes to the
+//! largest. So the controller shrinks the [idle](ReplicaSetShare::is_idle) ones, before a
+//! scale-down and after a scale-up, and Kubernetes moves those replicas to one that serves.
 //!
 //! For example, with 3 ready old groups and a new one that fails:
 //!
@@ -40,7 +40,7 @@ pub(super) struct HashStop<'a> {
     starts_trial: bool,
     scaling: Scaling,
     /// The ReplicaSets that have replicas, oldest first.
-    replica_sets: Vec<(&'a ReplicaSet, Share)>,
+    replica_sets: Vec<(&'a ReplicaSet, ReplicaSetShare)>,
 }
 
 impl<'a> HashStop<'a> {
@@ -62,7 +62,7 @@ impl<'a> HashStop<'a> {
             && unsigned(deployment.replicas) == limits.desired_replicas;
         let replica_sets: Vec<_> = active(snapshot)
             .into_iter()
-            .map(|replica_set| (replica_set, Share::of(replica_set, snapshot)))
+            .map(|replica_set| (replica_set, ReplicaSetShare::of(replica_set, snapshot)))
             .collect();
         // A Deployment that a policy keeps from being paused would undo every correction.
         let scaling = if starts_trial || overruled::last(context).is_some() {
@@ -169,13 +169,13 @@ fn new_groups(context: &LwsContext<'_>, now: Timestamp) -> NewGroups {
 
 /// The groups of one ReplicaSet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Share {
+struct ReplicaSetShare {
     /// Its `spec.replicas`.
     replicas: u32,
     ready: u32,
 }
 
-impl Share {
+impl ReplicaSetShare {
     fn of(replica_set: &ReplicaSet, snapshot: &LwsSnapshot) -> Self {
         let ready = snapshot.leaders.iter().filter(|leader| {
             leader.meta.is_controlled_by(&replica_set.meta.uid)
@@ -204,7 +204,7 @@ struct StoredScale {
 }
 
 impl StoredScale {
-    fn of(deployment: &Deployment, shares: &[Share]) -> Self {
+    fn of(deployment: &Deployment, shares: &[ReplicaSetShare]) -> Self {
         let replicas = unsigned(deployment.replicas);
         // Kubernetes distributes the surge too, unless only one ReplicaSet has replicas.
         let surge = match shares {
@@ -255,7 +255,7 @@ impl Scaling {
         }
     }
 
-    fn decide(limits: RolloutLimits, stored: StoredScale, shares: &[Share]) -> Self {
+    fn decide(limits: RolloutLimits, stored: StoredScale, shares: &[ReplicaSetShare]) -> Self {
         let desired = limits.desired_replicas;
         if desired == 0 || shares.iter().all(|share| share.is_idle()) {
             return Self::to(desired);
@@ -297,7 +297,7 @@ impl Scaling {
 impl Shrink {
     /// Returns `None` if the idle ReplicaSets have at most `limit` replicas. Otherwise the oldest
     /// shrinks first, so that the revision that is rolled out keeps a group if it can.
-    fn decide(shares: &[Share], limit: u32) -> Option<Self> {
+    fn decide(shares: &[ReplicaSetShare], limit: u32) -> Option<Self> {
         let excess = idle_replicas(shares).saturating_sub(limit);
         if excess == 0 {
             return None;
@@ -319,7 +319,7 @@ impl Shrink {
     }
 }
 
-fn idle_replicas(shares: &[Share]) -> u32 {
+fn idle_replicas(shares: &[ReplicaSetShare]) -> u32 {
     let idle = shares.iter().filter(|share| share.is_idle());
     sum(idle.map(|share| share.replicas))
 }
@@ -341,15 +341,15 @@ mod tests {
     use super::*;
     use crate::controllers::leaderworkerset::tests::fixture::limits_for;
 
-    fn serving(replicas: u32) -> Share {
-        Share {
+    fn serving(replicas: u32) -> ReplicaSetShare {
+        ReplicaSetShare {
             replicas,
             ready: replicas,
         }
     }
 
-    fn idle(replicas: u32) -> Share {
-        Share { replicas, ready: 0 }
+    fn idle(replicas: u32) -> ReplicaSetShare {
+        ReplicaSetShare { replicas, ready: 0 }
     }
 
     fn settled(replicas: u32) -> StoredScale {
@@ -369,7 +369,8 @@ mod tests {
 
     #[test]
     fn scale_down_removes_idle_groups_first() {
-        let decide = |stored, shares: &[Share]| Scaling::decide(limits_for(2), stored, shares);
+        let decide =
+            |stored, shares: &[ReplicaSetShare]| Scaling::decide(limits_for(2), stored, shares);
         assert_eq!(
             decide(settled(4), &[serving(3), idle(1)]),
             shrinking(4, 1, 0)
@@ -403,7 +404,8 @@ mod tests {
 
     #[test]
     fn scale_up_gives_the_added_groups_to_a_replica_set_that_serves() {
-        let decide = |stored, shares: &[Share]| Scaling::decide(limits_for(8), stored, shares);
+        let decide =
+            |stored, shares: &[ReplicaSetShare]| Scaling::decide(limits_for(8), stored, shares);
         let limited = |scaling| Scaling {
             idle_limit: Some(1),
             ..scaling

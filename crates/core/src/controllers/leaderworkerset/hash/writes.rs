@@ -207,7 +207,7 @@ impl<'a> HashRollout<'a> {
 }
 
 fn yielded_groups<'a>(context: &LwsContext<'a>, now: Timestamp) -> Vec<&'a str> {
-    yields::held(context.lws, now)
+    yields::unreleased(context.lws, now)
         .map(|it| it.group.as_str())
         .collect()
 }

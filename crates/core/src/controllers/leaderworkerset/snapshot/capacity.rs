@@ -25,7 +25,7 @@ pub struct CapacitySnapshot {
     /// Empty unless this one has a group that may yield, or has yielded.
     pub contestants: Vec<Contestant>,
     /// The last time at which a group of a set that takes part was completely bound. It is observed
-    /// only while one of those sets holds successors.
+    /// only while one of those sets keeps successors gated.
     pub last_completion: Option<Timestamp>,
     /// The last time at which the leader of a group that is still *starting* was bound: its workers
     /// neither all have a node nor are unschedulable. It is observed like `last_completion`.
@@ -88,13 +88,13 @@ impl CapacitySnapshot {
             .filter(|set| cache.lacks_room(set))
             .map(|set| Contestant::observe(set, cache))
             .collect();
-        let holds_successors =
+        let gates_successors =
             |set: &Lws| yields::read(set).is_some_and(|it| !it.groups.is_empty());
-        if holds_successors(lws) || sets().any(|set| holds_successors(set)) {
+        if gates_successors(lws) || sets().any(|set| gates_successors(set)) {
             snapshot.last_completion = sets().flat_map(|set| completions(set, cache)).max();
             snapshot.last_start = sets().flat_map(|set| starts(set, cache)).max();
         }
-        if record.is_some() && !holds_successors(lws) {
+        if record.is_some() && !gates_successors(lws) {
             let desired = usize::try_from(lws.spec.replicas()).unwrap_or_default();
             let existing = cache.leaders_of(lws.key()).count();
             snapshot.is_placed = completions(lws, cache).count() >= desired.max(existing);
@@ -119,9 +119,9 @@ impl Contestant {
         }
     }
 
-    /// Returns the yields whose successors are held, with their stages.
-    pub fn held(&self, now: Timestamp) -> impl Iterator<Item = (&YieldedGroup, YieldStage)> {
-        yields::held(&self.lws, now)
+    /// Returns the yields whose successors stay gated, with their stages.
+    pub fn unreleased(&self, now: Timestamp) -> impl Iterator<Item = (&YieldedGroup, YieldStage)> {
+        yields::unreleased(&self.lws, now)
             .filter_map(|group| Some((group, *self.stages.get(&group.leader_uid)?)))
             .filter(|(_, stage)| *stage != YieldStage::Withdrawn)
     }

@@ -23,9 +23,9 @@ const SETTLE_TIME: Duration = Duration::from_secs(15);
 pub(super) enum YieldVerdict<'a> {
     /// A group yields now.
     Yield(Choice<'a>),
-    /// A yield is in progress or imminent, so successors stay held.
+    /// A yield is in progress or imminent, so successors stay gated.
     Wait { until: Timestamp },
-    /// No yield is possible, so no successor is held.
+    /// No yield is possible, so all successors are released.
     Release {
         /// The next end of a deadline or of a backoff.
         recheck_at: Option<Timestamp>,
@@ -54,7 +54,7 @@ pub(super) fn decide(snapshot: &CapacitySnapshot, now: Timestamp) -> YieldVerdic
     // A rollout is clearing room for one of its groups, which a yield could delete as well.
     if sets
         .iter()
-        .any(|set| reservation::held_since(&set.lws, now).is_some())
+        .any(|set| reservation::reserved_since(&set.lws, now).is_some())
     {
         let until = after(now, SETTLE_TIME);
         return YieldVerdict::Wait { until };
@@ -93,7 +93,7 @@ fn unfinished_yield(snapshot: &CapacitySnapshot, now: Timestamp) -> Option<Times
     let is_room_wanted = is_room_wanted(sets);
     let mut ends = Vec::new();
     for set in sets {
-        for (group, stage) in set.held(now) {
+        for (group, stage) in set.unreleased(now) {
             let Some(timeout) = yields::timeout(group, now) else {
                 continue;
             };
@@ -143,7 +143,7 @@ fn unfinished_start(snapshot: &CapacitySnapshot, now: Timestamp) -> Option<Times
         return None;
     }
     sets.iter()
-        .flat_map(|set| set.held(now))
+        .flat_map(|set| set.unreleased(now))
         .filter_map(|(group, _)| yields::timeout(group, now))
         .max()
 }
@@ -151,7 +151,7 @@ fn unfinished_start(snapshot: &CapacitySnapshot, now: Timestamp) -> Option<Times
 /// Returns the time of the first yield of the current round, or `None` if no round is open.
 fn round_start(sets: &[Contestant], now: Timestamp) -> Option<Timestamp> {
     sets.iter()
-        .flat_map(|set| set.held(now))
+        .flat_map(|set| set.unreleased(now))
         .filter_map(|(group, _)| Some(group.time.as_ref()?.0))
         .min()
 }
@@ -180,7 +180,7 @@ struct Competitor<'a> {
     group: &'a PendingGroup,
     /// The time from which it competes.
     deadline: Timestamp,
-    /// Whether its set is neither in backoff nor holds too many successors.
+    /// Whether its set is neither in backoff nor has too many gated successors.
     can_yield: bool,
     shares: BTreeMap<Pool<'a>, Share>,
 }
@@ -199,12 +199,12 @@ fn partial_groups(sets: &[Contestant], now: Timestamp) -> Vec<Competitor<'_>> {
     let mut competitors = Vec::new();
     for set in sets {
         let can_yield = yields::backoff_end(&set.lws, now).is_none()
-            && set.held(now).count() < MAX_YIELDED_GROUPS;
+            && set.unreleased(now).count() < MAX_YIELDED_GROUPS;
         let mut requests = ExtendedRequests::new(&set.lws);
         for group in &set.pending {
             // A group that could not be deleted in time is not chosen again in the same round.
             let is_listed = set
-                .held(now)
+                .unreleased(now)
                 .any(|(yielded, _)| yields::is_about(yielded, &group.leader.meta));
             if group.may_yield()
                 && !is_listed
@@ -227,7 +227,7 @@ fn partial_groups(sets: &[Contestant], now: Timestamp) -> Vec<Competitor<'_>> {
 /// Returns when a group has been partial for `schedulingDeadlineSeconds`.
 ///
 /// During a round, the time that a group waited without any node counts too. If it takes part of
-/// the freed room, the held successors would otherwise wait for another whole deadline.
+/// the freed room, the gated successors would otherwise wait for another whole deadline.
 fn deadline(
     set: &Contestant,
     group: &PendingGroup,
