@@ -56,6 +56,7 @@ pub use ignored_containers::{IgnoredContainers, PartialReadiness};
 pub(crate) use int_or_percent::{IntOrPercent, Round};
 pub use kind::{Kind, Target};
 pub use lws::Lws;
+pub(crate) use meta::FOREGROUND_FINALIZER;
 pub use meta::{ControllerRef, Meta, ObjectKey, Uid, is_tool_key};
 pub(crate) use node::DRAIN_TAINTS;
 pub use node::{Node, NodeState, NodeTaint};

@@ -357,7 +357,7 @@ impl<'a> GroupView<'a> {
     /// Returns whether the group is *placed*: all its pods exist and have a node, so it needs no
     /// further capacity. `workers` are the pods that it [owns](Self::owns_worker).
     pub fn is_placed(self, workers: &[Arc<Pod>]) -> bool {
-        self.has_all_workers(workers) && self.pods(workers).all(|pod| !pod.node.is_empty())
+        self.has_all_workers(workers) && self.pods(workers).all(|pod| pod.is_bound())
     }
 
     /// Returns whether the remaining `members` of a group would be gone without the finalizers of

@@ -12,6 +12,9 @@ use lws_api::names::{annotation, ds_label, label};
 
 use super::{CompactList, CompactMap, Kind};
 
+/// The finalizer that keeps an object until the garbage collector has deleted its dependents.
+pub(crate) const FOREGROUND_FINALIZER: &str = "foregroundDeletion";
+
 /// The `metadata.uid` of an object.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Uid(Arc<str>);
@@ -195,7 +198,7 @@ impl Meta {
     pub fn stalls_collection(&self) -> bool {
         self.is_terminating()
             && !self.finalizers.is_empty()
-            && !self.has_finalizer("foregroundDeletion")
+            && !self.has_finalizer(FOREGROUND_FINALIZER)
             && !self.orphans_dependents()
     }
 

@@ -11,7 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use super::state::recent_failures::truncate;
 use super::{
-    ComputeDomain, Meta, ObjectKey, PartialReadiness, PodConditions, accelerators, state, wire,
+    ComputeDomain, FOREGROUND_FINALIZER, Meta, ObjectKey, PartialReadiness, PodConditions,
+    accelerators, state, wire,
 };
 
 const DEFAULT_GRACE_PERIOD_SECONDS: u32 = 30;
@@ -181,7 +182,7 @@ impl Pod {
     /// [nominated](Self::nominated_node) to. It is a member of no group.
     pub fn placeholder_for(&self) -> Option<ObjectKey> {
         let name = self.meta.labels.get(label::PLACEHOLDER_FOR)?;
-        if !self.node.is_empty() || !self.meta.label(label::NAME).is_empty() {
+        if self.is_bound() || !self.meta.label(label::NAME).is_empty() {
             return None;
         }
         Some(self.key().sibling(name))
@@ -268,7 +269,7 @@ impl Pod {
     /// Nothing should wait for the removal of such a pod, because that program may be waiting too.
     /// A batch scheduler, for example, keeps each pod of a job until all of them have ended.
     pub fn is_lingering(&self) -> bool {
-        let known = [EXHAUSTED_FINALIZER, "foregroundDeletion", "orphan"];
+        let known = [EXHAUSTED_FINALIZER, FOREGROUND_FINALIZER, "orphan"];
         let mut finalizers = self.meta.finalizers.iter();
         self.has_stopped() && finalizers.any(|name| !known.contains(&name))
     }

@@ -11,6 +11,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
 use crate::plan::events::correlator::truncate;
 
+/// The desired groups are ready.
+pub const AVAILABLE: &str = "Available";
+/// Groups are being created, updated or removed.
+pub const PROGRESSING: &str = "Progressing";
 /// The desired state is not reached yet. Absent while [`STALLED`] is present, because kstatus
 /// reads only the first of the two.
 pub const RECONCILING: &str = "Reconciling";
@@ -32,7 +36,7 @@ pub const QUOTA_EXCEEDED: &str = "QuotaExceeded";
 pub const NODE_LOST: &str = "NodeLost";
 /// Groups have exceeded `unreadyDeadlineSeconds`, and wait for their turn to be recreated.
 pub const RECREATION_DELAYED: &str = "RecreationDelayed";
-/// The reason of `Progressing` while the scheduler cannot place a pod.
+/// The reason of [`PROGRESSING`] while the scheduler cannot place a pod.
 pub const UNSCHEDULABLE: &str = "GroupUnschedulable";
 
 /// The reason and message of a condition.
@@ -51,6 +55,12 @@ impl ConditionDetail {
         truncate(&mut message);
         let reason = reason.to_owned();
         Self { reason, message }
+    }
+
+    /// Creates the detail of [`PAUSED`].
+    pub(crate) fn paused() -> Self {
+        let message = "No further group is updated until the rollout is resumed";
+        Self::new(ROLLOUT_PAUSED, message)
     }
 }
 

@@ -13,7 +13,7 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use lws_api::progress::RolloutProgress;
 
-use super::conditions::{ConditionDetail, put};
+use super::conditions::{ConditionDetail, PROGRESSING, put};
 use crate::model::availability::until_next;
 
 /// The reason of the conditions and the event of a rollout that missed its deadline.
@@ -160,7 +160,7 @@ pub fn set_not_progressing(
 ) -> bool {
     let is_new = conditions.iter().all(|old| old.reason != detail.reason);
     let condition = Condition {
-        type_: "Progressing".to_owned(),
+        type_: PROGRESSING.to_owned(),
         status: "False".to_owned(),
         reason: detail.reason.clone(),
         message: detail.message.clone(),

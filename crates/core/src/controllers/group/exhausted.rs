@@ -7,12 +7,11 @@ use serde_json::json;
 
 use super::context::GroupContext;
 use super::failure::RecordedFailure;
-use super::node_loss::FOREGROUND_FINALIZER;
 use super::snapshot::GroupSnapshot;
 use super::{recreate, steps};
 use crate::controllers::hash_leaders::{is_replaced, is_surplus};
 use crate::model::state::RestartCounts;
-use crate::model::{Deployment, Lws, Pod, StatefulSet, state};
+use crate::model::{Deployment, FOREGROUND_FINALIZER, Lws, Pod, StatefulSet, state};
 use crate::plan::events::Action;
 use crate::plan::{Intervention, PlanError, PodFailureCause, Reason, Step};
 

@@ -8,10 +8,9 @@
 use std::time::Duration;
 
 use super::context::Timers;
-use super::node_loss::FOREGROUND_FINALIZER;
 use super::snapshot::GroupSnapshot;
 use super::steps;
-use crate::model::{Kind, Pod, StatefulSet};
+use crate::model::{FOREGROUND_FINALIZER, Kind, Pod, StatefulSet};
 use crate::plan::ownership::is_worker_sts;
 use crate::plan::{Intent, OnError, Reason, Step};
 

@@ -15,14 +15,13 @@ use super::context::{GroupContext, Timers};
 use super::snapshot::{GroupSnapshot, was_worker_of};
 use super::steps;
 use crate::model::membership::{is_leader, is_worker};
-use crate::model::{Kind, Lws, NodeState, ObjectKey, Phase, Pod, StatefulSet, Target};
+use crate::model::{
+    FOREGROUND_FINALIZER, Kind, Lws, NodeState, ObjectKey, Phase, Pod, StatefulSet, Target,
+};
 use crate::plan::events::{Action, Event};
 use crate::plan::{
     Intent, OnError, PodFailureCause, PodFailureKind, Propagation, Reason, Requirement, Step,
 };
-
-/// The finalizer that keeps an object until the garbage collector has deleted its dependents.
-pub(super) const FOREGROUND_FINALIZER: &str = "foregroundDeletion";
 
 /// A pod on a *lost* node: one that is not Ready or was deleted.
 #[derive(Clone, Copy)]

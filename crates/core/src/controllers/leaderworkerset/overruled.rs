@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::context::LwsContext;
 use super::leader_workload::Overruled;
-use crate::status::conditions::find_true;
+use crate::status::conditions::{AVAILABLE, find_true};
 
 /// Delay before an overruled write is repeated. No watch reports that the webhook was fixed.
 const RETRY_DELAY: Duration = Duration::from_secs(30);
@@ -71,7 +71,7 @@ pub(super) fn last<'a>(context: &LwsContext<'a>) -> Option<&'a Overruled> {
 pub(super) fn retry_delay(context: &LwsContext<'_>, now: Timestamp) -> Option<Duration> {
     let overruled = last(context)?;
     // A policy may force a strategy for good, and steady state must cost no requests.
-    let is_available = find_true(&context.lws.status.conditions, "Available").is_some();
+    let is_available = find_true(&context.lws.status.conditions, AVAILABLE).is_some();
     if is_available && overruled.field != REPLICAS {
         return None;
     }

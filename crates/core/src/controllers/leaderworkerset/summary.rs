@@ -7,7 +7,7 @@ use lws_api::dry_run::DryRunFailure;
 use lws_api::progress::RolloutProgress;
 
 use crate::model::Lws;
-use crate::status::conditions::ConditionDetail;
+use crate::status::conditions::{self, ConditionDetail};
 use crate::status::progress::exceeded;
 
 /// A summary of the groups that does not depend on `groupIdentity`.
@@ -72,13 +72,13 @@ pub(crate) struct DesiredCondition {
 }
 
 pub(crate) const AVAILABLE: DesiredCondition = DesiredCondition {
-    kind: "Available",
+    kind: conditions::AVAILABLE,
     is_true: true,
     reason: "AllGroupsReady",
     message: "All replicas are ready",
 };
 pub(crate) const PROGRESSING: DesiredCondition = DesiredCondition {
-    kind: "Progressing",
+    kind: conditions::PROGRESSING,
     is_true: true,
     reason: "GroupsProgressing",
     message: "Replicas are progressing",
@@ -102,13 +102,13 @@ pub(crate) const NOT_DEGRADED: DesiredCondition = DesiredCondition {
     message: "No replica has exhausted its restart budget",
 };
 pub(crate) const NOT_AVAILABLE: DesiredCondition = DesiredCondition {
-    kind: "Available",
+    kind: conditions::AVAILABLE,
     is_true: false,
     reason: EXHAUSTED,
     message: "Not all replicas are ready",
 };
 pub(crate) const NOT_PROGRESSING: DesiredCondition = DesiredCondition {
-    kind: "Progressing",
+    kind: conditions::PROGRESSING,
     is_true: false,
     reason: EXHAUSTED,
     message: RECOVERY_STOPPED,

@@ -222,7 +222,7 @@ fn nodes_by_rank(holder: &Lws, group: &Departure<'_>) -> Option<Vec<HeldNode>> {
     for (rank, node) in &group.vacant_nodes {
         set(*rank, node, "");
     }
-    for pod in group.members.iter().filter(|pod| !pod.node.is_empty()) {
+    for pod in group.members.iter().filter(|pod| pod.is_bound()) {
         if pod.meta.uid == group.leader.meta.uid {
             set(0, &pod.node, id);
         } else if let Some(rank) = worker_ordinal_of(group.leader, pod) {

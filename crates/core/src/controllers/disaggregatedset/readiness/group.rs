@@ -58,12 +58,12 @@ impl ChildGroup {
     pub fn has_capacity(&self, policy: StartupPolicy) -> bool {
         let view = self.view();
         let awaits_leader = self.workers.is_empty() && view.waits_for_leader(policy);
-        view.is_placed(&self.workers) || (awaits_leader && !self.leader.node.is_empty())
+        view.is_placed(&self.workers) || (awaits_leader && self.leader.is_bound())
     }
 
     /// Checks whether a pod has a node, or counts against a quota that keeps others from existing.
     pub fn holds_capacity(&self, exceeds_quota: bool) -> bool {
-        exceeds_quota || self.pods().any(|pod| !pod.node.is_empty())
+        exceeds_quota || self.pods().any(|pod| pod.is_bound())
     }
 
     /// Returns whether the group is [active](GroupView::is_active).

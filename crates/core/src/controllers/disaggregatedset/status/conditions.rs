@@ -15,8 +15,9 @@ use crate::controllers::disaggregatedset::timing;
 use crate::model::state;
 use crate::plan::batch::truncate_messages;
 use crate::status::conditions::{
-    self, ConditionDetail, NODE_LOST, PAUSED, RECONCILING, RECREATION_DELAYED, REPLICA_FAILURE,
-    ROLLOUT_PAUSED, STALLED, UNSCHEDULABLE, find_true, waiting_for,
+    self, AVAILABLE, ConditionDetail, NODE_LOST, PAUSED, PROGRESSING, RECONCILING,
+    RECREATION_DELAYED, REPLICA_FAILURE, ROLLOUT_PAUSED, STALLED, UNSCHEDULABLE, find_true,
+    waiting_for,
 };
 use crate::status::progress::exceeded;
 
@@ -86,13 +87,13 @@ impl DsHealth {
         match (&self.overdue, &self.pending) {
             (Some(overdue), _) => Some(("False", overdue.clone())),
             (None, Some(pending)) => Some(("True", pending.clone())),
-            (None, None) => false_if_stored(stored, "Progressing", all_roles_ready()),
+            (None, None) => false_if_stored(stored, PROGRESSING, all_roles_ready()),
         }
     }
 
     fn available(&self, stored: &[Condition]) -> DsCondition {
         match &self.pending {
-            Some(pending) => false_if_stored(stored, "Available", pending.clone()),
+            Some(pending) => false_if_stored(stored, AVAILABLE, pending.clone()),
             None => Some(("True", all_roles_ready())),
         }
     }
@@ -121,8 +122,8 @@ pub(super) fn conditions(
     let delayed = first_condition(snapshot.children.list.iter(), RECREATION_DELAYED);
     let mut conditions = stored.clone();
     for (kind, desired) in [
-        ("Progressing", health.progressing(stored)),
-        ("Available", health.available(stored)),
+        (PROGRESSING, health.progressing(stored)),
+        (AVAILABLE, health.available(stored)),
         ("SubRolesAssigned", assignment(snapshot)),
         ("MinimumReplicasAvailable", Some(minimum(entries))),
         (RECONCILING, health.reconciling()),
@@ -144,8 +145,7 @@ fn paused(snapshot: &DsSnapshot) -> DsCondition {
     if !state::is_ds_paused(&snapshot.ds.meta) {
         return None;
     }
-    let message = "No further group is updated until the rollout is resumed";
-    Some(("True", ConditionDetail::new(ROLLOUT_PAUSED, message)))
+    Some(("True", ConditionDetail::paused()))
 }
 
 fn while_true(detail: Option<&ConditionDetail>) -> DsCondition {
@@ -290,10 +290,10 @@ fn list(
 /// Appends the report of a child of the target revision whose pods the scheduler cannot place.
 fn with_unschedulable(detail: ConditionDetail, snapshot: &DsSnapshot) -> ConditionDetail {
     let blocked = snapshot.target_children().filter(|child| {
-        find_true(&child.lws.status.conditions, "Progressing")
+        find_true(&child.lws.status.conditions, PROGRESSING)
             .is_some_and(|found| found.reason == UNSCHEDULABLE)
     });
-    let Some(report) = first_condition(blocked, "Progressing") else {
+    let Some(report) = first_condition(blocked, PROGRESSING) else {
         return detail;
     };
     let message = format!("{}. {}", detail.message, report.message);

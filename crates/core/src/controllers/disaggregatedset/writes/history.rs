@@ -12,7 +12,7 @@ use crate::plan::batch::BATCH_SIZE;
 use crate::plan::ownership::{adopt, check_owner, controller_reference};
 use crate::plan::{OnError, Purpose, Reason, Step};
 use crate::resources::ds_revision::{self, DsRevision};
-use crate::status::conditions::find_true;
+use crate::status::conditions::{AVAILABLE, find_true};
 use crate::status::history::{delete, obsolete, promote};
 
 impl<'a> DsWrites<'a> {
@@ -65,7 +65,7 @@ impl<'a> DsWrites<'a> {
     fn obsolete_revisions(&self, entries: &[DsHistoryEntry]) -> Vec<&'a Revision> {
         let ds = self.ds();
         // An undo needs the last good revision until a rollout has completed.
-        let is_complete = find_true(&ds.status.conditions, "Available")
+        let is_complete = find_true(&ds.status.conditions, AVAILABLE)
             .is_some_and(|available| available.observed_generation == Some(ds.meta.generation));
         if !is_complete {
             return Vec::new();

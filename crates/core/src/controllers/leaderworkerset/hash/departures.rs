@@ -105,7 +105,7 @@ impl<'a> HashDepartures<'a> {
             (
                 leader.ready,
                 replica_set.copied(),
-                !leader.node.is_empty(),
+                leader.is_bound(),
                 leader.phase == Phase::Running,
                 deletion_cost(leader),
             )

@@ -11,7 +11,7 @@ use lws_api::leaderworkerset::{GroupReplacementPolicy, MAX_UNREPLACED_GROUPS};
 use lws_api::names::label;
 
 use crate::controllers::hash_leaders::{LeaderCounts, LeaderState, age, replica_set_key};
-use crate::model::{GroupView, Pod, state};
+use crate::model::{FOREGROUND_FINALIZER, GroupView, Pod, state};
 
 /// The pods and limits of a LeaderWorkerSet.
 #[derive(Clone, Copy, Debug)]
@@ -212,7 +212,7 @@ pub(super) fn unreplaced_groups(input: &ReplacementInput<'_>, places: usize) -> 
     others.sort_by_cached_key(|(_, members)| {
         let has_failed = members
             .iter()
-            .any(|pod| pod.meta.has_finalizer("foregroundDeletion"));
+            .any(|pod| pod.meta.has_finalizer(FOREGROUND_FINALIZER));
         let deleted = members
             .iter()
             .filter_map(|pod| pod.meta.deletion_timestamp)

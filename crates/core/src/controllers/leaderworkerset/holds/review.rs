@@ -146,11 +146,7 @@ fn is_scheduled(hold: &ObservedHold) -> bool {
     };
     (0..leader.group_size().unwrap_or(1))
         .zip(&hold.ranks)
-        .all(|(_, rank)| {
-            rank.successor
-                .as_ref()
-                .is_some_and(|pod| !pod.node.is_empty())
-        })
+        .all(|(_, rank)| rank.successor.as_ref().is_some_and(|pod| pod.is_bound()))
 }
 
 /// The groups that an LWS has yet to place, and that have no hold.

@@ -12,7 +12,7 @@ use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::leaderworkerset::snapshot::holds::vacancies;
 use crate::controllers::node_hold::{Departure, NewHold, has_surge, is_live};
 use crate::controllers::stored_revisions::{by_key, restore};
-use crate::model::{Lws, Pod, state};
+use crate::model::{FOREGROUND_FINALIZER, Lws, Pod, state};
 use crate::revision::ds_hash;
 
 /// How far the clock of the API server may be ahead of the manager's.
@@ -44,7 +44,7 @@ pub(crate) fn after_deletion(
     let mut leaders = Vec::new();
     for leader in &snapshot.leaders {
         // The group controller deletes in the foreground, and has decided about the hold itself.
-        if leader.meta.has_finalizer("foregroundDeletion") || is_recorded(snapshot, leader) {
+        if leader.meta.has_finalizer(FOREGROUND_FINALIZER) || is_recorded(snapshot, leader) {
             continue;
         }
         // A hold that has expired, or has given up on a lingering leader, must not start again.
@@ -144,7 +144,7 @@ fn whole_group<'a>(snapshot: &'a LwsSnapshot, leader: &'a Pod) -> Option<Vec<&'a
     let is_whole = u32::try_from(members.len()).ok() == leader.group_size()
         && members
             .iter()
-            .all(|pod| !pod.node.is_empty() && !pod.conditions.is_disrupted());
+            .all(|pod| pod.is_bound() && !pod.conditions.is_disrupted());
     if !is_whole || leader.is_exhausted() {
         return None;
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::leaderworkerset::GroupIdentity;
-use lws_api::names::{REPLACEMENT_GATE, ds_label};
+use lws_api::names::ds_label;
 
 use crate::cache::Cache;
 use crate::controllers::leaderworkerset::summary::UPDATING;
@@ -129,7 +129,7 @@ fn contenders_of(lws: &Arc<Lws>, cache: &Cache) -> Vec<Contender> {
         }
         let workers = cache.workers_of(group);
         // A queue such as Kueue admits whole groups, but only those whose pods all exist.
-        let is_queued = leader.gates.iter().any(|gate| &**gate != REPLACEMENT_GATE);
+        let is_queued = leader.has_foreign_gate();
         if is_queued && group.has_all_workers(&workers) {
             continue;
         }
@@ -139,7 +139,7 @@ fn contenders_of(lws: &Arc<Lws>, cache: &Cache) -> Vec<Contender> {
         let (bound, unbound): (Vec<_>, Vec<_>) = workers
             .iter()
             .chain([leader])
-            .partition(|pod| !pod.node.is_empty());
+            .partition(|pod| pod.is_bound());
         let counts_leader = *counts_leaders.get_or_insert_with(|| leader_competes(lws));
         let incomplete_since = match group.worker_sts() {
             Some(sts) if !group.has_all_workers(&workers) => sts.meta.creation_timestamp,
@@ -170,7 +170,7 @@ fn may_contend(leader: &Pod, group: GroupView<'_>) -> bool {
     // Deleting a failed group would bypass its restart budget or backoff.
     let has_failed = leader.is_terminal() || leader.is_exhausted() || leader.is_recreate_pending();
     // With `startupPolicy: LeaderReady`, the leader may be loading.
-    let awaits_leader = !leader.node.is_empty() && group.lacks_worker_sts();
+    let awaits_leader = leader.is_bound() && group.lacks_worker_sts();
     !(group.is_terminating() || has_failed || awaits_leader)
 }
 
@@ -202,11 +202,7 @@ fn unplaced_pod(
     workers: &[Arc<Pod>],
     cache: &Cache,
 ) -> Option<ObjectKey> {
-    if let Some(pod) = workers
-        .iter()
-        .chain([leader])
-        .find(|pod| pod.node.is_empty())
-    {
+    if let Some(pod) = workers.iter().chain([leader]).find(|pod| !pod.is_bound()) {
         return Some(pod.key().clone());
     }
     if group.has_all_workers(workers) {

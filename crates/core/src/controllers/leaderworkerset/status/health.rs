@@ -174,8 +174,7 @@ pub(super) fn set_conditions(
         None
     };
     let paused = if summary.is_paused {
-        let message = "No further group is updated until the rollout is resumed";
-        Some(ConditionDetail::new(ROLLOUT_PAUSED, message))
+        Some(ConditionDetail::paused())
     } else {
         None
     };
