@@ -49,6 +49,7 @@ mod scheduling;
 mod snapshot;
 mod status;
 mod stop;
+mod stop_cause;
 mod stored_template;
 mod summary;
 mod template_check;

@@ -9,9 +9,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
+use lws_api::disaggregatedset::DisaggregatedSetSpec;
 
+use super::children::DsChild;
 use super::readiness::Observation;
-use super::snapshot::DsSnapshot;
 use super::sub_roles::{SubRoleCounts, SubRoleState};
 use super::targets::DesiredRole;
 use crate::model::availability::until_next;
@@ -32,24 +33,30 @@ struct ScaleDelay {
 
 impl ScaleDelays {
     /// Continues the delays of the previous reconcile, starts new ones, and drops those whose
-    /// change has been applied or withdrawn.
-    pub(super) fn decide(snapshot: &DsSnapshot, desired: &[DesiredRole], now: Timestamp) -> Self {
-        let spec = &snapshot.ds.spec;
+    /// change has been applied or withdrawn. `children` are those of the target revision.
+    pub(super) fn next(
+        &self,
+        spec: &DisaggregatedSetSpec,
+        children: &[&DsChild],
+        is_rollout: bool,
+        desired: &[DesiredRole],
+        now: Timestamp,
+    ) -> Self {
         let delay = spec.sub_role_scale_delay();
         // A rollout sets its own pace. Admission allows scalers only with a single slice.
-        if delay.is_zero() || snapshot.has_old_children() || spec.slices() != 1 {
+        if delay.is_zero() || is_rollout || spec.slices() != 1 {
             return Self::default();
         }
         let mut delays = BTreeMap::new();
         for role in desired {
-            let Some(counts) = applied_counts(snapshot, &role.role) else {
+            let Some(counts) = applied_counts(children, &role.role) else {
                 continue;
             };
             if !has_delayable_change(role, &counts) {
                 continue;
             }
             let new_end = now.checked_add(delay).unwrap_or(now);
-            let ends_at = match snapshot.scale_delays.0.get(&role.role) {
+            let ends_at = match self.0.get(&role.role) {
                 // The spec may have shortened the delay.
                 Some(running) if running.counts == counts => running.ends_at.min(new_end),
                 Some(_) | None => new_end,
@@ -84,9 +91,9 @@ impl ScaleDelays {
 
 /// Returns the replicas that the child of `role` has or is being scaled to, for each sub-role that
 /// has any.
-fn applied_counts(snapshot: &DsSnapshot, role: &str) -> Option<SubRoleCounts> {
-    let child = snapshot
-        .target_children()
+fn applied_counts(children: &[&DsChild], role: &str) -> Option<SubRoleCounts> {
+    let child = children
+        .iter()
         .find(|child| child.role() == role && !child.is_terminating())?;
     let state = SubRoleState::new(child, &Observation::default()).ok()?;
     let counts = state.plan.or(state.current_counts)?;

@@ -88,7 +88,11 @@ impl<'a> DsDecisions<'a> {
         let ds = &snapshot.ds;
         let scalers = Scalers::new(ds, &snapshot.scalers);
         let desired = targets::desired_roles(&ds.spec, |leaf| scalers.replicas(leaf));
-        let scale_delays = ScaleDelays::decide(snapshot, &desired, now);
+        let children: Vec<_> = snapshot.target_children().collect();
+        let is_rollout = snapshot.has_old_children();
+        let scale_delays = snapshot
+            .scale_delays
+            .next(&ds.spec, &children, is_rollout, &desired, now);
         let targets = targets::targets(&ds.spec, &scale_delays.apply(&desired, now));
         let (slices, templates) = match &targets {
             Some(targets) => slices::decide(snapshot, targets, now),

@@ -10,7 +10,7 @@ use super::leader_workload::{LeaderWorkload, WorkloadOwnership, workload_kind};
 use super::limits::{InvalidLimit, RolloutLimits};
 use super::revisions::{self, CurrentRevision, RevisionObject};
 use super::snapshot::LwsSnapshot;
-use super::stop::StopCause;
+use super::stop_cause::StopCause;
 use crate::controllers::stored_revisions::by_key;
 use crate::model::{Kind, Lws, Meta, PodGroupRef, Uid, state};
 use crate::plan::events::Reference;

@@ -10,7 +10,8 @@ use lws_api::names::label;
 
 use super::context::LwsContext;
 use super::snapshot::LwsSnapshot;
-use super::stop::{NewGroups, StopCause};
+use super::stop::NewGroups;
+use super::stop_cause::StopCause;
 use super::template_check::with_template_of;
 use crate::model::Kind;
 

@@ -3,22 +3,11 @@
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use lws_api::progress::RolloutProgress;
-use serde_json::Value;
 
 use super::context::LwsContext;
+use super::stop_cause::StopCause;
 use crate::model::{Lws, state};
-use crate::plan::metadata_patch::MetadataPatch;
 use crate::status::progress::exceeded;
-
-/// The reason why a rollout is *stopped*: it replaces no further group, and a scale-up adds groups
-/// of a revision that serves. Failed groups are recreated as usual.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum StopCause {
-    /// The user has paused it.
-    Paused,
-    /// It has missed its progress deadline, and the new revision has not recovered.
-    Stalled,
-}
 
 /// The numbers of groups of the revision that is rolled out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,14 +50,6 @@ impl StopCause {
             Some(Self::Stalled)
         } else {
             None
-        }
-    }
-
-    /// Records the cause in the desired leader workload. A pause is recorded on the LWS itself.
-    pub(super) fn record(self, workload: &mut Value) {
-        if self == Self::Stalled {
-            let patch = MetadataPatch::annotations([state::encode_rollout_stalled()]);
-            json_patch::merge(workload, &patch.body());
         }
     }
 }

@@ -15,7 +15,7 @@ use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::controllers::leaderworkerset::create_retry::CreateRetry;
 use crate::controllers::leaderworkerset::leader_workload::{WorkloadOwnership, record_baseline};
 use crate::controllers::leaderworkerset::overruled::{self, UPDATE_STRATEGY};
-use crate::controllers::leaderworkerset::stop::StopCause;
+use crate::controllers::leaderworkerset::stop_cause::StopCause;
 use crate::controllers::leaderworkerset::stored_template::TemplateWrite;
 use crate::controllers::leaderworkerset::{claims, holds};
 use crate::model::{Kind, Pod, PodGroupRef, StatefulSet};

@@ -9,7 +9,8 @@ use super::{
     GroupState, GroupStates, Rollout, RolloutStep, StsState, count, count_except, first_accepted,
 };
 use crate::controllers::leaderworkerset::limits::RolloutLimits;
-use crate::controllers::leaderworkerset::stop::{NewGroups, StopCause};
+use crate::controllers::leaderworkerset::stop::NewGroups;
+use crate::controllers::leaderworkerset::stop_cause::StopCause;
 
 /// Returns the next step of a stopped rollout. It releases no old group.
 pub(crate) fn next_step(

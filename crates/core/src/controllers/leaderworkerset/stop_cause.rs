@@ -1,0 +1,26 @@
+//! The reasons for which the rollout of a LeaderWorkerSet (LWS) is stopped.
+
+use serde_json::Value;
+
+use crate::model::state;
+use crate::plan::metadata_patch::MetadataPatch;
+
+/// The reason why a rollout is *stopped*: it replaces no further group, and a scale-up adds groups
+/// of a revision that serves. Failed groups are recreated as usual.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum StopCause {
+    /// The user has paused it.
+    Paused,
+    /// It has missed its progress deadline, and the new revision has not recovered.
+    Stalled,
+}
+
+impl StopCause {
+    /// Records the cause in the desired leader workload. A pause is recorded on the LWS itself.
+    pub(super) fn record(self, workload: &mut Value) {
+        if self == Self::Stalled {
+            let patch = MetadataPatch::annotations([state::encode_rollout_stalled()]);
+            json_patch::merge(workload, &patch.body());
+        }
+    }
+}
