@@ -41,6 +41,8 @@ fn no_write_is_repeated(world: &World) -> Result<(), String> {
         equal(reason.as_str(), count, GROUPS)?;
     }
     requests.retain(|reason, _| !STATUS_WRITES.contains(reason));
+    // This write needs its resourceVersion, so it conflicts for as long as a watch is stalled.
+    requests.remove(&Reason::LeaderWorkloadDiffers);
     let others: u64 = requests.values().sum();
     at_most(&format!("{requests:?}"), others, REQUESTS_PER_SET)
 }
