@@ -269,6 +269,7 @@ fn leaders_with_same_budget<'a>(
         let role = lws.meta.label(ds_label::ROLE);
         let siblings = cache
             .children_of(&ds)
+            .filter(|child| child.meta.controller_ref == lws.meta.controller_ref)
             .filter(|child| child.key() != lws.key() && child.meta.label(ds_label::ROLE) == role);
         sets.extend(siblings.map(|child| child.key()));
     }

@@ -135,6 +135,7 @@ fn sets_of_slice<'a>(lws: &'a Lws, cache: &'a Cache) -> Vec<&'a Lws> {
     };
     cache
         .children_of(&ds)
+        .filter(|child| child.meta.controller_ref == lws.meta.controller_ref)
         .filter(|child| child.meta.label(ds_label::SLICE) == lws.meta.label(ds_label::SLICE))
         .map(Arc::as_ref)
         .collect()
