@@ -9,7 +9,9 @@ use kube::api::{ApiResource, DynamicObject, ListParams};
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::extensions::{PLACEMENT_POLICY, added_fields, specs};
 use lws_api::leaderworkerset::LeaderWorkerSet;
-use lws_api::names::{GROUP_READY, REPLACEMENT_GATE, ds_label, label, role};
+use lws_api::names::{
+    GROUP_READY, REPLACEMENT_GATE, annotation, ds_annotation, ds_label, label, role,
+};
 use lws_core::controllers::disaggregatedset::revision::upstream_hash;
 use lws_core::model::{Ds, Meta, state};
 use lws_core::status::conditions::{
@@ -165,6 +167,29 @@ fn in_set(set: &Value) -> Vec<Obstacle> {
             ));
         }
     }
+    let annotations = set.pointer("/metadata/annotations");
+    let has = |keys: [&str; 2], value: &str| {
+        keys.iter()
+            .any(|key| annotations.and_then(|all| all.get(key)?.as_str()) == Some(value))
+    };
+    if has([annotation::PAUSED, ds_annotation::PAUSED], "true") {
+        obstacles.push((
+            "it is paused".to_owned(),
+            "resume or undo the rollout; upstream would continue it",
+        ));
+    }
+    if has(
+        [
+            annotation::AUTO_COMPUTE_DOMAIN,
+            ds_annotation::AUTO_COMPUTE_DOMAIN,
+        ],
+        "enabled",
+    ) {
+        obstacles.push((
+            "it asks for ComputeDomains".to_owned(),
+            "opt out, which starts a rollout; upstream v1.0.0 neither creates nor deletes them",
+        ));
+    }
     let spec = set.get("spec").unwrap_or(&Value::Null);
     for field in added_fields(spec) {
         let advice = if field.name == PLACEMENT_POLICY {
@@ -257,6 +282,19 @@ mod tests {
 
     fn gated() -> Value {
         json!({"spec": {"readinessGates": [{"conditionType": GROUP_READY}]}})
+    }
+
+    #[test]
+    fn lists_annotations_that_upstream_ignores() {
+        for (key, value, count) in [
+            (annotation::PAUSED, "true", 1),
+            (ds_annotation::PAUSED, "false", 0),
+            (ds_annotation::AUTO_COMPUTE_DOMAIN, "enabled", 1),
+            (annotation::AUTO_COMPUTE_DOMAIN, "disabled", 0),
+        ] {
+            let set = json!({"metadata": {"annotations": {key: value}}});
+            assert_eq!(in_set(&set).len(), count, "{key}: {value}");
+        }
     }
 
     #[test]
