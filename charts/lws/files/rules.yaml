@@ -127,15 +127,20 @@ spec:
         runbook_url: docs/tasks/troubleshooting.md#lwsadmissionslow
   - name: lws.sets
     rules:
+    - record: role:lws_ready_groups:max
+      expr: max by (kind, namespace, name, role, uid) (lws_role_ready_groups)
     # 1 from the first ready group of a role until it is scaled to zero. The rule reads its own last
-    # value, so it outlasts an outage of any length, and an hour without a manager.
+    # value, so it outlasts an outage of any length. It forgets a role only if a synced manager does
+    # not report it.
     - record: role:lws_has_served:bool
       expr: |
         max by (kind, namespace, name, role, uid) (lws_role_desired_groups) == 0
         or group by (kind, namespace, name, role, uid) (lws_role_ready_groups > 0)
         or (last_over_time(role:lws_has_served:bool[1h]) and on (uid, role) lws_role_ready_groups)
+        or (last_over_time(role:lws_has_served:bool[1h]) unless on () min without (kind) (lws_cache_synced) == 1)
     - alert: LwsNoReadyGroups
-      expr: max by (kind, namespace, name, role, uid) (lws_role_ready_groups) == 0 and role:lws_has_served:bool == 1
+      # The last value keeps the alert pending or firing while the manager restarts.
+      expr: last_over_time(role:lws_ready_groups:max[1h]) == 0 and role:lws_has_served:bool == 1
       for: 2m
       labels: {severity: critical}
       annotations:
@@ -167,12 +172,12 @@ spec:
         description: A drain can take all of its groups at once. The condition DisruptionProtected gives the reason.
         runbook_url: docs/tasks/troubleshooting.md#lwsdisruptionunprotected
     - alert: LwsEvictionsBlocked
-      expr: sum by (namespace) (rate(lws_evictions_refused_total[5m])) > 0
+      expr: sum by (kind, namespace, name, role) (rate(lws_evictions_refused_total[5m])) > 0
       for: 15m
       labels: {severity: warning}
       annotations:
-        summary: "A disruption budget in {{ $labels.namespace }} has refused evictions for 15 minutes."
-        description: A drain is waiting, usually for a group that does not become ready.
+        summary: "The disruptionPolicy of {{ $labels.kind }} {{ $labels.namespace }}/{{ $labels.name }}{{ with $labels.role }}, role {{ . }},{{ end }} keeps refusing evictions."
+        description: A drain is waiting, usually for an unready group. Run `kubectl lws status {{ $labels.name }} -n {{ $labels.namespace }}`.
         runbook_url: docs/tasks/troubleshooting.md#lwsevictionsblocked
     - alert: LeaderWorkerSetNotReady
       expr: max by (namespace, name) (lws_leaderworkerset_ready_replicas < lws_leaderworkerset_desired_replicas)
