@@ -58,7 +58,7 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
         }
     };
     holds::restore::emit(snapshot, &hold_verdicts, &mut builder, now);
-    holds::start::after_deletion(&context, &mut builder, now);
+    holds::start::after_deletion(&context, now).emit(&mut builder);
 
     // Decide the next rollout step, and whether the template of the spec may be used.
     let rollout = LeaderRollout::decide(&context, now);

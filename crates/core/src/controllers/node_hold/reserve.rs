@@ -23,13 +23,13 @@ use crate::resources::placeholder::{placeholder, placeholder_name};
 /// The number of pods for which one LeaderWorkerSet holds nodes at a time. It bounds the status.
 const MAX_HELD_PODS: usize = 1024;
 
-/// A group that is about to leave its nodes.
-pub(crate) struct Departure<'a> {
+/// A group that is about to leave its nodes. Its [`NewHold`] may outlive `spec`.
+pub(crate) struct Departure<'a, 'spec> {
     /// The LeaderWorkerSet of the group.
     pub lws: &'a Lws,
     /// The spec at the group's revision. A placeholder has the size of the pod that it stands in
     /// for, whatever the size of the successor.
-    pub spec: &'a LeaderWorkerSetSpec,
+    pub spec: &'spec LeaderWorkerSetSpec,
     pub leader: &'a Pod,
     /// The leader and its workers.
     pub members: Vec<&'a Pod>,
@@ -62,7 +62,11 @@ pub(crate) struct NewPlaceholder {
 impl<'a> NewHold<'a> {
     /// Decides whether `holder` holds the nodes of a group. `existing` includes the placeholders
     /// that an earlier attempt has created.
-    pub fn decide(holder: &'a Lws, existing: &[Arc<Pod>], group: &Departure<'a>) -> Option<Self> {
+    pub fn decide(
+        holder: &'a Lws,
+        existing: &[Arc<Pod>],
+        group: &Departure<'a, '_>,
+    ) -> Option<Self> {
         hold_period(holder)?;
         if HoldExclusion::find(group.spec, false).is_some() {
             return None;
@@ -203,7 +207,7 @@ impl NewPlaceholder {
 }
 
 /// Returns the node of each rank, or `None` if the status has no room for them.
-fn nodes_by_rank(holder: &Lws, group: &Departure<'_>) -> Option<Vec<HeldNode>> {
+fn nodes_by_rank(holder: &Lws, group: &Departure<'_, '_>) -> Option<Vec<HeldNode>> {
     let size = usize::try_from(group_size(group.spec)).ok()?;
     let id = group.leader.meta.uid.as_str();
     if size > NewHold::room(holder) && !holder.status.node_holds.contains_key(id) {

@@ -10,7 +10,7 @@ use lws_api::names::{annotation, label};
 use crate::controllers::hash_leaders::LeaderState;
 use crate::controllers::leaderworkerset::builder::LwsPlanBuilder;
 use crate::controllers::leaderworkerset::context::LwsContext;
-use crate::controllers::leaderworkerset::holds::start;
+use crate::controllers::leaderworkerset::holds::start::{self, HoldStart};
 use crate::controllers::node_hold::has_surge;
 use crate::model::{GroupView, Kind, Phase, Pod};
 use crate::plan::metadata_patch::MetadataPatch;
@@ -36,6 +36,19 @@ pub(super) struct HashDepartures<'a> {
     is_imminent: bool,
     /// The seconds to add to `minReadySeconds` of the Deployment.
     pub delay_seconds: i32,
+}
+
+/// What a reconcile does about the [`HashDepartures`].
+#[must_use]
+pub(super) enum DepartureVerdict<'a> {
+    /// The Deployment is not about to remove a group.
+    Wait,
+    /// Settle the choice of the ReplicaSet, and hold the nodes of the groups that go.
+    Prepare {
+        /// The leaders whose deletion cost is lowered.
+        tied: Vec<&'a Pod>,
+        holds: HoldStart<'a>,
+    },
 }
 
 impl<'a> HashDepartures<'a> {
@@ -125,22 +138,16 @@ impl<'a> HashDepartures<'a> {
         }
     }
 
-    /// Appends the reservations. `is_written` says whether the Deployment is written next.
-    pub fn emit(
-        &self,
-        context: &LwsContext<'_>,
+    /// Decides what to prepare now. `is_written` says whether the Deployment is written next, which
+    /// depends on `delay_seconds` and so is not known to [`decide`](Self::decide).
+    pub fn assess(
+        self,
+        context: &LwsContext<'a>,
         is_written: bool,
-        builder: &mut LwsPlanBuilder<'_>,
         now: Timestamp,
-    ) {
+    ) -> DepartureVerdict<'a> {
         if !is_written && !self.is_imminent {
-            return;
-        }
-        for leader in &self.tied {
-            let cost = deletion_cost(leader).saturating_sub(1).to_string();
-            let body = MetadataPatch::annotation(annotation::POD_DELETION_COST, Some(cost)).body();
-            let intent = Intent::patch_unchanged(Kind::Pod, &leader.meta, body);
-            builder.push(Step::new(Reason::NodesHeld, intent).on_error(OnError::Tolerate));
+            return DepartureVerdict::Wait;
         }
         // Only a write of the Deployment is a reason to try a refused placeholder again.
         let leaders: Vec<_> = self
@@ -149,7 +156,26 @@ impl<'a> HashDepartures<'a> {
             .copied()
             .filter(|leader| is_written || !start::is_recorded(context.snapshot, leader))
             .collect();
-        start::before_removal(context, &leaders, builder, now);
+        DepartureVerdict::Prepare {
+            tied: self.tied,
+            holds: start::before_removal(context, &leaders, now),
+        }
+    }
+}
+
+impl DepartureVerdict<'_> {
+    /// Appends the patches of the deletion costs, and then the holds.
+    pub fn emit(self, builder: &mut LwsPlanBuilder<'_>) {
+        let Self::Prepare { tied, holds } = self else {
+            return;
+        };
+        for leader in tied {
+            let cost = deletion_cost(leader).saturating_sub(1).to_string();
+            let body = MetadataPatch::annotation(annotation::POD_DELETION_COST, Some(cost)).body();
+            let intent = Intent::patch_unchanged(Kind::Pod, &leader.meta, body);
+            builder.push(Step::new(Reason::NodesHeld, intent).on_error(OnError::Tolerate));
+        }
+        holds.emit(builder);
     }
 }
 

@@ -170,7 +170,9 @@ impl<'a> HashRollout<'a> {
         }
         let template = TemplateWrite::decide(context, &desired, now);
         let verdict = children::assess_workload(context, desired, template, now);
-        departures.emit(context, verdict.needs_write(), builder, now);
+        departures
+            .assess(context, verdict.needs_write(), now)
+            .emit(builder);
         let workload =
             children::write_workload(context, builder, verdict, Vec::new(), removes_groups);
         children::ensure_service(context, builder);

@@ -18,27 +18,42 @@ use crate::revision::ds_hash;
 /// How far the clock of the API server may be ahead of the manager's.
 const CLOCK_SKEW: SignedDuration = SignedDuration::from_secs(5);
 
-/// Appends the reservations for the groups of `leaders`, which the next write removes.
-pub(crate) fn before_removal(
-    context: &LwsContext<'_>,
-    leaders: &[&Pod],
-    builder: &mut LwsPlanBuilder<'_>,
-    now: Timestamp,
-) {
-    let leaders: Vec<_> = leaders.iter().map(|leader| (*leader, now)).collect();
-    reserve(context, &leaders, builder);
+/// The holds to start or complete, in the order of their writes.
+#[derive(Default)]
+#[must_use]
+pub(crate) struct HoldStart<'a> {
+    holds: Vec<NewHold<'a>>,
 }
 
-/// Appends the reservations for groups that have started to terminate without a hold. A user may
-/// have deleted the leader, or a Deployment may have chosen another group than expected.
-pub(crate) fn after_deletion(
-    context: &LwsContext<'_>,
-    builder: &mut LwsPlanBuilder<'_>,
+impl HoldStart<'_> {
+    /// Appends the writes of each hold as a batch of its own.
+    pub fn emit(self, builder: &mut LwsPlanBuilder<'_>) {
+        for hold in self.holds {
+            // The record changes the resourceVersion, so a later check of the spec would fail.
+            builder.require_current_spec();
+            for step in hold.steps(builder.new_batch()) {
+                builder.push(step);
+            }
+        }
+    }
+}
+
+/// Decides the holds for the groups of `leaders`, which the next write removes.
+pub(crate) fn before_removal<'a>(
+    context: &LwsContext<'a>,
+    leaders: &[&'a Pod],
     now: Timestamp,
-) {
+) -> HoldStart<'a> {
+    let leaders: Vec<_> = leaders.iter().map(|leader| (*leader, now)).collect();
+    decide(context, &leaders)
+}
+
+/// Decides the holds for groups that have started to terminate without a hold. A user may
+/// have deleted the leader, or a Deployment may have chosen another group than expected.
+pub(crate) fn after_deletion<'a>(context: &LwsContext<'a>, now: Timestamp) -> HoldStart<'a> {
     let snapshot = context.snapshot;
     let Some(period) = snapshot.holds.state.period else {
-        return;
+        return HoldStart::default();
     };
     let recent = -CLOCK_SKEW..SignedDuration::try_from(period / 2).unwrap_or_default();
     let mut leaders = Vec::new();
@@ -56,7 +71,7 @@ pub(crate) fn after_deletion(
             leaders.push((&**leader, deleted));
         }
     }
-    reserve(context, &leaders, builder);
+    decide(context, &leaders)
 }
 
 /// Returns when a pod was deleted, assuming that it got its usual grace period.
@@ -79,16 +94,13 @@ fn has_hold(lws: &Lws, leader: &Pod) -> bool {
     lws.status.node_holds.contains_key(leader.meta.uid.as_str())
 }
 
-/// Appends a reservation for each leader whose group has a successor, starting at the given time.
-fn reserve(
-    context: &LwsContext<'_>,
-    leaders: &[(&Pod, Timestamp)],
-    builder: &mut LwsPlanBuilder<'_>,
-) {
+/// Decides on a hold for each leader whose group has a successor, starting at the given time.
+fn decide<'a>(context: &LwsContext<'a>, leaders: &[(&'a Pod, Timestamp)]) -> HoldStart<'a> {
     let snapshot = context.snapshot;
     if leaders.is_empty() || snapshot.holds.state.period.is_none() {
-        return;
+        return HoldStart::default();
     }
+    let mut holds = Vec::new();
     let mut own = Holder::own(context, leaders);
     let mut target = Holder::target_revision(snapshot, leaders);
     for &(leader, since) in leaders {
@@ -128,12 +140,9 @@ fn reserve(
             holder.room = room;
             holder.vacancies = holder.vacancies.saturating_sub(1);
         }
-        // The record changes the resourceVersion, so a later check of the spec would fail.
-        builder.require_current_spec();
-        for step in hold.steps(builder.new_batch()) {
-            builder.push(step);
-        }
+        holds.push(hold);
     }
+    HoldStart { holds }
 }
 
 /// Returns the pods of a group if all are scheduled, and no one has evicted or stopped it.

@@ -135,7 +135,7 @@ impl<'a> OrdinalRollout<'a> {
         let may_delete_leaders = !verdict.needs_write() && self.is_step_in_effect(context);
         if verdict.needs_write() {
             let released = self.released_leaders(context, next);
-            holds::start::before_removal(context, &released, builder, now);
+            holds::start::before_removal(context, &released, now).emit(builder);
         }
         let workload =
             children::write_workload(context, builder, verdict, on_update, removes_groups);
@@ -228,7 +228,7 @@ impl<'a> OrdinalRollout<'a> {
         builder
             .push(Step::new(Reason::GroupBlocksRollout, confirm).on_error(OnError::SkipToStatus));
         let leaders: Vec<_> = blocked.iter().map(|(_, leader)| *leader).collect();
-        holds::start::before_removal(context, &leaders, builder, now);
+        holds::start::before_removal(context, &leaders, now).emit(builder);
         for (index, leader) in blocked {
             let event = events::replacing(context.lws, leader, index);
             builder.push(delete_leader(leader).event_on_success(event));
