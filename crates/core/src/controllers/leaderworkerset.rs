@@ -20,7 +20,7 @@
 //!    `create_retry`, which act only while groups wait for capacity. `stored_template` and
 //!    `overruled` deal with what other clients and webhooks do to the leader workload.
 //! 5. `yielding` chooses the partial groups that give up their nodes, and `holds` keeps the nodes
-//!    of replaced groups.
+//!    of replaced groups. `holds` and `reservation` delete groups through `displacement`.
 //! 6. `status` reports the result, from the `output` of planning and a `summary` of the groups.
 //!
 //! [`history`] serves `kubectl lws rollout history` and `undo`, and takes no part in a reconcile.
@@ -31,6 +31,7 @@ mod claims;
 mod compute_domains;
 pub(crate) mod context;
 mod create_retry;
+mod displacement;
 mod events;
 pub(crate) mod hash;
 pub mod history;

@@ -93,6 +93,10 @@ impl Recreation<'_> {
 
 /// Recreates a partial group. A stale cache could hide that the policy was removed, or that the
 /// group has become whole and ready, so both are checked first.
+///
+/// This shares no step with a displacement by the LeaderWorkerSet controller. There, a member that
+/// is missing or unbound is enough. Here it must still be unschedulable, so it is checked to be
+/// unchanged. A yield is also an [`Intervention`], and so goes through [`delete_group`].
 fn yield_nodes(group: &GroupContext<'_>, entry: &YieldedGroup, unplaced: &Pod) -> Vec<Step> {
     let (intervention, purpose) = match &entry.competitor {
         Some(leader) => (

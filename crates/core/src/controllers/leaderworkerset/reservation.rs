@@ -15,13 +15,13 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
 use super::builder::LwsPlanBuilder;
+use super::displacement;
 use super::snapshot::LwsSnapshot;
 use super::snapshot::contention::{Contender, Contention};
 use crate::controllers::hash_leaders::age;
-use crate::model::{Kind, Lws, Target};
+use crate::model::Lws;
+use crate::plan::OnError;
 use crate::plan::batch::BATCH_SIZE;
-use crate::plan::events::{Action, Event};
-use crate::plan::{Intent, OnError, Precondition, Propagation, Reason, Requirement, Step};
 use crate::status::conditions::{ConditionDetail, QUOTA_EXCEEDED, find_true, put};
 use crate::status::reservation::{CAPACITY_RESERVED, reserved_since, unfinished};
 
@@ -304,23 +304,15 @@ impl ReservationUpdate {
     }
 }
 
-/// Deletes the leader and, at the same time, its workers.
+/// Appends the deletion of a group. Unlike the writes of a hold it is not optional, because the
+/// rollout is blocked without it.
 fn displace(group: &Contender, holder: &Contender, builder: &mut LwsPlanBuilder<'_>) {
-    let step = |intent| Step::new(Reason::GroupDisplaced, intent).on_error(OnError::SkipToStatus);
-    // With stale pods in the cache, the group may in fact be ready.
-    let unplaced = Target::new(Kind::Pod, group.unplaced.clone());
-    builder.push(step(Intent::verify(unplaced, Requirement::Unbound)));
-    let leader = &*group.leader;
     let note = format!(
         "Deleted the incomplete group of {} to make room for that of {}",
-        leader.key().name,
+        group.leader.key().name,
         holder.leader.key().name
     );
-    let event = Event::normal(&*group.lws, "GroupDisplaced", Action::Delete, note).related(leader);
-    let delete = Intent::delete(
-        Target::of(Kind::Pod, &leader.meta),
-        Precondition::unchanged(&leader.meta),
-        Propagation::Foreground,
-    );
-    builder.push(step(delete).event_on_success(event));
+    for step in displacement::steps(&group.lws, &group.leader, &group.unplaced, note) {
+        builder.push(step.on_error(OnError::SkipToStatus));
+    }
 }

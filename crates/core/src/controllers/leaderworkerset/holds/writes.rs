@@ -8,16 +8,15 @@ use serde_json::{Map, Value, json};
 
 use super::review::{HoldEnd, HoldVerdict};
 use crate::controllers::leaderworkerset::builder::LwsPlanBuilder;
+use crate::controllers::leaderworkerset::displacement;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::node_hold::{
     HeldRank, ObservedHold, POLL_INTERVAL, can_claim, is_live, steps,
 };
-use crate::model::{Kind, Lws, Pod, Target};
+use crate::model::{Kind, Lws, Pod};
 use crate::plan::events::{Action, Event};
 use crate::plan::ownership::check_owner;
-use crate::plan::{
-    Intent, OnError, Precondition, Propagation, Reason, Requirement, Step, Subresource,
-};
+use crate::plan::{Intent, OnError, Reason, Step, Subresource};
 
 /// The time for which a ResourceQuota may reject pods before all placeholders of the set give way.
 /// Until then only those of the missing pods do, which is usually enough.
@@ -242,28 +241,18 @@ fn cancel(lws: &Lws, hold: &ObservedHold) -> Vec<Step> {
 }
 
 /// Builds the deletion of an unplaced group. A stale cache could hide that the hold has been
-/// claimed, or that the group has found room.
+/// claimed, so the LWS is checked too. Like the other writes of a hold, these are optional.
 fn displace(lws: &Lws, hold: &ObservedHold, leader: &Pod, unschedulable: &Pod) -> Vec<Step> {
     let note = format!(
         "Deleted the unschedulable group of {}, so that its replacement gets the nodes of group {}",
         leader.key().name,
         hold.record.group
     );
-    let event = Event::normal(lws, "GroupDisplaced", Action::Delete, note).related(leader);
-    let member = Target::new(Kind::Pod, unschedulable.key().clone());
-    let is_unbound = Intent::verify(member, Requirement::Unbound);
-    let delete = Intent::delete(
-        Target::of(Kind::Pod, &leader.meta),
-        Precondition::unchanged(&leader.meta),
-        Propagation::Foreground,
-    );
-    [
-        check_owner(Kind::LeaderWorkerSet, &lws.meta),
-        Step::new(Reason::GroupDisplaced, is_unbound),
-        Step::new(Reason::GroupDisplaced, delete).event_on_success(event),
-    ]
-    .map(|step| step.on_error(OnError::TolerateAndSkipBatch))
-    .into()
+    let is_unclaimed = check_owner(Kind::LeaderWorkerSet, &lws.meta);
+    let [is_unbound, delete] = displacement::steps(lws, leader, unschedulable.key(), note);
+    [is_unclaimed, is_unbound, delete]
+        .map(|step| step.on_error(OnError::TolerateAndSkipBatch))
+        .into()
 }
 
 /// Returns the placeholders and leaders that reserve a node although they are in no hold.
