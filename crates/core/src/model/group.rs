@@ -225,6 +225,10 @@ impl GroupView<'_> {
 /// Placement. `members` are the leader and its workers.
 impl GroupView<'_> {
     /// Returns the time at which the last pod was bound, or `None` if one is missing or unbound.
+    ///
+    /// For the leader and the workers that it owns, this is `Some` if the group
+    /// [is placed](Self::is_placed). Unlike there, the caller may choose the members in another
+    /// way, such as by name, and it is enough that as many are bound as the group has pods.
     pub fn placed_at(self, members: &[&Pod]) -> Option<Timestamp> {
         if count(members.iter().filter(|pod| pod.is_bound())) < self.size? {
             return None;
@@ -356,6 +360,8 @@ impl<'a> GroupView<'a> {
 
     /// Returns whether the group is *placed*: all its pods exist and have a node, so it needs no
     /// further capacity. `workers` are the pods that it [owns](Self::owns_worker).
+    ///
+    /// This ignores whether the group is gated, terminating or exhausted.
     pub fn is_placed(self, workers: &[Arc<Pod>]) -> bool {
         self.has_all_workers(workers) && self.pods(workers).all(|pod| pod.is_bound())
     }

@@ -356,6 +356,10 @@ pub(crate) fn can_claim(leader: &Pod) -> bool {
 
 /// Returns whether a group is *unplaced*: it has been admitted, but not all its pods have a node.
 /// On a full cluster, a surge group stays so until it gets the nodes of an old group.
+///
+/// This is not the opposite of [`is_placed`](crate::model::GroupView::is_placed). A group without
+/// nodes is neither if its leader is gated, exhausted or not [live](is_live). An unknown size
+/// counts as 1 here, whereas such a group is never placed.
 pub(crate) fn is_unplaced(leader: &Pod, workers: &[Arc<Pod>]) -> bool {
     let bound = workers.iter().filter(|pod| pod.is_bound()).count();
     let size = usize::try_from(leader.group_size().unwrap_or(1)).unwrap_or_default();

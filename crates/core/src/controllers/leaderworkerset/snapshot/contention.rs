@@ -196,17 +196,20 @@ fn may_delete(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
 }
 
 /// Returns a pod of the group that has no node, or else one that is missing.
+///
+/// A group that is not [placed](GroupView::is_placed) can still have no such pod: its size is
+/// unknown, it has no worker StatefulSet, or other pods have the names of its missing workers.
 fn unplaced_pod(
     leader: &Arc<Pod>,
     group: GroupView<'_>,
     workers: &[Arc<Pod>],
     cache: &Cache,
 ) -> Option<ObjectKey> {
+    if group.is_placed(workers) {
+        return None;
+    }
     if let Some(pod) = workers.iter().chain([leader]).find(|pod| !pod.is_bound()) {
         return Some(pod.key().clone());
-    }
-    if group.has_all_workers(workers) {
-        return None;
     }
     let sts = group.worker_sts()?.key();
     (1..leader.group_size()?)

@@ -22,7 +22,9 @@ pub struct HoldSnapshot {
     pub(crate) workers: BTreeMap<Uid, Vec<Arc<Pod>>>,
     /// The UIDs of the leaders whose groups are [unplaced](is_unplaced).
     pub(crate) unplaced: BTreeSet<Uid>,
-    /// The creation time of each ReplicaSet.
+    /// The creation time of each ReplicaSet that is labeled with the LWS's name. Unlike
+    /// [`LwsSnapshot::replica_sets`](super::LwsSnapshot::replica_sets), this includes those that
+    /// the Deployment does not control, such as orphans that it has yet to adopt.
     pub(crate) replica_sets: BTreeMap<Uid, Option<Timestamp>>,
     /// Whether a pod of the LWS, or of its slice of a DisaggregatedSet, is unschedulable. It is
     /// only observed while there is a hold.
