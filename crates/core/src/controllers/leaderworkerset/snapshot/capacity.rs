@@ -284,9 +284,7 @@ fn starts<'a>(lws: &'a Lws, cache: &'a Cache) -> impl Iterator<Item = Timestamp>
         .filter_map(move |leader| {
             let view = cache.group_view(leader);
             let workers = cache.workers_of(view);
-            if view.placed_at(&members(leader, &workers)).is_some()
-                || workers.iter().any(|worker| worker.is_unschedulable())
-            {
+            if view.is_placed(&workers) || workers.iter().any(|worker| worker.is_unschedulable()) {
                 return None;
             }
             leader.conditions.scheduled_at()
