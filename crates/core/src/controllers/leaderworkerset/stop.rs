@@ -47,7 +47,7 @@ impl StopCause {
             requested => new.available < requested,
         };
         if is_failing {
-            Some(Self::Stalled)
+            Some(Self::DeadlineExceeded)
         } else {
             None
         }

@@ -12,13 +12,13 @@ pub(crate) enum StopCause {
     /// The user has paused it.
     Paused,
     /// It has missed its progress deadline, and the new revision has not recovered.
-    Stalled,
+    DeadlineExceeded,
 }
 
 impl StopCause {
     /// Records the cause in the desired leader workload. A pause is recorded on the LWS itself.
     pub(super) fn record(self, workload: &mut Value) {
-        if self == Self::Stalled {
+        if self == Self::DeadlineExceeded {
             let patch = MetadataPatch::annotations([state::encode_rollout_stalled()]);
             json_patch::merge(workload, &patch.body());
         }

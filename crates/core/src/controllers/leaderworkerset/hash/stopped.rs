@@ -57,7 +57,7 @@ impl<'a> HashStop<'a> {
         }
         let new = new_groups(context, now);
         let cause = StopCause::assess(context, new, now)?;
-        let starts_trial = cause == StopCause::Stalled
+        let starts_trial = cause == StopCause::DeadlineExceeded
             && new.requested == 0
             && limits.max_surge > 0
             && unsigned(deployment.replicas) == limits.desired_replicas;

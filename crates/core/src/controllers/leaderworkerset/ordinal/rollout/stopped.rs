@@ -75,7 +75,7 @@ impl StoppedRollout<'_> {
     fn needs_trial_group(self) -> bool {
         let Rollout { limits, groups, .. } = self.rollout;
         let desired = limits.desired_replicas;
-        self.cause == StopCause::Stalled
+        self.cause == StopCause::DeadlineExceeded
             && limits.max_replicas() > desired
             && self.current.replicas == desired
             && !self.current.is_unobserved
@@ -229,7 +229,11 @@ mod tests {
                 desired,
                 max_surge,
             };
-            assert_eq!(stopped.step(StopCause::Stalled, false), expected, "{case}");
+            assert_eq!(
+                stopped.step(StopCause::DeadlineExceeded, false),
+                expected,
+                "{case}"
+            );
         }
     }
 
@@ -269,7 +273,11 @@ mod tests {
     proptest! {
         #[test]
         fn no_old_group_is_released(groups in "[OoNn-]{1,8}", partition in 0..9u32, before in 1..9u32, after in 1..9u32, max_surge in 0..3u32, is_paused: bool) {
-            let cause = if is_paused { StopCause::Paused } else { StopCause::Stalled };
+            let cause = if is_paused {
+                StopCause::Paused
+            } else {
+                StopCause::DeadlineExceeded
+            };
             let stopped = Stopped { groups: &groups, partition, desired: [before, after], max_surge };
             let (replicas, partition) = stopped.step(cause, false);
             prop_assert!((after..=after + max_surge).contains(&replicas));
