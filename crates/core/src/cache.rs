@@ -303,6 +303,23 @@ impl Cache {
         self.children_by_ds.lookup(ds, &self.leader_worker_sets)
     }
 
+    /// Returns the [children](Self::children_of) of the DisaggregatedSet that `lws` is labeled
+    /// with, including `lws`, that have the same controller as `lws`. Orphans are siblings only of
+    /// each other.
+    pub(crate) fn siblings_of<'a>(
+        &'a self,
+        lws: &'a Lws,
+    ) -> impl Iterator<Item = &'a Arc<Lws>> + use<'a> {
+        lws.meta
+            .ds_key()
+            .into_iter()
+            .flat_map(move |ds| self.children_of(&ds))
+            .filter(move |child| match &lws.meta.controller_ref {
+                Some(owner) => child.meta.is_controlled_by(&owner.uid),
+                None => child.meta.controller_ref.is_none(),
+            })
+    }
+
     /// Returns the ControllerRevisions labeled with the name of a DisaggregatedSet.
     pub fn ds_revisions<'a>(
         &'a self,

@@ -264,14 +264,12 @@ fn leaders_with_same_budget<'a>(
     lws: &'a Lws,
     cache: &'a Cache,
 ) -> impl Iterator<Item = &'a Arc<Pod>> {
+    let role = lws.meta.label(ds_label::ROLE);
     let mut sets = vec![lws.key()];
-    if let Some(ds) = lws.meta.ds_key() {
-        let role = lws.meta.label(ds_label::ROLE);
-        let siblings = cache
-            .children_of(&ds)
-            .filter(|child| child.meta.controller_ref == lws.meta.controller_ref)
-            .filter(|child| child.key() != lws.key() && child.meta.label(ds_label::ROLE) == role);
-        sets.extend(siblings.map(|child| child.key()));
+    for child in cache.siblings_of(lws) {
+        if child.key() != lws.key() && child.meta.label(ds_label::ROLE) == role {
+            sets.push(child.key());
+        }
     }
     sets.into_iter().flat_map(move |key| cache.leaders_of(key))
 }

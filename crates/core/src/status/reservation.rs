@@ -41,11 +41,8 @@ pub(crate) fn reserved_since(lws: &Lws, now: Timestamp) -> Option<Timestamp> {
 /// Returns the *peers* of `lws`, to which a reservation applies: all children of its
 /// DisaggregatedSet, or else only itself.
 pub(crate) fn peers<'a>(lws: &'a Arc<Lws>, cache: &'a Cache) -> Vec<&'a Arc<Lws>> {
-    let (Some(ds), Some(owner)) = (lws.meta.ds_key(), &lws.meta.controller_ref) else {
+    if lws.meta.ds_key().is_none() || lws.meta.controller_ref.is_none() {
         return vec![lws];
-    };
-    cache
-        .children_of(&ds)
-        .filter(|child| child.meta.is_controlled_by(&owner.uid))
-        .collect()
+    }
+    cache.siblings_of(lws).collect()
 }

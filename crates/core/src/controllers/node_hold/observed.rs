@@ -383,17 +383,12 @@ pub(crate) fn other_revisions<'a>(
     cache: &'a Cache,
 ) -> impl Iterator<Item = &'a Arc<Lws>> {
     let is_same = move |other: &Lws, key| other.meta.label(key) == lws.meta.label(key);
-    lws.meta
-        .ds_key()
-        .into_iter()
-        .flat_map(move |ds| cache.children_of(&ds))
-        .filter(move |other| {
-            other.meta.uid != lws.meta.uid
-                && other.meta.controller_ref.is_some()
-                && other.meta.controller_ref == lws.meta.controller_ref
-                && is_same(other, ds_label::SLICE)
-                && is_same(other, ds_label::ROLE)
-        })
+    cache.siblings_of(lws).filter(move |other| {
+        other.meta.uid != lws.meta.uid
+            && other.meta.controller_ref.is_some()
+            && is_same(other, ds_label::SLICE)
+            && is_same(other, ds_label::ROLE)
+    })
 }
 
 /// Returns whether a set has been scaled down, and the groups that it loses are not deleted yet.

@@ -132,12 +132,11 @@ pub(crate) fn vacancies<'a>(
 
 /// Returns the sets whose rollout can wait for that of `lws`, including itself.
 fn sets_of_slice<'a>(lws: &'a Lws, cache: &'a Cache) -> Vec<&'a Lws> {
-    let Some(ds) = lws.meta.ds_key() else {
+    if lws.meta.ds_key().is_none() {
         return vec![lws];
-    };
+    }
     cache
-        .children_of(&ds)
-        .filter(|child| child.meta.controller_ref == lws.meta.controller_ref)
+        .siblings_of(lws)
         .filter(|child| child.meta.label(ds_label::SLICE) == lws.meta.label(ds_label::SLICE))
         .map(Arc::as_ref)
         .collect()
