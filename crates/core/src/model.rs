@@ -23,6 +23,7 @@ mod meta;
 mod node;
 mod node_filter;
 pub mod node_hold;
+pub(crate) mod numbers;
 mod pod;
 mod pod_conditions;
 mod priority_class;

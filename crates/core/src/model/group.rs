@@ -7,6 +7,7 @@ use lws_api::leaderworkerset::StartupPolicy;
 use lws_api::names::label;
 
 use super::membership::worker_ordinal_of;
+use super::numbers::count;
 use super::{IgnoredContainers, Pod, StatefulSet, availability};
 
 /// A group as seen from its leader pod and the worker StatefulSet that this pod controls.
@@ -415,10 +416,6 @@ impl<'a> GroupView<'a> {
     fn pods(self, workers: &'a [Arc<Pod>]) -> impl Iterator<Item = &'a Pod> {
         std::iter::once(self.leader).chain(workers.iter().map(Arc::as_ref))
     }
-}
-
-fn count(items: impl Iterator) -> u32 {
-    u32::try_from(items.count()).unwrap_or(u32::MAX)
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@ use lws_api::leaderworkerset::GroupIdentity;
 pub use self::group::ChildGroup;
 use self::workload::ChildWorkload;
 use crate::cache::Cache;
+use crate::model::numbers::count;
 use crate::model::{IgnoredContainers, Lws, Phase, Pod};
 use crate::status::conditions::{QUOTA_EXCEEDED, find_true};
 
@@ -111,10 +112,6 @@ impl Observation {
                 group.view().has_all_workers(&group.workers) && group.pods().all(waits)
             })
     }
-}
-
-fn count<T>(items: impl Iterator<Item = T>) -> u32 {
-    u32::try_from(items.count()).unwrap_or(u32::MAX)
 }
 
 /// Reads the groups of `child` from the cache, following owner UIDs.

@@ -16,6 +16,7 @@ use super::scalers::Scalers;
 use super::snapshot::DsSnapshot;
 use super::targets::desired_roles;
 use crate::model::availability::until_next;
+use crate::model::numbers::unsigned;
 use crate::status::node_failures;
 use crate::status::progress::{ObservedRollout, exceeded, time_left};
 
@@ -169,8 +170,4 @@ pub(super) fn requeue_after(snapshot: &DsSnapshot, now: Timestamp) -> Option<Dur
         .into_iter()
         .flatten()
         .min()
-}
-
-fn unsigned(count: i32) -> u32 {
-    u32::try_from(count).unwrap_or_default()
 }

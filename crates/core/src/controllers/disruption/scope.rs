@@ -8,6 +8,7 @@ use lws_api::leaderworkerset::DisruptionPolicy;
 use lws_api::names::label;
 
 use crate::cache::Cache;
+use crate::model::numbers::count;
 use crate::model::{GroupView, IgnoredContainers, Lws, Pod};
 use crate::resources::disruption_budget::{self, SelectedGroups, SelectedMembers, Selection};
 use crate::resources::group_size;
@@ -252,8 +253,4 @@ impl KeyedGroup {
 /// Returns whether a PodDisruptionBudget counts the pod as *healthy*.
 fn is_healthy(pod: &Pod) -> bool {
     pod.is_running_and_ready() && !pod.meta.is_terminating()
-}
-
-fn count(items: impl Iterator) -> u32 {
-    u32::try_from(items.count()).unwrap_or(u32::MAX)
 }

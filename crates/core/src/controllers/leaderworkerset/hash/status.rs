@@ -15,6 +15,7 @@ use crate::controllers::leaderworkerset::summary::{
     AVAILABLE, DEGRADED, DesiredCondition, NOT_AVAILABLE, NOT_DEGRADED, NOT_PROGRESSING,
     NOT_UPDATING, PROGRESSING, StatusSummary, UPDATING,
 };
+use crate::model::numbers::count;
 use crate::model::{Deployment, DeploymentStatus, GroupView, Pod};
 use crate::status::progress::ObservedRollout;
 
@@ -218,8 +219,4 @@ fn is_older(leader: &Pod, revision: &str) -> bool {
 
 fn to_i64(count: usize) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)
-}
-
-fn count(items: impl Iterator) -> u32 {
-    u32::try_from(items.count()).unwrap_or(u32::MAX)
 }

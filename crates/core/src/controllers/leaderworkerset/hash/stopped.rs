@@ -29,6 +29,7 @@ use crate::controllers::leaderworkerset::overruled;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::leaderworkerset::stop::NewGroups;
 use crate::controllers::leaderworkerset::stop_cause::StopCause;
+use crate::model::numbers::{count, unsigned};
 use crate::model::{Deployment, GroupView, IntOrPercent, Kind, Pod, ReplicaSet, Round, state};
 use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::{Intent, OnError, Purpose, Reason, Step};
@@ -327,14 +328,6 @@ fn idle_replicas(shares: &[ReplicaSetShare]) -> u32 {
 
 fn sum(numbers: impl Iterator<Item = u32>) -> u32 {
     numbers.fold(0, u32::saturating_add)
-}
-
-fn count(items: impl Iterator) -> u32 {
-    u32::try_from(items.count()).unwrap_or(u32::MAX)
-}
-
-fn unsigned(number: i32) -> u32 {
-    u32::try_from(number).unwrap_or_default()
 }
 
 #[cfg(test)]
