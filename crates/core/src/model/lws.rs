@@ -25,6 +25,15 @@ impl Lws {
         &self.meta.key
     }
 
+    /// Returns whether the set has ever been available. It gets the condition at that moment, and
+    /// then keeps it with either status.
+    pub(crate) fn has_been_available(&self) -> bool {
+        self.status
+            .conditions
+            .iter()
+            .any(|condition| condition.type_ == "Available")
+    }
+
     /// Estimates the memory of the templates, labels and annotations as JSON trees, in bytes.
     pub fn unpacked_bytes(&self) -> usize {
         self.spec.leader_worker_template.unpacked_bytes()

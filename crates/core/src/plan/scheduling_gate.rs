@@ -65,13 +65,7 @@ pub(crate) fn deferred(lws: &Lws, leader: &Pod, groups: usize) -> Event {
 /// the gate at once, which is not worth a request.
 fn admitted(lws: &Lws, leader: &Pod, now: Timestamp) -> Option<Event> {
     let created = leader.meta.creation_timestamp?;
-    // A set gets this condition when it first becomes available, and then keeps it.
-    let has_started = lws
-        .status
-        .conditions
-        .iter()
-        .any(|it| it.type_ == "Available");
-    if !has_started && now.duration_since(created) < NOTICEABLE_WAIT {
+    if !lws.has_been_available() && now.duration_since(created) < NOTICEABLE_WAIT {
         return None;
     }
     let note = format!("Leader pod {} admitted for scheduling", leader.key().name);
