@@ -26,7 +26,8 @@ const REMOVALS: [&str; 4] = [
     "PreemptionByScheduler",
     "WorkerLost",
 ];
-/// The most nodes with a failure. Only a scrape removes the deleted ones, and there may be none.
+/// The limit on nodes with a failure. Only a scrape removes deleted nodes, and a cluster may have
+/// no scraper.
 const MAX_FAILED_NODES: usize = 20_000;
 /// The time by which a replacement may seem to precede its cause, because the timestamps come from
 /// different clocks and have whole seconds.

@@ -230,7 +230,8 @@ impl Evictions {
         }
     }
 
-    /// This precedes the response, because afterwards the eviction itself may close the budget.
+    /// Reports the eviction of `pod` if a budget is going to refuse it. This precedes the response,
+    /// because afterwards the eviction itself may close the budget.
     async fn record_if_refused(self: &Arc<Self>, pod: ObjectKey) {
         let this = self.clone();
         let report = tokio::task::spawn_blocking(move || (this.report_refusal)(&pod));
@@ -337,7 +338,11 @@ impl Evictions {
                 // RBAC or an admission policy would deny each retry too. The budget still applies
                 // to the pod that the client asked for.
                 kube::Error::Api(status) if matches!(status.code, 400 | 403 | 422) => {
-                    warn!(%pod, error = %status.message, "request denied; leaving the eviction to the API server");
+                    warn!(
+                        %pod,
+                        error = %status.message,
+                        "request denied; leaving the eviction to the API server"
+                    );
                     Outcome::Allowed
                 }
                 error => Outcome::Error(format!("pod {}: {error}", pod.name)),

@@ -8,9 +8,10 @@ use kube::core::admission::{
 };
 use kube::core::{DynamicObject, Status};
 use lws_api::json_size::JsonSize;
-use lws_core::admission::nomination;
 use lws_core::admission::template_edit::ObjectUpdate;
-use lws_core::admission::{compute_domain, disaggregatedset, lws, pod, reservation, write_back};
+use lws_core::admission::{
+    compute_domain, disaggregatedset, lws, nomination, pod, reservation, write_back,
+};
 use lws_core::model::{Capabilities, Node, ObjectKey, decode};
 use serde::Deserialize;
 use serde::de::IgnoredAny;

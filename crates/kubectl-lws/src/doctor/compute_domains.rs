@@ -15,10 +15,8 @@ pub fn check(installation: &Installation) -> Option<Check> {
     if !is_gate_enabled(&configuration, FEATURE_GATE) {
         return None;
     }
-    let (api, kind) = (
-        Kind::ComputeDomain.api_version(),
-        Kind::ComputeDomain.name(),
-    );
+    let api = Kind::ComputeDomain.api_version();
+    let kind = Kind::ComputeDomain.name();
     if installation.nvidia.iter().any(|served| served == kind) {
         return Some(Check::good(AREA, format!("enabled, using {api}")));
     }

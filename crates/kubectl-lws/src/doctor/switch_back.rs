@@ -183,7 +183,7 @@ fn in_set(set: &Value) -> Vec<Obstacle> {
             annotation::AUTO_COMPUTE_DOMAIN,
             ds_annotation::AUTO_COMPUTE_DOMAIN,
         ],
-        "enabled",
+        state::compute_domain::ENABLED,
     ) {
         obstacles.push((
             "it asks for ComputeDomains".to_owned(),
@@ -272,8 +272,6 @@ fn items<'a>(object: &'a Value, pointer: &str) -> std::slice::Iter<'a, Value> {
 
 #[cfg(test)]
 mod tests {
-    use lws_api::names::ds_annotation;
-
     use super::*;
 
     fn problems(obstacles: Vec<Obstacle>) -> Vec<String> {

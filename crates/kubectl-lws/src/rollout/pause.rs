@@ -103,10 +103,13 @@ impl PauseState {
 
     /// Fails if a pause or a partition would keep groups from restarting.
     pub fn ensure_not_paused(&self) -> Result<()> {
-        let extent = match self.partition {
-            _ if self.is_paused => String::new(),
-            None | Some(0) => return Ok(()),
-            Some(partition) => format!(" at partition {partition}"),
+        let partition = self.partition.unwrap_or(0);
+        let extent = if self.is_paused {
+            String::new()
+        } else if partition != 0 {
+            format!(" at partition {partition}")
+        } else {
+            return Ok(());
         };
         let namespace = self.metadata.namespace.as_deref().unwrap_or_default();
         let set = self.name.to_args(namespace);

@@ -24,7 +24,7 @@ use lws_core::model::{Lws, Meta, state};
 use lws_core::plan::denial::{ApiDenial, WebhookFailure};
 use lws_core::resources::service::shared_selector;
 use lws_core::status::conditions::{
-    NODE_LOST, RECREATION_DELAYED, REPLICA_FAILURE, UNSCHEDULABLE, find_true,
+    NODE_LOST, PROGRESSING, RECREATION_DELAYED, REPLICA_FAILURE, UNSCHEDULABLE, find_true,
 };
 use lws_core::status::progress::DEADLINE_EXCEEDED;
 use lws_core::status::reservation;
@@ -96,7 +96,7 @@ pub fn lws(snapshot: &Snapshot) -> Vec<String> {
     {
         reasons.push(condition.message.clone());
     }
-    if let Some(condition) = find_true(snapshot.conditions(), "Progressing")
+    if let Some(condition) = find_true(snapshot.conditions(), PROGRESSING)
         && condition.reason == UNSCHEDULABLE
     {
         reasons.push(condition.message.clone());
