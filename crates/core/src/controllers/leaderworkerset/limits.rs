@@ -4,6 +4,7 @@
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 
+use crate::model::numbers::unsigned;
 use crate::model::{IntOrPercent, Round};
 
 /// The largest value of an `int32` API field.
@@ -38,7 +39,7 @@ impl RolloutLimits {
     /// # Errors
     /// Fails if a limit is a string that is not a percentage.
     pub fn from_spec(spec: &LeaderWorkerSetSpec) -> Result<Self, InvalidLimit> {
-        let desired_replicas = non_negative(spec.replicas());
+        let desired_replicas = unsigned(spec.replicas());
         let unavailable = resolve(
             "maxUnavailable",
             &spec.max_unavailable(),
@@ -53,7 +54,7 @@ impl RolloutLimits {
         let max_unavailable = if cannot_progress { 1 } else { unavailable };
         Ok(Self {
             desired_replicas,
-            user_partition: non_negative(spec.partition()),
+            user_partition: unsigned(spec.partition()),
             max_unavailable,
             unavailable_percent: match &spec.max_unavailable() {
                 IntOrString::Int(_) => None,
@@ -114,10 +115,6 @@ impl RolloutLimits {
             .saturating_add(self.max_surge)
             .clamp(1, API_MAX)
     }
-}
-
-fn non_negative(number: i32) -> u32 {
-    u32::try_from(number).unwrap_or_default()
 }
 
 fn resolve(
