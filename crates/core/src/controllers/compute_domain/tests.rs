@@ -10,8 +10,8 @@ use crate::model::{ComputeDomain, DomainSupport, Lws, Pod};
 use crate::plan::executor::{Executor, Request};
 use crate::plan::{Plan, Step};
 use crate::testing::{
-    Builder, CacheExt, NOW, StepExt, compute_domain, demo, format_steps, key, leader, lws,
-    with_domains, worker,
+    Builder, CacheExt, NOW, StepExt, compute_domain, deletes_only_if_unchanged, demo, format_steps,
+    key, leader, lws, with_domains, worker,
 };
 
 const DELETION: [&str; 3] = [
@@ -159,6 +159,7 @@ fn domain_is_kept_if_the_api_server_has_a_pod_that_the_cache_lacks() {
     let mut cache = cache();
     cache.put(domain());
     assert!(plan(&cache).requeue_after.is_some());
+    assert!(deletes_only_if_unchanged(&steps(&cache)[2]));
     let list = |items: Value, next: &str| json!({"metadata": {"continue": next}, "items": items});
     let (empty, claiming) = (list(json!([]), ""), list(json!([{"spec": claims()}]), ""));
     let unrelated = |next: &str| list(json!([{"spec": {}}]), next);
@@ -200,6 +201,17 @@ fn foreign_domain_is_never_changed() {
         let mut cache = cache();
         cache.put(foreign.clone());
         assert_eq!(steps(&cache), [], "{foreign:?}");
+    }
+}
+
+#[test]
+fn domain_whose_name_cannot_be_a_label_value_is_not_deleted() {
+    for (length, is_deleted) in [(63, true), (64, false)] {
+        let (mut cache, name) = (cache(), "d".repeat(length));
+        cache.put(domain().name(&name));
+        let snapshot = group::observe(&key(&name), &cache);
+        let has_steps = snapshot.is_some_and(|it| !group::plan(&it, NOW).plan.steps.is_empty());
+        assert_eq!(has_steps, is_deleted, "{length}");
     }
 }
 

@@ -350,6 +350,7 @@ fn budget_of_a_slice_is_deleted_only_once_that_of_its_role_exists() {
     assert!(
         matches!(&steps[0].intent, Intent::Delete { target, .. } if target.key == key("pd-0-a-groups"))
     );
+    assert!(crate::testing::deletes_only_if_unchanged(&steps[0]));
 }
 
 #[test]

@@ -126,6 +126,12 @@ fn workers_stay_during_the_backoff_unless_they_keep_being_rejected() {
     let status = json!({"replicas": 2, "readyReplicas": 2, "availableReplicas": 2});
     replaced.edit(Kind::StatefulSet, "x-0", json!({"status": status}));
     assert_waits(&replaced.reconcile("x-0"), 120);
+
+    let mut with_claims = in_backoff();
+    reject_and_delete(&mut with_claims, "x-0-1");
+    with_claims.endanger_claims();
+    with_claims.reconcile("x-0");
+    assert!(!with_claims.is_terminating(Kind::StatefulSet, "x-0"));
 }
 
 #[test]

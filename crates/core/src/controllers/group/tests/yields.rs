@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use super::fixture::{Fixture, assert_no_op, assert_waits, time};
 use crate::model::Kind;
+use crate::testing::owner;
 
 const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";
 
@@ -89,6 +90,20 @@ fn group_is_kept_if_the_yield_no_longer_applies() {
         let mut fixture = told_to_yield();
         change(&mut fixture);
         assert_no_op(&fixture.reconcile("x-0"));
+    }
+}
+
+#[test]
+fn group_does_not_yield_if_it_is_foreign_or_would_lose_its_claims() {
+    let changes: [fn(&mut Fixture); 2] = [
+        |it| it.set_owners(Kind::Pod, "x-0", &owner("StatefulSet", "x", "other")),
+        Fixture::endanger_claims,
+    ];
+    for change in changes {
+        let mut fixture = told_to_yield();
+        change(&mut fixture);
+        fixture.reconcile("x-0");
+        assert!(!fixture.is_terminating(Kind::Pod, "x-0"));
     }
 }
 

@@ -535,6 +535,24 @@ fn ended_hold_leaves_no_placeholder_or_nomination() {
 }
 
 #[test]
+fn ended_hold_leaves_the_placeholder_of_another_owner() {
+    let mut cache = cluster(holder(), []);
+    cache.put(stand_in(0).controller_uid("other"));
+    assert_eq!(pod_writes(&lws_steps(&cache, 600)), ["delete hold-1"]);
+}
+
+#[test]
+fn neighbor_keeps_its_placeholder_until_the_successor_can_start() {
+    let waiting = nominated(successor().gated(), "a");
+    let old_worker = pod("old").uid("old-worker").on_node("b").terminating();
+    for (lws, mut pods) in [(holder(), vec![]), (claimed(), vec![waiting, old_worker])] {
+        pods.extend([neighbor(1).created_at(at(11)), pod("x").on_node("b")]);
+        let writes = pod_writes(&lws_steps(&cluster(lws, pods), 20));
+        assert!(!writes.contains(&"delete other".to_owned()), "{writes:?}");
+    }
+}
+
+#[test]
 fn stale_cache_deletes_no_placeholder() {
     let unrecorded = cluster(holder().status(json!({"nodeHolds": null})), []);
     let unclaimed = cluster(holder(), [successor()]);

@@ -5,17 +5,18 @@
 
 use std::sync::Arc;
 
-use lws_api::names::annotation;
+use lws_api::names::{annotation, ds_label};
 use serde_json::{Value, json};
 
 use super::fixture::{Reconciled, reconcile_at, running};
 use crate::admission::reservation::{applies_to, denial};
 use crate::cache::Cache;
 use crate::controllers::leaderworkerset::snapshot::contention::Contention;
-use crate::model::Pod;
-use crate::plan::Reason;
+use crate::model::{Kind, Lws, Pod, StatefulSet};
+use crate::plan::{Intent, OnError, Reason, Step};
 use crate::testing::{
-    Builder, CacheExt, NOW, at, default_lws, demo, key, leader, leader_sts, worker, worker_sts,
+    Builder, CacheExt, NOW, assert_requires_current, at, default_lws, deletes_only_if_unchanged,
+    demo, key, leader, leader_sts, lws, worker, worker_sts,
 };
 
 const ROLLING: (&str, &str, &str) = ("UpdateInProgress", "True", "GroupsUpdating");
@@ -80,6 +81,12 @@ fn written(result: &Reconciled, reason: Reason) -> Vec<String> {
         .map(|step| step.intent.target())
         .map(|target| format!("{} {}", target.kind.name(), target.key.name))
         .collect()
+}
+
+fn steps_for(result: &Reconciled, reason: Reason) -> Vec<Step> {
+    let mut steps = result.plan.plan.steps.clone();
+    steps.retain(|step| step.reason == reason);
+    steps
 }
 
 fn reserves(result: &Reconciled) -> bool {
@@ -152,6 +159,10 @@ fn failed_or_foreign_group_is_not_displaced() {
     for (leader, expected) in [
         (other(), true),
         (other().exhausted(), false),
+        (
+            other().annotation(annotation::GROUP_RECREATE_PENDING, "now"),
+            false,
+        ),
         (other().phase("Failed"), false),
         (other().terminating(), false),
         (other().orphaned(), false),
@@ -161,6 +172,72 @@ fn failed_or_foreign_group_is_not_displaced() {
         cache.put(leader);
         let displaced = written(&reconcile(&cache, 15), Reason::GroupDisplaced);
         assert_eq!(!displaced.is_empty(), expected, "{displaced:?}");
+    }
+}
+
+#[test]
+fn group_is_not_displaced_if_it_serves_or_its_workers_must_not_be_deleted() {
+    let workers = || worker_sts("demo", 1).replicas(2).created_at(NOW);
+    let deleting_claims = workers().spec(json!({
+        "volumeClaimTemplates": [{"metadata": {"name": "data"}}],
+        "persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Delete"},
+    }));
+    let cases: [(&str, Builder<StatefulSet>, bool); 5] = [
+        ("incomplete", workers(), true),
+        (
+            "ready, but its pods are not cached",
+            workers().available(2),
+            false,
+        ),
+        ("claims would be lost", deleting_claims, false),
+        ("workers are leaving", workers().terminating(), false),
+        (
+            "replacement is not ours",
+            leader_sts("demo").replicas(2).controller_uid("other"),
+            false,
+        ),
+    ];
+    for (name, sts, expected) in cases {
+        let mut cache = cluster("bb- b--", &[ROLLING, RESERVED]);
+        cache.put(owned_leader(1).on_node("node").ready());
+        cache.put(sts);
+        let displaced = written(&reconcile(&cache, 15), Reason::GroupDisplaced);
+        assert_eq!(!displaced.is_empty(), expected, "{name}");
+    }
+}
+
+#[test]
+fn displacement_needs_an_unbound_pod_and_an_unchanged_leader() {
+    let result = reconcile(&cluster("bbu buu", &[ROLLING, RESERVED]), 30);
+    let steps = steps_for(&result, Reason::GroupDisplaced);
+    assert!(matches!(steps[0].intent, Intent::Verify { .. }));
+    assert_eq!(steps[0].on_error, OnError::SkipToStatus);
+    assert!(deletes_only_if_unchanged(&steps[1]));
+}
+
+#[test]
+fn set_displaces_only_its_own_groups_and_only_for_a_role_with_the_same_owner() {
+    let role = |set: Builder<Lws>, owner: &str| {
+        set.label(ds_label::NAME, "pd")
+            .controlled_by("DisaggregatedSet", "pd", owner)
+    };
+    let reserved = json!({"type": "CapacityReserved", "status": "Unknown", "reason": "GroupsCompete",
+        "message": "", "lastTransitionTime": NOW});
+    for (owner, expected) in [
+        ("pd-uid", vec!["Pod demo-1-1", "Pod demo-1"]),
+        ("other", vec![]),
+    ] {
+        let mut cache = cluster("bbb b--", &[]);
+        cache.put(role(demo(), "pd-uid"));
+        cache.put(role(lws("peer").size(3), owner).status(json!({"conditions": [reserved]})));
+        cache.put(leader_sts("peer").replicas(2));
+        for group in 0..2 {
+            let first = leader("peer", group).size(3).on_node("node");
+            cache.put(first.controlled_by("StatefulSet", "peer", "peer-sts"));
+            cache.put(worker_sts("peer", group).replicas(2).created_at(NOW));
+        }
+        let displaced = written(&reconcile(&cache, 15), Reason::GroupDisplaced);
+        assert_eq!(displaced, expected, "{owner}");
     }
 }
 
@@ -253,6 +330,27 @@ fn scaled_down_group_is_deleted_only_while_its_stateful_set_cannot_create_a_lead
     );
     assert!(deleted("--- bbb bbb", &[]).is_empty());
     assert!(deleted("bb- bbb bbb", &[FAILING]).is_empty());
+}
+
+#[test]
+fn scaled_down_leader_is_deleted_only_if_it_is_ours_and_the_cache_is_current() {
+    let cache = || cluster("--- bbb bbb", &[FAILING]);
+    let deletion = |cache: &Cache| steps_for(&reconcile(cache, 0), Reason::GroupScaledDown);
+    let steps = deletion(&cache());
+    assert_requires_current(Kind::StatefulSet, &steps, Reason::GroupScaledDown);
+    assert!(deletes_only_if_unchanged(&steps[1]));
+
+    let changes: [fn(&mut Cache); 4] = [
+        |it| drop(it.put(owned_leader(2).orphaned())),
+        |it| drop(it.put(owned_leader(2).controller_uid("other"))),
+        |it| drop(it.put(owned_leader(2).terminating())),
+        |it| drop(it.put(leader_sts("demo").replicas(2).controller_uid("other"))),
+    ];
+    for (index, change) in changes.into_iter().enumerate() {
+        let mut changed = cache();
+        change(&mut changed);
+        assert!(deletion(&changed).is_empty(), "{index}");
+    }
 }
 
 #[test]

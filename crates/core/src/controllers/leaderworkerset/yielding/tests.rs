@@ -1,6 +1,7 @@
 //! A group is written as the number of its pods that are bound, starting with the leader. The
 //! others are unschedulable. All of that happened at second [`START`]. The deadline is 60 seconds.
 
+use lws_api::capacity::MAX_YIELDED_GROUPS;
 use lws_api::names::{annotation, ds_label};
 use serde_json::{Value, json};
 
@@ -416,6 +417,32 @@ fn exclusive_group_yields_alone_and_tries_each_domain_in_turn() {
         assert!(namespace.reconcile(now).is_empty());
         assert_eq!(namespace.status("a").unwrap().avoided_domains, avoided);
         now += 3600;
+    }
+}
+
+#[test]
+fn exclusive_group_waits_for_its_backoff_and_makes_no_other_group_yield() {
+    let backoff = json!({"unsuccessfulRounds": 1, "releaseTime": at(OVERDUE).to_string()});
+    let mut namespace =
+        Namespace::of(set("a").status(json!({"yields": backoff})), &[2]).and(set("b"), &[1]);
+    namespace.cache.put(node("n").label("rack", "r1"));
+    let first = member("a", 0, 0).annotation(annotation::EXCLUSIVE_TOPOLOGY, "rack");
+    namespace.cache.put(bound(first, START));
+    assert!(namespace.reconcile(OVERDUE + 119).is_empty());
+    assert_eq!(namespace.reconcile(OVERDUE + 120), ["a-0"]);
+}
+
+#[test]
+fn no_group_yields_if_the_status_has_no_room_to_record_it() {
+    let finished = |index: usize| {
+        let (group, time) = (format!("gone-{index}"), at(0).to_string());
+        json!({"group": group, "leaderUID": group, "time": time})
+    };
+    for (recorded, expected) in [(MAX_YIELDED_GROUPS - 1, true), (MAX_YIELDED_GROUPS, false)] {
+        let groups: Vec<Value> = (0..recorded).map(finished).collect();
+        let status = json!({"yields": {"groups": groups}});
+        let listed = Namespace::of(set("a").status(status), &[2, 1]).reconcile(OVERDUE);
+        assert_eq!(listed.contains(&"a-1".to_owned()), expected, "{recorded}");
     }
 }
 

@@ -16,7 +16,7 @@ use crate::controllers::leaderworkerset::tests::fixture::{
     without_children,
 };
 use crate::model::{Kind, Lws, Phase, Uid};
-use crate::plan::Reason;
+use crate::plan::{Intent, Reason};
 use crate::resources::leader_deployment::leader_deployment;
 use crate::resources::leader_template::LeaderTemplate;
 use crate::resources::service::shared_service;
@@ -111,6 +111,25 @@ fn paused_set_shrinks_its_idle_replica_set_before_its_deployment() {
     assert_eq!(shrinking.body("Deployment")["spec"]["replicas"], 4);
     let steps = shrinking.plan.plan.steps;
     assert_requires_current(Kind::LeaderWorkerSet, &steps, Reason::ReplicaSetIdle);
+    let shrink = steps.iter().find(|it| it.reason == Reason::ReplicaSetIdle);
+    assert!(matches!(
+        &shrink.unwrap().intent,
+        Intent::Patch { precondition, .. } if precondition.resource_version.is_some()
+    ));
+}
+
+#[test]
+fn idle_replica_set_shrinks_only_once_kubernetes_has_distributed_the_replicas() {
+    for (generation, old_replicas, shrinks) in [(1, 2, true), (2, 2, false), (1, 3, false)] {
+        let mut snapshot = paused_halfway();
+        Arc::make_mut(&mut snapshot.lws).spec.replicas = Some(2);
+        let deployment = Arc::make_mut(snapshot.deployment.as_mut().unwrap());
+        deployment.is_paused = true;
+        deployment.meta.generation = generation;
+        add_replica_set(&mut snapshot, "rs0", "r0", old_replicas);
+        let writes = reconcile(&snapshot).writes_to("ReplicaSet");
+        assert_eq!(!writes.is_empty(), shrinks, "{generation} {old_replicas}");
+    }
 }
 
 /// Returns an LWS with a gated leader, and merges `patch` into the metadata of its Deployment.
