@@ -290,7 +290,9 @@ fn assign_unplaced<'a>(
         .iter()
         .any(|pod| !pod.is_bound() && !pod.nominated_node.is_empty());
     // The deletion of a failed group would bypass its backoff.
-    if is_newer || is_preempting || leader.is_recreate_pending() {
+    let may_delete =
+        snapshot.holds.displaceable.contains(&leader.meta.uid) && !leader.is_recreate_pending();
+    if is_newer || is_preempting || !may_delete {
         return HoldVerdict::Claim(leader);
     }
     HoldVerdict::Displace {

@@ -190,23 +190,41 @@ fn hold_is_claimed_or_ends() {
 #[test]
 #[rustfmt::skip]
 fn unschedulable_surge_group_is_replaced_by_a_gated_one_once_the_nodes_are_free() {
-    let named = |name: &str| leader("demo", name).hash_identity().size(1).on_node("");
+    let named = |name: &str| {
+        let pod = leader("demo", format!("rs-{name}")).hash_identity().size(1).on_node("");
+        pod.controlled_by("ReplicaSet", "demo-rs", "demo-rs-uid")
+    };
     let surge = || unschedulable(named("y").phase("Pending")).created_at(NOW);
     let old_worker = pod("old").uid("old-worker").on_node("b").terminating();
     let with = |mut pods: Vec<Builder<Pod>>| {
         pods.push(named("x").on_node("c"));
-        cluster(holder().hash_identity(), pods)
+        let mut cache = cluster(holder().hash_identity(), pods);
+        cache.put(deployment("demo"));
+        cache.put(replica_set("demo", "demo-rs"));
+        cache
     };
     for (name, pods, expected) in [
-        ("nodes are free", vec![surge()], "Displace(demo-y)"),
+        ("nodes are free", vec![surge()], "Displace(demo-rs-y)"),
         ("old worker", vec![surge(), old_worker], "AwaitSuccessor"),
-        ("gated leader", vec![surge(), named("z").gated()], "Claim(demo-z)"),
+        ("gated leader", vec![surge(), named("z").gated()], "Claim(demo-rs-z)"),
         ("deleted", vec![surge().terminating()], "AwaitSuccessor"),
-        ("newer than the hold", vec![surge().created_at(at(6))], "Claim(demo-y)"),
-        ("preempting", vec![nominated(surge(), "d")], "Claim(demo-y)"),
+        ("newer than the hold", vec![surge().created_at(at(6))], "Claim(demo-rs-y)"),
+        ("preempting", vec![nominated(surge(), "d")], "Claim(demo-rs-y)"),
+        ("in backoff", vec![surge().annotation(annotation::GROUP_RECREATE_PENDING, "now")], "Claim(demo-rs-y)"),
+        ("orphaned", vec![surge().orphaned()], "Claim(demo-rs-y)"),
+        ("foreign", vec![surge().controller_uid("other")], "Claim(demo-rs-y)"),
+        ("exhausted", vec![surge().exhausted()], "NoSuccessor"),
+        ("queued", vec![surge().scheduling_gates(&["kueue.x-k8s.io/admission"])], "NoSuccessor"),
     ] {
         assert_eq!(verdict(&with(pods), 10), expected, "{name}");
     }
+
+    let mut with_claims = with(vec![surge()]);
+    with_claims.put(worker_sts("demo", "rs-y").spec(json!({
+        "volumeClaimTemplates": [{"metadata": {"name": "data"}}],
+        "persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Delete"},
+    })));
+    assert_eq!(verdict(&with_claims, 10), "Claim(demo-rs-y)");
 
     let steps = lws_steps(&with(vec![surge()]), 10);
     assert_eq!(steps[0].reason, Reason::OwnerCheck);

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use lws_api::names::ds_label;
 
+use super::contention::may_delete;
 use crate::cache::Cache;
 use crate::controllers::node_hold::{NodeHolds, can_claim, is_live, is_unplaced, other_revisions};
 use crate::model::{Ds, Lws, Pod, Revision, Uid, state};
@@ -18,6 +19,8 @@ pub struct HoldSnapshot {
     pub(crate) state: NodeHolds,
     /// The placeholders that the LWS controls.
     pub(crate) placeholders: Vec<Arc<Pod>>,
+    /// The UIDs of those `unplaced` leaders that the LWS may delete.
+    pub(crate) displaceable: BTreeSet<Uid>,
     /// The workers of each leader, by its UID.
     pub(crate) workers: BTreeMap<Uid, Vec<Arc<Pod>>>,
     /// The UIDs of the leaders whose groups are [unplaced](is_unplaced).
@@ -61,6 +64,9 @@ impl HoldSnapshot {
             let workers = cache.workers_of(cache.group_view(leader));
             if is_unplaced(leader, &workers) {
                 snapshot.unplaced.insert(leader.meta.uid.clone());
+                if may_delete(lws, leader, cache) {
+                    snapshot.displaceable.insert(leader.meta.uid.clone());
+                }
             }
             snapshot.workers.insert(leader.meta.uid.clone(), workers);
         }
