@@ -228,6 +228,7 @@ core | pods/status | get patch update
 core | pods/finalizers | update
 core | services | create delete get list patch update watch
 core | pods/eviction | create
+core | resourcequotas | list
 policy | poddisruptionbudgets | create delete get list patch watch
 core | persistentvolumeclaims | delete get list patch watch
 core events.k8s.io | events | create get list patch update watch
