@@ -64,8 +64,8 @@ fn opting_in_requires_the_feature_gate_and_the_api() {
     ] {
         assert!(denied(&new, None, Served).is_empty(), "{new}");
         for support in [Disabled, Unserved] {
-            assert_eq!(denied(&new, None, support), [path.clone()]);
-            assert_eq!(denied(&new, Some(&plain), support), [path.clone()]);
+            assert_eq!(denied(&new, None, support), [path.as_str()]);
+            assert_eq!(denied(&new, Some(&plain), support), [path.as_str()]);
             assert!(denied(&new, Some(&new), support).is_empty(), "{new}");
             assert!(denied(&plain, Some(&new), support).is_empty(), "{new}");
         }

@@ -49,7 +49,7 @@ fn predecessor() -> Builder<Pod> {
 
 fn stand_in(rank: u32) -> Builder<Pod> {
     let lws = default_lws();
-    let (node, replaced) = [("a", ID), ("b", "old-worker")][rank as usize];
+    let (node, replaced) = [("a", ID), ("b", "old-worker")][usize::try_from(rank).unwrap()];
     let template = &lws.spec.leader_worker_template.worker_template;
     let name = placeholder_name(&lws, ID, rank);
     Builder::from_json(placeholder(&lws, &name, template, replaced))

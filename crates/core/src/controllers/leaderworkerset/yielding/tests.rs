@@ -296,9 +296,11 @@ fn leader_that_takes_the_freed_room_yields_in_the_same_round() {
     assert_eq!(namespace.reconcile(OVERDUE + 201), ["a-1", "a-2"]);
 }
 
+type Change = fn(&mut Namespace);
+
 #[test]
 fn round_waits_for_a_starting_leader_only_while_that_can_help() {
-    let changes: [(fn(&mut Namespace), i64); 3] = [
+    let changes: [(Change, i64); 3] = [
         // It never becomes ready.
         (|_| {}, 600),
         // No group wants its node.
@@ -327,7 +329,7 @@ fn yield_is_withdrawn_if_the_group_finds_room_first() {
 
 #[test]
 fn successor_is_released_if_the_yield_is_stuck_or_pointless() {
-    let changes: [(fn(&mut Namespace), i64); 4] = [
+    let changes: [(Change, i64); 4] = [
         // The leader is never deleted.
         (|_| {}, 600),
         (
