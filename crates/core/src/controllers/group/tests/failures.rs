@@ -613,10 +613,7 @@ fn recreation_waits_until_claims_are_safe_and_orphans_are_adopted() {
         ("orphaned Service", true),
     ] {
         let mut fixture = running_group();
-        let labels = json!({label::NAME: "x", label::GROUP_INDEX: "0", label::GROUP_KEY: "key-0"});
-        let patch =
-            json!({"metadata": {"labels": labels}, "spec": {"selector": {"matchLabels": labels}}});
-        fixture.edit(Kind::StatefulSet, "x-0", patch);
+        fixture.label_worker_sts();
         if case.starts_with("claims") {
             fixture.endanger_claims();
         }

@@ -372,6 +372,14 @@ impl Fixture {
         self.edit(Kind::StatefulSet, "x-0", json!({"spec": spec}));
     }
 
+    /// Gives the StatefulSet `x-0` the labels and selector by which its set recognizes it.
+    pub fn label_worker_sts(&mut self) {
+        let labels = json!({label::NAME: "x", label::GROUP_INDEX: "0", label::GROUP_KEY: "key-0"});
+        let patch =
+            json!({"metadata": {"labels": labels}, "spec": {"selector": {"matchLabels": labels}}});
+        self.edit(Kind::StatefulSet, "x-0", patch);
+    }
+
     /// Adds a copy of the pod `original` under another name, with a merge patch applied.
     pub fn copy_pod(&mut self, original: &str, name: &str, patch: Value) {
         let mut pod = self.pod(original).clone();

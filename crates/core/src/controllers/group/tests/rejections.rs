@@ -129,6 +129,7 @@ fn workers_stay_during_the_backoff_unless_they_keep_being_rejected() {
 
     let mut with_claims = in_backoff();
     reject_and_delete(&mut with_claims, "x-0-1");
+    with_claims.label_worker_sts();
     with_claims.endanger_claims();
     with_claims.reconcile("x-0");
     assert!(!with_claims.is_terminating(Kind::StatefulSet, "x-0"));

@@ -101,6 +101,7 @@ fn group_does_not_yield_if_it_is_foreign_or_would_lose_its_claims() {
     ];
     for change in changes {
         let mut fixture = told_to_yield();
+        fixture.label_worker_sts();
         change(&mut fixture);
         fixture.reconcile("x-0");
         assert!(!fixture.is_terminating(Kind::Pod, "x-0"));
