@@ -163,7 +163,8 @@ async fn forged_dry_run_and_denied_evictions_replace_no_group() -> Result<()> {
             .spec(policy())
             .group(group(2, "a", "a"));
         ctx.create_and_wait(lws).await?;
-        wait_for_pdbs(ctx, &["llm-groups"], 1).await?;
+        // No group has to stay whole, so the budget lets both pods go.
+        wait_for_pdbs(ctx, &["llm-groups"], 2).await?;
         let first = ctx.state().group_uids("llm", 0);
 
         assert_eq!(forge_review(ctx, "llm-0-1").await?, "HTTP/1.1 403");
@@ -186,7 +187,7 @@ async fn forged_dry_run_and_denied_evictions_replace_no_group() -> Result<()> {
         assert!(status.contains("PodDisruptionBudget mine"), "{status}");
         assert_eq!(ctx.evict("llm-0-1", json!({})).await?, 429);
         ctx.kubectl(&["delete", "pdb", "mine"]).await?;
-        wait_for_pdbs(ctx, &["llm-groups"], 1).await?;
+        wait_for_pdbs(ctx, &["llm-groups"], 2).await?;
         ctx.wait_for_steady_state().await?;
         assert_eq!(ctx.state().group_uids("llm", 0), first);
 
@@ -194,7 +195,7 @@ async fn forged_dry_run_and_denied_evictions_replace_no_group() -> Result<()> {
         // 404, so that it does not evict the new worker.
         assert_eq!(ctx.evict("llm-0-1", json!({})).await?, 429);
         ctx.wait_for_replacement("llm", 0, &first).await?;
-        wait_for_pdbs(ctx, &["llm-groups"], 1).await?;
+        wait_for_pdbs(ctx, &["llm-groups"], 2).await?;
         assert_eq!(ctx.evict("llm-0-1", json!({})).await?, 404);
 
         // The eviction of a new drain must not be mistaken for such a retry.
