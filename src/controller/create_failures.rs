@@ -28,7 +28,8 @@ use crate::trimmed::Trimmed;
 /// Time that a child may be missing before events are listed. Also the requeue interval while one
 /// is missing, because the creation of a worker pod does not trigger a reconcile.
 pub(super) const GRACE_PERIOD: Duration = Duration::from_secs(5);
-const MAX_BACKOFF: Duration = Duration::from_secs(300);
+/// Short, because a rollout under a full ResourceQuota waits for an event, which can arrive late.
+const MAX_BACKOFF: Duration = Duration::from_secs(60);
 const TIMEOUT: Duration = Duration::from_secs(2);
 const MAX_EVENTS: u32 = 500;
 
@@ -56,6 +57,12 @@ impl Lookup {
     /// Returns whether the backoff has passed and no request is in flight.
     fn is_due(&self, now: Instant) -> bool {
         self.next_refresh <= now && self.refresh.as_ref().is_none_or(|task| task.is_finished())
+    }
+
+    /// Schedules the request after the one that starts `now`.
+    fn back_off(&mut self, now: Instant) {
+        self.next_refresh = now + self.backoff;
+        self.backoff = MAX_BACKOFF.min(self.backoff * 2);
     }
 }
 
@@ -96,8 +103,7 @@ impl CreateFailures {
             let messages = list(self.client.clone(), &lws.key().namespace).await;
             *lookup.messages.lock() = messages;
         } else if lookup.is_due(now) {
-            lookup.next_refresh = now + lookup.backoff;
-            lookup.backoff = MAX_BACKOFF.min(lookup.backoff * 2);
+            lookup.back_off(now);
             self.refresh(lws.key().clone(), &mut lookup);
         }
         let failure = {
@@ -185,6 +191,27 @@ impl From<Event> for FailedCreate {
             time: time.map(|time| time.0),
             owner: owner.as_deref().map(Uid::from),
             message: event.message,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn events_are_listed_every_minute_while_a_child_stays_missing() {
+        let now = Instant::now();
+        let mut lookup = Lookup {
+            next_refresh: now,
+            backoff: GRACE_PERIOD,
+            messages: Arc::default(),
+            refresh: None,
+            was_failing: false,
+        };
+        for seconds in [5, 10, 20, 40, 60, 60] {
+            lookup.back_off(now);
+            assert_eq!(lookup.next_refresh, now + Duration::from_secs(seconds));
         }
     }
 }
