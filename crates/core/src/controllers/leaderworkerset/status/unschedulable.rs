@@ -60,7 +60,7 @@ fn remedy(lws: &Lws) -> &'static str {
         "They yield after schedulingDeadlineSeconds if that can complete a group. Otherwise add \
          capacity or reduce the replicas"
     } else {
-        "Add capacity, or set capacityPolicy.schedulingDeadlineSeconds so that such groups yield \
-         to each other"
+        "Add capacity. If several groups block each other, or an exclusive group is in too small a \
+         domain, set capacityPolicy.schedulingDeadlineSeconds"
     }
 }

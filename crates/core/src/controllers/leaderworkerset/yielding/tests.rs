@@ -478,7 +478,8 @@ fn unschedulable_workers_are_reported_with_what_their_groups_hold() {
     assert_eq!(
         progressing.unwrap().message,
         "3 group(s) cannot be scheduled. Pod a-1-2: 0/6 nodes are available. 2 of them hold room \
-         for 3 pod(s) with 24 nvidia.com/gpu without serving. Add capacity, or set \
-         capacityPolicy.schedulingDeadlineSeconds so that such groups yield to each other"
+         for 3 pod(s) with 24 nvidia.com/gpu without serving. Add capacity. If several groups \
+         block each other, or an exclusive group is in too small a domain, set \
+         capacityPolicy.schedulingDeadlineSeconds"
     );
 }
