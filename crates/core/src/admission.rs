@@ -16,6 +16,7 @@ pub mod nomination;
 mod object;
 mod pause;
 pub mod pod;
+pub mod recreation_queue;
 pub mod reservation;
 pub mod template_edit;
 mod volcano;

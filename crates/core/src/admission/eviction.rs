@@ -11,6 +11,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Preconditions;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{EXHAUSTED_FINALIZER, ds_label};
 
+use super::recreation_queue::RecreationQueue;
 use crate::cache::{Cache, leader_name};
 use crate::model::identity::parse_ordinal;
 use crate::model::{
@@ -150,6 +151,7 @@ pub fn decide(request: &EvictionRequest, cache: &Cache, now: Timestamp) -> Evict
     }
     if has_overlapping_budgets(lws, cache)
         || has_unhandled_replacement(lws, cache, now)
+        || RecreationQueue::holds_eviction(lws, leader, cache)
         || (leader.ready && has_unreserved_worker(lws, cache, now))
     {
         return EvictionDecision::Wait;

@@ -27,6 +27,8 @@ const REJECTIONS_BEFORE_START: u32 = 3;
 pub(super) struct Detection<'a> {
     /// The failure that determines what happens to the group.
     pub failed: Option<PodFailure<'a>>,
+    /// Whether a worker was lost, and nothing suggests another cause than an eviction.
+    pub is_only_evicted: bool,
     /// Whether a failure does not count because the group has not started.
     pub postponed: bool,
     /// Whether such a failure will count once the group has started.
@@ -104,6 +106,11 @@ pub(super) fn detect<'a>(group: &GroupContext<'a>) -> Detection<'a> {
     }
 
     if has_lost_worker {
+        detection.is_only_evicted = failures.iter().all(|failure| {
+            failure.kind == FailureKind::Deleted
+                && failure.restart.is_none()
+                && failure.action == FailureAction::RecreateGroupAndIgnoreMaxRestarts
+        });
         if is_starting(group.leader) {
             detection.postpone();
         } else if may_be_unseen_eviction(group, &failures) {

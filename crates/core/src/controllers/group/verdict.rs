@@ -23,6 +23,9 @@ use crate::plan::{PlanError, Reason};
 const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// The interval at which a group is checked again while its ownership is unclear.
 const OWNERSHIP_INTERVAL: Duration = Duration::from_secs(1);
+/// The interval at which a group checks whether its `disruptionPolicy` can spare it. Changes to the
+/// other groups do not trigger its reconcile.
+const QUEUE_INTERVAL: Duration = Duration::from_secs(3);
 
 /// The action to take on a group in this reconcile.
 pub(super) enum GroupVerdict<'a> {
@@ -222,7 +225,15 @@ fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'
     // 4. A container restarted or a pod was deleted, now or before a backoff, and no rule of
     //    `failurePolicy` ignores it. `RecreateGroupAfterStart` postpones a restart until the group
     //    has started, and forgives the retries of init containers until then.
+    //    A group that is whole again after an eviction serves until its budget has room.
     if let Some(failure) = detection.failed {
+        if detection.is_only_evicted
+            && let Some(queue) = &group.snapshot.recreation_queue
+            && !queue.admits(group.leader)
+        {
+            timers.requeue(QUEUE_INTERVAL);
+            return GroupVerdict::Wait.handling(handled);
+        }
         return assess_failure(group, failure, handled, timers);
     }
 
