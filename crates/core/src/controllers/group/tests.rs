@@ -12,6 +12,7 @@ mod membership;
 mod node_loss;
 mod orphans;
 mod readiness;
+mod recreation_queue;
 mod rejections;
 mod replacement;
 mod restart_budget;
