@@ -3,11 +3,13 @@
 //! Every run checks the invariants `DisruptionBudget` and `DrainsEnd`. The seed also selects the
 //! [`Set`]. See the [notation](super#notation) for the script actions.
 
+use std::collections::BTreeMap;
+
 use super::ds::{apply_spec, with_first_role};
 use super::prelude::*;
 use crate::actors::eviction::EVICTION;
 use crate::actors::preemption::PREEMPTION;
-use crate::invariants::objects::{group_size, starts_deletion};
+use crate::invariants::objects::{group_of, group_size, starts_deletion};
 
 const GROUPS: i64 = 4;
 /// Room for all pods on any one node.
@@ -27,6 +29,10 @@ pub fn scenarios() -> Vec<Scenario> {
         scripted("drains_while_the_manager_is_down", move |set| {
             set.running(1).then([StopAllManagers(60)]).then(drains())
         }),
+        scripted(
+            "workers_are_replaced_while_the_manager_is_down",
+            replaced_workers,
+        ),
         scripted("two_drains_that_may_take_two_groups", move |set| {
             set.running(2).then(drains())
         }),
@@ -51,6 +57,18 @@ fn scripted(name: &str, script: impl Fn(Set) -> Case + Sync + 'static) -> Scenar
             .check(no_restart_is_counted)
             .seed(seed)
     })
+}
+
+/// Replaces a worker of every group during an outage in which pods can be created, and starts a
+/// drain just after the manager has returned.
+fn replaced_workers(set: Set) -> Case {
+    // A DisaggregatedSet has two more groups, which have no workers.
+    let deletions = (0..6).map(|group| DisruptPod(group, 1, PodFault::Delete));
+    set.running(1)
+        .then([StopAllManagers(120), RejectPods(0)])
+        .then(deletions)
+        .then([Wait(121), Drain("node-a")])
+        .check(recreations_keep_the_budget)
 }
 
 /// Fills the nodes with batch pods, and then adds urgent ones. The set has the lowest priority, so
@@ -177,6 +195,28 @@ fn no_replacement_is_deleted(world: &World) -> Result<(), String> {
         )?;
     }
     Ok(())
+}
+
+/// Checks that the manager recreates groups, and that all but one are whole whenever it does.
+fn recreations_keep_the_budget(world: &World) -> Result<(), String> {
+    let deletions: Vec<_> = commits(world, Kind::Pod)
+        .filter(|commit| is_by_manager(commit) && starts_deletion(commit))
+        .collect();
+    for commit in &deletions {
+        let pods = world.store.list_at(Kind::Pod, commit.version);
+        let mut missing = BTreeMap::new();
+        for pod in pods.values() {
+            if is_serving(pod) && group_size(pod) > 1 {
+                *missing.entry(group_of(pod)).or_insert(group_size(pod)) -= 1;
+            }
+        }
+        let whole = missing.values().filter(|pods| **pods == 0).count() as i64;
+        ensure(
+            whole >= GROUPS - 1,
+            format!("the deletion of {} leaves {whole} whole groups", commit.key),
+        )?;
+    }
+    ensure(!deletions.is_empty(), "no group was recreated")
 }
 
 fn no_restart_is_counted(world: &World) -> Result<(), String> {
