@@ -249,6 +249,62 @@ async fn drain_takes_one_group_while_the_manager_is_down_and_ends_when_it_return
     .await
 }
 
+/// Gives the managers' Lease to `holder`, or releases it if that is empty.
+async fn assign_lease(ctx: &TestContext, holder: &str, seconds: u32) -> Result<()> {
+    let spec = json!({"holderIdentity": holder, "leaseDurationSeconds": seconds});
+    let patch = format!("--patch={}", json!({"spec": spec}));
+    let (lease, namespace) = ("lease/b8b2488c.x-k8s.io", "--namespace=lws-system");
+    ctx.kubectl(&["patch", lease, namespace, "--type=merge", &patch])
+        .await
+        .map(drop)
+}
+
+/// A manager without the Lease admits the new workers, which become ready under the old leaders.
+#[tokio::test]
+async fn groups_whose_workers_were_replaced_during_an_outage_are_recreated_in_turn() -> Result<()> {
+    on_own_cluster("replaced-workers", async |ctx| {
+        let sets = Set::all();
+        let gpus: u32 = sets.iter().map(|set| set.gpus()).sum();
+        let old = ctx.add_gpu_nodes("old", 1, gpus).await?;
+        try_join_all(sets.iter().map(|set| set.start(ctx))).await?;
+        ctx.wait_for_steady_state().await?;
+
+        ctx.env().terminate_manager()?;
+        assign_lease(ctx, "absent", 3600).await?;
+        ctx.env().start_manager()?;
+        let replaced: BTreeSet<String> = ctx
+            .state()
+            .all(Kind::Pod)
+            .filter(|pod| pod.label(label::WORKER_INDEX) == Some("1"))
+            .map(|pod| pod.uid().to_owned())
+            .collect();
+        let workers = format!("--selector={}=1", label::WORKER_INDEX);
+        ctx.kubectl(&["delete", "pods", &workers, "--wait=false"])
+            .await?;
+        ctx.wait_for_within(TIMEOUT, "the workers are gone", |state| {
+            !state.all(Kind::Pod).any(|pod| replaced.contains(pod.uid()))
+        })
+        .await?;
+        try_join_all(sets.iter().map(|set| set.wait_for_whole_groups(ctx, 4))).await?;
+        // The next manager has not seen the deletions.
+        ctx.restart_manager()?;
+        ctx.add_gpu_nodes("new", 1, gpus).await?;
+        ctx.kubectl(&["cordon", &old[0]]).await?;
+        ctx.wait_for_steady_state().await?;
+        let since = ctx.history_position();
+
+        let drains = try_join_all(sets.iter().map(|set| set.drain(ctx, &old[0])));
+        let outage = async {
+            tokio::time::sleep(RETRY_INTERVAL).await;
+            assign_lease(ctx, "", 1).await
+        };
+        tokio::try_join!(drains, outage)?;
+        try_join_all(sets.iter().map(|set| set.assert_budget_held(ctx, since, 4))).await?;
+        Ok(())
+    })
+    .await
+}
+
 #[tokio::test]
 async fn closed_budget_is_reported_and_an_exhausted_group_blocks_no_drain() -> Result<()> {
     on_shared_cluster(async |ctx| {
