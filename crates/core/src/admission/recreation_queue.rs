@@ -105,7 +105,10 @@ impl RecreationQueue {
     }
 
     fn add(&mut self, lws: &Lws, leader: &Pod, cache: &Cache) {
-        let is_due = !lws.unsupported.blocks_recreation() && has_lost_worker(lws, leader, cache);
+        // A group that is never recreated must not hold evictions back.
+        let is_due = lws.spec.leader_worker_template.recreates_groups()
+            && !lws.unsupported.blocks_recreation()
+            && has_lost_worker(lws, leader, cache);
         if is_whole(lws, leader, cache) {
             self.whole = self.whole.saturating_add(1);
             if is_due {
