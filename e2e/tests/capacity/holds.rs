@@ -133,6 +133,16 @@ async fn crash(ctx: &TestContext, before: &Serving) -> Result<()> {
     ctx.restart_container(pod, "c").await
 }
 
+/// Keeps the leader of the group that [`crash`] fails from terminating.
+async fn hold_leader(ctx: &TestContext, before: &Serving) -> Result<()> {
+    let leader = {
+        let state = ctx.state();
+        let leader = before.group.iter().find(|name| state.pod(name).is_leader());
+        leader.expect("the group has a leader").clone()
+    };
+    ctx.hold_termination(&[&leader]).await
+}
+
 /// Waits until `count` of the pods that served `before` are replaced, and no hold remains. Fails if
 /// the waiting pod gets a GPU, or a rank moves to another node.
 async fn expect_same_nodes(ctx: &TestContext, before: &Serving, count: usize) -> Result<Serving> {
@@ -203,11 +213,14 @@ async fn waiting_pod_wins_without_the_policy(ctx: &TestContext, shape: Shape) ->
     let lws = set(ctx, 1, 2).spec(json!({"capacityPolicy": null}));
     let before = start(ctx, shape, &lws, (2, 1)).await?;
     add_waiting_pod(ctx, None).await?;
+    // Otherwise the successor can be scheduled while the pod is in the scheduler's backoff.
+    hold_leader(ctx, &before).await?;
     crash(ctx, &before).await?;
     ctx.wait_for_within(TIMEOUT, "the waiting pod runs", |state| {
         state.pod(BATCH).is_ready()
     })
     .await?;
+    finish_termination(ctx).await?;
     ctx.wait_for_steady_state().await?;
     for pod in ctx.state().versions(Kind::Pod) {
         assert!(!is_placeholder(pod) && pod.at("/spec/affinity").is_null());
@@ -227,12 +240,7 @@ async fn pod_of_higher_priority_wins(ctx: &TestContext, shape: Shape) -> Result<
     add_waiting_pod(ctx, Some(class)).await?;
     ctx.kubectl(&["delete", "priorityclass", class]).await?;
     // The successor waits for the old leader, so the pod competes with the worker's placeholder.
-    let leader = {
-        let state = ctx.state();
-        let leader = before.group.iter().find(|name| state.pod(name).is_leader());
-        leader.expect("the group has a leader").clone()
-    };
-    ctx.hold_termination(&[&leader]).await?;
+    hold_leader(ctx, &before).await?;
     crash(ctx, &before).await?;
     ctx.wait_for("the waiting pod runs", |state| state.pod(BATCH).is_ready())
         .await?;
