@@ -23,7 +23,7 @@ const PERIODS: u32 = 4;
 /// The number of unready deadlines after which a [`Turn`] is overdue: its own, and one per period.
 const OVERDUE_AFTER_DEADLINES: i32 = 5;
 
-/// What a group needs to know about the others to take its turn.
+/// The state of the other groups, which determines when this one may be recreated.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PacingSnapshot {
     /// The kind of `keeper`.

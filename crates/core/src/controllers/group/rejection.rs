@@ -1,7 +1,7 @@
 //! Makes `restartBackoff` hold while a kubelet [rejects](Pod::is_rejected) every new pod.
 //!
 //! Kubernetes replaces a rejected pod at once, and the scheduler tends to pick the same node again.
-//! What stops that loop depends on the pod:
+//! The controller ends that loop differently for each kind of pod:
 //!
 //! | Rejected pod | Kubernetes | During the backoff |
 //! |---|---|---|

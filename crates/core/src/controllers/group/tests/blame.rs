@@ -1,4 +1,4 @@
-//! Which crashes count against a node. The pods of group 0 run on the nodes `a`, `b` and `c`.
+//! Tests of the crashes that count against a node. Group 0 runs on the nodes `a`, `b` and `c`.
 
 use serde_json::{Value, json};
 

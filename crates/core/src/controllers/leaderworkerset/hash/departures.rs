@@ -38,7 +38,7 @@ pub(super) struct HashDepartures<'a> {
     pub delay_seconds: i32,
 }
 
-/// What a reconcile does about the [`HashDepartures`].
+/// The decision of one reconcile about the [`HashDepartures`].
 #[must_use]
 pub(super) enum DepartureVerdict<'a> {
     /// The Deployment is not about to remove a group.

@@ -16,7 +16,7 @@ use crate::resources::requests::Requests;
 /// The most extended resources of a pod that are considered.
 const MAX_RESOURCES: usize = 8;
 
-/// What a LeaderWorkerSet lacks room for.
+/// The unschedulable groups of a LeaderWorkerSet, and the sets that compete with them.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CapacitySnapshot {
     /// The set's own groups that have an unschedulable pod.

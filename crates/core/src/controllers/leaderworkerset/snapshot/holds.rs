@@ -1,4 +1,4 @@
-//! What a LeaderWorkerSet (LWS) needs to start, assign and end its
+//! The state from which a LeaderWorkerSet (LWS) starts, assigns and ends its
 //! [holds](crate::controllers::node_hold).
 
 use std::collections::{BTreeMap, BTreeSet};
