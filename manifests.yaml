@@ -19769,7 +19769,7 @@ spec:
         - --zap-log-level=2
         command:
         - /manager
-        image: localhost/lws:v0.2.0
+        image: localhost/lws:v0.3.0
         imagePullPolicy: IfNotPresent
         livenessProbe:
           httpGet:
