@@ -14,7 +14,6 @@ mod hash_leaders;
 pub mod leaderworkerset;
 mod node_hold;
 mod node_pool;
-mod role_scope;
 mod stored_revisions;
 #[cfg(test)]
 mod tests;

@@ -1,13 +1,13 @@
 //! Shares the disruptions that a `disruptionPolicy` allows between evictions and the recreation of
 //! groups that look whole. The eviction webhook and the group controller both decide from it.
 
-use lws_api::names::{annotation, ds_label, label};
+use lws_api::names::{annotation, label};
 use serde_json::Value;
 
-use crate::cache::Cache;
+use crate::cache::{Cache, RoleScope};
 use crate::model::membership::worker_ordinal_of;
 use crate::model::state::{UidBinding, WorkerRecord};
-use crate::model::{GroupView, IgnoredContainers, Kind, Lws, ObjectKey, Pod};
+use crate::model::{GroupView, IgnoredContainers, Lws, ObjectKey, Pod};
 use crate::resources::disruption_budget;
 
 /// The *queued* groups of one budget: those that are whole, but have to be recreated because a
@@ -60,24 +60,12 @@ impl RecreationQueue {
 
     /// Reads all groups that share the budget of `lws`. Returns `None` without a valid policy.
     fn observe(lws: &Lws, cache: &Cache) -> Option<Self> {
-        let role = lws.meta.label(ds_label::ROLE);
-        let ds = lws
-            .meta
-            .controller_of_kind(Kind::DisaggregatedSet)
-            .and_then(|owner| cache.disaggregated_set(&lws.key().sibling(&owner.name)))
-            .filter(|ds| lws.meta.is_controlled_by(&ds.meta.uid));
-        let mut sets = vec![lws];
+        let RoleScope { role, mut sets } = RoleScope::of(lws, cache);
+        // The budget does not count the groups of a deleted child either.
+        sets.retain(|set| set.key() == lws.key() || !set.meta.is_terminating());
         let mut policy = lws.spec.disruption_policy.as_ref();
         let mut desired: Option<i32> = None;
-        if let Some(ds) = ds {
-            for child in cache.siblings_of(lws) {
-                if child.key() != lws.key()
-                    && child.meta.label(ds_label::ROLE) == role
-                    && !child.meta.is_terminating()
-                {
-                    sets.push(child);
-                }
-            }
+        if let Some((ds, role)) = role {
             policy = ds.disruption_policy_of(lws);
             // During a rollout, the replicas of the children do not add up to those of the role.
             let mut statuses = ds.status.role_statuses.iter();

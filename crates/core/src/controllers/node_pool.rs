@@ -9,8 +9,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use lws_api::template::PodTemplate;
 
-use super::role_scope::RoleScope;
-use crate::cache::Cache;
+use crate::cache::{Cache, RoleScope};
 use crate::model::{Lws, Node, NodeFilter, Pod};
 
 /// The state of a *pool*: the nodes that the pods of a template [can use](NodeFilter), without

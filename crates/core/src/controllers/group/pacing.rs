@@ -11,8 +11,7 @@ use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::cache::Cache;
-use crate::controllers::role_scope::RoleScope;
+use crate::cache::{Cache, RoleScope};
 use crate::model::state::{self, UnreadyRecreation};
 use crate::model::{Kind, Lws, Meta, Pod};
 use crate::plan::metadata_patch::MetadataPatch;

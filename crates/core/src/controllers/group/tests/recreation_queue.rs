@@ -2,12 +2,13 @@
 //!
 //! In the [fixture](super::fixture), LeaderWorkerSet `x` has the leaders `x-0` to `x-3`.
 
+use lws_api::names::ds_label;
 use serde_json::{Value, json};
 
 use super::fixture::{Fixture, assert_waits, time};
 use crate::admission::eviction::{EvictionDecision, EvictionRequest, decide};
 use crate::model::Kind;
-use crate::testing::key;
+use crate::testing::{disaggregated_set, key, lws, owner};
 
 /// Builds 4 groups, of which those in `replaced` have a ready worker that is not the recorded one.
 fn after_outage(policy: &Value, replaced: &[u32]) -> Fixture {
@@ -90,6 +91,21 @@ fn group_that_is_unready_or_has_crashed_does_not_wait() {
     make_unready(&mut fixture, "x-2-1");
     fixture.restart("x-3");
     assert_eq!(recreated(&mut fixture), [2, 3]);
+}
+
+#[test]
+fn missing_group_of_another_child_of_the_role_counts_unless_that_child_is_deleted() {
+    for (other, expected) in [(lws("y"), vec![]), (lws("y").terminating(), vec![0])] {
+        let mut fixture = after_outage(&max_unavailable(1), &[0, 1]);
+        let metadata = json!({
+            "labels": {ds_label::NAME: "llm", ds_label::ROLE: "router"},
+            "ownerReferences": owner("DisaggregatedSet", "llm", "llm-uid"),
+        });
+        fixture.add(disaggregated_set("llm"));
+        fixture.add(other.replicas(1).metadata(metadata.clone()));
+        fixture.edit(Kind::LeaderWorkerSet, "x", json!({"metadata": metadata}));
+        assert_eq!(recreated(&mut fixture), expected);
+    }
 }
 
 #[test]

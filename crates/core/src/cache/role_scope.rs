@@ -2,12 +2,12 @@
 
 use lws_api::names::ds_label;
 
-use crate::cache::Cache;
+use super::Cache;
 use crate::model::{Ds, Kind, Lws};
 
 /// A LeaderWorkerSet by itself, or all children that run one role of a DisaggregatedSet, in every
-/// slice and revision.
-pub(super) struct RoleScope<'a> {
+/// slice and revision. That includes children that are terminating.
+pub(crate) struct RoleScope<'a> {
     /// The DisaggregatedSet and the name of the role.
     pub role: Option<(&'a Ds, &'a str)>,
     pub sets: Vec<&'a Lws>,
@@ -15,7 +15,7 @@ pub(super) struct RoleScope<'a> {
 
 impl<'a> RoleScope<'a> {
     /// Returns the scope that contains `lws`.
-    pub(super) fn of(lws: &'a Lws, cache: &'a Cache) -> Self {
+    pub(crate) fn of(lws: &'a Lws, cache: &'a Cache) -> Self {
         let ds = lws
             .meta
             .controller_of_kind(Kind::DisaggregatedSet)
