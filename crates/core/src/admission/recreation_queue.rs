@@ -1,13 +1,13 @@
 //! Shares the disruptions that a `disruptionPolicy` allows between evictions and the recreation of
 //! groups that look whole. The eviction webhook and the group controller both decide from it.
 
-use lws_api::names::{annotation, label};
-use serde_json::Value;
+use lws_api::names::label;
 
 use crate::cache::{Cache, RoleScope};
 use crate::model::membership::worker_ordinal_of;
-use crate::model::state::{UidBinding, WorkerRecord};
+use crate::model::state::WorkerRecord;
 use crate::model::{GroupView, IgnoredContainers, Lws, ObjectKey, Pod};
+use crate::plan::RecordedFailure;
 use crate::resources::disruption_budget;
 
 /// The *queued* groups of one budget: those that are whole, but have to be recreated because a
@@ -104,7 +104,7 @@ impl RecreationQueue {
             }
         } else if is_due && !leader.is_exhausted() && !leader.is_recreate_pending() {
             // A leader that terminates without a recorded failure was evicted or rolled out.
-            let is_by_controller = !leader.meta.is_terminating() || has_recorded_failure(leader);
+            let is_by_controller = !leader.meta.is_terminating() || RecordedFailure::read(leader).is_some();
             self.is_recreating = self.is_recreating || is_by_controller;
         }
     }
@@ -121,7 +121,7 @@ fn is_whole(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
     GroupView::of_leader(leader).is_ready_by_labels(&members, &ignored)
         && !leader.is_recreate_pending()
         && !leader.is_exhausted()
-        && !has_recorded_failure(leader)
+        && RecordedFailure::read(leader).is_none()
 }
 
 /// Returns whether the workers differ from those in the leader's [`WorkerRecord`].
@@ -136,14 +136,4 @@ fn has_lost_worker(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
         .filter(|pod| worker_ordinal_of(leader, pod).is_some_and(|ordinal| ordinal <= count))
         .collect();
     !record.matches(&workers)
-}
-
-/// Returns whether the group controller has stored a failure on this very leader.
-fn has_recorded_failure(leader: &Pod) -> bool {
-    let text = leader.meta.annotation(annotation::GROUP_FAILURE);
-    let Ok(record) = serde_json::from_str::<Value>(text) else {
-        return false;
-    };
-    let bound_to = record.get("leader").and_then(Value::as_str);
-    bound_to.is_some_and(|stored| UidBinding::new(&leader.meta.uid).matches(stored))
 }

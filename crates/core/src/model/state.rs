@@ -34,7 +34,7 @@
 //! | Leader | `worker-uids`, `worker-uids-leader` | [`WorkerRecord`] | group | group | The current workers are recorded |
 //! | Leader | `group-was-ready` | [`was_ready`] | group | group | The startup deadline applies |
 //! | Leader | `group-unready` | [`UnreadyRecord`] | group | group, LWS | With ignored containers, the unready deadline starts again |
-//! | Leader | `group-failure` | `group::failure` | group | group | The failure is detected again |
+//! | Leader | `group-failure` | `plan::RecordedFailure` | group | group, webhook | The failure is detected again |
 //! | Leader | `group-recreate-pending` | [`is_recreate_pending`] | group | group, plugin | No backoff is running |
 //! | Leader | `group-restart-budget-exhausted` | [`is_exhausted`] | group | all, plugin | The group is not exhausted |
 //! | Leader | `recover` | [`is_recovery_requested`] | user, plugin | group | An exhausted group stays stopped |

@@ -6,13 +6,12 @@ use jiff::Timestamp;
 use lws_api::capacity::NodeFailure;
 
 use super::context::GroupContext;
-use super::failure::RecordedFailure;
 use super::rules;
 use super::snapshot::was_worker_of;
 use crate::model::state::WorkerRecord;
 use crate::model::state::node_failures::{FailureLog, is_counted, new_failure};
 use crate::model::{Pod, Restart};
-use crate::plan::Step;
+use crate::plan::{RecordedFailure, Step};
 use crate::status::node_failures;
 
 /// Returns the write that counts the failure of a group, if a node is to blame.

@@ -6,14 +6,13 @@ use lws_api::names::{EXHAUSTED_FINALIZER, annotation, label};
 use serde_json::json;
 
 use super::context::GroupContext;
-use super::failure::RecordedFailure;
 use super::snapshot::GroupSnapshot;
 use super::{recreate, steps};
 use crate::controllers::hash_leaders::{is_replaced, is_surplus};
 use crate::model::state::RestartCounts;
 use crate::model::{Deployment, FOREGROUND_FINALIZER, Lws, Pod, StatefulSet, state};
 use crate::plan::events::Action;
-use crate::plan::{Intervention, PlanError, PodFailureCause, Reason, Step};
+use crate::plan::{RecordedFailure, Intervention, PlanError, PodFailureCause, Reason, Step};
 
 /// The next action on an [exhausted](Pod::is_exhausted) group.
 pub(super) enum Exhausted<'a> {

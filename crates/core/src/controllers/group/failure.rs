@@ -1,15 +1,12 @@
-//! The three forms of a pod failure: as detected, as stored on the leader, and as reported in the
-//! status.
+//! A pod failure as it is detected, and as it is reported in the status. In between, the leader can
+//! store it as a [`RecordedFailure`](crate::plan::RecordedFailure).
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use lws_api::failure::{FailureAction, RecentFailure};
-use lws_api::names::{annotation, label};
-use serde::{Deserialize, Serialize};
-use serde_json::json;
+use lws_api::names::label;
 
 use crate::model::state::recent_failures::truncate;
-use crate::model::state::{Annotation, UidBinding};
 use crate::model::{Pod, Restart};
 use crate::plan::{PodFailureCause, PodFailureKind};
 
@@ -93,43 +90,6 @@ impl<'a> PodFailure<'a> {
             kind,
             container,
         }
-    }
-}
-
-/// The content of the leader's `group-failure` annotation: a failure, and the action that
-/// `failurePolicy` selected for it.
-///
-/// The action can take many writes, and they delete the pods whose status shows the failure. With
-/// this record, any later reconcile can carry it out, even after another manager has taken over.
-#[derive(Debug, Serialize, Deserialize)]
-pub(super) struct RecordedFailure {
-    /// The [`UidBinding`] to the leader.
-    leader: String,
-    pub time: Time,
-    pub action: FailureAction,
-    pub cause: PodFailureCause,
-}
-
-impl RecordedFailure {
-    /// Reads the leader's record, unless it is malformed or belongs to another pod.
-    pub(super) fn read(leader: &Pod) -> Option<Self> {
-        let text = leader.meta.annotations.get(annotation::GROUP_FAILURE)?;
-        let record: Self = serde_json::from_str(text).ok()?;
-        if !UidBinding::new(&leader.meta.uid).matches(&record.leader) {
-            return None;
-        }
-        Some(record)
-    }
-
-    /// Encodes the record of a failure for `leader`, as a JSON object.
-    pub(super) fn encode(leader: &Pod, failed: &PodFailure<'_>, now: Timestamp) -> Annotation {
-        let record = Self {
-            leader: UidBinding::new(&leader.meta.uid).encode(),
-            time: Time(now),
-            action: failed.action,
-            cause: failed.cause(),
-        };
-        (annotation::GROUP_FAILURE, json!(record).to_string())
     }
 }
 

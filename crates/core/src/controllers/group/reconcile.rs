@@ -8,7 +8,7 @@ use lws_api::names::label;
 
 use super::context::{GroupContext, Timers};
 use super::exhausted::Exhausted;
-use super::failure::{FailureKind, PodFailure, RecordedFailure, status_entry};
+use super::failure::{FailureKind, PodFailure, status_entry};
 use super::lingering::StalledDeletion;
 use super::readiness_gate::GateUpdate;
 use super::recreate::Recreation;
@@ -23,7 +23,7 @@ use crate::cache::Cache;
 use crate::controllers::node_hold::NewHold;
 use crate::model::{Kind, ObjectKey, Uid};
 use crate::plan::ownership::check_owner;
-use crate::plan::{Intervention, Plan, PlanError, Reason};
+use crate::plan::{RecordedFailure, Intervention, Plan, PlanError, Reason};
 
 /// The result of planning a group.
 #[derive(Clone, Debug, Default, PartialEq)]

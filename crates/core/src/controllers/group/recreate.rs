@@ -6,14 +6,14 @@ use lws_api::capacity::YieldedGroup;
 use serde_json::json;
 
 use super::context::GroupContext;
-use super::failure::{FailureKind, PodFailure, RecordedFailure};
+use super::failure::{FailureKind, PodFailure};
 use super::node_loss::LostPod;
 use super::steps;
 use crate::model::state::yields;
 use crate::model::{GroupView, Kind, Pod};
 use crate::plan::events::{Action, Event};
 use crate::plan::ownership::check_owner;
-use crate::plan::{
+use crate::plan::{RecordedFailure, 
     Intent, Intervention, OnError, PodFailureCause, PodFailureKind, Propagation, Reason, Step,
     Subresource,
 };

@@ -11,13 +11,13 @@ use lws_api::leaderworkerset::RestartBackoff;
 use lws_api::names::label;
 
 use super::context::{GroupContext, Timers};
-use super::failure::{FailureKind, PodFailure, RecordedFailure};
+use super::failure::{FailureKind, PodFailure};
 use super::steps;
 use crate::model::state::RestartCounts;
 use crate::model::{Kind, Pod, Target, state};
 use crate::plan::events::Action;
 use crate::plan::metadata_patch::MetadataPatch;
-use crate::plan::{Intent, Intervention, PlanError, PodFailureCause, Precondition, Reason, Step};
+use crate::plan::{RecordedFailure, Intent, Intervention, PlanError, PodFailureCause, Precondition, Reason, Step};
 
 const DEFAULT_BASE_SECONDS: u64 = 10;
 const DEFAULT_CAP_SECONDS: u64 = 300;
@@ -177,7 +177,7 @@ pub(super) fn record_failure(
     {
         steps.push(steps::verify_unready(failed.pod));
     }
-    let record = RecordedFailure::encode(group.leader, failed, now);
+    let record = RecordedFailure::encode(group.leader, failed.action, failed.cause(), now);
     let body = MetadataPatch::annotations([record]).body();
     steps.push(steps::patch_pod(
         group.leader,

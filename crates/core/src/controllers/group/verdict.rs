@@ -8,7 +8,7 @@ use lws_api::leaderworkerset::{GroupIdentity, PodTerminationPolicy};
 use super::children::{self, Workers};
 use super::context::{GroupContext, Timers};
 use super::exhausted::{self, Exhausted};
-use super::failure::{FailureKind, PodFailure, RecordedFailure};
+use super::failure::{FailureKind, PodFailure};
 use super::pacing::{Pace, Turn};
 use super::recreate::{self, Recreation};
 use super::respond::{self, Response};
@@ -17,7 +17,7 @@ use super::upkeep::{self, Upkeep};
 use super::{detect, node_loss, rejection};
 use crate::model::membership::is_leader;
 use crate::model::{Lws, Pod, StatefulSet, Uid, state};
-use crate::plan::{PlanError, Reason};
+use crate::plan::{RecordedFailure, PlanError, Reason};
 
 /// The interval at which the failure of a group that is still starting is checked again.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(10);

@@ -13,9 +13,8 @@ use super::fixture::{
     unknown_restart_policy,
 };
 use super::node_loss::{one_pod_per_node, set_node};
-use crate::controllers::group::failure::RecordedFailure;
 use crate::model::Kind;
-use crate::plan::{Intent, Reason};
+use crate::plan::{RecordedFailure, Intent, Reason};
 use crate::testing::owner;
 
 const PODS: [&str; 3] = ["x-0", "x-0-1", "x-0-2"];

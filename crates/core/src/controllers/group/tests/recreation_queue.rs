@@ -2,12 +2,13 @@
 //!
 //! In the [fixture](super::fixture), LeaderWorkerSet `x` has the leaders `x-0` to `x-3`.
 
-use lws_api::names::ds_label;
+use lws_api::names::{annotation, ds_label};
 use serde_json::{Value, json};
 
 use super::fixture::{Fixture, assert_waits, time};
 use crate::admission::eviction::{EvictionDecision, EvictionRequest, decide};
 use crate::model::Kind;
+use crate::model::state::UidBinding;
 use crate::testing::{disaggregated_set, key, lws, owner};
 
 /// Builds 4 groups, of which those in `replaced` have a ready worker that is not the recorded one.
@@ -91,6 +92,15 @@ fn group_that_is_unready_or_has_crashed_does_not_wait() {
     make_unready(&mut fixture, "x-2-1");
     fixture.restart("x-3");
     assert_eq!(recreated(&mut fixture), [2, 3]);
+}
+
+#[test]
+fn malformed_failure_record_does_not_take_a_group_out_of_the_queue() {
+    let mut fixture = after_outage(&max_unavailable(1), &[0, 1]);
+    let leader = fixture.snapshot("x-1").leader.unwrap();
+    let record = json!({"leader": UidBinding::new(&leader.meta.uid).encode()});
+    fixture.annotate("x-1", annotation::GROUP_FAILURE, &record.to_string());
+    assert_eq!(recreated(&mut fixture), [0]);
 }
 
 #[test]

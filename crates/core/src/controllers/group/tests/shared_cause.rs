@@ -10,10 +10,9 @@ use serde_json::{Value, json};
 use super::fixture::{Fixture, REVISION, assert_no_op, assert_waits, time};
 use super::node_loss::{due_at, one_pod_per_node, recreation, set_node};
 use crate::cache::Triggers;
-use crate::controllers::group::failure::RecordedFailure;
 use crate::model::Kind;
 use crate::model::state::UnreadyRecord;
-use crate::plan::OnError;
+use crate::plan::{RecordedFailure, OnError};
 use crate::testing::{CacheExt, disaggregated_set, key, lws, node, owner};
 
 /// Reports which of the containers `c` and `log` are unready. As the kubelet does, this changes the

@@ -1,0 +1,49 @@
+//! The failure that the group controller stores on a leader before it responds to it.
+
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use lws_api::failure::FailureAction;
+use lws_api::names::annotation;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use super::PodFailureCause;
+use crate::model::Pod;
+use crate::model::state::{Annotation, UidBinding};
+
+/// The content of the leader's `group-failure` annotation: a failure, and the action that
+/// `failurePolicy` selected for it.
+///
+/// The action can take many writes, and they delete the pods whose status shows the failure. With
+/// this record, any later reconcile can carry it out, even after another manager has taken over.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct RecordedFailure {
+    /// The [`UidBinding`] to the leader.
+    leader: String,
+    pub time: Time,
+    pub action: FailureAction,
+    pub cause: PodFailureCause,
+}
+
+impl RecordedFailure {
+    /// Reads the leader's record, unless it is malformed or belongs to another pod.
+    pub(crate) fn read(leader: &Pod) -> Option<Self> {
+        let text = leader.meta.annotations.get(annotation::GROUP_FAILURE)?;
+        let record: Self = serde_json::from_str(text).ok()?;
+        if !UidBinding::new(&leader.meta.uid).matches(&record.leader) {
+            return None;
+        }
+        Some(record)
+    }
+
+    /// Encodes the record of a failure for `leader`, as a JSON object.
+    pub(crate) fn encode(leader: &Pod, action: FailureAction, cause: PodFailureCause, now: Timestamp) -> Annotation {
+        let record = Self {
+            leader: UidBinding::new(&leader.meta.uid).encode(),
+            time: Time(now),
+            action,
+            cause,
+        };
+        (annotation::GROUP_FAILURE, json!(record).to_string())
+    }
+}
