@@ -272,6 +272,31 @@ fn groups_yield_one_at_a_time_and_are_released_together() {
     assert_eq!((namespace.status("a"), namespace.status("b")), (None, None));
 }
 
+#[test]
+fn short_deadline_ends_the_wait_for_the_scheduler_only_once_it_has_bound_a_pod() {
+    let policy = json!({"capacityPolicy": {"schedulingDeadlineSeconds": 2}});
+    let short = |name| set(name).spec(policy.clone());
+    let vacated = OVERDUE + 1;
+    for (placed, wait) in [
+        (None, 15),
+        // This pod completes its group.
+        (Some(member("a", 0, 2)), 2),
+        // This one leaves its group partial.
+        (Some(member("a", 1, 1)), 2),
+    ] {
+        let mut namespace = Namespace::of(short("a"), &[2, 1]).and(short("b"), &[2, 1]);
+        assert_eq!(namespace.reconcile(OVERDUE), ["b-1"]);
+        namespace.remove_group("b", 1);
+        if let Some(pod) = placed.clone() {
+            namespace.cache.put(bound(pod, vacated));
+        }
+        for second in [vacated, vacated + wait - 1] {
+            assert_eq!(namespace.reconcile(second), ["b-1"], "{placed:?}");
+        }
+        assert_eq!(namespace.reconcile(vacated + wait).len(), 2, "{placed:?}");
+    }
+}
+
 /// Lets `a-1` yield to `a-0`, but gives its node to `a-2`, a leader that has no workers yet.
 fn with_starting_leader() -> Namespace {
     let mut namespace = Namespace::of(set("a"), &[2, 1, 0]);
