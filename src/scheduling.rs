@@ -175,10 +175,17 @@ impl Discovery {
             return Some(false);
         }
         let request = watches::has_managed_domain(&self.clients.requests);
-        match timeout(DISCOVERY_TIMEOUT, request).await.ok()? {
-            Ok(exists) => Some(exists),
-            Err(kube::Error::Api(status)) if status.code == 403 => Some(false),
-            Err(_) => None,
+        match timeout(DISCOVERY_TIMEOUT, request).await {
+            Ok(Ok(exists)) => Some(exists),
+            Ok(Err(kube::Error::Api(status))) if status.code == 403 => Some(false),
+            Ok(Err(error)) => {
+                tracing::warn!(%error, "listing the remaining ComputeDomains failed");
+                None
+            }
+            Err(_) => {
+                tracing::warn!("listing the remaining ComputeDomains timed out");
+                None
+            }
         }
     }
 
