@@ -520,12 +520,8 @@ fn gated(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
 }
 
 fn gates_successors(snapshot: &Snapshot) -> bool {
-    let yields = snapshot
-        .lws
-        .status
-        .as_ref()
-        .and_then(|it| it.yields.as_ref());
-    yields.is_some_and(|yields| !yields.groups.is_empty())
+    let lws = Lws::from(snapshot.lws.clone());
+    yields::unreleased(&lws, snapshot.now).count() > 0
 }
 
 /// Returns the ComputeDomain for whose channel Kubernetes has yet to create the pod's

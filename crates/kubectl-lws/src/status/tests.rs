@@ -159,6 +159,9 @@ fn explains_partial_groups_and_yields() {
         &held,
         "gated: waiting until other groups have used the nodes",
     );
+    // Without a deadline, the controller ignores the stored yields.
+    held.lws.spec.capacity_policy = None;
+    assert_reason(&held, "gated: waiting for the replaced group to terminate");
     let backoff = json!({"yields": {"unsuccessfulRounds": 1, "releaseTime": time}});
     assert_reason(&with_status(backoff), "no group yields for 80s");
     let partial = json!({"type": "Progressing", "status": "True", "reason": "GroupUnschedulable",
