@@ -9,6 +9,7 @@ use serde_json::Value;
 use similar::TextDiff;
 
 pub use self::fetch::fetch;
+use super::pause::PAUSED;
 use crate::cluster::{Cluster, Kind};
 use crate::names::Selection;
 use crate::output::{self, Colors, Format, Style, Table};
@@ -47,6 +48,8 @@ pub struct History {
     live: Value,
     /// Groups below this index are not updated.
     partition: i32,
+    /// Whether the rollout is paused. The patch of every entry ends the pause.
+    is_paused: bool,
 }
 
 /// A revision. Its fields define the JSON and YAML output.
@@ -96,7 +99,10 @@ impl History {
         };
         let number = entry.revision;
         if entry.is_current {
-            let summary = format!("unchanged: revision {number} is already current");
+            let mut summary = format!("unchanged: revision {number} is already current");
+            if self.is_paused {
+                summary += &format!("; {PAUSED}");
+            }
             return Ok(Update {
                 patch: None,
                 summary,
@@ -104,8 +110,11 @@ impl History {
         }
         let patch = Some(entry.undo.clone().map_err(anyhow::Error::msg)?);
         let mut summary = format!("rolled back to revision {number}");
+        if self.is_paused {
+            summary += " and resumed";
+        }
         if self.partition > 0 {
-            summary += &format!("; it remains paused at partition {}", self.partition);
+            summary += &format!("; groups below partition {} are not updated", self.partition);
         }
         Ok(Update { patch, summary })
     }
@@ -227,6 +236,7 @@ mod tests {
             entries: entries.collect(),
             live: templates(current),
             partition: 0,
+            is_paused: false,
         }
     }
 
@@ -260,18 +270,21 @@ mod tests {
     }
 
     #[test]
-    fn undo_mentions_a_partition() {
-        let paused = History {
-            partition: 3,
-            ..history(&[1, 2], 2)
-        };
-        assert!(
-            paused
-                .undo(0)
-                .unwrap()
-                .summary
-                .ends_with("paused at partition 3")
-        );
+    fn undo_mentions_a_pause_and_a_partition() {
+        for (is_paused, partition, requested, ending) in [
+            (false, 0, 1, "rolled back to revision 1"),
+            (true, 0, 1, "rolled back to revision 1 and resumed"),
+            (false, 3, 1, "1; groups below partition 3 are not updated"),
+            (true, 0, 2, "is already current; the rollout is paused"),
+        ] {
+            let history = History {
+                partition,
+                is_paused,
+                ..history(&[1, 2], 2)
+            };
+            let summary = history.undo(requested).unwrap().summary;
+            assert!(summary.ends_with(ending), "{summary}");
+        }
     }
 
     #[test]

@@ -12,7 +12,7 @@ use lws_core::controllers::disaggregatedset::children::DsChildren;
 use lws_core::controllers::disaggregatedset::revision::{history as ds_history, undo_patch};
 use lws_core::controllers::leaderworkerset::history as lws_history;
 use lws_core::model::membership::retain_members;
-use lws_core::model::{Ds, Lws, Pod, Revision, wire};
+use lws_core::model::{Ds, Lws, Pod, Revision, state, wire};
 use lws_core::resources::revision::revision_data;
 use serde_json::Value;
 
@@ -64,6 +64,7 @@ fn from_lws(lws: &Lws, revisions: &[Arc<Revision>], leaders: &[Arc<Pod>]) -> His
         entries: entries.collect(),
         live: templates(&lws.spec),
         partition: effective_partition(&lws.spec),
+        is_paused: state::is_lws_paused(&lws.meta),
     }
 }
 
@@ -102,5 +103,6 @@ fn from_ds(ds: &Ds, children: &DsChildren, revisions: &[Arc<Revision>]) -> Histo
             .and_then(|entry| entry.templates().ok())
             .unwrap_or_default(),
         partition: 0,
+        is_paused: state::is_ds_paused(&ds.meta),
     }
 }
