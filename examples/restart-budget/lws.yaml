@@ -1,5 +1,5 @@
-# A failing group is recreated up to three times with exponential backoff. It is then stopped, and
-# its pods are retained for debugging.
+# A failing group is recreated up to three times with exponential backoff. It is then exhausted,
+# and its pods are retained for debugging.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:

@@ -135,7 +135,7 @@ impl GroupMetrics {
     }
 
     /// Records the transitions since the last reconcile of a group, and the `failure` that this
-    /// one has reported. `has_intervened` is whether it has recreated, delayed or stopped the
+    /// one has reported. `has_intervened` is whether it has recreated, delayed or exhausted the
     /// group.
     pub(super) fn observe(
         &self,

@@ -82,7 +82,7 @@ fn export_replicas(register: Registrar<'_>, shared: &SharedRuntime, keys: &Keys)
     )?;
     let exhausted = register.gauges(
         "lws_group_restart_budget_exhausted",
-        "Groups currently stopped for exceeding maxGroupRestarts",
+        "Groups currently exhausted by maxGroupRestarts or a FailGroup rule",
         OBJECT_LABELS,
     )?;
     let holds = gauges("node_holds", "Replaced groups whose nodes are held")?;
@@ -90,14 +90,14 @@ fn export_replicas(register: Registrar<'_>, shared: &SharedRuntime, keys: &Keys)
     let export = |key: &ObjectKey, cache: &Cache| {
         let Some(lws) = cache.lws(key) else { return };
         let labels = [&*key.namespace, &*key.name];
-        let stopped = cache.leaders_of(key).filter(|leader| leader.is_exhausted());
+        let retained = cache.leaders_of(key).filter(|leader| leader.is_exhausted());
         for (family, value) in [
             (&desired, i64::from(lws.spec.replicas())),
             (&current, i64::from(lws.status.replicas)),
             (&ready, i64::from(lws.status.ready_replicas)),
             (&available, i64::from(lws.status.available_replicas)),
             (&updated, i64::from(lws.status.updated_replicas)),
-            (&exhausted, to_i64(stopped.count())),
+            (&exhausted, to_i64(retained.count())),
             (&holds, to_i64(lws.status.node_holds.len())),
             (&placeholders, to_i64(cache.placeholders_of(lws).count())),
         ] {
@@ -110,8 +110,7 @@ fn export_replicas(register: Registrar<'_>, shared: &SharedRuntime, keys: &Keys)
     Ok(())
 }
 
-/// Exports how often failed groups were recreated, delayed by the restart backoff, or stopped for
-/// exceeding their restart budget, `maxGroupRestarts`.
+/// Exports how often failed groups were recreated, delayed by the restart backoff, or exhausted.
 fn export_restarts(register: Registrar<'_>, progress: &Progress, keys: &Keys) -> Result<()> {
     let recreations = register.counters(
         "lws_group_recreations_total",
@@ -125,7 +124,7 @@ fn export_restarts(register: Registrar<'_>, progress: &Progress, keys: &Keys) ->
     )?;
     let exhaustions = register.counters(
         "lws_group_restart_budget_exhausted_total",
-        "Groups stopped for exceeding maxGroupRestarts",
+        "Groups exhausted by maxGroupRestarts or a FailGroup rule",
         OBJECT_LABELS,
     )?;
     for key in keys {

@@ -40,7 +40,7 @@ pub(super) const RECREATION_LABELS: [(&str, &str); 11] = [
 pub(super) enum Counter {
     /// Recreations that the restart backoff delayed.
     Backoffs,
-    /// Groups stopped for exceeding `maxGroupRestarts`.
+    /// Groups exhausted by `maxGroupRestarts` or a `FailGroup` rule.
     Exhaustions,
     /// Recreations, by the label values that `docs/reference/metrics.md` lists.
     Recreations {

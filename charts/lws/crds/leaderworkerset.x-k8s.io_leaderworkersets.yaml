@@ -9076,7 +9076,7 @@ spec:
               recentFailures:
                 description: Latest failures of groups, newest first (extension).
                 items:
-                  description: A failure that caused a group to be recreated or stopped.
+                  description: A failure that caused a group to be recreated or exhausted.
                   properties:
                     container:
                       description: Name of the container, if one terminated.

@@ -159,7 +159,7 @@ pub struct PodConditionPattern {
     pub status: Option<String>,
 }
 
-/// A failure that caused a group to be recreated or stopped.
+/// A failure that caused a group to be recreated or exhausted.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RecentFailure {

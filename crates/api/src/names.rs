@@ -121,8 +121,8 @@ pub mod annotation {
     pub const WORKER_UIDS: &str = "leaderworkerset.sigs.k8s.io/worker-uids";
     /// UID of the leader that [`WORKER_UIDS`] was written to.
     pub const WORKER_UIDS_LEADER: &str = "leaderworkerset.sigs.k8s.io/worker-uids-leader";
-    /// `true` on the leader of an exhausted group: one that is stopped because it exceeded its
-    /// restart budget, `maxGroupRestarts`.
+    /// `true` on the leader of an exhausted group: one that exceeded its restart budget,
+    /// `maxGroupRestarts`, or matched a `FailGroup` rule.
     pub const RESTART_BUDGET_EXHAUSTED: &str =
         "leaderworkerset.sigs.k8s.io/group-restart-budget-exhausted";
     /// `true`, set by the user on the leader of an exhausted group to recreate it.

@@ -158,9 +158,10 @@ async fn gang_of_all_groups_reschedules_a_group_while_another_has_no_restarts_le
             .group(json!({"maxGroupRestarts": 0}));
         ctx.create_and_wait(set).await?;
         ctx.force_delete(Kind::Pod, "demo-1-1").await?;
-        ctx.wait_for("group 1 exceeds maxGroupRestarts and is stopped", |state| {
-            state.pod("demo-1").is_terminating()
-        })
+        ctx.wait_for(
+            "group 1 exceeds maxGroupRestarts and is exhausted",
+            |state| state.pod("demo-1").is_terminating(),
+        )
         .await?;
         ctx.stop_containers("demo-1").await?;
         let before = ctx.state().group_uids("demo", 0);

@@ -212,8 +212,8 @@ async fn replacement_waits_for_all_pods_of_the_old_group() -> Result<()> {
     .await
 }
 
-/// A group that exceeds `maxGroupRestarts` is stopped, and its pods are kept until a user annotates
-/// the leader to recover it.
+/// A group that exceeds `maxGroupRestarts` is exhausted, and its pods are kept until a user
+/// annotates the leader to recover it.
 #[tokio::test]
 async fn exhausted_group_is_retained_until_recovered() -> Result<()> {
     on_shared_cluster(async |ctx| {

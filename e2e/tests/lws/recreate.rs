@@ -308,7 +308,7 @@ async fn check_recreation_waits_for_start(set: LwsBuilder) -> Result<()> {
     .await
 }
 
-/// A group that exceeds `maxGroupRestarts`, its restart budget, is *exhausted*: it is stopped, and
+/// A group that exceeds `maxGroupRestarts`, its restart budget, is *exhausted*: it terminates, and
 /// its pods are kept until a user annotates the leader to recover it.
 #[tokio::test]
 async fn exhausted_group_is_retained_until_recovered() -> Result<()> {

@@ -108,7 +108,7 @@ async fn rollout_can_be_paused_and_resumed() -> Result<()> {
     .await
 }
 
-/// A group is *exhausted*, and stays stopped, once it has exceeded `maxGroupRestarts`.
+/// A group is *exhausted*, and is not recreated, once it has exceeded `maxGroupRestarts`.
 #[tokio::test]
 async fn recover_recreates_an_exhausted_group() -> Result<()> {
     on_shared_cluster(async |ctx| {
@@ -116,7 +116,7 @@ async fn recover_recreates_an_exhausted_group() -> Result<()> {
         ctx.create_and_make_ready(set).await?;
         let before = ctx.state().group_uids("demo", 1);
         ctx.restart_container("demo-1", "c").await?;
-        ctx.wait_for("group 1 is stopped", |state| {
+        ctx.wait_for("group 1 is exhausted", |state| {
             state
                 .find(Kind::Pod, "demo-1")
                 .is_some_and(|pod| pod.is_terminating())

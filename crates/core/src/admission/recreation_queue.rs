@@ -104,7 +104,8 @@ impl RecreationQueue {
             }
         } else if is_due && !leader.is_exhausted() && !leader.is_recreate_pending() {
             // A leader that terminates without a recorded failure was evicted or rolled out.
-            let is_by_controller = !leader.meta.is_terminating() || RecordedFailure::read(leader).is_some();
+            let is_by_controller =
+                !leader.meta.is_terminating() || RecordedFailure::read(leader).is_some();
             self.is_recreating = self.is_recreating || is_by_controller;
         }
     }

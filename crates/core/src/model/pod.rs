@@ -193,8 +193,8 @@ impl Pod {
         self.meta.annotation(annotation::VOLCANO_GROUP_NAME)
     }
 
-    /// Returns whether this leader's group is *exhausted*: stopped because it failed with none of
-    /// its `maxGroupRestarts` left, or matched a `FailGroup` rule.
+    /// Returns whether this leader's group is *exhausted*: it failed with none of its
+    /// `maxGroupRestarts` left, or matched a `FailGroup` rule.
     ///
     /// Its pods are deleted, but a finalizer *retains* their objects. They use no resources and
     /// block a replacement until they are *released*, which removes the finalizer.

@@ -37,7 +37,7 @@
 //! | Leader | `group-failure` | `plan::RecordedFailure` | group | group, webhook | The failure is detected again |
 //! | Leader | `group-recreate-pending` | [`is_recreate_pending`] | group | group, plugin | No backoff is running |
 //! | Leader | `group-restart-budget-exhausted` | [`is_exhausted`] | group | all, plugin | The group is not exhausted |
-//! | Leader | `recover` | [`is_recovery_requested`] | user, plugin | group | An exhausted group stays stopped |
+//! | Leader | `recover` | [`is_recovery_requested`] | user, plugin | group | The group stays exhausted |
 //! | Leader | `pod-deletion-cost` | `plan::scheduling_gate` | webhook, DS | LWS, DS | There is no cost to remove |
 //! | Leader | `original-deletion-cost` | `disaggregatedset::sub_roles::saved_cost` | DS | DS | There is no cost to restore |
 //! | Leader workload | `replicas` | [`applied_replicas`] | LWS | LWS | The previous count is unknown |

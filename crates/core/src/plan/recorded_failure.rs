@@ -37,7 +37,12 @@ impl RecordedFailure {
     }
 
     /// Encodes the record of a failure for `leader`, as a JSON object.
-    pub(crate) fn encode(leader: &Pod, action: FailureAction, cause: PodFailureCause, now: Timestamp) -> Annotation {
+    pub(crate) fn encode(
+        leader: &Pod,
+        action: FailureAction,
+        cause: PodFailureCause,
+        now: Timestamp,
+    ) -> Annotation {
         let record = Self {
             leader: UidBinding::new(&leader.meta.uid).encode(),
             time: Time(now),

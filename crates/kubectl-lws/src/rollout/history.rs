@@ -114,7 +114,10 @@ impl History {
             summary += " and resumed";
         }
         if self.partition > 0 {
-            summary += &format!("; groups below partition {} are not updated", self.partition);
+            summary += &format!(
+                "; groups below partition {} are not updated",
+                self.partition
+            );
         }
         Ok(Update { patch, summary })
     }

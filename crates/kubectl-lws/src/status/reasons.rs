@@ -286,7 +286,7 @@ fn has_missing_leaders(snapshot: &Snapshot) -> bool {
     leaders < usize::try_from(snapshot.lws.spec.replicas()).unwrap_or_default()
 }
 
-/// Explains why a group is stopped or is missing pods.
+/// Explains why a group is exhausted or is missing pods.
 pub fn group(snapshot: &Snapshot, index: &str, pods: &[&Pod], size: usize) -> Vec<String> {
     let mut reasons = Vec::new();
     reasons.extend(lingering_worker_sts(snapshot, index));

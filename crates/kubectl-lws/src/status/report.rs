@@ -101,7 +101,7 @@ pub struct Group {
     /// Remaining recreations under `maxGroupRestarts`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub budget_left: Option<i32>,
-    /// Whether the group is stopped because it exceeded `maxGroupRestarts`.
+    /// Whether the group is exhausted by `maxGroupRestarts` or a `FailGroup` rule.
     pub is_exhausted: bool,
     /// Seconds until the group is recreated.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -49,7 +49,7 @@ pub fn check_commit(store: &Store, commit: &Commit, is_punctual: bool) -> Result
 /// Checks that no placeholder, hold, nomination or gated worker remains.
 pub fn check_converged(store: &Store) -> Result<(), Violation> {
     for (key, pod) in store.list(Kind::Pod) {
-        // A stopped group keeps its terminating pods as they are.
+        // An exhausted group keeps its terminating pods as they are.
         let is_gated_worker = !is_leader(pod) && !is_terminating(pod) && has_replacement_gate(pod);
         if is_placeholder(pod) || nominated_node(pod).is_some() || is_gated_worker {
             return Invariant::PlaceholderLifetime

@@ -39,7 +39,7 @@ pub fn is_serving(pod: &Value) -> bool {
     is_ready(pod) && !is_terminating(pod)
 }
 
-/// Returns whether a leader's group is stopped because it exceeded `maxGroupRestarts`.
+/// Returns whether a leader's group is exhausted because it exceeded `maxGroupRestarts`.
 pub fn is_exhausted(leader: &Value) -> bool {
     annotation(leader, annotations::RESTART_BUDGET_EXHAUSTED) == "true"
 }

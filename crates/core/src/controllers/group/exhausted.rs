@@ -1,4 +1,4 @@
-//! Stops, retains and releases the groups that may not be recreated any more.
+//! Terminates, retains and releases the groups that may not be recreated any more.
 
 use lws_api::failure::FailureAction;
 use lws_api::leaderworkerset::GroupIdentity;
@@ -12,12 +12,12 @@ use crate::controllers::hash_leaders::{is_replaced, is_surplus};
 use crate::model::state::RestartCounts;
 use crate::model::{Deployment, FOREGROUND_FINALIZER, Lws, Pod, StatefulSet, state};
 use crate::plan::events::Action;
-use crate::plan::{RecordedFailure, Intervention, PlanError, PodFailureCause, Reason, Step};
+use crate::plan::{Intervention, PlanError, PodFailureCause, Reason, RecordedFailure, Step};
 
 /// The next action on an [exhausted](Pod::is_exhausted) group.
 pub(super) enum Exhausted<'a> {
-    /// The leader is marked but not deleted, because [`stop`] was interrupted.
-    FinishStopping,
+    /// The leader is marked but not deleted, because [`terminate`] was interrupted.
+    FinishTerminating,
     /// The user requested recovery, or a rollout or scale-down removes the group.
     Release {
         /// The restart counts without that of the group, unless they stay as they are.
@@ -51,7 +51,7 @@ pub(super) fn assess<'a>(group: &GroupContext<'a>) -> Result<Option<Exhausted<'a
         return Ok(release(cleared_counts(group)?));
     }
     if !is_terminating && snapshot.is_leader_owned(lws) {
-        return Ok(Some(Exhausted::FinishStopping));
+        return Ok(Some(Exhausted::FinishTerminating));
     }
     Ok(None)
 }
@@ -67,7 +67,7 @@ fn cleared_counts(group: &GroupContext<'_>) -> Result<Option<RestartCounts>, Pla
 
 /// Annotates the leader as exhausted, adds the finalizer to all pods and deletes the leader. The
 /// annotation comes first so that an interrupted sequence is resumed.
-pub(super) fn stop(group: &GroupContext<'_>, cause: Option<PodFailureCause>) -> Vec<Step> {
+pub(super) fn terminate(group: &GroupContext<'_>, cause: Option<PodFailureCause>) -> Vec<Step> {
     let leader = group.leader;
     let mut steps = Vec::new();
     if let Some(mark) = mark_exhausted(leader) {

@@ -23,7 +23,7 @@ use crate::cache::Cache;
 use crate::controllers::node_hold::NewHold;
 use crate::model::{Kind, ObjectKey, Uid};
 use crate::plan::ownership::check_owner;
-use crate::plan::{RecordedFailure, Intervention, Plan, PlanError, Reason};
+use crate::plan::{Intervention, Plan, PlanError, Reason, RecordedFailure};
 
 /// The result of planning a group.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -129,8 +129,8 @@ fn emit(snapshot: &GroupSnapshot, verdict: GroupVerdict<'_>, now: Timestamp, pla
             }
             plan.steps.extend(exhausted::release(&retained));
         }
-        GroupVerdict::Exhausted(group, Exhausted::FinishStopping) => {
-            plan.steps.extend(exhausted::stop(&group, None));
+        GroupVerdict::Exhausted(group, Exhausted::FinishTerminating) => {
+            plan.steps.extend(exhausted::terminate(&group, None));
         }
         GroupVerdict::Exhausted(group, Exhausted::Release { counts, retained }) => {
             // The count is cleared first, so that the new group starts at 0.
@@ -185,13 +185,15 @@ fn emit_response(group: &GroupContext<'_>, response: Response, now: Timestamp, p
                 .push(respond::start_backoff(group, cause, restarts, wait, now));
         }
         Response::ContinueBackoff => emit_gates(readiness_gate::assess(group, false), now, plan),
-        Response::StopByRule(cause) => plan.steps.extend(exhausted::stop(group, Some(cause))),
-        Response::StopByMaxRestarts(cause) => {
-            // Only a user can restart a stopped group, so the limit and the count must be current.
+        Response::ExhaustedByRule(cause) => {
+            plan.steps.extend(exhausted::terminate(group, Some(cause)));
+        }
+        Response::ExhaustedByMaxRestarts(cause) => {
+            // Only a user can recover an exhausted group, so the limit and count must be current.
             plan.steps
                 .push(check_owner(Kind::LeaderWorkerSet, &group.lws.meta));
             plan.steps.extend(blame::record(group, now));
-            plan.steps.extend(exhausted::stop(group, Some(cause)));
+            plan.steps.extend(exhausted::terminate(group, Some(cause)));
         }
         Response::InvalidCounts(error) => {
             plan.errors.push(error);
@@ -212,7 +214,7 @@ fn emit_gates(update: Option<GateUpdate<'_>>, now: Timestamp, plan: &mut Plan) {
     }
 }
 
-/// Returns the status entry for the failure that causes the group to be recreated or stopped, if
+/// Returns the status entry for the failure that causes the group to be recreated or exhausted, if
 /// there is one. A failure that several reconciles report has the same time in each.
 fn recent_failure(
     snapshot: &GroupSnapshot,
@@ -243,8 +245,8 @@ fn recent_failure(
             _,
             Response::Recreate { cause, .. }
             | Response::StartBackoff { cause, .. }
-            | Response::StopByRule(cause)
-            | Response::StopByMaxRestarts(cause),
+            | Response::ExhaustedByRule(cause)
+            | Response::ExhaustedByMaxRestarts(cause),
         ) => cause.clone(),
         GroupVerdict::Keep(..) => return rejection::predecessor_entry(snapshot),
         _ => return None,

@@ -13,9 +13,9 @@ use crate::model::state::yields;
 use crate::model::{GroupView, Kind, Pod};
 use crate::plan::events::{Action, Event};
 use crate::plan::ownership::check_owner;
-use crate::plan::{RecordedFailure, 
-    Intent, Intervention, OnError, PodFailureCause, PodFailureKind, Propagation, Reason, Step,
-    Subresource,
+use crate::plan::{
+    Intent, Intervention, OnError, PodFailureCause, PodFailureKind, Propagation, Reason,
+    RecordedFailure, Step, Subresource,
 };
 
 /// A reason to recreate a group to which neither `maxGroupRestarts` nor the backoff applies.

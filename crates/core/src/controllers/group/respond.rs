@@ -1,4 +1,4 @@
-//! Chooses the response to a pod failure: recreate the group, wait for its backoff, or stop it.
+//! Chooses the response to a pod failure: recreate the group, wait for its backoff, or exhaust it.
 //!
 //! The restart budget (`maxGroupRestarts`) and the backoff come from the current spec instead of
 //! the group's revision, so edits apply without a rollout.
@@ -17,7 +17,9 @@ use crate::model::state::RestartCounts;
 use crate::model::{Kind, Pod, Target, state};
 use crate::plan::events::Action;
 use crate::plan::metadata_patch::MetadataPatch;
-use crate::plan::{RecordedFailure, Intent, Intervention, PlanError, PodFailureCause, Precondition, Reason, Step};
+use crate::plan::{
+    Intent, Intervention, PlanError, PodFailureCause, Precondition, Reason, RecordedFailure, Step,
+};
 
 const DEFAULT_BASE_SECONDS: u64 = 10;
 const DEFAULT_CAP_SECONDS: u64 = 300;
@@ -40,9 +42,9 @@ pub(super) enum Response {
     /// The group is already marked, and its backoff has not ended.
     ContinueBackoff,
     /// A `FailGroup` rule matched, so the group becomes exhausted.
-    StopByRule(PodFailureCause),
+    ExhaustedByRule(PodFailureCause),
     /// No restart is left, so the group becomes exhausted.
-    StopByMaxRestarts(PodFailureCause),
+    ExhaustedByMaxRestarts(PodFailureCause),
     /// The stored restart counts are malformed.
     InvalidCounts(PlanError),
 }
@@ -51,7 +53,7 @@ pub(super) enum Response {
 ///
 /// For example, with `maxGroupRestarts: 2` and a backoff of 10 s, a group that has been recreated
 /// once must live for 20 s. If it fails after 5 s, the response is `StartBackoff` with a wait of
-/// 15 s, and after that `Recreate` with a count of 2. The next failure gets `StopByMaxRestarts`.
+/// 15 s, and after that `Recreate` with a count of 2. The next one gets `ExhaustedByMaxRestarts`.
 pub(super) fn choose(
     group: &GroupContext<'_>,
     cause: PodFailureCause,
@@ -59,7 +61,7 @@ pub(super) fn choose(
     timers: &mut Timers,
 ) -> Response {
     if action == FailureAction::FailGroup {
-        return Response::StopByRule(cause);
+        return Response::ExhaustedByRule(cause);
     }
     let uncounted = |cause| Response::Recreate {
         cause,
@@ -85,7 +87,7 @@ pub(super) fn choose(
         && let Some(max_restarts) = template.max_group_restarts
         && restarts >= max_restarts
     {
-        return Response::StopByMaxRestarts(cause);
+        return Response::ExhaustedByMaxRestarts(cause);
     }
     if let Some(settings) = &template.restart_backoff
         && let start = backoff_start(group.leader, delay(settings, restarts), timers.now)

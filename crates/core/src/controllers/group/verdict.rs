@@ -17,7 +17,7 @@ use super::upkeep::{self, Upkeep};
 use super::{detect, node_loss, rejection};
 use crate::model::membership::is_leader;
 use crate::model::{Lws, Pod, StatefulSet, Uid, state};
-use crate::plan::{RecordedFailure, PlanError, Reason};
+use crate::plan::{PlanError, Reason, RecordedFailure};
 
 /// The interval at which the failure of a group that is still starting is checked again.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -40,7 +40,7 @@ pub(super) enum GroupVerdict<'a> {
         /// The pods whose finalizer is removed, in that order.
         retained: Vec<&'a Pod>,
     },
-    /// An exhausted group is stopped or released.
+    /// An exhausted group is terminated or released.
     Exhausted(GroupContext<'a>, Exhausted<'a>),
     /// A failure is stored on the leader, and the next reconcile responds to it.
     Record(GroupContext<'a>, PodFailure<'a>),
@@ -154,7 +154,7 @@ pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> As
 /// precedence:
 ///
 /// - Cases 2, 4 and 5 are failures of a pod, which `restartPolicy: None` ignores.
-///   [`respond::choose`] may delay the recreation or stop the group instead. Under a
+///   [`respond::choose`] may delay the recreation or exhaust the group instead. Under a
 ///   `failurePolicy`, cases 4 and 5 only record the failure, and the next reconcile finds it as
 ///   case 2.
 /// - Cases 1, 3, 6 and 7 are a [`Recreation`], which neither waits nor counts as a restart, and

@@ -37,7 +37,7 @@ pub fn encode_recreate_pending(now: Timestamp) -> Annotation {
     (annotation::GROUP_RECREATE_PENDING, format!("{now:.0}"))
 }
 
-/// Returns whether `maxGroupRestarts` or a `FailGroup` rule has stopped the leader's group.
+/// Returns whether `maxGroupRestarts` or a `FailGroup` rule has exhausted the leader's group.
 pub fn is_exhausted(leader: &Meta) -> bool {
     raw_exhausted(leader) == Some("true")
 }

@@ -51,15 +51,16 @@ impl Converged<'_> {
     /// are unready.
     fn check_degraded(&self, replicas: i64) -> Result<(), Violation> {
         let leaders = || self.pods().filter(|pod| is_leader(pod));
-        let stopped = leaders().filter(|pod| is_exhausted(pod)).count() as i64;
+        let exhausted = leaders().filter(|pod| is_exhausted(pod)).count() as i64;
         let serving = leaders().filter(|pod| is_serving(pod)).count() as i64;
         let unavailable =
             &self.lws["spec"]["rolloutStrategy"]["rollingUpdateConfiguration"]["maxUnavailable"];
         let max_unavailable = resolve(unavailable, replicas, false).max(1);
         let is_reported = is_condition_true(self.lws, "Degraded");
-        if stopped > replicas || serving < replicas - stopped - max_unavailable || !is_reported {
+        if exhausted > replicas || serving < replicas - exhausted - max_unavailable || !is_reported
+        {
             let message = format!(
-                "{stopped} of {replicas} exhausted, {serving} ready, Degraded: {is_reported}"
+                "{exhausted} of {replicas} exhausted, {serving} ready, Degraded: {is_reported}"
             );
             return Invariant::Converges.fail(message);
         }

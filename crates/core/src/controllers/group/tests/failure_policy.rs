@@ -14,7 +14,7 @@ use super::fixture::{
 };
 use super::node_loss::{one_pod_per_node, set_node};
 use crate::model::Kind;
-use crate::plan::{RecordedFailure, Intent, Reason};
+use crate::plan::{Intent, Reason, RecordedFailure};
 use crate::testing::owner;
 
 const PODS: [&str; 3] = ["x-0", "x-0-1", "x-0-2"];
@@ -169,7 +169,7 @@ fn crash_during_the_backoff_of_an_eviction_changes_neither_count_nor_grace_perio
 
 #[test]
 fn crash_deletes_workers_first_and_never_extends_a_grace_period() {
-    for (code, is_stopped) in [(0, false), (42, true)] {
+    for (code, is_exhausted) in [(0, false), (42, true)] {
         let mut fixture = with_rules();
         fixture.edit_pod(
             "x-0-2",
@@ -183,7 +183,7 @@ fn crash_deletes_workers_first_and_never_extends_a_grace_period() {
         );
         assert_eq!(
             fixture.snapshot("x-0").leader.unwrap().is_exhausted(),
-            is_stopped
+            is_exhausted
         );
     }
 }

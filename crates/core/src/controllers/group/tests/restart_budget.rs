@@ -72,7 +72,7 @@ fn failure_is_counted_until_the_budget_is_exhausted() {
 }
 
 #[test]
-fn group_is_not_stopped_by_a_stale_budget() {
+fn group_is_not_exhausted_by_a_stale_budget() {
     let mut fixture = with_budget(json!(0));
     fixture.restart("x-0-1");
     let result = fixture.reconcile("x-0");

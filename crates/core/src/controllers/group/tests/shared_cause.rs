@@ -12,7 +12,7 @@ use super::node_loss::{due_at, one_pod_per_node, recreation, set_node};
 use crate::cache::Triggers;
 use crate::model::Kind;
 use crate::model::state::UnreadyRecord;
-use crate::plan::{RecordedFailure, OnError};
+use crate::plan::{OnError, RecordedFailure};
 use crate::testing::{CacheExt, disaggregated_set, key, lws, node, owner};
 
 /// Reports which of the containers `c` and `log` are unready. As the kubelet does, this changes the

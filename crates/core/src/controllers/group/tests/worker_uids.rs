@@ -177,7 +177,7 @@ fn tombstone_of_a_recorded_worker_names_the_failed_pod() {
     assert_eq!(fixture.reconcile("x-0").plan.failure.unwrap().pod, "x-0-1");
 }
 
-/// Returns a group that any counted restart would stop, and whose backoff lasts 30 s.
+/// Returns a group that any counted restart would exhaust, and whose backoff lasts 30 s.
 fn protected_group() -> Fixture {
     let mut fixture = group(ON_RESTART);
     fixture.edit_spec(json!({
@@ -188,8 +188,8 @@ fn protected_group() -> Fixture {
     fixture
 }
 
-/// Records the failure and waits for the backoff. Returns whether that stopped the group.
-fn is_stopped_by_failure(fixture: &mut Fixture) -> bool {
+/// Records the failure and waits for the backoff. Returns whether that exhausted the group.
+fn is_exhausted_by_failure(fixture: &mut Fixture) -> bool {
     fixture.reconcile("x-0");
     if fixture.is_retained("x-0") {
         return true;
@@ -206,7 +206,7 @@ fn worker_that_is_lost_unseen_under_a_disruption_policy_is_not_counted() {
     fixture.remove(Kind::Pod, "x-0-1");
     restart_manager(&mut fixture);
     fixture.restart("x-0");
-    assert!(!is_stopped_by_failure(&mut fixture));
+    assert!(!is_exhausted_by_failure(&mut fixture));
 }
 
 #[test]
@@ -220,6 +220,10 @@ fn only_evictions_and_preemptions_are_not_counted_under_a_disruption_policy() {
         let condition = json!({"type": "DisruptionTarget", "status": "True", "reason": reason});
         fixture.edit_pod("x-0-1", json!({"status": {"conditions": [condition]}}));
         fixture.remove(Kind::Pod, "x-0-1");
-        assert_eq!(is_stopped_by_failure(&mut fixture), is_counted, "{reason}");
+        assert_eq!(
+            is_exhausted_by_failure(&mut fixture),
+            is_counted,
+            "{reason}"
+        );
     }
 }

@@ -145,7 +145,7 @@ fn decide<'a>(context: &LwsContext<'a>, leaders: &[(&'a Pod, Timestamp)]) -> Hol
     HoldStart { holds }
 }
 
-/// Returns the pods of a group if all are scheduled, and no one has evicted or stopped it.
+/// Returns the pods of a group if all are scheduled, and it is neither evicted nor exhausted.
 fn whole_group<'a>(snapshot: &'a LwsSnapshot, leader: &'a Pod) -> Option<Vec<&'a Pod>> {
     let workers = snapshot.holds.workers.get(&leader.meta.uid)?;
     let mut members = vec![leader];
