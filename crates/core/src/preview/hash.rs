@@ -3,7 +3,6 @@
 //! The Deployment chooses the order of the groups, so only totals are predicted. It deletes unready
 //! groups first, and then as many ready ones as `maxUnavailable` allows.
 
-use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::label;
 
 use super::ordinal::{LwsPreviewError, is_new_template, limits_and_workload};
@@ -12,7 +11,7 @@ use crate::controllers::leaderworkerset::context::current_revision;
 use crate::controllers::leaderworkerset::hash::baseline::baseline;
 use crate::controllers::leaderworkerset::leader_workload::LeaderWorkload;
 use crate::controllers::leaderworkerset::limits::RolloutLimits;
-use crate::model::{GroupView, Kind, Pod};
+use crate::model::{GroupView, Kind, Lws, Pod};
 
 /// The numbers of groups that a change affects.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -40,13 +39,9 @@ impl HashPreview {
     }
 
     /// Previews a change from `old` to `new`, assuming that all groups are ready.
-    pub fn from_steady_state(
-        limits: RolloutLimits,
-        old: &LeaderWorkerSetSpec,
-        new: &LeaderWorkerSetSpec,
-    ) -> Self {
+    pub fn from_steady_state(limits: RolloutLimits, old: &Lws, new: &Lws) -> Self {
         let template_changed = is_new_template(old, new);
-        let groups = u32::try_from(old.replicas()).unwrap_or_default();
+        let groups = u32::try_from(old.spec.replicas()).unwrap_or_default();
         let groups = HashGroupCounts {
             all: groups,
             ready: groups,
@@ -135,7 +130,7 @@ mod tests {
 
     use super::*;
     use crate::controllers::leaderworkerset::tests::fixture::{key_of, without_children};
-    use crate::model::{Lws, Phase};
+    use crate::model::Phase;
     use crate::testing::{Builder, demo, pod};
 
     fn hash_lws() -> Builder<Lws> {
@@ -151,7 +146,7 @@ mod tests {
         let old = lws.clone().replicas(from).build();
         let new = lws.replicas(to).size(size).build();
         let limits = RolloutLimits::from_spec(&new.spec).unwrap();
-        HashPreview::from_steady_state(limits, &old.spec, &new.spec)
+        HashPreview::from_steady_state(limits, &old, &new)
     }
 
     enum Template {

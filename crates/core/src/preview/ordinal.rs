@@ -17,6 +17,7 @@ use crate::controllers::leaderworkerset::ordinal::groups::{self, sts_state};
 use crate::controllers::leaderworkerset::ordinal::rollout::{
     self, GroupState, GroupStates, RolloutStep, StsState,
 };
+use crate::model::state::compute_domain::is_per_group;
 use crate::model::{Kind, Lws};
 use crate::resources::revision::revision_data;
 use crate::revision::normalize;
@@ -62,11 +63,8 @@ impl InitialState {
     ///
     /// # Errors
     /// Fails if the LWS is too large to simulate.
-    pub fn from_steady_state(
-        old: &LeaderWorkerSetSpec,
-        new: &LeaderWorkerSetSpec,
-    ) -> Result<Self, LwsPreviewError> {
-        Self::healthy(old, is_new_template(old, new))
+    pub fn from_steady_state(old: &Lws, new: &Lws) -> Result<Self, LwsPreviewError> {
+        Self::healthy(&old.spec, is_new_template(old, new))
     }
 
     /// Returns the state for a template change to `spec` while all groups are ready.
@@ -125,8 +123,9 @@ impl InitialState {
 }
 
 /// Returns whether changing `old` to `new` starts a rollout.
-pub(super) fn is_new_template(old: &LeaderWorkerSetSpec, new: &LeaderWorkerSetSpec) -> bool {
-    normalize(&revision_data(old)) != normalize(&revision_data(new))
+pub(super) fn is_new_template(old: &Lws, new: &Lws) -> bool {
+    normalize(&revision_data(&old.spec)) != normalize(&revision_data(&new.spec))
+        || is_per_group(&old.meta) != is_per_group(&new.meta)
 }
 
 /// Returns the rollout limits, and the leader StatefulSet or Deployment if it exists.
@@ -372,7 +371,11 @@ mod tests {
     }
 
     fn change(old: &LeaderWorkerSetSpec, new: &LeaderWorkerSetSpec) -> OrdinalPreview {
-        let start = InitialState::from_steady_state(old, new).unwrap();
+        let lws = |spec: &LeaderWorkerSetSpec| Lws {
+            spec: spec.clone(),
+            ..demo_with(json!({}))
+        };
+        let start = InitialState::from_steady_state(&lws(old), &lws(new)).unwrap();
         simulate(RolloutLimits::from_spec(new).unwrap(), start).unwrap()
     }
 
@@ -474,13 +477,13 @@ mod tests {
 
     #[test]
     fn only_fields_of_the_revision_start_a_rollout() {
-        let old = demo_with(json!({})).spec;
+        let old = demo_with(json!({}));
         for (patch, expected) in [
             (json!({}), false),
             (json!({"size": 7}), true),
             (json!({"maxGroupRestarts": 7}), false),
         ] {
-            let new = demo_with(json!({"spec": {"leaderWorkerTemplate": patch}})).spec;
+            let new = demo_with(json!({"spec": {"leaderWorkerTemplate": patch}}));
             let start = InitialState::from_steady_state(&old, &new).unwrap();
             assert_eq!(start.template_changed, expected, "{patch}");
         }

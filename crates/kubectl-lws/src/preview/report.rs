@@ -355,7 +355,7 @@ impl HashGroups {
         let limits = RolloutLimits::from_spec(&object.spec)?;
         let preview = match before {
             Before::Nothing => HashPreview::for_new_lws(limits),
-            Before::Steady(old) => HashPreview::from_steady_state(limits, &old.spec, &object.spec),
+            Before::Steady(old) => HashPreview::from_steady_state(limits, old, object),
             Before::Running(snapshot) => HashPreview::from_snapshot(snapshot)?,
         };
         Ok(Self {
@@ -375,7 +375,7 @@ impl Groups {
     fn preview(object: &Lws, before: &Before<'_>) -> Result<Self, LwsPreviewError> {
         let start = match before {
             Before::Nothing => InitialState::for_new_lws(),
-            Before::Steady(old) => InitialState::from_steady_state(&old.spec, &object.spec)?,
+            Before::Steady(old) => InitialState::from_steady_state(old, object)?,
             Before::Running(snapshot) => InitialState::from_snapshot(snapshot)?,
         };
         let limits = RolloutLimits::from_spec(&object.spec)?;
@@ -661,6 +661,28 @@ mod tests {
                 .map(|groups| (groups.template_changed, groups.lowest_ready));
             assert_eq!(ordinal.or(hash), Some((true, 3)));
             assert_eq!(report(&placed, None).preview_error, None, "as a new object");
+        }
+    }
+
+    #[test]
+    fn opting_in_to_or_out_of_compute_domains_is_a_rollout() {
+        for spec in ["replicas: 4", "replicas: 4, groupIdentity: Hash"] {
+            let with = |value: &str| {
+                let mut annotated = manifest("v1", spec);
+                annotated.object["metadata"]["annotations"] =
+                    json!({lws_api::names::annotation::AUTO_COMPUTE_DOMAIN: value});
+                annotated
+            };
+            for (old, new, rolls) in [
+                (manifest("v1", spec), with("enabled"), true),
+                (with("enabled"), with("disabled"), true),
+                (manifest("v1", spec), with("disabled"), false),
+            ] {
+                let changed = report(&new, Some(&old));
+                let ordinal = changed.groups.map(|groups| groups.template_changed);
+                let hash = changed.hash_groups.map(|groups| groups.template_changed);
+                assert_eq!(ordinal.or(hash), Some(rolls), "{spec}");
+            }
         }
     }
 
