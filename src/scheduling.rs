@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use crate::client::Clients;
 use crate::config::{Configuration, FeatureGates};
 use crate::events::EventRecorder;
-use crate::runtime::SharedRuntime;
+use crate::runtime::{SharedRuntime, Watched};
 use crate::watches;
 
 /// Bounds the delay of startup, which waits for the first discovery request.
@@ -132,17 +132,39 @@ impl Discovery {
         self.capabilities_tx.subscribe()
     }
 
-    /// Polls until all required kinds are served, so that steady state needs no discovery requests.
+    /// Polls while required kinds are missing, so that steady state needs no discovery requests.
     pub async fn poll(self) {
         futures::future::join(self.poll_gang_scheduling(), self.poll_compute_domains()).await;
     }
 
+    /// Follows the installation and removal of the CRD.
     async fn poll_compute_domains(&self) {
         match self.current().compute_domains {
-            DomainSupport::Served => return,
+            DomainSupport::Served => {}
             DomainSupport::Disabled => return self.watch_remaining_domains().await,
-            DomainSupport::Unserved => {}
+            DomainSupport::Unserved => {
+                self.wait_until_domains_are_served().await;
+                self.watch_compute_domains();
+            }
         }
+        let kind = Watched::Written(Kind::ComputeDomain);
+        let is_failing = self.recorder.metrics().watch(kind.name()).failing;
+        loop {
+            tokio::time::sleep(DOMAIN_INTERVAL).await;
+            // While the watch works, the API is served and no request is needed.
+            if is_failing.get() == 0 || self.serves_compute_domains().await != Some(false) {
+                continue;
+            }
+            tracing::warn!("ComputeDomains are no longer served");
+            self.publish_domain_support(DomainSupport::Unserved);
+            self.wait_until_domains_are_served().await;
+            // This ends the backoff of the watch.
+            self.runtime.relist(kind).notify_one();
+        }
+    }
+
+    /// Polls until ComputeDomains are served, and publishes that.
+    async fn wait_until_domains_are_served(&self) {
         loop {
             tokio::time::sleep(DOMAIN_INTERVAL).await;
             if self.serves_compute_domains().await == Some(true) {
@@ -150,9 +172,12 @@ impl Discovery {
             }
         }
         tracing::info!("ComputeDomains are served");
-        self.watch_compute_domains();
+        self.publish_domain_support(DomainSupport::Served);
+    }
+
+    fn publish_domain_support(&self, compute_domains: DomainSupport) {
         self.publish(Capabilities {
-            compute_domains: DomainSupport::Served,
+            compute_domains,
             ..self.current()
         });
     }

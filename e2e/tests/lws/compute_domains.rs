@@ -40,7 +40,8 @@ async fn domains_live_from_before_their_pods_start_until_they_are_gone() -> Resu
         }
         deleted_domain_is_recreated_unless_its_name_is_taken(ctx).await?;
         each_slice_and_revision_has_a_domain(ctx).await?;
-        domains_outlive_their_sets_and_a_manager_outage(ctx).await
+        domains_outlive_their_sets_and_a_manager_outage(ctx).await?;
+        opting_in_is_denied_after_the_crd_is_removed(ctx).await
     })
     .await
 }
@@ -217,6 +218,23 @@ async fn domains_outlive_their_sets_and_a_manager_outage(ctx: &TestContext) -> R
         Ok(all().await?.items.is_empty())
     })
     .await
+}
+
+async fn opting_in_is_denied_after_the_crd_is_removed(ctx: &TestContext) -> Result<()> {
+    ctx.env().terminate_manager()?;
+    start_manager(ctx)?;
+    wait_for("opting in is admitted", async || {
+        Ok(ctx.dry_run_create(set("Ordinal")).await.is_ok())
+    })
+    .await?;
+    ctx.kubectl(&["delete", "-f", CRD]).await?;
+    wait_for("the manager finds that the CRD is gone", async || {
+        Ok(ctx.dry_run_create(set("Ordinal")).await.is_err())
+    })
+    .await?;
+    let denial = ctx.expect_create_denied(set("Ordinal")).await?;
+    denial.assert_mentions("metadata.annotations", "resource.nvidia.com/v1beta1");
+    Ok(())
 }
 
 fn start_manager(ctx: &TestContext) -> Result<()> {

@@ -97,7 +97,10 @@ fn unusable(key: &ObjectKey, (set, uid): (&str, &Uid), cache: &Cache) -> Option<
         return Some(DomainState::Unknown);
     }
     let Some(domain) = cache.compute_domain(key) else {
-        return Some(DomainState::Missing);
+        return Some(match cache.capabilities().compute_domains {
+            DomainSupport::Unserved => DomainState::Unknown,
+            DomainSupport::Served | DomainSupport::Disabled => DomainState::Missing,
+        });
     };
     if !domain.belongs_to(set, uid.as_str()) {
         return Some(DomainState::Foreign);

@@ -258,6 +258,16 @@ fn leader_waits_without_the_feature_gate_while_domains_are_maintained() {
 }
 
 #[test]
+fn leader_reports_an_api_that_was_removed() {
+    let mut cache = cache();
+    cache.set_capabilities(with_domains(DomainSupport::Unserved));
+    assert_eq!(
+        wait(&cache, &demo().build(), gated_leader()),
+        Some(Some("ComputeDomainUnavailable"))
+    );
+}
+
+#[test]
 fn leader_without_gpus_waits_for_the_domain_of_its_slice() {
     let mut cache = cache();
     let leader = leader("pd-0-r-decode", 0).gated();
