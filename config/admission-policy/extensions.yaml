@@ -83,11 +83,39 @@ spec:
           {string(spec.path) + field: field in spec.stored ? spec.stored[field] : variables.defaults[field]}
         )
       )
+  # The fields of a DisaggregatedSet's `scalingPolicy` that v1.0.0 lacks, with their defaults.
+  - name: scalingDefaults
+    expression: >-
+      {'scaleUpDuringRollout': dyn('Deferred'), 'subRoleScaleDelaySeconds': dyn(2)}
+  - name: sentScaling
+    expression: dyn(object.spec.?scalingPolicy.orValue({}))
+  - name: storedScaling
+    expression: dyn(variables.stored.?scalingPolicy.orValue({}))
+  # The API server fills in those defaults before admission, so an omitted field looks like one that
+  # was reset. A client that knows only upstream's fields sends no extension either.
+  - name: omitsScaling
+    expression: >-
+      !has(object.spec.scalingPolicy)
+      || (variables.scalingDefaults.all(field, preset,
+            !(field in variables.sentScaling) || variables.sentScaling[field] == preset)
+          && !variables.specs.exists(spec, variables.extensions.exists(field, field in spec.sent)))
+  # The stored values to put back, by the name of their field.
+  - name: missingScaling
+    expression: >-
+      variables.scalingDefaults.transformMap(field, preset,
+        field in variables.storedScaling && variables.storedScaling[field] != preset
+          && variables.omitsScaling,
+        variables.storedScaling[field]
+      )
   mutations:
   - patchType: JSONPatch
     jsonPatch:
       expression: >-
         variables.missing.transformList(path, value, JSONPatch{op: 'add', path: path, value: value})
+        + (size(variables.missingScaling) > 0 && !has(object.spec.scalingPolicy)
+          ? [JSONPatch{op: 'add', path: '/spec/scalingPolicy', value: {}}] : [])
+        + variables.missingScaling.transformList(field, value,
+          JSONPatch{op: 'add', path: '/spec/scalingPolicy/' + field, value: value})
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicyBinding

@@ -143,4 +143,16 @@ mod tests {
         let listed: Vec<_> = list.split('\'').skip(1).step_by(2).collect();
         assert_eq!(listed, EXTENSIONS);
     }
+
+    #[test]
+    fn admission_policy_has_the_defaults_of_the_scaling_policy() {
+        let policy = include_str!("../../../config/admission-policy/extensions.yaml");
+        let scale_up = ScaleUpPolicy::default();
+        for entry in [
+            format!("'scaleUpDuringRollout': dyn('{scale_up:?}')"),
+            format!("'subRoleScaleDelaySeconds': dyn({DEFAULT_SUB_ROLE_SCALE_DELAY_SECONDS})"),
+        ] {
+            assert!(policy.contains(&entry), "{entry}");
+        }
+    }
 }

@@ -204,8 +204,9 @@ async fn admission_policy_keeps_the_extensions(ctx: &TestContext) -> Result<()> 
 
     let mut fields = policies();
     fields[PLACEMENT_POLICY] = json!({"type": "ExclusiveTopology", "topology": "rack"});
+    let scaling = json!({"scaleUpDuringRollout": "Immediate", "subRoleScaleDelaySeconds": 0});
     let ds = DsBuilder::new("pd", &[("a", 0), ("b", 0)])
-        .spec(json!({"revisionHistoryLimit": 3}))
+        .spec(json!({"revisionHistoryLimit": 3, "scalingPolicy": scaling}))
         .role("b", json!({"spec": fields}));
     for (kind, set) in [
         (Kind::Lws, ctx.create(plain().spec(fields.clone())).await?),
@@ -226,6 +227,18 @@ async fn admission_policy_keeps_the_extensions(ctx: &TestContext) -> Result<()> 
         ))
     };
     assert_eq!([limit(0), limit(1)], [1, 2]);
+
+    // Removing the whole `scalingPolicy` keeps its newer fields, but a patch can reset them.
+    let defaults = json!({"scaleUpDuringRollout": "Deferred", "subRoleScaleDelaySeconds": 2});
+    for (sent, expected) in [(&Value::Null, &scaling), (&defaults, &defaults)] {
+        let patch = json!({"spec": {"scalingPolicy": sent}});
+        let admitted = ctx
+            .dry_run_patch(Kind::DisaggregatedSet, "pd", patch)
+            .await?;
+        for field in ["scaleUpDuringRollout", "subRoleScaleDelaySeconds"] {
+            assert_eq!(admitted.at("/spec/scalingPolicy")[field], expected[field]);
+        }
+    }
 
     let removal = r#"{"spec":{"minReadySeconds":null}}"#;
     let arguments = [

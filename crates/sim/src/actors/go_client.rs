@@ -56,6 +56,9 @@ pub fn write_back(set: &Value) -> Value {
             encode_lws_spec(&mut role["spec"]);
         }
         retain(spec, &DS_FIELDS);
+        if let Some(policy) = spec.get_mut("scalingPolicy") {
+            retain(policy, &["scaleDownDuringRollout"]);
+        }
     } else {
         encode_lws_spec(spec);
     }
