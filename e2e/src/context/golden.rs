@@ -54,11 +54,14 @@ impl TestContext {
 
     /// Returns the objects in the namespace as JSON lines, with owners before their dependents.
     pub async fn record(&self) -> Result<String> {
-        let replica_sets = GroupVersionKind::gvk("apps", "v1", "ReplicaSet");
+        let unwatched = [
+            GroupVersionKind::gvk("apps", "v1", "ReplicaSet"),
+            GroupVersionKind::gvk("policy", "v1", "PodDisruptionBudget"),
+        ];
         let kinds = Kind::served().filter(|kind| *kind != Kind::Event);
         let resources = kinds
             .map(Kind::resource)
-            .chain([ApiResource::from_gvk(&replica_sets)]);
+            .chain(unwatched.iter().map(ApiResource::from_gvk));
         let mut objects = Vec::new();
         for resource in resources {
             let api: Api<DynamicObject> =

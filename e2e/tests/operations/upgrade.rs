@@ -5,8 +5,10 @@
 use std::fs;
 
 use anyhow::{Context, Result};
+use k8s_openapi::api::policy::v1::PodDisruptionBudget;
+use kube::api::{Api, ListParams};
 use lws_e2e::{DsBuilder, Kind, LwsBuilder, TestContext, Verb, on_own_cluster_in};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::upstream_takeover::{preserved_state, restore};
 
@@ -18,15 +20,34 @@ const LWS_NAMES: [&str; 4] = ["plain", "perreplica", "subgroups", "hash"];
 /// The name of the recorded DisaggregatedSet, short for its roles prefill and decode.
 const DS_NAME: &str = "pd";
 
+/// Returns the policies of `examples/vllm/production.yaml`. The recording of 0.2.0 has none.
+fn policies() -> Value {
+    json!({
+        "disruptionPolicy": {"maxUnavailable": 1},
+        "failurePolicy": {
+            "terminationGracePeriodSeconds": 2,
+            "startupDeadlineSeconds": 3600,
+            "unreadyDeadlineSeconds": 120,
+            "nodeLost": {"afterSeconds": 30, "forceDeleteAfterSeconds": 30},
+        },
+        "capacityPolicy": {
+            "schedulingDeadlineSeconds": 300,
+            "holdNodesSeconds": 600,
+            "avoidNodes": {"afterFailures": 2, "forSeconds": 1800},
+        },
+    })
+}
+
 fn manifests() -> [LwsBuilder; 4] {
     let [plain, unique, subgroups, hash] = LWS_NAMES.map(|name| LwsBuilder::new(name, 2, 2));
     [
         plain.metadata(json!({"labels": {"team": "a"}})),
         unique
             .spec(json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}))
+            .spec(policies())
             .surge_one_at_a_time(),
         subgroups.group(json!({"size": 4, "subGroupPolicy": {"subGroupSize": 2}})),
-        hash.identity("Hash"),
+        hash.identity("Hash").spec(policies()),
     ]
 }
 
@@ -35,6 +56,16 @@ async fn wait_for_all_available(ctx: &TestContext) -> Result<()> {
         ctx.wait_for_available(set).await?;
     }
     ctx.wait_for_ds_available(DS_NAME).await
+}
+
+/// Lists the UIDs of the PodDisruptionBudgets, which the test context does not watch.
+async fn budget_uids(ctx: &TestContext) -> Result<Vec<String>> {
+    let api: Api<PodDisruptionBudget> = Api::namespaced(ctx.client(), ctx.namespace());
+    let budgets = api.list(&ListParams::default()).await?.items;
+    Ok(budgets
+        .into_iter()
+        .filter_map(|budget| budget.metadata.uid)
+        .collect())
 }
 
 /// Writes this release's objects to the file named by `LWS_RECORD`.
@@ -46,10 +77,13 @@ async fn record_golden_objects() -> Result<()> {
         for manifest in manifests() {
             ctx.create(manifest).await?;
         }
-        ctx.create(DsBuilder::new(DS_NAME, &[("prefill", 1), ("decode", 2)]))
+        let ds = DsBuilder::new(DS_NAME, &[("prefill", 1), ("decode", 2)]);
+        ctx.create(ds.role("decode", json!({"spec": policies()})))
             .await?;
         wait_for_all_available(ctx).await?;
         ctx.wait_for_steady_state().await?;
+        // One for each of the two sets and the role that have a `disruptionPolicy`.
+        assert_eq!(budget_uids(ctx).await?.len(), 3);
         Ok(fs::write(path, ctx.record().await?)?)
     })
     .await
@@ -67,6 +101,7 @@ async fn upgrade_from_earlier_releases_restarts_no_pod() -> Result<()> {
         on_own_cluster_in(NAMESPACE, "release", async |ctx| {
             restore(ctx, &recorded).await?;
             let (before, since) = (preserved_state(ctx), ctx.history_position());
+            let budgets = budget_uids(ctx).await?;
             // Three sets of four pods, eight pods in subgroups, and the DisaggregatedSet.
             assert_eq!(before.pods.len(), 4 * 3 + 8 + 3, "{release}");
             ctx.env().installation().add_webhooks()?;
@@ -74,6 +109,7 @@ async fn upgrade_from_earlier_releases_restarts_no_pod() -> Result<()> {
             wait_for_all_available(ctx).await?;
             ctx.wait_for_steady_state().await?;
             assert_eq!(preserved_state(ctx), before, "{release}");
+            assert_eq!(budget_uids(ctx).await?, budgets, "{release}");
             // The stored objects pass the current validation, so they stay editable.
             ctx.dry_run_patch(Kind::Lws, "plain", json!({"spec": {"replicas": 3}}))
                 .await?;
