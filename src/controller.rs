@@ -129,8 +129,7 @@ impl Context {
                     tokio.block_on(self.writer.execute(&request, &mut reconcile.executor))
                 }
                 (NextAction::PlanStatus, Planned::LeaderWorkerSet(snapshot, _)) => {
-                    let failure =
-                        tokio.block_on(self.create_failures.find(&snapshot.lws, &incomplete));
+                    let failure = tokio.block_on(self.create_failures.find(snapshot, &incomplete));
                     reconcile.plan_status(failure);
                 }
                 (NextAction::PlanStatus, _) => reconcile.plan_status(None),

@@ -1,22 +1,24 @@
 //! Finds out why child objects of a LeaderWorkerSet, such as pods, cannot be created.
 //!
 //! A StatefulSet reports a rejected pod only in an event. Events are expensive to watch, so they
-//! are listed on demand, with backoff, and only while a child stays missing.
+//! are listed on demand, with backoff, and only while a child stays missing. If a pod is
+//! missing without an event, the ResourceQuotas are listed too.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::Event;
+use k8s_openapi::api::core::v1::{Event, ResourceQuota};
 use kube::api::ListParams;
 use kube::{Api, Client};
 use lws_core::cache::Triggers;
-use lws_core::controllers::leaderworkerset::CreateFailure;
-use lws_core::model::{Kind, Lws, ObjectKey, Uid};
+use lws_core::controllers::leaderworkerset::{CreateFailure, LwsSnapshot, MissingPods};
+use lws_core::model::{Kind, ObjectKey, Uid};
 use lws_core::plan::denial::ApiDenial;
 use lws_core::status::conditions::{REPLICA_FAILURE, find_true};
 use parking_lot::Mutex;
+use serde_json::{Value, json};
 use tokio::time::{Instant, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -32,6 +34,7 @@ pub(super) const GRACE_PERIOD: Duration = Duration::from_secs(5);
 const MAX_BACKOFF: Duration = Duration::from_secs(60);
 const TIMEOUT: Duration = Duration::from_secs(2);
 const MAX_EVENTS: u32 = 500;
+const MAX_QUOTAS: u32 = 50;
 
 /// The `FailedCreate` events of the LeaderWorkerSets that currently lack children.
 pub struct CreateFailures {
@@ -81,9 +84,10 @@ impl CreateFailures {
     /// object that lacks a child to the kind of that child.
     pub(super) async fn find(
         &self,
-        lws: &Lws,
+        snapshot: &LwsSnapshot,
         incomplete: &BTreeMap<Uid, Kind>,
     ) -> Option<CreateFailure> {
+        let lws = &*snapshot.lws;
         let previous = self.lookups.lock().remove(lws.key());
         if incomplete.is_empty() {
             return None;
@@ -100,11 +104,13 @@ impl CreateFailures {
         if is_first && find_true(&lws.status.conditions, REPLICA_FAILURE).is_some() {
             // The manager has restarted. Wait for the events, so that the status update does not
             // clear the `ReplicaFailure` condition.
-            let messages = list(self.client.clone(), &lws.key().namespace).await;
+            let missing = MissingPods::new(snapshot, incomplete);
+            let messages = explain(self.client.clone(), &lws.key().namespace, &missing).await;
             *lookup.messages.lock() = messages;
         } else if lookup.is_due(now) {
             lookup.back_off(now);
-            self.refresh(lws.key().clone(), &mut lookup);
+            let missing = MissingPods::new(snapshot, incomplete);
+            self.refresh(lws.key().clone(), missing, &mut lookup);
         }
         let failure = {
             let mut messages = lookup.messages.lock();
@@ -129,15 +135,15 @@ impl CreateFailures {
         self.lookups.lock().remove(key);
     }
 
-    /// Lists events in the background, so that the request does not delay the status update.
+    /// Looks for failures in the background, so that the requests do not delay the status update.
     /// Enqueues the LeaderWorkerSet if there are any.
-    fn refresh(&self, key: ObjectKey, lookup: &mut Lookup) {
+    fn refresh(&self, key: ObjectKey, missing: MissingPods, lookup: &mut Lookup) {
         let (client, runtime) = (self.client.clone(), self.runtime.clone());
         let lock = self.namespaces.lock(&key.namespace);
         let messages = lookup.messages.clone();
         lookup.refresh = Some(AbortOnDropHandle::new(tokio::spawn(async move {
             let _guard = lock.await;
-            let found = list(client, &key.namespace).await;
+            let found = explain(client, &key.namespace, &missing).await;
             if !found.is_empty() {
                 messages.lock().extend(found);
                 let triggers = Triggers {
@@ -150,8 +156,33 @@ impl CreateFailures {
     }
 }
 
+/// Returns the reason why each owner lacks a child. An event takes precedence over a quota, because
+/// it quotes the API server.
+async fn explain(client: Client, namespace: &str, missing: &MissingPods) -> BTreeMap<Uid, String> {
+    let events = list_events(client.clone(), namespace).await;
+    if missing.owners().all(|owner| events.contains_key(owner)) {
+        return events;
+    }
+    let mut messages = missing.denials(&list_quotas(client, namespace).await);
+    messages.extend(events);
+    messages
+}
+
+/// Returns a ResourceQuotaList, which is empty if the request fails.
+async fn list_quotas(client: Client, namespace: &str) -> Value {
+    let api: Api<ResourceQuota> = Api::namespaced(pages::limit_bytes(client), namespace);
+    let params = ListParams::default().limit(MAX_QUOTAS);
+    let mut quotas = Vec::new();
+    match timeout(TIMEOUT, api.list(&params)).await {
+        Ok(Ok(list)) => quotas = list.items,
+        Ok(Err(error)) => tracing::warn!(namespace, %error, "failed to list ResourceQuotas"),
+        Err(_) => tracing::warn!(namespace, "listing ResourceQuotas timed out"),
+    }
+    json!({"items": quotas})
+}
+
 /// Returns the latest `FailedCreate` message of each owner, or none if the request fails.
-async fn list(client: Client, namespace: &str) -> BTreeMap<Uid, String> {
+async fn list_events(client: Client, namespace: &str) -> BTreeMap<Uid, String> {
     let api: Api<Trimmed<Event, FailedCreate>> =
         Api::namespaced(pages::limit_bytes(client), namespace);
     let params = ListParams::default()

@@ -22,6 +22,7 @@
 //! 5. `yielding` chooses the partial groups that give up their nodes, and `holds` keeps the nodes
 //!    of replaced groups. `holds` and `reservation` delete groups through `displacement`.
 //! 6. `status` reports the result, from the `output` of planning and a `summary` of the groups.
+//!    `missing_pods` finds the pods that a ResourceQuota keeps out, if no event reports them.
 //!
 //! [`history`] serves `kubectl lws rollout history` and `undo`, and takes no part in a reconcile.
 
@@ -38,6 +39,7 @@ pub mod history;
 mod holds;
 pub(crate) mod leader_workload;
 pub mod limits;
+mod missing_pods;
 pub mod ordinal;
 mod output;
 mod overruled;
@@ -57,6 +59,7 @@ mod template_check;
 mod yielding;
 
 pub use leader_workload::{Applied, Overruled, TemplateHashes};
+pub use missing_pods::MissingPods;
 pub use output::LwsPlan;
 pub use reconcile::plan;
 pub use snapshot::{CreateFailure, LwsSnapshot, ReportedWrite, observe};

@@ -97,6 +97,13 @@ impl ApiDenial {
     }
 }
 
+/// Words a denial as the ResourceQuota `name` would. `amounts` are the requested and the used
+/// quantity of `resource`, and its hard limit.
+pub(super) fn quota_denial(name: &str, resource: &str, amounts: [&Quantity; 3]) -> String {
+    let [requested, used, limited] = amounts.map(|amount| format!("{resource}={amount}"));
+    format!("exceeded quota: {name}, requested: {requested}, used: {used}, limited: {limited}")
+}
+
 /// Reads `requested: a=1,b=2, used: a=0,b=0, limited: a=4,b=1` from the denial of a ResourceQuota.
 fn is_above_hard_limit(message: &str) -> bool {
     let amounts = |field: &str| {

@@ -1,12 +1,13 @@
-//! Finds a ResourceQuota that can never admit a whole group, however much of it is freed.
+//! Finds a ResourceQuota that has no room for pods, either now or however much of it is freed.
 
 use std::collections::BTreeMap;
 
 use serde_json::Value;
 
+use super::denial::quota_denial;
 use crate::model::Quantity;
 
-/// The least that the pods of one group count against a ResourceQuota.
+/// The least that the pods of one group, or some of them, count against a ResourceQuota.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GroupUsage {
     /// The number of pods.
@@ -33,6 +34,29 @@ impl GroupUsage {
                     return Some(format!(
                         "one group needs {resource}={needed}, but ResourceQuota {name} allows {limit} in total"
                     ));
+                }
+            }
+        }
+        None
+    }
+
+    /// Returns the denial with which a quota would answer these pods now. Like admission, it reads
+    /// only the status. `quotas` is a ResourceQuotaList.
+    pub fn denial(&self, quotas: &Value) -> Option<String> {
+        let quotas = quotas.get("items")?.as_array()?;
+        for quota in quotas.iter().filter(|quota| self.is_in_scope(quota)) {
+            let hard = quota.pointer("/status/hard").and_then(Value::as_object);
+            let usage = quota.pointer("/status/used");
+            for (resource, limit) in hard.into_iter().flatten() {
+                if let Some(needed) = self.amount_of(resource)
+                    && needed.nanos() > Some(0)
+                    && let Some(used) = usage.and_then(|all| Quantity::parse(all.get(resource)?))
+                    && let Some(limit) = Quantity::parse(limit)
+                    && let Some(limit_nanos) = limit.nanos()
+                    && used.saturating_add(&needed).nanos() > Some(limit_nanos)
+                {
+                    let name = quota.pointer("/metadata/name")?.as_str()?;
+                    return Some(quota_denial(name, resource, [&needed, &used, &limit]));
                 }
             }
         }
@@ -93,6 +117,38 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::plan::denial::ApiDenial;
+
+    #[test]
+    fn pod_is_denied_only_if_it_needs_more_than_is_left() {
+        let usage = GroupUsage {
+            pods: 1,
+            requests: [("memory", "2Gi"), ("cpu", "0")]
+                .map(|(resource, amount)| (resource.to_owned(), amount.to_owned()))
+                .into(),
+            priority_class: None,
+        };
+        let exceeded = Some(ApiDenial::QuotaExceeded);
+        for (scope, resource, used, hard, expected) in [
+            ("NotTerminating", "pods", Some("9"), "9", exceeded),
+            ("NotTerminating", "pods", Some("8"), "9", None),
+            ("NotTerminating", "pods", None, "0", None),
+            ("NotTerminating", "memory", Some("3Gi"), "4Gi", exceeded),
+            ("NotTerminating", "memory", Some("2Gi"), "4Gi", None),
+            ("NotTerminating", "cpu", Some("2"), "1", None),
+            ("NotTerminating", "secrets", Some("1"), "1", None),
+            ("Terminating", "pods", Some("9"), "9", None),
+        ] {
+            let quotas = json!({"items": [{
+                "metadata": {"name": "team"},
+                "spec": {"scopes": [scope]},
+                "status": {"hard": {resource: hard}, "used": {resource: used}},
+            }]});
+            let denial = usage.denial(&quotas);
+            let reason = denial.as_deref().map(ApiDenial::from_message);
+            assert_eq!(reason, expected, "{quotas}");
+        }
+    }
 
     #[test]
     fn only_a_limit_that_is_sure_to_count_the_group_rejects_it() {

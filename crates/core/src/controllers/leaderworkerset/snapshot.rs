@@ -89,7 +89,7 @@ pub struct LwsSnapshot {
     /// The failures that count against nodes, if the LWS keeps any or has a policy for them.
     pub failure_log: Option<FailureLog>,
     /// The reason that a pod, worker StatefulSet or Service is missing. The manager binary sets it
-    /// from `FailedCreate` events, which are not cached.
+    /// from `FailedCreate` events and ResourceQuotas, which are not cached.
     pub create_failure: Option<CreateFailure>,
     /// The gang scheduling provider and its objects, if `spec.scheduling` is set.
     pub gangs: GangSnapshot,
@@ -246,7 +246,7 @@ pub struct ReportedWrite {
 pub struct CreateFailure {
     /// The kind of the missing object.
     pub kind: Kind,
-    /// The message of the `FailedCreate` event.
+    /// The message of the `FailedCreate` event, or of [`MissingPods`](super::MissingPods).
     pub message: String,
     /// The reason that the message gives.
     pub denial: ApiDenial,
