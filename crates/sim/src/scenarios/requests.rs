@@ -28,7 +28,7 @@ pub fn scenarios() -> Vec<Scenario> {
         start(ordinal().template(after_start)).named("start_with_recreation_after_start"),
         // Without faults, because a stalled watch makes leaders wait, which is worth an event.
         Scenario::random("events_of_a_start", [2, 8], move |_| {
-            Case::running(ordinal()).check(one_event_per_group)
+            Case::running(ordinal()).check(no_event_per_group)
         }),
     ]
 }
@@ -47,9 +47,9 @@ fn no_write_is_repeated(world: &World) -> Result<(), String> {
     at_most(&format!("{requests:?}"), others, REQUESTS_PER_SET)
 }
 
-fn one_event_per_group(world: &World) -> Result<(), String> {
+fn no_event_per_group(world: &World) -> Result<(), String> {
     let manager = world.processes[0].as_ref().ok_or("no manager runs")?;
     let events: u64 = manager.events.values().sum();
     // The set reports its revision, its leader StatefulSet, `Progressing` and `Available`.
-    at_most(&format!("{:?}", manager.events), events, GROUPS + 4)
+    at_most(&format!("{:?}", manager.events), events, 4)
 }

@@ -19,13 +19,14 @@ use crate::{full_cluster, recovery};
 /// The number of workers that the `recreate` case deletes to measure the median latency.
 const DELETIONS: u32 = 11;
 /// The manager's requests for a new group: 3 writes (remove the leader's scheduling gate, create
-/// the worker StatefulSet, record the workers' UIDs), an event for the second, and 2 status
-/// updates (when the group appears and when it becomes ready).
-const REQUESTS_PER_CREATED_GROUP: u32 = 3 + 1 + 2;
+/// the worker StatefulSet, record the workers' UIDs) and 2 status updates (when the group
+/// appears and when it becomes ready).
+const REQUESTS_PER_CREATED_GROUP: u32 = 3 + 2;
 /// The manager's requests for a group that a rollout replaces: those for a new group, a partition
 /// update with its event and its check of the spec, 2 events around the new leader's wait for the
-/// old workers to terminate, and a status update when the old group stops.
-const REQUESTS_PER_REPLACED_GROUP: u32 = REQUESTS_PER_CREATED_GROUP + 3 + 2 + 1;
+/// old workers to terminate, an event for the new workers, and a status update when the old group
+/// stops.
+const REQUESTS_PER_REPLACED_GROUP: u32 = REQUESTS_PER_CREATED_GROUP + 3 + 2 + 1 + 1;
 /// The manager's requests per LeaderWorkerSet: 4 writes (ControllerRevisions, Service, leader
 /// StatefulSet), 4 dry runs or LISTs of events, 4 events, and 3 status updates for conditions.
 const REQUESTS_PER_SET: u32 = 4 + 4 + 4 + 3;

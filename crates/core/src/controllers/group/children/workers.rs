@@ -221,14 +221,22 @@ pub(super) fn create(
         foreign: conflict_message(group),
     };
     let intent = Intent::create(target, worker_sts(&template), on_already_exists);
-    let created = format!(
+    Step::new(Reason::WorkerStsMissing, intent)
+        .events_on_success(created(group))
+        .event_on_failure(failure(group))
+}
+
+/// Builds the event for the workers of a replaced or added group. While a set first starts, every
+/// group gets workers, and the set's own events already say so.
+fn created(group: &GroupContext<'_>) -> Option<Event> {
+    if !group.lws.has_been_available() {
+        return None;
+    }
+    let note = format!(
         "Created worker statefulset for leader pod {}",
         group.leader.key().name
     );
-    let event = group.event("GroupsProgressing", Action::Create, created);
-    Step::new(Reason::WorkerStsMissing, intent)
-        .event_on_success(event)
-        .event_on_failure(failure(group))
+    Some(group.event("GroupsProgressing", Action::Create, note))
 }
 
 fn key(group: &GroupContext<'_>) -> ObjectKey {

@@ -26,8 +26,23 @@ fn assert_created(result: &Reconciled) {
         (result.writes(), result.errors()),
         (vec!["create StatefulSet x-0".to_owned()], vec![])
     );
+    assert!(result.events().is_empty(), "{:?}", result.events());
+}
+
+#[test]
+fn new_workers_are_reported_once_the_set_has_been_available() {
+    assert_created(&with_leader(json!({})).reconcile("x-0"));
+    let mut fixture = with_leader(json!({}));
+    let status = json!({"conditions": [{
+        "type": "Available",
+        "status": "False",
+        "reason": "AllGroupsReady",
+        "message": "",
+        "lastTransitionTime": "2026-01-01T00:00:00Z",
+    }]});
+    fixture.edit(Kind::LeaderWorkerSet, "x", json!({"status": status}));
     assert_eq!(
-        result.events(),
+        fixture.reconcile("x-0").events(),
         ["GroupsProgressing: Created worker statefulset for leader pod x-0"]
     );
 }

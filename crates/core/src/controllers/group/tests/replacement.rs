@@ -116,8 +116,7 @@ fn gate_is_removed_when_the_index_is_free() {
 #[test]
 fn admission_of_a_first_leader_is_reported_only_if_it_has_waited() {
     let admitted = "GroupReplacementAdmitted: Leader pod x-2 admitted for scheduling";
-    let created = "GroupsProgressing: Created worker statefulset for leader pod x-2";
-    for (seconds, events) in [(9, vec![created]), (10, vec![admitted, created])] {
+    for (seconds, events) in [(9, vec![]), (10, vec![admitted])] {
         let mut fixture = gated();
         fixture.now_seconds += seconds;
         assert_eq!(fixture.reconcile("x-2").events(), events, "{seconds} s");
