@@ -236,11 +236,13 @@ impl Fixture {
         let creation = &self.creation;
         let wall = Measurement::seconds("wall time", creation.seconds);
         let cluster_cpu = Measurement::seconds("control plane CPU", creation.cluster_cpu_seconds);
+        // Small sets share the writes for each set among fewer pods.
+        let max_ratio = if self.shape.sets > 1 { 1.3 } else { 1.25 };
         let mut results = match &self.baseline {
             None => vec![wall, cluster_cpu],
             Some(baseline) => vec![
                 wall.baseline(baseline.create.seconds)
-                    .limit(Limit::TimesBaseline(1.25)),
+                    .limit(Limit::TimesBaseline(max_ratio)),
                 Measurement::seconds("wall time vs. baseline with metadata", creation.seconds)
                     .baseline(baseline.create_with_metadata.seconds),
                 cluster_cpu.baseline(baseline.create.cluster_cpu_seconds),
