@@ -343,16 +343,43 @@ fn dashboard_tests(before: &Samples, after: &Samples) -> Value {
     }
     let mut cases = Vec::new();
     for query in queries(&dashboard()) {
-        let query = query
-            .replace("$__rate_interval", "5m")
-            .replace("$namespace", ".*")
-            .replace("$name", ".*");
         // The comparison drops NaN, which is the quantile of a histogram without events.
-        cases.push(json!({
-            "expr": format!("count(({query}) >= 0) > bool 0"),
-            "eval_time": "2m",
-            "exp_samples": [{"labels": "{}", "value": 1}],
-        }));
+        cases.push(expect_sample(query, ">= 0"));
     }
     json!({"tests": [{"interval": "1m", "input_series": series, "promql_expr_test": cases}]})
+}
+
+/// Builds a promtool case in which a sample of a dashboard query meets `comparison` at minute 2.
+fn expect_sample(query: &str, comparison: &str) -> Value {
+    let query = query
+        .replace("$__rate_interval", "5m")
+        .replace("$namespace", ".*")
+        .replace("$name", ".*");
+    json!({
+        "expr": format!("count(({query}) {comparison}) > bool 0"),
+        "eval_time": "2m",
+        "exp_samples": [{"labels": "{}", "value": 1}],
+    })
+}
+
+#[test]
+#[ignore = "suite monitoring: promtool takes minutes to build"]
+fn dashboard_shows_events_that_precede_the_first_scrape() {
+    let (dashboard, buckets) = (dashboard(), [r#"le="1""#, r#"le="+Inf""#]);
+    let (mut series, mut cases) = (Vec::new(), Vec::new());
+    for (metric, label_sets) in [
+        ("lws_group_schedule_duration_seconds_bucket", &buckets[..]),
+        ("lws_group_load_duration_seconds_bucket", &buckets[..]),
+        ("lws_group_recovery_duration_seconds_bucket", &buckets[..]),
+        ("lws_node_failures_total", &[r#"node="a""#][..]),
+    ] {
+        for labels in label_sets {
+            series.push(json!({"series": format!("{metric}{{{labels}}}"), "values": "_ 1 1"}));
+        }
+        let mut queries = queries(&dashboard).into_iter();
+        let query = queries.find(|query| query.contains(metric)).expect(metric);
+        cases.push(expect_sample(query, "> 0"));
+    }
+    let test = json!({"interval": "1m", "input_series": series, "promql_expr_test": cases});
+    test_with_promtool(&json!({"tests": [test]}).to_string());
 }
