@@ -13,6 +13,7 @@ use lws_api::names::{
     GROUP_READY, REPLACEMENT_GATE, annotation, ds_annotation, ds_label, label, role,
 };
 use lws_core::controllers::disaggregatedset::revision::upstream_hash;
+use lws_core::model::state::compute_domain::{is_per_group, is_per_slice};
 use lws_core::model::{Ds, Meta, state};
 use lws_core::status::conditions::{
     NODE_LOST, QUOTA_EXCEEDED, RECONCILING, RECREATION_DELAYED, REPLICA_FAILURE, STALLED,
@@ -168,23 +169,14 @@ fn in_set(set: &Value) -> Vec<Obstacle> {
         }
     }
     let annotations = set.pointer("/metadata/annotations");
-    let has = |keys: [&str; 2], value: &str| {
-        keys.iter()
-            .any(|key| annotations.and_then(|all| all.get(key)?.as_str()) == Some(value))
-    };
-    if has([annotation::PAUSED, ds_annotation::PAUSED], "true") {
+    let is_true = |key: &str| annotations.and_then(|all| all.get(key)?.as_str()) == Some("true");
+    if is_true(annotation::PAUSED) || is_true(ds_annotation::PAUSED) {
         obstacles.push((
             "it is paused".to_owned(),
             "resume or undo the rollout; upstream would continue it",
         ));
     }
-    if has(
-        [
-            annotation::AUTO_COMPUTE_DOMAIN,
-            ds_annotation::AUTO_COMPUTE_DOMAIN,
-        ],
-        state::compute_domain::ENABLED,
-    ) {
+    if is_per_group(set) || is_per_slice(set) || items(set, "/spec/roles").any(is_per_group) {
         obstacles.push((
             "it asks for ComputeDomains".to_owned(),
             "opt out, which starts a rollout; upstream v1.0.0 neither creates nor deletes them",
@@ -292,6 +284,16 @@ mod tests {
         ] {
             let set = json!({"metadata": {"annotations": {key: value}}});
             assert_eq!(in_set(&set).len(), count, "{key}: {value}");
+        }
+    }
+
+    #[test]
+    fn lists_a_role_that_asks_for_compute_domains() {
+        for (value, count) in [("enabled", 1), ("disabled", 0)] {
+            let metadata = json!({"annotations": {annotation::AUTO_COMPUTE_DOMAIN: value}});
+            let roles = json!([{"name": "a"}, {"name": "b", "metadata": metadata}]);
+            let set = json!({"spec": {"roles": roles}});
+            assert_eq!(in_set(&set).len(), count, "{value}");
         }
     }
 
