@@ -12,7 +12,7 @@ use futures::{Stream, StreamExt, TryStreamExt, pin_mut};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
-use kube::api::{Api, Patch};
+use kube::api::{Api, DynamicObject, Patch};
 use kube::runtime::watcher::watch_object;
 use kube::runtime::{WatchStreamExt, watcher};
 use lws_api::disaggregatedset::{DisaggregatedSet, ReplicaStatus};
@@ -365,16 +365,24 @@ async fn plan_restart(cluster: &Cluster, name: &ObjectName) -> Result<Update> {
             restart(&object, Timestamp::now())
         }
         Kind::DisaggregatedSet => {
-            let object = cluster.api::<DisaggregatedSet>().get(&name.name).await?;
-            let object = objects::with_complete_spec(object)?;
-            PauseState::of_ds(&object).ensure_not_paused()?;
-            restart_roles(serde_json::to_value(object)?, Timestamp::now())
+            let stored = cluster.dynamic_api(name.kind).get(&name.name).await?;
+            restart_ds(stored, Timestamp::now())?
         }
     };
     Ok(Update {
         patch: Some(Patch::Merge(patch)),
         summary: "restarted".to_owned(),
     })
+}
+
+/// Builds the patch that restarts a DisaggregatedSet. It writes the roles back, so it takes them
+/// untyped: the API types would drop the fields of a CRD that is newer than the plugin.
+fn restart_ds(stored: Lenient<DynamicObject>, now: Timestamp) -> Result<Value> {
+    if stored.errors.in_spec().is_some() {
+        bail!(objects::describe_errors("DisaggregatedSet", &stored));
+    }
+    PauseState::of_ds(&stored.object.metadata).ensure_not_paused()?;
+    Ok(restart_roles(serde_json::to_value(stored.object)?, now))
 }
 
 /// Follows the rollouts in turn. The timeout applies to all of them together.

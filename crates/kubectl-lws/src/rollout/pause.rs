@@ -35,7 +35,7 @@ impl PauseState {
             Kind::LeaderWorkerSet => Self::of_lws(&get_standalone_lws(cluster, name).await?),
             Kind::DisaggregatedSet => {
                 let object = cluster.api::<DisaggregatedSet>().get(&name.name).await?;
-                Self::of_ds(&objects::with_complete_spec(object)?)
+                Self::of_ds(&objects::with_complete_spec(object)?.metadata)
             }
         })
     }
@@ -52,11 +52,11 @@ impl PauseState {
         }
     }
 
-    pub fn of_ds(object: &DisaggregatedSet) -> Self {
+    pub fn of_ds(metadata: &ObjectMeta) -> Self {
         Self {
-            name: name_of(Kind::DisaggregatedSet, &object.metadata),
-            metadata: object.metadata.clone(),
-            is_paused: state::is_ds_paused(&Meta::filtered(&object.metadata)),
+            name: name_of(Kind::DisaggregatedSet, metadata),
+            metadata: metadata.clone(),
+            is_paused: state::is_ds_paused(&Meta::filtered(metadata)),
             partition: None,
         }
     }
@@ -164,7 +164,7 @@ pub fn describe_stop(object: &LeaderWorkerSet, workload: Option<&Meta>) -> Optio
 
 /// Names what holds back all or part of a rollout at the user's request.
 pub fn describe_wait(object: &DisaggregatedSet) -> Option<String> {
-    if PauseState::of_ds(object).is_paused {
+    if PauseState::of_ds(&object.metadata).is_paused {
         return Some(PAUSED.to_owned());
     }
     let waiting = &object.status.as_ref()?.waiting_slices;
@@ -214,7 +214,7 @@ mod tests {
 
     #[test]
     fn pause_sets_only_the_annotation_and_resume_removes_it() {
-        let of_ds = |paused: &str| PauseState::of_ds(&ds(paused, &[]));
+        let of_ds = |paused: &str| PauseState::of_ds(&ds(paused, &[]).metadata);
         for (key, running, paused) in [
             (annotation::PAUSED, lws("false", 0), lws("true", 0)),
             (ds_annotation::PAUSED, of_ds("false"), of_ds("true")),

@@ -169,6 +169,18 @@ fn restart_annotates_every_template() {
 }
 
 #[test]
+fn restart_keeps_the_fields_of_a_role_that_the_plugin_does_not_know() {
+    let roles = json!([{"name": "a", "future": 1, "spec": {"future": 2}}]);
+    let object = json!({
+        "apiVersion": "disaggregatedset.x-k8s.io/v1", "kind": "DisaggregatedSet",
+        "metadata": {"name": "llm"}, "spec": {"roles": roles},
+    });
+    let stored = serde_json::from_str(&object.to_string()).unwrap();
+    let patch = restart_ds(stored, Timestamp::UNIX_EPOCH).unwrap();
+    assert_eq!(patch["spec"]["roles"], roles);
+}
+
+#[test]
 fn parses_timeouts() {
     assert_eq!(parse_timeout("90s"), Ok(Duration::from_secs(90)));
     assert_eq!(parse_timeout("10m"), Ok(Duration::from_secs(600)));
