@@ -495,6 +495,7 @@ fn gated(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
     let names: Vec<&str> = gates.iter().map(|gate| gate.name.as_str()).collect();
     let first = *names.first()?;
     if first == REPLACEMENT_GATE
+        && is_leader(pod)
         && let Some(message) = blocking_domain(snapshot)
     {
         return Some(format!("gated: {message}"));

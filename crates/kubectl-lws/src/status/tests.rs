@@ -118,6 +118,11 @@ fn explains_the_waits_for_a_compute_domain() {
         "lastTransitionTime": "1970-01-01T00:00:00Z",
     }]})));
     assert_reason(&snapshot, "gated: ComputeDomain d has another owner");
+
+    // Only leaders wait for a domain.
+    let gated = json!({"spec": {"schedulingGates": gates}});
+    snapshot.pods = vec![worker(merged(unready(), gated))];
+    assert_reason(&snapshot, "gated: waiting to take over the node");
 }
 
 #[test]
