@@ -11,7 +11,7 @@ use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::label;
 use lws_core::model::decode::Lenient;
 
-use super::report::Snapshot;
+use super::report::{Snapshot, report};
 use super::roles::DsReport;
 use crate::cluster::{Cluster, Kind};
 use crate::names::{ObjectName, list_if_accessible};
@@ -38,11 +38,13 @@ pub async fn roles(cluster: &Cluster, name: &ObjectName) -> Result<DsReport> {
         .with_context(|| format!("cannot read {name}"))?;
     let children = cluster.list::<LeaderWorkerSet>(&name.selector()).await?;
     let related = list_related(cluster).await?;
-    let mut snapshots = Vec::new();
+    // A snapshot has a copy of all nodes and events, so only one is kept at a time.
+    let mut sets = Vec::new();
     for object in children {
-        snapshots.push(fetch_snapshot(cluster, object, &related).await?);
+        sets.push(report(&fetch_snapshot(cluster, object, &related).await?));
     }
-    Ok(DsReport::new(&found, &related.events, &snapshots))
+    let now = Timestamp::now();
+    Ok(DsReport::new(&found, &related.events, sets, now))
 }
 
 /// Returns the LeaderWorkerSet API for the selected namespace or for all namespaces.

@@ -1,5 +1,6 @@
 //! Builds and formats the status report of a DisaggregatedSet.
 
+use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Event;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
@@ -9,7 +10,7 @@ use serde::Serialize;
 
 use super::reasons::{avoided_nodes, ignored_disruption_policy, refused_eviction};
 use super::render;
-use super::report::{Report, Snapshot, events_for, report};
+use super::report::{Report, events_for};
 use crate::output::{Colors, Style, one_line};
 use crate::rollout::pause::describe_wait;
 
@@ -41,7 +42,13 @@ pub struct DsReport {
 }
 
 impl DsReport {
-    pub fn new(object: &DisaggregatedSet, events: &[Event], sets: &[Snapshot]) -> Self {
+    /// Builds the report from the `events` of the namespace and the reports of the child `sets`.
+    pub fn new(
+        object: &DisaggregatedSet,
+        events: &[Event],
+        sets: Vec<Report>,
+        now: Timestamp,
+    ) -> Self {
         let status = object.status.clone().unwrap_or_default();
         let conditions = status
             .conditions
@@ -55,10 +62,10 @@ impl DsReport {
             conditions,
             roles: status.entries(),
             reason: reason(object, &status.conditions, events)
-                .or_else(|| refused_eviction(events, &object.metadata, sets.first()?.now)),
+                .or_else(|| refused_eviction(events, &object.metadata, now)),
             wait: describe_wait(object),
             avoided_nodes: avoided_nodes(&status.avoided_nodes, &status.node_failures),
-            sets: sets.iter().map(report).collect(),
+            sets,
         }
     }
 

@@ -507,7 +507,8 @@ fn explains_a_blocked_ds_rollout() {
     let started = event("RollingUpdateStarted", "2026-01-01T00:00:00.000000Z");
     let blocked = event("RevisionDrainBlocked", "2026-01-01T00:00:01.000000Z");
     let events = [blocked.clone(), started.clone()];
-    let roles = DsReport::new(&object("Progressing"), &events, &[healthy()]);
+    let (sets, now) = (vec![report(&healthy())], Timestamp::UNIX_EPOCH);
+    let roles = DsReport::new(&object("Progressing"), &events, sets, now);
     let text = roles.render(false, Colors::default());
     assert!(
         text.starts_with("DisaggregatedSet demo/llm: decode 1 of 2 ready (Progressing)\n! RevisionDrainBlocked message\n\nLeaderWorkerSet demo/llm: "),
@@ -515,7 +516,7 @@ fn explains_a_blocked_ds_rollout() {
     );
     for (true_conditions, events) in [("Available", &events[..]), ("Progressing", &events[1..])] {
         assert_eq!(
-            DsReport::new(&object(true_conditions), events, &[]).reason,
+            DsReport::new(&object(true_conditions), events, Vec::new(), now).reason,
             None,
             "{true_conditions}"
         );
@@ -550,7 +551,7 @@ fn explains_avoided_nodes_of_both_kinds_of_set() {
 
     let ds: DisaggregatedSet =
         from_json(json!({"metadata": {"name": "llm"}, "spec": {"roles": []}, "status": status}));
-    let text = DsReport::new(&ds, &[], &[]).render(false, Colors::default());
+    let text = DsReport::new(&ds, &[], Vec::new(), snapshot.now).render(false, Colors::default());
     assert!(text.contains(expected), "{text}");
 }
 
