@@ -31,7 +31,7 @@ use lws_core::model::{Meta, ObjectKey, Uid};
 use parking_lot::Mutex;
 use serde::Deserialize;
 use tokio::sync::Semaphore;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 use tracing::{info, warn};
 
 use self::token::{PATH, Token};
@@ -167,7 +167,8 @@ impl Evictions {
         if !self.token.accepts(token) {
             return Err(StatusCode::FORBIDDEN);
         }
-        let Ok(Some(review)) = timeout(RESPONSE_TIMEOUT, self.read(body)).await else {
+        let deadline = Instant::now() + RESPONSE_TIMEOUT;
+        let Ok(Some(review)) = timeout_at(deadline, self.read(body)).await else {
             return Err(StatusCode::BAD_REQUEST);
         };
         let mut options = review.object.delete_options.unwrap_or_default();
@@ -200,7 +201,7 @@ impl Evictions {
                 // server has counted it in the PodDisruptionBudget would block the next one for 2
                 // minutes.
                 let task = tokio::spawn(self.clone().execute(decision, request, options));
-                match timeout(RESPONSE_TIMEOUT, task).await {
+                match timeout_at(deadline, task).await {
                     Ok(Ok(Ok(outcome) | Err(outcome))) => outcome,
                     Ok(Err(_)) | Err(_) => timed_out(),
                 }

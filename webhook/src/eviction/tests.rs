@@ -195,6 +195,25 @@ async fn worker_is_left_to_the_api_server_if_its_leader_can_never_be_evicted() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn time_to_read_the_request_counts_against_the_response_timeout() {
+    let stalled = tower::service_fn(|_: axum::http::Request<kube::client::Body>| {
+        std::future::pending::<Result<Response, Infallible>>()
+    });
+    let client = Client::new(stalled, "default");
+    let metrics = Metrics::register(&prometheus::Registry::new()).unwrap();
+    let evictions = Evictions::new(client, metrics, evict_leader, |_| {});
+    evictions.token.set(TOKEN);
+    let body = Body::from_stream(futures::stream::once(async {
+        tokio::time::sleep(RESPONSE_TIMEOUT / 2).await;
+        let request = json!({"uid": "u", "namespace": "ns", "name": "x-0-1", "object": {}});
+        Ok::<_, Infallible>(json!({"request": request}).to_string())
+    }));
+    let started = Instant::now();
+    assert!(evictions.respond(TOKEN, body).await.is_ok());
+    assert_eq!(started.elapsed().as_secs(), RESPONSE_TIMEOUT.as_secs());
+}
+
 #[tokio::test]
 async fn stopped_pod_is_reported_as_gone() {
     let fixture = Fixture::new(Value::Null, |_| EvictionDecision::Stopped);
