@@ -19,7 +19,7 @@ use lws_core::plan::denial::ApiDenial;
 use lws_core::status::conditions::{REPLICA_FAILURE, find_true};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::limiter::NamespaceLocks;
@@ -32,8 +32,10 @@ use crate::trimmed::Trimmed;
 pub(super) const GRACE_PERIOD: Duration = Duration::from_secs(5);
 /// Short, because a rollout under a full ResourceQuota waits for an event, which can arrive late.
 const MAX_BACKOFF: Duration = Duration::from_secs(60);
+/// The limit for all pages of one list together.
 const TIMEOUT: Duration = Duration::from_secs(2);
-const MAX_EVENTS: u32 = 500;
+const EVENTS_PER_PAGE: u32 = 500;
+const MAX_PAGES: usize = 10;
 const MAX_QUOTAS: u32 = 50;
 
 /// The `FailedCreate` events of the LeaderWorkerSets that currently lack children.
@@ -104,13 +106,13 @@ impl CreateFailures {
         if is_first && find_true(&lws.status.conditions, REPLICA_FAILURE).is_some() {
             // The manager has restarted. Wait for the events, so that the status update does not
             // clear the `ReplicaFailure` condition.
-            let missing = MissingPods::new(snapshot, incomplete);
-            let messages = explain(self.client.clone(), &lws.key().namespace, &missing).await;
+            let pods = MissingPods::new(snapshot, incomplete);
+            let namespace = &lws.key().namespace;
+            let messages = explain(self.client.clone(), namespace, incomplete, &pods).await;
             *lookup.messages.lock() = messages;
         } else if lookup.is_due(now) {
             lookup.back_off(now);
-            let missing = MissingPods::new(snapshot, incomplete);
-            self.refresh(lws.key().clone(), missing, &mut lookup);
+            self.refresh(snapshot, incomplete.clone(), &mut lookup);
         }
         let failure = {
             let mut messages = lookup.messages.lock();
@@ -137,13 +139,20 @@ impl CreateFailures {
 
     /// Looks for failures in the background, so that the requests do not delay the status update.
     /// Enqueues the LeaderWorkerSet if there are any.
-    fn refresh(&self, key: ObjectKey, missing: MissingPods, lookup: &mut Lookup) {
+    fn refresh(
+        &self,
+        snapshot: &LwsSnapshot,
+        incomplete: BTreeMap<Uid, Kind>,
+        lookup: &mut Lookup,
+    ) {
+        let key = snapshot.lws.key().clone();
+        let pods = MissingPods::new(snapshot, &incomplete);
         let (client, runtime) = (self.client.clone(), self.runtime.clone());
         let lock = self.namespaces.lock(&key.namespace);
         let messages = lookup.messages.clone();
         lookup.refresh = Some(AbortOnDropHandle::new(tokio::spawn(async move {
             let _guard = lock.await;
-            let found = explain(client, &key.namespace, &missing).await;
+            let found = explain(client, &key.namespace, &incomplete, &pods).await;
             if !found.is_empty() {
                 messages.lock().extend(found);
                 let triggers = Triggers {
@@ -158,12 +167,17 @@ impl CreateFailures {
 
 /// Returns the reason why each owner lacks a child. An event takes precedence over a quota, because
 /// it quotes the API server.
-async fn explain(client: Client, namespace: &str, missing: &MissingPods) -> BTreeMap<Uid, String> {
-    let events = list_events(client.clone(), namespace).await;
-    if missing.owners().all(|owner| events.contains_key(owner)) {
+async fn explain(
+    client: Client,
+    namespace: &str,
+    incomplete: &BTreeMap<Uid, Kind>,
+    pods: &MissingPods,
+) -> BTreeMap<Uid, String> {
+    let events = list_events(client.clone(), namespace, incomplete).await;
+    if pods.owners().all(|owner| events.contains_key(owner)) {
         return events;
     }
-    let mut messages = missing.denials(&list_quotas(client, namespace).await);
+    let mut messages = pods.denials(&list_quotas(client, namespace).await);
     messages.extend(events);
     messages
 }
@@ -181,19 +195,46 @@ async fn list_quotas(client: Client, namespace: &str) -> Value {
     json!({"items": quotas})
 }
 
-/// Returns the latest `FailedCreate` message of each owner, or none if the request fails.
-async fn list_events(client: Client, namespace: &str) -> BTreeMap<Uid, String> {
+/// Returns the [`latest_messages`] of the first page of events that explains one of the
+/// `incomplete` owners, or else of the last page. Returns none if a request fails or a limit is
+/// reached.
+///
+/// Under a full ResourceQuota, the events of other workloads can fill the first pages.
+async fn list_events(
+    client: Client,
+    namespace: &str,
+    incomplete: &BTreeMap<Uid, Kind>,
+) -> BTreeMap<Uid, String> {
     let api: Api<Trimmed<Event, FailedCreate>> =
         Api::namespaced(pages::limit_bytes(client), namespace);
-    let params = ListParams::default()
+    let mut params = ListParams::default()
         .fields("reason=FailedCreate")
-        .limit(MAX_EVENTS);
-    let mut events = Vec::new();
-    match timeout(TIMEOUT, api.list(&params)).await {
-        Ok(Ok(list)) => events.extend(list.into_iter().map(|event| event.object)),
-        Ok(Err(error)) => tracing::warn!(namespace, %error, "failed to list events"),
-        Err(_) => tracing::warn!(namespace, "listing events timed out after {TIMEOUT:?}"),
+        .limit(EVENTS_PER_PAGE);
+    let deadline = Instant::now() + TIMEOUT;
+    for _ in 0..MAX_PAGES {
+        let page = match timeout_at(deadline, api.list(&params)).await {
+            Ok(Ok(page)) => page,
+            Ok(Err(error)) => {
+                tracing::warn!(namespace, %error, "failed to list events");
+                break;
+            }
+            Err(_) => {
+                tracing::warn!(namespace, "listing events timed out after {TIMEOUT:?}");
+                break;
+            }
+        };
+        params.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
+        let messages = latest_messages(page.items.into_iter().map(|event| event.object).collect());
+        let is_last = params.continue_token.is_none();
+        if is_last || messages.keys().any(|uid| incomplete.contains_key(uid)) {
+            return messages;
+        }
     }
+    BTreeMap::new()
+}
+
+/// Returns the latest message of each owner.
+fn latest_messages(mut events: Vec<FailedCreate>) -> BTreeMap<Uid, String> {
     events.sort_by_key(|event| event.time);
     events
         .into_iter()
@@ -228,7 +269,42 @@ impl From<Event> for FailedCreate {
 
 #[cfg(test)]
 mod tests {
+    use std::convert::Infallible;
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use http::{Request, Response};
+    use kube::client::Body;
+    use serde_json::json;
+
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn pages_are_read_until_one_explains_a_missing_child() {
+        for (owner, is_found, requests) in [("0", true, 1), ("2", true, 3), ("x", false, MAX_PAGES)]
+        {
+            let count = Arc::new(AtomicUsize::new(0));
+            let served = count.clone();
+            // Page N has one event, about the owner N, and is never the last.
+            let server = tower::service_fn(move |request: Request<Body>| {
+                let page = served.fetch_add(1, Ordering::Relaxed).to_string();
+                let uri = request.uri().to_string();
+                assert_eq!(uri.contains("continue=next"), page != "0", "{uri}");
+                let event =
+                    json!({"metadata": {}, "involvedObject": {"uid": page}, "message": "m"});
+                let body = json!({"metadata": {"continue": "next"}, "items": [event]});
+                let response = Response::new(Body::from(body.to_string().into_bytes()));
+                std::future::ready(Ok::<_, Infallible>(response))
+            });
+            let incomplete = BTreeMap::from([(Uid::from(owner), Kind::Pod)]);
+            let messages = list_events(Client::new(server, "ns"), "ns", &incomplete).await;
+            assert_eq!(
+                messages.contains_key(&Uid::from(owner)),
+                is_found,
+                "{owner}"
+            );
+            assert_eq!(count.load(Ordering::Relaxed), requests, "{owner}");
+        }
+    }
 
     #[test]
     fn events_are_listed_every_minute_while_a_child_stays_missing() {
