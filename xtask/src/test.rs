@@ -243,6 +243,8 @@ impl Suite {
                         "operations::tenant_isolation::",
                         SCALE_TESTS_ON_SHARED_CLUSTER,
                     ]);
+                    // Each test can use all cores, which would make the waits of another time out.
+                    tests.arg("--test-threads=1");
                     on_shared_cluster(report, newest, &mut tests)
                 });
             }

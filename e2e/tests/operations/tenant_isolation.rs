@@ -71,7 +71,7 @@ async fn hostile_tenant_affects_only_its_own_objects() -> Result<()> {
 /// Measures the whole process, including its reconciles. The manager's test `memory` covers the
 /// cache for every watched kind.
 #[tokio::test]
-#[ignore = "stores 90 MB; run `cargo xtask test --suite scale`"]
+#[ignore = "suite scale: stores 90 MB"]
 async fn large_objects_cost_the_manager_a_bounded_amount_of_memory() -> Result<()> {
     on_own_cluster("tenant-memory", async |ctx| {
         let tenant = create_tenant(ctx).await?;
