@@ -3,6 +3,7 @@
 
 use anyhow::{Context, Result, ensure};
 use kubectl_lws::{Kind, schema};
+use lws_api::names::annotation;
 use lws_core::admission::{disaggregatedset, lws};
 use lws_core::model::{Capabilities, ErrorList, FieldError};
 use serde_json::{Value, json};
@@ -25,18 +26,25 @@ pub(crate) fn pod(bytes: &[u8]) -> Result<()> {
     Ok(())
 }
 
-/// Checks that admission changes only the environment variables of containers.
+/// Checks that admission changes only the environment variables of containers, and their resource
+/// claims if the pod joins a ComputeDomain.
 fn keeps_containers(pod: &Value, admitted: &Value) -> Result<()> {
+    let joins_domain = admitted
+        .pointer("/metadata/annotations")
+        .is_some_and(|annotations| annotations.get(annotation::COMPUTE_DOMAIN_NAME).is_some());
     for list in ["/spec/containers", "/spec/initContainers"] {
-        let without_env = |pod: &Value| {
+        let unmanaged = |pod: &Value| {
             let mut containers = pod.pointer(list).cloned().unwrap_or_default();
             for container in containers.as_array_mut().into_iter().flatten() {
                 container.as_object_mut().map(|fields| fields.remove("env"));
+                if joins_domain {
+                    json_patch::merge(container, &json!({"resources": {"claims": null}}));
+                }
             }
             containers
         };
         ensure!(
-            without_env(pod) == without_env(admitted),
+            unmanaged(pod) == unmanaged(admitted),
             "{list} of the pod changed"
         );
     }
