@@ -127,7 +127,7 @@ pub mod annotation {
         "leaderworkerset.sigs.k8s.io/group-restart-budget-exhausted";
     /// `true`, set by the user on the leader of an exhausted group to recreate it.
     pub const RECOVER: &str = "leaderworkerset.sigs.k8s.io/recover";
-    /// Time of the decision to recreate a group after its backoff, on the leader. Never parsed.
+    /// Time of the decision to recreate a group after its backoff, on the leader.
     pub const GROUP_RECREATE_PENDING: &str = "leaderworkerset.sigs.k8s.io/group-recreate-pending";
     /// Cause and action of a failure under a `failurePolicy`, on the leader. An extension.
     pub const GROUP_FAILURE: &str = "leaderworkerset.sigs.k8s.io/group-failure";
