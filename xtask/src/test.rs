@@ -29,6 +29,19 @@ const E2E_THREADS: &str = "6";
 const VERSION_VARIABLE: &str = "LWS_KUBERNETES";
 /// The name prefix of the cluster that most end-to-end tests share.
 const CLUSTER: &str = "e2e";
+/// The shared-cluster tests that form the suite `edge-cases`, by the start of their path.
+const EDGE_CASE_TESTS: [&str; 10] = [
+    "ds::history::",
+    "ds::rollout::rollout_of_20_groups",
+    "ds::rollout_limits::",
+    "lws::drift::",
+    "lws::foreign_objects::",
+    "lws::name_reuse::",
+    "lws::other_writers::",
+    "lws::ownership::",
+    "lws::rejected_pods::",
+    "lws::rejected_writes::",
+];
 /// The module of the shared-cluster tests that forms the suite `operations`.
 const OPERATIONS_TESTS: &str = "operations::";
 /// The module whose ignored tests form the suite `capacity`.
@@ -72,6 +85,8 @@ enum Suite {
     Lint,
     /// The simulator's seeds that the sample leaves out, and its slow self-checks.
     Seeds,
+    /// Other programs' writes, rejected writes and slow rollouts on the prebuilt control plane.
+    EdgeCases,
     /// The kubectl plugin, the examples and `helm --wait` on the prebuilt control plane.
     Operations,
     /// The manifests and the Helm chart.
@@ -96,7 +111,8 @@ enum Suite {
     Capacity,
     /// Preemptions, drains and stopped rollouts, on the oldest and newest Kubernetes.
     Disruption,
-    /// The suites e2e and operations on Kubernetes 1.37, and part of them on 1.35 and 1.36.
+    /// The suites e2e, edge-cases and operations on Kubernetes 1.37, and part of e2e on 1.35 and
+    /// 1.36.
     KubernetesVersions,
     /// Admission of groups by a real Kueue.
     Kueue,
@@ -154,9 +170,10 @@ impl Suite {
     /// The suites that need nothing beyond the prebuilt control plane of the demo.
     const DEFAULT: [Self; 2] = [Self::Unit, Self::E2e];
     /// The suites that `.ci/run` runs after the default ones.
-    const ALSO_IN_CI: [Self; 6] = [
+    const ALSO_IN_CI: [Self; 7] = [
         Self::Lint,
         Self::Seeds,
+        Self::EdgeCases,
         Self::Operations,
         Self::Packaging,
         Self::NewestKubernetes,
@@ -191,7 +208,14 @@ impl Suite {
             }),
             Self::E2e => report.step("e2e on a shared cluster", |report| {
                 let mut tests = e2e(&["shared_cluster"])?;
-                tests.args(["--skip", OPERATIONS_TESTS]);
+                for other in EDGE_CASE_TESTS.into_iter().chain([OPERATIONS_TESTS]) {
+                    tests.args(["--skip", other]);
+                }
+                on_shared_cluster(report, Tools::prebuilt_version()?, &mut tests)
+            }),
+            Self::EdgeCases => report.step("edge cases on a shared cluster", |report| {
+                let mut tests = e2e(&["shared_cluster"])?;
+                tests.args(EDGE_CASE_TESTS);
                 on_shared_cluster(report, Tools::prebuilt_version()?, &mut tests)
             }),
             Self::Operations => report.step("plugin, examples and helm --wait", |report| {
