@@ -5,7 +5,10 @@
 //! the earlier failures that no manager has acted on. A sum over all managers therefore counts
 //! nothing twice.
 
+mod removal;
+
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use jiff::{SignedDuration, Timestamp};
 use lws_api::failure::RecentFailure;
@@ -16,6 +19,7 @@ use lws_webhook::Registrar;
 use parking_lot::Mutex;
 use prometheus::{Histogram, HistogramOpts, HistogramVec, IntCounterVec, Registry, Result};
 
+pub(super) use self::removal::SetView;
 use super::buckets;
 use super::role::Role;
 
@@ -50,6 +54,8 @@ struct State {
     elected: Option<i64>,
     /// By leader pod.
     groups: BTreeMap<ObjectKey, TrackedGroup>,
+    /// By LeaderWorkerSet.
+    sets: BTreeMap<ObjectKey, TrackedSet>,
     /// By LeaderWorkerSet, oldest first.
     outages: BTreeMap<ObjectKey, Vec<Outage>>,
     /// The roles that have series.
@@ -57,10 +63,18 @@ struct State {
     node_failures: BTreeMap<String, u64>,
 }
 
+/// What the last reconcile of a LeaderWorkerSet saw.
+struct TrackedSet {
+    uid: Uid,
+    replicas: i32,
+    /// The leaders whose deletion is attributed to a rollout or a scale-down.
+    removable: BTreeMap<Uid, ObjectKey>,
+}
+
 /// What is known about the group of one leader pod.
-#[derive(Default)]
 struct TrackedGroup {
-    leader: Uid,
+    lws: Uid,
+    leader: Arc<Pod>,
     placed_at: Option<Timestamp>,
     has_served: bool,
     /// The time since which a group that has served is not ready.
@@ -70,8 +84,22 @@ struct TrackedGroup {
     blamed_nodes: BTreeSet<String>,
 }
 
-/// The absence of a group that served and failed. It lasts until a replacement is ready, however
-/// many attempts that takes.
+impl TrackedGroup {
+    fn new(lws: &Lws, leader: &Arc<Pod>) -> Self {
+        Self {
+            lws: lws.meta.uid.clone(),
+            leader: leader.clone(),
+            placed_at: None,
+            has_served: false,
+            unready_since: None,
+            has_failed: false,
+            blamed_nodes: BTreeSet::new(),
+        }
+    }
+}
+
+/// The absence of a group that served, and then failed or lost its leader. It lasts until a
+/// replacement is ready, however many attempts that takes.
 struct Outage {
     lws: Uid,
     /// The highest `spec.replicas` since the failure.
@@ -79,6 +107,8 @@ struct Outage {
     leader: ObjectKey,
     since: Timestamp,
     failed_at: Timestamp,
+    /// The leader, if it was deleted without a failure. A rollout may turn out to be the cause.
+    deleted: Option<Arc<Pod>>,
 }
 
 impl Outage {
@@ -150,12 +180,15 @@ impl GroupMetrics {
         let view = GroupView::new(leader, snapshot.worker_sts.as_deref());
         let mut state = self.state.lock();
         let mut group = match state.groups.remove(leader.key()) {
-            Some(group) if group.leader == leader.meta.uid => group,
-            Some(_) | None => TrackedGroup {
-                leader: leader.meta.uid.clone(),
-                ..TrackedGroup::default()
-            },
+            Some(group) if group.leader.meta.uid == leader.meta.uid => group,
+            Some(mut previous) => {
+                state.lose_leader(&mut previous, now);
+                TrackedGroup::new(lws, leader)
+            }
+            None => TrackedGroup::new(lws, leader),
         };
+        // Otherwise this would keep a version alive that the cache has dropped.
+        group.leader = leader.clone();
         // An older group may have been ready before, and the previous manager may have timed it.
         let created = leader
             .meta
@@ -203,12 +236,52 @@ impl GroupMetrics {
                 state.begin_outage(&mut group, lws, leader, time.0);
             }
         }
+        if leader.meta.is_terminating() {
+            state.lose_leader(&mut group, now);
+        }
         state.groups.insert(leader.key().clone(), group);
+    }
+
+    /// Notes which leaders a set may remove, and discards the outages that it has caused itself.
+    /// Both are needed, because the reconcile of a removed group can finish before or after this.
+    pub(super) fn observe_set(&self, set: &SetView<'_>) {
+        let lws = set.lws;
+        self.observe_scale(lws);
+        let mut state = self.state.lock();
+        if let Some(outages) = state.outages.get_mut(lws.key()) {
+            outages.retain(|it| {
+                !it.deleted
+                    .as_ref()
+                    .is_some_and(|it| set.is_rolling_over(it))
+            });
+        }
+        let previous = state.sets.remove(lws.key());
+        let mut removable = previous.map(|it| it.removable).unwrap_or_default();
+        // An undo or a scale-up does not bring back a leader whose deletion has begun.
+        let leaders: BTreeMap<_, _> = set.leaders.iter().map(|it| (&it.meta.uid, it)).collect();
+        let is_observed = set.is_observed();
+        removable.retain(|uid, key| match leaders.get(uid) {
+            Some(leader) => leader.meta.is_terminating() || !is_observed,
+            None => state
+                .groups
+                .get(key)
+                .is_some_and(|group| group.leader.meta.uid == *uid),
+        });
+        removable.extend(
+            set.removable()
+                .map(|it| (it.meta.uid.clone(), it.key().clone())),
+        );
+        let tracked = TrackedSet {
+            uid: lws.meta.uid.clone(),
+            replicas: lws.spec.replicas(),
+            removable,
+        };
+        state.sets.insert(lws.key().clone(), tracked);
     }
 
     /// Discards the outages that a scale-down of `lws` may have ended. Otherwise the group of a
     /// later scale-up would count as a slow recovery.
-    pub(super) fn observe_scale(&self, lws: &Lws) {
+    fn observe_scale(&self, lws: &Lws) {
         let mut state = self.state.lock();
         let Some(outages) = state.outages.get_mut(lws.key()) else {
             return;
@@ -231,15 +304,19 @@ impl GroupMetrics {
         state.roles.insert(role);
     }
 
-    /// Discards the state of a deleted group.
-    pub(super) fn forget_group(&self, leader: &ObjectKey) {
-        self.state.lock().groups.remove(leader);
+    /// Discards the state of a group whose leader is gone. It may never have been seen terminating.
+    pub(super) fn forget_group(&self, leader: &ObjectKey, now: Timestamp) {
+        let mut state = self.state.lock();
+        if let Some(mut group) = state.groups.remove(leader) {
+            state.lose_leader(&mut group, now);
+        }
     }
 
     /// Discards the state and the series of a deleted set.
     pub(super) fn forget_set(&self, kind: Kind, set: &ObjectKey) {
         let mut state = self.state.lock();
         if kind == Kind::LeaderWorkerSet {
+            state.sets.remove(set);
             state.outages.remove(set);
         }
         self.retain_roles(&mut state, |role| role.kind != kind || role.set != *set);
@@ -334,9 +411,41 @@ impl State {
             // A lost node or a deadline becomes a failure only after the group has been unready.
             since: group.unready_since.map_or(time, |since| since.min(time)),
             failed_at: time,
+            deleted: None,
         };
         let outages = self.outages.entry(lws.key().clone()).or_default();
         outages.push(outage);
+    }
+
+    /// Begins an outage for the deletion of a leader, unless a failure or its own set explains it.
+    fn lose_leader(&mut self, group: &mut TrackedGroup, now: Timestamp) {
+        if !group.has_served || group.has_failed {
+            return;
+        }
+        let leader = &group.leader;
+        let Some(key) = leader.meta.lws_key() else {
+            return;
+        };
+        let Some(set) = self.sets.get(&key) else {
+            return;
+        };
+        if set.uid != group.lws || set.removable.contains_key(&leader.meta.uid) {
+            return;
+        }
+        group.has_failed = true;
+        let outages = self.outages.entry(key).or_default();
+        outages.push(Outage {
+            lws: set.uid.clone(),
+            replicas: set.replicas,
+            leader: leader.key().clone(),
+            since: group.unready_since.unwrap_or(now),
+            failed_at: now,
+            deleted: Some(leader.clone()),
+        });
+        // A set cannot lack more groups than it has replicas.
+        if outages.len() > usize::try_from(set.replicas).unwrap_or_default() {
+            outages.remove(0);
+        }
     }
 
     fn end_outage(&mut self, lws: &Lws, leader: &Pod) -> Option<Outage> {

@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use prometheus::{HistogramVec, Registry};
 
 use super::buckets;
-use super::groups::GroupMetrics;
+use super::groups::{GroupMetrics, SetView};
 
 /// Maximum number of slices per DisaggregatedSet that get a series.
 const MAX_SLICES: u32 = 256;
@@ -121,7 +121,12 @@ impl Progress {
     pub fn record_reconcile(&self, key: &ObjectKey, reconcile: &Reconcile, now: Timestamp) {
         match reconcile.planned() {
             Planned::LeaderWorkerSet(snapshot, _) => {
-                self.groups.observe_scale(&snapshot.lws);
+                self.groups.observe_set(&SetView {
+                    lws: &snapshot.lws,
+                    leaders: &snapshot.leaders,
+                    leader_sts: snapshot.leader_sts.as_deref(),
+                    replica_sets: &snapshot.replica_sets,
+                });
                 let conditions = &snapshot.lws.status.conditions;
                 let rolling = find_true(conditions, "UpdateInProgress");
                 // A rollout is timed until its groups are ready, after `UpdateInProgress` ends.
@@ -139,6 +144,9 @@ impl Progress {
                 let mut steps = planned.plan.steps.iter();
                 let has_intervened = steps.any(|step| step.intervention.is_some());
                 self.groups.observe(snapshot, failure, has_intervened, now);
+                if snapshot.leader.is_none() {
+                    self.groups.forget_group(key, now);
+                }
                 if let (Some(lws), Some(leader)) = (&snapshot.lws, &snapshot.leader) {
                     self.record_group_writes(
                         lws.key(),
@@ -175,7 +183,7 @@ impl Progress {
             }
             Controller::Group => {
                 self.state.lock().counted.remove(key);
-                self.groups.forget_group(key);
+                self.groups.forget_group(key, now);
             }
             Controller::DisaggregatedSet => {
                 self.forget_object("ds", key, now);

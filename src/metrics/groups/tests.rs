@@ -1,9 +1,10 @@
 use std::sync::Arc;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use lws_api::names::annotation;
+use lws_api::names::{annotation, label};
 use lws_core::cache::Change;
-use lws_core::model::wire::WireNode;
+use lws_core::model::wire::{WireNode, WireReplicaSet, WireStatefulSet};
+use lws_core::model::{ReplicaSet, StatefulSet};
 use serde_json::{Value, json};
 
 use super::*;
@@ -63,6 +64,32 @@ impl Manager {
         self.reconcile(&leader, Some(&failure), second.max(100));
     }
 
+    /// Reconciles the set, which wants `replicas` groups of `revision`. The leaders of these tests
+    /// have the revision `a`.
+    fn see_set(&self, replicas: i32, revision: &str, leaders: &[&Value]) {
+        let workload = json!({
+            "metadata": {"namespace": "ns", "name": "demo", "uid": revision},
+            "spec": {"replicas": replicas},
+            "status": {"updateRevision": revision},
+        })
+        .to_string();
+        let sts = StatefulSet::from(serde_json::from_str::<WireStatefulSet>(&workload).unwrap());
+        let owner = ReplicaSet::from(serde_json::from_str::<WireReplicaSet>(&workload).unwrap());
+        let decode = |leader: &&Value| Arc::new(decode_pod((*leader).clone()));
+        let leaders: Vec<_> = leaders.iter().map(decode).collect();
+        self.metrics.observe_set(&SetView {
+            lws: &decode_lws(lws("demo", replicas)),
+            leaders: &leaders,
+            leader_sts: Some(&sts),
+            replica_sets: &BTreeMap::from([(owner.meta.uid.clone(), Arc::new(owner))]),
+        });
+    }
+
+    fn see_gone(&self, leader: &Value, second: i64) {
+        let leader = decode_pod(leader.clone());
+        self.metrics.forget_group(leader.key(), at(second));
+    }
+
     /// Returns the count and the sum of `lws_group_<phase>_duration_seconds`.
     fn timed(&self, phase: &str) -> (f64, f64) {
         let total = |suffix: &str| -> f64 {
@@ -92,6 +119,7 @@ fn ordinal(index: u32, created: i64) -> Value {
     let mut leader = pod("demo", index, 0, 1);
     leader["metadata"]["uid"] = json!(created.to_string());
     leader["metadata"]["creationTimestamp"] = json!(at(created).to_string());
+    leader["metadata"]["labels"][label::CONTROLLER_REVISION_HASH] = json!("a");
     leader
 }
 
@@ -100,6 +128,13 @@ fn hash(index: u32, created: i64) -> Value {
     let mut leader = ordinal(index, created);
     leader["metadata"]["name"] = json!(format!("demo-abc-{created}"));
     leader["metadata"]["annotations"][annotation::GROUP_IDENTITY] = json!("Hash");
+    leader["metadata"]["ownerReferences"] = json!([{
+        "apiVersion": "apps/v1",
+        "kind": "ReplicaSet",
+        "name": "demo",
+        "uid": "a",
+        "controller": true,
+    }]);
     leader
 }
 
@@ -208,6 +243,91 @@ fn later_rollout_is_no_recovery_from_the_failure_of_a_surge_group() {
         manager.see_ready(&leader(1, 900), 950);
         assert_eq!(manager.timed("recovery"), (0.0, 0.0));
     }
+}
+
+#[test]
+fn deleted_leader_is_one_recovery_with_or_without_a_grace_period() {
+    for leader in IDENTITIES {
+        for (is_graceful, seconds) in [(true, 60.0), (false, 30.0)] {
+            let (manager, mut lost) = (Manager::new(lws("demo", 1)), leader(0, 50));
+            manager.see_set(1, "a", &[&lost]);
+            manager.see_ready(&lost, 100);
+            if is_graceful {
+                lost["metadata"]["deletionTimestamp"] = json!(at(230).to_string());
+                manager.see_ready(&lost, 200);
+            }
+            manager.see_set(1, "a", &[]);
+            manager.see_gone(&lost, 230);
+            manager.see_set(1, "a", &[&leader(0, 231)]);
+            manager.see_ready(&leader(0, 231), 260);
+            assert_eq!(manager.timed("recovery"), (1.0, seconds));
+            assert!(
+                manager
+                    .metrics
+                    .state
+                    .lock()
+                    .outages
+                    .values()
+                    .all(Vec::is_empty)
+            );
+        }
+    }
+}
+
+#[test]
+fn ordinal_leader_that_is_replaced_between_two_reconciles_is_a_recovery() {
+    let manager = Manager::new(lws("demo", 1));
+    manager.see_set(1, "a", &[&ordinal(0, 50)]);
+    manager.see_ready(&ordinal(0, 50), 100);
+    manager.see_unready(&ordinal(0, 200), 200);
+    manager.see_ready(&ordinal(0, 200), 260);
+    assert_eq!(manager.timed("recovery"), (1.0, 60.0));
+}
+
+#[test]
+fn reverted_rollout_or_scale_down_is_no_recovery_in_any_order_of_reconciles() {
+    for leader in IDENTITIES {
+        for (replicas, revision) in [(2, "b"), (1, "a")] {
+            for noticed in ["before the change", "after the change", "after the revert"] {
+                let manager = Manager::new(lws("demo", 2));
+                let (kept, removed) = (leader(0, 40), leader(1, 50));
+                let notice = |moment: &str| {
+                    if moment == noticed {
+                        manager.see_gone(&removed, 200);
+                    }
+                };
+                manager.see_set(2, "a", &[&kept, &removed]);
+                manager.see_ready(&removed, 100);
+                notice("before the change");
+                manager.see_set(replicas, revision, &[&kept, &removed]);
+                notice("after the change");
+                manager.see_set(2, "a", &[&kept]);
+                notice("after the revert");
+                manager.see_set(2, "a", &[&kept, &leader(1, 900)]);
+                manager.see_ready(&leader(1, 900), 950);
+                assert_eq!(
+                    manager.timed("recovery"),
+                    (0.0, 0.0),
+                    "{revision} {noticed}"
+                );
+                let state = manager.metrics.state.lock();
+                assert!(state.sets.values().all(|set| set.removable.is_empty()));
+            }
+        }
+    }
+}
+
+#[test]
+fn deletion_of_a_set_leaves_no_state() {
+    let (manager, leader) = (Manager::new(lws("demo", 1)), ordinal(0, 50));
+    manager.see_set(1, "a", &[&leader]);
+    manager.see_ready(&leader, 100);
+    manager
+        .metrics
+        .forget_set(Kind::LeaderWorkerSet, manager.lws.key());
+    manager.see_gone(&leader, 200);
+    let state = manager.metrics.state.lock();
+    assert!(state.groups.is_empty() && state.sets.is_empty() && state.outages.is_empty());
 }
 
 #[test]
