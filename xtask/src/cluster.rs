@@ -70,7 +70,8 @@ enum Command {
         after_help = "Example:\n  export KUBECONFIG=\"$(cargo xtask cluster kubeconfig --name second)\""
     )]
     Kubeconfig(Name),
-    /// Prints shell commands that set KUBECONFIG and add kubectl and the plugin to PATH.
+    /// Builds the plugin, and prints shell commands that set KUBECONFIG and add kubectl and the
+    /// plugin to PATH.
     #[command(after_help = "Example:\n  eval \"$(cargo xtask cluster env --name demo)\"")]
     Env(Name),
 }
