@@ -26,7 +26,7 @@ const PAGE: &str = "docs/reference/performance.md";
 const BEGIN: &str = "<!-- written by `cargo xtask bench --write-docs`: begin -->\n";
 const END: &str = "<!-- written by `cargo xtask bench --write-docs`: end -->\n";
 const EXAMPLES: &str = "Examples:
-  cargo xtask bench                              the default cases, in about 10 minutes
+  cargo xtask bench                              the default cases, in about 20 minutes
   cargo xtask bench --small --case groups-200    a quick smoke test
   cargo xtask bench --case rollout --json out.json
   cargo xtask bench --case vllm-recovery --chart docs/images/recovery.svg
