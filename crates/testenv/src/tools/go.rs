@@ -115,7 +115,9 @@ impl Module {
             .env("GOPATH", &home)
             .env("GOCACHE", home.join("build"))
             .env("XDG_CONFIG_HOME", home.join("config"))
-            .env("GOFLAGS", "-modcacherw");
+            // Go would run git to stamp the binary, and git refuses a clone that another user owns,
+            // as under `sudo`.
+            .env("GOFLAGS", "-modcacherw -buildvcs=false");
         Ok(command)
     }
 
