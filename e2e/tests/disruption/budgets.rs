@@ -116,14 +116,23 @@ impl Set {
         counts.into_iter().skip(since - 1).min().unwrap_or_default()
     }
 
-    /// Waits until the set has recovered. Asserts that 3 groups were whole at all times after
-    /// `since`, and that there were `recreations` in all.
-    async fn assert_budget_held(
-        self,
-        ctx: &TestContext,
-        since: usize,
-        recreations: usize,
-    ) -> Result<()> {
+    /// Returns the number of groups of which the scheduler has preempted a pod.
+    fn preempted_groups(self, state: &NamespaceState) -> usize {
+        let groups: BTreeSet<_> = state
+            .versions(Kind::Pod)
+            .filter(|pod| self.has(pod))
+            .filter(|pod| {
+                pod.condition_entry("DisruptionTarget")
+                    .is_some_and(|condition| condition["reason"] == "PreemptionByScheduler")
+            })
+            .map(|pod| pod.label(label::GROUP_KEY))
+            .collect();
+        groups.len()
+    }
+
+    /// Waits until the set has recovered. Returns the lowest number of whole groups after `since`,
+    /// and the number of recreations in all.
+    async fn wait_for_recovery(self, ctx: &TestContext, since: usize) -> Result<(usize, usize)> {
         self.wait_for_whole_groups(ctx, 4).await?;
         ctx.wait_for_steady_state().await?;
         let state = ctx.state();
@@ -132,8 +141,14 @@ impl Set {
             .filter(|pod| self.has(pod) && pod.is_leader())
             .map(Object::uid)
             .collect();
-        let actual = (self.fewest_whole_groups(&state, since), leaders.len() - 4);
-        assert_eq!(actual, (3, recreations), "{}", self.name());
+        Ok((self.fewest_whole_groups(&state, since), leaders.len() - 4))
+    }
+
+    /// Waits until the set has recovered. Asserts that 3 groups were whole at all times after
+    /// `since`, and that each group was recreated once.
+    async fn assert_budget_held(self, ctx: &TestContext, since: usize) -> Result<()> {
+        let actual = self.wait_for_recovery(ctx, since).await?;
+        assert_eq!(actual, (3, 4), "{}", self.name());
         Ok(())
     }
 
@@ -172,7 +187,7 @@ async fn place(ctx: &TestContext, name: &str, class: &str, gpus: u32) -> Result<
 }
 
 #[tokio::test]
-async fn preemption_takes_other_victims_and_at_most_one_group() -> Result<()> {
+async fn preemption_prefers_other_victims_and_costs_only_the_preempted_groups() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let [batch, urgent] = ["batch", "urgent"].map(|name| format!("{name}-{}", ctx.namespace()));
         for class in [
@@ -190,12 +205,19 @@ async fn preemption_takes_other_victims_and_at_most_one_group() -> Result<()> {
             let batch_node = place(ctx, "batch", &batch, 4).await?;
             let since = ctx.history_position();
             assert_eq!(place(ctx, "large", &urgent, 4).await?, batch_node);
+            assert_eq!(set.preempted_groups(&ctx.state()), 0, "{}", set.name());
 
             // The budget allows this one, which has no other victim.
             place(ctx, "small", &urgent, 1).await?;
             ctx.add_gpu_nodes("spare", 1, set.size).await?;
             set.wait_for_budget(ctx, 1).await?;
-            set.assert_budget_held(ctx, since, 1).await
+            let actual = set.wait_for_recovery(ctx, since).await?;
+            // The scheduler can try the pod again before it sees its first victim terminate, and
+            // then takes a second one (kubernetes/kubernetes#134730).
+            let preempted = set.preempted_groups(&ctx.state());
+            assert!(matches!(preempted, 1 | 2), "{}: {preempted}", set.name());
+            assert_eq!(actual, (4 - preempted, preempted), "{}", set.name());
+            Ok(())
         })
         .await?;
         ctx.kubectl(&["delete", "priorityclass", &batch, &urgent])
@@ -216,7 +238,7 @@ async fn two_drains_at_once_move_each_group_once() -> Result<()> {
             // Otherwise a replacement could land on the node whose drain starts later.
             ctx.kubectl(&["cordon", &old[0], &old[1]]).await?;
             tokio::try_join!(set.drain(ctx, &old[0]), set.drain(ctx, &old[1]))?;
-            set.assert_budget_held(ctx, since, 4).await
+            set.assert_budget_held(ctx, since).await
         })
         .await
     })
@@ -243,7 +265,7 @@ async fn drain_takes_one_group_while_the_manager_is_down_and_ends_when_it_return
             ctx.env().start_manager()
         };
         tokio::try_join!(drains, outage)?;
-        try_join_all(sets.iter().map(|set| set.assert_budget_held(ctx, since, 4))).await?;
+        try_join_all(sets.iter().map(|set| set.assert_budget_held(ctx, since))).await?;
         Ok(())
     })
     .await
@@ -299,7 +321,7 @@ async fn groups_whose_workers_were_replaced_during_an_outage_are_recreated_in_tu
             assign_lease(ctx, "", 1).await
         };
         tokio::try_join!(drains, outage)?;
-        try_join_all(sets.iter().map(|set| set.assert_budget_held(ctx, since, 4))).await?;
+        try_join_all(sets.iter().map(|set| set.assert_budget_held(ctx, since))).await?;
         Ok(())
     })
     .await
