@@ -29,6 +29,16 @@ type Keys = BTreeSet<ObjectKey>;
 pub(super) fn gather(shared: &SharedRuntime, progress: &Progress) -> Result<Vec<MetricFamily>> {
     let registry = Registry::new();
     let register = Registrar(&registry);
+    // This comes first, because alerts take a set that a synced manager omits to be deleted.
+    let synced = register.gauges(
+        "lws_cache_synced",
+        "Whether the initial LIST of a kind has completed",
+        &["kind"],
+    )?;
+    for kind in Watched::REQUIRED {
+        let value = i64::from(shared.is_synced(kind));
+        synced.with_label_values(&[kind.name()]).set(value);
+    }
     let keys = shared.read(|runtime| runtime.cache().all_keys());
     export_replicas(register, shared, &keys.lws)?;
     export_restarts(register, progress, &keys.lws)?;
@@ -52,15 +62,6 @@ pub(super) fn gather(shared: &SharedRuntime, progress: &Progress) -> Result<Vec<
             let labels = [&*ds.namespace, &*ds.name, slice.as_str()];
             blocked.with_label_values(&labels).set(is_blocked.into());
         }
-    }
-    let synced = register.gauges(
-        "lws_cache_synced",
-        "Whether the initial LIST of a kind has completed",
-        &["kind"],
-    )?;
-    for kind in Watched::REQUIRED {
-        let value = i64::from(shared.is_synced(kind));
-        synced.with_label_values(&[kind.name()]).set(value);
     }
     Ok(registry.gather())
 }

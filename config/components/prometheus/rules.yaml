@@ -94,17 +94,19 @@ spec:
         description: Check the API server's latency and clientConnection.qps.
         runbook_url: docs/tasks/troubleshooting.md#lwsqueuestuck
     - alert: LwsQueueGrows
-      expr: min_over_time(sum by (controller) (workqueue_depth{controller=~"leaderworkerset|pod|disaggregatedset", job=~".*lws.*"})[15m:1m]) > 100
+      expr: sum by (controller) (workqueue_depth{controller=~"leaderworkerset|pod|disaggregatedset", job=~".*lws.*"}) > 100
+      for: 15m
       labels: {severity: warning}
       annotations:
         summary: "The {{ $labels.controller }} work queue has a backlog."
-        description: "The queue depth has been at least {{ $value | humanize }} for 15 minutes."
+        description: "The queue depth is {{ $value | humanize }}, and has been above 100 for 15 minutes."
         runbook_url: docs/tasks/troubleshooting.md#lwsqueuegrows
   - name: lws.admission
     rules:
     - alert: LwsAdmissionFails
-      expr: sum by (webhook) (rate(controller_runtime_webhook_requests_total{code="500", job=~".*lws.*"}[10m])) > 0
-      for: 5m
+      # A client that disconnects counts too. The range is shorter than `for`, so one error is ignored.
+      expr: sum by (webhook) (rate(controller_runtime_webhook_requests_total{code="500", job=~".*lws.*"}[5m])) > 0
+      for: 6m
       labels: {severity: critical}
       annotations:
         summary: "The webhook {{ $labels.webhook }} is returning errors."
@@ -137,7 +139,7 @@ spec:
         max by (kind, namespace, name, role, uid) (lws_role_desired_groups) == 0
         or group by (kind, namespace, name, role, uid) (lws_role_ready_groups > 0)
         or (last_over_time(role:lws_has_served:bool[1h]) and on (uid, role) lws_role_ready_groups)
-        or (last_over_time(role:lws_has_served:bool[1h]) unless on () min without (kind) (lws_cache_synced) == 1)
+        or (role:lws_has_served:bool unless on () min without (kind) (lws_cache_synced) == 1)
     - alert: LwsNoReadyGroups
       # The last value keeps the alert pending or firing while the manager restarts.
       expr: last_over_time(role:lws_ready_groups:max[1h]) == 0 and role:lws_has_served:bool == 1

@@ -259,7 +259,7 @@ tests:
     - exp_labels: {severity: warning, controller: pod}
       exp_annotations:
         summary: The pod work queue has a backlog.
-        description: The queue depth has been at least 200 for 15 minutes.
+        description: The queue depth is 200, and has been above 100 for 15 minutes.
         runbook_url: docs/tasks/troubleshooting.md#lwsqueuegrows
   - {eval_time: 30m, alertname: LwsEventsDropped, exp_alerts: []}
   - eval_time: 55m
@@ -270,6 +270,23 @@ tests:
         summary: Events of pod were dropped.
         description: The event queue was full. The logs record the controller's actions.
         runbook_url: docs/tasks/troubleshooting.md#lwseventsdropped
+
+- name: a new manager works through its initial queue
+  interval: 1m
+  input_series:
+  - series: 'workqueue_depth{controller="pod", job="lws-metrics"}'
+    values: 900 600 300 0x20
+  alert_rule_test:
+  - {eval_time: 2m, alertname: LwsQueueGrows, exp_alerts: []}
+
+- name: a restarting API server drops one admission request
+  interval: 1m
+  input_series:
+  - series: 'controller_runtime_webhook_requests_total{webhook="/mutate", code="500", job="lws-metrics"}'
+    values: 0x9 1x20
+  alert_rule_test:
+  - {eval_time: 15m, alertname: LwsAdmissionFails, exp_alerts: []}
+  - {eval_time: 17m, alertname: LwsAdmissionFails, exp_alerts: []}
 
 - name: a webhook that becomes unhealthy after half an hour
   interval: 1m
@@ -378,6 +395,16 @@ tests:
         description: Run `kubectl lws status llm -n ns` for the cause.
         runbook_url: docs/tasks/troubleshooting.md#lwsnoreadygroups
   - {eval_time: 3h10m, alertname: LwsNoReadyGroups, exp_alerts: []}
+
+- name: a set without ready groups is deleted, and the manager stops afterwards
+  interval: 1m
+  input_series:
+  - series: 'lws_cache_synced{kind="LeaderWorkerSet"}'
+    values: 1x19 stale
+  - series: 'lws_role_ready_groups{kind="LeaderWorkerSet", namespace="ns", name="llm", uid="u1"}'
+    values: 2x4 0x4 stale
+  alert_rule_test:
+  - {eval_time: 25m, alertname: LwsNoReadyGroups, exp_alerts: []}
 
 - name: sets that are starting, from creation, from zero, or with the name of a deleted set
   interval: 1m
