@@ -159,11 +159,12 @@ impl Progress {
             }
             Planned::DisaggregatedSet(snapshot, planned) => {
                 let conditions = &snapshot.ds.status.conditions;
-                let rolling = find_true(conditions, "Progressing");
-                // `Progressing` is also false once `progressDeadlineSeconds` is exceeded, which
-                // must not count as a completed rollout.
-                if rolling.is_some() || find_true(conditions, "Stalled").is_none() {
-                    self.observe_rollout("ds", key, rolling, now);
+                match find_true(conditions, "Progressing") {
+                    // A creation, a scaling or a recovery does not start a rollout.
+                    Some(_) if !snapshot.has_old_children() => {}
+                    // Exceeding `progressDeadlineSeconds` does not complete one.
+                    None if find_true(conditions, "Stalled").is_some() => {}
+                    rolling => self.observe_rollout("ds", key, rolling, now),
                 }
                 let slices = u32::try_from(snapshot.ds.spec.slices()).unwrap_or_default();
                 let blocked = (0..slices.min(MAX_SLICES))

@@ -66,7 +66,7 @@ impl DsSnapshot {
     }
 
     /// Returns whether some child belongs to another revision than the target.
-    pub(super) fn has_old_children(&self) -> bool {
+    pub fn has_old_children(&self) -> bool {
         self.children
             .list
             .iter()
