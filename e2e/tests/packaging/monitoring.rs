@@ -22,12 +22,11 @@ const RECORDED: [&str; 2] = ["role:lws_has_served:bool", "role:lws_ready_groups:
 /// Labels that Prometheus gives every target.
 const TARGET_LABELS: [&str; 2] = ["job", "pod"];
 /// PromQL functions and Grafana variables that look like metric names.
-const FUNCTIONS: [&str; 6] = [
+const FUNCTIONS: [&str; 5] = [
     "avg_over_time",
     "histogram_quantile",
     "last_over_time",
     "max_over_time",
-    "min_over_time",
     "__rate_interval",
 ];
 
@@ -256,10 +255,12 @@ async fn every_dashboard_query_returns_data_from_a_real_scrape() -> Result<()> {
             let namespace = ctx.namespace();
             format!(r#"{{kind="{kind}",name="{name}",namespace="{namespace}",role="{role}"}}"#)
         };
-        let mut changes = vec![(
-            r#"lws_rollout_duration_seconds_count{kind="lws",outcome="completed"}"#.to_owned(),
-            1.0,
-        )];
+        let mut changes = Vec::new();
+        // Neither the creation of a set nor a recovery is a rollout.
+        for kind in ["lws", "ds"] {
+            let labels = format!(r#"{{kind="{kind}",outcome="completed"}}"#);
+            changes.push((format!("lws_rollout_duration_seconds_count{labels}"), 1.0));
+        }
         for role in [
             labels("LeaderWorkerSet", "ordinal", ""),
             labels("LeaderWorkerSet", "hash", ""),
@@ -307,7 +308,7 @@ async fn create_sets(ctx: &TestContext) -> Result<()> {
     ctx.wait_for_steady_state().await
 }
 
-/// Crashes every worker, and then causes a rollout, a denial and a partial group.
+/// Crashes every worker, and then causes two rollouts, a denial and a partial group.
 async fn disturb_sets(ctx: &TestContext) -> Result<()> {
     let workers: Vec<String> = ctx
         .state()
@@ -322,6 +323,8 @@ async fn disturb_sets(ctx: &TestContext) -> Result<()> {
     ctx.wait_for_replacement("ordinal", 0, &before).await?;
     ctx.wait_for_steady_state().await?;
     ctx.update_image("ordinal", "nginx:1.28").await?;
+    let larger = Shape::Disaggregated.build(LwsBuilder::new("split", 1, 3));
+    ctx.patch(Kind::DisaggregatedSet, "split", larger).await?;
     let invalid = LwsBuilder::new("invalid", 1, 2)
         .max_surge(0)
         .max_unavailable(0);
@@ -344,28 +347,30 @@ fn dashboard_tests(before: &Samples, after: &Samples) -> Value {
     let mut cases = Vec::new();
     for query in queries(&dashboard()) {
         // The comparison drops NaN, which is the quantile of a histogram without events.
-        cases.push(expect_sample(query, ">= 0"));
+        cases.push(expect_result(query, ">= 0", "2m", true));
     }
     json!({"tests": [{"interval": "1m", "input_series": series, "promql_expr_test": cases}]})
 }
 
-/// Builds a promtool case in which a sample of a dashboard query meets `comparison` at minute 2.
-fn expect_sample(query: &str, comparison: &str) -> Value {
+/// Builds a promtool case for whether a sample of a dashboard query meets `comparison` at `time`.
+fn expect_result(query: &str, comparison: &str, time: &str, is_met: bool) -> Value {
     let query = query
         .replace("$__rate_interval", "5m")
         .replace("$namespace", ".*")
         .replace("$name", ".*");
     json!({
-        "expr": format!("count(({query}) {comparison}) > bool 0"),
-        "eval_time": "2m",
-        "exp_samples": [{"labels": "{}", "value": 1}],
+        "expr": format!("group(({query}) {comparison}) or vector(0)"),
+        "eval_time": time,
+        "exp_samples": [{"labels": "{}", "value": u8::from(is_met)}],
     })
 }
 
 #[test]
 #[ignore = "suite monitoring: promtool takes minutes to build"]
-fn dashboard_shows_events_that_precede_the_first_scrape() {
+fn dashboard_shows_events_that_precede_the_first_scrape_once() {
     let (dashboard, buckets) = (dashboard(), [r#"le="1""#, r#"le="+Inf""#]);
+    // The scrapes at minutes 10 and 40 fail, which must not make a series look new at minute 70.
+    let values = "_ 1x8 stale 1x28 stale 1x29";
     let (mut series, mut cases) = (Vec::new(), Vec::new());
     for (metric, label_sets) in [
         ("lws_group_schedule_duration_seconds_bucket", &buckets[..]),
@@ -374,11 +379,12 @@ fn dashboard_shows_events_that_precede_the_first_scrape() {
         ("lws_node_failures_total", &[r#"node="a""#][..]),
     ] {
         for labels in label_sets {
-            series.push(json!({"series": format!("{metric}{{{labels}}}"), "values": "_ 1 1"}));
+            series.push(json!({"series": format!("{metric}{{{labels}}}"), "values": values}));
         }
         let mut queries = queries(&dashboard).into_iter();
         let query = queries.find(|query| query.contains(metric)).expect(metric);
-        cases.push(expect_sample(query, "> 0"));
+        cases.push(expect_result(query, "> 0", "2m", true));
+        cases.push(expect_result(query, "> 0", "70m", false));
     }
     let test = json!({"interval": "1m", "input_series": series, "promql_expr_test": cases});
     test_with_promtool(&json!({"tests": [test]}).to_string());
