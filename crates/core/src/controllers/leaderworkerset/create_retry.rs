@@ -80,8 +80,8 @@ impl<'a> CreateRetry<'a> {
         }
     }
 
-    /// Annotates the worker StatefulSets, and deletes the surplus leaders.
-    pub fn emit(&self, builder: &mut LwsPlanBuilder<'_>) {
+    /// Annotates the worker StatefulSets, and schedules the next retry.
+    pub fn mark_worker_sets(&self, builder: &mut LwsPlanBuilder<'_>) {
         builder.requeue_after(self.until_next);
         let due = self
             .worker_sets
@@ -92,6 +92,10 @@ impl<'a> CreateRetry<'a> {
             let intent = Intent::patch(target, Precondition::same_object(&sts.meta), self.patch());
             builder.push(Step::new(Reason::CreateRetried, intent).on_error(OnError::Continue));
         }
+    }
+
+    /// Deletes the surplus leaders, if their StatefulSet is still the cached one.
+    pub fn delete_surplus_leaders(&self, builder: &mut LwsPlanBuilder<'_>) {
         let Some((sts, leaders)) = &self.surplus else {
             return;
         };

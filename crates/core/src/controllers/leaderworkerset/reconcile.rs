@@ -183,7 +183,12 @@ fn emit(
 
     children::reconcile_disruption_budget(context, builder);
     if let Some(retry) = &retry {
-        retry.emit(builder);
+        retry.mark_worker_sets(builder);
+        // The check in front of these deletions would conflict with our own write, and abort the
+        // reconcile. That write triggers another one.
+        if workload.as_ref().is_none_or(|write| !write.is_planned) {
+            retry.delete_surplus_leaders(builder);
+        }
     }
     Emitted {
         workload,

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use super::fixture::{Reconciled, reconcile_at, running};
 use crate::admission::reservation::{applies_to, denial};
 use crate::cache::Cache;
+use crate::controllers::leaderworkerset::LwsSnapshot;
 use crate::controllers::leaderworkerset::snapshot::contention::Contention;
 use crate::model::{Kind, Lws, Pod, StatefulSet};
 use crate::plan::{Intent, OnError, Reason, Step};
@@ -63,14 +64,30 @@ fn unschedulable(pod: Builder<Pod>) -> Builder<Pod> {
     pod.condition(json!({"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "lastTransitionTime": NOW}))
 }
 
-fn reconcile(cache: &Cache, seconds: i64) -> Reconciled {
+fn snapshot(cache: &Cache) -> LwsSnapshot {
     let lws = cache.lws(&key("demo")).unwrap();
     let mut snapshot = running(default_lws(), (2, 0), "nn");
     Arc::make_mut(&mut snapshot.lws).status = lws.status.clone();
     snapshot.contention = Contention::observe(lws, cache);
     snapshot.leader_sts = cache.stateful_set(lws.key()).cloned();
     snapshot.leaders = cache.leaders_of(lws.key()).cloned().collect();
-    reconcile_at(&snapshot, seconds, |_| None)
+    snapshot
+}
+
+fn reconcile(cache: &Cache, seconds: i64) -> Reconciled {
+    reconcile_at(&snapshot(cache), seconds, |_| None)
+}
+
+/// Reconciles once more after the leader StatefulSet has been applied.
+fn reconcile_after_apply(cache: &Cache) -> Reconciled {
+    let mut snapshot = snapshot(cache);
+    let sts = cache.stateful_set(&key("demo")).unwrap();
+    snapshot.applied = reconcile(cache, 0).status_plan.applied;
+    if let Some(applied) = &mut snapshot.applied {
+        applied.generation = sts.meta.generation;
+        applied.metadata_hash = sts.metadata_hash;
+    }
+    reconcile_at(&snapshot, 0, |_| None)
 }
 
 /// Returns the kind and name of the objects that are written for `reason`.
@@ -320,7 +337,7 @@ fn workloads_are_asked_to_retry_once_per_interval_while_pods_are_rejected() {
 fn scaled_down_group_is_deleted_only_while_its_stateful_set_cannot_create_a_leader() {
     let deleted = |groups, conditions: &[_]| {
         written(
-            &reconcile(&cluster(groups, conditions), 0),
+            &reconcile_after_apply(&cluster(groups, conditions)),
             Reason::GroupScaledDown,
         )
     };
@@ -333,9 +350,20 @@ fn scaled_down_group_is_deleted_only_while_its_stateful_set_cannot_create_a_lead
 }
 
 #[test]
+fn scaled_down_leader_is_not_deleted_by_a_reconcile_that_writes_its_stateful_set() {
+    let result = reconcile(&cluster("--- bbb bbb", &[FAILING]), 0);
+    assert_eq!(
+        written(&result, Reason::LeaderWorkloadDiffers),
+        ["StatefulSet demo"]
+    );
+    assert!(written(&result, Reason::GroupScaledDown).is_empty());
+}
+
+#[test]
 fn scaled_down_leader_is_deleted_only_if_it_is_ours_and_the_cache_is_current() {
     let cache = || cluster("--- bbb bbb", &[FAILING]);
-    let deletion = |cache: &Cache| steps_for(&reconcile(cache, 0), Reason::GroupScaledDown);
+    let deletion =
+        |cache: &Cache| steps_for(&reconcile_after_apply(cache), Reason::GroupScaledDown);
     let steps = deletion(&cache());
     assert_requires_current(Kind::StatefulSet, &steps, Reason::GroupScaledDown);
     assert!(deletes_only_if_unchanged(&steps[1]));
