@@ -3,6 +3,7 @@
 mod accelerators;
 pub mod availability;
 mod capabilities;
+pub(crate) mod clock;
 mod compact;
 pub(crate) mod compute_domain;
 pub mod decode;

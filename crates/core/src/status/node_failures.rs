@@ -7,18 +7,16 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use lws_api::capacity::{AvoidNodes, MAX_AFTER_FAILURES, MAX_NODE_FAILURES, NodeFailure};
 use serde_json::{Value, json};
 
 use crate::model::availability::until_next;
+use crate::model::clock;
 use crate::model::state::node_failures::{FailureLog, has_expired};
 use crate::plan::events::{Action, Event, Reference};
 use crate::plan::{Intent, OnError, Precondition, Reason, Step};
-
-/// A stored time that is further in the future is invalid.
-const MAX_CLOCK_SKEW: SignedDuration = SignedDuration::from_secs(300);
 
 /// Returns the write that stores the new failures of a log, removes those that no longer count, and
 /// reports the avoided nodes. Returns `None` if the status is up to date.
@@ -80,7 +78,7 @@ fn retained(log: &FailureLog, now: Timestamp) -> BTreeMap<String, NodeFailure> {
     let Some(period) = log.policies.iter().map(AvoidNodes::period).max() else {
         return retained;
     };
-    let is_valid = |time: &Time| time.0.duration_since(now) <= MAX_CLOCK_SKEW;
+    let is_valid = |time: &Time| !clock::is_implausible(time.0, now);
     let mut newest_first: Vec<_> = log
         .failures
         .iter()

@@ -16,7 +16,7 @@ use lws_api::template::PodTemplate;
 use serde_json::{Value, json};
 
 use crate::model::identity::group_key;
-use crate::model::{Kind, Lws, Meta, Pod, Target, wire};
+use crate::model::{Kind, Lws, Meta, Pod, Target, clock, wire};
 use crate::plan::denial::ApiDenial;
 use crate::plan::events::{Action, Event, Reference};
 use crate::plan::outcome::{Outcome, StepResult};
@@ -219,7 +219,9 @@ impl DryRunResult {
         let mut rejection = self.rejection(recorded);
         let first_error_time = match self {
             Self::ServerError(error) => {
-                let since = stored_time.unwrap_or(Time(now));
+                let since = stored_time
+                    .filter(|time| !clock::is_implausible(time.0, now))
+                    .unwrap_or(Time(now));
                 if rejection.is_none() && now.duration_since(since.0) >= ERROR_TOLERANCE {
                     rejection = Some(Rejection {
                         message: format!("{}: {error}", prefix(revision)),

@@ -20,7 +20,10 @@ pub fn check_status_update(before: &Value, after: &Value) -> Result<(), Violatio
     for old in elements(&before["status"]["conditions"]) {
         for new in elements(&after["status"]["conditions"]) {
             let same = |field: &str| old[field] == new[field];
-            if same("type") && same("status") && !same("lastTransitionTime") {
+            // Rollouts measure a delay from this time, so it follows a clock that is set back.
+            let is_corrected = new["type"] == "QuotaExceeded"
+                && new["lastTransitionTime"].as_str() < old["lastTransitionTime"].as_str();
+            if same("type") && same("status") && !same("lastTransitionTime") && !is_corrected {
                 return Invariant::AccurateStatus.fail(format!(
                     "lastTransitionTime changed without a transition: {old} → {new}"
                 ));

@@ -19,7 +19,7 @@ use super::displacement;
 use super::snapshot::LwsSnapshot;
 use super::snapshot::contention::{Contender, Contention};
 use crate::controllers::hash_leaders::age;
-use crate::model::Lws;
+use crate::model::{Lws, clock};
 use crate::plan::OnError;
 use crate::plan::batch::BATCH_SIZE;
 use crate::status::conditions::{ConditionDetail, QUOTA_EXCEEDED, find_true, put};
@@ -234,7 +234,8 @@ fn is_obsolete(ended: &Condition, contention: &Contention, now: Timestamp) -> bo
     } else {
         MIN_COOLDOWN
     };
-    now.duration_since(ended.last_transition_time.0) >= lifetime
+    let end = ended.last_transition_time.0;
+    now.duration_since(end) >= lifetime || clock::is_implausible(end, now)
 }
 
 impl ReservationVerdict<'_> {

@@ -5,13 +5,13 @@
 
 use std::time::Duration;
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use lws_api::capacity::{YieldStatus, YieldedGroup};
 use lws_api::names::label;
 
 use super::UidBinding;
-use crate::model::{Lws, Meta};
+use crate::model::{Lws, Meta, clock};
 
 /// The time within which a group must be deleted and leave its nodes. A pod that is stuck
 /// terminating then no longer delays the next yield.
@@ -23,8 +23,6 @@ const MAX_BACKOFF: Duration = Duration::from_secs(3600);
 /// The time after a release for which new leaders avoid the domains that were too small. It also
 /// ends the attempts if an admission policy rejects their affinity.
 const AVOIDANCE_PERIOD: Duration = Duration::from_secs(600);
-/// A stored time that is further in the future is invalid.
-const MAX_CLOCK_SKEW: SignedDuration = SignedDuration::from_secs(300);
 
 /// Returns `schedulingDeadlineSeconds` if the groups of `lws` take part in yielding.
 pub fn deadline(lws: &Lws) -> Option<Duration> {
@@ -105,7 +103,7 @@ pub fn avoided_domains(lws: &Lws, now: Timestamp) -> &[String] {
 fn pending_end(start: Option<&Time>, length: Duration, now: Timestamp) -> Option<Timestamp> {
     let start = start?.0;
     let end = start.checked_add(length).ok()?;
-    if end <= now || start.duration_since(now) > MAX_CLOCK_SKEW {
+    if end <= now || clock::is_implausible(start, now) {
         return None;
     }
     Some(end)

@@ -14,7 +14,7 @@ use crate::controllers::leaderworkerset::snapshot::{LwsSnapshot, ReportedWrite};
 use crate::controllers::leaderworkerset::summary::{
     AVAILABLE, EXHAUSTED, PROGRESSING, StatusSummary, UPDATING,
 };
-use crate::model::{GroupView, Kind, Pod, Uid, state};
+use crate::model::{GroupView, Kind, Pod, Uid, clock, state};
 use crate::plan::denial::ApiDenial;
 use crate::plan::events::{Action, Event};
 use crate::plan::{FailedWrite, Purpose};
@@ -167,6 +167,11 @@ pub(super) fn set_conditions(
     generation: i64,
     now: Timestamp,
 ) {
+    // A DisaggregatedSet makes room only once this condition is a minute old, so one with the time
+    // of a wrong clock starts anew.
+    conditions.retain(|it| {
+        it.type_ != QUOTA_EXCEEDED || !clock::is_implausible(it.last_transition_time.0, now)
+    });
     let quota = if summary.exceeds_quota {
         let message = "A ResourceQuota rejects a pod or another object of the set";
         Some(ConditionDetail::new(QUOTA_EXCEEDED, message))

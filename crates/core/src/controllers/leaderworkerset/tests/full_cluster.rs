@@ -11,10 +11,11 @@ use serde_json::{Value, json};
 use super::fixture::{Reconciled, reconcile_at, running};
 use crate::admission::reservation::{applies_to, denial};
 use crate::cache::Cache;
-use crate::controllers::leaderworkerset::LwsSnapshot;
 use crate::controllers::leaderworkerset::snapshot::contention::Contention;
+use crate::controllers::leaderworkerset::{CreateFailure, LwsSnapshot};
 use crate::model::{Kind, Lws, Pod, StatefulSet};
 use crate::plan::{Intent, OnError, Reason, Step};
+use crate::status::conditions::find_true;
 use crate::testing::{
     Builder, CacheExt, NOW, assert_requires_current, at, default_lws, deletes_only_if_unchanged,
     demo, key, leader, leader_sts, lws, worker, worker_sts,
@@ -144,6 +145,28 @@ fn pause_after_a_timeout_grows_with_the_wait_of_the_group() {
         let early = reconcile(&cache, pause - 1).condition("CapacityReserved");
         assert_eq!(early.unwrap(), "False TimedOut", "{waited}");
         assert!(reserves(&reconcile(&cache, pause)), "{waited}");
+    }
+}
+
+#[test]
+fn timeout_that_a_wrong_clock_has_recorded_is_forgotten() {
+    let cache = cluster("bbu buu", &[ROLLING, TIMED_OUT]);
+    for (seconds, is_kept) in [(-300, true), (-301, false)] {
+        let condition = reconcile(&cache, seconds).condition("CapacityReserved");
+        assert_eq!(condition.is_some(), is_kept, "{seconds}");
+    }
+}
+
+#[test]
+fn exceeded_quota_is_timed_anew_once_a_wrong_clock_is_corrected() {
+    let mut snapshot = snapshot(&cluster("bb- ---", &[FAILING, OVER_QUOTA]));
+    let message = "exceeded quota: gpus".to_owned();
+    snapshot.create_failure = Some(CreateFailure::new(Kind::Pod, message));
+    for (seconds, expected) in [(60, NOW), (-300, NOW), (-301, at(-301))] {
+        let conditions = reconcile_at(&snapshot, seconds, |_| None).conditions();
+        let since = |kind| find_true(&conditions, kind).unwrap().last_transition_time.0;
+        assert_eq!(since("QuotaExceeded"), expected, "{seconds}");
+        assert_eq!(since("ReplicaFailure"), NOW, "{seconds}");
     }
 }
 

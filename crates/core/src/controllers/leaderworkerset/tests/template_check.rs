@@ -215,6 +215,13 @@ fn server_errors_are_not_timed_from_an_earlier_failure() {
 }
 
 #[test]
+fn server_errors_are_timed_anew_once_a_wrong_clock_is_corrected() {
+    let mut snapshot = edited();
+    let stalled = [3_600, 0, 29, 30].map(|second| times_out_at(&mut snapshot, second));
+    assert_eq!(stalled, [false, false, false, true]);
+}
+
+#[test]
 fn new_template_restarts_the_tolerance_of_server_errors_but_scaling_does_not() {
     for (replicas, size, expected) in [(3, 5, [false, false, true]), (9, 4, [false, true, true])] {
         let mut snapshot = edited();
