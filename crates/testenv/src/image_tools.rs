@@ -134,6 +134,10 @@ impl ImageTools {
         let registry = Self::REGISTRY;
         let registries = format!("[[registry]]\nlocation = \"{registry}\"\ninsecure = true\n");
         files::write(&work.join("registries.conf"), &registries)?;
+        // Buildah creates a lock file in this directory, which is `/etc/cni/net.d` by default.
+        let networks = work.join("networks");
+        let settings = format!("[network]\nnetwork_config_dir = {}\n", json!(networks));
+        files::write(&work.join("containers.conf"), &settings)?;
         let config = work.join(".config/containers");
         files::create_dir(&config)?;
         let policy = json!({"default": [{"type": "insecureAcceptAnything"}]});

@@ -19,7 +19,7 @@ mount --no-mtab -t overlay -o "lowerdir=$layers" libraries "/usr/$libraries"
 
 export HOME="$WORK"
 export BUILDAH_ISOLATION=chroot
-export CONTAINERS_CONF=/dev/null
+export CONTAINERS_CONF="$WORK/containers.conf"
 export CONTAINERS_REGISTRIES_CONF="$WORK/registries.conf"
 # Buildah keeps the contents of cache mounts in its temporary directory.
 export TMPDIR="$CACHE/buildah"
