@@ -323,6 +323,16 @@ impl GroupSnapshot {
         Some(lws)
     }
 
+    /// Returns whether a LeaderWorkerSet that the cache lacks controls the leader workload.
+    pub(super) fn has_uncached_lws(&self) -> bool {
+        let cached = self.lws.as_ref().map(|lws| &lws.meta.uid);
+        let sts = self.leader_sts.iter().map(|sts| &sts.meta);
+        let deployment = self.deployment.iter().map(|deployment| &deployment.meta);
+        sts.chain(deployment)
+            .filter_map(|workload| workload.controller_of_kind(Kind::LeaderWorkerSet))
+            .any(|owner| Some(&owner.uid) != cached)
+    }
+
     /// Returns whether the leader is controlled by the leader StatefulSet or by a ReplicaSet of the
     /// leader Deployment. Labels are not enough, because any pod can copy them.
     pub(super) fn is_leader_owned(&self, lws: &Lws) -> bool {

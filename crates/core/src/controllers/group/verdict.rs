@@ -99,6 +99,8 @@ pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> As
         // Kubernetes deletes a namespace's pods before anything else in it, so a retained pod that
         // waited for the deletion of its LeaderWorkerSet would block the namespace forever.
         Some(lws) if !lws.meta.is_terminating() && !snapshot.namespace_terminating => lws,
+        // The watch of the set may lag. If the set is deleted, the tombstones go with the leader.
+        _ if snapshot.has_uncached_lws() => return assess_deleted(snapshot).keeping_tombstones(),
         _ => return assess_deleted(snapshot).handling(all_tombstones()),
     };
     let abandoned = exhausted::abandoned_pods(snapshot);

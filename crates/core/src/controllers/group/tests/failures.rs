@@ -377,6 +377,28 @@ fn tombstone_is_handled_once() {
 }
 
 #[test]
+fn tombstone_is_kept_until_the_set_is_cached() {
+    let mut fixture = running_group();
+    let lws = fixture.object(Kind::LeaderWorkerSet, "x").unwrap().clone();
+    fixture.remove(Kind::LeaderWorkerSet, "x");
+    fixture.remove(Kind::Pod, "x-0-1");
+    fixture.add_worker(0, 1);
+    assert_no_op(&fixture.reconcile("x-0"));
+    fixture.put(Kind::LeaderWorkerSet, lws);
+    assert_recreated(&fixture.reconcile("x-0"), "x-0-1");
+}
+
+#[test]
+fn tombstone_of_an_orphaned_group_is_dropped() {
+    let mut fixture = running_group();
+    fixture.set_owners(Kind::StatefulSet, "x", &Value::Null);
+    fixture.remove(Kind::LeaderWorkerSet, "x");
+    fixture.remove(Kind::Pod, "x-0-1");
+    assert_no_op(&fixture.reconcile("x-0"));
+    assert_eq!(fixture.snapshot("x-0").tombstones, []);
+}
+
+#[test]
 fn tombstone_is_kept_while_recreation_fails() {
     let mut fixture = Fixture::running(json!({"leaderWorkerTemplate": {"maxGroupRestarts": 3}}));
     fixture.annotate_lws(annotation::GROUP_RESTART_COUNTS, "null");
