@@ -132,8 +132,8 @@ spec:
     - record: role:lws_ready_groups:max
       expr: max by (kind, namespace, name, role, uid) (lws_role_ready_groups)
     # 1 from the first ready group of a role until it is scaled to zero. The rule reads its own last
-    # value, so it outlasts an outage of any length. It forgets a role only if a synced manager does
-    # not report it.
+    # value, so it outlasts an outage of any length. It forgets a role that a synced manager does not
+    # report, and has no value after a gap in the evaluation until a manager reports the role again.
     - record: role:lws_has_served:bool
       expr: |
         max by (kind, namespace, name, role, uid) (lws_role_desired_groups) == 0
