@@ -19,7 +19,6 @@ pub(crate) mod disruption;
 pub mod ds;
 pub(crate) mod failure_policy;
 pub mod gang;
-pub mod holds;
 pub(crate) mod objects;
 mod status;
 pub(crate) mod updated;
@@ -125,8 +124,6 @@ pub enum Invariant {
     SliceIsolation,
     /// The `initial-replicas` annotation of an old revision never changes.
     InitialReplicas,
-    /// Only a set with `holdNodesSeconds` gets placeholders, and none outlives its hold.
-    PlaceholderLifetime,
     /// When a rollout or scale-down removes a group, the workers outlive their leader.
     LeaderStopsFirst,
 }

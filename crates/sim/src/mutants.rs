@@ -87,8 +87,6 @@ pub enum Mutant {
     NeverYields,
     /// Trusts the cache that a group that yields is still partial.
     YieldsWithoutChecks,
-    /// Never deletes a placeholder that no successor takes over.
-    KeepsPlaceholders,
     /// Never creates a PodDisruptionBudget.
     SkipsDisruptionBudgets,
     /// Refuses the eviction of a worker without evicting its leader.
@@ -307,7 +305,6 @@ fn drops(mutant: Mutant, step: &Step) -> bool {
         | (NeverRecreates, Reason::GroupFailed)
         | (SkipsCountInheritance, Reason::CountInherited)
         | (NeverYields, Reason::GroupYields)
-        | (KeepsPlaceholders, Reason::NodeReleased)
         | (KeepsComputeDomains, Reason::ComputeDomainUnused)
         | (KeepsPodGroups, Reason::PodGroupObsolete) => true,
         (SkipsRestartCount, Reason::GroupFailed) | (YieldsWithoutChecks, Reason::GroupYields) => {

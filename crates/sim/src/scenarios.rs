@@ -42,7 +42,6 @@ mod failure_policy;
 mod gang;
 mod generators;
 mod hash;
-mod holds;
 mod managers;
 mod min_ready;
 mod node_loss;
@@ -107,7 +106,6 @@ pub fn suite(name: &str) -> Vec<Scenario> {
         "write_back" => write_back::scenarios(),
         "other_writers" => other_writers::scenarios(),
         "yields" => yields::scenarios(),
-        "holds" => holds::scenarios(),
         "avoidance" => avoidance::scenarios(),
         "crashes" => crashes::scenarios(),
         "more_crashes" => crashes::more_scenarios(),

@@ -122,7 +122,7 @@ impl Reservations {
 /// of the nodes that it prefers most, unless one of higher priority fits somewhere.
 ///
 /// A pod gets its nominated node if it fits there. Until it is bound, it counts against that node
-/// for other pods of equal or lower priority, even while it is gated.
+/// for other pods of equal or lower priority.
 pub fn next_without_gangs(store: &Store) -> Vec<Operation> {
     let reservations = Reservations::default();
     let nodes = nodes(store, &reservations);
@@ -174,7 +174,7 @@ fn is_feasible(store: &Store, key: &Key, pod: &Value, node: &Node<'_>) -> bool {
 }
 
 /// Returns the node that an unbound pod is nominated to.
-pub fn nominated_node(pod: &Value) -> Option<&str> {
+pub(super) fn nominated_node(pod: &Value) -> Option<&str> {
     match node_name(pod) {
         Some(_) => None,
         None => pod["status"]["nominatedNodeName"].as_str(),

@@ -55,7 +55,6 @@ fn scripts(identity: &str) -> Vec<(&'static str, Case)> {
             .check(stores(2, &[BAD]))
             .check(serves_elsewhere(2))
     };
-    let hold = json!({"capacityPolicy": {"holdNodesSeconds": 600}});
     vec![
         (
             "node_is_left",
@@ -68,10 +67,6 @@ fn scripts(identity: &str) -> Vec<(&'static str, Case)> {
             fails_twice(spec().backoff(120, 120))
                 .check(stores(2, &[BAD]))
                 .check(serves_elsewhere(2)),
-        ),
-        (
-            "node_is_not_held",
-            fails_twice(spec().with(hold)).check(serves_elsewhere(2)),
         ),
         (
             "node_is_used_if_no_other_fits",

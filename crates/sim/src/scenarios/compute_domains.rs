@@ -47,14 +47,9 @@ fn per_group(identity: &str) -> Vec<Scenario> {
         all.push(case.named(&name(title)));
     }
     let opting_in = with_domains(spec(2), "disabled").then([Settle, switch("enabled")]);
-    let held = spec(1).with(json!({"capacityPolicy": {"holdNodesSeconds": 600}}));
-    let held = with_domains(held, "enabled")
-        .with(|setup| setup.node_capacity = Some([1, 1, 0]))
-        .then([Settle, crash()]);
     for (title, case, groups) in [
         ("opting_in", opting_in, 2),
         ("rollout", running(2).then([image("v2")]), 2),
-        ("held_nodes", held, 1),
     ] {
         all.push(case.check(serve_in_domains(groups, 2)).named(&name(title)));
     }

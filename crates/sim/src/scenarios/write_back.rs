@@ -74,7 +74,7 @@ fn random_fields(rng: &mut Rng) -> Value {
     add_zero_values("PodTemplateSpec", &mut template, rng);
     let mut fields = json!({"leaderWorkerTemplate": {"size": 2, "workerTemplate": template}});
     for (name, value) in [
-        ("capacityPolicy", json!({"holdNodesSeconds": 60})),
+        ("capacityPolicy", json!({"schedulingDeadlineSeconds": 60})),
         ("disruptionPolicy", json!({"maxUnavailable": 1})),
         ("failurePolicy", json!({"terminationGracePeriodSeconds": 1})),
         ("minReadySeconds", json!(1)),

@@ -12,7 +12,7 @@ use crate::invariants::objects::{controller_uid, lws_of};
 use crate::invariants::{
     Invariant, Violation, WriteContext, check_commit, check_converged, check_deletions,
 };
-use crate::invariants::{capacity, compute_domains, disruption, ds, failure_policy, gang, holds};
+use crate::invariants::{capacity, compute_domains, disruption, ds, failure_policy, gang};
 use crate::replica::ManagerState;
 
 impl World {
@@ -25,11 +25,6 @@ impl World {
                 self.last_write = self.now;
             }
             if self.setup.standalone {
-                continue;
-            }
-            // A placeholder is in no group, so the invariants of groups do not apply to it.
-            if holds::is_placeholder(&commit.object) {
-                holds::check_commit(&self.store, &commit, self.setup.fault_steps == 0)?;
                 continue;
             }
             failure_policy::check_pace(&self.store, &commit)?;
@@ -78,7 +73,6 @@ impl World {
             return Invariant::DeletionCompletes.fail(format!("{key} is still terminating"));
         }
         disruption::check_converged(&self.store, &self.drains.nodes)?;
-        holds::check_converged(&self.store)?;
         compute_domains::check_converged(&self.store)?;
         let lacks_room = self.setup.node_capacity.is_some() && capacity::lacks_room(&self.store);
         if self.setup.node_capacity.is_some() {

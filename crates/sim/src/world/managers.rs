@@ -419,11 +419,6 @@ impl World {
                 .store
                 .delete(by, &Key::from(request.target()), &deletion);
         }
-        let creates_pod = matches!(request, Request::Create { .. } | Request::DryRun { .. })
-            && Kind::from(request.target().kind) == Kind::Pod;
-        if creates_pod && !self.setup.capacity.can_create_pod(&self.store) {
-            return Err(api::rejected("exceeded quota: pods".to_owned()));
-        }
         api::perform(&mut self.store, by, request)
     }
 

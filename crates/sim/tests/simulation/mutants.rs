@@ -49,7 +49,6 @@ const DETECTIONS: &[(Mutant, Invariant, &str)] = &[
     (SkipsLastGroup, RolloutCompletes, "ordinal/rollout"),
     (NeverYields, GroupsThatFitServe, "yields/ordinal_leader_ready"),
     (YieldsWithoutChecks, JustifiedPodDeletion, "yields/ordinal_room_appears_while_the_pod_watch_stalls"),
-    (KeepsPlaceholders, PlaceholderLifetime, "holds/ordinal_time_is_up"),
     (SkipsDisruptionBudgets, DisruptionBudget, "drains/two_drains_at_once"),
     (SkipsDisruptionBudgets, DisruptionBudget, "drains/preemption_with_other_victims"),
     (NeverEvictsLeaders, DrainsEnd, "drains/two_drains_at_once"),

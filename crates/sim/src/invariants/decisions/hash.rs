@@ -46,15 +46,9 @@ pub(super) fn check_lws_plan(
     }
     let deletes_pod = |step: &&Step| {
         let is_pod = step.intent.target().kind == Kind::Pod;
-        // `invariants::commits` accepts these reasons only for a placeholder.
-        let is_for_hold = matches!(
-            step.reason,
-            Reason::NodesHeld | Reason::NodeHandedOver | Reason::NodeReleased | Reason::QuotaNeeded
-        );
         // `invariants::commits` verifies that a pod that is deleted as an obsolete orphan is a
         // worker without an owner, and that a displaced group is not ready.
         is_pod
-            && !is_for_hold
             && !matches!(step.reason, Reason::OrphanObsolete | Reason::GroupDisplaced)
             && matches!(step.intent, Intent::Delete { .. })
     };
