@@ -344,15 +344,6 @@ spec:
                                   minimum: 1
                                   type: integer
                               type: object
-                            holdNodesSeconds:
-                              description: Seconds for which the nodes of a group
-                                that fails or is updated are reserved for its replacement,
-                                against pods of equal or lower priority. Best effort.
-                                Disabled if unset.
-                              format: int32
-                              maximum: 2147483647
-                              minimum: 1
-                              type: integer
                             schedulingDeadlineSeconds:
                               description: Seconds that a group may hold nodes while
                                 one of its pods is unschedulable. It can then be recreated,
@@ -9727,14 +9718,6 @@ spec:
                         minimum: 1
                         type: integer
                     type: object
-                  holdNodesSeconds:
-                    description: Seconds for which the nodes of a group that fails
-                      or is updated are reserved for its replacement, against pods
-                      of equal or lower priority. Best effort. Disabled if unset.
-                    format: int32
-                    maximum: 2147483647
-                    minimum: 1
-                    type: integer
                   schedulingDeadlineSeconds:
                     description: Seconds that a group may hold nodes while one of
                       its pods is unschedulable. It can then be recreated, so that
@@ -18663,53 +18646,6 @@ spec:
                 description: Failures that count against a node, by the UID of the
                   rejected pod or of the crashed group's leader (extension).
                 type: object
-              nodeHolds:
-                additionalProperties:
-                  description: The nodes of a group that is being replaced.
-                  properties:
-                    group:
-                      description: Index of the replaced group, or its key with groupIdentity
-                        Hash.
-                      type: string
-                    nodes:
-                      description: Nodes by worker index. The first is that of the
-                        leader.
-                      items:
-                        description: The node of one pod of a replaced group.
-                        properties:
-                          name:
-                            description: Name of the node. Absent if the pod had none.
-                            type: string
-                          podUID:
-                            description: UID of the replaced pod. Absent if it was
-                              already deleted.
-                            type: string
-                        type: object
-                      type: array
-                      x-kubernetes-list-type: atomic
-                    since:
-                      description: Time from which holdNodesSeconds is measured.
-                      format: date-time
-                      type: string
-                    source:
-                      description: Name of the LeaderWorkerSet of the replaced group,
-                        if it is that of an old revision of a DisaggregatedSet.
-                      type: string
-                    successor:
-                      description: Leader pod of the group that gets the nodes, once
-                        it exists.
-                      properties:
-                        name:
-                          description: Name of the pod.
-                          type: string
-                        uid:
-                          description: UID of the pod.
-                          type: string
-                      type: object
-                  type: object
-                description: Nodes that capacityPolicy.holdNodesSeconds reserves,
-                  by the UID of the replaced leader pod (extension).
-                type: object
               observedGeneration:
                 default: 0
                 description: Most recent generation observed by the controller.
@@ -20038,37 +19974,6 @@ webhooks:
     resources:
     - statefulsets
     - deployments
-    scope: '*'
-  sideEffects: None
-- admissionReviewVersions:
-  - v1
-  clientConfig:
-    service:
-      name: lws-webhook-service
-      namespace: lws-system
-      path: /validate--v1-pod
-  failurePolicy: Fail
-  matchConditions:
-  - expression: '!has(oldObject.spec.nodeName) && oldObject.metadata.?labels[?''leaderworkerset.sigs.k8s.io/name''].hasValue()
-      && (oldObject.metadata.labels[''leaderworkerset.sigs.k8s.io/name''] == ''''
-      || oldObject.?status.?nominatedNodeName.orValue('''') != '''')'
-    name: reserves-a-node
-  - expression: object.metadata.?labels[?'leaderworkerset.sigs.k8s.io/name'] != oldObject.metadata.?labels[?'leaderworkerset.sigs.k8s.io/name']
-    name: label-changed
-  name: vnomination.kb.io
-  objectSelector:
-    matchExpressions:
-    - key: leaderworkerset.sigs.k8s.io/name
-      operator: Exists
-  rules:
-  - apiGroups:
-    - ""
-    apiVersions:
-    - v1
-    operations:
-    - UPDATE
-    resources:
-    - pods
     scope: '*'
   sideEffects: None
 - admissionReviewVersions:

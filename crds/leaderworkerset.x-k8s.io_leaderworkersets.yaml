@@ -91,15 +91,6 @@ spec:
                         minimum: 1
                         type: integer
                     type: object
-                  holdNodesSeconds:
-                    description: >-
-                      Seconds for which the nodes of a group that fails or is updated are reserved
-                      for its replacement, against pods of equal or lower priority. Best effort. Disabled
-                      if unset.
-                    format: int32
-                    maximum: 2147483647
-                    minimum: 1
-                    type: integer
                   schedulingDeadlineSeconds:
                     description: >-
                       Seconds that a group may hold nodes while one of its pods is unschedulable. It
@@ -9016,51 +9007,6 @@ spec:
                 description: >-
                   Failures that count against a node, by the UID of the rejected pod or of the
                   crashed group's leader (extension).
-                type: object
-              nodeHolds:
-                additionalProperties:
-                  description: The nodes of a group that is being replaced.
-                  properties:
-                    group:
-                      description: Index of the replaced group, or its key with groupIdentity Hash.
-                      type: string
-                    nodes:
-                      description: Nodes by worker index. The first is that of the leader.
-                      items:
-                        description: The node of one pod of a replaced group.
-                        properties:
-                          name:
-                            description: Name of the node. Absent if the pod had none.
-                            type: string
-                          podUID:
-                            description: UID of the replaced pod. Absent if it was already deleted.
-                            type: string
-                        type: object
-                      type: array
-                      x-kubernetes-list-type: atomic
-                    since:
-                      description: Time from which holdNodesSeconds is measured.
-                      format: date-time
-                      type: string
-                    source:
-                      description: >-
-                        Name of the LeaderWorkerSet of the replaced group, if it is that of an old
-                        revision of a DisaggregatedSet.
-                      type: string
-                    successor:
-                      description: Leader pod of the group that gets the nodes, once it exists.
-                      properties:
-                        name:
-                          description: Name of the pod.
-                          type: string
-                        uid:
-                          description: UID of the pod.
-                          type: string
-                      type: object
-                  type: object
-                description: >-
-                  Nodes that capacityPolicy.holdNodesSeconds reserves, by the UID of the replaced
-                  leader pod (extension).
                 type: object
               observedGeneration:
                 default: 0

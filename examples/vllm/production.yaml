@@ -22,7 +22,6 @@ spec:
     nodeLost: {afterSeconds: 30, forceDeleteAfterSeconds: 30}
   capacityPolicy:
     schedulingDeadlineSeconds: 300       # more than it takes to provision a node
-    holdNodesSeconds: 600                # a replaced group gets its nodes back
     avoidNodes: {afterFailures: 2, forSeconds: 1800}
   leaderWorkerTemplate:
     size: 2

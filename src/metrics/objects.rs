@@ -86,8 +86,6 @@ fn export_replicas(register: Registrar<'_>, shared: &SharedRuntime, keys: &Keys)
         "Groups currently exhausted by maxGroupRestarts or a FailGroup rule",
         OBJECT_LABELS,
     )?;
-    let holds = gauges("node_holds", "Replaced groups whose nodes are held")?;
-    let placeholders = gauges("placeholders", "Pods that reserve a node for a replacement")?;
     let export = |key: &ObjectKey, cache: &Cache| {
         let Some(lws) = cache.lws(key) else { return };
         let labels = [&*key.namespace, &*key.name];
@@ -99,8 +97,6 @@ fn export_replicas(register: Registrar<'_>, shared: &SharedRuntime, keys: &Keys)
             (&available, i64::from(lws.status.available_replicas)),
             (&updated, i64::from(lws.status.updated_replicas)),
             (&exhausted, to_i64(retained.count())),
-            (&holds, to_i64(lws.status.node_holds.len())),
-            (&placeholders, to_i64(cache.placeholders_of(lws).count())),
         ] {
             family.with_label_values(&labels).set(value);
         }

@@ -9,9 +9,7 @@ use kube::core::admission::{
 use kube::core::{DynamicObject, Status};
 use lws_api::json_size::JsonSize;
 use lws_core::admission::template_edit::ObjectUpdate;
-use lws_core::admission::{
-    compute_domain, disaggregatedset, lws, nomination, pod, reservation, write_back,
-};
+use lws_core::admission::{compute_domain, disaggregatedset, lws, pod, reservation, write_back};
 use lws_core::model::{Capabilities, Node, ObjectKey, decode};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -59,7 +57,7 @@ pub(crate) enum Webhook {
     ValidateWorkload,
     #[strum(serialize = "/mutate--v1-pod")]
     MutatePod,
-    /// Protects one label. Upstream's configuration sends it all pods during a migration.
+    /// Allows everything. Upstream's webhook configuration calls it during a migration.
     #[strum(serialize = "/validate--v1-pod")]
     ValidatePod,
     /// Returns objects unchanged. Upstream's CRDs name it as their conversion webhook.
@@ -230,13 +228,7 @@ impl Webhook {
                 }
                 None
             }
-            Self::ValidatePod => {
-                if let Some(Err(denial)) = old.map(|old| nomination::validate(object, old)) {
-                    return Ok(deny(response, "metadata.labels", denial));
-                }
-                None
-            }
-            Self::MutatePod | Self::Convert => None,
+            Self::MutatePod | Self::ValidatePod | Self::Convert => None,
         };
         match patch {
             Some(patch) => response

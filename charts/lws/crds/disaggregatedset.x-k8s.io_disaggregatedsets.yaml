@@ -196,15 +196,6 @@ spec:
                                   minimum: 1
                                   type: integer
                               type: object
-                            holdNodesSeconds:
-                              description: >-
-                                Seconds for which the nodes of a group that fails or is updated are reserved
-                                for its replacement, against pods of equal or lower priority. Best effort. Disabled
-                                if unset.
-                              format: int32
-                              maximum: 2147483647
-                              minimum: 1
-                              type: integer
                             schedulingDeadlineSeconds:
                               description: >-
                                 Seconds that a group may hold nodes while one of its pods is unschedulable. It

@@ -9,11 +9,11 @@
 - apiGroups: [""]
   resources: [nodes]
   verbs: [get, list, watch]
-# Pods are created as dry runs, to check a new template, and as placeholders for holdNodesSeconds.
+# Pods are created only as dry runs, to check a new template.
 - apiGroups: [""]
   resources: [pods]
   verbs: [create, delete, get, list, patch, update, watch]
-# Sets the condition for the group-ready readiness gate, and nominatedNodeName for holdNodesSeconds.
+# Sets the condition for the group-ready readiness gate.
 - apiGroups: [""]
   resources: [pods/status]
   verbs: [get, patch, update]

@@ -146,34 +146,6 @@ webhooks:
   - {apiGroups: [apps], apiVersions: [v1], operations: [UPDATE], resources: [statefulsets, deployments], scope: '*'}
   sideEffects: None
   timeoutSeconds: {{ .Values.webhook.timeoutSeconds }}
-# Keeps a pod that reserves a node under capacityPolicy.holdNodesSeconds visible to the manager. It
-# receives only the updates that it denies.
-- name: vnomination.kb.io
-  admissionReviewVersions: [v1]
-  clientConfig:
-    service:
-      name: lws-webhook-service
-      namespace: {{ .Release.Namespace }}
-      path: /validate--v1-pod
-  failurePolicy: Fail
-  objectSelector:
-    matchExpressions:
-    - {key: leaderworkerset.sigs.k8s.io/name, operator: Exists}
-  matchConditions:
-  - name: reserves-a-node
-    expression: >-
-      !has(oldObject.spec.nodeName) &&
-      oldObject.metadata.?labels[?'leaderworkerset.sigs.k8s.io/name'].hasValue() &&
-      (oldObject.metadata.labels['leaderworkerset.sigs.k8s.io/name'] == '' ||
-      oldObject.?status.?nominatedNodeName.orValue('') != '')
-  - name: label-changed
-    expression: >-
-      object.metadata.?labels[?'leaderworkerset.sigs.k8s.io/name'] !=
-      oldObject.metadata.?labels[?'leaderworkerset.sigs.k8s.io/name']
-  rules:
-  - {apiGroups: [""], apiVersions: [v1], operations: [UPDATE], resources: [pods], scope: '*'}
-  sideEffects: None
-  timeoutSeconds: {{ .Values.webhook.timeoutSeconds }}
 # Evicts the leader in place of a worker if spec.disruptionPolicy is set. It receives all
 # evictions of the cluster, so it fails open. Do not set a path: the manager adds a secret one.
 - name: veviction.kb.io

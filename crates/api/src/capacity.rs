@@ -19,11 +19,6 @@ pub struct CapacityPolicy {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub scheduling_deadline_seconds: Option<i32>,
-    /// Seconds for which the nodes of a group that fails or is updated are reserved for its
-    /// replacement, against pods of equal or lower priority. Best effort. Disabled if unset.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 1))]
-    pub hold_nodes_seconds: Option<i32>,
     /// Makes new pods prefer other nodes to one on which groups keep failing. Disabled if unset.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub avoid_nodes: Option<AvoidNodes>,
@@ -33,11 +28,6 @@ impl CapacityPolicy {
     /// Returns `schedulingDeadlineSeconds`, or `None` if it is absent or not positive.
     pub fn scheduling_deadline(&self) -> Option<Duration> {
         positive_seconds(self.scheduling_deadline_seconds)
-    }
-
-    /// Returns `holdNodesSeconds`, or `None` if it is absent or not positive.
-    pub fn hold_nodes(&self) -> Option<Duration> {
-        positive_seconds(self.hold_nodes_seconds)
     }
 }
 

@@ -31,7 +31,6 @@ use crate::capacity::{
 use crate::dry_run::DryRunFailure;
 use crate::failure::{FailurePolicy, MAX_RECENT_FAILURES, RecentFailure};
 use crate::names::annotation::{EXCLUSIVE_TOPOLOGY, SUBGROUP_EXCLUSIVE_TOPOLOGY};
-use crate::node_hold::NodeHold;
 use crate::placement::GroupPlacement;
 use crate::progress::RolloutProgress;
 pub use crate::scheduling::*;
@@ -259,11 +258,6 @@ impl LeaderWorkerSetSpec {
     /// Returns `capacityPolicy.schedulingDeadlineSeconds`, if it is set.
     pub fn scheduling_deadline(&self) -> Option<Duration> {
         self.capacity_policy.as_ref()?.scheduling_deadline()
-    }
-
-    /// Returns `capacityPolicy.holdNodesSeconds`, if it is set.
-    pub fn hold_nodes(&self) -> Option<Duration> {
-        self.capacity_policy.as_ref()?.hold_nodes()
     }
 
     /// Returns `capacityPolicy.avoidNodes`, if it is set.
@@ -696,10 +690,6 @@ pub struct LeaderWorkerSetStatus {
     /// (extension).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub yields: Option<YieldStatus>,
-    /// Nodes that capacityPolicy.holdNodesSeconds reserves, by the UID of the replaced leader pod
-    /// (extension).
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub node_holds: BTreeMap<String, NodeHold>,
 }
 
 #[cfg(test)]

@@ -17,7 +17,6 @@ pub mod json_size;
 pub mod leaderworkerset;
 pub mod messages;
 pub mod names;
-pub mod node_hold;
 pub mod packed;
 pub mod placement;
 pub mod progress;

@@ -42,9 +42,6 @@ pub mod label {
     pub const SUBGROUP_INDEX: &str = "leaderworkerset.sigs.k8s.io/subgroup-index";
     /// 40 hex characters that identify the subgroup of a pod.
     pub const SUBGROUP_KEY: &str = "leaderworkerset.sigs.k8s.io/subgroup-key";
-    /// Name of the LeaderWorkerSet, on a placeholder pod that reserves a node for it. The [`NAME`]
-    /// label of that pod is empty. An extension.
-    pub const PLACEHOLDER_FOR: &str = "leaderworkerset.sigs.k8s.io/placeholder-for";
     /// Name of the ComputeDomain that a pod refers to. An extension.
     pub const COMPUTE_DOMAIN: &str = "leaderworkerset.sigs.k8s.io/compute-domain";
     /// UID of the set that a ComputeDomain was created for, in place of an owner reference.
@@ -143,8 +140,6 @@ pub mod annotation {
     /// On a pod: the container restarts that matched an `Ignore` rule of the `failurePolicy`. An
     /// extension.
     pub const IGNORED_RESTARTS: &str = "leaderworkerset.sigs.k8s.io/ignored-restarts";
-    /// On a placeholder pod: the UID of the pod whose node it reserves. An extension.
-    pub const REPLACED_POD: &str = "leaderworkerset.sigs.k8s.io/replaced-pod";
     /// `enabled`, set by the user on a LeaderWorkerSet or role: each group gets a ComputeDomain.
     pub const AUTO_COMPUTE_DOMAIN: &str = "leaderworkerset.sigs.k8s.io/auto-compute-domain";
     /// Comma-separated names, set by the user on a pod template: the containers that join the
@@ -276,8 +271,6 @@ pub mod ds_env {
 pub const EXHAUSTED_FINALIZER: &str = "leaderworkerset.sigs.k8s.io/group-restart-budget-cleanup";
 /// Scheduling gate that holds a leader until the group it replaces is deleted.
 pub const REPLACEMENT_GATE: &str = "leaderworkerset.sigs.k8s.io/group-replacement";
-/// Scheduling gate of a placeholder pod. It is never removed.
-pub const PLACEHOLDER_GATE: &str = "leaderworkerset.sigs.k8s.io/placeholder";
 /// Readiness gate that keeps a pod unready until the rest of its group is ready.
 pub const GROUP_READY: &str = "leaderworkerset.sigs.k8s.io/group-ready";
 /// Finalizer that keeps a deleted ComputeDomain, and so its name, while pods run in it.

@@ -12,7 +12,6 @@ pub mod eviction;
 pub(crate) mod fixture;
 pub mod formats;
 pub mod lws;
-pub mod nomination;
 mod object;
 mod pause;
 pub mod pod;

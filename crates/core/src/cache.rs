@@ -13,7 +13,6 @@ mod deleted_worker_sts;
 mod disruption;
 mod index;
 mod node_failures;
-mod node_holds;
 mod nodes;
 mod ownership;
 mod pods;
@@ -88,7 +87,6 @@ pub struct Cache {
     scalers: Objects<RoleScaler>,
     scalers_by_ds: Index<ObjectKey>,
     pods: Pods,
-    holds: node_holds::HoldIndexes,
     worker_sts_deletions: DeletionsByLeader,
     /// By the UID of the set that will store them.
     unstored_failures: BTreeMap<Uid, node_failures::UnstoredFailures>,
@@ -351,7 +349,6 @@ impl Cache {
                 .pods
                 .groups
                 .keys()
-                .chain(self.stray_placeholders())
                 .chain(self.compute_domain_keys())
                 .cloned()
                 .collect(),
@@ -451,7 +448,6 @@ impl Cache {
             update_index(&mut self.children_by_ds, &delta, Meta::ds_key);
             self.track_lws_failures(&delta, &mut triggers);
             self.forget_evictions(&delta);
-            self.index_holder(&delta, &mut triggers);
             self.index_domain_lws(&delta, &mut triggers);
             self.trigger_for_lws(&delta, &mut triggers);
             self.trigger_for_yields(&delta, &mut triggers, &mut contested);
@@ -586,42 +582,25 @@ impl Cache {
         let mut waiting = triggers::WaitingGroups::default();
         let mut contested = ContestedNamespaces::new();
         for delta in deltas(&self.pods.objects, change) {
-            self.index_nomination(&delta);
-            self.trigger_holders(&delta, &mut triggers, &mut waiting);
-            if delta.versions().any(|pod| pod.placeholder_for().is_some()) {
-                self.apply_placeholder(&delta, &mut triggers, &mut waiting);
-            } else {
-                self.apply_member(&delta, &mut triggers, &mut waiting);
+            let sts_owner = delta.deletion().and_then(|pod| self.sts_owner(pod));
+            self.pods.apply(&delta, sts_owner);
+            self.gangs.index_member(&delta);
+            self.index_domain_pod(&delta, &mut triggers);
+            self.record_eviction(&delta);
+            if let Some(old) = delta.deletion() {
+                self.worker_sts_deletions.forget(&old.meta.uid);
             }
+            self.index_orphan(Kind::Pod, &delta, &mut triggers);
+            self.index_ready_worker(&delta, &mut triggers);
+            self.track_rejected_pod(&delta, &mut triggers);
+            self.trigger_for_lost_pod(&delta, &mut triggers);
+            self.trigger_for_budget(&delta, &mut triggers);
+            self.trigger_for_pod(&delta, &mut triggers, &mut waiting);
             self.trigger_for_placement(&delta, &mut triggers, &mut contested);
         }
         self.trigger_contestants(&contested, &mut triggers);
         self.trigger_waiting(waiting, &mut triggers);
         triggers
-    }
-
-    /// Applies the change of a pod that is not a placeholder.
-    fn apply_member(
-        &mut self,
-        delta: &Delta<Pod>,
-        triggers: &mut Triggers,
-        waiting: &mut triggers::WaitingGroups,
-    ) {
-        let sts_owner = delta.deletion().and_then(|pod| self.sts_owner(pod));
-        self.pods.apply(delta, sts_owner);
-        self.gangs.index_member(delta);
-        self.index_domain_pod(delta, triggers);
-        self.record_eviction(delta);
-        if let Some(old) = delta.deletion() {
-            self.worker_sts_deletions.forget(&old.meta.uid);
-        }
-        self.index_orphan(Kind::Pod, delta, triggers);
-        self.index_ready_worker(delta, triggers);
-        self.track_rejected_pod(delta, triggers);
-        self.track_rejecting_node(delta);
-        self.trigger_for_lost_pod(delta, triggers);
-        self.trigger_for_budget(delta, triggers);
-        self.trigger_for_pod(delta, triggers, waiting);
     }
 
     /// Removes the tombstone of pod `uid` after a reconcile of `group` has handled it successfully.

@@ -12,7 +12,6 @@ pub mod disruption;
 pub mod group;
 mod hash_leaders;
 pub mod leaderworkerset;
-mod node_hold;
 mod node_pool;
 mod stored_revisions;
 #[cfg(test)]

@@ -23,7 +23,6 @@ pub mod membership;
 mod meta;
 mod node;
 mod node_filter;
-pub mod node_hold;
 pub(crate) mod numbers;
 mod pod;
 mod pod_conditions;

@@ -13,7 +13,6 @@ pub(crate) mod ds_revision;
 pub mod leader_deployment;
 pub mod leader_sts;
 pub mod leader_template;
-pub(crate) mod placeholder;
 mod pod_template;
 pub(crate) mod requests;
 pub mod revision;

@@ -129,9 +129,7 @@ impl Vllm {
 
     /// Returns the UIDs of all pods, including terminating ones.
     pub fn pods(&self) -> Result<Vec<String>> {
-        // Placeholders have no worker index.
-        let members = "-lleaderworkerset.sigs.k8s.io/worker-index";
-        self.query(&["pods", members], "{{.metadata.uid}}")
+        self.query(&["pods"], "{{.metadata.uid}}")
     }
 
     fn running_pods(&self) -> Result<Vec<String>> {

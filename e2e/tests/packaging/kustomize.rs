@@ -369,13 +369,6 @@ fn webhooks_point_to_the_service() {
         ),
         (
             "Validating",
-            "vnomination.kb.io",
-            "/validate--v1-pod",
-            "/pods",
-            json!(["UPDATE"]),
-        ),
-        (
-            "Validating",
             "vworkload.kb.io",
             "/validate-apps-v1-workload",
             "apps/statefulsets,deployments",
@@ -419,7 +412,7 @@ fn webhooks_point_to_the_service() {
         assert_eq!(hook["admissionReviewVersions"], json!(["v1"]));
         assert_eq!(
             hook.get("objectSelector").is_some(),
-            group == "apps" || resource == "pods"
+            group == "apps" || name == "mpod.kb.io"
         );
     }
     let (eviction, others): (Vec<_>, Vec<_>) = default_overlay()

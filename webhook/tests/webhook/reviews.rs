@@ -86,7 +86,7 @@ async fn allows_or_denies_by_path_and_operation() {
         (VALIDATE_DS, "CREATE", &roles, &Value::Null, missing_spec),
         (VALIDATE_DS, "UPDATE", &roles, &roles, None),
         (VALIDATE_DS, "DELETE", &Value::Null, &roles, None),
-        // The size is checked only by the mutating webhook, and only at creation.
+        // Pods are checked only by the mutating webhook, and only at creation.
         (MUTATE_POD, "CREATE", &no_size, &Value::Null, missing_size),
         (MUTATE_POD, "UPDATE", &no_size, &no_size, None),
         (VALIDATE_POD, "CREATE", &no_size, &Value::Null, None),

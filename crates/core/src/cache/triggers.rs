@@ -42,7 +42,7 @@ pub struct Triggers {
 #[derive(Default)]
 pub(super) struct WaitingGroups {
     retained: BTreeSet<ObjectKey>,
-    pub(super) gated: BTreeSet<ObjectKey>,
+    gated: BTreeSet<ObjectKey>,
     /// The groups of the pods that the batch has changed so far.
     changed: BTreeSet<ObjectKey>,
 }

@@ -21,9 +21,8 @@
 //!
 //! `rules` selects the action of `failurePolicy` for a failure, and `exhausted` handles a group
 //! that may not be recreated. A group that keeps its pods gets its `upkeep`, which includes its
-//! `children` and its `readiness_gate`. `holds` keeps the nodes of a failed group for its
-//! replacement. `lingering` finishes a deletion that a finalizer of another program stalls.
-//! `snapshot`, `context`, `failure` and `steps` hold what these modules share. See
+//! `children` and its `readiness_gate`. `lingering` finishes a deletion that a finalizer of another
+//! program stalls. `snapshot`, `context`, `failure` and `steps` hold what these modules share. See
 //! `docs/design/failure-handling.md`.
 
 mod blame;
@@ -32,7 +31,6 @@ mod context;
 mod detect;
 mod exhausted;
 mod failure;
-mod holds;
 mod lingering;
 mod node_loss;
 mod pacing;

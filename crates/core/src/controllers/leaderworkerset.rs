@@ -19,8 +19,8 @@
 //!    identities share. They append to the plan in `builder`. So do `reservation` and
 //!    `create_retry`, which act only while groups wait for capacity. `stored_template` and
 //!    `overruled` deal with what other clients and webhooks do to the leader workload.
-//! 5. `yielding` chooses the partial groups that give up their nodes, and `holds` keeps the nodes
-//!    of replaced groups. `holds` and `reservation` delete groups through `displacement`.
+//! 5. `yielding` chooses the partial groups that give up their nodes. `reservation` deletes groups
+//!    through `displacement`.
 //! 6. `status` reports the result, from the `output` of planning and a `summary` of the groups.
 //!    `missing_pods` finds the pods that a ResourceQuota keeps out, if no event reports them.
 //!
@@ -36,7 +36,6 @@ mod displacement;
 mod events;
 pub(crate) mod hash;
 pub mod history;
-mod holds;
 pub(crate) mod leader_workload;
 pub mod limits;
 mod missing_pods;

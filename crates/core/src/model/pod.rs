@@ -177,17 +177,6 @@ impl Pod {
             .any(|gate| gate.as_ref() != REPLACEMENT_GATE)
     }
 
-    /// Returns the key of the LeaderWorkerSet that this pod is labeled as a *placeholder* for: a
-    /// pod that is never scheduled, and reserves the node that it is
-    /// [nominated](Self::nominated_node) to. It is a member of no group.
-    pub fn placeholder_for(&self) -> Option<ObjectKey> {
-        let name = self.meta.labels.get(label::PLACEHOLDER_FOR)?;
-        if self.is_bound() || !self.meta.label(label::NAME).is_empty() {
-            return None;
-        }
-        Some(self.key().sibling(name))
-    }
-
     /// Returns the name of the pod's Volcano PodGroup, or an empty string.
     pub fn volcano_group(&self) -> &str {
         self.meta.annotation(annotation::VOLCANO_GROUP_NAME)

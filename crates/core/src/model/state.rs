@@ -48,7 +48,6 @@
 //! | Leader workload, worker StatefulSet | `create-retry` | [`encode_create_retry`] | LWS | LWS | The next retry is due |
 //! | Pod | `compute-domain-prefix`, `compute-domain-name` | [`compute_domain`] | LWS, webhook, group | LWS, group, webhook, plugin | The group has no ComputeDomain of its own |
 //! | DisaggregatedSet | `compute-domain-requested` | [`compute_domain::is_requested`] | webhook | DS | Slices get ComputeDomains with the next new revision |
-//! | Placeholder | `replaced-pod` | [`replaced_pod`] | group, LWS | group, LWS | The replaced pod has left its node |
 //! | ControllerRevision | `placement-recorded` | [`records_placement`] | LWS | LWS, group | The data may omit the placement |
 //! | ControllerRevision | `change-cause` | [`Revision::change_cause`](super::Revision::change_cause) | LWS, DS | LWS, DS, plugin | The change has no description |
 //! | Claim | `delete-when-scaled` | [`is_deleted_when_scaled`] | LWS | LWS, DS | A scale-down keeps the claim |
@@ -57,7 +56,6 @@
 //! | LeaderWorkerSet | `group-restart-charged-leaders` | [`RestartCounts`] | group, LWS | group | One restart may be counted twice |
 //! | LeaderWorkerSet | `paused` | [`is_lws_paused`] | user, plugin | LWS, plugin | The rollout is not paused |
 //! | LeaderWorkerSet | `status.unreplacedGroups` | `leaderworkerset::hash::replacement` | LWS | LWS | Each terminating group holds back a leader |
-//! | LeaderWorkerSet | `status.nodeHolds` | `controllers::node_hold` | group, LWS | group, LWS, plugin | No node is held |
 //! | LeaderWorkerSet | `status.workingRevisions` | [`node_failures::is_counted`] | LWS | LWS, group | No failure counts against a node until a group is available |
 //! | LeaderWorkerSet | `status.recentFailures` | `state::recent_failures` | LWS | LWS, plugin | The list starts empty |
 //! | LeaderWorkerSet | Condition `CapacityReserved` | `status::reservation` | LWS | LWS, webhook | No capacity is reserved |
@@ -83,7 +81,6 @@ mod group;
 mod ignored_restarts;
 mod leaderworkerset;
 pub mod node_failures;
-mod placeholder;
 mod pod_template;
 pub(crate) mod recent_failures;
 mod restart_counts;
@@ -112,7 +109,6 @@ pub use self::leaderworkerset::{
     idle_limit, is_deleted_when_scaled, is_lws_paused, is_rollout_stalled, is_template_labeled,
     records_placement, restored_generation, rollout_baseline,
 };
-pub use self::placeholder::{encode_replaced_pod, replaced_pod};
 pub use self::pod_template::{
     encode_exclusive_topology, encode_group_size, encode_hash_identity, encode_leader_address,
     encode_leader_name, encode_leader_requests_tpus, encode_own_service,

@@ -155,8 +155,6 @@ enum State {
     UpgradingBeforeApply,
     /// The `managedFields` are upgraded after a create.
     UpgradingAfterCreate,
-    /// This patch gives a created object the status in its manifest.
-    SettingStatus(Value),
 }
 
 /// A list of steps in execution.
@@ -216,11 +214,6 @@ impl Executor {
                 subresource: Subresource::None,
                 body: managed_fields_patch(self.upgrading.as_ref().unwrap_or(&Value::Null)),
             },
-            (State::SettingStatus(body), _) => Request::Patch {
-                target,
-                subresource: Subresource::Status,
-                body: body.clone(),
-            },
         };
         Some(request)
     }
@@ -260,13 +253,13 @@ impl Executor {
                 self.expect_version(&step, &object);
                 self.state = State::Sent;
             }
-            (State::UpgradingAfterCreate | State::SettingStatus(_), Ok(object)) => {
+            (State::UpgradingAfterCreate, Ok(object)) => {
                 self.expect_version(&step, &object);
                 self.advance();
             }
             // A failed upgrade after a create is retried before the next apply.
             (State::UpgradingAfterCreate, Err(_)) => self.advance(),
-            (_, Err(failure)) if step.on_error.is_tolerant() => self.tolerate(&step, failure),
+            (_, Err(failure)) if step.on_error == OnError::Tolerate => self.tolerate(failure),
             (_, Err(failure)) => self.handle_failure(&step, failure),
         }
         self.skip_creates_over_quota();
@@ -338,12 +331,6 @@ impl Executor {
                 self.upgrading = Some(object);
                 self.state = State::UpgradingAfterCreate;
             }
-            Intent::Create { body, .. } if body.get("status").is_some() => {
-                let created = Precondition::same_object(&metadata(&object));
-                let patch = json!({"status": body.get("status")});
-                self.state = State::SettingStatus(with_precondition(patch, &created));
-                self.record(StepResult::Performed(object));
-            }
             // A plan can verify hundreds of a tenant's objects, each of which can be large.
             Intent::Verify { .. } => {
                 self.record(StepResult::Performed(Value::Null));
@@ -398,42 +385,19 @@ impl Executor {
     }
 
     /// Handles the failure of an optional step, which never becomes that of the reconcile.
-    fn tolerate(&mut self, step: &Step, failure: Failure) {
-        let result = match (&step.intent, failure.kind) {
-            (
-                Intent::Delete {
-                    target,
-                    precondition,
-                    ..
-                },
-                ErrorKind::NotFound,
-            ) => {
-                self.expect_deletion(target, &precondition.uid);
-                return self.advance();
+    fn tolerate(&mut self, failure: Failure) {
+        let result = match failure.kind {
+            ErrorKind::AlreadyExists
+            | ErrorKind::NotFound
+            | ErrorKind::Conflict
+            | ErrorKind::NamespaceTerminating => return self.advance(),
+            ErrorKind::Rejected => {
+                StepResult::Rejected(ApiDenial::from_message(&failure.message), failure.message)
             }
-            (Intent::Create { .. }, ErrorKind::AlreadyExists) if self.state == State::Sent => {
-                self.state = State::ReadingExisting;
-                return;
-            }
-            (_, ErrorKind::AlreadyExists) => return self.advance(),
-            (_, ErrorKind::NotFound | ErrorKind::Conflict | ErrorKind::NamespaceTerminating) => {
-                return self.apply_error_policy(step);
-            }
-            (_, ErrorKind::Rejected) => {
-                let denial = ApiDenial::from_message(&failure.message);
-                StepResult::Rejected(denial, failure.message.clone())
-            }
-            (_, ErrorKind::Throttled | ErrorKind::Unknown) => {
-                StepResult::Failed(failure.message.clone())
-            }
+            ErrorKind::Throttled | ErrorKind::Unknown => StepResult::Failed(failure.message),
         };
-        if let Some(event) = &step.on_failure {
-            self.outcome
-                .events
-                .push(event.clone().with_error(&failure.message));
-        }
         self.record(result);
-        self.apply_error_policy(step);
+        self.advance();
     }
 
     fn handle_rejection(&mut self, step: &Step, failure: Failure) {
@@ -483,14 +447,6 @@ impl Executor {
         let meta = metadata(&object);
         let ownership = classify(&meta, controller);
         match (on_already_exists, ownership) {
-            // An earlier create was interrupted. The existing object may have been edited since, so
-            // it does not get the status. The next plan sees it in the cache, and can replace it.
-            (_, Ownership::Owned) if !meta.is_terminating() && lacks_status(&object, body) => {
-                self.stop_on_conflict()
-            }
-            (_, Ownership::Leftover | Ownership::Foreign) if step.on_error.is_tolerant() => {
-                self.advance()
-            }
             (OnAlreadyExists::AcceptIfSameData { .. }, Ownership::Owned)
                 if object.get("data") == body.get("data") =>
             {
@@ -569,7 +525,7 @@ impl Executor {
             OnError::Stop => self.stop(),
             OnError::SkipToStatus => self.position = self.steps.len(),
             OnError::Continue | OnError::Tolerate => self.advance(),
-            OnError::SkipBatch | OnError::TolerateAndSkipBatch => {
+            OnError::SkipBatch => {
                 self.advance();
                 while self.step().is_some_and(|next| next.batch == step.batch) {
                     self.advance();
@@ -635,13 +591,6 @@ impl Executor {
         self.outcome.stopped = true;
         self.position = self.steps.len();
     }
-}
-
-/// Returns whether a field in the status of `manifest` is missing from `object`.
-fn lacks_status(object: &Value, manifest: &Value) -> bool {
-    let fields = manifest.get("status").and_then(Value::as_object);
-    let stored = object.get("status").unwrap_or(&Value::Null);
-    fields.is_some_and(|fields| fields.keys().any(|name| stored.get(name).is_none()))
 }
 
 fn already_exists(message: String) -> Failure {

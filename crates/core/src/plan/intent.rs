@@ -19,8 +19,7 @@ pub enum Intent {
     Create {
         /// The object to create.
         target: Target,
-        /// The complete manifest, including its owner reference. The API server ignores the
-        /// `status` in a POST, so if there is one, a patch of the new object follows.
+        /// The complete manifest, including its owner reference.
         body: Arc<Value>,
         /// The check for an existing object, which is fetched with a GET.
         on_already_exists: OnAlreadyExists,

@@ -6,9 +6,9 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::model::{Target, Uid};
-use crate::plan::Step;
 use crate::plan::denial::ApiDenial;
 use crate::plan::events::Event;
+use crate::plan::{OnError, Step};
 
 /// The category of a failed request, which determines how it is retried.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -96,7 +96,7 @@ impl Outcome {
     /// Returns the one of the executed `steps` that [`Self::failure`] belongs to.
     pub(crate) fn first_failed<'a>(&'a self, steps: &'a [Step]) -> Option<&'a Step> {
         self.results_of(steps)
-            .find(|(step, result)| result.error().is_some() && !step.on_error.is_tolerant())
+            .find(|(step, result)| result.error().is_some() && step.on_error != OnError::Tolerate)
             .map(|(step, _)| step)
     }
 }

@@ -90,20 +90,12 @@ pub enum Reason {
     /// With `groupIdentity: Hash`, a replacement group inherits the restart count of a deleted
     /// group.
     CountInherited,
-    /// The scheduling gate of a leader or worker is removed.
+    /// The scheduling gate of a leader is removed.
     GateRemoved,
-    /// A group is about to be replaced, and its nodes are recorded and reserved.
-    NodesHeld,
-    /// A pod of a replacement group takes over the reservation of its node.
-    NodeHandedOver,
-    /// The reservation of a node has no purpose any more.
-    NodeReleased,
     /// A crash counts against the node on which it began.
     NodeBlamed,
     /// The stored failures of nodes, or the list of avoided nodes, are out of date.
     NodeFailuresDiffer,
-    /// A ResourceQuota rejects a pod, and a placeholder uses the room that it needs.
-    QuotaNeeded,
     /// The workers of a group became ready, or no longer are.
     GroupReadyDiffers,
     /// The workers of a ready group appear unready, which is checked against the API server.
@@ -148,8 +140,7 @@ pub enum Reason {
     ComputeDomainReleased,
     /// The workers of a group do not join the PodGroup of their leader.
     GroupSplit,
-    /// An incomplete group makes room for the one that capacity is reserved for, or for a
-    /// replacement that can take over held nodes.
+    /// An incomplete group makes room for the one that capacity is reserved for.
     GroupDisplaced,
     /// A scaled-down group is removed, because its StatefulSet waits to create a pod first.
     GroupScaledDown,

@@ -2,9 +2,6 @@
 //!
 //! The group controller decides this with `groupIdentity: Ordinal`. The LeaderWorkerSet controller
 //! decides it with `Hash`, where only some of the waiting leaders may start.
-//!
-//! The workers of a group for which nodes are held have the same gate, until each has taken over
-//! the reservation of its node.
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::PodSchedulingGate;
@@ -12,9 +9,9 @@ use lws_api::names::{REPLACEMENT_GATE, annotation};
 use serde_json::{Value, json};
 
 use crate::model::state::{self, yields};
-use crate::model::{Kind, Lws, Pod, Target};
+use crate::model::{Kind, Lws, Pod};
 use crate::plan::events::{Action, Event};
-use crate::plan::{Intent, Precondition, Reason, Step};
+use crate::plan::{Intent, Reason, Step};
 
 /// The pod deletion cost that makes a ReplicaSet scale down the leaders with this gate first.
 pub(crate) const COST_WHILE_GATED: &str = "-100";
@@ -34,22 +31,6 @@ pub(crate) fn remove_gate(lws: &Lws, leader: &Pod, now: Timestamp) -> Step {
     }
     let intent = Intent::patch_unchanged(Kind::Pod, &leader.meta, patch);
     Step::new(Reason::GateRemoved, intent).events_on_success(admitted(lws, leader, now))
-}
-
-/// Builds the step that removes the gate of a worker.
-pub(crate) fn remove_worker_gate(worker: &Pod) -> Step {
-    // Gates cannot be added to a pod, so removing the only one is right in any state of the pod.
-    let precondition = if worker.has_foreign_gate() {
-        Precondition::unchanged(&worker.meta)
-    } else {
-        Precondition::same_object(&worker.meta)
-    };
-    let target = Target::of(Kind::Pod, &worker.meta);
-    let body = json!({"spec": {"schedulingGates": other_gates(worker)}});
-    Step::new(
-        Reason::GateRemoved,
-        Intent::patch(target, precondition, body),
-    )
 }
 
 /// Builds the event for a leader that waits for terminating groups.
@@ -92,18 +73,16 @@ fn avoiding(leader: &Pod, domains: &[String]) -> Option<Value> {
     Some(json!({"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": terms}}))
 }
 
-fn other_gates(pod: &Pod) -> Vec<PodSchedulingGate> {
-    pod.gates
+fn without_gate(leader: &Pod) -> Value {
+    let others: Vec<_> = leader
+        .gates
         .iter()
         .filter(|gate| gate.as_ref() != REPLACEMENT_GATE)
         .map(|gate| PodSchedulingGate {
             name: gate.to_string(),
         })
-        .collect()
-}
-
-fn without_gate(leader: &Pod) -> Value {
-    let spec = json!({"schedulingGates": other_gates(leader)});
+        .collect();
+    let spec = json!({"schedulingGates": others});
     if leader.meta.annotation(annotation::POD_DELETION_COST) == COST_WHILE_GATED {
         json!({"metadata": {"annotations": {annotation::POD_DELETION_COST: null}}, "spec": spec})
     } else {

@@ -148,17 +148,8 @@ pub enum OnError {
     /// Skip the remaining steps of this batch and continue with the next batch.
     SkipBatch,
     /// Continue with the next step. The step is optional: neither its failure nor a conflict fails
-    /// the reconcile or causes a retry.
+    /// the reconcile, causes a retry or records an event.
     Tolerate,
-    /// Like [`Self::Tolerate`], but skip the remaining steps of this batch.
-    TolerateAndSkipBatch,
-}
-
-impl OnError {
-    /// Returns whether the reconcile succeeds even if the step does not.
-    pub fn is_tolerant(self) -> bool {
-        matches!(self, Self::Tolerate | Self::TolerateAndSkipBatch)
-    }
 }
 
 /// The role of a step whose result affects the status.

@@ -51,7 +51,6 @@ fn build_worker_sts(lws: &Lws, leader: &Pod, topology: Option<(&str, &str)>) -> 
         leader,
         topology,
         pod_group: None,
-        is_gated: false,
     })
 }
 
@@ -209,7 +208,6 @@ fn workers_use_the_revision_of_their_leader() {
         leader: &leader(),
         topology: None,
         pod_group: None,
-        is_gated: false,
     });
     assert_eq!(built["spec"]["replicas"], 4);
     assert_eq!(

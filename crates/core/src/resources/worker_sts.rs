@@ -3,8 +3,8 @@
 use k8s_openapi::api::apps::v1::{StatefulSet, StatefulSetOrdinals, StatefulSetSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
-use lws_api::names::{REPLACEMENT_GATE, label, role};
-use serde_json::{Value, json};
+use lws_api::names::{label, role};
+use serde_json::Value;
 
 use super::claims::add_claims;
 use super::pod_template::TemplatePatch;
@@ -30,8 +30,6 @@ pub struct WorkerSts<'a> {
     pub topology: Option<(&'a str, &'a str)>,
     /// The PodGroup settings of the workers, if gang scheduling is enabled.
     pub pod_group: Option<&'a PodGroupRef>,
-    /// Whether the workers start with the `group-replacement` scheduling gate.
-    pub is_gated: bool,
 }
 
 /// Returns the name of a leader's worker StatefulSet.
@@ -97,12 +95,6 @@ fn template(group: &WorkerSts<'_>, labels: StringMap) -> Value {
     // The pod webhook sets this label. A value copied from a leader would mark workers as leaders.
     if let Some(Value::Object(labels)) = template.pointer_mut("/metadata/labels") {
         labels.remove(label::WORKER_INDEX);
-    }
-    if group.is_gated {
-        let own = template.pointer("/spec/schedulingGates");
-        let mut gates = own.and_then(Value::as_array).cloned().unwrap_or_default();
-        gates.push(json!({"name": REPLACEMENT_GATE}));
-        set_spec_field(&mut template, "schedulingGates", gates.into());
     }
     template
 }

@@ -276,7 +276,7 @@ mod tests {
             group(json!({"restartBackoff": {"baseSeconds": 1}})),
             json!({"spec": {"podTerminationPolicy": "Sequential"}}),
             json!({"spec": {"replicas": 7}}),
-            json!({"spec": {"capacityPolicy": {"holdNodesSeconds": 600, "avoidNodes": {}}}}),
+            json!({"spec": {"capacityPolicy": {"avoidNodes": {}}}}),
             json!({"spec": {"disruptionPolicy": {"maxUnavailable": 1}}}),
             json!({"scaling": {"mode": "External"}}),
             json!({"subRoles": [{"name": "a"}]}),

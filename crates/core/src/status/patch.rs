@@ -53,8 +53,6 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
         node_failures: _,
         avoided_nodes: _,
         yields,
-        // Each hold is patched on its own, because several reconciles write them.
-        node_holds: _,
     } = status;
     status_patch(LwsStatusPatch {
         conditions: non_empty(conditions),

@@ -330,7 +330,6 @@ fn worker_workload(lws: &Lws, revision: &str, leader: &str) -> Option<Value> {
         leader: &leader_pod,
         topology: None,
         pod_group: None,
-        is_gated: false,
     }))
 }
 

@@ -9,9 +9,7 @@ use kube::api::{ApiResource, DynamicObject, ListParams};
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::extensions::{PLACEMENT_POLICY, added_fields, specs};
 use lws_api::leaderworkerset::LeaderWorkerSet;
-use lws_api::names::{
-    GROUP_READY, REPLACEMENT_GATE, annotation, ds_annotation, ds_label, label, role,
-};
+use lws_api::names::{GROUP_READY, annotation, ds_annotation, ds_label, label, role};
 use lws_core::controllers::disaggregatedset::revision::upstream_hash;
 use lws_core::model::state::compute_domain::{is_per_group, is_per_slice};
 use lws_core::model::{Ds, Meta, state};
@@ -50,10 +48,9 @@ type Obstacle = (String, &'static str);
 pub async fn checks(cluster: &Cluster) -> Vec<Check> {
     // The fields of a child are those of its role, so they are reported there.
     let standalone = format!("!{}", ds_label::NAME);
-    let [leaders, workers] =
-        [role::LEADER, role::WORKER].map(|name| format!("{},{}={name}", label::NAME, label::ROLE));
+    let leaders = format!("{},{}={}", label::NAME, label::ROLE, role::LEADER);
     type FindObstacles = fn(&Value) -> Vec<Obstacle>;
-    let kinds: [(_, _, FindObstacles); 4] = [
+    let kinds: [(_, _, FindObstacles); 3] = [
         (
             ApiResource::erase::<LeaderWorkerSet>(&()),
             ListParams::default().labels(&standalone),
@@ -68,11 +65,6 @@ pub async fn checks(cluster: &Cluster) -> Vec<Check> {
             ApiResource::erase::<StatefulSet>(&()),
             ListParams::default().labels(&leaders),
             in_leader_stateful_set,
-        ),
-        (
-            ApiResource::erase::<StatefulSet>(&()),
-            ListParams::default().labels(&workers),
-            in_worker_stateful_set,
         ),
     ];
     let mut checks = Vec::new();
@@ -228,21 +220,6 @@ fn in_leader_stateful_set(sts: &Value) -> Vec<Obstacle> {
     obstacles
 }
 
-/// Finds the scheduling gate that a group keeps if it started while its set held nodes. Removing
-/// `holdNodesSeconds` does not help, because a worker StatefulSet is never updated.
-fn in_worker_stateful_set(sts: &Value) -> Vec<Obstacle> {
-    let is_gated = items(sts, "/spec/template/spec/schedulingGates")
-        .any(|gate| gate.get("name").and_then(Value::as_str) == Some(REPLACEMENT_GATE));
-    if !is_gated {
-        return Vec::new();
-    }
-    vec![(
-        "its pod template has the group-replacement scheduling gate".to_owned(),
-        "remove holdNodesSeconds, then run `kubectl lws rollout restart`; under upstream, a worker \
-         that this StatefulSet recreates would never be scheduled",
-    )]
-}
-
 fn has_group_ready(template: &Value) -> bool {
     items(template, "/spec/readinessGates")
         .any(|gate| gate.get("conditionType").and_then(Value::as_str) == Some(GROUP_READY))
@@ -376,18 +353,6 @@ mod tests {
         ] {
             let obstacles = in_leader_stateful_set(&json!({"spec": spec}));
             assert_eq!(obstacles.len(), expected, "{spec}");
-        }
-    }
-
-    #[test]
-    fn lists_worker_stateful_sets_that_keep_the_gate_of_a_hold() {
-        for (gates, expected) in [
-            (json!(null), 0),
-            (json!([{"name": "queue"}]), 0),
-            (json!([{"name": "queue"}, {"name": REPLACEMENT_GATE}]), 1),
-        ] {
-            let sts = json!({"spec": {"template": {"spec": {"schedulingGates": gates}}}});
-            assert_eq!(in_worker_stateful_set(&sts).len(), expected, "{gates}");
         }
     }
 }

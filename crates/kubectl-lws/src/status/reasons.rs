@@ -102,7 +102,6 @@ pub fn lws(snapshot: &Snapshot) -> Vec<String> {
         reasons.push(condition.message.clone());
     }
     reasons.extend(yielding(snapshot));
-    reasons.extend(held_nodes(snapshot));
     reasons.extend(service_conflict(snapshot));
     reasons.extend(groups_without_domain(snapshot));
     if let Some(status) = &snapshot.lws.status {
@@ -135,35 +134,6 @@ fn yielding(snapshot: &Snapshot) -> Option<String> {
         yields::read(&lws)?.unsuccessful_rounds,
         end.duration_since(snapshot.now).as_secs()
     ))
-}
-
-/// Lists the nodes that are held for each replaced group, and for how long.
-fn held_nodes(snapshot: &Snapshot) -> Vec<String> {
-    let (Some(period), Some(status)) = (snapshot.lws.spec.hold_nodes(), &snapshot.lws.status)
-    else {
-        return Vec::new();
-    };
-    let mut reasons = Vec::new();
-    for hold in status.node_holds.values() {
-        let Some(end) = hold
-            .since
-            .as_ref()
-            .and_then(|since| since.0.checked_add(period).ok())
-        else {
-            continue;
-        };
-        let mut nodes: Vec<_> = hold.nodes.iter().map(|node| node.name.as_str()).collect();
-        nodes.retain(|node| !node.is_empty());
-        nodes.sort_unstable();
-        nodes.dedup();
-        reasons.push(format!(
-            "node(s) {} are held for the replacement of group {}, for at most {}s more",
-            nodes.join(", "),
-            hold.group,
-            end.duration_since(snapshot.now).as_secs().max(0)
-        ));
-    }
-    reasons
 }
 
 /// Explains that groups run without the ComputeDomain that their set requests.
@@ -495,15 +465,11 @@ fn gated(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
     let names: Vec<&str> = gates.iter().map(|gate| gate.name.as_str()).collect();
     let first = *names.first()?;
     if first == REPLACEMENT_GATE
-        && is_leader(pod)
         && let Some(message) = blocking_domain(snapshot)
     {
         return Some(format!("gated: {message}"));
     }
     Some(match first {
-        REPLACEMENT_GATE if !is_leader(pod) => {
-            "gated: waiting to take over the node that is held for it".to_owned()
-        }
         REPLACEMENT_GATE if gates_successors(snapshot) => {
             "gated: waiting until other groups have used the nodes that were yielded".to_owned()
         }

@@ -118,11 +118,6 @@ fn explains_the_waits_for_a_compute_domain() {
         "lastTransitionTime": "1970-01-01T00:00:00Z",
     }]})));
     assert_reason(&snapshot, "gated: ComputeDomain d has another owner");
-
-    // Only leaders wait for a domain.
-    let gated = json!({"spec": {"schedulingGates": gates}});
-    snapshot.pods = vec![worker(merged(unready(), gated))];
-    assert_reason(&snapshot, "gated: waiting to take over the node");
 }
 
 #[test]
@@ -178,19 +173,6 @@ fn explains_partial_groups_and_yields() {
 }
 
 #[test]
-fn lists_held_nodes() {
-    let mut snapshot = healthy();
-    snapshot.lws.spec.capacity_policy = from_json(json!({"holdNodesSeconds": 600}));
-    let nodes = json!([{"name": "b"}, {}, {"name": "a"}, {"name": "b"}]);
-    let hold = json!({"group": "0", "since": "1970-01-01T00:01:00Z", "nodes": nodes});
-    snapshot.lws.status = from_json(json!({"nodeHolds": {"uid": hold}}));
-    assert_reason(
-        &snapshot,
-        "node(s) a, b are held for the replacement of group 0, for at most 560s more",
-    );
-}
-
-#[test]
 fn explains_why_a_pod_is_not_ready() {
     let waiting = |reason: &str, message: &str| {
         let status = json!({"name": "c", "image": "registry/engine:1", "imageID": "", "ready": false, "restartCount": 3,
@@ -205,7 +187,7 @@ fn explains_why_a_pod_is_not_ready() {
         ),
         (
             gate(REPLACEMENT_GATE),
-            "gated: waiting to take over the node that is held for it",
+            "gated: waiting for the replaced group to terminate",
         ),
         (
             gate("kueue.x-k8s.io/admission"),

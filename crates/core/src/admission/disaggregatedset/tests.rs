@@ -247,8 +247,8 @@ fn applies_leaderworkerset_rules_to_roles() {
             vec![at("leaderWorkerTemplate.restartBackoff.baseSeconds: Invalid value")],
         ),
         (
-            spec(json!({"capacityPolicy": {"holdNodesSeconds": 0}})),
-            vec![at("capacityPolicy.holdNodesSeconds: Invalid value")],
+            spec(json!({"capacityPolicy": {"schedulingDeadlineSeconds": 0}})),
+            vec![at("capacityPolicy.schedulingDeadlineSeconds: Invalid value")],
         ),
         (
             spec(json!({"groupReplacementPolicy": "Immediate"})),

@@ -1,11 +1,9 @@
 //! Validates `spec.capacityPolicy`.
 
 use lws_api::capacity::MAX_AFTER_FAILURES;
-use lws_api::template::PodTemplate;
 
 use super::view::LwsView;
 use crate::model::ErrorList;
-use crate::model::node_hold::{HoldExclusion, KUEUE_QUEUE_LABEL};
 
 const PATH: &str = "spec.capacityPolicy";
 
@@ -19,7 +17,6 @@ pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
             "schedulingDeadlineSeconds",
             policy.scheduling_deadline_seconds,
         ),
-        ("holdNodesSeconds", policy.hold_nodes_seconds),
         ("avoidNodes.afterFailures", avoid_nodes.after_failures),
         ("avoidNodes.forSeconds", avoid_nodes.for_seconds),
     ] {
@@ -41,9 +38,6 @@ pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
     if policy.scheduling_deadline_seconds.is_some() {
         warn_if_never_partial(lws, errors);
     }
-    if policy.hold_nodes_seconds.is_some() {
-        warn_if_nodes_are_not_held(lws, errors);
-    }
 }
 
 /// Warns if `schedulingDeadlineSeconds` does not apply to the groups.
@@ -55,19 +49,5 @@ fn warn_if_never_partial(lws: &LwsView<'_>, errors: &mut ErrorList) {
         ));
     } else if lws.spec.size() <= 1 {
         errors.warn(format!("{path} has no effect on groups of one pod"));
-    }
-}
-
-/// Warns if `holdNodesSeconds` does not apply to the pods, or to some of what they need.
-fn warn_if_nodes_are_not_held(lws: &LwsView<'_>, errors: &mut ErrorList) {
-    let path = format!("{PATH}.holdNodesSeconds");
-    let is_queued = lws.metadata.labels.contains_key(KUEUE_QUEUE_LABEL);
-    let has_claims = |template: &&PodTemplate| !template.resource_claims().is_empty();
-    if let Some(exclusion) = HoldExclusion::find(&lws.spec, is_queued) {
-        errors.warn(format!("{path} has no effect, because {exclusion}"));
-    } else if lws.pod_templates().iter().any(has_claims) {
-        errors.warn(format!(
-            "{path} does not reserve the devices of resourceClaims, only the requests of the pods"
-        ));
     }
 }

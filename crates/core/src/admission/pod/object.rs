@@ -27,13 +27,10 @@ pub(super) struct SubmittedPod<'a> {
 }
 
 impl<'a> SubmittedPod<'a> {
-    /// Copies the pod. Returns `None` if it does not belong to a group.
+    /// Copies the pod. Returns `None` if it does not belong to a LeaderWorkerSet.
     pub(super) fn new(request: &PodRequest<'a>) -> Option<Self> {
         let labels = request.pod.pointer("/metadata/labels")?;
-        let name = labels.get(label::NAME)?.as_str()?;
-        if name.is_empty() && labels.get(label::PLACEHOLDER_FOR).is_some() {
-            return None;
-        }
+        labels.get(label::NAME)?.as_str()?;
         Some(Self {
             json: request.pod.clone(),
             name: str_at(request.pod, "/metadata/name"),

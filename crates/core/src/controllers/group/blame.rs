@@ -24,18 +24,6 @@ pub(super) fn record(group: &GroupContext<'_>, now: Timestamp) -> Option<Step> {
     Some(node_failures::add(log, uid, &failure, now))
 }
 
-/// Returns the node that is blamed for the failure of a group, if it is avoided from now on.
-pub(super) fn newly_avoided(group: &GroupContext<'_>, now: Timestamp) -> Option<Box<str>> {
-    let (log, failure) = assess(group)?;
-    let (mut log, node) = (log.clone(), failure.node.clone());
-    log.failures
-        .insert(group.leader.meta.uid.to_string(), failure);
-    if !log.avoided_at(now).contains(node.as_str()) {
-        return None;
-    }
-    Some(node.into())
-}
-
 /// Decides whether the log lacks a crash of this group.
 fn assess<'a>(group: &GroupContext<'a>) -> Option<(&'a FailureLog, NodeFailure)> {
     let (log, leader) = (group.snapshot.failure_log.as_ref()?, group.leader);

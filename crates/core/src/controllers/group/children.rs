@@ -100,10 +100,7 @@ impl GroupChildren<'_> {
         }
         match self.workers {
             Workers::Unprepared(obstacle) | Workers::Blocked(obstacle) => obstacle.report(plan),
-            Workers::Create(domain) => {
-                plan.steps
-                    .push(workers::create(group, domain.as_ref(), now))
-            }
+            Workers::Create(domain) => plan.steps.push(workers::create(group, domain.as_ref())),
             Workers::Unchanged | Workers::InAnotherGang => {}
         }
         plan.steps.extend(self.gang_update.map(|step| *step));

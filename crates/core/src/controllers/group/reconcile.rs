@@ -11,16 +11,13 @@ use super::exhausted::Exhausted;
 use super::failure::{FailureKind, PodFailure, status_entry};
 use super::lingering::StalledDeletion;
 use super::readiness_gate::GateUpdate;
-use super::recreate::Recreation;
 use super::respond::Response;
 use super::snapshot::GroupSnapshot;
 use super::verdict::{Assessment, GroupVerdict, assess};
 use super::{
-    blame, exhausted, holds, lingering, node_loss, readiness_gate, recreate, rejection, respond,
-    steps,
+    blame, exhausted, lingering, node_loss, readiness_gate, recreate, rejection, respond, steps,
 };
 use crate::cache::Cache;
-use crate::controllers::node_hold::NewHold;
 use crate::model::{Kind, ObjectKey, Uid};
 use crate::plan::ownership::check_owner;
 use crate::plan::{Intervention, Plan, PlanError, Reason, RecordedFailure};
@@ -78,7 +75,6 @@ pub fn plan(snapshot: &GroupSnapshot, now: Timestamp) -> GroupPlan {
     handled_tombstones.extend(rejected_leader);
     let stuck_pods = node_loss::stuck_pods(snapshot, &mut timers);
     let stalled = lingering::stalled_deletions(snapshot, &mut timers);
-    let releases = holds::releases(snapshot, &mut timers);
     let failure = recent_failure(snapshot, &verdict, now);
     let creates_workers_for = match &verdict {
         GroupVerdict::Keep(group, upkeep) if upkeep.children.creates_workers() => {
@@ -92,10 +88,6 @@ pub fn plan(snapshot: &GroupSnapshot, now: Timestamp) -> GroupPlan {
         requeue_after: timers.requeue_after(),
         ..Plan::default()
     };
-    // These come first, so that no failure of another write keeps a worker gated.
-    for release in &releases {
-        plan.steps.extend(release.steps());
-    }
     emit(snapshot, verdict, now, &mut plan);
     plan.steps.extend(stalled.iter().map(StalledDeletion::step));
     plan.steps.extend(node_loss::remove(&stuck_pods));
@@ -151,12 +143,7 @@ fn emit(snapshot: &GroupSnapshot, verdict: GroupVerdict<'_>, now: Timestamp, pla
                 .extend(respond::record_failure(&group, &failure, now));
         }
         GroupVerdict::Respond(group, response) => emit_response(&group, response, now, plan),
-        GroupVerdict::Recreate(group, recreation) => {
-            if matches!(recreation, Recreation::NodeLost(_)) {
-                emit_hold(holds::after_node_loss(&group, now), plan);
-            }
-            plan.steps.extend(recreation.steps(&group));
-        }
+        GroupVerdict::Recreate(group, recreation) => plan.steps.extend(recreation.steps(&group)),
         GroupVerdict::Keep(group, upkeep) => upkeep.emit(&group, now, plan),
     }
 }
@@ -170,7 +157,6 @@ fn emit_response(group: &GroupContext<'_>, response: Response, now: Timestamp, p
                 plan.steps.push(respond::store_counts(group, &counts));
             }
             plan.steps.extend(blame::record(group, now));
-            emit_hold(holds::after_failure(group, &cause, now), plan);
             let intervention = Intervention::RecreationAfterFailure(cause.kind.clone());
             plan.steps
                 .extend(recreate::after_failure(group, cause, intervention));
@@ -199,12 +185,6 @@ fn emit_response(group: &GroupContext<'_>, response: Response, now: Timestamp, p
             plan.errors.push(error);
             emit_gates(readiness_gate::assess(group, false), now, plan);
         }
-    }
-}
-
-fn emit_hold(hold: Option<NewHold<'_>>, plan: &mut Plan) {
-    if let Some(hold) = hold {
-        plan.steps.extend(hold.steps(1));
     }
 }
 

@@ -10,7 +10,6 @@ use super::pacing::PacingSnapshot;
 use crate::admission::recreation_queue::RecreationQueue;
 use crate::cache::{Cache, LostNodes, Tombstone, WorkerStsDeletions};
 use crate::controllers::compute_domain::{AwaitedDomain, DomainSnapshot};
-use crate::controllers::node_hold::NodeHolds;
 use crate::controllers::node_pool::NodePools;
 use crate::controllers::stored_revisions::by_key;
 use crate::model::state::node_failures::FailureLog;
@@ -82,10 +81,6 @@ pub struct GroupSnapshot {
     pub failure_log: Option<FailureLog>,
     /// The gang scheduling objects of this group.
     pub gangs: GangSnapshot,
-    /// The holds that this group has started, has claimed or could claim.
-    pub holds: NodeHolds,
-    /// A placeholder that has the key of this reconcile, and is orphaned or terminating.
-    pub stray_placeholder: Option<Arc<Pod>>,
     /// The ComputeDomain that the leader waits for.
     pub awaited_domain: Option<AwaitedDomain>,
     /// A ComputeDomain that has the key of this reconcile.
@@ -95,21 +90,14 @@ pub struct GroupSnapshot {
 /// Takes a snapshot of the group whose leader pod is `key`. Returns `None` if the group has neither
 /// pods nor tombstones, and the key names nothing else that this controller reconciles.
 pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<GroupSnapshot> {
-    let stray_placeholder = cache.stray_placeholder(key).cloned();
     let domain = DomainSnapshot::observe(key, cache);
     let Some(group) = cache.group(key) else {
-        if stray_placeholder.is_none() && domain.is_none() {
-            return None;
-        }
         return Some(GroupSnapshot {
-            stray_placeholder,
-            domain,
+            domain: Some(domain?),
             ..GroupSnapshot::default()
         });
     };
-    let leader = cache
-        .pod(key)
-        .filter(|pod| pod.is_leader() && pod.placeholder_for().is_none());
+    let leader = cache.pod(key).filter(|pod| pod.is_leader());
     let mut workers: Vec<_> = group.workers(cache).cloned().collect();
     workers.sort_by_cached_key(|pod| (worker_index(pod), pod.key().clone()));
     let tombstones: Vec<_> = group
@@ -130,7 +118,6 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<GroupSnapshot> {
         lost_nodes: cache.lost_nodes(pods),
         workers,
         tombstones,
-        stray_placeholder,
         domain,
         ..GroupSnapshot::default()
     };
@@ -186,7 +173,6 @@ fn observe_leader(leader: &Arc<Pod>, cache: &Cache, snapshot: &mut GroupSnapshot
         snapshot.gangs = GangSnapshot::observe_group(lws, leader, cache);
         snapshot.awaited_domain =
             AwaitedDomain::of_leaders(lws, slice::from_ref(leader), cache).remove(&leader.meta.uid);
-        snapshot.holds = NodeHolds::of_group(lws, leader, snapshot.pods_with_index.iter(), cache);
     }
 }
 

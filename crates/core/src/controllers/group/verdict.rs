@@ -178,8 +178,7 @@ pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> As
 ///   StatefulSet controller would not. An edit of the leaders' pod template by another client
 ///   starts a rollout too.
 /// - If the incomplete groups of a rollout block each other, `leaderworkerset::reservation`
-///   displaces all but one of them. `leaderworkerset::holds` displaces an unschedulable surge
-///   group, whose replacement gets the nodes of an old group.
+///   displaces all but one of them.
 /// - With a `disruptionPolicy`, `admission::eviction` evicts the leader in place of a worker.
 /// - A user or another controller can delete or evict it, as any pod.
 ///
@@ -187,8 +186,7 @@ pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> As
 /// remaining deletions of pods clean up: [`node_loss::remove`] finishes those that are stuck on a
 /// lost node, [`lingering`](super::lingering) those that a finalizer stalls, and the
 /// LeaderWorkerSet controller deletes ownerless workers that no leader can adopt, and scaled-down
-/// leaders whose StatefulSet is stuck (`leaderworkerset::create_retry`). Both controllers delete
-/// the placeholders of a [hold](crate::controllers::node_hold).
+/// leaders whose StatefulSet is stuck (`leaderworkerset::create_retry`).
 fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'a> {
     // 1. A Hash leader has exited for good. Only one that its kubelet rejected has a backoff.
     if group.leader.is_terminal() && group.lws.spec.group_identity() == GroupIdentity::Hash {

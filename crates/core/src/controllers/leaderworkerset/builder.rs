@@ -21,7 +21,6 @@ pub(crate) struct LwsPlanBuilder<'a> {
     /// Whether a step so far patches the LWS. Each such patch fails if the cached LWS is stale, and
     /// then skips the remaining steps.
     is_spec_checked: bool,
-    batches: u32,
 }
 
 impl<'a> LwsPlanBuilder<'a> {
@@ -30,18 +29,11 @@ impl<'a> LwsPlanBuilder<'a> {
             lws,
             plan: Plan::default(),
             is_spec_checked: false,
-            batches: 0,
         }
     }
 
     pub fn push(&mut self, step: Step) {
         self.plan.steps.push(step);
-    }
-
-    /// Returns a number for [`Step::in_batch`] that no other step has.
-    pub fn new_batch(&mut self) -> u32 {
-        self.batches += 1;
-        self.batches
     }
 
     /// Appends the steps, events, errors and requeue delay of a plan that was built elsewhere.

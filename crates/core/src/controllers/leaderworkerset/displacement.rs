@@ -1,5 +1,4 @@
-//! Deletes a group that lacks nodes or pods, for a [reservation](super::reservation) or a
-//! [hold](super::holds).
+//! Deletes a group that lacks nodes or pods, for a [reservation](super::reservation).
 
 use crate::model::{Kind, Lws, ObjectKey, Pod, Target};
 use crate::plan::events::{Action, Event};

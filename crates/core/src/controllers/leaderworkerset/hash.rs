@@ -10,7 +10,6 @@
 //! - [`stopped`]: which revision is scaled while the rollout is paused or past its deadline.
 
 pub(crate) mod baseline;
-mod departures;
 mod min_ready;
 mod replacement;
 mod restart_counts;

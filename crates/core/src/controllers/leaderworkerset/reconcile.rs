@@ -19,8 +19,8 @@ use super::parking::Parking;
 use super::snapshot::LwsSnapshot;
 use super::template_check::TemplateVerdict;
 use super::{
-    children, holds, ordinal, overruled, ownership, reservation, revisions, scheduling,
-    template_check, yielding,
+    children, ordinal, overruled, ownership, reservation, revisions, scheduling, template_check,
+    yielding,
 };
 use crate::model::{Kind, Lws, Target};
 use crate::plan::{Intent, Plan, PlanError, Precondition, Reason, Step};
@@ -33,32 +33,24 @@ use crate::status::progress::time_left;
 /// Returns the writes that move a LeaderWorkerSet one step towards its spec.
 pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
     let lws = &*snapshot.lws;
-    let mut builder = LwsPlanBuilder::new(&lws.meta);
-    // Holds come first, so that nothing below can keep a node reserved or a leader gated.
-    let hold_verdicts = holds::review::review(snapshot, now);
-    holds::writes::emit(snapshot, &hold_verdicts, &mut builder, now);
-
     // Whether the pods are deleted or orphaned is up to the garbage collector, unless a finalizer
     // stalls it. Once the leaders are deleted, the group controller applies `podTerminationPolicy`.
     if lws.meta.is_terminating() {
-        if let Some(step) = ownership::stop_lingering_child(snapshot) {
-            builder.push(step);
-        }
-        return LwsPlan::without_status(builder.finish());
+        let steps = ownership::stop_lingering_child(snapshot)
+            .into_iter()
+            .collect();
+        return LwsPlan::without_status(Plan {
+            steps,
+            ..Plan::default()
+        });
     }
     if lws.unsupported.is_undecodable() {
-        builder.append(report_undecodable(lws, now));
-        return LwsPlan::without_status(builder.finish());
+        return LwsPlan::without_status(report_undecodable(lws, now));
     }
     let context = match LwsContext::new(snapshot) {
         Ok(context) => context,
-        Err(blocked) => {
-            builder.append(wait(blocked));
-            return LwsPlan::without_status(builder.finish());
-        }
+        Err(blocked) => return LwsPlan::without_status(wait(blocked)),
     };
-    holds::restore::emit(snapshot, &hold_verdicts, &mut builder, now);
-    holds::start::after_deletion(&context, now).emit(&mut builder);
 
     // Decide the next rollout step, and whether the template of the spec may be used.
     let rollout = LeaderRollout::decide(&context, now);
@@ -79,6 +71,7 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
     };
     let reservation = reservation::assess(snapshot, now);
 
+    let mut builder = LwsPlanBuilder::new(&lws.meta);
     // This precedes the rollout, because a retry changes the StatefulSets that it confirms.
     reservation.emit(&mut builder);
     let emitted = match verdict {

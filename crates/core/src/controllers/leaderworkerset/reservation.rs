@@ -305,8 +305,7 @@ impl ReservationUpdate {
     }
 }
 
-/// Appends the deletion of a group. Unlike the writes of a hold it is not optional, because the
-/// rollout is blocked without it.
+/// Appends the deletion of a group.
 fn displace(group: &Contender, holder: &Contender, builder: &mut LwsPlanBuilder<'_>) {
     let note = format!(
         "Deleted the incomplete group of {} to make room for that of {}",

@@ -3,7 +3,6 @@
 mod availability;
 pub(super) mod capacity;
 pub(super) mod contention;
-pub(super) mod holds;
 mod node_loss;
 pub(super) mod retention;
 
@@ -17,7 +16,6 @@ use lws_api::names::label;
 use self::availability::Availability;
 use self::capacity::CapacitySnapshot;
 use self::contention::Contention;
-use self::holds::HoldSnapshot;
 use self::node_loss::NodeLoss;
 use self::retention::Retention;
 use super::leader_workload::{Applied, LeaderWorkload, TemplateHashes};
@@ -93,8 +91,6 @@ pub struct LwsSnapshot {
     pub create_failure: Option<CreateFailure>,
     /// The gang scheduling provider and its objects, if `spec.scheduling` is set.
     pub gangs: GangSnapshot,
-    /// The state of `capacityPolicy.holdNodesSeconds`.
-    pub holds: HoldSnapshot,
 }
 
 impl LwsSnapshot {
@@ -150,7 +146,6 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<LwsSnapshot> {
         orphans: LwsOrphans::observe(key, cache),
         availability: Availability::observe(&lws, &leaders, cache),
         contention: Contention::observe(&lws, cache),
-        holds: HoldSnapshot::observe(&lws, &leaders, cache),
         leaders,
         stateful_sets,
         revisions: cache.revisions_of(key).cloned().collect(),

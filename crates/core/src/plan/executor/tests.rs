@@ -430,60 +430,11 @@ fn patch_that_must_change_its_target_is_rejected_if_the_version_stays() {
     }
 }
 
-/// Returns the optional creation of a pod whose manifest has a status.
-fn create_with_status(name: &str) -> Step {
-    let mut step = create(name, false).on_error(OnError::TolerateAndSkipBatch);
-    if let Intent::Create { body, .. } = &mut step.intent {
-        *body = Arc::new(json!({"status": {"nominatedNodeName": "n"}}));
-    }
-    step.in_batch(1)
-}
-
 #[test]
-fn status_of_a_manifest_is_patched_into_the_created_object() {
-    let mut executor = Executor::new(vec![create_with_status("a")]);
-    executor.next_request();
-    executor.handle_response(Ok(json!({"metadata": {"uid": "new"}})));
-    let patch = Request::Patch {
-        target: target("a"),
-        subresource: Subresource::Status,
-        body: json!({"metadata": {"uid": "new"}, "status": {"nominatedNodeName": "n"}}),
-    };
-    assert_eq!(executor.next_request(), Some(patch));
-}
-
-#[test]
-fn existing_object_never_gets_the_status_of_a_manifest() {
-    for (owner, status, is_retried) in [
-        ("lws-uid", json!({}), true),
-        ("lws-uid", json!({"nominatedNodeName": "n"}), false),
-        ("other", json!({}), false),
-    ] {
-        let mut executor = Executor::new(vec![create_with_status("a")]);
-        executor.next_request();
-        executor.handle_response(Err(failure(ErrorKind::AlreadyExists, "exists")));
-        assert!(matches!(
-            executor.next_request(),
-            Some(Request::Read { .. })
-        ));
-        let owners = crate::testing::owner("LeaderWorkerSet", "x", owner);
-        let existing = json!({"metadata": {"ownerReferences": owners}, "status": status});
-        executor.handle_response(Ok(existing));
-        assert_eq!(executor.next_request(), None);
-        assert_eq!(
-            executor.outcome().is_complete(),
-            !is_retried,
-            "{owner} {status}"
-        );
-    }
-}
-
-#[test]
-fn tolerated_failure_skips_its_batch_and_does_not_fail_the_reconcile() {
+fn tolerated_failure_does_not_fail_the_reconcile() {
     for kind in [ErrorKind::Rejected, ErrorKind::Conflict, ErrorKind::Unknown] {
         let steps = vec![
-            create_with_status("a"),
-            create_with_status("b"),
+            create("a", false).on_error(OnError::Tolerate),
             create("c", false),
         ];
         let mut executor = Executor::new(steps.clone());

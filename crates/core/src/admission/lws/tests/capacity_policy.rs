@@ -7,7 +7,6 @@ fn values_out_of_range_are_reported_at_their_field() {
             json!({"schedulingDeadlineSeconds": 0}),
             "schedulingDeadlineSeconds",
         ),
-        (json!({"holdNodesSeconds": -1}), "holdNodesSeconds"),
         (
             json!({"avoidNodes": {"afterFailures": 0}}),
             "avoidNodes.afterFailures",
@@ -48,42 +47,5 @@ fn scheduling_deadline_warns_if_no_group_can_yield() {
         let warnings = result.warnings().iter();
         let count = warnings.filter(|warning| warning.starts_with("spec.capacityPolicy"));
         assert_eq!(count.count(), expected, "{size} {scheduling:?}");
-    }
-}
-
-#[test]
-fn hold_warns_about_what_it_cannot_reserve() {
-    for (pod, expected) in [
-        (
-            json!({"spec": {"schedulerName": "default-scheduler"}}),
-            None,
-        ),
-        (
-            json!({"spec": {"schedulerName": "volcano"}}),
-            Some("schedulerName"),
-        ),
-        (
-            json!({"spec": {"schedulingGates": [{"name": "a"}]}}),
-            Some("schedulingGates"),
-        ),
-        (json!({"spec": {"nodeName": "a"}}), Some("nodeName")),
-        (
-            json!({"spec": {"resourceClaims": [{"name": "a"}]}}),
-            Some("resourceClaims"),
-        ),
-        (
-            json!({"metadata": {"labels": {"kueue.x-k8s.io/queue-name": "a"}}}),
-            Some("Kueue"),
-        ),
-    ] {
-        let object = spec(json!({
-            "capacityPolicy": {"holdNodesSeconds": 600},
-            "leaderWorkerTemplate": {"size": 2, "workerTemplate": pod},
-        }));
-        let result = validate(&object, None, &Capabilities::default());
-        let mut warnings = result.warnings().iter();
-        let warning = warnings.find(|warning| warning.contains("holdNodesSeconds"));
-        assert_eq!(warning.is_some(), expected.is_some(), "{pod}");
-        assert!(warning.is_none_or(|text| text.contains(expected.unwrap())));
     }
 }

@@ -9,7 +9,6 @@ use lws_api::leaderworkerset::GroupIdentity;
 
 use super::obstacle::Obstacle;
 use crate::controllers::group::context::{GroupContext, Timers};
-use crate::controllers::node_hold::POLL_INTERVAL;
 use crate::model::membership::is_worker;
 use crate::model::state::{compute_domain, yields};
 use crate::model::{Pod, StatefulSet, state};
@@ -44,10 +43,6 @@ pub(super) fn check_removable(
         timers.requeue(Duration::from_secs(10));
         let event = scheduling_gate::deferred(group.lws, group.leader, 1);
         return Err(Obstacle::Event(Box::new(event)));
-    }
-    if group.snapshot.holds.delays(group.leader, timers.now) {
-        timers.requeue(POLL_INTERVAL);
-        return Err(Obstacle::Pending);
     }
     Ok(())
 }

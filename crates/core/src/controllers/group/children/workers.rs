@@ -196,24 +196,18 @@ fn name_conflict(group: &GroupContext<'_>, message: String) -> Obstacle {
 }
 
 /// Builds the creation of the worker StatefulSet, from the spec at the leader's revision.
-pub(super) fn create(
-    group: &GroupContext<'_>,
-    domain: Option<&TopologyDomain>,
-    now: Timestamp,
-) -> Step {
+pub(super) fn create(group: &GroupContext<'_>, domain: Option<&TopologyDomain>) -> Step {
     let pod_group = group
         .snapshot
         .gangs
         .provider()
         .worker_pod_group(&group.gang_input());
-    let leader = group.leader;
     let template = WorkerSts {
         lws: group.lws,
         spec: &group.spec,
-        leader,
+        leader: group.leader,
         topology: domain.map(|domain| (domain.key.as_str(), domain.value.as_str())),
         pod_group: pod_group.as_ref(),
-        is_gated: group.snapshot.holds.gates_workers(leader, now),
     };
     let target = Target::new(Kind::StatefulSet, key(group));
     let on_already_exists = OnAlreadyExists::AcceptIfControlled {

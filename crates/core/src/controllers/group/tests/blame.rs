@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::fixture::{Fixture, REVISION, restarted, time};
 use crate::model::Kind;
-use crate::plan::Reason;
+use crate::plan::{OnError, Reason};
 use crate::testing::{CacheExt, StepExt, key, merged, node, step_reasons};
 
 fn avoiding(spec: Value) -> Fixture {
@@ -50,7 +50,7 @@ fn crash_is_stored_between_the_restart_count_and_the_deletion() {
         [Reason::GroupFailed, Reason::NodeBlamed, Reason::GroupFailed]
     );
     let step = &result.steps()[1];
-    assert!(step.on_error.is_tolerant());
+    assert_eq!(step.on_error, OnError::Tolerate);
     let failure =
         json!({"node": "b", "pod": "x-0-1", "reason": "OOMKilled", "time": time(0).to_string()});
     let leader = fixture.uid(Kind::Pod, "x-0");
@@ -153,29 +153,5 @@ fn restart_that_does_not_fail_the_group_blames_no_node() {
         let mut fixture = avoiding(spec.clone());
         crash(&mut fixture, "x-0-1", 0);
         assert!(blamed(&mut fixture).is_empty(), "{spec}");
-    }
-}
-
-#[test]
-fn avoided_node_is_not_held_even_by_the_failure_that_makes_it_so() {
-    // The nodes of the earlier failures, and those that are held after a crash on `b`.
-    for (earlier, held) in [
-        (vec![], vec!["a", "b", "c"]),
-        (vec!["b"], vec!["a", "c"]),
-        (vec!["c", "c"], vec!["a", "b"]),
-    ] {
-        let mut fixture = avoiding(json!({"capacityPolicy": {"holdNodesSeconds": 600}}));
-        for (index, name) in earlier.iter().enumerate() {
-            let stored = json!({index.to_string(): {"node": name, "time": time(0).to_string()}});
-            set_status(&mut fixture, json!({"nodeFailures": stored}));
-        }
-        crash(&mut fixture, "x-0-1", 0);
-        let result = fixture.reconcile("x-0");
-        let nominated: Vec<_> = result
-            .steps()
-            .iter()
-            .filter_map(|step| step.body().pointer("/status/nominatedNodeName").cloned())
-            .collect();
-        assert_eq!(nominated, held, "{earlier:?}");
     }
 }

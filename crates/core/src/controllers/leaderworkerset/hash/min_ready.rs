@@ -24,7 +24,6 @@ const OUTAGE_MARGIN_SECONDS: i32 = 120;
 const DEFAULT_DEADLINE_SECONDS: i32 = 600;
 
 /// Sets `minReadySeconds` of the desired Deployment, so that no `unconfirmed` leader is available.
-/// It is at least `delay_seconds` above that of the spec.
 ///
 /// For example, with `minReadySeconds: 30`, a new leader becomes ready at second 0, and a worker is
 /// briefly unready until second 20. The group is available at second 50, so the Deployment gets
@@ -33,13 +32,11 @@ pub(super) fn apply(
     deployment: &mut Value,
     snapshot: &LwsSnapshot,
     unconfirmed: &[&Pod],
-    delay_seconds: i32,
     now: Timestamp,
 ) {
     let spec = &snapshot.lws.spec;
     let mut seconds = spec.min_ready_seconds();
-    let delayed = seconds.saturating_add(delay_seconds);
-    if delayed == 0 {
+    if seconds == 0 {
         return;
     }
     // Without workers, the Deployment sees the whole group.
@@ -51,7 +48,6 @@ pub(super) fn apply(
             .saturating_add(OUTAGE_MARGIN_SECONDS)
             .saturating_add(delays.max().unwrap_or(0));
     }
-    seconds = seconds.max(delayed);
     // The Deployment's own deadline is not used, but it must exceed `minReadySeconds`.
     let patch = spec_patch(&DeploymentSpec {
         min_ready_seconds: Some(seconds.min(i32::MAX - 1)),

@@ -58,15 +58,9 @@ pub(super) enum GateDecision {
 ///
 /// For example, with 4 replicas and `PostTermination`, 2 groups run, 1 is terminating and 2 leaders
 /// are gated. Both have a slot. The terminating group holds back one of them, so the older leader
-/// is admitted and the other is deferred. A leader that `is_delayed` by a hold anyway is deferred
-/// first.
-pub(super) fn decide<'a>(
-    input: &ReplacementInput<'a>,
-    is_delayed: impl Fn(&Pod) -> bool,
-) -> Vec<(&'a Arc<Pod>, GateDecision)> {
-    let mut ranked = ranked(input);
-    // By age alone, leaders that stay gated anyway could starve those that have a slot.
-    ranked.sort_by_cached_key(|(leader, slot)| (*slot, is_delayed(leader)));
+/// is admitted and the other is deferred.
+pub(super) fn decide<'a>(input: &ReplacementInput<'a>) -> Vec<(&'a Arc<Pod>, GateDecision)> {
+    let ranked = ranked(input);
     if ranked.is_empty() {
         return Vec::new();
     }
@@ -102,7 +96,8 @@ enum Slot {
     None,
 }
 
-/// Returns the gated leaders by age, each with its slot.
+/// Sorts the gated leaders by slot, then by age. By age alone, leaders that stay gated anyway could
+/// starve those that have a slot.
 fn ranked<'a>(input: &ReplacementInput<'a>) -> Vec<(&'a Arc<Pod>, Slot)> {
     let mut by_replica_set: BTreeMap<(&str, &str), LeaderCounts> = BTreeMap::new();
     let mut gated = Vec::new();
@@ -143,6 +138,7 @@ fn ranked<'a>(input: &ReplacementInput<'a>) -> Vec<(&'a Arc<Pod>, Slot)> {
         counts.add(LeaderState::Gated);
         ranked.push((leader, slot));
     }
+    ranked.sort_by_key(|(_, slot)| *slot);
     ranked
 }
 

@@ -7,7 +7,6 @@ use jiff::Timestamp;
 use lws_api::names::label;
 
 use super::baseline::{apply_baseline, baseline, restored_groups};
-use super::departures::HashDepartures;
 use super::min_ready;
 use super::replacement::{GateDecision, ReplacementInput, decide, unreplaced_groups};
 use super::restart_counts::{inherit, prune};
@@ -19,7 +18,6 @@ use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::controllers::leaderworkerset::create_retry::CreateRetry;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::leaderworkerset::stored_template::TemplateWrite;
-use crate::controllers::node_hold::POLL_INTERVAL;
 use crate::model::state::yields;
 use crate::model::{Kind, Pod, PodGroupRef, state};
 use crate::plan::batch::{BATCH_SIZE, NEXT_BATCH_DELAY};
@@ -99,10 +97,8 @@ impl<'a> HashRollout<'a> {
         let yielded = yielded_groups(context, now);
         let is_withheld = |leader: &Pod| self.stop.as_ref().is_some_and(|it| it.withholds(leader));
         let mut admitted = Vec::new();
-        let is_delayed = |leader: &Pod| context.snapshot.holds.state.delays(leader, now);
-        for (leader, decision) in decide(&self.replacement_input(context, &yielded), is_delayed) {
+        for (leader, decision) in decide(&self.replacement_input(context, &yielded)) {
             match decision {
-                GateDecision::Admit if is_delayed(leader) => builder.requeue_after(POLL_INTERVAL),
                 GateDecision::Admit if admitted.len() >= BATCH_SIZE => {
                     builder.requeue_after(NEXT_BATCH_DELAY);
                 }
@@ -149,16 +145,11 @@ impl<'a> HashRollout<'a> {
             Some(_) => &self.unconfirmed,
             None => &[],
         };
-        let departures = match &self.stop {
-            Some(stop) => {
-                stop.apply(&mut desired);
-                stop.emit(context, builder);
-                HashDepartures::default()
-            }
-            None => HashDepartures::decide(context, self.baseline.and(Some(self.floor)), now),
-        };
-        let delay = departures.delay_seconds;
-        min_ready::apply(&mut desired, context.snapshot, unconfirmed, delay, now);
+        if let Some(stop) = &self.stop {
+            stop.apply(&mut desired);
+            stop.emit(context, builder);
+        }
+        min_ready::apply(&mut desired, context.snapshot, unconfirmed, now);
         let deployment = context.snapshot.deployment.as_ref();
         let scales_down =
             deployment.is_some_and(|stored| context.lws.spec.replicas() < stored.replicas);
@@ -170,9 +161,6 @@ impl<'a> HashRollout<'a> {
         }
         let template = TemplateWrite::decide(context, &desired, now);
         let verdict = children::assess_workload(context, desired, template, now);
-        departures
-            .assess(context, verdict.needs_write(), now)
-            .emit(builder);
         let workload =
             children::write_workload(context, builder, verdict, Vec::new(), removes_groups);
         children::ensure_service(context, builder);

@@ -11,13 +11,13 @@ use super::rollout::{self, GroupStates, RolloutStep, StsState, stopped};
 use super::status::OrdinalStatusInput;
 use crate::controllers::leaderworkerset::builder::{LwsPlanBuilder, write_restart_counts};
 use crate::controllers::leaderworkerset::children::{self, WorkloadWrite};
+use crate::controllers::leaderworkerset::claims;
 use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::controllers::leaderworkerset::create_retry::CreateRetry;
 use crate::controllers::leaderworkerset::leader_workload::{WorkloadOwnership, record_baseline};
 use crate::controllers::leaderworkerset::overruled::{self, UPDATE_STRATEGY};
 use crate::controllers::leaderworkerset::stop_cause::StopCause;
 use crate::controllers::leaderworkerset::stored_template::TemplateWrite;
-use crate::controllers::leaderworkerset::{claims, holds};
 use crate::model::{Kind, Pod, PodGroupRef, StatefulSet};
 use crate::plan::events::Event;
 use crate::plan::{Intent, OnError, Reason, Step, Subresource};
@@ -133,15 +133,11 @@ impl<'a> OrdinalRollout<'a> {
         // Delete leaders only once the StatefulSet is known to have this step's template and
         // strategy. Otherwise they could be recreated from the old template.
         let may_delete_leaders = !verdict.needs_write() && self.is_step_in_effect(context);
-        if verdict.needs_write() {
-            let released = self.released_leaders(context, next);
-            holds::start::before_removal(context, &released, now).emit(builder);
-        }
         let workload =
             children::write_workload(context, builder, verdict, on_update, removes_groups);
         children::ensure_service(context, builder);
         if may_delete_leaders && self.stop.is_none() {
-            self.replace_blocked_groups(context, builder, now);
+            self.replace_blocked_groups(context, builder);
         }
         workload
     }
@@ -152,31 +148,6 @@ impl<'a> OrdinalRollout<'a> {
         overruled::last(context).is_none_or(|overruled| {
             overruled.field == UPDATE_STRATEGY && self.sts.is_some_and(|sts| sts.on_delete)
         })
-    }
-
-    /// Returns the leaders that the StatefulSet controller deletes once the `next` step is applied.
-    fn released_leaders<'s>(&self, context: &LwsContext<'s>, next: RolloutStep) -> Vec<&'s Pod> {
-        let Some(sts) = self.sts else {
-            return Vec::new();
-        };
-        let is_released = |index: u32| {
-            let is_old = self
-                .states
-                .get(&index)
-                .is_some_and(|group| !group.is_updated);
-            index >= next.replicas || (is_old && !sts.on_delete && index >= next.partition)
-        };
-        context
-            .snapshot
-            .leaders
-            .iter()
-            .map(|leader| &**leader)
-            .filter(|leader| {
-                leader.meta.is_controlled_by(&sts.meta.uid)
-                    && !leader.meta.is_terminating()
-                    && leader.meta.group_index().is_some_and(is_released)
-            })
-            .collect()
     }
 
     /// Drops the restart counts of scaled-down groups, so that a later scale-up starts them with a
@@ -202,12 +173,7 @@ impl<'a> OrdinalRollout<'a> {
     ///
     /// That controller waits while leaders are unready or cannot be created, even if they need the
     /// resources of the old groups. It also never updates a leader below the partition.
-    fn replace_blocked_groups(
-        &self,
-        context: &LwsContext<'_>,
-        builder: &mut LwsPlanBuilder<'_>,
-        now: Timestamp,
-    ) {
+    fn replace_blocked_groups(&self, context: &LwsContext<'_>, builder: &mut LwsPlanBuilder<'_>) {
         let Some(sts) = self.sts else {
             return;
         };
@@ -227,8 +193,6 @@ impl<'a> OrdinalRollout<'a> {
         let confirm = Intent::assert_unchanged(Kind::StatefulSet, &sts.meta, Subresource::Status);
         builder
             .push(Step::new(Reason::GroupBlocksRollout, confirm).on_error(OnError::SkipToStatus));
-        let leaders: Vec<_> = blocked.iter().map(|(_, leader)| *leader).collect();
-        holds::start::before_removal(context, &leaders, now).emit(builder);
         for (index, leader) in blocked {
             let event = events::replacing(context.lws, leader, index);
             builder.push(delete_leader(leader).event_on_success(event));

@@ -176,7 +176,7 @@ fn may_contend(leader: &Pod, group: GroupView<'_>) -> bool {
 
 /// Returns whether the workload of `lws` controls the leader, and so would replace it, and whether
 /// the claims of its workers would outlive the group.
-pub(super) fn may_delete(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
+fn may_delete(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
     let is_owned = match lws.spec.group_identity() {
         GroupIdentity::Ordinal => cache.stateful_set(lws.key()).is_some_and(|sts| {
             sts.meta.is_controlled_by(&lws.meta.uid) && leader.meta.is_controlled_by(&sts.meta.uid)

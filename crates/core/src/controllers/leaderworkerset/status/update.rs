@@ -68,7 +68,6 @@ pub(crate) fn build_status(
         unreplaced_groups: lws.status.unreplaced_groups.clone(),
         recent_failures: lws.status.recent_failures.clone(),
         yields: lws.status.yields.clone(),
-        node_holds: lws.status.node_holds.clone(),
         conditions,
         rollout_progress: summary.progress.clone(),
         dry_run_failure: summary.dry_run_failure.clone(),

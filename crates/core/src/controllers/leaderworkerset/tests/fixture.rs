@@ -69,7 +69,6 @@ pub(crate) fn without_children(lws: Lws) -> LwsSnapshot {
         failure_log: None,
         create_failure: None,
         gangs: Default::default(),
-        holds: Default::default(),
     }
 }
 

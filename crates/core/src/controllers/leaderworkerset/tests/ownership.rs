@@ -64,7 +64,6 @@ fn workers(index: &str, revision: &str) -> Value {
         leader: &leader_of(index, revision),
         topology: None,
         pod_group: None,
-        is_gated: false,
     })
 }
 

@@ -35,7 +35,7 @@ fn decide_by_name(
         yielded: &[],
         unreplaced: &[],
     };
-    let mut decisions: Vec<_> = decide(&input, |_| false)
+    let mut decisions: Vec<_> = decide(&input)
         .into_iter()
         .map(|(leader, decision)| (leader.key().name.to_string(), decision))
         .collect();
@@ -123,7 +123,7 @@ fn replacement_waits_only_for_the_group_that_it_replaces() {
     ] {
         let pods = [draining(), rest].concat();
         let input = one_replica(&pods, &unreplaced);
-        assert_eq!(decide(&input, |_| false)[0].1, expected);
+        assert_eq!(decide(&input)[0].1, expected);
         assert_eq!(unreplaced_groups(&input, 1), unreplaced);
     }
     assert!(unreplaced_groups(&one_replica(&[ready("c")], &unreplaced), 1).is_empty());
@@ -204,7 +204,7 @@ fn leader_removed_from_its_replica_set_is_replaced() {
             yielded: &[],
             unreplaced: &[],
         };
-        decide(&input, |_| false)[0].1
+        decide(&input)[0].1
     };
     assert_eq!(decision(detached.shared()), GateDecision::Admit);
     assert_eq!(decision(admitted("c")), GateDecision::Hold);
@@ -240,10 +240,7 @@ fn each_yielded_group_holds_back_one_leader() {
             yielded: &["yielded"],
             unreplaced: &[],
         };
-        let decisions: Vec<_> = decide(&input, |_| false)
-            .into_iter()
-            .map(|(_, it)| it)
-            .collect();
+        let decisions: Vec<_> = decide(&input).into_iter().map(|(_, it)| it).collect();
         assert_eq!(decisions, expected, "{policy:?} {yielded_leader:?}");
     }
 }
@@ -273,7 +270,7 @@ fn failed_old_group_is_replaced_while_the_rollout_is_stuck() {
             unreplaced: &[],
         };
         assert_eq!(
-            decide(&input, |_| false)[0].1,
+            decide(&input)[0].1,
             decision,
             "new group ready: {is_new_ready}"
         );
