@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kube::Client;
-use lws_core::admission::{eviction, reservation};
+use lws_core::admission::eviction;
+use lws_core::controllers::leaderworkerset::LeaderDenial;
 use lws_core::model::Capabilities;
 use lws_webhook::certs::{
     CertObserver, CertSource, CertStore, CertificateError, Lifetimes, RotatorConfig,
@@ -114,7 +115,7 @@ impl Webhooks {
                 };
                 PodPolicy {
                     has_disruption_policy: cache.has_disruption_policy(lws),
-                    reservation: reservation::denial(lws, cache, jiff::Timestamp::now()),
+                    leader_denial: LeaderDenial::of(lws, cache),
                     avoided_nodes: cache.nodes_to_avoid(lws, jiff::Timestamp::now()),
                 }
             })

@@ -15,7 +15,6 @@ use kube::{Api, Client};
 use lws_core::cache::Triggers;
 use lws_core::controllers::leaderworkerset::{CreateFailure, LwsSnapshot, MissingPods};
 use lws_core::model::{Kind, ObjectKey, Uid};
-use lws_core::plan::denial::ApiDenial;
 use lws_core::status::conditions::{REPLICA_FAILURE, find_true};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -239,8 +238,6 @@ fn latest_messages(mut events: Vec<FailedCreate>) -> BTreeMap<Uid, String> {
     events
         .into_iter()
         .filter_map(|event| Some((event.owner?, event.message?)))
-        // That denial is intended, and would hide the failure that led to it.
-        .filter(|(_, message)| ApiDenial::from_message(message) != ApiDenial::CapacityReserved)
         .collect()
 }
 

@@ -14,7 +14,7 @@ use jiff::{SignedDuration, Timestamp};
 use lws_api::failure::RecentFailure;
 use lws_core::cache::Cache;
 use lws_core::controllers::group::GroupSnapshot;
-use lws_core::model::{GroupView, Kind, Lws, ObjectKey, Pod, Uid};
+use lws_core::model::{GroupView, Kind, Lws, Members, ObjectKey, Pod, Uid};
 use lws_webhook::Registrar;
 use parking_lot::Mutex;
 use prometheus::{Histogram, HistogramOpts, HistogramVec, IntCounterVec, Registry, Result};
@@ -196,11 +196,15 @@ impl GroupMetrics {
             .filter(|time| state.is_since_election(*time));
 
         if group.placed_at.is_none() {
-            let members: Vec<_> = view
-                .named_members(&snapshot.workers)
-                .filter(|pod| !pod.meta.is_terminating())
-                .collect();
-            group.placed_at = view.placed_at(&members);
+            let workers = snapshot
+                .workers
+                .iter()
+                .filter(|pod| view.has_worker_name(pod) && !pod.meta.is_terminating());
+            let members = Members {
+                leader: leader.clone(),
+                workers: workers.cloned().collect(),
+            };
+            group.placed_at = members.placed_at();
             if let (Some(created), Some(placed)) = (created, group.placed_at) {
                 state.record(&self.scheduling, lws, seconds(created, placed));
             }

@@ -80,7 +80,7 @@ type Usage = BTreeMap<Role, Unused>;
 /// What the groups that do not serve occupy.
 #[derive(Default)]
 struct Unused {
-    /// The groups that are [partial](GroupView::unplaced_member).
+    /// The groups that are [partial](lws_core::model::Members::is_partial).
     partial_groups: i64,
     accelerators: i64,
 }
@@ -105,8 +105,10 @@ impl Unused {
             for pod in pods.iter().filter(|pod| pod.is_bound()) {
                 self.accelerators += i64::from(pod.accelerators);
             }
-            pods.retain(|pod| !pod.meta.is_terminating());
-            if GroupView::unplaced_member(&pods).is_some() {
+            if let Some(leader) = leader
+                && !leader.meta.is_terminating()
+                && cache.members(leader).is_partial()
+            {
                 self.partial_groups += 1;
             }
         }

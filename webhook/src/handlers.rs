@@ -9,7 +9,8 @@ use kube::core::admission::{
 use kube::core::{DynamicObject, Status};
 use lws_api::json_size::JsonSize;
 use lws_core::admission::template_edit::ObjectUpdate;
-use lws_core::admission::{compute_domain, disaggregatedset, lws, pod, reservation, write_back};
+use lws_core::admission::{compute_domain, disaggregatedset, lws, pod, write_back};
+use lws_core::controllers::leaderworkerset::LeaderDenial;
 use lws_core::model::{Capabilities, Node, ObjectKey, decode};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -30,8 +31,8 @@ const MAX_WARNINGS: usize = 64;
 pub struct PodPolicy {
     /// Whether a `disruptionPolicy` applies to a leader.
     pub has_disruption_policy: bool,
-    /// The [denial](reservation::denial) of a leader while capacity is reserved for another group.
-    pub reservation: Option<String>,
+    /// The leaders that are denied, because earlier groups of a rollout need their quota.
+    pub leader_denial: Option<LeaderDenial>,
     /// The nodes to which the pod should prefer any other.
     pub avoided_nodes: Vec<Arc<Node>>,
 }
@@ -188,11 +189,11 @@ impl Webhook {
                 let is_leader = pod::led_lws(object, namespace).is_some();
                 let policy = pod::labeled_lws(object, namespace)
                     .map_or_else(PodPolicy::default, |lws| policy_of(&lws));
-                if let Some(message) = policy.reservation
-                    && is_leader
-                    && reservation::applies_to(object)
+                if is_leader
+                    && let Some(denial) = &policy.leader_denial
+                    && let Some(message) = denial.message_for(object)
                 {
-                    return Ok(deny(response, "metadata", message));
+                    return Ok(deny(response, "metadata", message.to_owned()));
                 }
                 let request = pod::PodRequest {
                     pod: object,

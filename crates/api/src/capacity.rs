@@ -108,7 +108,7 @@ pub struct YieldStatus {
     /// Time at which the last round ended.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub release_time: Option<Time>,
-    /// Topology domains that were too small for a group with exclusive placement. Its replacement
+    /// Topology domains that were too small for a group that must run in one. Its replacement
     /// prefers the others.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = MAX_AVOIDED_DOMAINS), extend("x-kubernetes-list-type" = "atomic"))]

@@ -1,6 +1,6 @@
 //! The decisions of the admission webhooks: defaulting, validation and pod mutation.
 //!
-//! Except for those that enforce a `disruptionPolicy`, `avoidNodes` or a reservation, a decision
+//! Except for those that enforce a `disruptionPolicy` or `avoidNodes`, a decision
 //! depends only on the request and on the [optional features](crate::model::Capabilities) of
 //! the installation. Objects arrive as untrusted JSON. Validation decodes them; mutation edits the
 //! JSON, so that fields of a newer API version are preserved.
@@ -16,7 +16,6 @@ mod object;
 mod pause;
 pub mod pod;
 pub mod recreation_queue;
-pub mod reservation;
 pub mod template_edit;
 mod volcano;
 pub mod write_back;

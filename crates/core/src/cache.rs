@@ -50,8 +50,8 @@ pub use self::scheduling::{PodGroups, PriorityClasses};
 pub use self::triggers::Triggers;
 use self::unschedulable::ContestedNamespaces;
 use crate::model::{
-    ControllerRef, Deployment, Ds, GroupView, Kind, Lws, Meta, Node, ObjectKey, Pod, ReplicaSet,
-    Revision, RoleScaler, Service, StatefulSet, Target, Uid, VolumeClaim, membership,
+    ControllerRef, Deployment, Ds, GroupView, Kind, Lws, Members, Meta, Node, ObjectKey, Pod,
+    ReplicaSet, Revision, RoleScaler, Service, StatefulSet, Target, Uid, VolumeClaim, membership,
     resource_version,
 };
 use crate::plan::outcome::{Expectation, Written};
@@ -143,6 +143,36 @@ impl Cache {
             .filter(|(ordinal, pod)| group.owns_worker(*ordinal, pod))
             .map(|(_, pod)| pod.clone())
             .collect()
+    }
+
+    /// Returns a leader with the workers that it owns.
+    pub fn members(&self, leader: &Arc<Pod>) -> Members {
+        Members {
+            leader: leader.clone(),
+            workers: self.workers_of(self.group_view(leader)),
+        }
+    }
+
+    /// Returns whether the leader workload has yet to create a leader. The status of a StatefulSet
+    /// cannot tell, because it also counts the pods above its replicas.
+    pub(crate) fn lacks_leaders(&self, lws: &Lws) -> bool {
+        let leaders = self.leaders_of(lws.key());
+        let (existing, replicas) = match lws.spec.group_identity() {
+            GroupIdentity::Ordinal => {
+                let sts = self.stateful_set(lws.key());
+                let replicas = sts.map_or(0, |sts| i64::from(sts.replicas));
+                let indexes = leaders.filter_map(|leader| leader.meta.group_index());
+                let existing = indexes.filter(|index| i64::from(*index) < replicas);
+                (existing.count(), replicas)
+            }
+            GroupIdentity::Hash => {
+                let replica_sets = self.replica_sets_of(lws.key());
+                let active = leaders.filter(|leader| GroupView::of_leader(leader).is_active());
+                let replicas = replica_sets.map(|owner| i64::from(owner.replicas));
+                (active.count(), replicas.sum())
+            }
+        };
+        i64::try_from(existing).is_ok_and(|existing| existing < replicas)
     }
 
     /// Returns the StatefulSet with this UID.
@@ -318,6 +348,14 @@ impl Cache {
                 Some(owner) => child.meta.is_controlled_by(&owner.uid),
                 None => child.meta.controller_ref.is_none(),
             })
+    }
+
+    /// Returns `lws` and, if a DisaggregatedSet controls it, the other children of that set.
+    pub(crate) fn peers_of<'a>(&'a self, lws: &'a Lws) -> impl Iterator<Item = &'a Lws> {
+        let others = self
+            .siblings_of(lws)
+            .filter(|other| other.meta.controller_ref.is_some() && other.key() != lws.key());
+        std::iter::once(lws).chain(others.map(Arc::as_ref))
     }
 
     /// Returns the ControllerRevisions labeled with the name of a DisaggregatedSet.

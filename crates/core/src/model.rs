@@ -45,14 +45,14 @@ pub use compact::{CompactList, CompactMap};
 pub use compute_domain::ComputeDomain;
 pub use deployment::{Deployment, DeploymentStatus, ReplicaSet};
 pub use disaggregatedset::{Ds, RoleScaler};
-pub use disruption_budget::{MemberLabels, Pdb, PdbSelector};
+pub use disruption_budget::{MemberLabels, Pdb, PodSelector};
 pub use field_error::{ErrorList, FieldError, FieldErrorType};
 pub use gang::{
     Disruption, GangClaim, PodGroup, PodGroupPolicy, PodGroupSettings, StoredTemplate, Workload,
     WorkloadControllerRef,
 };
 pub use gang_level::{Level, PodGroupRef};
-pub use group::GroupView;
+pub use group::{GroupView, Members, Placement};
 pub use ignored_containers::{IgnoredContainers, PartialReadiness};
 pub(crate) use int_or_percent::{IntOrPercent, Round};
 pub use kind::{Kind, Target};

@@ -17,7 +17,7 @@ pub mod quota;
 mod reason;
 mod recorded_failure;
 mod requirement;
-pub(crate) mod scheduling_gate;
+pub mod scheduling_gate;
 mod step;
 
 use std::time::Duration;

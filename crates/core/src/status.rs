@@ -7,6 +7,5 @@ pub mod history;
 pub(crate) mod node_failures;
 pub(crate) mod patch;
 pub mod progress;
-pub mod reservation;
 pub mod template_check;
 mod unsupported;

@@ -80,19 +80,17 @@ impl Cache {
             .chain(self.domains.children.values())
     }
 
-    /// Triggers a domain, and the groups and LeaderWorkerSets of the leaders that wait for it.
+    /// Triggers a domain, and the LeaderWorkerSets of the leaders that wait for it.
     fn trigger_for_domain(&self, key: &ObjectKey, triggers: &mut Triggers) {
         triggers.groups.insert(key.clone());
         for pod in self.pods_in_domain(key) {
             if pod.is_leader() && pod.is_gated() {
-                triggers.groups.insert(pod.key().clone());
                 triggers.lws.extend(pod.meta.lws_key());
             }
         }
         // A leader without GPUs has no claim, but waits for the domain of its workers.
         for child in self.domains.children.get(key) {
-            for leader in self.pods.gated.get(child) {
-                triggers.groups.insert(leader.clone());
+            if self.pods.gated.get(child).next().is_some() {
                 triggers.lws.insert(child.clone());
             }
         }

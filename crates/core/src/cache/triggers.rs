@@ -134,6 +134,8 @@ impl Cache {
             triggers.lws_spec_changed.insert(lws_key.clone());
         }
         triggers.add_for_ds_child(delta);
+        // The starts of one role depend on the size and the status of the others.
+        self.trigger_gated(&lws_key, triggers);
         triggers.lws.insert(lws_key);
     }
 
@@ -156,7 +158,6 @@ impl Cache {
             triggers.groups.extend(controlling_pod(meta));
             if let Some(lws_key) = controlling_lws(meta) {
                 triggers.add_groups(self.pods.retained.get(&lws_key));
-                triggers.add_groups(self.pods.gated.get(&lws_key));
             }
         }
         self.trigger_for_new_controller(delta, triggers);
@@ -170,8 +171,7 @@ impl Cache {
         }
     }
 
-    /// Triggers the LeaderWorkerSet and its retained groups. Gated groups are skipped, because the
-    /// LeaderWorkerSet controller removes the gates of Hash leaders.
+    /// Triggers the LeaderWorkerSet and its retained groups.
     pub(super) fn trigger_for_deployment(
         &self,
         delta: &Delta<Deployment>,
@@ -228,7 +228,7 @@ impl Cache {
         }
     }
 
-    /// Triggers the controller of the Service. A Hash leader stays gated until its Service exists,
+    /// Triggers the controller of the Service. A leader stays gated until its Service exists,
     /// so the LeaderWorkerSet that ungates it is triggered too.
     pub(super) fn trigger_for_service(&self, delta: &Delta<Service>, triggers: &mut Triggers) {
         for version in delta.versions() {
@@ -238,7 +238,6 @@ impl Cache {
             };
             if let Some(leader) = self.pod(&group)
                 && is_gated_leader(leader)
-                && leader.is_hash()
             {
                 triggers.lws.extend(leader.meta.lws_key());
             }
@@ -250,7 +249,7 @@ impl Cache {
     /// Other groups that wait for the pod are collected in `waiting`.
     ///
     /// For example, the deletion of the worker `llm-0-1` triggers the group `llm-0`, which handles
-    /// the failure, and the gated groups of `llm`, which wait for old pods to exit.
+    /// the failure, and `llm` itself if a gated leader may be waiting for old pods to exit.
     pub(super) fn trigger_for_pod(
         &self,
         delta: &Delta<Pod>,
@@ -294,11 +293,8 @@ impl Cache {
         if new.is_some_and(|pod| pod.is_hash() && lingers(pod)) && !old.is_some_and(lingers) {
             waiting.gated.extend(new_lws.clone());
         }
-        // Only Hash leaders compete with each other for the removal of their gates.
-        if let (None, Some(added)) = (old, new)
-            && is_gated_leader(added)
-            && added.is_hash()
-        {
+        // The next group of a rollout starts once the previous one has its nodes.
+        if new.is_some_and(Pod::is_bound) && !old.is_some_and(Pod::is_bound) {
             waiting.gated.extend(new_lws);
         }
     }
@@ -309,7 +305,7 @@ impl Cache {
             triggers.add_groups(self.pods.retained.get(&lws_key));
         }
         for lws_key in waiting.gated {
-            self.trigger_gated(lws_key, triggers);
+            self.trigger_gated(&lws_key, triggers);
         }
     }
 
@@ -323,16 +319,19 @@ impl Cache {
             || (provider == Some(SchedulerProvider::Volcano) && !pod.volcano_group().is_empty())
     }
 
-    /// Triggers the gated groups, and the LeaderWorkerSet if it has Hash leaders to ungate or
-    /// lists terminating groups in its status.
-    fn trigger_gated(&self, lws_key: ObjectKey, triggers: &mut Triggers) {
-        triggers.add_groups(self.pods.gated.get(&lws_key));
-        let mut gated = self.pods.gated.lookup(&lws_key, &self.pods.objects);
-        let lists_groups = self
-            .lws(&lws_key)
-            .is_some_and(|lws| !lws.status.unreplaced_groups.is_empty());
-        if lists_groups || gated.any(|leader| leader.is_hash()) {
-            triggers.lws.insert(lws_key);
+    /// Triggers a LeaderWorkerSet that lists terminating groups in its status, and those of its
+    /// [peers](Self::peers_of) that have gated leaders.
+    fn trigger_gated(&self, lws_key: &ObjectKey, triggers: &mut Triggers) {
+        let Some(lws) = self.lws(lws_key) else {
+            return;
+        };
+        if !lws.status.unreplaced_groups.is_empty() {
+            triggers.lws.insert(lws_key.clone());
+        }
+        for peer in self.peers_of(lws) {
+            if self.pods.gated.get(peer.key()).next().is_some() {
+                triggers.lws.insert(peer.key().clone());
+            }
         }
     }
 

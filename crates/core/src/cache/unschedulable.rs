@@ -63,7 +63,7 @@ impl Cache {
         }
     }
 
-    /// Triggers the groups that must yield or stay gated, if the deadline or the record of a
+    /// Triggers the groups that must yield, if the deadline or the record of a
     /// LeaderWorkerSet changed.
     pub(super) fn trigger_for_yields(
         &self,

@@ -16,11 +16,11 @@
 //!    `stop` tells both whether it is paused or has missed its deadline, and `parking` keeps it
 //!    so at 0 replicas.
 //! 4. `ownership`, `claims`, `template_check`, `scheduling` and `children` are the steps that both
-//!    identities share. They append to the plan in `builder`. So do `reservation` and
-//!    `create_retry`, which act only while groups wait for capacity. `stored_template` and
-//!    `overruled` deal with what other clients and webhooks do to the leader workload.
-//! 5. `yielding` chooses the partial groups that give up their nodes. `reservation` deletes groups
-//!    through `displacement`.
+//!    identities share. They append to the plan in `builder`. So does `create_retry`, which acts
+//!    only while pods are rejected. `stored_template` and `overruled` deal with what other clients
+//!    and webhooks do to the leader workload.
+//! 5. `start` decides which gated leaders may start, with the `start_order` of a rollout.
+//!    `yielding` chooses the partial groups that give up their nodes.
 //! 6. `status` reports the result, from the `output` of planning and a `summary` of the groups.
 //!    `missing_pods` finds the pods that a ResourceQuota keeps out, if no event reports them.
 //!
@@ -32,7 +32,6 @@ mod claims;
 mod compute_domains;
 pub(crate) mod context;
 mod create_retry;
-mod displacement;
 mod events;
 pub(crate) mod hash;
 pub mod history;
@@ -45,10 +44,11 @@ mod overruled;
 mod ownership;
 mod parking;
 mod reconcile;
-mod reservation;
 pub mod revisions;
 mod scheduling;
 mod snapshot;
+mod start;
+mod start_order;
 mod status;
 mod stop;
 mod stop_cause;
@@ -62,6 +62,7 @@ pub use missing_pods::MissingPods;
 pub use output::LwsPlan;
 pub use reconcile::plan;
 pub use snapshot::{CreateFailure, LwsSnapshot, ReportedWrite, observe};
+pub use start_order::LeaderDenial;
 pub use status::health::incomplete_owners;
 pub use status::{StatusPlan, plan_status};
 

@@ -28,8 +28,8 @@ pub struct Pdb {
 
 impl Pdb {
     /// Decodes the selector. As in `policy/v1`, an absent one matches no pod.
-    pub fn selector(&self) -> Option<PdbSelector> {
-        self.spec.unpack().selector.map(PdbSelector)
+    pub fn selector(&self) -> Option<PodSelector> {
+        self.spec.unpack().selector.map(PodSelector)
     }
 
     /// Returns whether it has `minAvailable: 0`, so that it refuses no eviction.
@@ -44,11 +44,11 @@ impl Pdb {
     }
 }
 
-/// The selector of a PodDisruptionBudget.
+/// A label selector for pods, such as that of a PodDisruptionBudget.
 #[derive(Clone, Debug)]
-pub struct PdbSelector(LabelSelector);
+pub struct PodSelector(pub(crate) LabelSelector);
 
-impl PdbSelector {
+impl PodSelector {
     /// Returns whether the selector matches a pod. `label` looks up a label of that pod. An empty
     /// selector matches all pods.
     pub fn matches<'a>(&self, label: impl Fn(&str) -> Option<&'a str>) -> bool {

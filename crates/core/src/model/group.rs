@@ -1,11 +1,14 @@
 //! The definitions of a group's states, such as ready, available and updated.
 
+mod placement;
+
 use std::sync::Arc;
 
 use jiff::Timestamp;
 use lws_api::leaderworkerset::StartupPolicy;
 use lws_api::names::label;
 
+pub use self::placement::{Members, Placement};
 use super::membership::worker_ordinal_of;
 use super::numbers::count;
 use super::{IgnoredContainers, Pod, StatefulSet, availability};
@@ -223,59 +226,6 @@ impl GroupView<'_> {
     }
 }
 
-/// Placement. `members` are the leader and its workers.
-impl GroupView<'_> {
-    /// Returns the time at which the last pod was bound, or `None` if one is missing or unbound.
-    ///
-    /// For the leader and the workers that it owns, this is `Some` if the group
-    /// [is placed](Self::is_placed). Unlike there, the caller may choose the members in another
-    /// way, such as by name, and it is enough that as many are bound as the group has pods.
-    pub fn placed_at(self, members: &[&Pod]) -> Option<Timestamp> {
-        if count(members.iter().filter(|pod| pod.is_bound())) < self.size? {
-            return None;
-        }
-        // A pod whose template names a node is bound from its creation.
-        let bound_at = |pod: &&Pod| {
-            let time = pod.conditions.scheduled_at();
-            time.or(pod.meta.creation_timestamp).unwrap_or_default()
-        };
-        members.iter().map(bound_at).max()
-    }
-
-    /// Returns a member that no node has room for, if the group is *partial*: another member is
-    /// bound, so the group occupies a node although it cannot serve.
-    pub fn unplaced_member<'p>(members: &[&'p Pod]) -> Option<&'p Pod> {
-        if !members.iter().any(|pod| pod.is_bound()) {
-            return None;
-        }
-        members.iter().copied().find(|pod| {
-            !pod.is_bound() && pod.is_unschedulable() && pod.unschedulable_since.is_some()
-        })
-    }
-
-    /// Returns whether the group is [partial](Self::unplaced_member), and may *yield*: be recreated
-    /// so that its nodes become free.
-    ///
-    /// It may not if a queue or a gang scheduler controls its placement, or if a pod is nominated
-    /// to a node, where the pods that it preempts may take minutes to exit. Nor may it if it has
-    /// failed, because a yield would bypass the restart backoff and the restart budget.
-    pub fn may_yield(self, members: &[&Pod]) -> bool {
-        let is_placed_by_others = |pod: &&Pod| {
-            !pod.gates.is_empty()
-                || !pod.nominated_node.is_empty()
-                || !pod.scheduling_group.is_empty()
-                || !pod.volcano_group().is_empty()
-        };
-        let is_leaving = |pod: &&Pod| pod.meta.is_terminating() || pod.is_terminal();
-        Self::unplaced_member(members).is_some()
-            && self.leader.meta.controller_ref.is_some()
-            && !self.leader.is_exhausted()
-            && !self.leader.is_recreate_pending()
-            && !members.iter().any(is_placed_by_others)
-            && !members.iter().any(is_leaving)
-    }
-}
-
 /// Revisions. `revision_key` is a value of the `template-revision-hash` label.
 impl GroupView<'_> {
     /// Returns whether the leader was created from the current template.
@@ -357,14 +307,6 @@ impl<'a> GroupView<'a> {
     pub fn has_all_workers(self, workers: &[Arc<Pod>]) -> bool {
         self.size
             .is_some_and(|size| count(workers.iter()) == size.saturating_sub(1))
-    }
-
-    /// Returns whether the group is *placed*: all its pods exist and have a node, so it needs no
-    /// further capacity. `workers` are the pods that it [owns](Self::owns_worker).
-    ///
-    /// This ignores whether the group is gated, terminating or exhausted.
-    pub fn is_placed(self, workers: &[Arc<Pod>]) -> bool {
-        self.has_all_workers(workers) && self.pods(workers).all(|pod| pod.is_bound())
     }
 
     /// Returns whether the remaining `members` of a group would be gone without the finalizers of

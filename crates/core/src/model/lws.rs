@@ -34,6 +34,12 @@ impl Lws {
             .any(|condition| condition.type_ == "Available")
     }
 
+    /// Returns whether the status reports that a ResourceQuota rejects an object of the set.
+    pub fn exceeds_quota(&self) -> bool {
+        let mut conditions = self.status.conditions.iter();
+        conditions.any(|it| it.type_ == "QuotaExceeded" && it.status == "True")
+    }
+
     /// Estimates the memory of the templates, labels and annotations as JSON trees, in bytes.
     pub fn unpacked_bytes(&self) -> usize {
         self.spec.leader_worker_template.unpacked_bytes()

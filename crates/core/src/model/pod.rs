@@ -16,7 +16,7 @@ use super::{
 };
 
 const DEFAULT_GRACE_PERIOD_SECONDS: u32 = 30;
-/// The number of characters that are kept of the scheduler's message.
+/// Scheduler messages are truncated to this many characters, to bound the cache's memory.
 const MAX_SCHEDULER_MESSAGE_CHARS: usize = 500;
 /// The size of the largest preferred node affinity that is kept.
 const MAX_NODE_PREFERENCES_BYTES: usize = 4096;
@@ -182,6 +182,13 @@ impl Pod {
         self.meta.annotation(annotation::VOLCANO_GROUP_NAME)
     }
 
+    /// Returns the name of the pod's native or Volcano PodGroup.
+    pub fn gang(&self) -> Option<&str> {
+        [&self.scheduling_group, self.volcano_group()]
+            .into_iter()
+            .find(|name| !name.is_empty())
+    }
+
     /// Returns whether this leader's group is *exhausted*: it failed with none of its
     /// `maxGroupRestarts` left, or matched a `FailGroup` rule.
     ///
@@ -204,6 +211,14 @@ impl Pod {
     /// Returns whether the scheduler has tried and failed to place this pod.
     pub fn is_unschedulable(&self) -> bool {
         self.phase == Phase::Pending && self.scheduling_failed && !self.meta.is_terminating()
+    }
+
+    /// Returns whether a volume keeps the pod from a node that has room, or from all nodes.
+    ///
+    /// kube-scheduler says so only in its message. It checks the volumes of a node only if the
+    /// pod's requests fit there.
+    pub fn lacks_volume(&self) -> bool {
+        self.is_unschedulable() && self.scheduler_message.to_lowercase().contains("volume")
     }
 
     /// Returns whether the pod is `Running` and `Ready`.

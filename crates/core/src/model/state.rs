@@ -58,7 +58,6 @@
 //! | LeaderWorkerSet | `status.unreplacedGroups` | `leaderworkerset::hash::replacement` | LWS | LWS | Each terminating group holds back a leader |
 //! | LeaderWorkerSet | `status.workingRevisions` | [`node_failures::is_counted`] | LWS | LWS, group | No failure counts against a node until a group is available |
 //! | LeaderWorkerSet | `status.recentFailures` | `state::recent_failures` | LWS | LWS, plugin | The list starts empty |
-//! | LeaderWorkerSet | Condition `CapacityReserved` | `status::reservation` | LWS | LWS, webhook | No capacity is reserved |
 //! | LeaderWorkerSet | `status.yields` | [`yields`] | LWS | LWS, group, plugin | No group yields, and no successor waits for a round |
 //! | Child, ControllerRevision | `content-hash` | [`content_hash`] | DS | DS | A child's revision label is its hash |
 //! | Child | `initial-replicas` | [`initial_replicas`] | DS | DS, LWS | DS uses `spec.replicas`; a scale-down deletes no claim |

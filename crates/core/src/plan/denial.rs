@@ -8,8 +8,10 @@
 
 use crate::model::Quantity;
 
-/// The words with which the pod webhook denies a leader while capacity is reserved.
-pub(crate) const RESERVATION_DENIAL: &str = "capacity is reserved for a group of";
+/// The message with which the pod webhook denies a leader whose quota other groups need. It reads
+/// as [`ApiDenial::OtherQuotaExceeded`], so the creation is retried like any that a quota rejects.
+pub(crate) const START_ORDER_DENIAL: &str =
+    "the rollout has exceeded quota, so this leader waits until earlier groups have their pods";
 
 /// The reason for which the API server refused a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,8 +25,6 @@ pub enum ApiDenial {
     QuotaExceeded,
     /// The object alone is above the hard limit of a ResourceQuota, so no deletion makes it fit.
     AboveHardLimit,
-    /// The pod webhook holds back a new leader until another group has its pods.
-    CapacityReserved,
     /// The usage of a ResourceQuota has not been calculated yet.
     QuotaUnknown,
     /// An admission webhook has side effects, so the request cannot be a dry run.
@@ -53,8 +53,6 @@ impl ApiDenial {
             } else {
                 Self::QuotaExceeded
             }
-        } else if message.contains(RESERVATION_DENIAL) {
-            Self::CapacityReserved
         } else if message.contains("status unknown for quota:") {
             Self::QuotaUnknown
         } else if message.contains("does not support dry run") {
@@ -86,7 +84,6 @@ impl ApiDenial {
             // A ResourceQuota is checked after all other admission, and the pods of the old
             // revision still use it.
             Self::QuotaExceeded | Self::QuotaUnknown => false,
-            Self::CapacityReserved => false,
             Self::MalformedApply
             | Self::AboveHardLimit
             | Self::Invalid

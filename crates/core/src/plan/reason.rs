@@ -140,8 +140,8 @@ pub enum Reason {
     ComputeDomainReleased,
     /// The workers of a group do not join the PodGroup of their leader.
     GroupSplit,
-    /// An incomplete group makes room for the one that capacity is reserved for.
-    GroupDisplaced,
+    /// A gated leader counts against a ResourceQuota that earlier groups of its rollout need.
+    QuotaNeeded,
     /// A scaled-down group is removed, because its StatefulSet waits to create a pod first.
     GroupScaledDown,
     /// The controller of a StatefulSet is asked to retry the creation of a pod.

@@ -15,8 +15,6 @@ pub enum Requirement {
     NodeState(NodeState),
     /// The PersistentVolumeClaim exists, and all its access modes allow several nodes.
     SharedClaim,
-    /// The pod does not exist, or has no node.
-    Unbound,
     /// No pod is labeled with the name of the ComputeDomain. This is checked on the list of them.
     NoPodInDomain,
     /// No pod without that label has a claim from this ResourceClaimTemplate. This is checked on
@@ -36,7 +34,7 @@ impl Requirement {
     /// Returns whether `object` meets the requirement. `None` is an object that does not exist.
     pub fn is_met_by(&self, object: Option<&Value>) -> bool {
         let Some(object) = object else {
-            return matches!(self, Self::NodeState(NodeState::Deleted) | Self::Unbound);
+            return matches!(self, Self::NodeState(NodeState::Deleted));
         };
         match self {
             Self::NodeState(state) => wire::WireNode::deserialize(object)
@@ -48,7 +46,6 @@ impl Requirement {
                 let is_shared = |mode: &Value| mode == "ReadWriteMany" || mode == "ReadOnlyMany";
                 modes.is_some_and(|modes| modes.iter().all(is_shared))
             }
-            Self::Unbound => object.pointer("/spec/nodeName").is_none(),
             Self::NoPodInDomain => object.pointer("/items/0").is_none(),
             Self::NoClaimFrom(template) => items(object, "/items")
                 .flat_map(|pod| items(pod, "/spec/resourceClaims"))
@@ -96,12 +93,5 @@ mod tests {
             );
         }
         assert!(!Requirement::SharedClaim.is_met_by(None));
-    }
-
-    #[test]
-    fn pod_is_unbound_until_it_exists_and_has_a_node() {
-        assert!(Requirement::Unbound.is_met_by(None));
-        assert!(Requirement::Unbound.is_met_by(Some(&json!({"spec": {}}))));
-        assert!(!Requirement::Unbound.is_met_by(Some(&json!({"spec": {"nodeName": "a"}}))));
     }
 }

@@ -4,10 +4,12 @@ use k8s_openapi::api::core::v1::PodAffinityTerm;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
 use lws_api::disaggregatedset::{DisaggregatedSetSpec, PlacementType};
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
-use lws_api::names::{annotation, ds_label};
+use lws_api::names::{annotation, ds_label, label};
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::to_json;
+use crate::model::{Lws, MemberLabels, Pod, PodSelector, state};
 
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
 
@@ -81,6 +83,32 @@ pub fn leader_topology(spec: &LeaderWorkerSetSpec) -> Option<String> {
     }
     let leader = spec.leader_worker_template.leader_template().to_value();
     slice_topology(&leader).map(str::to_owned)
+}
+
+/// Returns the topology key of the domain to which `leader` ties its workers, and which a new
+/// leader could leave.
+///
+/// That is the key of exclusive placement, or of a required pod affinity to the group's own pods.
+/// An affinity to other pods as well, such as those of a slice, would bring the group back.
+pub(crate) fn colocation_topology(lws: &Lws, leader: &Pod) -> Option<String> {
+    if let Some(key) = state::exclusive_topology(&leader.meta) {
+        return Some(key.to_owned());
+    }
+    let template = &lws.spec.leader_worker_template.worker_template;
+    let affinity = template.spec_field("affinity")?;
+    let terms = affinity.get("podAffinity")?.get(REQUIRED)?;
+    let terms = Vec::<PodAffinityTerm>::deserialize(terms).ok()?;
+    let is_only_group = lws.spec.replicas() == 1 && lws.meta.ds_key().is_none();
+    let labels = MemberLabels::of(lws);
+    let selects_own_group = |term: &PodAffinityTerm| {
+        let mut keys = term.match_label_keys.iter().flatten();
+        if keys.any(|key| key == label::GROUP_KEY || key == label::GROUP_INDEX) {
+            return true;
+        }
+        let selector = term.label_selector.clone().map(PodSelector);
+        is_only_group && selector.is_some_and(|it| it.matches(|key| labels.of_pod(leader, key)))
+    };
+    Some(terms.into_iter().find(selects_own_group)?.topology_key)
 }
 
 /// Returns whether the workers get affinity terms for their subgroup.

@@ -82,8 +82,7 @@ impl GangSnapshot {
         }
     }
 
-    /// Returns whether the PodGroups of a leader with `groupIdentity: Hash` are usable, so that its
-    /// scheduling gate can be removed.
+    /// Returns whether the PodGroups of a leader are usable, so that its gate can be removed.
     pub(crate) fn has_pod_groups(&self, leader: &Pod, lws: &Lws) -> bool {
         match (self.provider(), &lws.spec.scheduling) {
             (Provider::Disabled | Provider::Native, None) => true,

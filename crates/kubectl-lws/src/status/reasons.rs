@@ -22,12 +22,12 @@ use lws_core::model;
 use lws_core::model::state::{compute_domain, yields};
 use lws_core::model::{Lws, Meta, state};
 use lws_core::plan::denial::{ApiDenial, WebhookFailure};
+use lws_core::plan::scheduling_gate::{DEFERRED, WAITING};
 use lws_core::resources::service::shared_selector;
 use lws_core::status::conditions::{
     NODE_LOST, PROGRESSING, RECREATION_DELAYED, REPLICA_FAILURE, UNSCHEDULABLE, find_true,
 };
 use lws_core::status::progress::DEADLINE_EXCEEDED;
-use lws_core::status::reservation;
 
 use super::report::{
     Snapshot, events_for, is_controlled_by, is_leader, is_ready, label_value, node_name, warnings,
@@ -55,9 +55,6 @@ pub fn lws(snapshot: &Snapshot) -> Vec<String> {
         if let Some(condition) = find_true(snapshot.conditions(), kind) {
             reasons.push(condition.message.clone());
         }
-    }
-    if let Some(condition) = reservation::unfinished(snapshot.conditions()) {
-        reasons.push(condition.message.clone());
     }
     let workload = match snapshot.lws.spec.group_identity() {
         GroupIdentity::Ordinal => snapshot
@@ -154,14 +151,6 @@ fn groups_without_domain(snapshot: &Snapshot) -> Option<String> {
     ))
 }
 
-/// Returns the message about a ComputeDomain that keeps leaders gated.
-fn blocking_domain(snapshot: &Snapshot) -> Option<&str> {
-    let failure = find_true(snapshot.conditions(), REPLICA_FAILURE)?;
-    if !BLOCKED_REASONS.contains(&failure.reason.as_str()) {
-        return None;
-    }
-    Some(failure.message.as_str())
-}
 
 /// Explains that another Service has the name that the shared headless Service needs.
 fn service_conflict(snapshot: &Snapshot) -> Option<String> {
@@ -464,20 +453,10 @@ fn gated(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
     let gates = pod.spec.as_ref()?.scheduling_gates.as_ref()?;
     let names: Vec<&str> = gates.iter().map(|gate| gate.name.as_str()).collect();
     let first = *names.first()?;
-    if first == REPLACEMENT_GATE
-        && let Some(message) = blocking_domain(snapshot)
-    {
-        return Some(format!("gated: {message}"));
-    }
     Some(match first {
-        REPLACEMENT_GATE if gates_successors(snapshot) => {
-            "gated: waiting until other groups have used the nodes that were yielded".to_owned()
-        }
-        REPLACEMENT_GATE => match pod_group_failure(snapshot) {
-            Some(failure) => format!(
-                "gated: waiting for the replaced group to terminate, or for its PodGroup: {failure}"
-            ),
-            None => "gated: waiting for the replaced group to terminate".to_owned(),
+        _ if names.contains(&REPLACEMENT_GATE) => match wait_reason(snapshot, pod) {
+            Some(reason) => format!("gated: {reason}"),
+            None => "gated: the controller has reported no reason yet".to_owned(),
         },
         gate if gate.starts_with(KUEUE_GATES) => {
             format!("gated: waiting for Kueue to admit its group ({gate})")
@@ -486,9 +465,16 @@ fn gated(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
     })
 }
 
-fn gates_successors(snapshot: &Snapshot) -> bool {
-    let lws = Lws::from(snapshot.lws.clone());
-    yields::unreleased(&lws, snapshot.now).count() > 0
+/// Returns the latest reason that the controller has reported for the gate of a leader.
+fn wait_reason<'a>(snapshot: &'a Snapshot, leader: &Pod) -> Option<&'a str> {
+    let explains_wait = |event: &&Event| {
+        let reason = event.reason.as_deref().unwrap_or_default();
+        let related = event.related.as_ref();
+        ([WAITING, DEFERRED].contains(&reason) || BLOCKED_REASONS.contains(&reason))
+            && related.is_some_and(|pod| pod.uid == leader.metadata.uid)
+    };
+    let events = events_for(&snapshot.events, &snapshot.lws.metadata);
+    events.into_iter().rfind(explains_wait)?.message.as_deref()
 }
 
 /// Returns the ComputeDomain for whose channel Kubernetes has yet to create the pod's

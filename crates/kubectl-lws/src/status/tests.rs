@@ -109,15 +109,6 @@ fn explains_the_waits_for_a_compute_domain() {
     let claims = json!([{"name": name, "resourceClaimTemplateName": "d"}]);
     snapshot.pods = vec![pending(json!({"nodeName": null, "resourceClaims": claims}))];
     assert_reason(&snapshot, "ResourceClaimTemplate of ComputeDomain d");
-
-    let gates = json!([{"name": lws_api::names::REPLACEMENT_GATE}]);
-    snapshot.pods = vec![pending(json!({"nodeName": null, "schedulingGates": gates}))];
-    snapshot.lws.status = Some(from_json(json!({"conditions": [{
-        "type": "ReplicaFailure", "status": "True", "reason": "UnexpectedComputeDomainOwner",
-        "message": "ComputeDomain d has another owner",
-        "lastTransitionTime": "1970-01-01T00:00:00Z",
-    }]})));
-    assert_reason(&snapshot, "gated: ComputeDomain d has another owner");
 }
 
 #[test]
@@ -148,20 +139,8 @@ fn explains_partial_groups_and_yields() {
         snapshot
     };
     let time = "1970-01-01T00:01:00Z";
-    let mut held = with_status(json!({"yields": {"groups": [{"group": "0", "time": time}]}}));
-    let gates = json!([{"name": REPLACEMENT_GATE}]);
-    held.pods = vec![leader(merged(
-        unready(),
-        json!({"spec": {"schedulingGates": gates}}),
-    ))];
-    assert_reason(&held, "group(s) 0 yielded their nodes");
-    assert_reason(
-        &held,
-        "gated: waiting until other groups have used the nodes",
-    );
-    // Without a deadline, the controller ignores the stored yields.
-    held.lws.spec.capacity_policy = None;
-    assert_reason(&held, "gated: waiting for the replaced group to terminate");
+    let yielded = with_status(json!({"yields": {"groups": [{"group": "0", "time": time}]}}));
+    assert_reason(&yielded, "group(s) 0 yielded their nodes");
     let backoff = json!({"yields": {"unsuccessfulRounds": 1, "releaseTime": time}});
     assert_reason(&with_status(backoff), "no group yields for 80s");
     let partial = json!({"type": "Progressing", "status": "True", "reason": "GroupUnschedulable",
@@ -187,7 +166,7 @@ fn explains_why_a_pod_is_not_ready() {
         ),
         (
             gate(REPLACEMENT_GATE),
-            "gated: waiting for the replaced group to terminate",
+            "gated: the controller has reported no reason yet",
         ),
         (
             gate("kueue.x-k8s.io/admission"),
@@ -506,14 +485,24 @@ fn explains_a_blocked_ds_rollout() {
 }
 
 #[test]
-fn explains_a_reservation_until_it_ends() {
-    for (status, is_shown) in [("Unknown", true), ("True", true), ("False", false)] {
-        let mut snapshot = healthy();
-        let reserved = json!({"type": "CapacityReserved", "status": status, "reason": "Any",
-            "message": "others make room", "lastTransitionTime": "1970-01-01T00:01:00Z"});
-        snapshot.lws.status = from_json(json!({"conditions": [reserved]}));
-        let shown = reasons(&report(&snapshot));
-        assert_eq!(shown.contains("others make room"), is_shown, "{shown}");
+fn shows_the_latest_reported_reason_for_the_gate_of_a_leader() {
+    let mut snapshot = healthy();
+    let gates = json!({"spec": {"schedulingGates": [{"name": REPLACEMENT_GATE}]}});
+    snapshot.pods = vec![leader(merged(unready(), gates))];
+    let own = snapshot.pods[0].metadata.uid.clone().unwrap();
+    for (second, reason, uid, expected) in [
+        (0, "GroupReplacementDeferred", &*own, "gated: message 0"),
+        (1, "GroupWaiting", &own, "gated: message 1"),
+        (2, "GroupWaiting", "other", "gated: message 1"),
+        (3, "GroupsProgressing", &own, "gated: message 1"),
+        (4, "ComputeDomainUnavailable", &own, "gated: message 4"),
+    ] {
+        snapshot.events.push(from_json(json!({
+            "metadata": {}, "involvedObject": {"uid": "llm-uid"}, "related": {"uid": uid},
+            "reason": reason, "message": format!("message {second}"),
+            "eventTime": format!("1970-01-01T00:00:0{second}.000000Z"),
+        })));
+        assert_reason(&snapshot, expected);
     }
 }
 
@@ -560,14 +549,13 @@ fn explains_that_a_pod_group_was_rejected() {
     snapshot.stateful_sets.truncate(1);
     assert_reason(
         &snapshot,
-        "gated: waiting for the replaced group to terminate",
+        "gated: the controller has reported no reason yet",
     );
     snapshot.events = vec![from_json(json!({
         "metadata": {}, "involvedObject": {"uid": "llm-uid"}, "type": "Warning",
         "reason": "PodGroupCreateFailed", "message": "unable to find queue",
     }))];
     assert_reason(&snapshot, "workers cannot be created: unable to find queue");
-    assert_reason(&snapshot, "or for its PodGroup: unable to find queue");
 }
 
 #[test]

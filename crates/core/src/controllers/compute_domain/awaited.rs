@@ -1,6 +1,7 @@
 //! Finds the leaders that keep their scheduling gate because of a ComputeDomain.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::Arc;
 
 use super::lifecycle::slice_owner;
@@ -67,27 +68,33 @@ impl AwaitedDomain {
         self.state == DomainState::Missing
     }
 
-    /// Returns one of the [`BLOCKED_REASONS`] and a message, unless the wait is routine.
-    pub(crate) fn problem(&self) -> Option<(&'static str, String)> {
-        let (reason, cause) = match self.state {
-            DomainState::Missing => return None,
-            DomainState::Unknown => (
-                UNAVAILABLE,
-                format!(
-                    "cannot be created: {} is not served, or the manager may not list it",
-                    Kind::ComputeDomain.api_version()
-                ),
+    /// Returns one of the [`BLOCKED_REASONS`], unless the wait is routine.
+    pub(crate) fn problem(&self) -> Option<&'static str> {
+        match self.state {
+            DomainState::Missing => None,
+            DomainState::Unknown | DomainState::Terminating => Some(UNAVAILABLE),
+            DomainState::Foreign => Some(UNEXPECTED_OWNER),
+        }
+    }
+}
+
+impl fmt::Display for AwaitedDomain {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "ComputeDomain {} ", self.name)?;
+        match self.state {
+            DomainState::Missing => f.write_str("does not exist yet"),
+            DomainState::Unknown => write!(
+                f,
+                "cannot be created: {} is not served, or the manager may not list it",
+                Kind::ComputeDomain.api_version()
             ),
-            DomainState::Terminating => (
-                UNAVAILABLE,
-                "was deleted, and is created again once the pods that use it have ended".to_owned(),
+            DomainState::Terminating => f.write_str(
+                "was deleted, and is created again once the pods that use it have ended",
             ),
-            DomainState::Foreign => (
-                UNEXPECTED_OWNER,
-                "has another owner, so no leader is scheduled into it".to_owned(),
-            ),
-        };
-        Some((reason, format!("ComputeDomain {} {cause}", self.name)))
+            DomainState::Foreign => {
+                f.write_str("has another owner, so no leader is scheduled into it")
+            }
+        }
     }
 }
 

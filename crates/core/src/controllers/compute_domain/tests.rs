@@ -76,7 +76,7 @@ fn steps(cache: &Cache) -> Vec<Step> {
 /// Returns `None` if the leader may start, and otherwise the reason that is reported, if any.
 fn wait(cache: &Cache, lws: &Lws, leader: Builder<Pod>) -> Option<Option<&'static str>> {
     let (_, awaited) = AwaitedDomain::of_leaders(lws, &[leader.shared()], cache).pop_first()?;
-    Some(awaited.problem().map(|(reason, _)| reason))
+    Some(awaited.problem())
 }
 
 #[test]

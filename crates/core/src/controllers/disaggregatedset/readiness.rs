@@ -15,7 +15,7 @@ pub use self::group::ChildGroup;
 use self::workload::ChildWorkload;
 use crate::cache::Cache;
 use crate::model::numbers::count;
-use crate::model::{IgnoredContainers, Lws, Phase, Pod};
+use crate::model::{IgnoredContainers, Lws, Phase, Placement, Pod};
 use crate::status::conditions::{QUOTA_EXCEEDED, find_true};
 
 /// The observed groups of one child.
@@ -101,15 +101,16 @@ impl Observation {
         self.replicas.saturating_sub(kept)
     }
 
-    /// Checks that every pod exists and waits for a node. A pod that is missing from the cache may
-    /// already be bound to one.
+    /// Checks that every group is gated, or that its pods exist and wait for a node. A pod that is
+    /// missing from the cache may already be bound to one.
     pub fn is_unscheduled(&self) -> bool {
         let waits = |pod: &Arc<Pod>| {
             pod.node.is_empty() && !pod.meta.is_terminating() && !pod.is_terminal()
         };
         count(self.groups.iter()) == self.replicas
             && self.groups.iter().all(|group| {
-                group.view().has_all_workers(&group.workers) && group.pods().all(waits)
+                group.placement == Placement::Gated
+                    || (group.view().has_all_workers(&group.workers) && group.pods().all(waits))
             })
     }
 }
@@ -179,11 +180,14 @@ fn read_group(leader: &Arc<Pod>, child: &Lws, cache: &Cache) -> Result<ChildGrou
         return Err(format!("leader pod {key} has no valid size annotation"));
     }
     let view = cache.group_view(leader);
-    let workers = cache.workers_of(view);
+    let members = cache.members(leader);
+    let placement = members.placement(child);
+    let workers = members.workers;
     let ignored = IgnoredContainers::of(child.spec.failure_policy.as_ref());
     Ok(ChildGroup {
         leader: leader.clone(),
         ordinal: ordinal(&key.name, &child.key().name),
+        placement,
         is_ready: view.are_all_pods_ready(&workers, &ignored),
         will_remain: view.is_stable(&workers),
         workers,

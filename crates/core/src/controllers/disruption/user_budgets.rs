@@ -9,7 +9,7 @@ use std::sync::Arc;
 use lws_api::names::label;
 
 use super::scope::{KeyedGroup, Scope};
-use crate::model::{MemberLabels, ObjectKey, Pdb, PdbSelector, Pod};
+use crate::model::{MemberLabels, ObjectKey, Pdb, Pod, PodSelector};
 use crate::resources::disruption_budget::SelectedMembers;
 
 /// The budgets of others that select pods of one scope.
@@ -25,7 +25,7 @@ pub(super) struct UserBudgets<'a> {
 impl<'a> UserBudgets<'a> {
     /// Matches `pdbs` against the pods of `scope`.
     pub fn find(scope: &'a Scope, pdbs: &'a [Arc<Pdb>]) -> Self {
-        let selectors: Vec<(&str, PdbSelector)> = pdbs
+        let selectors: Vec<(&str, PodSelector)> = pdbs
             .iter()
             .filter_map(|pdb| Some((&*pdb.meta.key.name, pdb.selector()?)))
             .filter(|(_, selector)| !selector.rules_out(&scope.labels))

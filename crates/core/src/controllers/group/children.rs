@@ -2,21 +2,17 @@
 //! StatefulSet, in that order.
 
 mod obstacle;
-mod scheduling_gate;
 mod service;
 mod workers;
-
-use jiff::Timestamp;
 
 use self::obstacle::Obstacle;
 use self::service::ServiceWrite;
 pub(super) use self::workers::Workers;
 use super::context::{GroupContext, Timers};
 use crate::plan::events::Event;
-use crate::plan::scheduling_gate::remove_gate;
 use crate::plan::{Plan, Step};
 
-/// The pending changes to a group's Service, PodGroups, scheduling gate and worker StatefulSet.
+/// The pending changes to a group's Service, PodGroups and worker StatefulSet.
 pub(super) struct GroupChildren<'a> {
     /// The changes that must precede the workers, up to the first obstacle.
     preparations: Vec<Preparation<'a>>,
@@ -32,7 +28,6 @@ enum Preparation<'a> {
     Service(ServiceWrite<'a>),
     /// The gang scheduling provider creates or updates a PodGroup.
     PodGroup(Box<Step>),
-    RemoveSchedulingGate,
 }
 
 /// Checks the prerequisites of the workers, and then the workers.
@@ -64,10 +59,8 @@ pub(super) fn assess<'a>(group: &GroupContext<'a>, timers: &mut Timers) -> Group
         return unprepared(preparations, gang.event, Obstacle::Error(error.into()));
     }
     if group.leader.is_gated() {
-        if let Err(obstacle) = scheduling_gate::check_removable(group, timers) {
-            return unprepared(preparations, gang.event, obstacle);
-        }
-        preparations.push(Preparation::RemoveSchedulingGate);
+        // The LeaderWorkerSet controller removes the gate, once the Service and PodGroups exist.
+        return unprepared(preparations, gang.event, Obstacle::Pending);
     }
     GroupChildren {
         preparations,
@@ -83,19 +76,18 @@ impl GroupChildren<'_> {
         matches!(self.workers, Workers::Create(_))
     }
 
-    /// Returns whether a child or the leader's scheduling gate changes in this reconcile.
+    /// Returns whether a child changes in this reconcile.
     pub(super) fn has_changes(&self) -> bool {
         !self.preparations.is_empty() || self.creates_workers()
     }
 
     /// Adds the writes, and the events and errors that report an obstacle.
-    pub(super) fn emit(self, group: &GroupContext<'_>, now: Timestamp, plan: &mut Plan) {
+    pub(super) fn emit(self, group: &GroupContext<'_>, plan: &mut Plan) {
         plan.events.extend(self.gang_warning);
         for preparation in self.preparations {
             plan.steps.push(match preparation {
                 Preparation::Service(write) => write.step(group),
                 Preparation::PodGroup(step) => *step,
-                Preparation::RemoveSchedulingGate => remove_gate(group.lws, group.leader, now),
             });
         }
         match self.workers {

@@ -10,7 +10,7 @@ use super::failure::{FailureKind, PodFailure};
 use super::node_loss::LostPod;
 use super::steps;
 use crate::model::state::yields;
-use crate::model::{GroupView, Kind, Pod};
+use crate::model::{Kind, Members, Pod};
 use crate::plan::events::{Action, Event};
 use crate::plan::ownership::check_owner;
 use crate::plan::{
@@ -40,11 +40,15 @@ pub(super) enum Recreation<'a> {
 /// room or may not yield for another reason by now.
 pub(super) fn due_yield<'a>(group: &GroupContext<'a>, now: Timestamp) -> Option<Recreation<'a>> {
     let entry = yields::due(group.lws, &group.leader.meta, now)?;
-    let members: Vec<_> = group.members().collect();
-    if !GroupView::of_leader(group.leader).may_yield(&members) {
+    let pods = group.snapshot.pods_with_index.iter();
+    let members = Members {
+        leader: group.leader.clone(),
+        workers: pods.filter(|pod| group.has_worker(pod)).cloned().collect(),
+    };
+    if !members.may_yield(group.lws) {
         return None;
     }
-    let unplaced = GroupView::unplaced_member(&members)?;
+    let unplaced = group.members().find(|pod| pod.is_unschedulable())?;
     Some(Recreation::Yield { entry, unplaced })
 }
 
@@ -93,10 +97,6 @@ impl Recreation<'_> {
 
 /// Recreates a partial group. A stale cache could hide that the policy was removed, or that the
 /// group has become whole and ready, so both are checked first.
-///
-/// This shares no step with a displacement by the LeaderWorkerSet controller. There, a member that
-/// is missing or unbound is enough. Here it must still be unschedulable, so it is checked to be
-/// unchanged. A yield is also an [`Intervention`], and so goes through [`delete_group`].
 fn yield_nodes(group: &GroupContext<'_>, entry: &YieldedGroup, unplaced: &Pod) -> Vec<Step> {
     let (intervention, purpose) = match &entry.competitor {
         Some(leader) => (

@@ -1,6 +1,5 @@
 //! The cached objects that one reconcile of a group reads.
 
-use std::slice;
 use std::sync::Arc;
 
 use lws_api::leaderworkerset::GroupIdentity;
@@ -9,7 +8,7 @@ use lws_api::names::label;
 use super::pacing::PacingSnapshot;
 use crate::admission::recreation_queue::RecreationQueue;
 use crate::cache::{Cache, LostNodes, Tombstone, WorkerStsDeletions};
-use crate::controllers::compute_domain::{AwaitedDomain, DomainSnapshot};
+use crate::controllers::compute_domain::DomainSnapshot;
 use crate::controllers::node_pool::NodePools;
 use crate::controllers::stored_revisions::by_key;
 use crate::model::state::node_failures::FailureLog;
@@ -81,8 +80,6 @@ pub struct GroupSnapshot {
     pub failure_log: Option<FailureLog>,
     /// The gang scheduling objects of this group.
     pub gangs: GangSnapshot,
-    /// The ComputeDomain that the leader waits for.
-    pub awaited_domain: Option<AwaitedDomain>,
     /// A ComputeDomain that has the key of this reconcile.
     pub domain: Option<DomainSnapshot>,
 }
@@ -171,8 +168,6 @@ fn observe_leader(leader: &Arc<Pod>, cache: &Cache, snapshot: &mut GroupSnapshot
         snapshot.pacing = PacingSnapshot::observe(lws, leader, &snapshot.workers, cache);
         snapshot.recreation_queue = RecreationQueue::containing(lws, leader, cache);
         snapshot.gangs = GangSnapshot::observe_group(lws, leader, cache);
-        snapshot.awaited_domain =
-            AwaitedDomain::of_leaders(lws, slice::from_ref(leader), cache).remove(&leader.meta.uid);
     }
 }
 

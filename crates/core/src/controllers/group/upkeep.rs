@@ -130,7 +130,7 @@ impl Upkeep<'_> {
         if self.has_postponed_failure {
             plan.events.extend(unschedulable_member(group));
         }
-        self.children.emit(group, now, plan);
+        self.children.emit(group, plan);
         if let Some(gates) = self.gates {
             plan.steps.extend(gates.steps(now));
         }

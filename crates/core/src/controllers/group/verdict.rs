@@ -177,8 +177,7 @@ pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> As
 ///   `groupIdentity: Ordinal`, `leaderworkerset::ordinal` deletes the outdated leaders that the
 ///   StatefulSet controller would not. An edit of the leaders' pod template by another client
 ///   starts a rollout too.
-/// - If the incomplete groups of a rollout block each other, `leaderworkerset::reservation`
-///   displaces all but one of them.
+/// - `leaderworkerset::start` deletes a gated leader whose quota earlier groups need.
 /// - With a `disruptionPolicy`, `admission::eviction` evicts the leader in place of a worker.
 /// - A user or another controller can delete or evict it, as any pod.
 ///

@@ -40,22 +40,21 @@ pub(crate) struct CreateRetry<'a> {
 impl<'a> CreateRetry<'a> {
     /// Returns `None` unless a pod is missing and pods are known to be rejected.
     pub fn decide(snapshot: &'a LwsSnapshot, now: Timestamp) -> Option<Self> {
-        let (lws, contention) = (&*snapshot.lws, &snapshot.contention);
-        let has_reservation = !contention.reservations.is_empty();
+        let (lws, shortfall) = (&*snapshot.lws, &snapshot.shortfall);
         let failure = find_true(&lws.status.conditions, REPLICA_FAILURE);
-        if !has_reservation && failure.is_none_or(|failure| failure.reason != FAILED_CREATE) {
+        if failure.is_none_or(|failure| failure.reason != FAILED_CREATE) {
             return None;
         }
-        let worker_sets: Vec<&StatefulSet> = contention
-            .contenders
+        let worker_sets: Vec<&StatefulSet> = shortfall
+            .incomplete_groups
             .iter()
-            .filter(|group| group.lws.meta.uid == lws.meta.uid && group.incomplete_since.is_some())
-            .filter_map(|group| group.worker_sts.as_deref())
+            .filter(|(leader, _)| snapshot.owns_leader(leader))
+            .map(|(_, sts)| &**sts)
             .collect();
-        if worker_sets.is_empty() && !contention.lacks_leaders {
+        if worker_sets.is_empty() && !shortfall.lacks_leaders {
             return None;
         }
-        let base = if contention.is_rolling || has_reservation {
+        let base = if shortfall.is_rolling {
             ROLLOUT_INTERVAL
         } else {
             INTERVAL
@@ -67,7 +66,7 @@ impl<'a> CreateRetry<'a> {
         Some(Self {
             stamp: state::encode_create_retry(start),
             until_next: Duration::from_secs((interval - elapsed).unsigned_abs()),
-            lacks_leaders: contention.lacks_leaders,
+            lacks_leaders: shortfall.lacks_leaders,
             worker_sets,
             surplus: surplus_leaders(snapshot),
         })
@@ -116,7 +115,7 @@ impl<'a> CreateRetry<'a> {
 
 fn surplus_leaders(snapshot: &LwsSnapshot) -> Option<(&StatefulSet, Vec<&Pod>)> {
     let sts = snapshot.leader_sts.as_deref()?;
-    if !snapshot.contention.lacks_leaders || !sts.meta.is_controlled_by(&snapshot.lws.meta.uid) {
+    if !snapshot.shortfall.lacks_leaders || !sts.meta.is_controlled_by(&snapshot.lws.meta.uid) {
         return None;
     }
     let replicas = u32::try_from(sts.replicas).ok()?;

@@ -5,7 +5,6 @@ use lws_api::capacity::YieldStatus;
 use super::children::WorkloadWrite;
 use super::hash::status::HashStatusInput;
 use super::ordinal::status::OrdinalStatusInput;
-use super::reservation::ReservationUpdate;
 use crate::model::Uid;
 use crate::plan::Plan;
 use crate::scheduling::condition::SchedulingStatus;
@@ -47,8 +46,6 @@ pub(crate) struct LwsStatusInput {
     pub workload: Option<WorkloadWrite>,
     /// The input of the scheduling condition, if `spec.scheduling` is set.
     pub scheduling: Option<SchedulingStatus>,
-    /// The change of the condition `CapacityReserved`.
-    pub reservation: ReservationUpdate,
     /// The next `status.yields`.
     pub yields: Option<YieldStatus>,
     /// The next `status.unreplacedGroups`.

@@ -12,15 +12,14 @@ use super::builder::{LEFTOVER_REQUEUE_DELAY, LwsPlanBuilder};
 use super::children::WorkloadWrite;
 use super::context::{Blocked, LwsContext};
 use super::create_retry::CreateRetry;
-use super::hash::writes::HashRollout;
+use super::hash::writes::{HashRollout, update_restart_counts};
 use super::ordinal::writes::OrdinalRollout;
 use super::output::{GroupStatusInput, LwsPlan, LwsStatusInput};
 use super::parking::Parking;
 use super::snapshot::LwsSnapshot;
 use super::template_check::TemplateVerdict;
 use super::{
-    children, ordinal, overruled, ownership, reservation, revisions, scheduling, template_check,
-    yielding,
+    children, ordinal, overruled, ownership, revisions, scheduling, start, template_check, yielding,
 };
 use crate::model::{Kind, Lws, Target};
 use crate::plan::{Intent, Plan, PlanError, Precondition, Reason, Step};
@@ -69,11 +68,8 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
         },
         None => template_check::assess(rejection.as_ref(), reverted.as_ref()),
     };
-    let reservation = reservation::assess(snapshot, now);
 
     let mut builder = LwsPlanBuilder::new(&lws.meta);
-    // This precedes the rollout, because a retry changes the StatefulSets that it confirms.
-    reservation.emit(&mut builder);
     let emitted = match verdict {
         TemplateVerdict::FollowSpec | TemplateVerdict::Retry => {
             emit(&context, &rollout, &mut builder, now)
@@ -110,7 +106,6 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
         is_parked,
         workload: emitted.workload,
         scheduling: emitted.scheduling,
-        reservation: reservation.update(),
         yields: yielding.status,
         unreplaced_groups: rollout.unreplaced_groups(&context, now),
     };
@@ -138,13 +133,23 @@ fn emit(
         children::report_withheld_template(context, builder);
     }
 
-    // Ownership comes first, so that replacing a group deletes no claim by accident.
-    ownership::reconcile(context, builder);
+    // Gates come first, so that a failed group is replaced even if a later write keeps failing.
+    let places = match rollout {
+        LeaderRollout::Ordinal(_) => start::ordinal_places(snapshot, now),
+        LeaderRollout::Hash(rollout) => rollout.places(context, now),
+    };
+    let starts = start::decide(snapshot, places);
     match rollout {
         LeaderRollout::Ordinal(_) => builder.warn(ordinal::groups::mislabeled_leaders(snapshot)),
-        // Failed groups are replaced even if the dry run or the revision below fails.
-        LeaderRollout::Hash(rollout) => rollout.admit_leaders(context, builder, now),
+        // This must succeed before a gate is removed, or the group would start with a count of 0.
+        LeaderRollout::Hash(_) => {
+            update_restart_counts(context, builder, &start::writes::starting(&starts));
+        }
     }
+    start::writes::emit(snapshot, &starts, builder, now);
+
+    // Ownership precedes the rollout, so that replacing a group deletes no claim by accident.
+    ownership::reconcile(context, builder);
 
     // Nothing is stored for a new template before the API server has accepted it.
     if template_check::is_needed(context) {

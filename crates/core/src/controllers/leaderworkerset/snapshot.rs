@@ -2,9 +2,10 @@
 
 mod availability;
 pub(super) mod capacity;
-pub(super) mod contention;
+mod gates;
 mod node_loss;
 pub(super) mod retention;
+pub(super) mod shortfall;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,10 +16,11 @@ use lws_api::names::label;
 
 use self::availability::Availability;
 use self::capacity::CapacitySnapshot;
-use self::contention::Contention;
+use self::gates::GateSnapshot;
 use self::node_loss::NodeLoss;
 use self::retention::Retention;
-use super::leader_workload::{Applied, LeaderWorkload, TemplateHashes};
+use self::shortfall::Shortfall;
+use super::leader_workload::{Applied, LeaderWorkload, TemplateHashes, WorkloadOwnership};
 use crate::cache::Cache;
 use crate::controllers::compute_domain::AwaitedDomain;
 use crate::controllers::disruption::DisruptionBudgets;
@@ -50,8 +52,8 @@ pub struct LwsSnapshot {
     /// All pods, except those stuck terminating because a node is not ready. Empty unless a leader
     /// with `groupIdentity: Hash` has a scheduling gate, or such a group is terminating.
     pub pods: Vec<Arc<Pod>>,
-    /// Those leaders with a scheduling gate whose per-group Service exists.
-    pub leaders_with_service: BTreeSet<Uid>,
+    /// What the leaders with a scheduling gate may have to wait for.
+    pub gates: GateSnapshot,
     /// The ComputeDomains that leaders with a scheduling gate wait for, by the leader's UID.
     pub awaited_domains: BTreeMap<Uid, AwaitedDomain>,
     /// The Service with the LWS's name, regardless of its owner.
@@ -69,8 +71,8 @@ pub struct LwsSnapshot {
     pub leaders: Vec<Arc<Pod>>,
     /// The effect of `minReadySeconds` on the groups.
     pub availability: Availability,
-    /// The groups and workloads that wait for capacity.
-    pub contention: Contention,
+    /// The pods that have yet to be created.
+    pub shortfall: Shortfall,
     /// StatefulSets that are labeled with the LWS's name, by name.
     pub stateful_sets: BTreeMap<Arc<str>, Arc<StatefulSet>>,
     /// ControllerRevisions that are labeled with the LWS's name, by name.
@@ -94,6 +96,21 @@ pub struct LwsSnapshot {
 }
 
 impl LwsSnapshot {
+    /// Returns whether `leader` belongs to a leader workload that the LWS controls or adopts. Labels
+    /// are not enough, because any pod can copy them.
+    pub(super) fn owns_leader(&self, leader: &Pod) -> bool {
+        let ownership = WorkloadOwnership::classify(&self.lws, self.leader_workload());
+        let (Some(WorkloadOwnership::Owned(workload)), Some(owner)) =
+            (ownership, &leader.meta.controller_ref)
+        else {
+            return false;
+        };
+        match self.lws.spec.group_identity() {
+            GroupIdentity::Ordinal => owner.uid == workload.meta.uid,
+            GroupIdentity::Hash => self.replica_sets.contains_key(&owner.uid),
+        }
+    }
+
     /// Returns the workload of the kind that `groupIdentity` requires, regardless of its owner.
     pub(super) fn leader_workload(&self) -> Option<LeaderWorkload<'_>> {
         match self.lws.spec.group_identity() {
@@ -111,14 +128,11 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<LwsSnapshot> {
         .map(|sts| (sts.key().name.clone(), cache.with_ready_workers(sts)))
         .collect();
     let leaders: Vec<_> = cache.leaders_of(key).cloned().collect();
-    let gated: Vec<_> = leaders
-        .iter()
-        .filter(|leader| leader.is_gated() && leader.is_hash())
-        .collect();
+    let gated: Vec<_> = leaders.iter().filter(|leader| leader.is_gated()).collect();
     let node_loss = NodeLoss::observe(&lws, cache);
     let deployment = cache.deployment(key);
     let is_listed = |pod: &&Arc<Pod>| cache.is_member(&lws, pod) && !node_loss.is_stuck(pod);
-    let needs_pods = !gated.is_empty()
+    let needs_pods = gated.iter().any(|leader| leader.is_hash())
         || (lws.spec.group_identity() == GroupIdentity::Hash
             && leaderless(&leaders, cache.pods_of(key)).any(|pod| is_listed(&pod)));
     let pods = if needs_pods {
@@ -132,11 +146,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<LwsSnapshot> {
         pods,
         node_loss,
         capacity: CapacitySnapshot::observe(&lws, cache),
-        leaders_with_service: gated
-            .into_iter()
-            .filter(|leader| has_own_service(leader, cache))
-            .map(|leader| leader.meta.uid.clone())
-            .collect(),
+        gates: GateSnapshot::observe(&lws, &gated, cache),
         awaited_domains: AwaitedDomain::of_leaders(&lws, &leaders, cache),
         leader_sts: cache.stateful_set(key).cloned(),
         service: cache.service(key).cloned(),
@@ -145,7 +155,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<LwsSnapshot> {
         pdbs: DisruptionBudgets::for_lws(&lws, cache),
         orphans: LwsOrphans::observe(key, cache),
         availability: Availability::observe(&lws, &leaders, cache),
-        contention: Contention::observe(&lws, cache),
+        shortfall: Shortfall::observe(&lws, cache),
         leaders,
         stateful_sets,
         revisions: cache.revisions_of(key).cloned().collect(),
@@ -179,13 +189,6 @@ fn replica_sets(deployment: &Deployment, cache: &Cache) -> BTreeMap<Uid, Arc<Rep
         .filter(|workload| workload.meta.is_controlled_by(&deployment.meta.uid))
         .map(|workload| (workload.meta.uid.clone(), workload.clone()))
         .collect()
-}
-
-fn has_own_service(leader: &Pod, cache: &Cache) -> bool {
-    let service = cache.service(&leader.key().sibling(&leader.subdomain));
-    service.is_some_and(|service| {
-        service.meta.is_controlled_by(&leader.meta.uid) && !service.meta.is_terminating()
-    })
 }
 
 /// Objects that are labeled with the name of an LWS and have no controller reference.
@@ -264,9 +267,8 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::controllers::leaderworkerset::tests::fixture::{stored_service, two_ready_groups};
-    use crate::resources::service::replica_service;
-    use crate::testing::{CacheExt, default_lws, demo_with, leader, node, pod};
+    use crate::controllers::leaderworkerset::tests::fixture::two_ready_groups;
+    use crate::testing::{CacheExt, default_lws, demo_with, leader, node};
 
     #[test]
     fn snapshot_contains_the_objects_of_the_lws() {
@@ -320,17 +322,5 @@ mod tests {
         let pods = observe(lws.key(), &cache).unwrap().pods;
         let names: BTreeSet<_> = pods.iter().map(|pod| &*pod.key().name).collect();
         assert_eq!(names, ["demo-gated", "demo-running"].into());
-    }
-
-    #[test]
-    fn recreated_leader_does_not_use_the_service_of_its_predecessor() {
-        let mut pod = pod("demo-0").subdomain("demo-0").build();
-        let mut cache = Cache::default();
-        assert!(!has_own_service(&pod, &cache));
-        let own = stored_service(replica_service(&default_lws(), &pod));
-        cache.put(own);
-        assert!(has_own_service(&pod, &cache));
-        pod.meta.uid = "recreated".into();
-        assert!(!has_own_service(&pod, &cache));
     }
 }

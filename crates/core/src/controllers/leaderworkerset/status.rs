@@ -201,9 +201,6 @@ fn desired_status(
         .clone_from(&status_input.unreplaced_groups);
     let conditions = &mut update.status.conditions;
     health::set_conditions(conditions, summary, lws.meta.generation, now);
-    status_input
-        .reservation
-        .apply(conditions, lws.meta.generation, now);
     let scheduling_event = match &status_input.scheduling {
         Some(input) => input.update_condition(lws, &results.gang_prerequisites, conditions, now),
         None => None,

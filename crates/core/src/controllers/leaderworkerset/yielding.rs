@@ -3,7 +3,7 @@
 //!
 //! Every LeaderWorkerSet of a namespace computes the same verdict with [`decide`], and stores its
 //! own part in `status.yields`. The group controller deletes a group that is listed there, and
-//! whoever removes scheduling gates leaves that of its successor in place.
+//! [`start`](super::start) leaves the gate of its successor in place.
 //!
 //! A *round* starts with the first yield, and ends when no further one is possible. All successors
 //! are then released.
@@ -71,7 +71,7 @@ pub(super) fn assess(snapshot: &LwsSnapshot, now: Timestamp) -> Yielding {
         end_round(&mut status, has_helped, now);
     }
     // The successor of a surge group needs the record too, and may not exist yet.
-    let needs_no_room = capacity.is_placed && !snapshot.contention.lacks_leaders;
+    let needs_no_room = capacity.is_placed && !snapshot.shortfall.lacks_leaders;
     let is_obsolete = status.groups.is_empty()
         && (needs_no_room
             || (status.unsuccessful_rounds == 0 && status.avoided_domains.is_empty()));
@@ -101,7 +101,7 @@ fn unreleased_groups(own: &Contestant, now: Timestamp) -> Vec<YieldedGroup> {
 }
 
 fn record(status: &mut YieldStatus, choice: &Choice<'_>, now: Timestamp) {
-    let leader = &choice.group.leader.meta;
+    let leader = &choice.group.members.leader.meta;
     status.groups.push(YieldedGroup {
         group: leader.label(label::GROUP_INDEX).to_owned(),
         leader_uid: UidBinding::new(&leader.uid).encode(),

@@ -243,7 +243,7 @@ pub(crate) fn has_pod_group(gangs: &GangSnapshot, lws: &Lws, leader: &Pod) -> bo
         return lws.spec.scheduling.is_none();
     }
     let stored = gangs.volcano_groups.get(leader.volcano_group());
-    stored.is_some_and(|stored| check_existing(stored, Owner::Leader(leader)).is_ok())
+    stored.is_some_and(|stored| check_existing(stored, owner(lws, leader)).is_ok())
 }
 
 /// Returns the controller of a group's PodGroup. The index of a Hash group is not known in advance,

@@ -3,11 +3,10 @@
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use lws_api::leaderworkerset::StartupPolicy;
 use lws_api::names::ds_label;
 
 use crate::model::availability::available_at;
-use crate::model::{GroupView, Pod};
+use crate::model::{GroupView, Placement, Pod};
 
 /// One group of a child, with its pods.
 #[derive(Clone, Debug, PartialEq)]
@@ -18,6 +17,8 @@ pub struct ChildGroup {
     pub workers: Vec<Arc<Pod>>,
     /// Position of a group with Ordinal identity, from the leader's name.
     pub ordinal: Option<u32>,
+    /// Where the group stands with the scheduler.
+    pub placement: Placement,
     /// See [`GroupView::are_all_pods_ready`].
     pub is_ready: bool,
     /// The group is [stable](GroupView::is_stable), and no scale-down is about to remove it.
@@ -51,14 +52,6 @@ impl ChildGroup {
             || self
                 .available_at(min_ready_seconds)
                 .is_some_and(|time| time <= now)
-    }
-
-    /// Checks whether the group needs no further capacity for now: it is
-    /// [placed](GroupView::is_placed), or its workers wait for a leader that has a node.
-    pub fn has_capacity(&self, policy: StartupPolicy) -> bool {
-        let view = self.view();
-        let awaits_leader = self.workers.is_empty() && view.waits_for_leader(policy);
-        view.is_placed(&self.workers) || (awaits_leader && self.leader.is_bound())
     }
 
     /// Checks whether a pod has a node, or counts against a quota that keeps others from existing.

@@ -244,6 +244,7 @@ pub(crate) fn labeled_group(child: &str, ordinal: u32, labels: &[&str]) -> Child
     });
     let mut pods = pods.collect::<Vec<_>>().into_iter();
     ChildGroup {
+        placement: crate::model::Placement::Placed,
         leader: pods.next().expect("a leader"),
         workers: pods.collect(),
         ordinal: Some(ordinal),

@@ -21,9 +21,9 @@ use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
 use crate::controllers::disaggregatedset::sub_roles::{SubRoleCountsError, SubRoleState};
 use crate::controllers::disaggregatedset::targets::RoleTarget;
 use crate::controllers::disaggregatedset::timing::{is_overdue, is_slice_soaking, is_soaking};
+use crate::model::Placement;
 use crate::plan::batch::CreateBatch;
 use crate::resources::requests::Requests;
-use crate::status::conditions::{QUOTA_EXCEEDED, find_true};
 
 /// The time for which a pod must be unschedulable before a rollout may exceed `maxUnavailable`.
 const UNSCHEDULABLE_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
@@ -181,14 +181,18 @@ fn summarize(snapshot: &DsSnapshot, child: &DsChild, now: Timestamp) -> ChildSum
             .unready_tail(child.lws.spec.group_identity())
             .into(),
     });
-    let policy = child.lws.spec.startup_policy();
-    let exceeds_quota = find_true(&child.lws.status.conditions, QUOTA_EXCEEDED).is_some();
+    let exceeds_quota = child.lws.exceeds_quota();
     let (loading, waiting): (Vec<_>, Vec<_>) = observation
         .iter()
         .flat_map(|observed| &observed.groups)
-        .filter(|group| group.is_active() && !group.leader.is_exhausted())
+        .filter(|group| group.placement != Placement::Ended)
         .filter(|group| !group.is_ready || is_soaking(snapshot, child, group, now))
-        .partition(|group| group.has_capacity(policy));
+        .partition(|group| {
+            matches!(
+                group.placement,
+                Placement::Placed | Placement::AwaitingLeader
+            )
+        });
     ChildSummary {
         counts,
         is_deletion_blocked: snapshot.claims.block_deletion(child),

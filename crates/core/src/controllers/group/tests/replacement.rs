@@ -1,5 +1,4 @@
-//! `podTerminationPolicy: Parallel`, and the scheduling gate that holds a new leader back until the
-//! previous group with its index is gone.
+//! `podTerminationPolicy: Parallel`, and the objects of a new leader that is still gated.
 //!
 //! In the [fixture](super::fixture), LeaderWorkerSet `x` has revision `r`. Its group 0 is leader
 //! `x-0` with workers `x-0-1` and `x-0-2`. The n-th pod created has the UID `<name>#<n>`.
@@ -89,63 +88,6 @@ fn parallel_policy_skips_exhausted_groups() {
     assert_no_op(&fixture.reconcile("x-0"));
 }
 
-fn gated() -> Fixture {
-    let mut fixture = Fixture::running(json!({"replicas": 3}));
-    fixture.add_leader(2);
-    fixture.edit_pod("x-2", json!({"spec": {"nodeName": null, "schedulingGates": [{"name": "third-party"}, {"name": REPLACEMENT_GATE}]}}));
-    fixture
-}
-
-#[test]
-fn gate_is_removed_when_the_index_is_free() {
-    let mut fixture = gated();
-    fixture.terminate(Kind::Pod, "x-0");
-    let result = fixture.reconcile("x-2");
-    assert_eq!(
-        result.writes(),
-        ["patch Pod x-2", "create StatefulSet x-2"],
-        "groups of other indexes do not matter"
-    );
-    assert_eq!(
-        fixture.pod("x-2")["spec"]["schedulingGates"],
-        json!([{"name": "third-party"}])
-    );
-    assert!(result.version_checks()[0]);
-}
-
-#[test]
-fn admission_of_a_first_leader_is_reported_only_if_it_has_waited() {
-    let admitted = "GroupReplacementAdmitted: Leader pod x-2 admitted for scheduling";
-    for (seconds, events) in [(9, vec![]), (10, vec![admitted])] {
-        let mut fixture = gated();
-        fixture.now_seconds += seconds;
-        assert_eq!(fixture.reconcile("x-2").events(), events, "{seconds} s");
-    }
-}
-
-#[test]
-fn gate_stays_while_the_old_group_terminates() {
-    let mut fixture = gated();
-    fixture.add_worker_sts(2);
-    fixture.add_worker(2, 1);
-    fixture.set_owners(Kind::Pod, "x-2-1", &owner("StatefulSet", "x-2", "older"));
-    fixture.terminate(Kind::Pod, "x-2-1");
-    fixture.now_seconds += 2;
-    fixture.remove(Kind::StatefulSet, "x-2");
-    let result = fixture.reconcile("x-2");
-    assert!(result.writes().is_empty());
-    assert_eq!(
-        result.events(),
-        [
-            "GroupReplacementDeferred: Leader pod x-2 waits for 1 terminating group(s) to be removed before scheduling"
-        ]
-    );
-    assert_eq!(result.requeue_seconds(), Some(10));
-    fixture.remove(Kind::Pod, "x-2-1");
-    fixture.assert_writes("x-2", ["patch Pod x-2", "create StatefulSet x-2"]);
-}
-
-/// The old worker has the group's index, but a name that no new worker needs.
 #[test]
 fn gated_leader_gets_only_its_service() {
     let mut fixture =
@@ -155,37 +97,10 @@ fn gated_leader_gets_only_its_service() {
         "x-0",
         json!({"spec": {"subdomain": "x-0", "schedulingGates": [{"name": REPLACEMENT_GATE}]}}),
     );
-    fixture.add_worker_sts(0);
-    fixture.add_worker_with(0, 7, "r", 8);
-    fixture.now_seconds += 2;
-    fixture.remove(Kind::StatefulSet, "x-0");
     fixture.assert_writes("x-0", ["create Service x-0"]);
-    assert_eq!(fixture.reconcile("x-0").requeue_seconds(), Some(10));
-    fixture.remove(Kind::Pod, "x-0-7");
-    fixture.assert_writes("x-0", ["patch Pod x-0", "create StatefulSet x-0"]);
-}
-
-#[test]
-fn exhausted_group_does_not_keep_other_leaders_gated() {
-    let mut fixture = gated();
-    fixture.annotate("x-0", annotation::RESTART_BUDGET_EXHAUSTED, "true");
-    fixture.terminate(Kind::Pod, "x-0");
-    fixture.assert_writes("x-2", ["patch Pod x-2", "create StatefulSet x-2"]);
-}
-
-#[test]
-fn gate_does_not_wait_for_workers_that_nothing_deletes() {
-    for (kind, name) in [(Kind::Pod, "x-2-1"), (Kind::StatefulSet, "x-2")] {
-        let mut fixture = gated();
-        fixture.add_worker_sts(2);
-        fixture.add_worker(2, 1);
-        fixture.edit(kind, name, json!({"metadata": {"ownerReferences": null}}));
-        fixture.reconcile("x-2");
-        assert_eq!(
-            fixture.pod("x-2")["spec"]["schedulingGates"],
-            json!([{"name": "third-party"}])
-        );
-    }
+    assert_no_op(&fixture.reconcile("x-0"));
+    fixture.edit_pod("x-0", json!({"spec": {"schedulingGates": null}}));
+    fixture.assert_writes("x-0", ["create StatefulSet x-0"]);
 }
 
 #[test]

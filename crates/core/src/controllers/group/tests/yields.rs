@@ -7,7 +7,6 @@ use super::fixture::{Fixture, assert_no_op, assert_waits, time};
 use crate::model::Kind;
 use crate::testing::owner;
 
-const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";
 
 /// Builds a partial group 0 that was told to yield at second 0.
 fn told_to_yield() -> Fixture {
@@ -33,15 +32,6 @@ fn set_yields(fixture: &mut Fixture, yields: Value) {
     fixture.edit(Kind::LeaderWorkerSet, "x", patch);
 }
 
-/// Builds the gated successor of a group that has yielded.
-fn successor() -> Fixture {
-    let mut fixture = told_to_yield();
-    fixture.remove_group(0);
-    fixture.add_leader(0);
-    let spec = json!({"nodeName": null, "schedulingGates": [{"name": REPLACEMENT_GATE}]});
-    fixture.edit_pod("x-0", json!({"spec": spec, "status": null}));
-    fixture
-}
 
 #[test]
 fn yield_checks_the_set_and_the_unplaced_pod_and_is_not_a_failure() {
@@ -108,50 +98,4 @@ fn group_does_not_yield_if_it_is_foreign_or_would_lose_its_claims() {
     }
 }
 
-#[test]
-fn successor_gets_neither_a_node_nor_workers_until_it_is_released() {
-    let releases: [fn(&mut Fixture); 4] = [
-        |it| set_yields(it, Value::Null),
-        |it| it.edit_spec(json!({"capacityPolicy": null})),
-        |it| it.now_seconds = 3600,
-        // The stored time is implausible.
-        |it| it.now_seconds = -301,
-    ];
-    for release in releases {
-        let mut fixture = successor();
-        assert_waits(&fixture.reconcile("x-0"), 60);
-        release(&mut fixture);
-        fixture.assert_writes("x-0", ["patch Pod x-0", "create StatefulSet x-0"]);
-        assert_eq!(fixture.pod("x-0")["spec"]["affinity"], Value::Null);
-    }
-}
 
-#[test]
-fn exclusive_successor_prefers_other_domains_and_keeps_its_own_preferences() {
-    let own = |values: Vec<&str>| {
-        let zone = json!({"key": "zone", "operator": "In", "values": values});
-        json!({"weight": 1, "preference": {"matchExpressions": [zone]}})
-    };
-    let elsewhere = json!({"weight": 100, "preference": {"matchExpressions":
-        [{"key": "rack", "operator": "NotIn", "values": ["r1"]}]}});
-    let (small, too_large) = (own(vec!["a"]), own(vec!["a"; 2000]));
-    for (terms, second, expected) in [
-        (json!(null), 0, json!([elsewhere])),
-        (json!([small]), 0, json!([small, elsewhere])),
-        (json!([small]), 600, json!([small])),
-        (json!([too_large]), 0, json!([too_large])),
-    ] {
-        let mut fixture = successor();
-        fixture.annotate("x-0", annotation::EXCLUSIVE_TOPOLOGY, "rack");
-        let affinity = json!({"nodeAffinity": {PREFERRED: terms}});
-        fixture.edit_pod("x-0", json!({"spec": {"affinity": affinity}}));
-        let released =
-            json!({"groups": null, "releaseTime": time(0).to_string(), "avoidedDomains": ["r1"]});
-        set_yields(&mut fixture, released);
-        fixture.now_seconds = second;
-        fixture.reconcile("x-0");
-        let spec = &fixture.pod("x-0")["spec"];
-        assert_eq!(spec["schedulingGates"], json!([]));
-        assert_eq!(spec["affinity"]["nodeAffinity"][PREFERRED], expected);
-    }
-}

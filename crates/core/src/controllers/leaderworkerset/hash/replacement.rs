@@ -1,4 +1,4 @@
-//! Decides which new leaders may be scheduled, for `groupIdentity: Hash`.
+//! Decides which gated leaders have a free place in their set, for `groupIdentity: Hash`.
 //!
 //! A ReplicaSet replaces a leader as soon as it starts terminating, while its group still holds
 //! resources. New leaders therefore start with a scheduling gate. All gated leaders are decided
@@ -11,10 +11,11 @@ use lws_api::leaderworkerset::{GroupReplacementPolicy, MAX_UNREPLACED_GROUPS};
 use lws_api::names::label;
 
 use crate::controllers::hash_leaders::{LeaderCounts, LeaderState, age, replica_set_key};
+use crate::controllers::leaderworkerset::start::{Start, Starts, WaitReason};
 use crate::model::{FOREGROUND_FINALIZER, GroupView, Pod, state};
 
 /// The pods and limits of a LeaderWorkerSet.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct ReplacementInput<'a> {
     /// All leaders and workers.
     pub pods: &'a [Arc<Pod>],
@@ -29,60 +30,50 @@ pub(super) struct ReplacementInput<'a> {
     /// Determines whether a replacement waits until the group it replaces is gone.
     pub policy: GroupReplacementPolicy,
     /// The keys of the groups that have yielded, and whose successors stay gated.
-    pub yielded: &'a [&'a str],
+    pub yielded: Vec<&'a str>,
     /// The stored result of [`unreplaced_groups`].
     pub unreplaced: &'a [String],
 }
 
-/// The decision about one gated leader.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum GateDecision {
-    /// Remove the gate.
-    Admit,
-    /// Keep the gate: the leader is outdated and about to be deleted, has no free slot, or succeeds
-    /// a group that has yielded.
-    Hold,
-    /// Keep the gate until other groups are gone.
-    Defer {
-        /// Number of blocking groups.
-        groups: usize,
-    },
-}
-
-/// Returns a decision for each gated leader, in order of priority. A leader is admitted if:
-///
-/// 1. its revision is current, or the rollout still depends on old groups,
-/// 2. its ReplicaSet has a free slot,
-/// 3. it does not have to wait for another group to release its resources, and
-/// 4. it is not the successor of a group that has yielded.
+/// Returns whether the place of each gated leader is free, in order of priority. `is_shrinking`
+/// tells whether a leader's ReplicaSet may be about to lose replicas.
 ///
 /// For example, with 4 replicas and `PostTermination`, 2 groups run, 1 is terminating and 2 leaders
-/// are gated. Both have a slot. The terminating group holds back one of them, so the older leader
-/// is admitted and the other is deferred.
-pub(super) fn decide<'a>(input: &ReplacementInput<'a>) -> Vec<(&'a Arc<Pod>, GateDecision)> {
-    let ranked = ranked(input);
-    if ranked.is_empty() {
-        return Vec::new();
-    }
-    // Leaders of a ReplicaSet are interchangeable, so each group that gets a replacement holds back
+/// are gated. Both have a slot. The terminating group delays one of them, so the older one starts.
+pub(super) fn places<'a>(
+    input: &ReplacementInput<'a>,
+    is_shrinking: impl Fn(&Pod) -> bool,
+) -> Starts<'a> {
+    let (gated, in_backoff) = gated_leaders(input.pods);
+    let ranked = with_slots(input, gated);
+    // Leaders of a ReplicaSet are interchangeable, so each group that gets a replacement delays
     // one from the end of the queue. The others, such as those of a scale-up, need not wait.
-    let blocking = blocking_groups(input);
-    let free = ranked.len().saturating_sub(blocking);
-    let admissible = free.saturating_sub(gated_successors(input));
-    ranked
-        .into_iter()
-        .enumerate()
-        .map(|(rank, (leader, slot))| {
-            let decision = if slot == Slot::None || (admissible..free).contains(&rank) {
-                GateDecision::Hold
-            } else if rank < free {
-                GateDecision::Admit
-            } else {
-                GateDecision::Defer { groups: blocking }
-            };
-            (leader, decision)
-        })
-        .collect()
+    let groups = blocking_groups(input);
+    let free = ranked.len().saturating_sub(groups);
+    // So does each group that has yielded, but it spares the recovery of an old group if it can.
+    let mut yielded = Vec::from_iter((0..free).rev());
+    yielded.sort_by_key(|rank| matches!(ranked.get(*rank), Some((_, Slot::Old))));
+    yielded.truncate(gated_successors(input));
+
+    let mut places = Starts::new();
+    for (rank, (leader, slot)) in ranked.into_iter().enumerate() {
+        let place = if slot == Slot::None {
+            Start::Wait(WaitReason::Surplus)
+        } else if rank >= free {
+            Start::Wait(WaitReason::OldGroupTerminating { groups })
+        } else if yielded.contains(&rank) {
+            Start::Wait(WaitReason::Yielded)
+        } else if is_shrinking(leader) {
+            Start::Wait(WaitReason::ReplicaSetScaling)
+        } else {
+            Start::Now
+        };
+        places.push((leader, place));
+    }
+    for leader in in_backoff {
+        places.push((leader, Start::Wait(WaitReason::RestartBackoff)));
+    }
+    places
 }
 
 /// The replica slot available to a gated leader, in order of priority.
@@ -96,29 +87,37 @@ enum Slot {
     None,
 }
 
-/// Sorts the gated leaders by slot, then by age. By age alone, leaders that stay gated anyway could
-/// starve those that have a slot.
-fn ranked<'a>(input: &ReplacementInput<'a>) -> Vec<(&'a Arc<Pod>, Slot)> {
-    let mut by_replica_set: BTreeMap<(&str, &str), LeaderCounts> = BTreeMap::new();
-    let mut gated = Vec::new();
-    for leader in leaders(input.pods) {
-        let state = LeaderState::from_pod(leader);
-        if state == LeaderState::Gated {
-            gated.push(leader);
-        } else {
-            by_replica_set
-                .entry(replica_set_key(leader))
-                .or_default()
-                .add(state);
+/// Returns the gated leaders by age, and apart from them those that replace a rejected leader.
+///
+/// That is the newest leader of the same ReplicaSet. In the queue, it would shield another leader
+/// from a terminating group.
+fn gated_leaders(pods: &[Arc<Pod>]) -> (Vec<&Arc<Pod>>, Vec<&Arc<Pod>>) {
+    let mut gated: Vec<_> = leaders(pods)
+        .filter(|leader| LeaderState::from_pod(leader) == LeaderState::Gated)
+        .collect();
+    gated.sort_by_cached_key(|leader| age(leader));
+    let mut in_backoff = Vec::new();
+    for rejected in leaders(pods).filter(|leader| stays_after_rejection(leader)) {
+        let is_sibling = |leader: &&Arc<Pod>| replica_set_key(leader) == replica_set_key(rejected);
+        if let Some(newest) = gated.iter().rposition(is_sibling) {
+            in_backoff.push(gated.remove(newest));
         }
     }
-    gated.sort_by_cached_key(|leader| age(leader));
-    // The newest leader of its ReplicaSet succeeds a rejected one, and gets no decision until that
-    // one is deleted. In the queue, it would shield another leader from a terminating group.
-    for rejected in leaders(input.pods).filter(|leader| stays_after_rejection(leader)) {
-        let is_sibling = |leader: &&Arc<Pod>| replica_set_key(leader) == replica_set_key(rejected);
-        if let Some(successor) = gated.iter().rposition(is_sibling) {
-            gated.remove(successor);
+    (gated, in_backoff)
+}
+
+/// Sorts the `gated` leaders by slot, then by age. By age alone, leaders that stay gated anyway
+/// could starve those that have a slot.
+fn with_slots<'a>(
+    input: &ReplacementInput<'a>,
+    gated: Vec<&'a Arc<Pod>>,
+) -> Vec<(&'a Arc<Pod>, Slot)> {
+    let mut by_replica_set: BTreeMap<(&str, &str), LeaderCounts> = BTreeMap::new();
+    for leader in leaders(input.pods) {
+        let state = LeaderState::from_pod(leader);
+        if state != LeaderState::Gated {
+            let counts = by_replica_set.entry(replica_set_key(leader)).or_default();
+            counts.add(state);
         }
     }
     let keeps_old = keeps_old_groups(input);
@@ -178,7 +177,7 @@ fn blocking_groups(input: &ReplacementInput<'_>) -> usize {
             .filter(|leader| LeaderState::from_pod(leader) == LeaderState::Exhausted)
             .count(),
         GroupReplacementPolicy::PostTermination => {
-            let terminating = terminating_groups(input.pods, input.yielded);
+            let terminating = terminating_groups(input.pods, &input.yielded);
             let replaced = terminating.keys().filter(|id| !id.is_in(input.unreplaced));
             replaced.count() + surplus_groups(input)
         }
@@ -195,7 +194,7 @@ pub(super) fn unreplaced_groups(input: &ReplacementInput<'_>, places: usize) -> 
     if input.policy == GroupReplacementPolicy::Immediate {
         return Vec::new();
     }
-    let (known, mut others): (Vec<_>, Vec<_>) = terminating_groups(input.pods, input.yielded)
+    let (known, mut others): (Vec<_>, Vec<_>) = terminating_groups(input.pods, &input.yielded)
         .into_iter()
         .partition(|(id, _)| id.is_in(input.unreplaced));
     let admitted = leaders(input.pods).filter(|leader| {

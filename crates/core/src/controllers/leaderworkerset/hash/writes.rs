@@ -1,14 +1,13 @@
 //! Plans the writes for a LeaderWorkerSet (LWS) with `groupIdentity: Hash`.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use jiff::Timestamp;
 use lws_api::names::label;
 
 use super::baseline::{apply_baseline, baseline, restored_groups};
 use super::min_ready;
-use super::replacement::{GateDecision, ReplacementInput, decide, unreplaced_groups};
+use super::replacement::{ReplacementInput, places, unreplaced_groups};
 use super::restart_counts::{inherit, prune};
 use super::status::HashStatusInput;
 use super::stopped::{HashStop, has_old_replicas};
@@ -16,17 +15,13 @@ use crate::controllers::leaderworkerset::builder::{LwsPlanBuilder, write_restart
 use crate::controllers::leaderworkerset::children::{self, WorkloadWrite};
 use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::controllers::leaderworkerset::create_retry::CreateRetry;
-use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
+use crate::controllers::leaderworkerset::start::Starts;
 use crate::controllers::leaderworkerset::stored_template::TemplateWrite;
 use crate::model::state::yields;
-use crate::model::{Kind, Pod, PodGroupRef, state};
-use crate::plan::batch::{BATCH_SIZE, NEXT_BATCH_DELAY};
+use crate::model::{Kind, Pod, PodGroupRef};
+use crate::plan::Reason;
 use crate::plan::ownership::check_owner;
-use crate::plan::{OnError, Reason, scheduling_gate};
 use crate::resources::leader_deployment::leader_deployment;
-
-/// Requeue interval while a leader is gated, in case a watch event is missed.
-const GATED_REQUEUE_DELAY: Duration = Duration::from_secs(10);
 
 /// The number of groups that the Deployment must keep, with the observations that it follows from.
 pub(crate) struct HashRollout<'a> {
@@ -59,8 +54,7 @@ impl<'a> HashRollout<'a> {
 
     /// Returns the next `status.unreplacedGroups`.
     pub fn unreplaced_groups(&self, context: &LwsContext<'_>, now: Timestamp) -> Vec<String> {
-        let yielded = yielded_groups(context, now);
-        let mut input = self.replacement_input(context, &yielded);
+        let mut input = self.replacement_input(context, now);
         // The leaders of a scale-up or a rollout take the place of groups that are still leaving.
         let deployment = context.snapshot.deployment.as_ref();
         let grows = deployment.is_some_and(|stored| context.lws.spec.replicas() > stored.replicas);
@@ -82,46 +76,10 @@ impl<'a> HashRollout<'a> {
         }
     }
 
-    /// Removes the scheduling gate of each leader that may start, after storing the restart count
-    /// that it inherits.
-    ///
-    /// The group controller cannot do this, because groups are reconciled concurrently and could
-    /// each take the same free slot. Reconciles of one LWS are serialized, and each waits until the
-    /// cache has observed the writes of the previous one.
-    pub fn admit_leaders(
-        &self,
-        context: &LwsContext<'_>,
-        builder: &mut LwsPlanBuilder<'_>,
-        now: Timestamp,
-    ) {
-        let yielded = yielded_groups(context, now);
-        let is_withheld = |leader: &Pod| self.stop.as_ref().is_some_and(|it| it.withholds(leader));
-        let mut admitted = Vec::new();
-        for (leader, decision) in decide(&self.replacement_input(context, &yielded)) {
-            match decision {
-                GateDecision::Admit if admitted.len() >= BATCH_SIZE => {
-                    builder.requeue_after(NEXT_BATCH_DELAY);
-                }
-                GateDecision::Admit
-                    if is_prepared(context.snapshot, leader) && !is_withheld(leader) =>
-                {
-                    admitted.push(leader)
-                }
-                GateDecision::Admit | GateDecision::Hold => {
-                    builder.requeue_after(GATED_REQUEUE_DELAY);
-                }
-                GateDecision::Defer { groups } => {
-                    builder.requeue_after(GATED_REQUEUE_DELAY);
-                    builder.event(scheduling_gate::deferred(context.lws, leader, groups));
-                }
-            }
-        }
-        // This must succeed before a gate is removed, or the group would start with a count of 0.
-        update_restart_counts(context, builder, &admitted);
-        for leader in admitted {
-            let step = scheduling_gate::remove_gate(context.lws, leader, now);
-            builder.push(step.on_error(OnError::Continue));
-        }
+    /// Returns whether the place of each gated leader is free, in the order in which they start.
+    pub fn places<'s>(&self, context: &LwsContext<'s>, now: Timestamp) -> Starts<'s> {
+        let is_shrinking = |leader: &Pod| self.stop.as_ref().is_some_and(|it| it.withholds(leader));
+        places(&self.replacement_input(context, now), is_shrinking)
     }
 
     /// Writes the Deployment and the shared Service.
@@ -170,7 +128,7 @@ impl<'a> HashRollout<'a> {
     fn replacement_input<'s>(
         &self,
         context: &LwsContext<'s>,
-        yielded: &'s [&'s str],
+        now: Timestamp,
     ) -> ReplacementInput<'s> {
         let deployment = context.workload.owned();
         let groups = |number: u32| usize::try_from(number).unwrap_or(usize::MAX);
@@ -190,20 +148,16 @@ impl<'a> HashRollout<'a> {
             max_groups: groups(context.limits.max_replicas()),
             min_ready,
             policy: context.lws.spec.group_replacement_policy(),
-            yielded,
+            yielded: yields::unreleased(context.lws, now)
+                .map(|it| it.group.as_str())
+                .collect(),
             unreplaced: &context.lws.status.unreplaced_groups,
         }
     }
 }
 
-fn yielded_groups<'a>(context: &LwsContext<'a>, now: Timestamp) -> Vec<&'a str> {
-    yields::unreleased(context.lws, now)
-        .map(|it| it.group.as_str())
-        .collect()
-}
-
 /// Prunes the restart counts, and transfers those of deleted groups to the `admitted` leaders.
-fn update_restart_counts(
+pub(crate) fn update_restart_counts(
     context: &LwsContext<'_>,
     builder: &mut LwsPlanBuilder<'_>,
     admitted: &[&Arc<Pod>],
@@ -235,19 +189,4 @@ fn update_restart_counts(
         return;
     };
     builder.push_counts_patch(patch);
-}
-
-/// Returns whether the leader belongs to the LWS's Deployment and has the Service, PodGroups and
-/// ComputeDomain that it needs before it is scheduled.
-fn is_prepared(snapshot: &LwsSnapshot, leader: &Pod) -> bool {
-    let is_owned = leader
-        .meta
-        .controller_ref
-        .as_ref()
-        .is_some_and(|owner| snapshot.replica_sets.contains_key(&owner.uid));
-    let needs_service = state::has_own_service(&leader.meta);
-    is_owned
-        && (!needs_service || snapshot.leaders_with_service.contains(&leader.meta.uid))
-        && snapshot.gangs.has_pod_groups(leader, &snapshot.lws)
-        && !snapshot.awaited_domains.contains_key(&leader.meta.uid)
 }

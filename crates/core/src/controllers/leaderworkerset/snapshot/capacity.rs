@@ -9,8 +9,9 @@ use lws_api::names::label;
 
 use crate::cache::Cache;
 use crate::controllers::stored_revisions::{by_key, restore};
-use crate::model::state::{self, yields};
-use crate::model::{GroupView, Lws, Pod, Revision};
+use crate::model::state::yields;
+use crate::model::{Lws, Members, Placement, Pod, Revision};
+use crate::resources::affinity::colocation_topology;
 use crate::resources::requests::Requests;
 
 /// The most extended resources of a pod that are considered.
@@ -38,11 +39,13 @@ pub struct CapacitySnapshot {
 /// A group with an unschedulable pod, whose leader is not terminating.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PendingGroup {
-    pub leader: Arc<Pod>,
-    pub workers: Vec<Arc<Pod>>,
+    pub members: Members,
+    /// See [`Members::may_yield`].
+    pub may_yield: bool,
     /// The leader's revision, if it is cached.
     pub revision: Option<Arc<Revision>>,
-    /// The topology domain to which exclusive placement has tied the group.
+    /// The topology domain to which its bound pods tie the group, if its set takes part in
+    /// yielding.
     pub domain: Option<String>,
 }
 
@@ -79,7 +82,7 @@ impl CapacitySnapshot {
         };
         let record = yields::read(lws);
         let may_yield =
-            yields::deadline(lws).is_some() && snapshot.pending.iter().any(PendingGroup::may_yield);
+            yields::deadline(lws).is_some() && snapshot.pending.iter().any(|group| group.may_yield);
         if record.is_none() && !may_yield {
             return snapshot;
         }
@@ -122,33 +125,18 @@ impl Contestant {
     /// Returns the yields whose successors stay gated, with their stages.
     pub fn unreleased(&self, now: Timestamp) -> impl Iterator<Item = (&YieldedGroup, YieldStage)> {
         yields::unreleased(&self.lws, now)
-            .filter_map(|group| Some((group, *self.stages.get(&group.leader_uid)?)))
+            .filter_map(|group| Some((group, *self.stages.get(&group.members.leader_uid)?)))
             .filter(|(_, stage)| *stage != YieldStage::Withdrawn)
     }
 }
 
 impl PendingGroup {
-    /// Returns the leader and the workers.
-    pub fn members(&self) -> Vec<&Pod> {
-        members(&self.leader, &self.workers)
-    }
-
-    /// See [`GroupView::unplaced_member`].
-    pub fn is_partial(&self) -> bool {
-        GroupView::unplaced_member(&self.members()).is_some()
-    }
-
-    /// See [`GroupView::may_yield`].
-    pub fn may_yield(&self) -> bool {
-        GroupView::of_leader(&self.leader).may_yield(&self.members())
-    }
-
     /// Returns the group's share of something of which the leader needs `leader` and each worker
     /// `worker`.
     pub fn share(&self, leader: u64, worker: u64) -> Share {
-        let size = u64::from(self.leader.group_size().unwrap_or(1));
+        let size = u64::from(self.members.leader.group_size().unwrap_or(1));
         let total = leader.saturating_add(worker.saturating_mul(size.saturating_sub(1)));
-        let bound = self.members().into_iter().filter(|pod| pod.is_bound());
+        let bound = self.members.pods().filter(|pod| pod.is_bound());
         let held = bound
             .map(|pod| if pod.is_leader() { leader } else { worker })
             .fold(0, u64::saturating_add);
@@ -228,21 +216,26 @@ fn pending_groups(lws: &Lws, cache: &Cache) -> Vec<PendingGroup> {
     leaders
         .map(|leader| {
             let revision = leader.meta.label(label::REVISION);
+            let members = cache.members(leader);
             PendingGroup {
-                workers: cache.workers_of(cache.group_view(leader)),
+                may_yield: members.may_yield(lws),
                 revision: by_key(&revisions, &lws.meta.uid, revision).cloned(),
-                domain: domain(leader, cache),
-                leader: leader.clone(),
+                domain: domain(lws, &members, cache),
+                members,
             }
         })
         // The index also has the workers of an earlier leader with the same name.
-        .filter(|group| group.members().into_iter().any(Pod::is_unschedulable))
+        .filter(|group| group.members.pods().any(Pod::is_unschedulable))
         .collect()
 }
 
-fn domain(leader: &Pod, cache: &Cache) -> Option<String> {
-    let key = state::exclusive_topology(&leader.meta)?;
-    let value = cache.node(&leader.node)?.meta.labels.get(key)?;
+fn domain(lws: &Lws, group: &Members, cache: &Cache) -> Option<String> {
+    yields::deadline(lws)?;
+    let node = cache.node(&group.pods().find(|pod| pod.is_bound())?.node)?;
+    let value = node
+        .meta
+        .labels
+        .get(&colocation_topology(lws, &group.leader)?)?;
     Some(value.to_owned())
 }
 
@@ -251,7 +244,7 @@ fn stage(lws: &Lws, yielded: &YieldedGroup, pending: &[PendingGroup], cache: &Ca
     let pods = || cache.pods_with_index(lws.key(), &yielded.group);
     if pods().any(|pod| is_yielded(pod) && !pod.meta.is_terminating()) {
         let group = pending.iter().find(|group| is_yielded(&group.leader));
-        if group.is_some_and(PendingGroup::may_yield) {
+        if group.is_some_and(|group| group.may_yield) {
             return YieldStage::Due;
         }
         return YieldStage::Withdrawn;
@@ -264,16 +257,12 @@ fn stage(lws: &Lws, yielded: &YieldedGroup, pending: &[PendingGroup], cache: &Ca
     YieldStage::Vacated
 }
 
-/// Returns [`GroupView::placed_at`] for each completely bound group of a set.
+/// Returns [`Members::placed_at`] for each completely bound group of a set.
 fn completions<'a>(lws: &'a Lws, cache: &'a Cache) -> impl Iterator<Item = Timestamp> + 'a {
     cache
         .leaders_of(lws.key())
         .filter(|leader| leader.is_bound() && !leader.meta.is_terminating())
-        .filter_map(move |leader| {
-            let view = cache.group_view(leader);
-            let workers = cache.workers_of(view);
-            view.placed_at(&members(leader, &workers))
-        })
+        .filter_map(|leader| cache.members(leader).placed_at())
 }
 
 /// Returns when the leader of each [starting](CapacitySnapshot::last_start) group was bound.
@@ -281,18 +270,9 @@ fn starts<'a>(lws: &'a Lws, cache: &'a Cache) -> impl Iterator<Item = Timestamp>
     cache
         .leaders_of(lws.key())
         .filter(|leader| leader.is_bound() && !leader.meta.is_terminating())
-        .filter_map(move |leader| {
-            let view = cache.group_view(leader);
-            let workers = cache.workers_of(view);
-            if view.is_placed(&workers) || workers.iter().any(|worker| worker.is_unschedulable()) {
-                return None;
-            }
-            leader.conditions.scheduled_at()
+        .filter(move |leader| {
+            let placement = cache.members(leader).placement(lws);
+            matches!(placement, Placement::AwaitingLeader | Placement::Scheduling)
         })
-}
-
-fn members<'a>(leader: &'a Pod, workers: &'a [Arc<Pod>]) -> Vec<&'a Pod> {
-    std::iter::once(leader)
-        .chain(workers.iter().map(Arc::as_ref))
-        .collect()
+        .filter_map(|leader| leader.conditions.scheduled_at())
 }

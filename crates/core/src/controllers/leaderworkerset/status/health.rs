@@ -42,7 +42,7 @@ pub(super) fn diagnose(
     failed_writes: &[FailedWrite],
     reported_write: Option<&ReportedWrite>,
 ) {
-    summary.unschedulable = unschedulable::describe(&snapshot.lws, &snapshot.capacity.pending);
+    summary.unschedulable = unschedulable::describe(snapshot);
     summary.awaited = awaited_groups(snapshot, revision_key);
     let other_failure = snapshot.create_failure.as_ref();
     // A write of this reconcile is more recent than the event of another controller.
@@ -79,8 +79,7 @@ pub(super) fn diagnose(
 /// Describes a ComputeDomain that keeps a leader gated until someone acts.
 fn blocking_domain(snapshot: &LwsSnapshot) -> Option<ConditionDetail> {
     let mut domains = snapshot.awaited_domains.values();
-    let (reason, message) = domains.find_map(AwaitedDomain::problem)?;
-    Some(ConditionDetail::new(reason, message))
+    domains.find_map(|domain| Some(ConditionDetail::new(domain.problem()?, domain.to_string())))
 }
 
 /// Lists the updated groups that are not ready, if an old group has yet to be replaced.
@@ -242,7 +241,7 @@ pub fn incomplete_owners(snapshot: &LwsSnapshot, cache: &Cache) -> BTreeMap<Uid,
         .values()
         .filter(|workload| {
             let lacks_leaders =
-                workload.key() == snapshot.lws.key() && snapshot.contention.lacks_leaders;
+                workload.key() == snapshot.lws.key() && snapshot.shortfall.lacks_leaders;
             (lacks_leaders || workload.status.replicas < workload.replicas)
                 && !workload.meta.is_terminating()
         })

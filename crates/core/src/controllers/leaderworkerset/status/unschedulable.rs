@@ -2,13 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use crate::controllers::leaderworkerset::limits::RolloutLimits;
+use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::leaderworkerset::snapshot::capacity::{ExtendedRequests, PendingGroup};
 use crate::model::Lws;
 
-/// Returns the message of `GroupUnschedulable`, or `None` if no group is `pending`. It has the
+/// Returns the message of `GroupUnschedulable`, or `None` if no group is pending. It has the
 /// scheduler's reason for one pod, what partial groups hold, and the remedy.
-pub(super) fn describe(lws: &Lws, pending: &[PendingGroup]) -> Option<String> {
-    let mut pods = pending.iter().flat_map(PendingGroup::members);
+pub(super) fn describe(snapshot: &LwsSnapshot) -> Option<String> {
+    let (lws, pending) = (&*snapshot.lws, &snapshot.capacity.pending);
+    let mut pods = pending.iter().flat_map(|group| group.members.pods());
     let pod = pods.find(|pod| pod.is_unschedulable())?;
     let reason = match pod.scheduler_message.trim_end_matches('.') {
         "" => "the scheduler gave no reason",
@@ -19,7 +22,10 @@ pub(super) fn describe(lws: &Lws, pending: &[PendingGroup]) -> Option<String> {
         pending.len(),
         pod.key().name
     );
-    let partial: Vec<_> = pending.iter().filter(|group| group.is_partial()).collect();
+    let partial: Vec<_> = pending
+        .iter()
+        .filter(|group| group.members.is_partial())
+        .collect();
     if !partial.is_empty() {
         message.push_str(&format!(
             ". {} of them hold {} without serving. {}",
@@ -27,6 +33,13 @@ pub(super) fn describe(lws: &Lws, pending: &[PendingGroup]) -> Option<String> {
             holdings(lws, &partial),
             remedy(lws)
         ));
+    }
+    let has_surge = RolloutLimits::from_spec(&lws.spec).is_ok_and(|limits| limits.max_surge > 0);
+    if has_surge && snapshot.shortfall.is_rolling {
+        message.push_str(
+            ". A surge group without room takes the next free nodes, even those of a failed group. \
+             On a full cluster, set maxSurge to 0 and maxUnavailable to at least 1",
+        );
     }
     Some(message)
 }
@@ -60,7 +73,7 @@ fn remedy(lws: &Lws) -> &'static str {
         "They yield after schedulingDeadlineSeconds if that can complete a group. Otherwise add \
          capacity or reduce the replicas"
     } else {
-        "Add capacity. If several groups block each other, or an exclusive group is in too small a \
+        "Add capacity. If several groups block each other, or a group is tied to too small a \
          domain, set capacityPolicy.schedulingDeadlineSeconds"
     }
 }

@@ -1,32 +1,27 @@
-//! Reservations and retries while the groups of a rollout wait for capacity.
+//! Retries and reports while groups wait for capacity.
 //!
 //! A group is a word with one letter per pod, leader first: `b` is bound, `u` is unschedulable and
 //! `-` is missing. All pods have been in that state since [`NOW`].
 
 use std::sync::Arc;
 
-use lws_api::names::{annotation, ds_label};
+use lws_api::names::annotation;
 use serde_json::{Value, json};
 
 use super::fixture::{Reconciled, reconcile_at, running};
-use crate::admission::reservation::{applies_to, denial};
 use crate::cache::Cache;
-use crate::controllers::leaderworkerset::snapshot::contention::Contention;
-use crate::controllers::leaderworkerset::{CreateFailure, LwsSnapshot};
-use crate::model::{Kind, Lws, Pod, StatefulSet};
-use crate::plan::{Intent, OnError, Reason, Step};
+use crate::controllers::leaderworkerset::snapshot::shortfall::Shortfall;
+use crate::controllers::leaderworkerset::{CreateFailure, LwsSnapshot, observe};
+use crate::model::{Kind, Pod};
+use crate::plan::{Reason, Step};
 use crate::status::conditions::find_true;
 use crate::testing::{
     Builder, CacheExt, NOW, assert_requires_current, at, default_lws, deletes_only_if_unchanged,
-    demo, key, leader, leader_sts, lws, worker, worker_sts,
+    demo, key, leader, leader_sts, worker, worker_sts,
 };
 
-const ROLLING: (&str, &str, &str) = ("UpdateInProgress", "True", "GroupsUpdating");
 const OVER_QUOTA: (&str, &str, &str) = ("QuotaExceeded", "True", "QuotaExceeded");
 const FAILING: (&str, &str, &str) = ("ReplicaFailure", "True", "FailedCreate");
-const RESERVED: (&str, &str, &str) = ("CapacityReserved", "Unknown", "GroupsCompete");
-const OFFERED: (&str, &str, &str) = ("CapacityReserved", "True", "RoomFreed");
-const TIMED_OUT: (&str, &str, &str) = ("CapacityReserved", "False", "TimedOut");
 
 /// Builds the cache of `demo`, which has `conditions` since [`NOW`].
 fn cluster(groups: &str, conditions: &[(&str, &str, &str)]) -> Cache {
@@ -69,7 +64,7 @@ fn snapshot(cache: &Cache) -> LwsSnapshot {
     let lws = cache.lws(&key("demo")).unwrap();
     let mut snapshot = running(default_lws(), (2, 0), "nn");
     Arc::make_mut(&mut snapshot.lws).status = lws.status.clone();
-    snapshot.contention = Contention::observe(lws, cache);
+    snapshot.shortfall = Shortfall::observe(lws, cache);
     snapshot.leader_sts = cache.stateful_set(lws.key()).cloned();
     snapshot.leaders = cache.leaders_of(lws.key()).cloned().collect();
     snapshot
@@ -107,55 +102,6 @@ fn steps_for(result: &Reconciled, reason: Reason) -> Vec<Step> {
     steps
 }
 
-fn reserves(result: &Reconciled) -> bool {
-    result.condition("CapacityReserved").as_deref() == Some("Unknown GroupsCompete")
-}
-
-#[test]
-fn capacity_is_reserved_only_for_groups_of_a_rollout_that_block_each_other() {
-    for (groups, conditions, seconds, expected) in [
-        ("bb- b--", vec![ROLLING, OVER_QUOTA], 10, true),
-        ("bb- b--", vec![ROLLING, OVER_QUOTA], 9, false),
-        ("bb- b--", vec![ROLLING], 60, false),
-        ("bb- b--", vec![OVER_QUOTA], 60, false),
-        ("bb- ---", vec![ROLLING, OVER_QUOTA], 60, false),
-        ("bb- bbb", vec![ROLLING, OVER_QUOTA], 60, false),
-        ("bbu buu", vec![ROLLING], 30, true),
-        ("bbu buu", vec![ROLLING], 29, false),
-        // The pending group holds nothing, and a node autoscaler must see it.
-        ("bbu uuu", vec![ROLLING], 600, false),
-        ("bbu buu", vec![ROLLING, TIMED_OUT], 119, false),
-        ("bbu buu", vec![ROLLING, TIMED_OUT], 120, true),
-    ] {
-        let result = reconcile(&cluster(groups, &conditions), seconds);
-        assert_eq!(
-            reserves(&result),
-            expected,
-            "{groups} {conditions:?} {seconds}"
-        );
-        assert!(written(&result, Reason::GroupDisplaced).is_empty());
-    }
-}
-
-#[test]
-fn pause_after_a_timeout_grows_with_the_wait_of_the_group() {
-    for (waited, pause) in [(60, 120), (300, 300), (3_600, 600)] {
-        let mut cache = cluster("bbu buu", &[ROLLING, TIMED_OUT]);
-        cache.put(owned_leader(0).on_node("node").created_at(at(-waited)));
-        let early = reconcile(&cache, pause - 1).condition("CapacityReserved");
-        assert_eq!(early.unwrap(), "False TimedOut", "{waited}");
-        assert!(reserves(&reconcile(&cache, pause)), "{waited}");
-    }
-}
-
-#[test]
-fn timeout_that_a_wrong_clock_has_recorded_is_forgotten() {
-    let cache = cluster("bbu buu", &[ROLLING, TIMED_OUT]);
-    for (seconds, is_kept) in [(-300, true), (-301, false)] {
-        let condition = reconcile(&cache, seconds).condition("CapacityReserved");
-        assert_eq!(condition.is_some(), is_kept, "{seconds}");
-    }
-}
 
 #[test]
 fn exceeded_quota_is_timed_anew_once_a_wrong_clock_is_corrected() {
@@ -167,173 +113,6 @@ fn exceeded_quota_is_timed_anew_once_a_wrong_clock_is_corrected() {
         let since = |kind| find_true(&conditions, kind).unwrap().last_transition_time.0;
         assert_eq!(since("QuotaExceeded"), expected, "{seconds}");
         assert_eq!(since("ReplicaFailure"), NOW, "{seconds}");
-    }
-}
-
-#[test]
-fn reservation_waits_for_a_terminating_pod_unless_it_is_stuck() {
-    let mut cache = cluster("bbu buu", &[ROLLING]);
-    cache.put(worker("demo", 7, 1).terminating_at(at(100)));
-    assert!(!reserves(&reconcile(&cache, 100)));
-    assert!(reserves(&reconcile(&cache, 120)));
-}
-
-#[test]
-fn reservation_displaces_only_the_other_groups_that_are_not_placed() {
-    // Each deletion follows the check of a pod that keeps the group incomplete.
-    let result = reconcile(&cluster("buu bbu bbb uuu", &[ROLLING, RESERVED]), 30);
-    assert_eq!(
-        written(&result, Reason::GroupDisplaced),
-        ["Pod demo-0-1", "Pod demo-0", "Pod demo-3-1", "Pod demo-3"]
-    );
-    let result = reconcile(&cluster("bb- b--", &[ROLLING, RESERVED]), 30);
-    assert_eq!(
-        written(&result, Reason::GroupDisplaced),
-        ["Pod demo-1-1", "Pod demo-1"]
-    );
-}
-
-#[test]
-fn failed_or_foreign_group_is_not_displaced() {
-    let other = || owned_leader(1).on_node("node");
-    for (leader, expected) in [
-        (other(), true),
-        (other().exhausted(), false),
-        (
-            other().annotation(annotation::GROUP_RECREATE_PENDING, "now"),
-            false,
-        ),
-        (other().phase("Failed"), false),
-        (other().terminating(), false),
-        (other().orphaned(), false),
-        (other().controller_uid("other"), false),
-    ] {
-        let mut cache = cluster("bb- b--", &[ROLLING, RESERVED]);
-        cache.put(leader);
-        let displaced = written(&reconcile(&cache, 15), Reason::GroupDisplaced);
-        assert_eq!(!displaced.is_empty(), expected, "{displaced:?}");
-    }
-}
-
-#[test]
-fn group_is_not_displaced_if_it_serves_or_its_workers_must_not_be_deleted() {
-    let workers = || worker_sts("demo", 1).replicas(2).created_at(NOW);
-    let deleting_claims = workers().spec(json!({
-        "volumeClaimTemplates": [{"metadata": {"name": "data"}}],
-        "persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Delete"},
-    }));
-    let cases: [(&str, Builder<StatefulSet>, bool); 5] = [
-        ("incomplete", workers(), true),
-        (
-            "ready, but its pods are not cached",
-            workers().available(2),
-            false,
-        ),
-        ("claims would be lost", deleting_claims, false),
-        ("workers are leaving", workers().terminating(), false),
-        (
-            "replacement is not ours",
-            leader_sts("demo").replicas(2).controller_uid("other"),
-            false,
-        ),
-    ];
-    for (name, sts, expected) in cases {
-        let mut cache = cluster("bb- b--", &[ROLLING, RESERVED]);
-        cache.put(owned_leader(1).on_node("node").ready());
-        cache.put(sts);
-        let displaced = written(&reconcile(&cache, 15), Reason::GroupDisplaced);
-        assert_eq!(!displaced.is_empty(), expected, "{name}");
-    }
-}
-
-#[test]
-fn displacement_needs_an_unbound_pod_and_an_unchanged_leader() {
-    let result = reconcile(&cluster("bbu buu", &[ROLLING, RESERVED]), 30);
-    let steps = steps_for(&result, Reason::GroupDisplaced);
-    assert!(matches!(steps[0].intent, Intent::Verify { .. }));
-    assert_eq!(steps[0].on_error, OnError::SkipToStatus);
-    assert!(deletes_only_if_unchanged(&steps[1]));
-}
-
-#[test]
-fn set_displaces_only_its_own_groups_and_only_for_a_role_with_the_same_owner() {
-    let role = |set: Builder<Lws>, owner: &str| {
-        set.label(ds_label::NAME, "pd")
-            .controlled_by("DisaggregatedSet", "pd", owner)
-    };
-    let reserved = json!({"type": "CapacityReserved", "status": "Unknown", "reason": "GroupsCompete",
-        "message": "", "lastTransitionTime": NOW});
-    for (owner, expected) in [
-        ("pd-uid", vec!["Pod demo-1-1", "Pod demo-1"]),
-        ("other", vec![]),
-    ] {
-        let mut cache = cluster("bbb b--", &[]);
-        cache.put(role(demo(), "pd-uid"));
-        cache.put(role(lws("peer").size(3), owner).status(json!({"conditions": [reserved]})));
-        cache.put(leader_sts("peer").replicas(2));
-        for group in 0..2 {
-            let first = leader("peer", group).size(3).on_node("node");
-            cache.put(first.controlled_by("StatefulSet", "peer", "peer-sts"));
-            cache.put(worker_sts("peer", group).replicas(2).created_at(NOW));
-        }
-        let displaced = written(&reconcile(&cache, 15), Reason::GroupDisplaced);
-        assert_eq!(displaced, expected, "{owner}");
-    }
-}
-
-#[test]
-fn queued_group_is_displaced_only_if_it_lacks_pods() {
-    for (groups, expected) in [("bb- u--", true), ("bb- uuu", false)] {
-        let mut cache = cluster(groups, &[ROLLING, RESERVED]);
-        cache.put(owned_leader(1).scheduling_gates(&["kueue.x-k8s.io/admission"]));
-        let displaced = written(&reconcile(&cache, 15), Reason::GroupDisplaced);
-        assert_eq!(!displaced.is_empty(), expected, "{groups}");
-    }
-}
-
-#[test]
-fn reservation_ends_once_the_group_is_placed_or_has_not_taken_the_free_room() {
-    for (groups, stored, seconds, expected) in [
-        ("bbb", RESERVED, 15, "False Released"),
-        ("bb- b--", RESERVED, 599, "Unknown GroupsCompete"),
-        ("bb- b--", RESERVED, 600, "False TimedOut"),
-        ("bb-", RESERVED, 300, "True RoomFreed"),
-        ("bb-", OFFERED, 29, "True RoomFreed"),
-        ("bb-", OFFERED, 30, "False TimedOut"),
-        ("bbb", OFFERED, 30, "False Released"),
-    ] {
-        let result = reconcile(&cluster(groups, &[ROLLING, stored]), seconds);
-        assert_eq!(
-            result.condition("CapacityReserved").unwrap(),
-            expected,
-            "{groups} {seconds}"
-        );
-    }
-}
-
-#[test]
-fn room_is_not_free_before_the_displaced_pods_have_exited() {
-    let mut cache = cluster("bb-", &[ROLLING, RESERVED]);
-    cache.put(worker("demo", 1, 1).terminating_at(at(300)));
-    assert!(reserves(&reconcile(&cache, 299)));
-}
-
-#[test]
-fn only_a_leader_with_a_controller_is_denied_and_only_during_a_reservation() {
-    let controlled = leader("demo", 1).controlled_by("StatefulSet", "demo", "demo-sts");
-    assert!(applies_to(&controlled.json()));
-    assert!(!applies_to(&leader("demo", 1).json()));
-    for (condition, seconds, is_denied) in [
-        (RESERVED, 599, true),
-        (RESERVED, 600, false),
-        (OFFERED, 0, true),
-        (TIMED_OUT, 0, false),
-    ] {
-        let cache = cluster("bb-", &[condition]);
-        assert_eq!(
-            denial(cache.lws(&key("demo")).unwrap(), &cache, at(seconds)).is_some(),
-            is_denied
-        );
     }
 }
 
@@ -414,5 +193,17 @@ fn status_names_the_updated_groups_that_old_ones_wait_for() {
             reconciling.unwrap().message.ends_with(end),
             "{reconciling:?}"
         );
+    }
+}
+
+#[test]
+fn surge_group_without_room_is_reported_with_the_remedy() {
+    for (replicas, has_remedy) in [(1, true), (2, false)] {
+        let mut cache = cluster("bbb uuu", &[]);
+        cache.put(demo().replicas(replicas).max_surge(1));
+        let result = reconcile_at(&observe(&key("demo"), &cache).unwrap(), 0, |_| None);
+        let conditions = result.conditions();
+        let message = &find_true(&conditions, "Progressing").unwrap().message;
+        assert_eq!(message.contains("set maxSurge to 0"), has_remedy, "{message}");
     }
 }

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use lws_api::capacity::MAX_YIELDED_GROUPS;
+use lws_api::leaderworkerset::GroupIdentity;
 
 use crate::controllers::leaderworkerset::snapshot::capacity::{
     CapacitySnapshot, Contestant, ExtendedRequests, PendingGroup, Share, YieldStage,
 };
-use crate::model::state::yields;
+use crate::model::state::{self, yields};
 use crate::model::{Lws, Pod, Uid};
-use crate::status::reservation;
 
 /// The time that the scheduler gets to use free room. By default, kube-scheduler retries a pod
 /// within 10 seconds.
@@ -51,21 +51,12 @@ pub(super) fn decide(snapshot: &CapacitySnapshot, now: Timestamp) -> YieldVerdic
         return YieldVerdict::Wait { until };
     }
 
-    // A rollout is clearing room for one of its groups, which a yield could delete as well.
-    if sets
-        .iter()
-        .any(|set| reservation::reserved_since(&set.lws, now).is_some())
-    {
-        let until = after(now, SETTLE_TIME);
-        return YieldVerdict::Wait { until };
-    }
-
     // Groups that start together reach their deadlines moments apart. Waiting for the last of them
     // keeps that accident from choosing the one that yields.
     let (competitors, later): (Vec<_>, Vec<_>) = partial_groups(sets, now)
         .into_iter()
         .partition(|it| it.deadline <= after(now, settle_time(it.set)));
-    let Some(choice) = leaves_domain(&competitors).or_else(|| makes_room(&competitors)) else {
+    let Some(choice) = makes_room(&competitors).or_else(|| leaves_domain(&competitors)) else {
         if let Some(until) = unfinished_start(snapshot, now) {
             return YieldVerdict::Wait { until };
         }
@@ -124,7 +115,7 @@ fn last_binding(snapshot: &CapacitySnapshot) -> Option<Timestamp> {
         .contestants
         .iter()
         .flat_map(|set| &set.pending)
-        .flat_map(PendingGroup::members)
+        .flat_map(|group| group.members.pods())
         .filter_map(|pod| pod.conditions.scheduled_at())
         .chain(snapshot.last_completion)
         .chain(snapshot.last_start)
@@ -165,7 +156,7 @@ fn is_room_wanted(sets: &[Contestant]) -> bool {
 fn quiet_at(sets: &[Contestant], now: Timestamp) -> Vec<Timestamp> {
     let mut times = Vec::new();
     for set in sets {
-        let pods = set.pending.iter().flat_map(PendingGroup::members);
+        let pods = set.pending.iter().flat_map(|group| group.members.pods());
         let bindings = pods.filter_map(|pod| pod.conditions.scheduled_at());
         // A time far in the future would stop all yields.
         let plausible = bindings.filter(|time| *time <= after(now, SETTLE_TIME));
@@ -205,8 +196,8 @@ fn partial_groups(sets: &[Contestant], now: Timestamp) -> Vec<Competitor<'_>> {
             // A group that could not be deleted in time is not chosen again in the same round.
             let is_listed = set
                 .unreleased(now)
-                .any(|(yielded, _)| yields::is_about(yielded, &group.leader.meta));
-            if group.may_yield()
+                .any(|(yielded, _)| yields::is_about(yielded, &group.members.leader.meta));
+            if group.may_yield
                 && !is_listed
                 && let Some(deadline) = deadline(set, group, round_start)
                 && let Some(resources) = requests.shares(group)
@@ -233,14 +224,14 @@ fn deadline(
     group: &PendingGroup,
     round_start: Option<Timestamp>,
 ) -> Option<Timestamp> {
-    let (leader, members) = (&group.leader, group.members());
+    let (leader, members) = (&group.members.leader, &group.members);
     let unschedulable = members
-        .iter()
+        .pods()
         .filter_map(|pod| pod.unschedulable_since)
         .min()?;
     let start = match round_start {
         None => {
-            let bindings = members.iter().filter_map(|it| it.conditions.scheduled_at());
+            let bindings = members.pods().filter_map(|it| it.conditions.scheduled_at());
             bindings.min().unwrap_or(unschedulable).max(unschedulable)
         }
         // Its workers may be new, and the binding has erased how long the leader waited.
@@ -259,7 +250,7 @@ fn pools<'a>(
 ) -> BTreeMap<Pool<'a>, Share> {
     // No pod of another group can enter an exclusive group's domain, so a yield of another group
     // frees nothing that it could use.
-    if group.domain.is_some() {
+    if group.domain.is_some() && state::exclusive_topology(&group.members.leader.meta).is_some() {
         return BTreeMap::new();
     }
     if resources.is_empty() {
@@ -279,8 +270,8 @@ fn family(lws: &Lws) -> &Uid {
     }
 }
 
-/// Chooses a group with exclusive placement. Its leader was placed without regard to the workers,
-/// so it yields even without a competitor.
+/// Chooses a group that is tied to a topology domain. Its leader was placed without regard to the
+/// workers, so it yields even without a competitor.
 fn leaves_domain<'a>(competitors: &[Competitor<'a>]) -> Option<Choice<'a>> {
     let chosen = competitors
         .iter()
@@ -315,7 +306,7 @@ struct Stake<'c, 'a> {
 
 impl<'a> Stake<'_, 'a> {
     fn leader(&self) -> &'a Pod {
-        &self.competitor.group.leader
+        &self.competitor.group.members.leader
     }
 
     /// Returns the amount that a yield would free.
@@ -349,7 +340,8 @@ fn choose<'a>(stakes: &[Stake<'_, 'a>]) -> Option<Choice<'a>> {
     let protected = protected(stakes);
     let mut donors: Vec<_> = stakes.iter().filter(|it| it.offer() > 0).collect();
     donors.sort_by_key(|it| (protected.contains(&it.leader().meta.uid), it.cost()));
-    donors.into_iter().find_map(|donor| {
+    donors.iter().find_map(|cheapest| {
+        let donor = highest_index(cheapest, &donors);
         let mut leaders = completable.iter().map(|it| it.leader());
         let competitor = leaders.find(|leader| leader.meta.uid != donor.leader().meta.uid)?;
         Some(Choice {
@@ -358,6 +350,24 @@ fn choose<'a>(stakes: &[Stake<'_, 'a>]) -> Option<Choice<'a>> {
             competitor: Some(competitor),
         })
     })
+}
+
+/// Returns the donor with the highest index in the set of `donor`, or `donor` with Hash identity.
+///
+/// A scale-down removes the highest indexes, so the groups that serve should be the lowest.
+fn highest_index<'s, 'c, 'a>(
+    donor: &'s Stake<'c, 'a>,
+    donors: &[&'s Stake<'c, 'a>],
+) -> &'s Stake<'c, 'a> {
+    let set = &donor.competitor.set.lws;
+    if set.spec.group_identity() == GroupIdentity::Hash {
+        return donor;
+    }
+    donors
+        .iter()
+        .filter(|other| other.competitor.set.lws.meta.uid == set.meta.uid)
+        .max_by_key(|other| other.leader().meta.group_index())
+        .unwrap_or(&donor)
 }
 
 /// How much a DisaggregatedSet needs a group. It serves only if every role has a whole one.

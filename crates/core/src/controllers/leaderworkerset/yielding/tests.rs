@@ -136,10 +136,11 @@ impl Namespace {
 }
 
 #[test]
-fn group_that_holds_least_yields_if_another_can_be_completed() {
+fn highest_partial_index_yields_if_another_can_be_completed() {
     for (groups, expected) in [
         (vec![2, 2, 1, 1], vec!["a-3"]),
-        (vec![1, 2], vec!["a-0"]),
+        // A scale-down would remove the higher index anyway.
+(vec![1, 2], vec!["a-1"]),
         (vec![1, 1, 1], vec!["a-2"]),
         (vec![3, 2, 2, 0], vec!["a-2"]),
         (vec![1, 1], vec![]),
@@ -225,14 +226,24 @@ fn deadline_starts_with_the_first_binding_and_waits_for_the_scheduler() {
 }
 
 #[test]
-fn no_group_yields_while_a_rollout_reserves_capacity() {
-    let reserved = json!({"type": "CapacityReserved", "status": "True", "reason": "GroupsCompete",
-        "message": "", "lastTransitionTime": at(START).to_string()});
-    let rolling = set("a").status(json!({"conditions": [reserved]}));
-    let mut namespace = Namespace::of(rolling, &[2]).and(set("b"), &[1]);
-    assert!(namespace.reconcile(OVERDUE).is_empty());
-    namespace.edit("a", |a| a.status.conditions.clear());
-    assert_eq!(namespace.reconcile(OVERDUE), ["b-0"]);
+fn group_leaves_a_rack_only_if_its_affinity_is_to_its_own_pods() {
+    let of_set = |name| json!({"matchLabels": {label::NAME: name}});
+    for (selector, keys, groups, yields) in [
+        (of_set("a"), vec![label::GROUP_KEY], vec![1, 3], true),
+        (of_set("a"), vec![label::GROUP_INDEX], vec![1, 3], true),
+        (of_set("a"), vec![], vec![1], true),
+        (of_set("a"), vec![], vec![1, 3], false),
+        (of_set("cache"), vec![], vec![1], false),
+    ] {
+        let term = json!({"topologyKey": "rack", "labelSelector": selector, "matchLabelKeys": keys});
+        let affinity = json!({"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}});
+        let template = json!({"workerTemplate": {"spec": {"affinity": affinity}}});
+        let mut namespace = Namespace::of(set("a").spec(json!({"leaderWorkerTemplate": template})), &groups);
+        namespace.cache.put(node("n").label("rack", "r1"));
+        assert_eq!(namespace.reconcile(OVERDUE) == ["a-0"], yields, "{term} {groups:?}");
+        let avoided = namespace.status("a").unwrap_or_default().avoided_domains;
+        assert_eq!(avoided == ["r1"], yields, "{term} {groups:?}");
+    }
 }
 
 #[test]

@@ -310,7 +310,7 @@ fn leader_stays_gated_without_its_service_or_replica_set() {
             .contains(&"patch Pod gate_removed".to_owned())
     };
     assert!(!removes_gate(&snapshot), "there is no Service");
-    snapshot.leaders_with_service = [Uid::from("g")].into();
+    snapshot.gates.with_service = [Uid::from("g")].into();
     assert!(removes_gate(&snapshot));
     snapshot.replica_sets.clear();
     assert!(!removes_gate(&snapshot), "its ReplicaSet is foreign");

@@ -12,10 +12,12 @@ use lws_api::leaderworkerset::GroupReplacementPolicy::{Immediate, PostTerminatio
 use lws_api::names::{annotation, label};
 use proptest::prelude::*;
 
+use crate::controllers::leaderworkerset::start::WaitReason::{OldGroupTerminating, RestartBackoff, Surplus, Yielded};
+use crate::controllers::leaderworkerset::start::Start::{self, Now, Wait};
 use super::*;
 use crate::controllers::hash_leaders::LeaderState;
 use crate::controllers::leaderworkerset::hash::replacement::{
-    GateDecision, ReplacementInput, decide, unreplaced_groups,
+    ReplacementInput, places, unreplaced_groups,
 };
 
 /// Returns the decisions by leader name, for `maxSurge: 1` and `maxUnavailable: 2`.
@@ -24,7 +26,7 @@ fn decide_by_name(
     revision: &str,
     replicas: usize,
     policy: GroupReplacementPolicy,
-) -> Vec<(String, GateDecision)> {
+) -> Vec<(String, Start)> {
     let input = ReplacementInput {
         pods,
         revision,
@@ -32,10 +34,10 @@ fn decide_by_name(
         max_groups: replicas + 1,
         min_ready: replicas.saturating_sub(2),
         policy,
-        yielded: &[],
+        yielded: vec![],
         unreplaced: &[],
     };
-    let mut decisions: Vec<_> = decide(&input)
+    let mut decisions: Vec<_> = places(&input, |_| false)
         .into_iter()
         .map(|(leader, decision)| (leader.key().name.to_string(), decision))
         .collect();
@@ -43,14 +45,16 @@ fn decide_by_name(
     decisions
 }
 
-/// Returns the [`GateDecision`] of each gated leader, in name order.
+/// Returns the [`Start`] of each gated leader, in name order.
 fn decisions(pods: &[Arc<Pod>], replicas: usize, policy: GroupReplacementPolicy) -> String {
     decide_by_name(pods, REVISION, replicas, policy)
         .into_iter()
         .map(|(_, decision)| match decision {
-            GateDecision::Admit => "admit",
-            GateDecision::Hold => "hold",
-            GateDecision::Defer { .. } => "defer",
+            Now => "admit",
+            Wait(Surplus) => "hold",
+            Wait(OldGroupTerminating { .. }) => "defer",
+ Wait(RestartBackoff) => "backoff",
+ Wait(other) => panic!("{other:?}"),
         })
         .collect::<Vec<_>>()
         .join(" ")
@@ -78,11 +82,11 @@ fn leaders_wait_for_a_slot_and_for_terminating_groups() {
         "4 gated                                  | 4 | admit admit admit admit | admit admit admit admit",
         "4 ready, 1 gated-in-other-replicaset     | 4 | admit       | admit",
         "3 ready, 1 exhausted, 1 gated, 1 gated-in-other-replicaset | 4 | hold admit  | hold admit",
-        // The successor of a rejected leader gets no decision, and no other leader waits for it.
-        "1 ready, 1 rejected, 1 gated             | 4 |             |",
-        "2 ready, 1 rejected, 2 gated             | 4 | admit       | admit",
-        "3 ready, 1 rejected, 1 gated, 1 gated-in-other-replicaset | 4 | admit | admit",
-        "2 ready, 1 rejected, 1 terminating, 2 gated | 4 | defer    | admit",
+        // No other leader waits for the replacement of a rejected one.
+        "1 ready, 1 rejected, 1 gated             | 4 | backoff     | backoff",
+        "2 ready, 1 rejected, 2 gated             | 4 | admit backoff | admit backoff",
+        "3 ready, 1 rejected, 1 gated, 1 gated-in-other-replicaset | 4 | backoff admit | backoff admit",
+        "2 ready, 1 rejected, 1 terminating, 2 gated | 4 | defer backoff | admit backoff",
         // A new leader can appear before the one that it replaces starts terminating.
         "4 ready, 2 gated-in-other-replicaset     | 4 | admit defer | admit admit",
     ] {
@@ -102,7 +106,7 @@ fn one_replica<'a>(pods: &'a [Arc<Pod>], unreplaced: &'a [String]) -> Replacemen
         max_groups: 1,
         min_ready: 0,
         policy: PostTermination,
-        yielded: &[],
+        yielded: vec![],
         unreplaced,
     }
 }
@@ -117,13 +121,13 @@ fn replacement_waits_only_for_the_group_that_it_replaces() {
     for (rest, expected) in [
         (
             vec![terminating("c"), gated_leader()],
-            GateDecision::Defer { groups: 1 },
+            Wait(OldGroupTerminating { groups: 1 }),
         ),
-        (vec![gated_leader()], GateDecision::Admit),
+        (vec![gated_leader()], Now),
     ] {
         let pods = [draining(), rest].concat();
         let input = one_replica(&pods, &unreplaced);
-        assert_eq!(decide(&input)[0].1, expected);
+        assert_eq!(places(&input, |_| false)[0].1, expected);
         assert_eq!(unreplaced_groups(&input, 1), unreplaced);
     }
     assert!(unreplaced_groups(&one_replica(&[ready("c")], &unreplaced), 1).is_empty());
@@ -201,18 +205,17 @@ fn leader_removed_from_its_replica_set_is_replaced() {
             max_groups: 3,
             min_ready: 2,
             policy: PostTermination,
-            yielded: &[],
+            yielded: vec![],
             unreplaced: &[],
         };
-        decide(&input)[0].1
+        places(&input, |_| false).remove(0).1
     };
-    assert_eq!(decision(detached.shared()), GateDecision::Admit);
-    assert_eq!(decision(admitted("c")), GateDecision::Hold);
+    assert_eq!(decision(detached.shared()), Now);
+    assert_eq!(decision(admitted("c")), Wait(Surplus));
 }
 
 #[test]
 fn each_yielded_group_holds_back_one_leader() {
-    use GateDecision::{Admit, Hold};
     let (live, leaving) = (admitted("yielded"), terminating("yielded"));
     let lingering = hash_leader("yielded")
         .terminating()
@@ -221,13 +224,13 @@ fn each_yielded_group_holds_back_one_leader() {
         .shared();
     let gated = [gated("first", 1), gated("second", 2)];
     for (policy, yielded_leader, expected) in [
-        (PostTermination, Some(&live), [Admit, Admit]),
-        (PostTermination, Some(&leaving), [Admit, Hold]),
-        (PostTermination, Some(&lingering), [Admit, Hold]),
-        (PostTermination, None, [Admit, Hold]),
-        (Immediate, Some(&live), [Admit, Admit]),
-        (Immediate, Some(&leaving), [Admit, Hold]),
-        (Immediate, None, [Admit, Hold]),
+        (PostTermination, Some(&live), [Now, Now]),
+        (PostTermination, Some(&leaving), [Now, Wait(Yielded)]),
+        (PostTermination, Some(&lingering), [Now, Wait(Yielded)]),
+        (PostTermination, None, [Now, Wait(Yielded)]),
+        (Immediate, Some(&live), [Now, Now]),
+        (Immediate, Some(&leaving), [Now, Wait(Yielded)]),
+        (Immediate, None, [Now, Wait(Yielded)]),
     ] {
         let pods: Vec<_> = gated.iter().chain(yielded_leader).cloned().collect();
         let input = ReplacementInput {
@@ -237,10 +240,10 @@ fn each_yielded_group_holds_back_one_leader() {
             max_groups: 4,
             min_ready: 3,
             policy,
-            yielded: &["yielded"],
+            yielded: vec!["yielded"],
             unreplaced: &[],
         };
-        let decisions: Vec<_> = decide(&input).into_iter().map(|(_, it)| it).collect();
+        let decisions: Vec<_> = places(&input, |_| false).into_iter().map(|(_, it)| it).collect();
         assert_eq!(decisions, expected, "{policy:?} {yielded_leader:?}");
     }
 }
@@ -251,7 +254,7 @@ fn failed_old_group_is_replaced_while_the_rollout_is_stuck() {
         let pod = labeled(pod, label::POD_TEMPLATE_HASH, "rs0");
         labeled(pod, label::REVISION, "r0")
     };
-    for (is_new_ready, decision) in [(false, GateDecision::Admit), (true, GateDecision::Hold)] {
+    for (is_new_ready, decision) in [(false, Now), (true, Wait(Surplus))] {
         let new = if is_new_ready { ready } else { admitted };
         let pods = [
             old(admitted("a")),
@@ -266,15 +269,27 @@ fn failed_old_group_is_replaced_while_the_rollout_is_stuck() {
             max_groups: 4,
             min_ready: 3,
             policy: PostTermination,
-            yielded: &[],
+            yielded: vec![],
             unreplaced: &[],
         };
         assert_eq!(
-            decide(&input)[0].1,
+            places(&input, |_| false)[0].1,
             decision,
             "new group ready: {is_new_ready}"
         );
     }
+}
+
+#[test]
+fn yield_does_not_delay_the_recovery_of_an_old_group() {
+    let pods = [gated("new", 1), labeled(gated("old", 2), label::REVISION, "r0")];
+    let input = ReplacementInput {
+        max_groups: 2,
+        min_ready: 1,
+        yielded: vec!["yielded"],
+        ..one_replica(&pods, &[])
+    };
+    assert_eq!(places(&input, |_| false), [(&pods[0], Wait(Yielded)), (&pods[1], Now)]);
 }
 
 #[test]
@@ -287,13 +302,13 @@ fn gated_leader_reports_the_number_of_terminating_groups_it_waits_for() {
     let decision = decide_by_name(&pods, REVISION, 4, PostTermination);
     assert_eq!(
         decision,
-        [("g1".to_owned(), GateDecision::Defer { groups: 2 })]
+        [("g1".to_owned(), Wait(OldGroupTerminating { groups: 2 }))]
     );
 }
 
 #[test]
 fn all_leaders_stay_gated_without_a_deployment() {
-    let hold = [("g1".to_owned(), GateDecision::Hold)];
+    let hold = [("g1".to_owned(), Wait(Surplus))];
     assert_eq!(decide_by_name(&[gated_leader()], "", 4, Immediate), hold);
     let unlabeled = labeled(gated_leader(), label::REVISION, "");
     assert_eq!(decide_by_name(&[unlabeled], "", 4, Immediate), hold);
@@ -349,7 +364,7 @@ proptest! {
         let by_name = decide_by_name(&pods, REVISION, replicas, policy);
         let gated = pods.iter().filter(|pod| pod.is_leader() && LeaderState::from_pod(pod) == LeaderState::Gated);
         prop_assert_eq!(by_name.len(), gated.count(), "each gated leader gets a decision");
-        let is_admitted = |pod: &Pod| by_name.iter().any(|(name, decision)| **name == *pod.key().name && *decision == GateDecision::Admit);
+        let is_admitted = |pod: &Pod| by_name.iter().any(|(name, decision)| **name == *pod.key().name && *decision == Now);
         for replica_set in ["rs1", "rs2"] {
             let siblings = || pods.iter().filter(|pod| pod.is_leader() && pod.meta.label(label::POD_TEMPLATE_HASH) == replica_set && pod.meta.label(label::REVISION) == REVISION);
             let occupied = siblings().filter(|pod| matches!(LeaderState::from_pod(pod), LeaderState::Admitted | LeaderState::Exhausted)).count();
@@ -357,7 +372,7 @@ proptest! {
             prop_assert!(ungated == 0 || occupied + ungated <= replicas, "{} has {} and gets {}", replica_set, occupied, ungated);
         }
         let blocking = pods.iter().filter(|pod| !pod.is_leader() || !LeaderState::from_pod(pod).is_live()).count();
-        let admitted = by_name.iter().filter(|(_, decision)| *decision == GateDecision::Admit).count();
+        let admitted = by_name.iter().filter(|(_, decision)| *decision == Now).count();
         if policy == PostTermination {
             prop_assert!(admitted + blocking.min(by_name.len()) <= by_name.len(), "each blocking group holds back one leader");
         }

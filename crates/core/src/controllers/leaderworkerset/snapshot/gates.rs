@@ -1,0 +1,107 @@
+//! Collects what the gated leaders of a LeaderWorkerSet may have to wait for.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use lws_api::names::label;
+
+use crate::cache::Cache;
+use crate::controllers::leaderworkerset::start_order::{self, StartOrder};
+use crate::model::membership::is_worker;
+use crate::model::state::compute_domain;
+use crate::model::{Kind, Lws, Pod, StatefulSet, Uid, state};
+use crate::plan::ownership::{ExpectedController, Ownership, classify, is_worker_sts};
+use crate::resources::worker_sts::worker_sts_name;
+
+/// The surroundings of the gated leaders. Each set holds the UIDs of such leaders.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct GateSnapshot {
+    /// Their per-group Service exists.
+    pub(crate) with_service: BTreeSet<Uid>,
+    /// Workers of an earlier leader with their index exist, or a StatefulSet that can create some.
+    pub(crate) with_old_workers: BTreeSet<Uid>,
+    /// Their worker StatefulSet has yet to be adopted or deleted.
+    pub(crate) with_orphaned_workers: BTreeSet<Uid>,
+    /// A kubelet rejected the previous leader, and the group controller has yet to apply
+    /// `restartBackoff`.
+    pub(crate) after_rejection: BTreeSet<Uid>,
+    /// The order of the rollout, if there is one.
+    pub(crate) order: Option<StartOrder>,
+    /// See [`start_order::is_quota_needed`].
+    pub(crate) is_quota_needed: bool,
+}
+
+impl GateSnapshot {
+    pub(super) fn observe(lws: &Lws, gated: &[&Arc<Pod>], cache: &Cache) -> Self {
+        if gated.is_empty() {
+            return Self::default();
+        }
+        let select = |matches: &dyn Fn(&Pod) -> bool| {
+            let leaders = gated.iter().filter(|leader| matches(leader));
+            leaders.map(|leader| leader.meta.uid.clone()).collect()
+        };
+        let has_backoff = lws.spec.leader_worker_template.restart_backoff.is_some();
+        let order = StartOrder::observe(lws, cache);
+        Self {
+            with_service: select(&|leader| has_own_service(leader, cache)),
+            with_old_workers: select(&|leader| has_old_workers(lws, leader, cache)),
+            with_orphaned_workers: select(&|leader| {
+                worker_sts(leader, cache)
+                    .is_some_and(|sts| sts.meta.is_adoptable() && is_worker_sts(sts, lws.key()))
+            }),
+            after_rejection: select(&|leader| has_backoff && follows_rejection(leader, cache)),
+            is_quota_needed: order.is_some() && start_order::is_quota_needed(lws, cache),
+            order,
+        }
+    }
+}
+
+fn has_own_service(leader: &Pod, cache: &Cache) -> bool {
+    let service = cache.service(&leader.key().sibling(&leader.subdomain));
+    service.is_some_and(|service| {
+        service.meta.is_controlled_by(&leader.meta.uid) && !service.meta.is_terminating()
+    })
+}
+
+/// The cache keeps the tombstone of a leader only if its kubelet rejected it.
+fn follows_rejection(leader: &Pod, cache: &Cache) -> bool {
+    let group = cache.group(leader.key());
+    group.is_some_and(|group| group.tombstones().any(|deleted| deleted.pod.is_leader()))
+}
+
+fn worker_sts<'a>(leader: &Pod, cache: &'a Cache) -> Option<&'a Arc<StatefulSet>> {
+    cache.stateful_set(&leader.key().sibling(worker_sts_name(leader)))
+}
+
+fn has_old_workers(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
+    worker_sts(leader, cache).is_some_and(|sts| is_leftover(sts, leader))
+        || cache
+            .pods_with_index(lws.key(), leader.meta.label(label::GROUP_INDEX))
+            .any(|pod| is_worker(lws, &pod.meta) && will_be_removed(pod, leader, cache))
+}
+
+/// Returns whether a worker with the index of `leader` is about to be removed.
+///
+/// Nothing deletes a worker that was orphaned or restored from a backup, so waiting for one would
+/// never end. It is adopted instead, unless it belongs to the gang of another leader.
+fn will_be_removed(worker: &Pod, leader: &Pod, cache: &Cache) -> bool {
+    if worker.meta.is_terminating() {
+        return true;
+    }
+    match &worker.meta.controller_ref {
+        // The garbage collector deletes the pod if its StatefulSet is gone or about to be.
+        Some(owner) => {
+            let sts = cache.stateful_set_by_uid(&owner.uid);
+            owner.kind == "StatefulSet" && sts.is_none_or(|sts| is_leftover(sts, leader))
+        }
+        // This controller deletes an orphan of another gang or ComputeDomain.
+        None => {
+            state::workload_name(&worker.meta) != state::workload_name(&leader.meta)
+                || compute_domain::name(&worker.meta) != compute_domain::name(&leader.meta)
+        }
+    }
+}
+
+fn is_leftover(sts: &StatefulSet, leader: &Pod) -> bool {
+    classify(&sts.meta, &ExpectedController::of(Kind::Pod, &leader.meta)) == Ownership::Leftover
+}

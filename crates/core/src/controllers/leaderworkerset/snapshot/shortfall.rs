@@ -1,0 +1,52 @@
+//! Finds the workloads of a LeaderWorkerSet that have yet to create a pod.
+
+use std::sync::Arc;
+
+use lws_api::names::ds_label;
+
+use crate::cache::Cache;
+use crate::controllers::leaderworkerset::summary::UPDATING;
+use crate::model::{Lws, Pod, StatefulSet};
+use crate::status::conditions::{REPLICA_FAILURE, find_true};
+
+/// The pods that a LeaderWorkerSet (LWS) lacks.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Shortfall {
+    /// The LWS or its DisaggregatedSet is in a rollout, which frees capacity step by step.
+    pub(crate) is_rolling: bool,
+    /// See [`Cache::lacks_leaders`].
+    pub(crate) lacks_leaders: bool,
+    /// The leaders that lack a worker, each with its StatefulSet. Finding them visits every pod, so
+    /// this is empty unless the status reports a failure.
+    pub(crate) incomplete_groups: Vec<(Arc<Pod>, Arc<StatefulSet>)>,
+}
+
+impl Shortfall {
+    pub(crate) fn observe(lws: &Lws, cache: &Cache) -> Self {
+        let mut incomplete_groups = Vec::new();
+        if find_true(&lws.status.conditions, REPLICA_FAILURE).is_some() {
+            for leader in cache.leaders_of(lws.key()) {
+                let group = cache.group_view(leader);
+                if let Some(sts) = cache.worker_sts_of(leader)
+                    && !group.is_terminating()
+                    && !group.has_all_workers(&cache.workers_of(group))
+                {
+                    incomplete_groups.push((leader.clone(), sts.clone()));
+                }
+            }
+        }
+        Self {
+            is_rolling: cache.peers_of(lws).any(|peer| is_rolling(peer, lws, cache)),
+            lacks_leaders: cache.lacks_leaders(lws),
+            incomplete_groups,
+        }
+    }
+}
+
+/// Returns whether `peer` has old or surge groups, or another DisaggregatedSet revision than `lws`.
+fn is_rolling(peer: &Lws, lws: &Lws, cache: &Cache) -> bool {
+    let leader_sts = cache.stateful_set(peer.key());
+    find_true(&peer.status.conditions, UPDATING.kind).is_some()
+        || leader_sts.is_some_and(|sts| sts.replicas > peer.spec.replicas())
+        || peer.meta.label(ds_label::REVISION) != lws.meta.label(ds_label::REVISION)
+}

@@ -1,0 +1,164 @@
+//! Decides when a new group may start.
+//!
+//! Every leader is created with a scheduling gate, and gets neither a node nor workers until the
+//! LeaderWorkerSet (LWS) controller removes that gate. [`WaitReason`] lists all reasons for which
+//! the gate stays, and [`decide`] applies them.
+//!
+//! The group controller cannot decide this, because groups are reconciled concurrently and could
+//! each take the same room. Reconciles of one LWS are serialized, and each waits until the cache
+//! has observed the writes of the previous one.
+
+#[cfg(test)]
+mod tests;
+pub(super) mod writes;
+
+use std::fmt;
+use std::sync::Arc;
+
+use jiff::Timestamp;
+
+use super::snapshot::LwsSnapshot;
+use super::start_order::OrderLimit;
+use crate::controllers::compute_domain::AwaitedDomain;
+use crate::controllers::hash_leaders::LeaderState;
+use crate::model::state::yields;
+use crate::model::{Pod, state};
+use crate::plan::RecordedFailure;
+
+/// The decision about one gated leader.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Start {
+    /// The gate is removed.
+    Now,
+    /// The gate stays.
+    Wait(WaitReason),
+}
+
+/// A reason for which a leader keeps its gate.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum WaitReason {
+    /// The set has no place for the group, so Kubernetes is about to delete the leader. With Hash
+    /// identity, an [exhausted](Pod::is_exhausted) group can also keep the place.
+    Surplus,
+    /// A kubelet rejected the previous leader, and `restartBackoff` delays the next attempt.
+    RestartBackoff,
+    /// The previous group has yielded, and its replacement would take the same nodes back.
+    Yielded,
+    /// The replaced group still has its nodes, so the new one would need a second set. With Hash
+    /// identity, this applies under `groupReplacementPolicy: PostTermination`.
+    OldGroupTerminating { groups: usize },
+    /// A stopped Hash rollout is being scaled, and the leader's ReplicaSet may be about to shrink.
+    ReplicaSetScaling,
+    /// The leader or its workers have yet to be adopted, for example after a restore.
+    NotOwned,
+    /// The Service of `subdomainPolicy: UniquePerReplica` is missing, so workers could not resolve
+    /// the leader.
+    ServiceMissing,
+    /// A PodGroup is missing or unusable, so the pods would not be scheduled as a gang.
+    PodGroupMissing,
+    /// The ComputeDomain that the pods claim is missing or unusable.
+    ComputeDomain(AwaitedDomain),
+    /// Other groups of the rollout go first, so that they do not divide the room that it frees.
+    Order(OrderLimit),
+}
+
+/// The gated leaders of a set with the decision about each, in the order in which they may start.
+pub(crate) type Starts<'a> = Vec<(&'a Arc<Pod>, Start)>;
+
+/// Decides which gated leaders start now.
+///
+/// `places` says whether the place of each leader in the set is free. That is the only part that
+/// depends on `groupIdentity`: see [`ordinal_places`] and `hash::replacement::places`.
+pub(super) fn decide<'a>(snapshot: &LwsSnapshot, places: Starts<'a>) -> Starts<'a> {
+    let gates = &snapshot.gates;
+    let mut order = gates.order.clone();
+    let mut starts = Starts::new();
+    for (leader, place) in places {
+        let uid = &leader.meta.uid;
+        let start = if let Start::Wait(reason) = place {
+            Start::Wait(reason)
+        } else if !snapshot.owns_leader(leader) || gates.with_orphaned_workers.contains(uid) {
+            Start::Wait(WaitReason::NotOwned)
+        } else if state::has_own_service(&leader.meta) && !gates.with_service.contains(uid) {
+            Start::Wait(WaitReason::ServiceMissing)
+        } else if !snapshot.gangs.has_pod_groups(leader, &snapshot.lws) {
+            Start::Wait(WaitReason::PodGroupMissing)
+        } else if let Some(domain) = snapshot.awaited_domains.get(uid) {
+            Start::Wait(WaitReason::ComputeDomain(domain.clone()))
+        } else if let Some(order) = &mut order
+            && let Err(limit) = order.try_start(leader)
+        {
+            Start::Wait(WaitReason::Order(limit))
+        } else {
+            Start::Now
+        };
+        starts.push((leader, start));
+    }
+    starts
+}
+
+/// Returns whether the index of each gated Ordinal leader is free, from the lowest index up.
+///
+/// A scale-down removes the highest indexes, and so does the end of a rollout. A model that is
+/// loaded in a low one is therefore the least likely to be discarded.
+pub(super) fn ordinal_places(snapshot: &LwsSnapshot, now: Timestamp) -> Starts<'_> {
+    let (lws, gates) = (&snapshot.lws, &snapshot.gates);
+    let workload_replicas = snapshot.leader_sts.as_ref().map_or(0, |sts| sts.replicas);
+    let replicas = u32::try_from(workload_replicas.max(lws.spec.replicas())).ok();
+    let mut places = Starts::new();
+    for leader in &snapshot.leaders {
+        if LeaderState::from_pod(leader) != LeaderState::Gated {
+            continue;
+        }
+        let uid = &leader.meta.uid;
+        let place = if leader.meta.group_index() >= replicas {
+            Start::Wait(WaitReason::Surplus)
+        } else if gates.after_rejection.contains(uid) || RecordedFailure::read(leader).is_some() {
+            Start::Wait(WaitReason::RestartBackoff)
+        } else if yields::gates_successor(lws, &leader.meta, now) {
+            Start::Wait(WaitReason::Yielded)
+        } else if gates.with_old_workers.contains(uid) {
+            Start::Wait(WaitReason::OldGroupTerminating { groups: 1 })
+        } else {
+            Start::Now
+        };
+        places.push((leader, place));
+    }
+    places.sort_by_key(|(leader, _)| leader.meta.group_index());
+    places
+}
+
+/// Completes the sentence "Leader pod NAME waits ...".
+impl fmt::Display for WaitReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Surplus => f.write_str(
+                "because its revision needs no further group, or an exhausted group has its place",
+            ),
+            Self::RestartBackoff => {
+                f.write_str("for restartBackoff, because a kubelet rejected the previous leader")
+            }
+            Self::Yielded => f.write_str("until other groups have used the yielded nodes"),
+            // The wording is that of the upstream Go controller.
+            Self::OldGroupTerminating { groups } => write!(
+                f,
+                "for {groups} terminating group(s) to be removed before scheduling"
+            ),
+            Self::ReplicaSetScaling => f.write_str("until the stopped rollout has been scaled"),
+            Self::NotOwned => f.write_str("until the set owns its group"),
+            Self::ServiceMissing => f.write_str("for its Service"),
+            Self::PodGroupMissing => f.write_str("for its PodGroup"),
+            Self::ComputeDomain(domain) => write!(f, "because {domain}"),
+            Self::Order(OrderLimit::MaxUnavailable(groups)) => write!(
+                f,
+                "until an earlier new group has its nodes, because a rollout starts at most \
+                 {groups} group(s) at a time (maxUnavailable)"
+            ),
+            Self::Order(OrderLimit::Role(role)) => write!(
+                f,
+                "until more new groups of role {role} have their nodes, so that it does not take \
+                 their room"
+            ),
+        }
+    }
+}

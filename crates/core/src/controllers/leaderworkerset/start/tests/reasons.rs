@@ -1,0 +1,177 @@
+//! The waits of an Ordinal leader outside a rollout. `hash::tests` has those of Hash leaders.
+
+use lws_api::names::annotation;
+
+use super::*;
+use crate::testing::{StepExt, secs, service};
+
+fn only_group() -> Builder<Lws> {
+    set("a", 0, 1).replicas(1)
+}
+
+fn gated() -> Builder<Pod> {
+    owned_leader("a", 0).gated()
+}
+
+fn events(plan: &Plan) -> Vec<String> {
+    let events = plan.events.iter();
+    events
+        .map(|it| format!("{}: {}", it.reason, it.note))
+        .collect()
+}
+
+/// Asserts that no leader starts, and that the event about the wait contains `expected`.
+fn assert_waits(cache: &Cache, expected: &str) {
+    let plan = planned(cache, 5);
+    assert_eq!(written(&plan, Reason::GateRemoved), "", "{expected}");
+    assert!(events(&plan)[0].contains(expected), "{:?}", events(&plan));
+}
+
+#[test]
+fn leader_waits_for_the_workers_of_its_index_unless_nothing_deletes_them() {
+    let deferred = "GroupReplacementDeferred: Leader pod a-0 waits for 1 terminating group(s) to \
+                    be removed before scheduling";
+    for (old, waits) in [
+        (worker("a", 0, 1).orphaned().terminating(), true),
+        (worker("a", 0, 7), true),
+        (
+            worker("a", 0, 1)
+                .orphaned()
+                .annotation(annotation::WORKLOAD_NAME, "other"),
+            true,
+        ),
+        (worker("a", 0, 1).orphaned(), false),
+        (worker("a", 1, 1).terminating(), false),
+    ] {
+        let mut cache = cluster(only_group(), "g");
+        cache.put(old.clone());
+        if waits {
+            assert_waits(&cache, deferred);
+            assert!(cache.delete(old).lws.contains(&key("a")));
+        }
+        assert_eq!(started(&cache), "0");
+    }
+    let mut cache = cluster(only_group(), "g");
+    cache.put(worker_sts("a", 0).controller_uid("earlier"));
+    assert_waits(&cache, deferred);
+}
+
+#[test]
+fn leader_waits_for_its_own_service() {
+    let mut cache = cluster(only_group(), "g");
+    cache.put(
+        gated()
+            .subdomain("a-0")
+            .annotation(annotation::SUBDOMAIN_POLICY, "UniquePerReplica"),
+    );
+    cache.put(service("a-0").controlled_by("Pod", "a-0", "earlier"));
+    assert_waits(&cache, "waits for its Service");
+    let triggers = cache.put(service("a-0").controlled_by("Pod", "a-0", "a-0-pod"));
+    assert!(triggers.lws.contains(&key("a")));
+    assert_eq!(started(&cache), "0");
+}
+
+#[test]
+fn leader_waits_for_its_pod_group() {
+    let gang = only_group().spec(json!({"scheduling": {}}));
+    assert_waits(&cluster(gang, "g"), "waits for its PodGroup");
+}
+
+#[test]
+fn foreign_and_surplus_leaders_keep_their_gates() {
+    for (leader, reason) in [
+        (
+            gated().controller_uid("other"),
+            "until the set owns its group",
+        ),
+        (owned_leader("a", 1).gated(), "needs no further group"),
+    ] {
+        let mut cache = cluster(only_group(), "-");
+        cache.put(leader);
+        assert_waits(&cache, reason);
+    }
+}
+
+#[test]
+fn leader_waits_for_the_backoff_of_a_rejected_one() {
+    let mut cache = cluster(only_group(), "-");
+    let status = json!({"phase": "Failed", "reason": "UnexpectedAdmissionError"});
+    let rejected = owned_leader("a", 0)
+        .uid("earlier")
+        .on_node("node")
+        .status(status);
+    cache.put(rejected.clone());
+    cache.delete(rejected);
+    cache.put(gated());
+    assert_eq!(started(&cache), "0");
+    cache.put(only_group().spec(json!({"leaderWorkerTemplate": {"restartBackoff": {}}})));
+    assert_waits(&cache, "waits for restartBackoff");
+}
+
+#[test]
+fn only_a_wait_of_some_seconds_is_reported() {
+    let mut cache = cluster(set("a", 1, 1), "O O O g bbu");
+    let early = planned(&cache, 4);
+    assert_eq!(
+        (early.events.len(), early.requeue_after),
+        (0, Some(secs(5)))
+    );
+    assert_waits(
+        &cache,
+        "GroupWaiting: Leader pod a-3 waits until an earlier new group",
+    );
+
+    cache.put(worker("a", 4, 2).on_node("node"));
+    for (seconds, admissions) in [(4, 0), (5, 1)] {
+        assert_eq!(
+            planned(&cache, seconds).steps[0].on_success.len(),
+            admissions
+        );
+    }
+}
+
+fn with_yields(yields: Value) -> Builder<Lws> {
+    let policy = json!({"capacityPolicy": {"schedulingDeadlineSeconds": 60}});
+    only_group().spec(policy).status(json!({"yields": yields}))
+}
+
+#[test]
+fn replacement_of_a_yielded_group_waits_until_the_entry_or_the_policy_ends() {
+    let set = with_yields(json!({"groups": [{"group": "0", "leaderUID": "earlier", "time": NOW}]}));
+    let cache = cluster(set.clone(), "g");
+    assert_waits(&cache, "yielded nodes");
+    // The entry has expired, or its time is implausible.
+    for seconds in [3600, -301] {
+        assert_eq!(written(&planned(&cache, seconds), Reason::GateRemoved), "0");
+    }
+    assert_eq!(
+        started(&cluster(set.spec(json!({"capacityPolicy": null})), "g")),
+        "0"
+    );
+}
+
+#[test]
+fn replacement_prefers_other_domains_and_keeps_its_own_preferences() {
+    const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";
+    let own = |values: Vec<&str>| {
+        let zone = json!({"key": "zone", "operator": "In", "values": values});
+        json!({"weight": 1, "preference": {"matchExpressions": [zone]}})
+    };
+    let elsewhere = json!({"weight": 100, "preference": {"matchExpressions":
+        [{"key": "rack", "operator": "NotIn", "values": ["r1"]}]}});
+    let (small, too_large) = (own(vec!["a"]), own(vec!["a"; 2000]));
+    for (terms, seconds, patched) in [
+        (json!(null), 0, json!([elsewhere])),
+        (json!([small]), 0, json!([small, elsewhere])),
+        (json!([small]), 600, json!(null)),
+        (json!([too_large]), 0, json!(null)),
+    ] {
+        let set = with_yields(json!({"releaseTime": NOW, "avoidedDomains": ["r1"]}));
+        let mut cache = cluster(set, "g");
+        let leader = gated().annotation(annotation::EXCLUSIVE_TOPOLOGY, "rack");
+        cache.put(leader.spec(json!({"affinity": {"nodeAffinity": {PREFERRED: terms}}})));
+        let spec = &planned(&cache, seconds).steps[0].body()["spec"];
+        assert_eq!(spec["schedulingGates"], json!([]));
+        assert_eq!(spec["affinity"]["nodeAffinity"][PREFERRED], patched);
+    }
+}

@@ -1,0 +1,117 @@
+//! Removes the gates of the leaders that start, and reports why the others wait.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use jiff::{SignedDuration, Timestamp};
+
+use super::{Start, Starts, WaitReason};
+use crate::controllers::leaderworkerset::builder::LwsPlanBuilder;
+use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
+use crate::model::state::yields;
+use crate::model::{Kind, Lws, Pod};
+use crate::plan::batch::{BATCH_SIZE, NEXT_BATCH_DELAY};
+use crate::plan::events::{Action, Event};
+use crate::plan::scheduling_gate::{DEFERRED, WAITING, remove_gate};
+use crate::plan::{Intent, OnError, Reason, Step};
+use crate::resources::affinity::colocation_topology;
+
+/// A leader's wait is reported from this age on, and checked again at this interval. Shorter waits
+/// are routine, and not worth a request.
+const NOTICEABLE_WAIT: Duration = Duration::from_secs(5);
+
+/// Returns the leaders whose gates this reconcile removes.
+pub(crate) fn starting<'a>(starts: &Starts<'a>) -> Vec<&'a Arc<Pod>> {
+    let now = starts.iter().filter(|(_, start)| *start == Start::Now);
+    now.map(|(leader, _)| *leader).take(BATCH_SIZE).collect()
+}
+
+/// Appends the writes and events for `starts`.
+pub(crate) fn emit(
+    snapshot: &LwsSnapshot,
+    starts: &Starts<'_>,
+    builder: &mut LwsPlanBuilder<'_>,
+    now: Timestamp,
+) {
+    let lws = &*snapshot.lws;
+    let starting = starting(starts);
+    if starting.len() == BATCH_SIZE {
+        builder.requeue_after(NEXT_BATCH_DELAY);
+    }
+    for leader in starting {
+        builder.push(admit(lws, leader, now).on_error(OnError::Continue));
+    }
+    let waiting = starts.iter().filter_map(|(leader, start)| match start {
+        Start::Now => None,
+        Start::Wait(reason) => Some((leader, reason)),
+    });
+    for (leader, reason) in waiting.take(BATCH_SIZE) {
+        builder.requeue_after(NOTICEABLE_WAIT);
+        if wastes_quota(snapshot, leader, reason) {
+            builder.push(free_quota(lws, leader).on_error(OnError::Continue));
+        } else if let Some(event) = report(lws, leader, reason, now) {
+            builder.event(event);
+        }
+    }
+}
+
+fn admit(lws: &Lws, leader: &Pod, now: Timestamp) -> Step {
+    let avoided = yields::avoided_domains(lws, now);
+    let topology = match avoided {
+        [] => None,
+        _ => colocation_topology(lws, leader),
+    };
+    let step = remove_gate(leader, topology.as_deref(), avoided);
+    // The first leaders of a set replace nothing.
+    if !lws.has_been_available() && !has_waited(leader, now) {
+        return step;
+    }
+    let note = format!("Leader pod {} admitted for scheduling", leader.key().name);
+    let event = Event::normal(lws, "GroupReplacementAdmitted", Action::Update, note);
+    step.event_on_success(event.related(leader))
+}
+
+/// Returns whether a leader counts against a ResourceQuota that the groups ahead of it need.
+///
+/// A leader that was restored from a backup can have adopted running workers, which would be
+/// deleted with it.
+fn wastes_quota(snapshot: &LwsSnapshot, leader: &Pod, reason: &WaitReason) -> bool {
+    let mut stateful_sets = snapshot.stateful_sets.values();
+    matches!(reason, WaitReason::Order(_))
+        && snapshot.gates.is_quota_needed
+        && !stateful_sets.any(|sts| sts.meta.is_controlled_by(&leader.meta.uid))
+}
+
+/// Deletes a leader unless it has changed, and so only while it is gated.
+fn free_quota(lws: &Lws, leader: &Pod) -> Step {
+    let note = format!(
+        "Deleted leader pod {}, which has not started, because earlier groups need its quota",
+        leader.key().name
+    );
+    let event = Event::normal(lws, WAITING, Action::Delete, note).related(leader);
+    let delete = Intent::delete_unchanged(Kind::Pod, &leader.meta);
+    Step::new(Reason::QuotaNeeded, delete).event_on_success(event)
+}
+
+/// Builds the event that explains a wait, which `kubectl lws status` shows too.
+fn report(lws: &Lws, leader: &Pod, reason: &WaitReason, now: Timestamp) -> Option<Event> {
+    let note = format!("Leader pod {} waits {reason}", leader.key().name);
+    let event = if let WaitReason::ComputeDomain(domain) = reason
+        && let Some(problem) = domain.problem()
+    {
+        Event::warning(lws, problem, Action::Wait, note)
+    } else if let WaitReason::OldGroupTerminating { .. } = reason {
+        Event::normal(lws, DEFERRED, Action::Update, note)
+    } else if has_waited(leader, now) {
+        Event::normal(lws, WAITING, Action::Wait, note)
+    } else {
+        return None;
+    };
+    Some(event.related(leader))
+}
+
+fn has_waited(leader: &Pod, now: Timestamp) -> bool {
+    let created = leader.meta.creation_timestamp.unwrap_or(now);
+    let age = now.duration_since(created).max(SignedDuration::ZERO);
+    age.unsigned_abs() >= NOTICEABLE_WAIT
+}

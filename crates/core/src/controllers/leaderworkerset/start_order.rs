@@ -1,0 +1,152 @@
+//! Orders the starts of a rollout's new groups, so that they do not divide the room that it frees.
+//!
+//! For example, a full cluster runs groups of 3 pods with `maxSurge: 1` and `maxUnavailable: 1`.
+//! One old group is deleted. If both new groups asked for its nodes, one could get 2 and the other
+//! 1. Neither would become ready, so no further old group could go.
+//!
+//! The order needs no stored state. With room, each group is placed at once and the next follows.
+//! See `docs/design/capacity.md`.
+
+mod observe;
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use self::observe::{NewGroups, NewTemplate};
+use crate::cache::Cache;
+use crate::model::{Lws, Placement, Pod};
+use crate::plan::denial::START_ORDER_DENIAL;
+
+/// The state of a rollout that has both surge and `maxUnavailable`, in groups.
+///
+/// No other rollout has an order. Without surge, no more groups exist than had room before. With
+/// `maxUnavailable: 0`, no room is freed, and a node autoscaler must see all pending pods.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct StartOrder {
+    template: NewTemplate,
+    /// The groups that the rollout removes ahead of their replacements.
+    max_unavailable: u32,
+    /// The old groups that it has removed so far.
+    freed: u32,
+    /// The Ordinal indexes below this one had a group before the rollout, and so have volumes.
+    reused_indexes: u32,
+    /// The new groups that are past the gate.
+    started: NewGroups,
+    /// The PodGroups of those that lack nodes.
+    pending_gangs: BTreeSet<Box<str>>,
+    /// In a DisaggregatedSet, the most groups that may be past the gate, and the role that sets
+    /// that limit.
+    role_limit: Option<(u32, Box<str>)>,
+}
+
+/// The limit that keeps the next group of a rollout from starting.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum OrderLimit {
+    /// This many new groups already ask for room.
+    MaxUnavailable(u32),
+    /// The group could take the room that this role of its slice frees for itself.
+    Role(Box<str>),
+}
+
+impl StartOrder {
+    /// Counts the group of `leader` as started, or returns the limit that it must wait for.
+    pub fn try_start(&mut self, leader: &Pod) -> Result<(), OrderLimit> {
+        // An old leader brings back a group that has served. A queue admits whole groups itself.
+        if !self.template.describes(leader) || leader.has_foreign_gate() {
+            return Ok(());
+        }
+        // A gang that spans several groups is placed only once all of them have started.
+        let completes_gang = leader
+            .gang()
+            .is_some_and(|gang| self.pending_gangs.contains(gang));
+        if !completes_gang && !self.has_room_that_others_cannot_use(leader) {
+            self.check_next()?;
+        }
+        self.started.pending += 1;
+        self.pending_gangs.extend(leader.gang().map(Box::from));
+        Ok(())
+    }
+
+    /// Checks whether one more new group may ask for room.
+    fn check_next(&self) -> Result<(), OrderLimit> {
+        // The room exists, for example because a new group has failed and left its nodes.
+        if self.started.total() < self.freed {
+            return Ok(());
+        }
+        if self.started.pending >= self.max_unavailable {
+            return Err(OrderLimit::MaxUnavailable(self.max_unavailable));
+        }
+        match &self.role_limit {
+            Some((limit, role)) if self.started.total() >= *limit => {
+                Err(OrderLimit::Role(role.clone()))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Ordinal groups differ in their volumes. If a surge index gets none, or the volumes of a
+    /// group tie it to other nodes, waiting for that group would leave the freed room unused.
+    fn has_room_that_others_cannot_use(&self, leader: &Pod) -> bool {
+        let index = leader.meta.group_index();
+        index.is_some_and(|index| index < self.reused_indexes)
+            && self.started.total() - self.started.lacking_volumes < self.freed
+    }
+}
+
+/// Returns whether a ResourceQuota rejects a pod of a group that may start, in `lws` or in another
+/// child of its DisaggregatedSet.
+///
+/// A gated leader counts against a quota. So the leaders that wait for the order are then deleted,
+/// and [denied](LeaderDenial) when their workload creates them again.
+pub(super) fn is_quota_needed(lws: &Lws, cache: &Cache) -> bool {
+    let mut rejected = cache.peers_of(lws).filter(|set| set.exceeds_quota());
+    rejected.any(|set| {
+        let mut groups = cache.leaders_of(set.key()).map(|it| cache.members(it));
+        groups.any(|group| group.placement(set) == Placement::OverQuota)
+            || lacks_startable_leader(set, cache)
+    })
+}
+
+fn lacks_startable_leader(lws: &Lws, cache: &Cache) -> bool {
+    if !cache.lacks_leaders(lws) {
+        return false;
+    }
+    StartOrder::observe(lws, cache).is_none_or(|order| {
+        order.check_next().is_ok() || order.template.lacks_old_leader(lws, cache)
+    })
+}
+
+/// The pod webhook's denial of leaders that would only wait, and use quota that others need.
+#[derive(Clone, Debug)]
+pub struct LeaderDenial(NewTemplate);
+
+impl LeaderDenial {
+    /// Returns the denial that is in force for `lws`, if any.
+    pub fn of(lws: &Lws, cache: &Cache) -> Option<Self> {
+        if !is_quota_needed(lws, cache) {
+            return None;
+        }
+        let order = StartOrder::observe(lws, cache)?;
+        // A missing leader may be the only one that can use the room.
+        if order.check_next().is_ok() || order.started.lacking_volumes > 0 {
+            return None;
+        }
+        Some(Self(order.template))
+    }
+
+    /// Returns the message with which the submitted `leader` is denied, or `None` if it is allowed.
+    ///
+    /// A leader without a controller is the dry run of a template, or is restored from a backup.
+    /// Nothing would create it again.
+    pub fn message_for(&self, leader: &Value) -> Option<&'static str> {
+        let owners = leader.pointer("/metadata/ownerReferences")?.as_array()?;
+        let labels = leader.pointer("/metadata/labels")?;
+        let is_controller = |owner: &Value| owner.get("controller") == Some(&Value::Bool(true));
+        let label = |key: &str| labels.get(key).and_then(Value::as_str).unwrap_or_default();
+        if !owners.iter().any(is_controller) || !self.0.matches(label) {
+            return None;
+        }
+        Some(START_ORDER_DENIAL)
+    }
+}

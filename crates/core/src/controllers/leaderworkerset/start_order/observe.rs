@@ -1,0 +1,331 @@
+//! Reads the [`StartOrder`] of a rollout from the cache.
+
+use std::collections::BTreeSet;
+
+use jiff::SignedDuration;
+use lws_api::leaderworkerset::GroupIdentity;
+use lws_api::names::{ds_label, label};
+
+use super::StartOrder;
+use crate::cache::Cache;
+use crate::controllers::leaderworkerset::limits::RolloutLimits;
+use crate::controllers::leaderworkerset::summary::UPDATING;
+use crate::model::numbers::{count, unsigned};
+use crate::model::{GroupView, Lws, Members, Placement, Pod, state};
+use crate::resources::requests::Requests;
+use crate::status::conditions::find_true;
+
+/// A leader that is bound this soon after the start of a rollout did not wait for an old pod's node.
+const IMMEDIATE_BINDING: SignedDuration = SignedDuration::from_secs(2);
+
+impl StartOrder {
+    /// Returns `None` unless `lws` runs the new groups of a rollout that has an order.
+    pub fn observe(lws: &Lws, cache: &Cache) -> Option<Self> {
+        let limits = RolloutLimits::from_spec(&lws.spec).ok()?;
+        if limits.max_surge == 0 {
+            return None;
+        }
+        let template = NewTemplate::observe(lws, cache)?;
+        let scope = Scope::of_slice(lws, limits, cache)
+            .or_else(|| Scope::of_set(lws, limits, &template, cache))?;
+        if scope.max_unavailable == 0 {
+            return None;
+        }
+        let groups = template.groups(lws, cache);
+        Some(Self {
+            max_unavailable: scope.max_unavailable,
+            freed: scope.freed,
+            reused_indexes: scope.reused_indexes,
+            started: NewGroups::count(lws, &groups),
+            pending_gangs: groups
+                .iter()
+                .filter(|group| !group.leader.is_gated() && group.placed_at().is_none())
+                .filter_map(|group| group.leader.gang().map(Box::from))
+                .collect(),
+            role_limit: scope.role_limit,
+            template,
+        })
+    }
+}
+
+/// The fields of a [`StartOrder`] that depend on the kind of set that rolls out.
+struct Scope {
+    max_unavailable: u32,
+    freed: u32,
+    reused_indexes: u32,
+    role_limit: Option<(u32, Box<str>)>,
+}
+
+impl Scope {
+    /// Returns the rollout within a LeaderWorkerSet, if one runs.
+    fn of_set(
+        lws: &Lws,
+        limits: RolloutLimits,
+        template: &NewTemplate,
+        cache: &Cache,
+    ) -> Option<Self> {
+        let identity = lws.spec.group_identity();
+        let (workload, has_surge_indexes) = match identity {
+            GroupIdentity::Ordinal => {
+                let sts = cache.stateful_set(lws.key())?;
+                (&sts.meta, sts.replicas > lws.spec.replicas())
+            }
+            GroupIdentity::Hash => (&cache.deployment(lws.key())?.meta, false),
+        };
+        let old = template.old_groups(lws, cache);
+        if old == 0 && !has_surge_indexes {
+            return None;
+        }
+        let baseline = state::rollout_baseline(workload);
+        let size = baseline.unwrap_or(u32::MAX).min(limits.desired_replicas);
+        Some(Self {
+            max_unavailable: size.saturating_sub(limits.floor(baseline)),
+            freed: size.saturating_sub(old),
+            reused_indexes: match identity {
+                GroupIdentity::Ordinal => size,
+                GroupIdentity::Hash => 0,
+            },
+            role_limit: None,
+        })
+    }
+
+    /// Returns the rollout of a DisaggregatedSet's slice, if `child` has its target revision.
+    fn of_slice(child: &Lws, limits: RolloutLimits, cache: &Cache) -> Option<Self> {
+        let shares = |key, other: &Lws| other.meta.label(key) == child.meta.label(key);
+        let (new, old): (Vec<&Lws>, Vec<&Lws>) = cache
+            .peers_of(child)
+            .filter(|peer| shares(ds_label::SLICE, peer) && !peer.meta.is_terminating())
+            .partition(|peer| shares(ds_label::REVISION, peer));
+        if old.iter().all(|peer| peer.spec.replicas() == 0) || !has_target_revision(child, cache) {
+            return None;
+        }
+        let replaced = || old.iter().filter(|peer| shares(ds_label::ROLE, peer));
+        let old_size = replaced().map(|peer| full_size(peer)).max().unwrap_or(0);
+        let remaining = replaced()
+            .map(|peer| unsigned(peer.spec.replicas()))
+            .fold(0, u32::saturating_add);
+        let other_roles = new.iter().filter(|peer| !shares(ds_label::ROLE, peer));
+        Some(Self {
+            max_unavailable: limits.max_unavailable,
+            freed: old_size.min(full_size(child)).saturating_sub(remaining),
+            reused_indexes: 0,
+            role_limit: other_roles
+                .filter_map(|other| {
+                    let limit = limit_beside(child, other, cache)?;
+                    Some((limit, other.meta.label(ds_label::ROLE).into()))
+                })
+                .min(),
+        })
+    }
+}
+
+/// Returns whether a child runs the latest ControllerRevision of its DisaggregatedSet. The age of
+/// the children cannot tell, because a rollback returns to older ones.
+fn has_target_revision(child: &Lws, cache: &Cache) -> bool {
+    let (Some(ds), Some(owner)) = (child.meta.ds_key(), &child.meta.controller_ref) else {
+        return false;
+    };
+    let hash = state::content_hash(&child.meta).unwrap_or(child.meta.label(ds_label::REVISION));
+    cache
+        .ds_revisions(&ds)
+        .filter(|revision| revision.meta.is_controlled_by(&owner.uid))
+        .max_by_key(|revision| revision.number)
+        .is_some_and(|latest| state::content_hash(&latest.meta) == Some(hash))
+}
+
+/// Returns the groups of a child's role when its revision is complete.
+fn full_size(child: &Lws) -> u32 {
+    let initial = state::initial_replicas(&child.meta).unwrap_or_default();
+    initial.max(unsigned(child.spec.replicas()))
+}
+
+/// Returns how many groups of `child` may be past the gate beside the `other` role of its revision.
+///
+/// A pending group takes whichever room is freed next. That does no harm if its own role can free
+/// as much, and old roles are scaled down in proportion. So `child` may reach the fraction that the
+/// other role frees next. For example, 2 of 8 new prefill groups are placed, with
+/// `maxUnavailable: 2`. Prefill frees 4/8 next, so 2 of 4 decode groups may start.
+fn limit_beside(child: &Lws, other: &Lws, cache: &Cache) -> Option<u32> {
+    // A role that has all its groups needs no room, and may be waiting for `child` to catch up.
+    if other.status.ready_replicas >= other.spec.replicas() {
+        return None;
+    }
+    let template = NewTemplate::observe(other, cache);
+    let groups = template.map_or_else(Vec::new, |template| template.groups(other, cache));
+    let placed = NewGroups::count(other, &groups).placed;
+    // Nothing more is freed until the revision serves, for which each role needs one group.
+    if placed == 0 {
+        return Some(1);
+    }
+    let step = RolloutLimits::from_spec(&other.spec).ok()?.max_unavailable;
+    let freed_next = u64::from(placed.saturating_add(step.max(1)));
+    let limit = (freed_next * u64::from(full_size(child))).checked_div(full_size(other).into())?;
+    u32::try_from(limit.max(1)).ok()
+}
+
+/// The labels of the leaders that have the current template of their workload.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct NewTemplate {
+    revision: Box<str>,
+    /// Kubernetes' own label for the template, if its value is known. It also changes with
+    /// `kubectl rollout restart`, which leaves the revision as it is.
+    hash: Option<(&'static str, Box<str>)>,
+}
+
+impl NewTemplate {
+    fn observe(lws: &Lws, cache: &Cache) -> Option<Self> {
+        match lws.spec.group_identity() {
+            GroupIdentity::Ordinal => {
+                let sts = cache.stateful_set(lws.key())?;
+                let mut hash = None;
+                if sts.is_observed() {
+                    let value = Box::from(&*sts.status.update_revision);
+                    hash = Some((label::CONTROLLER_REVISION_HASH, value));
+                }
+                let revision = sts.meta.label(label::REVISION).into();
+                Some(Self { revision, hash })
+            }
+            GroupIdentity::Hash => {
+                let revision = cache.deployment(lws.key())?.meta.label(label::REVISION);
+                let newest = cache
+                    .replica_sets_of(lws.key())
+                    .filter(|it| it.replicas > 0 && it.meta.label(label::REVISION) == revision)
+                    .max_by_key(|it| it.meta.creation_timestamp);
+                let key = label::POD_TEMPLATE_HASH;
+                Some(Self {
+                    revision: revision.into(),
+                    hash: newest.map(|it| (key, it.meta.label(key).into())),
+                })
+            }
+        }
+    }
+
+    /// Returns whether an object has this template. `label` looks up its labels.
+    pub fn matches<'a>(&self, label: impl Fn(&str) -> &'a str) -> bool {
+        let hash = self.hash.as_ref();
+        label(label::REVISION) == &*self.revision
+            && hash.is_none_or(|(key, value)| label(key) == &**value)
+    }
+
+    pub fn describes(&self, leader: &Pod) -> bool {
+        self.matches(|key| leader.meta.label(key))
+    }
+
+    /// Returns the new groups that have not [ended](Placement::Ended).
+    fn groups(&self, lws: &Lws, cache: &Cache) -> Vec<Members> {
+        cache
+            .leaders_of(lws.key())
+            .filter(|leader| self.describes(leader))
+            .map(|leader| cache.members(leader))
+            .filter(|group| group.placement(lws) != Placement::Ended)
+            .collect()
+    }
+
+    fn old_leaders<'a>(&self, lws: &Lws, cache: &'a Cache) -> impl Iterator<Item = &'a Pod> {
+        let leaders = cache.leaders_of(lws.key()).map(|leader| &**leader);
+        leaders.filter(|leader| !self.describes(leader) && GroupView::of_leader(leader).is_active())
+    }
+
+    /// Counts the old groups that the workload keeps. A failed one counts even while it has no
+    /// leader, because its room is not free for a new group.
+    fn old_groups(&self, lws: &Lws, cache: &Cache) -> u32 {
+        let existing = count(self.old_leaders(lws, cache));
+        match lws.spec.group_identity() {
+            GroupIdentity::Ordinal => {
+                // Below the partition, a leader is recreated from the old template.
+                let partition = match cache.stateful_set(lws.key()) {
+                    Some(sts) if !sts.has_one_revision() => sts.partition.min(sts.replicas),
+                    _ => 0,
+                };
+                let present: BTreeSet<u32> = cache
+                    .leaders_of(lws.key())
+                    .filter(|leader| GroupView::of_leader(leader).is_active())
+                    .filter_map(|leader| leader.meta.group_index())
+                    .collect();
+                let missing = unsigned(partition) - count(present.range(..unsigned(partition)));
+                existing.saturating_add(missing)
+            }
+            GroupIdentity::Hash => cache
+                .replica_sets_of(lws.key())
+                .filter(|replica_set| !self.matches(|key| replica_set.meta.label(key)))
+                .map(|replica_set| unsigned(replica_set.replicas))
+                .fold(0, u32::saturating_add)
+                .max(existing),
+        }
+    }
+
+    /// Returns whether the workload has yet to create the leader of a failed old group.
+    pub fn lacks_old_leader(&self, lws: &Lws, cache: &Cache) -> bool {
+        count(self.old_leaders(lws, cache)) < self.old_groups(lws, cache)
+    }
+}
+
+/// The numbers of a rollout's new groups that are past the gate.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(super) struct NewGroups {
+    /// Those that no other group has to wait for.
+    pub placed: u32,
+    /// Those that ask for room.
+    pub pending: u32,
+    /// The pending ones that a volume keeps from a node.
+    pub lacking_volumes: u32,
+}
+
+impl NewGroups {
+    fn count(lws: &Lws, groups: &[Members]) -> Self {
+        let mut counts = Self::default();
+        let mut awaiting_leader = 0;
+        for group in groups {
+            match group.placement(lws) {
+                Placement::Ended | Placement::Gated => {}
+                Placement::Placed | Placement::Queued => counts.placed += 1,
+                Placement::AwaitingLeader => awaiting_leader += 1,
+                Placement::Preempting
+                | Placement::OverQuota
+                | Placement::Unschedulable
+                | Placement::Scheduling => {
+                    counts.pending += 1;
+                    counts.lacking_volumes += u32::from(group.pods().any(Pod::lacks_volume));
+                }
+            }
+        }
+        if awaiting_leader > 0 && had_spare_room(lws, groups) {
+            counts.placed += awaiting_leader;
+        } else {
+            counts.pending += awaiting_leader;
+        }
+        counts
+    }
+
+    pub fn total(self) -> u32 {
+        self.placed + self.pending
+    }
+}
+
+/// Returns whether the rollout began on a cluster that was not full.
+///
+/// With `startupPolicy: LeaderReady`, a group asks for most of its room only once its leader has
+/// loaded. Always waiting for that would cancel the surge. Never waiting would let the leaders
+/// take the nodes of each other's workers.
+fn had_spare_room(lws: &Lws, groups: &[Members]) -> bool {
+    let began = match find_true(&lws.status.conditions, UPDATING.kind) {
+        Some(updating) => Some(updating.last_transition_time.0),
+        // The child of a DisaggregatedSet is created for its rollout.
+        None => lws.meta.creation_timestamp,
+    };
+    let is_immediate = |group: &Members| match (began, group.leader.conditions.scheduled_at()) {
+        (Some(began), Some(bound)) => bound.duration_since(began).abs() <= IMMEDIATE_BINDING,
+        _ => false,
+    };
+    groups.iter().any(is_immediate) && leader_needs_worker_room(lws)
+}
+
+/// A leader without the accelerators of its workers finds a node on a full cluster too.
+fn leader_needs_worker_room(lws: &Lws) -> bool {
+    let template = &lws.spec.leader_worker_template;
+    let leader = Requests::for_pod(template.leader_template());
+    let worker = Requests::for_pod(&template.worker_template);
+    worker
+        .extended()
+        .all(|(needed, _)| leader.extended().any(|(held, _)| held == needed))
+}

@@ -1,0 +1,118 @@
+//! Where a group stands with the scheduler.
+
+use std::sync::Arc;
+
+use jiff::Timestamp;
+
+use super::GroupView;
+use crate::model::numbers::count;
+use crate::model::{Lws, Pod};
+
+/// How far a group is on its way to its nodes. The first variant that applies is the one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Placement {
+    /// The leader is terminating, has exited or is [exhausted](Pod::is_exhausted), so the group
+    /// asks for no capacity.
+    Ended,
+    /// The leader [is gated](Pod::is_gated), and so has no workers.
+    Gated,
+    /// All pods exist and have a node.
+    Placed,
+    /// The leader has a node, and `startupPolicy: LeaderReady` delays the workers.
+    AwaitingLeader,
+    /// A pod has the scheduling gate of another program, such as Kueue.
+    Queued,
+    /// A pod has preempted others, which may take minutes to exit.
+    Preempting,
+    /// A pod is missing while a ResourceQuota rejects pods of the set.
+    OverQuota,
+    /// The scheduler has found no node for a pod.
+    Unschedulable,
+    /// Pods have yet to be created, or to be tried by the scheduler.
+    Scheduling,
+}
+
+/// The existing pods of one group.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Members {
+    /// The leader, which may be terminating.
+    pub leader: Arc<Pod>,
+    /// The workers of that leader.
+    pub workers: Vec<Arc<Pod>>,
+}
+
+impl Members {
+    /// Iterates over the leader, and then the workers.
+    pub fn pods(&self) -> impl Iterator<Item = &Pod> {
+        std::iter::once(&*self.leader).chain(self.workers.iter().map(Arc::as_ref))
+    }
+
+    /// Returns the placement of this group of `lws`.
+    pub fn placement(&self, lws: &Lws) -> Placement {
+        let view = GroupView::of_leader(&self.leader);
+        let lacks_pods = self.leader.group_size() > Some(count(self.pods()));
+        if !view.is_active() || self.leader.is_exhausted() {
+            Placement::Ended
+        } else if self.leader.is_gated() {
+            Placement::Gated
+        } else if !lacks_pods && self.pods().all(Pod::is_bound) {
+            Placement::Placed
+        } else if self.leader.is_bound()
+            && self.workers.is_empty()
+            && view.waits_for_leader(lws.spec.startup_policy())
+        {
+            Placement::AwaitingLeader
+        } else if self.pods().any(Pod::has_foreign_gate) {
+            Placement::Queued
+        } else if self.pods().any(|pod| !pod.nominated_node.is_empty()) {
+            Placement::Preempting
+        } else if lacks_pods && lws.exceeds_quota() {
+            Placement::OverQuota
+        } else if self.pods().any(Pod::is_unschedulable) {
+            Placement::Unschedulable
+        } else {
+            Placement::Scheduling
+        }
+    }
+
+    /// Returns the time at which the last pod was bound, or `None` if one is missing or unbound.
+    pub fn placed_at(&self) -> Option<Timestamp> {
+        if count(self.pods().filter(|pod| pod.is_bound())) < self.leader.group_size()? {
+            return None;
+        }
+        // A pod whose template names a node is bound from its creation.
+        let bound_at = |pod: &Pod| {
+            let time = pod.conditions.scheduled_at();
+            time.or(pod.meta.creation_timestamp).unwrap_or_default()
+        };
+        self.pods().map(bound_at).max()
+    }
+
+    /// Returns whether the group is *partial*: one pod is bound and another is unschedulable, so
+    /// the group occupies a node although it cannot serve.
+    pub fn is_partial(&self) -> bool {
+        let lacks_room = |pod: &Pod| {
+            !pod.is_bound() && pod.is_unschedulable() && pod.unschedulable_since.is_some()
+        };
+        self.pods().any(Pod::is_bound) && self.pods().any(lacks_room)
+    }
+
+    /// Returns whether this group of `lws` is partial, and may *yield*: be recreated so that its
+    /// nodes become free.
+    ///
+    /// A gang may not, because its scheduler controls its placement. Nor may a failed group,
+    /// because a yield would bypass `restartBackoff` and `maxGroupRestarts`.
+    pub fn may_yield(&self, lws: &Lws) -> bool {
+        let is_stuck = matches!(
+            self.placement(lws),
+            Placement::Unschedulable | Placement::OverQuota
+        );
+        let is_leaving = |pod: &Pod| pod.meta.is_terminating() || pod.is_terminal();
+        is_stuck
+            && self.is_partial()
+            && self.leader.meta.controller_ref.is_some()
+            && !self.leader.is_recreate_pending()
+            && self.pods().all(|pod| pod.gang().is_none())
+            && !self.pods().any(is_leaving)
+    }
+}
