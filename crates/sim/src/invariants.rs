@@ -20,6 +20,7 @@ pub mod ds;
 pub(crate) mod failure_policy;
 pub mod gang;
 pub(crate) mod objects;
+pub(crate) mod starts;
 mod status;
 pub(crate) mod updated;
 
@@ -36,7 +37,7 @@ use crate::apiserver::Kind;
 /// A property that must hold in every run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::EnumIter)]
 pub enum Invariant {
-    /// The manager changes only objects that it owns or adopts.
+    /// The manager changes only objects that it owns or adopts, and creates or nominates no pod.
     Ownership,
     /// A write affects only the UID and resourceVersion that the reconcile read.
     Preconditions,
@@ -94,6 +95,10 @@ pub enum Invariant {
     RolloutCompletes,
     /// With `schedulingDeadlineSeconds`, as many groups serve as the nodes can hold.
     GroupsThatFitServe,
+    /// A rollout with surge lets at most `maxUnavailable` new groups wait for nodes.
+    StartLimit,
+    /// The successor of a group that served is not gated or denied in favor of a new group.
+    RecoveryFirst,
     /// Evictions and preemptions keep the whole groups that `disruptionPolicy` requires.
     DisruptionBudget,
     /// A drain ends unless `disruptionPolicy` needs the groups that remain on the node.

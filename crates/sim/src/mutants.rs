@@ -87,6 +87,10 @@ pub enum Mutant {
     NeverYields,
     /// Trusts the cache that a group that yields is still partial.
     YieldsWithoutChecks,
+    /// Removes the scheduling gates of all leaders when one may start.
+    OpensAllGates,
+    /// Denies every leader while a pod waits for a node.
+    DeniesAllLeaders,
     /// Never creates a PodDisruptionBudget.
     SkipsDisruptionBudgets,
     /// Refuses the eviction of a worker without evicting its leader.

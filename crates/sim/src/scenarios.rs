@@ -29,6 +29,7 @@ mod avoidance;
 mod budgets;
 mod case;
 mod checks;
+mod combined;
 mod compute_domains;
 mod crashes;
 mod disruption;
@@ -106,6 +107,7 @@ pub fn suite(name: &str) -> Vec<Scenario> {
         "write_back" => write_back::scenarios(),
         "other_writers" => other_writers::scenarios(),
         "yields" => yields::scenarios(),
+        "combined" => combined::scenarios(),
         "avoidance" => avoidance::scenarios(),
         "crashes" => crashes::scenarios(),
         "more_crashes" => crashes::more_scenarios(),

@@ -35,7 +35,7 @@ use crate::actors::preemption::Preemption;
 use crate::actors::user::UserAction;
 use crate::actors::{Write, child_lws, scheduler};
 use crate::apiserver::{Key, Kind, Store};
-use crate::invariants::{History, Invariant, Violation, ds, gang};
+use crate::invariants::{History, Invariant, Violation, ds, gang, starts};
 use crate::random::Rng;
 use crate::replica::{Controller, ManagerState};
 
@@ -142,6 +142,7 @@ pub struct World {
     pub coverage: BTreeSet<(&'static str, &'static str)>,
     /// True once the crash that [`Setup::crash`] specifies has happened.
     pub reached_crash_point: bool,
+    start_history: starts::History,
     setup: Setup,
     user_actions: VecDeque<UserAction>,
     rng: Rng,
@@ -149,6 +150,8 @@ pub struct World {
     /// Number of entries of the store's log that the invariants have checked.
     checked_commits: usize,
     last_write: Duration,
+    /// The time of the last fault, write to a pod or write by the user.
+    quiet_since: Duration,
     /// The end of the script's current `Wait`.
     wait_until: Duration,
     /// The number of failed creates and the end of the backoff, by StatefulSet or ReplicaSet.
@@ -208,6 +211,7 @@ impl World {
             history: History::default(),
             ds_history: ds::History::default(),
             gang_history: gang::History::default(),
+            start_history: starts::History::default(),
             steps: 0,
             requests: 0,
             requests_by_reason: BTreeMap::new(),
@@ -218,6 +222,7 @@ impl World {
             reached_crash_point: false,
             faults_over: false,
             last_write: Duration::ZERO,
+            quiet_since: Duration::ZERO,
             wait_until: Duration::ZERO,
             failed_creates: BTreeMap::new(),
             over_quota: BTreeSet::new(),
@@ -300,6 +305,7 @@ impl World {
 
     fn end_faults(&mut self) {
         self.faults_over = true;
+        self.quiet_since = self.now;
         // Restart the convergence timer, because stalled watches deliver their events only now.
         self.last_write = self.now;
         self.active_faults = ActiveFaults::default();
@@ -352,6 +358,10 @@ impl World {
             .chain(self.active_faults.frozen.values().copied())
             .filter(|due| *due > self.now)
             .min();
+        let is_quiet = deadline.is_none_or(|due| due > self.quiet_since + starts::QUIET_PERIOD);
+        if self.setup.checks_starts && is_quiet && self.faults_over {
+            self.check_waiting_leaders()?;
+        }
         let is_converged = (self.active_manager().is_some() || !self.setup.election)
             && deadline.is_none_or(|due| {
                 due > self.last_write.max(self.wait_until) + self.setup.convergence_period()

@@ -174,7 +174,7 @@ fn is_feasible(store: &Store, key: &Key, pod: &Value, node: &Node<'_>) -> bool {
 }
 
 /// Returns the node that an unbound pod is nominated to.
-pub(super) fn nominated_node(pod: &Value) -> Option<&str> {
+pub fn nominated_node(pod: &Value) -> Option<&str> {
     match node_name(pod) {
         Some(_) => None,
         None => pod["status"]["nominatedNodeName"].as_str(),

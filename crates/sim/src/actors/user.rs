@@ -160,6 +160,10 @@ pub enum PodFault {
     ForceDelete,
     /// Applies a kubelet event.
     Event(Event),
+    /// Applies a kubelet's failure event, unless the pod has not started or is terminating.
+    IfRunning(Event),
+    /// Sends one request to the Eviction API.
+    RequestEviction,
     /// Makes the pod's node unreachable for this many seconds.
     NodeOutage(u64),
     /// Makes the kubelet of the pod's node report for this many seconds that it is shutting down.

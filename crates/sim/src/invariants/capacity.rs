@@ -6,10 +6,10 @@ use lws_api::names::annotation as annotations;
 use lws_core::plan::Reason;
 use serde_json::Value;
 
-use super::objects::{group_of, group_size, is_serving, lws_of};
+use super::objects::{group_of, group_size, is_by_manager, is_serving, lws_of};
 use super::{Invariant, Violation, WriteContext};
-use crate::actors::scheduler::{is_live, node_name, pod_capacity};
-use crate::actors::{annotation, is_leader, uid};
+use crate::actors::scheduler::{is_gated, is_live, node_name, nominated_node, pod_capacity};
+use crate::actors::{annotation, is_leader, label, uid};
 use crate::apiserver::{Commit, Kind, Store};
 
 /// Checks that no ready group, and no group of a set without a deadline, is deleted for capacity.
@@ -48,16 +48,31 @@ pub fn check_commit(
     Ok(())
 }
 
-/// Returns whether a pod is waiting for a node.
+/// Checks that the manager creates and nominates no pod. A nomination would take room without the
+/// scheduler's checks.
+pub fn check_no_room_is_taken(commit: &Commit) -> Result<(), Violation> {
+    if commit.key.kind != Kind::Pod || !is_by_manager(commit) {
+        return Ok(());
+    }
+    match &commit.before {
+        None => Invariant::Ownership.fail(format!("the manager created {}", commit.key)),
+        Some(before) if nominated_node(before) != nominated_node(&commit.object) => {
+            Invariant::Ownership.fail(format!("the manager nominated {}", commit.key))
+        }
+        Some(_) => Ok(()),
+    }
+}
+
+/// Returns whether a pod is past its gates and waiting for a node.
 pub fn lacks_room(store: &Store) -> bool {
     let mut pods = store.list(Kind::Pod);
-    pods.any(|(_, pod)| is_live(pod) && node_name(pod).is_none())
+    pods.any(|(_, pod)| is_live(pod) && !is_gated(pod) && node_name(pod).is_none())
 }
 
 /// Checks that no successor stays held, and that as many groups serve as fit.
 ///
 /// The latter is promised if all sets have a deadline, and their groups have one size and can use
-/// any node.
+/// any node of the same pool.
 pub fn check_converged(store: &Store) -> Result<(), Violation> {
     let sets = || store.list(Kind::LeaderWorkerSet);
     if let Some((key, _)) = sets().find(|(_, lws)| lws["status"]["yields"]["groups"].is_array()) {
@@ -69,12 +84,17 @@ pub fn check_converged(store: &Store) -> Result<(), Violation> {
         return Ok(());
     };
     let is_interchangeable = |leader: &&Value| {
-        group_size(leader) == size && annotation(leader, annotations::EXCLUSIVE_TOPOLOGY).is_empty()
+        group_size(leader) == size
+            && pool(leader) == pool(leaders[0])
+            && annotation(leader, annotations::EXCLUSIVE_TOPOLOGY).is_empty()
     };
     if !sets().all(|(_, lws)| has_deadline(lws)) || !leaders.iter().all(is_interchangeable) {
         return Ok(());
     }
-    let room: i64 = store.list(Kind::Node).map(|(_, it)| pod_capacity(it)).sum();
+    let nodes = store
+        .list(Kind::Node)
+        .filter(|(_, node)| label(node, "pool") == pool(leaders[0]));
+    let room: i64 = nodes.map(|(_, it)| pod_capacity(it)).sum();
     let fit = leaders.len().min(usize::try_from(room / size).unwrap_or(0));
     let serving = serving_groups(store);
     if serving < fit {
@@ -90,6 +110,13 @@ pub fn serving_groups(store: &Store) -> usize {
         *missing.entry(group_of(pod)).or_insert(group_size(pod)) -= 1;
     }
     missing.values().filter(|pods| **pods == 0).count()
+}
+
+/// Returns the node pool that a pod selects, or an empty string.
+fn pool(pod: &Value) -> &str {
+    pod["spec"]["nodeSelector"]["pool"]
+        .as_str()
+        .unwrap_or_default()
 }
 
 fn has_deadline(lws: &Value) -> bool {

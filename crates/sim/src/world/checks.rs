@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use lws_core::model::ObjectKey;
+use serde_json::Value;
 
-use super::{World, wall_time};
-use crate::actors::{label, uid};
-use crate::apiserver::{Change, Commit, Kind, is_terminating};
+use super::{Action, World, wall_time};
+use crate::actors::{Write, label, uid};
+use crate::apiserver::{Change, Commit, Key, Kind, is_terminating};
 use crate::invariants::objects::{controller_uid, lws_of};
 use crate::invariants::{
     Invariant, Violation, WriteContext, check_commit, check_converged, check_deletions,
@@ -24,6 +25,9 @@ impl World {
             if commit.key.kind != Kind::Lease {
                 self.last_write = self.now;
             }
+            if commit.key.kind == Kind::Pod || commit.by == "user" {
+                self.quiet_since = self.now;
+            }
             if self.setup.standalone {
                 continue;
             }
@@ -33,7 +37,13 @@ impl World {
             if commit.key.kind == Kind::ComputeDomain {
                 continue;
             }
+            capacity::check_no_room_is_taken(&commit)?;
             capacity::check_commit(&self.store, &commit, context)?;
+            if self.setup.checks_starts {
+                let may_be_unaware = self.history.writes_may_repeat;
+                self.start_history
+                    .check_commit(&self.store, &commit, context, may_be_unaware)?;
+            }
             disruption::check_commit(&self.store, &commit)?;
             if let Some(ds) = self.setup.ds {
                 self.check_ds_commit(&ds, &commit, context)?;
@@ -61,6 +71,29 @@ impl World {
             )),
             None => Ok(()),
         }
+    }
+
+    /// Checks the leaders that are gated or denied while nothing else happens.
+    pub(super) fn check_waiting_leaders(&mut self) -> Result<(), Violation> {
+        let denied: Vec<_> = self
+            .wanted_pods()
+            .filter(|(key, pod)| self.webhook_denies(key, pod))
+            .map(|(key, pod)| (key.clone(), pod.clone()))
+            .collect();
+        self.start_history.check_quiet(&self.store, &denied)
+    }
+
+    /// Returns the pods that workloads are trying to create.
+    fn wanted_pods(&self) -> impl Iterator<Item = (&Key, &Value)> {
+        let actions = self.cached_actions.1.iter();
+        actions.filter_map(|(action, _)| match &**action {
+            Action::Write(_, Write::Create(key, pod) | Write::Generate(key, pod))
+                if key.kind == Kind::Pod =>
+            {
+                Some((key, pod))
+            }
+            _ => None,
+        })
     }
 
     /// Checks a converged cluster.

@@ -106,7 +106,7 @@ impl World {
     }
 
     /// Executes the decision of the eviction webhook, as `lws-webhook` does.
-    fn serve_eviction(&mut self, request: &Eviction) -> Reply {
+    pub(super) fn serve_eviction(&mut self, request: &Eviction) -> Reply {
         let stored = self.store.get(&request.pod);
         let is_requested = stored.is_some_and(|pod| request.uid.as_deref() == Some(uid(pod)));
         let is_scheduled = stored.is_some_and(|pod| node_name(pod).is_some());

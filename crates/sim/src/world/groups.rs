@@ -6,7 +6,8 @@ use serde_json::json;
 
 use super::World;
 use super::nodes::OutageKind;
-use crate::actors::kubelet::{Event, UNREADY_LABEL};
+use crate::actors::eviction::Eviction;
+use crate::actors::kubelet::{Event, UNREADY_LABEL, failures};
 use crate::actors::user::PodFault;
 use crate::actors::{Write, is_leader, label, uid};
 use crate::apiserver::{Cascade, Key, Kind, is_terminating, str_at};
@@ -22,6 +23,18 @@ impl World {
             PodFault::Delete => self.delete("user", &key, Cascade::Background, None),
             PodFault::ForceDelete => self.delete("user", &key, Cascade::Background, Some(0)),
             PodFault::Event(event) => self.kubelet(&key, event),
+            PodFault::IfRunning(event) => {
+                let pod = self.store.get(&key);
+                if pod.is_some_and(|pod| failures(pod).contains(&event)) {
+                    self.kubelet(&key, event);
+                }
+            }
+            PodFault::RequestEviction => {
+                self.serve_eviction(&Eviction {
+                    pod: key,
+                    uid: None,
+                });
+            }
             PodFault::NodeOutage(seconds) => self.start_node_outage(&key, seconds),
             PodFault::NodeShutdown(seconds) => self.lose_node(&key, OutageKind::Shutdown, seconds),
             PodFault::NodeDeletion(seconds) => self.lose_node(&key, OutageKind::Deletion, seconds),

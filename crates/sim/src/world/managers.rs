@@ -9,8 +9,11 @@ use lws_core::plan::executor::Request;
 use lws_core::plan::outcome::{ErrorKind, Failure};
 use lws_core::plan::{Intent, Reason};
 use lws_core::runtime::COOLDOWN;
+use serde_json::json;
 
 use super::{CrashPoint, MANAGERS, World};
+use crate::actors::Write;
+use crate::actors::scheduler::is_gated;
 use crate::apiserver::{Deletion, Key, Kind, Response, api};
 use crate::invariants::{Invariant, Violation, WriteContext, check_decision};
 use crate::mutants::Mutant;
@@ -328,6 +331,9 @@ impl World {
             }
             None => self.send_to_store(by, request),
         };
+        if reason == Some(Reason::GateRemoved) && self.setup.mutation.is(Mutant::OpensAllGates) {
+            self.open_all_gates(by);
+        }
         if self.store.log().len() > self.checked_commits {
             self.check_lease_holder(index)?;
             let text = format!(
@@ -419,7 +425,22 @@ impl World {
                 .store
                 .delete(by, &Key::from(request.target()), &deletion);
         }
+        let tries_pod = matches!(request, Request::DryRun { .. })
+            && Kind::from(request.target().kind) == Kind::Pod;
+        if tries_pod && !self.setup.capacity.can_create_pod(&self.store) {
+            return Err(api::rejected("exceeded quota: pods".to_owned()));
+        }
         api::perform(&mut self.store, by, request)
+    }
+
+    fn open_all_gates(&mut self, by: &'static str) {
+        let gated = self.store.list(Kind::Pod).filter(|(_, pod)| is_gated(pod));
+        for key in Vec::from_iter(gated.map(|(key, _)| key.clone())) {
+            self.write(
+                by,
+                Write::Patch(key, json!({"spec": {"schedulingGates": null}})),
+            );
+        }
     }
 
     fn random_request_fault(&mut self, request: &Request) -> Option<&'static str> {

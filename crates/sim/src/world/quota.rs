@@ -10,17 +10,19 @@ use serde_json::Value;
 
 use super::World;
 use crate::actors::capacity::Capacity;
-use crate::actors::{annotation, label, number};
+use crate::actors::{annotation, is_leader, label, number};
 use crate::apiserver::{Commit, Key};
+use crate::invariants::capacity::lacks_room;
 use crate::invariants::objects::controller_uid;
+use crate::mutants::Mutant;
 
 impl World {
     /// Returns whether admission denies a pod. A quota leaves a `FailedCreate` event.
     pub(super) fn denies_pod(&mut self, key: &Key, pod: &Value) -> bool {
-        if self.setup.capacity == Capacity::Unlimited && self.setup.gangs.is_none() {
+        if self.setup.capacity == Capacity::Unlimited && !self.setup.has_scheduler() {
             return false;
         }
-        if self.is_reserved_for_another(key, pod) {
+        if self.webhook_denies(key, pod) {
             return true;
         }
         if self.setup.capacity.can_create_pod(&self.store) {
@@ -40,7 +42,10 @@ impl World {
     }
 
     /// Asks the webhook of a manager, whose cache may be stale.
-    fn is_reserved_for_another(&self, key: &Key, pod: &Value) -> bool {
+    pub(super) fn webhook_denies(&self, key: &Key, pod: &Value) -> bool {
+        if self.setup.mutation.is(Mutant::DeniesAllLeaders) {
+            return is_leader(pod) && lacks_room(&self.store);
+        }
         let Some(manager) = self.processes.iter().flatten().next() else {
             return false;
         };
@@ -52,7 +57,7 @@ impl World {
     /// Lets a workload that is backing off try again if `commit` is meant to cause that. Kubernetes
     /// reacts to more changes, but no rollout should depend on them.
     pub(super) fn retry_after_change(&mut self, commit: &Commit) {
-        if self.setup.capacity == Capacity::Unlimited && self.setup.gangs.is_none() {
+        if self.setup.capacity == Capacity::Unlimited && !self.setup.has_scheduler() {
             return;
         }
         let Some((_, until)) = self.failed_creates.get_mut(&commit.key) else {

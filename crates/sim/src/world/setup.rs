@@ -58,6 +58,9 @@ pub struct Setup {
     pub gangs: Option<GangConfig>,
     /// Makes the scheduler respect node selectors and affinity. Each node is its own rack.
     pub racks: bool,
+    /// Checks the order in which a rollout starts groups. This is valid only for one rollout of an
+    /// available set to a new image.
+    pub checks_starts: bool,
     /// Runs all controllers and checks no invariants, as [`crate::Cluster`] does.
     pub standalone: bool,
 }
@@ -86,6 +89,7 @@ impl Default for Setup {
             compute_domains: false,
             gangs: None,
             racks: false,
+            checks_starts: false,
             standalone: false,
         }
     }

@@ -29,7 +29,7 @@ mod suites {
     suite_tests! {
         ordinal, hash, disruption, drains, failure_policy, rejections, gang, managers, node_loss,
         ds, ds_safe_rollouts, ds_scaling_policy, ds_steps, rollouts, min_ready, stopped, budgets,
-        full_cluster, ownership, other_writers, write_back, yields, avoidance,
+        full_cluster, ownership, other_writers, write_back, yields, avoidance, combined,
         compute_domains, requests, crashes
     }
 

@@ -49,6 +49,8 @@ const DETECTIONS: &[(Mutant, Invariant, &str)] = &[
     (SkipsLastGroup, RolloutCompletes, "ordinal/rollout"),
     (NeverYields, GroupsThatFitServe, "yields/ordinal_leader_ready"),
     (YieldsWithoutChecks, JustifiedPodDeletion, "yields/ordinal_room_appears_while_the_pod_watch_stalls"),
+    (OpensAllGates, StartLimit, "combined/random"),
+    (DeniesAllLeaders, RecoveryFirst, "combined/random"),
     (SkipsDisruptionBudgets, DisruptionBudget, "drains/two_drains_at_once"),
     (SkipsDisruptionBudgets, DisruptionBudget, "drains/preemption_with_other_victims"),
     (NeverEvictsLeaders, DrainsEnd, "drains/two_drains_at_once"),

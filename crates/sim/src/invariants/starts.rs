@@ -1,0 +1,252 @@
+//! The promises about which groups get the room of a full cluster during a rollout.
+//!
+//! The checks read the pods and the user's spec, and tell revisions apart by their image. They need
+//! a run with one rollout of an available set, whose limits are numbers that do not change.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use lws_api::names::{ds_label, label as labels};
+use lws_core::plan::Reason;
+use serde_json::Value;
+
+use super::objects::{
+    controller_uid, elements, group_size, has_replacement_gate, is_by_manager, is_serving,
+    starts_deletion,
+};
+use super::updated::IMAGE;
+use super::{Invariant, Violation, WriteContext};
+use crate::actors::eviction::EVICTION;
+use crate::actors::scheduler::{is_live, node_name};
+use crate::actors::{ds_user, is_leader, label, number, restarts, uid, user};
+use crate::apiserver::{Commit, Key, Kind, Store, is_terminating, str_at};
+
+/// After this long without faults and changes to pods, the manager has seen everything, so a leader
+/// that still waits does so by its decision. A run's `restartBackoff` must be shorter.
+pub const QUIET_PERIOD: Duration = Duration::from_secs(10);
+
+/// What has happened to the groups of a run. A group goes by the UID of its leader.
+#[derive(Clone, Debug, Default)]
+pub struct History {
+    /// The controller of each StatefulSet.
+    controllers: BTreeMap<String, String>,
+    /// The groups that have served throughout a quiet period.
+    served: BTreeSet<String>,
+    /// The groups in which a pod has crashed or was evicted, each with its LeaderWorkerSet.
+    failed: BTreeMap<String, String>,
+    /// The [`slot`] of each group that served and failed, until a successor passes its gate.
+    recovering: BTreeSet<String>,
+}
+
+impl History {
+    /// Records a write and checks it. `may_be_unaware` means that a crash or a lost response may
+    /// have hidden some of the manager's own writes from it.
+    pub fn check_commit(
+        &mut self,
+        store: &Store,
+        commit: &Commit,
+        context: &WriteContext,
+        may_be_unaware: bool,
+    ) -> Result<(), Violation> {
+        let object = &*commit.object;
+        if commit.key.kind == Kind::StatefulSet
+            && let Some(controller) = controller_uid(object)
+        {
+            self.controllers
+                .insert(uid(object).into(), controller.into());
+        }
+        let (Kind::Pod, Some(before)) = (commit.key.kind, &commit.before) else {
+            return Ok(());
+        };
+        let group = self.group(object).to_owned();
+        if restarts(object) > 0 || !is_live(object) || commit.by == EVICTION {
+            self.failed
+                .insert(group.clone(), label(object, labels::NAME).into());
+        }
+        if is_by_manager(commit) && starts_deletion(commit) && is_live(object) {
+            if !self.failed.contains_key(&group) {
+                return self.check_deletion(store, commit, context);
+            }
+            if self.served.contains(uid(object)) {
+                self.recovering.insert(slot(store, &commit.key, object));
+            }
+        }
+        if has_replacement_gate(before) && !has_replacement_gate(object) {
+            self.recovering.remove(&slot(store, &commit.key, object));
+            self.check_start(store, commit, context, may_be_unaware)?;
+        }
+        Ok(())
+    }
+
+    /// Checks that a group that has not failed loses a node only to a yield, a scale-down or its
+    /// own update.
+    fn check_deletion(
+        &self,
+        store: &Store,
+        commit: &Commit,
+        context: &WriteContext,
+    ) -> Result<(), Violation> {
+        let pod = &*commit.object;
+        let follows_leader =
+            !is_leader(pod) && !leaders(store).any(|leader| uid(leader) == self.group(pod));
+        let is_justified = match context.reason {
+            Some(Reason::GroupYields) => spec(store, pod)["capacityPolicy"].is_object(),
+            Some(Reason::GroupBlocksRollout) => !is_updated(store, pod),
+            Some(Reason::GroupScaledDown) => true,
+            _ => node_name(pod).is_none() || follows_leader,
+        };
+        if is_justified {
+            return Ok(());
+        }
+        Invariant::JustifiedPodDeletion.fail(format!(
+            "{} has a node and has not failed, but was deleted: {:?}",
+            commit.key, context.reason
+        ))
+    }
+
+    /// Checks that a rollout with surge has at most `maxUnavailable` new groups past the gate
+    /// without their nodes.
+    fn check_start(
+        &self,
+        store: &Store,
+        commit: &Commit,
+        context: &WriteContext,
+        may_be_unaware: bool,
+    ) -> Result<(), Violation> {
+        let started = &*commit.object;
+        let spec = spec(store, started);
+        let limits = &spec["rolloutStrategy"]["rollingUpdateConfiguration"];
+        let (surge, limit) = (
+            number(limits, "/maxSurge"),
+            number(limits, "/maxUnavailable"),
+        );
+        if surge == 0 || limit == 0 || !is_updated(store, started) || !has_old_group(store, started)
+        {
+            return Ok(());
+        }
+        let set = label(started, labels::NAME);
+        let cached = store.list_at(Kind::Pod, context.pod_watch_version);
+        let mut unplaced = Vec::new();
+        for leader in leaders(store) {
+            if label(leader, labels::NAME) != set
+                || !is_updated(store, leader)
+                || has_replacement_gate(leader)
+                || self.is_whole(store, leader, |pod| node_name(pod).is_some())
+            {
+                continue;
+            }
+            let cached_members = || cached.values().filter(|pod| self.group(pod) == uid(leader));
+            let is_loading = spec["startupPolicy"] == "LeaderReady"
+                && node_name(leader).is_some()
+                && cached_members().all(|pod| is_leader(pod));
+            let is_unseen = may_be_unaware
+                && uid(leader) != uid(started)
+                && cached_members().all(|pod| has_replacement_gate(pod));
+            if !is_loading && !is_unseen {
+                unplaced.extend(str_at(leader, "/metadata/name"));
+            }
+        }
+        // A recovery is exempt, and Hash leaders do not show which of them is one.
+        let recoveries = self.failed.values().filter(|name| *name == set).count();
+        if unplaced.len().saturating_sub(recoveries) as i64 > limit {
+            return Invariant::StartLimit.fail(format!(
+                "{unplaced:?} are past the gate without their nodes, and the limit is {limit}"
+            ));
+        }
+        Ok(())
+    }
+
+    /// Checks, after a [`QUIET_PERIOD`], that no recovery is gated or denied. `denied` holds the
+    /// leaders that a workload would create if the pod webhook admitted them.
+    pub fn check_quiet(&mut self, store: &Store, denied: &[(Key, Value)]) -> Result<(), Violation> {
+        for leader in leaders(store) {
+            if self.is_whole(store, leader, is_serving) {
+                self.served.insert(uid(leader).into());
+            }
+        }
+        let is_recovery = |key: &Key, leader: &Value| {
+            !is_updated(store, leader) || self.recovering.contains(&slot(store, key, leader))
+        };
+        if let Some((key, _)) = denied.iter().find(|(key, leader)| is_recovery(key, leader)) {
+            return Invariant::RecoveryFirst.fail(format!("the pod webhook denies {key}"));
+        }
+        for (key, pod) in store.list(Kind::Pod) {
+            if has_replacement_gate(pod) && is_recovery(key, pod) && !may_wait(store, pod) {
+                return Invariant::RecoveryFirst.fail(format!("{key} is kept at its gate"));
+            }
+        }
+        Ok(())
+    }
+
+    fn group<'a>(&'a self, pod: &'a Value) -> &'a str {
+        if is_leader(pod) {
+            return uid(pod);
+        }
+        let leader = controller_uid(pod).and_then(|workers| self.controllers.get(workers));
+        leader.map_or("", String::as_str)
+    }
+
+    /// Returns whether all pods of a group exist and meet a condition.
+    fn is_whole(&self, store: &Store, leader: &Value, condition: fn(&Value) -> bool) -> bool {
+        let members = pods(store).filter(|pod| self.group(pod) == uid(leader) && condition(pod));
+        members.count() as i64 == group_size(leader)
+    }
+}
+
+/// Returns what a leader shares with a successor of the same revision.
+fn slot(store: &Store, key: &Key, leader: &Value) -> String {
+    let name = if spec(store, leader)["groupIdentity"] == "Hash" {
+        label(leader, labels::NAME)
+    } else {
+        &key.name
+    };
+    format!("{name}/{}", label(leader, labels::REVISION))
+}
+
+/// Returns whether a leader may be waiting for the pods of its predecessor or for a yield.
+fn may_wait(store: &Store, leader: &Value) -> bool {
+    let set = label(leader, labels::NAME);
+    let mut sets = store.list(Kind::LeaderWorkerSet);
+    pods(store).any(|pod| label(pod, labels::NAME) == set && is_terminating(pod))
+        || sets.any(|(_, lws)| lws["status"]["yields"]["groups"].is_array())
+}
+
+/// Returns whether the role of a pod has an old group whose owners have not been scaled to zero.
+fn has_old_group(store: &Store, pod: &Value) -> bool {
+    let is_drained = |leader: &Value| {
+        store.all().any(|(key, owner)| {
+            let is_set =
+                key.kind == Kind::LeaderWorkerSet && *key.name == *label(leader, labels::NAME);
+            (is_set || controller_uid(leader) == Some(uid(owner))) && owner["spec"]["replicas"] == 0
+        })
+    };
+    leaders(store).any(|leader| {
+        label(leader, ds_label::ROLE) == label(pod, ds_label::ROLE)
+            && !is_updated(store, leader)
+            && !is_drained(leader)
+    })
+}
+
+/// Returns the spec that the user wrote for a pod: that of its role or its LeaderWorkerSet.
+fn spec<'a>(store: &'a Store, pod: &Value) -> &'a Value {
+    let owner = match store.get(&ds_user::key()) {
+        Some(ds) => {
+            elements(&ds["spec"]["roles"]).find(|role| role["name"] == label(pod, ds_label::ROLE))
+        }
+        None => store.get(&user::demo()).map(|lws| &**lws),
+    };
+    owner.map_or(&Value::Null, |owner| &owner["spec"])
+}
+
+fn is_updated(store: &Store, pod: &Value) -> bool {
+    let template = &spec(store, pod)["leaderWorkerTemplate"]["workerTemplate"];
+    str_at(pod, IMAGE) == str_at(template, IMAGE)
+}
+
+fn pods(store: &Store) -> impl Iterator<Item = &Value> {
+    store.list(Kind::Pod).map(|(_, pod)| &**pod)
+}
+
+fn leaders(store: &Store) -> impl Iterator<Item = &Value> {
+    pods(store).filter(|pod| is_leader(pod) && is_live(pod) && !is_terminating(pod))
+}

@@ -1,0 +1,313 @@
+//! A rollout on a full cluster, with a random subset of all policies and random incidents.
+//!
+//! Every run also checks the promises in [`crate::invariants::starts`]. To extend the scenario, add
+//! a policy to [`role_policies`] or [`set_policies`], or a variant to [`Incident`]. See the
+//! [notation](super#notation) for the fixtures, their arguments and the script actions.
+
+use lws_api::names::ds_annotation;
+use strum::VariantArray;
+
+use super::prelude::*;
+
+/// The node pool of each node.
+const POOLS: [(&str, &str); 3] = [
+    ("node-a", "first"),
+    ("node-b", "first"),
+    ("node-c", "second"),
+];
+/// Pairs of `maxSurge` and `maxUnavailable`.
+const LIMITS: [(i64, i64); 7] = [(0, 1), (1, 1), (1, 1), (2, 1), (3, 1), (2, 2), (2, 0)];
+const AMPLE: NodeCapacity = [50; 3];
+
+pub fn scenarios() -> Vec<Scenario> {
+    vec![Scenario::random("random", [60, 3_000], random)]
+}
+
+fn random(rng: &mut Rng) -> Case {
+    let mut set = Set::random(rng);
+    let has_quota = rng.random_bool(0.3);
+    let mut case =
+        on_full_cluster(&set, has_quota, rng).termination_seconds(rng.choose(&[0, 2, 20]));
+    case.setup.max_unavailable_gate = rng.random_bool(0.5);
+    if rng.random_bool(0.5) {
+        case = case.faults(manager_faults(), 1_000 + rng.u64(..4_000));
+    }
+
+    set.image = "v2";
+    case = case.then([Wait(30), set.update()]);
+    let mut incidents = Vec::new();
+    for _ in 0..rng.choose(&[0, 0, 1, 2, 3]) {
+        let incident = rng.choose(Incident::VARIANTS);
+        // A PodDisruptionBudget follows `replicas` only once the manager has seen the change.
+        if incident == Incident::Eviction && incidents.contains(&Incident::ScaleUp) {
+            continue;
+        }
+        case = case
+            .then([Wait(rng.choose(&[0, 1, 5, 25, 60]))])
+            .then(incident.script(&mut set, rng));
+        incidents.push(incident);
+    }
+
+    // Without surge, a rollout finishes if every role may give up a group. So it must with surge.
+    let must_finish = set.roles.iter().all(|role| role.max_unavailable > 0)
+        && !incidents.iter().any(|incident| incident.may_block_groups());
+    if !must_finish {
+        case = case.then(if has_quota {
+            // The manager retries a rejected pod indefinitely, so the cluster would not settle.
+            [Wait(300), SetQuota(100)]
+        } else {
+            [Settle, SetCapacity(AMPLE)]
+        });
+    }
+    let pods = set.pods_in("first") + set.pods_in("second");
+    case.check(all_updated).check(serving_pods(pods as usize))
+}
+
+/// Creates the set on nodes, or under a quota, with room for its replicas and at most one more pod.
+fn on_full_cluster(set: &Set, has_quota: bool, rng: &mut Rng) -> Case {
+    let first = set.pods_in("first") + rng.choose(&[0, 0, 1]);
+    let second = set.pods_in("second");
+    let mut case = set.create();
+    let setup = &mut case.setup;
+    setup.checks_starts = true;
+    if has_quota {
+        setup.node_capacity = Some(AMPLE);
+        setup.capacity = Capacity::Quota((first + second) as usize);
+    } else {
+        // A pool that no role selects has free room, which must not count.
+        let second = if second == 0 { 3 } else { second };
+        setup.node_capacity = Some([first / 2, first - first / 2, second]);
+    }
+    for (node, pool) in POOLS {
+        let labels = json!({"metadata": {"labels": {"pool": pool}}});
+        setup
+            .user_actions
+            .insert(0, Patch(Key::new(Kind::Node, "", node), labels));
+    }
+    case
+}
+
+/// Returns crashes, failed requests and stale caches. Their effects end with the fault injection,
+/// unlike those of a clock jump or of the backoff after an outage.
+fn manager_faults() -> Faults {
+    Faults {
+        lag: 0.005,
+        stale_lists: 0.3,
+        disconnect: 0.003,
+        conflict: 0.02,
+        slow: true,
+        ..super::generators::unreliable_manager()
+    }
+}
+
+/// Returns the optional fields of a LeaderWorkerSet or a role.
+fn role_policies() -> Vec<Value> {
+    vec![
+        json!({"failurePolicy": {"terminationGracePeriodSeconds": 2}}),
+        json!({"failurePolicy": {"unreadyDeadlineSeconds": 120}}),
+        json!({"disruptionPolicy": {"maxUnavailable": 1}}),
+        json!({"capacityPolicy": {"schedulingDeadlineSeconds": 30}}),
+        json!({"capacityPolicy": {"avoidNodes": {"forSeconds": 600}}}),
+        json!({"leaderWorkerTemplate": {"restartBackoff": {"baseSeconds": 2, "capSeconds": 8}}}),
+        json!({"leaderWorkerTemplate": {"maxGroupRestarts": 100}}),
+        json!({"startupPolicy": "LeaderReady"}),
+    ]
+}
+
+/// Returns the optional fields of a LeaderWorkerSet or a DisaggregatedSet.
+fn set_policies() -> Vec<Value> {
+    vec![
+        json!({"minReadySeconds": 15}),
+        json!({"progressDeadlineSeconds": 600}),
+    ]
+}
+
+/// Merges policies, each with the given probability.
+fn random_subset(policies: Vec<Value>, probability: f64, rng: &mut Rng) -> Value {
+    let mut fields = json!({});
+    for policy in policies {
+        if rng.random_bool(probability) {
+            json_patch::merge(&mut fields, &policy);
+        }
+    }
+    fields
+}
+
+/// Something that happens after the rollout has begun.
+#[derive(Clone, Copy, PartialEq, Eq, VariantArray)]
+enum Incident {
+    Crash,
+    NodePressure,
+    Eviction,
+    ScaleUp,
+    ScaleDown,
+    Pause,
+}
+
+impl Incident {
+    fn script(self, set: &mut Set, rng: &mut Rng) -> Vec<UserAction> {
+        let (group, worker) = (rng.u64(..4) as usize, rng.u64(..2) as usize);
+        let index = rng.u64(..set.roles.len() as u64) as usize;
+        let role = &mut set.roles[index];
+        match self {
+            Self::Crash => vec![DisruptPod(
+                group,
+                worker,
+                PodFault::IfRunning(Event::Restart),
+            )],
+            Self::NodePressure => {
+                vec![DisruptPod(group, worker, PodFault::IfRunning(Event::Evict))]
+            }
+            Self::Eviction => vec![DisruptPod(group, worker, PodFault::RequestEviction)],
+            Self::ScaleUp => {
+                role.replicas += rng.i64(1..=2);
+                vec![set.update()]
+            }
+            Self::ScaleDown => {
+                role.replicas = (role.replicas - 1).max(1);
+                vec![set.update()]
+            }
+            Self::Pause => vec![set.pause(true), Wait(90), set.pause(false)],
+        }
+    }
+
+    /// Returns whether groups may then ask for room outside the rollout's order, and split it so
+    /// that none is whole. Only yields resolve that.
+    fn may_block_groups(self) -> bool {
+        match self {
+            Self::Crash | Self::NodePressure | Self::Eviction | Self::ScaleUp => true,
+            Self::ScaleDown | Self::Pause => false,
+        }
+    }
+}
+
+/// A LeaderWorkerSet if it has one role, and otherwise a DisaggregatedSet.
+struct Set {
+    roles: Vec<RoleShape>,
+    identity: &'static str,
+    image: &'static str,
+    role_policies: Value,
+    set_policies: Value,
+}
+
+#[derive(Clone, Copy)]
+struct RoleShape {
+    replicas: i64,
+    size: i64,
+    max_surge: i64,
+    max_unavailable: i64,
+    pool: &'static str,
+}
+
+impl RoleShape {
+    fn random(rng: &mut Rng) -> Self {
+        let (max_surge, max_unavailable) = rng.choose(&LIMITS);
+        Self {
+            replicas: rng.i64(2..=4),
+            size: rng.choose(&[1, 2, 2, 3, 3]),
+            max_surge,
+            max_unavailable,
+            pool: "first",
+        }
+    }
+}
+
+impl Set {
+    fn random(rng: &mut Rng) -> Self {
+        let mut roles = vec![RoleShape::random(rng)];
+        if rng.random_bool(0.5) {
+            let shape = if rng.random_bool(0.4) {
+                roles[0]
+            } else {
+                RoleShape::random(rng)
+            };
+            let pool = rng.choose(&["first", "second"]);
+            roles.push(RoleShape { pool, ..shape });
+        }
+        let probability = rng.choose(&[0.0, 0.3, 0.5, 0.9]);
+        Self {
+            roles,
+            identity: rng.choose(&["Ordinal", "Hash"]),
+            image: "v1",
+            role_policies: random_subset(role_policies(), probability, rng),
+            set_policies: random_subset(set_policies(), probability, rng),
+        }
+    }
+
+    fn is_disaggregated(&self) -> bool {
+        self.roles.len() > 1
+    }
+
+    fn key(&self) -> Key {
+        if self.is_disaggregated() {
+            ds_user::key()
+        } else {
+            demo()
+        }
+    }
+
+    fn pods_in(&self, pool: &str) -> i64 {
+        let roles = self.roles.iter().filter(|role| role.pool == pool);
+        roles.map(|role| role.replicas * role.size).sum()
+    }
+
+    fn role_spec(&self, role: &RoleShape) -> Value {
+        let resources = json!({"limits": {"example.com/gpu": "1"}});
+        let pod = json!({
+            "nodeSelector": {"pool": role.pool},
+            "containers": [{"name": "main", "image": self.image, "resources": resources}],
+        });
+        LwsSpec::new(role.replicas, role.size)
+            .limits(role.max_surge, role.max_unavailable)
+            .template(json!({"workerTemplate": {"spec": pod}}))
+            .with(json!({"groupIdentity": self.identity}))
+            .with(self.role_policies.clone())
+            .0
+    }
+
+    fn spec(&self) -> Value {
+        let mut spec = if self.is_disaggregated() {
+            let roles = ["a", "b"].into_iter().zip(&self.roles);
+            let roles =
+                roles.map(|(name, role)| json!({"name": name, "spec": self.role_spec(role)}));
+            json!({"roles": Vec::from_iter(roles)})
+        } else {
+            self.role_spec(&self.roles[0])
+        };
+        json_patch::merge(&mut spec, &self.set_policies);
+        spec
+    }
+
+    /// Creates the set and waits until it serves.
+    fn create(&self) -> Case {
+        let case = if self.is_disaggregated() {
+            let mut manifest = DsSpec::new([]).manifest();
+            json_patch::merge(&mut manifest["spec"], &self.spec());
+            Case::ds_with_real_children(manifest)
+        } else {
+            Case::lws(LwsSpec(self.spec()))
+        };
+        if self.role_policies["disruptionPolicy"].is_object() {
+            case.with(|setup| setup.pdbs = true).then([UntilProtected])
+        } else {
+            case.then([UntilAvailable])
+        }
+    }
+
+    fn update(&self) -> UserAction {
+        AdmittedPatch(self.key(), json!({"spec": self.spec()}))
+    }
+
+    fn pause(&self, is_paused: bool) -> UserAction {
+        let name = if self.is_disaggregated() {
+            ds_annotation::PAUSED
+        } else {
+            annotations::PAUSED
+        };
+        let annotations = json!({name: is_paused.then_some("true")});
+        Patch(
+            self.key(),
+            json!({"metadata": {"annotations": annotations}}),
+        )
+    }
+}
