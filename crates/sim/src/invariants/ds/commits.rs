@@ -9,7 +9,8 @@ use serde_json::Value;
 use super::history::History;
 use super::read;
 use crate::actors::kubelet::is_condition_true;
-use crate::actors::{annotation, child_lws, controller, is_ready, label, number, uid};
+use crate::actors::scheduler::is_live;
+use crate::actors::{annotation, child_lws, controller, is_ready, label, number, restarts, uid};
 use crate::apiserver::{Change, Commit, Key, Kind, Store, finalizers, is_terminating, str_at};
 use crate::invariants::objects::{controller_uid, is_by_manager, is_serving, starts_deletion};
 use crate::invariants::status::check_status_update;
@@ -146,10 +147,10 @@ fn record(history: &mut History, commit: &Commit) {
     if let Some(before) = &commit.before
         && commit.key.kind == Kind::Pod
         && commit.by == "kubelet"
-        && is_ready(before)
-        && !is_ready(&commit.object)
     {
-        history.disrupted = true;
+        let pod = &commit.object;
+        let has_failed = !is_live(pod) || restarts(pod) > restarts(before);
+        history.disrupted |= has_failed || (is_ready(before) && !is_ready(pod));
     }
 }
 
