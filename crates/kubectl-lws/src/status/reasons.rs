@@ -151,7 +151,6 @@ fn groups_without_domain(snapshot: &Snapshot) -> Option<String> {
     ))
 }
 
-
 /// Explains that another Service has the name that the shared headless Service needs.
 fn service_conflict(snapshot: &Snapshot) -> Option<String> {
     if snapshot.lws.spec.subdomain_policy() != SubdomainPolicy::Shared {

@@ -15,7 +15,8 @@ use serde_json::Value;
 use super::convergence::USER_PARTITION;
 use super::failure_policy::{has_action, is_overdue, policy};
 use super::objects::{
-    controller_uid, elements, group_size, is_by_manager, is_exhausted, lws_of, starts_deletion,
+    controller_uid, elements, group_size, has_replacement_gate, is_by_manager, is_exhausted,
+    lws_of, starts_deletion,
 };
 use super::status::check_status_update;
 use super::updated::{awaits_restart, is_restarted, was_edited};
@@ -402,7 +403,7 @@ fn check_pod(
         {
             Ok(())
         }
-        Some(Reason::GroupDisplaced) if has_unready_member(store, history, pod) => Ok(()),
+        Some(Reason::QuotaNeeded) if has_replacement_gate(pod) => Ok(()),
         Some(Reason::GroupScaledDown) if is_above_replicas(store, pod) => Ok(()),
         Some(Reason::GroupSplit) => Ok(()),
         Some(Reason::WorkerStsLingering)
@@ -440,13 +441,6 @@ fn check_pod(
     }
 }
 
-/// Returns whether a pod of a leader's group is missing or unready.
-fn has_unready_member(store: &Store, history: &History, leader: &Value) -> bool {
-    let ready = store
-        .list(Kind::Pod)
-        .filter(|(_, pod)| is_ready(pod) && history.leader_of(pod).as_deref() == Some(uid(leader)));
-    (ready.count() as i64) < group_size(leader)
-}
 
 /// Returns whether the StatefulSet of a leader has been scaled to below its index.
 fn is_above_replicas(store: &Store, leader: &Value) -> bool {

@@ -313,12 +313,6 @@ pub fn full_cluster_scenarios() -> Vec<Scenario> {
             let pods = usize::try_from(3 * (pool.replicas + pool.surge.max(2))).unwrap();
             rollout.case.setup.capacity =
                 rng.choose(&[Capacity::Nodes(pods), Capacity::Quota(pods)]);
-            rollout.case = rollout.case.check(|world| {
-                let mut statuses = commits(world, Kind::LeaderWorkerSet);
-                let reserves =
-                    statuses.any(|lws| lws.object.to_string().contains("CapacityReserved"));
-                ensure(!reserves, "capacity was reserved")
-            });
             rollout.then([image("v2")])
         }),
         // After ten minutes, the workload controllers would wait for as long again.

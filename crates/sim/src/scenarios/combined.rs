@@ -26,8 +26,9 @@ pub fn scenarios() -> Vec<Scenario> {
 fn random(rng: &mut Rng) -> Case {
     let mut set = Set::random(rng);
     let has_quota = rng.random_bool(0.3);
-    let mut case =
-        on_full_cluster(&set, has_quota, rng).termination_seconds(rng.choose(&[0, 2, 20]));
+    let spare_pods = rng.choose(&[0, 0, 1]);
+    let termination = rng.choose(&[0, 2, 20]);
+    let mut case = on_full_cluster(&set, has_quota, spare_pods).termination_seconds(termination);
     case.setup.max_unavailable_gate = rng.random_bool(0.5);
     if rng.random_bool(0.5) {
         case = case.faults(manager_faults(), 1_000 + rng.u64(..4_000));
@@ -48,8 +49,12 @@ fn random(rng: &mut Rng) -> Case {
         incidents.push(incident);
     }
 
+    // A leader that gets a node at once makes the cluster look as if it had room for its workers.
+    let looks_spacious =
+        set.role_policies["startupPolicy"] == "LeaderReady" && (spare_pods > 0 || termination <= 2);
     // Without surge, a rollout finishes if every role may give up a group. So it must with surge.
     let must_finish = set.roles.iter().all(|role| role.max_unavailable > 0)
+        && !looks_spacious
         && !incidents.iter().any(|incident| incident.may_block_groups());
     if !must_finish {
         case = case.then(if has_quota {
@@ -63,9 +68,9 @@ fn random(rng: &mut Rng) -> Case {
     case.check(all_updated).check(serving_pods(pods as usize))
 }
 
-/// Creates the set on nodes, or under a quota, with room for its replicas and at most one more pod.
-fn on_full_cluster(set: &Set, has_quota: bool, rng: &mut Rng) -> Case {
-    let first = set.pods_in("first") + rng.choose(&[0, 0, 1]);
+/// Creates the set on nodes, or under a quota, with room for its replicas and `spare_pods` more.
+fn on_full_cluster(set: &Set, has_quota: bool, spare_pods: i64) -> Case {
+    let first = set.pods_in("first") + spare_pods;
     let second = set.pods_in("second");
     let mut case = set.create();
     let setup = &mut case.setup;

@@ -1,10 +1,10 @@
-//! The denial of pods by a ResourceQuota or a reservation, and the retries that follow it.
+//! The denial of pods by a ResourceQuota or the pod webhook, and the retries that follow it.
 
 use lws_api::names::annotation::CREATE_RETRY;
 use lws_api::names::label::NAME;
 use lws_core::admission::pod::led_lws;
-use lws_core::admission::reservation;
 use lws_core::cache::Triggers;
+use lws_core::controllers::leaderworkerset::LeaderDenial;
 use lws_core::model::ObjectKey;
 use serde_json::Value;
 
@@ -17,15 +17,12 @@ use crate::invariants::objects::controller_uid;
 use crate::mutants::Mutant;
 
 impl World {
-    /// Returns whether admission denies a pod. A quota leaves a `FailedCreate` event.
+    /// Returns whether admission denies a pod. A denial leaves a `FailedCreate` event.
     pub(super) fn denies_pod(&mut self, key: &Key, pod: &Value) -> bool {
         if self.setup.capacity == Capacity::Unlimited && !self.setup.has_scheduler() {
             return false;
         }
-        if self.webhook_denies(key, pod) {
-            return true;
-        }
-        if self.setup.capacity.can_create_pod(&self.store) {
+        if self.setup.capacity.can_create_pod(&self.store) && !self.webhook_denies(key, pod) {
             return false;
         }
         self.over_quota
@@ -51,7 +48,8 @@ impl World {
         };
         let cache = manager.runtime.cache();
         let lws = led_lws(pod, &key.namespace).and_then(|lws| cache.lws(&lws));
-        lws.is_some_and(|lws| reservation::denial(lws, cache, self.manager_clock()).is_some())
+        lws.and_then(|lws| LeaderDenial::of(lws, cache)?.message_for(pod))
+            .is_some()
     }
 
     /// Lets a workload that is backing off try again if `commit` is meant to cause that. Kubernetes

@@ -164,8 +164,7 @@ impl Setup {
         let can_lack_pods = self.capacity != Capacity::Unlimited || self.faults.reject_pods > 0.0;
         Duration::from_secs(match self.ds {
             None => 1500,
-            // A reservation can wait for ten minutes after one that timed out, and a StatefulSet
-            // for 655 seconds after a rejected pod.
+            // A StatefulSet can wait for 655 seconds after a rejected pod.
             Some(ds) if can_lack_pods && matches!(ds.children, ChildMode::Real) => 700,
             // A blocked rollout is requeued every second, so waiting is expensive.
             Some(_) => 150,

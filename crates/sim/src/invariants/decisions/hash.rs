@@ -47,9 +47,9 @@ pub(super) fn check_lws_plan(
     let deletes_pod = |step: &&Step| {
         let is_pod = step.intent.target().kind == Kind::Pod;
         // `invariants::commits` verifies that a pod that is deleted as an obsolete orphan is a
-        // worker without an owner, and that a displaced group is not ready.
+        // worker without an owner, and that one that gives up its quota is gated.
         is_pod
-            && !matches!(step.reason, Reason::OrphanObsolete | Reason::GroupDisplaced)
+            && !matches!(step.reason, Reason::OrphanObsolete | Reason::QuotaNeeded)
             && matches!(step.intent, Intent::Delete { .. })
     };
     if let Some(step) = steps.iter().find(deletes_pod) {

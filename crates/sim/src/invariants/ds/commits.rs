@@ -44,7 +44,7 @@ pub fn check_commit(
     }
     if matches!(
         context.reason,
-        Some(Reason::GroupDisplaced | Reason::GroupYields)
+        Some(Reason::QuotaNeeded | Reason::GroupYields)
     ) && commit.key.kind == Kind::Pod
     {
         history.displaced.insert(uid(&commit.object).to_owned());

@@ -1,12 +1,10 @@
 //! The group controller's part in a yield: it deletes the group and holds its successor.
 
-use lws_api::names::{REPLACEMENT_GATE, annotation};
 use serde_json::{Value, json};
 
-use super::fixture::{Fixture, assert_no_op, assert_waits, time};
+use super::fixture::{Fixture, assert_no_op, time};
 use crate::model::Kind;
 use crate::testing::owner;
-
 
 /// Builds a partial group 0 that was told to yield at second 0.
 fn told_to_yield() -> Fixture {
@@ -31,7 +29,6 @@ fn set_yields(fixture: &mut Fixture, yields: Value) {
     let patch = json!({"status": {"yields": yields}});
     fixture.edit(Kind::LeaderWorkerSet, "x", patch);
 }
-
 
 #[test]
 fn yield_checks_the_set_and_the_unplaced_pod_and_is_not_a_failure() {
@@ -97,5 +94,3 @@ fn group_does_not_yield_if_it_is_foreign_or_would_lose_its_claims() {
         assert!(!fixture.is_terminating(Kind::Pod, "x-0"));
     }
 }
-
-

@@ -125,7 +125,7 @@ impl Contestant {
     /// Returns the yields whose successors stay gated, with their stages.
     pub fn unreleased(&self, now: Timestamp) -> impl Iterator<Item = (&YieldedGroup, YieldStage)> {
         yields::unreleased(&self.lws, now)
-            .filter_map(|group| Some((group, *self.stages.get(&group.members.leader_uid)?)))
+            .filter_map(|group| Some((group, *self.stages.get(&group.leader_uid)?)))
             .filter(|(_, stage)| *stage != YieldStage::Withdrawn)
     }
 }
@@ -243,7 +243,7 @@ fn stage(lws: &Lws, yielded: &YieldedGroup, pending: &[PendingGroup], cache: &Ca
     let is_yielded = |pod: &Pod| yields::is_about(yielded, &pod.meta);
     let pods = || cache.pods_with_index(lws.key(), &yielded.group);
     if pods().any(|pod| is_yielded(pod) && !pod.meta.is_terminating()) {
-        let group = pending.iter().find(|group| is_yielded(&group.leader));
+        let group = pending.iter().find(|group| is_yielded(&group.members.leader));
         if group.is_some_and(|group| group.may_yield) {
             return YieldStage::Due;
         }

@@ -102,7 +102,6 @@ fn steps_for(result: &Reconciled, reason: Reason) -> Vec<Step> {
     steps
 }
 
-
 #[test]
 fn exceeded_quota_is_timed_anew_once_a_wrong_clock_is_corrected() {
     let mut snapshot = snapshot(&cluster("bb- ---", &[FAILING, OVER_QUOTA]));
@@ -204,6 +203,10 @@ fn surge_group_without_room_is_reported_with_the_remedy() {
         let result = reconcile_at(&observe(&key("demo"), &cache).unwrap(), 0, |_| None);
         let conditions = result.conditions();
         let message = &find_true(&conditions, "Progressing").unwrap().message;
-        assert_eq!(message.contains("set maxSurge to 0"), has_remedy, "{message}");
+        assert_eq!(
+            message.contains("set maxSurge to 0"),
+            has_remedy,
+            "{message}"
+        );
     }
 }

@@ -140,7 +140,7 @@ fn highest_partial_index_yields_if_another_can_be_completed() {
     for (groups, expected) in [
         (vec![2, 2, 1, 1], vec!["a-3"]),
         // A scale-down would remove the higher index anyway.
-(vec![1, 2], vec!["a-1"]),
+        (vec![1, 2], vec!["a-1"]),
         (vec![1, 1, 1], vec!["a-2"]),
         (vec![3, 2, 2, 0], vec!["a-2"]),
         (vec![1, 1], vec![]),
@@ -235,12 +235,21 @@ fn group_leaves_a_rack_only_if_its_affinity_is_to_its_own_pods() {
         (of_set("a"), vec![], vec![1, 3], false),
         (of_set("cache"), vec![], vec![1], false),
     ] {
-        let term = json!({"topologyKey": "rack", "labelSelector": selector, "matchLabelKeys": keys});
-        let affinity = json!({"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}});
+        let term =
+            json!({"topologyKey": "rack", "labelSelector": selector, "matchLabelKeys": keys});
+        let affinity =
+            json!({"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}});
         let template = json!({"workerTemplate": {"spec": {"affinity": affinity}}});
-        let mut namespace = Namespace::of(set("a").spec(json!({"leaderWorkerTemplate": template})), &groups);
+        let mut namespace = Namespace::of(
+            set("a").spec(json!({"leaderWorkerTemplate": template})),
+            &groups,
+        );
         namespace.cache.put(node("n").label("rack", "r1"));
-        assert_eq!(namespace.reconcile(OVERDUE) == ["a-0"], yields, "{term} {groups:?}");
+        assert_eq!(
+            namespace.reconcile(OVERDUE) == ["a-0"],
+            yields,
+            "{term} {groups:?}"
+        );
         let avoided = namespace.status("a").unwrap_or_default().avoided_domains;
         assert_eq!(avoided == ["r1"], yields, "{term} {groups:?}");
     }

@@ -12,12 +12,14 @@ use lws_api::leaderworkerset::GroupReplacementPolicy::{Immediate, PostTerminatio
 use lws_api::names::{annotation, label};
 use proptest::prelude::*;
 
-use crate::controllers::leaderworkerset::start::WaitReason::{OldGroupTerminating, RestartBackoff, Surplus, Yielded};
-use crate::controllers::leaderworkerset::start::Start::{self, Now, Wait};
 use super::*;
 use crate::controllers::hash_leaders::LeaderState;
 use crate::controllers::leaderworkerset::hash::replacement::{
     ReplacementInput, places, unreplaced_groups,
+};
+use crate::controllers::leaderworkerset::start::Start::{self, Now, Wait};
+use crate::controllers::leaderworkerset::start::WaitReason::{
+    OldGroupTerminating, RestartBackoff, Surplus, Yielded,
 };
 
 /// Returns the decisions by leader name, for `maxSurge: 1` and `maxUnavailable: 2`.
@@ -53,8 +55,8 @@ fn decisions(pods: &[Arc<Pod>], replicas: usize, policy: GroupReplacementPolicy)
             Now => "admit",
             Wait(Surplus) => "hold",
             Wait(OldGroupTerminating { .. }) => "defer",
- Wait(RestartBackoff) => "backoff",
- Wait(other) => panic!("{other:?}"),
+            Wait(RestartBackoff) => "backoff",
+            Wait(other) => panic!("{other:?}"),
         })
         .collect::<Vec<_>>()
         .join(" ")
@@ -243,7 +245,10 @@ fn each_yielded_group_holds_back_one_leader() {
             yielded: vec!["yielded"],
             unreplaced: &[],
         };
-        let decisions: Vec<_> = places(&input, |_| false).into_iter().map(|(_, it)| it).collect();
+        let decisions: Vec<_> = places(&input, |_| false)
+            .into_iter()
+            .map(|(_, it)| it)
+            .collect();
         assert_eq!(decisions, expected, "{policy:?} {yielded_leader:?}");
     }
 }
@@ -282,14 +287,20 @@ fn failed_old_group_is_replaced_while_the_rollout_is_stuck() {
 
 #[test]
 fn yield_does_not_delay_the_recovery_of_an_old_group() {
-    let pods = [gated("new", 1), labeled(gated("old", 2), label::REVISION, "r0")];
+    let pods = [
+        gated("new", 1),
+        labeled(gated("old", 2), label::REVISION, "r0"),
+    ];
     let input = ReplacementInput {
         max_groups: 2,
         min_ready: 1,
         yielded: vec!["yielded"],
         ..one_replica(&pods, &[])
     };
-    assert_eq!(places(&input, |_| false), [(&pods[0], Wait(Yielded)), (&pods[1], Now)]);
+    assert_eq!(
+        places(&input, |_| false),
+        [(&pods[0], Wait(Yielded)), (&pods[1], Now)]
+    );
 }
 
 #[test]
