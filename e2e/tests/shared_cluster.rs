@@ -41,7 +41,6 @@ mod ds {
 
 mod capacity {
     mod avoidance;
-    mod holds;
     mod yields;
 }
 

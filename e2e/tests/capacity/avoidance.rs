@@ -225,10 +225,8 @@ async fn node_that_crashes_every_pod_is_left_after_two_failures() -> Result<()> 
 #[tokio::test]
 #[ignore = "suite capacity: runs each variant in every shape"]
 async fn only_faulty_nodes_are_avoided_and_none_is_excluded() -> Result<()> {
-    let holds = json!({"capacityPolicy": {"holdNodesSeconds": 600}});
     let no_restarts = json!({"leaderWorkerTemplate": {"restartPolicy": "None"}});
     let variants = [
-        (Fault::CrashWorker, holds),
         (Fault::RejectLeader, json!({})),
         (Fault::RejectWorker, json!({})),
         (Fault::RejectWorker, no_restarts),

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::Result;
 use lws_api::names::{annotation, label};
 use lws_e2e::{
-    DsBuilder, Kind, LwsBuilder, NamespaceState, Object, RESERVED_TAINT, Shape, TestContext,
+    DsBuilder, Kind, LwsBuilder, NamespaceState, Object, RESERVED_TAINT, TestContext,
     on_shared_cluster,
 };
 use serde_json::{Value, json};
@@ -359,48 +359,4 @@ async fn uses_the_workload_of_the_owner() -> Result<()> {
         Ok(())
     })
     .await
-}
-
-#[tokio::test]
-#[ignore = "suite newest-kubernetes: needs the PodGroup API"]
-async fn replaced_gang_keeps_its_nodes() -> Result<()> {
-    let scenario = async |ctx: &TestContext, shape: Shape| {
-        ctx.add_gpu_nodes("a", 3, 1).await?;
-        let spec = json!({"scheduling": {}, "capacityPolicy": {"holdNodesSeconds": 600}});
-        let lws = LwsBuilder::new("llm", 1, 3).pod(ctx.gpu_pod(1)).spec(spec);
-        ctx.create(shape.build(lws.clone())).await?;
-        // Waits for a serving group whose first pod is not `old`, and returns its name and UID.
-        let next_group = async |old: &str| {
-            let first = |state: &NamespaceState| {
-                let pod = *state.serving_groups().first()?.first()?;
-                Some((pod.name().to_owned(), pod.uid().to_owned()))
-            };
-            ctx.wait_for("a new group serves", |state| {
-                first(state).is_some_and(|(_, uid)| uid != old)
-            })
-            .await?;
-            anyhow::Ok(first(&ctx.state()).unwrap_or_default())
-        };
-        let (name, uid) = next_group("").await?;
-        let spec = ctx.gpu_pod(1)["spec"].take();
-        ctx.create(
-            json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "batch"}, "spec": spec}),
-        )
-        .await?;
-
-        ctx.restart_container(&name, "c").await?;
-        let (_, uid) = next_group(&uid).await?;
-        let mut updated =
-            shape.build(lws.pod(json!({"metadata": {"annotations": {"version": "2"}}})));
-        let kind = match shape {
-            Shape::Disaggregated => Kind::DisaggregatedSet,
-            _ => Kind::Lws,
-        };
-        ctx.patch(kind, "llm", json!({"spec": updated["spec"].take()}))
-            .await?;
-        next_group(&uid).await?;
-        assert!(!ctx.state().pod("batch").is("PodScheduled"));
-        Ok(())
-    };
-    on_shared_cluster(async |ctx| ctx.for_every_shape(1, scenario).await).await
 }

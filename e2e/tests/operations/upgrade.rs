@@ -32,7 +32,6 @@ fn policies() -> Value {
         },
         "capacityPolicy": {
             "schedulingDeadlineSeconds": 300,
-            "holdNodesSeconds": 600,
             "avoidNodes": {"afterFailures": 2, "forSeconds": 1800},
         },
     })

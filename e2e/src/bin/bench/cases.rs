@@ -53,7 +53,7 @@ pub enum Case {
     Groups1000,
     /// Start the manager while 1,000 groups exist.
     ColdStart,
-    /// Start and crash groups on a full cluster, with and without capacityPolicy.
+    /// Start groups on a full cluster, with and without capacityPolicy.
     FullCluster,
     /// Kill a real vLLM worker, with and without failurePolicy. Needs root; runs only if named.
     VllmRecovery,

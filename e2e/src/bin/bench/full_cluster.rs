@@ -7,7 +7,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use lws_e2e::{GPU, Kind, LwsBuilder, NamespaceState, Object};
+use lws_e2e::{GPU, Kind, LwsBuilder, NamespaceState};
 use lws_testenv::{DELETE_AFTER, Progress, TestEnv};
 use serde_json::{Value, json};
 
@@ -19,60 +19,29 @@ const GROUP_SIZE: usize = 3;
 const GROUPS_THAT_FIT: usize = NODES / GROUP_SIZE;
 /// Each pod of a group needs all GPUs of a node.
 const GPUS_PER_NODE: usize = 8;
-/// The pod that waits for one GPU.
-const BATCH: &str = "batch";
 
 const START_PERIOD: Duration = Duration::from_secs(30);
-const CRASH_PERIOD: Duration = Duration::from_secs(15);
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
 const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Runs both scenarios with and without the policy.
+/// Starts twice as many groups as fit, with and without the policy.
 pub fn measure(env: &TestEnv, progress: Progress) -> Result<Vec<Measurement>> {
-    let policy = json!({"schedulingDeadlineSeconds": 2, "holdNodesSeconds": 60});
-    let pool = |name: &'static str| {
+    let start = |name: &'static str, policy: Value| {
         progress.report(&format!("full cluster: {name}"));
-        Pool::create(env, name)
+        let pool = Pool::create(env, name)?;
+        pool.create_groups(2 * GROUPS_THAT_FIT, &policy)?;
+        pool.observe(START_PERIOD)
     };
-    let start = compare(
-        ["start: groups serving", "start: idle GPU-seconds in 30 s"],
-        start(&pool("start-without-policy")?, &Value::Null)?,
-        start(&pool("start-with-policy")?, &policy)?,
-    );
-    let crash = compare(
-        ["crash: groups serving", "crash: idle GPU-seconds in 15 s"],
-        crash(&pool("crash-without-policy")?, &Value::Null)?,
-        crash(&pool("crash-with-policy")?, &policy)?,
-    );
-    Ok([start, crash].concat())
-}
-
-/// Starts twice as many groups as fit.
-fn start(pool: &Pool<'_>, policy: &Value) -> Result<Usage> {
-    pool.create_groups(2 * GROUPS_THAT_FIT, policy)?;
-    pool.observe(START_PERIOD)
-}
-
-/// Fills the nodes with groups, and crashes one while a pod of equal priority waits for a GPU.
-fn crash(pool: &Pool<'_>, policy: &Value) -> Result<Usage> {
-    pool.create_groups(GROUPS_THAT_FIT, policy)?;
-    pool.wait_until("all groups serve", || {
-        Ok(pool.pods()?.serving_groups().len() == GROUPS_THAT_FIT)
-    })?;
-    pool.env.target().create(&[json!({
-        "apiVersion": "v1",
-        "kind": "Pod",
-        "metadata": {"name": BATCH, "namespace": pool.name},
-        "spec": pool.pod_spec(1),
-    })])?;
-    pool.wait_until("the scheduler finds no room for the pod", || {
-        Ok(pool.pods()?.pod(BATCH).condition("PodScheduled") == Some("False"))
-    })?;
-    let path = "/status/containerStatuses/0/restartCount";
-    let restart = json!([{"op": "add", "path": path, "value": 1}]).to_string();
-    let worker = ["patch", "pod", "llm-0-1", "--subresource=status"];
-    pool.kubectl(&[worker.as_slice(), &["--type=json", "-p", &restart]].concat())?;
-    pool.observe(CRASH_PERIOD)
+    let without = start("without-policy", Value::Null)?;
+    let with = start("with-policy", json!({"schedulingDeadlineSeconds": 2}))?;
+    let idle = "start: idle GPU-seconds in 30 s";
+    Ok(vec![
+        Measurement::count("start: groups serving", with.serving)
+            .baseline(without.serving as f64)
+            .limit(Limit::Exactly(GROUPS_THAT_FIT as f64)),
+        Measurement::new(idle, Unit::GpuSeconds, with.idle_gpu_seconds)
+            .baseline(without.idle_gpu_seconds),
+    ])
 }
 
 /// The use of a pool over a period.
@@ -82,21 +51,10 @@ struct Usage {
     idle_gpu_seconds: f64,
 }
 
-fn compare([serving, idle]: [&'static str; 2], without: Usage, with: Usage) -> [Measurement; 2] {
-    [
-        Measurement::count(serving, with.serving)
-            .baseline(without.serving as f64)
-            .limit(Limit::Exactly(GROUPS_THAT_FIT as f64)),
-        Measurement::new(idle, Unit::GpuSeconds, with.idle_gpu_seconds)
-            .baseline(without.idle_gpu_seconds),
-    ]
-}
-
-/// Counts the GPUs that neither a serving group nor the pod [`BATCH`] uses.
+/// Counts the GPUs that no serving group uses.
 fn idle_gpus(pods: &NamespaceState) -> usize {
     let serving = pods.serving_groups().len() * GROUP_SIZE * GPUS_PER_NODE;
-    let batch = pods.find(Kind::Pod, BATCH).is_some_and(Object::is_ready);
-    (NODES * GPUS_PER_NODE).saturating_sub(serving + usize::from(batch))
+    (NODES * GPUS_PER_NODE).saturating_sub(serving)
 }
 
 /// A namespace, and the nodes whose label `pool` has its name.
@@ -145,12 +103,12 @@ impl<'a> Pool<'a> {
         let lws = LwsBuilder::new("llm", groups as i64, GROUP_SIZE as i64)
             .metadata(json!({"namespace": self.name}))
             .spec(json!({"capacityPolicy": policy}))
-            .pod(json!({"metadata": metadata, "spec": self.pod_spec(GPUS_PER_NODE)}));
+            .pod(json!({"metadata": metadata, "spec": self.pod_spec()}));
         self.env.target().create(&[lws.json()])
     }
 
-    fn pod_spec(&self, gpus: usize) -> Value {
-        let resources = json!({"limits": {GPU: gpus.to_string()}});
+    fn pod_spec(&self) -> Value {
+        let resources = json!({"limits": {GPU: GPUS_PER_NODE.to_string()}});
         json!({
             "nodeSelector": {"pool": self.name},
             "containers": [{"name": "c", "image": "nginx:1.27", "resources": resources}],
@@ -206,11 +164,11 @@ mod tests {
     #[test]
     fn gpus_of_a_partial_group_are_idle() {
         let mut pods = NamespaceState::default();
-        let mut add = |name: &str, group: Option<&str>| {
+        let mut add = |name: &str, group: &str| {
             let metadata = json!({
                 "name": name,
                 "labels": {label::GROUP_INDEX: group},
-                "annotations": {annotation::SIZE: group.map(|_| "3")},
+                "annotations": {annotation::SIZE: "3"},
             });
             let conditions = json!([{"type": "Ready", "status": "True"}]);
             let status = json!({"phase": "Running", "conditions": conditions});
@@ -220,10 +178,9 @@ mod tests {
             );
             idle_gpus(&pods)
         };
-        assert_eq!(add("llm-0", Some("0")), 48);
-        assert_eq!(add("llm-0-1", Some("0")), 48);
-        assert_eq!(add("llm-0-2", Some("0")), 24);
-        assert_eq!(add("llm-1", Some("1")), 24);
-        assert_eq!(add(BATCH, None), 23);
+        assert_eq!(add("llm-0", "0"), 48);
+        assert_eq!(add("llm-0-1", "0"), 48);
+        assert_eq!(add("llm-0-2", "0"), 24);
+        assert_eq!(add("llm-1", "1"), 24);
     }
 }
