@@ -8,14 +8,15 @@ mod plugin;
 mod writes;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Debug;
 use std::panic::{AssertUnwindSafe, resume_unwind};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use futures::future::try_join_all;
-use futures::{FutureExt, StreamExt};
+use futures::{FutureExt, StreamExt, stream};
 use k8s_openapi::api::core::v1::{Namespace, Node, ServiceAccount};
 use kube::Client;
 use kube::api::{Api, DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams};
@@ -30,6 +31,7 @@ use tokio::time::timeout_at;
 pub use self::plugin::CommandOutput;
 pub use self::writes::Denial;
 use crate::cluster::{self, client_config};
+use crate::gpus::POOL;
 use crate::object::{Kind, Object};
 use crate::state::NamespaceState;
 
@@ -136,7 +138,7 @@ impl TestContext {
             println!("error: {error:#}");
         }
         if !matches!(outcome, Ok(Ok(()))) {
-            println!("{}", ctx.describe());
+            println!("{}", ctx.describe().await);
         }
         let cleaned = ctx.clean_up().await;
         match outcome {
@@ -204,6 +206,29 @@ impl TestContext {
         test: impl AsyncFnOnce(&Self) -> Result<()>,
     ) -> Result<()> {
         Box::pin(Self::run(self.env.clone(), generated_namespace(), test)).await
+    }
+
+    /// Runs a scenario for each case in a namespace of its own, `at_once` at a time. An error does
+    /// not stop the other cases.
+    pub async fn for_every_case<Case: Copy + Debug>(
+        &self,
+        at_once: usize,
+        cases: impl IntoIterator<Item = Case>,
+        scenario: impl AsyncFn(&Self, Case) -> Result<()>,
+    ) -> Result<()> {
+        let scenario = &scenario;
+        let runs = stream::iter(cases).map(|case| {
+            self.in_new_namespace(async move |ctx| {
+                let name = format!("{case:?} in {}", ctx.namespace);
+                println!("running {name}");
+                scenario(ctx, case).await.context(name)
+            })
+        });
+        let outcomes: Vec<_> = runs.buffer_unordered(at_once).collect().await;
+        let errors = outcomes.into_iter().filter_map(Result::err);
+        let errors: Vec<_> = errors.map(|error| format!("{error:#}")).collect();
+        ensure!(errors.is_empty(), "failed cases:\n{}", errors.join("\n"));
+        Ok(())
     }
 
     /// Returns the name of the namespace.
@@ -461,10 +486,20 @@ impl TestContext {
         lines.map(str::to_owned).collect()
     }
 
-    fn describe(&self) -> String {
+    async fn describe(&self) -> String {
         let log = self.manager_log();
         let skipped = log.len().saturating_sub(MAX_LOG_LINES);
         let mut text = format!("namespace {}\n{}", self.namespace, self.state().describe());
+        let columns = "NODE:metadata.name,ALLOCATABLE:status.allocatable,TAINTS:spec.taints[*].key";
+        let nodes = format!(
+            "nodes -l{POOL}={} -ocustom-columns={columns}",
+            self.namespace
+        );
+        for unwatched in ["resourcequotas,replicasets", &nodes] {
+            // The test may have stopped the API server.
+            let command = format!("get {unwatched} --request-timeout=5s");
+            text.push_str(&self.kubectl_line(&command).await.unwrap_or_default());
+        }
         text.push_str("manager log:\n");
         for line in log.iter().skip(skipped) {
             text.push_str(&format!("  {line}\n"));

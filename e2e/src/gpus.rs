@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use anyhow::Result;
-use futures::future::try_join_all;
 use lws_api::names::{annotation, label};
 use serde_json::{Value, json};
 
@@ -28,6 +27,14 @@ pub enum Shape {
 impl Shape {
     /// All shapes.
     pub const ALL: [Self; 3] = [Self::Ordinal, Self::Hash, Self::Disaggregated];
+
+    /// Returns the kind of the set.
+    pub fn kind(self) -> Kind {
+        match self {
+            Self::Ordinal | Self::Hash => Kind::Lws,
+            Self::Disaggregated => Kind::DisaggregatedSet,
+        }
+    }
 
     /// Builds a set with the name and the spec of `lws`. A DisaggregatedSet splits the replicas
     /// between the roles `decode` and `prefill`, and omits the latter if it would have none.
@@ -60,12 +67,8 @@ impl TestContext {
         times: usize,
         scenario: impl AsyncFn(&Self, Shape) -> Result<()>,
     ) -> Result<()> {
-        let scenario = &scenario;
-        let runs = Shape::ALL
-            .repeat(times)
-            .into_iter()
-            .map(|shape| self.in_new_namespace(async move |ctx| scenario(ctx, shape).await));
-        try_join_all(runs).await.map(drop)
+        let shapes = Shape::ALL.repeat(times);
+        self.for_every_case(shapes.len(), shapes, scenario).await
     }
 
     /// Adds `count` nodes with `gpus` GPUs each to the test's own pool, and returns their names.
@@ -85,6 +88,15 @@ impl TestContext {
             names.push(name);
         }
         Ok(names)
+    }
+
+    /// Creates the ResourceQuota `small` with a limit such as `pods=3`, and waits until it applies.
+    pub async fn create_quota(&self, limit: &str) -> Result<()> {
+        self.kubectl(&["create", "quota", "small", "--hard", limit])
+            .await?;
+        self.kubectl_line("wait quota/small --for=jsonpath={.status.used} --timeout=90s")
+            .await
+            .map(drop)
     }
 
     /// Returns a pod template that needs `gpus` GPUs of the test's own pool.

@@ -259,6 +259,14 @@ impl NamespaceState {
             if *kind != Kind::Event {
                 let _ = writeln!(output, "  {}", summary(*kind, object));
             }
+            let conditions = object.at("/status/conditions").as_array();
+            for condition in conditions.into_iter().flatten() {
+                let [name, status, reason, message] = ["type", "status", "reason", "message"]
+                    .map(|field| condition[field].as_str().unwrap_or_default());
+                if !message.is_empty() {
+                    let _ = writeln!(output, "    {name}={status} {reason}: {message}");
+                }
+            }
         }
         output.push_str("events:\n");
         for event in self.all(Kind::Event) {
@@ -316,7 +324,10 @@ fn summary(kind: Kind, object: &Object) -> String {
         "/metadata/generation",
         "/spec/replicas",
         "/spec/updateStrategy/rollingUpdate/partition",
+        "/spec/schedulingGates",
         "/spec/nodeName",
+        "/status/nominatedNodeName",
+        "/status/yields",
         "/spec/containers/0/image",
         "/spec/schedulingPolicy/gang/minCount",
     ] {

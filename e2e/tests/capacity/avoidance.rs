@@ -133,14 +133,6 @@ fn node(pod: &Object) -> &str {
     pod.str_at("/spec/nodeName")
 }
 
-/// Returns the kind of the set, whose status has the failures.
-fn kind(shape: Shape) -> Kind {
-    match shape {
-        Shape::Ordinal | Shape::Hash => Kind::Lws,
-        Shape::Disaggregated => Kind::DisaggregatedSet,
-    }
-}
-
 /// Waits until the status has this many failures, and lists exactly the nodes `avoided`.
 async fn expect_status(
     ctx: &TestContext,
@@ -150,7 +142,7 @@ async fn expect_status(
 ) -> Result<()> {
     let description = format!("the status has {failures} failures and avoids {avoided}");
     ctx.wait_for_within(TIMEOUT, &description, |state| {
-        let set = state.get(kind(shape), "llm");
+        let set = state.get(shape.kind(), "llm");
         let stored = set.at("/status/nodeFailures").as_object();
         stored.map_or(0, |all| all.len()) == failures && *set.at("/status/avoidedNodes") == avoided
     })
@@ -208,7 +200,7 @@ async fn bad_image_blames_no_node(ctx: &TestContext, shape: Shape) -> Result<()>
     let bad = create(ctx, shape, json!({})).await?;
     let (failures, survivor) = run_kubelets(ctx, &bad, Fault::CrashWorker, 3).await?;
     assert!(failures == 3 && !is_steered(&survivor));
-    for set in ctx.state().versions(kind(shape)) {
+    for set in ctx.state().versions(shape.kind()) {
         assert!(set.at("/status/nodeFailures").is_null());
     }
     Ok(())
