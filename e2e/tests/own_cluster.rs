@@ -8,7 +8,6 @@ mod lws {
     mod large_rollout;
     mod namespace_deletion;
     mod node_loss;
-    mod quota;
     mod without_webhooks;
 }
 

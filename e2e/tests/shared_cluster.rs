@@ -41,6 +41,11 @@ mod ds {
 
 mod capacity {
     mod avoidance;
+    mod fixtures;
+    mod priority;
+    mod quota;
+    mod rollouts;
+    mod waiting;
     mod yields;
 }
 

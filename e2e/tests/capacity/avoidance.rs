@@ -5,7 +5,6 @@
 //! [`lws_e2e`].
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use anyhow::Result;
 use futures::future::try_join_all;
@@ -15,8 +14,8 @@ use lws_e2e::{
 };
 use serde_json::{Value, json};
 
-/// Many runs share two cores.
-const TIMEOUT: Duration = Duration::from_secs(120);
+use super::fixtures::TIMEOUT;
+
 const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";
 
 /// What the bad node does to one member of the group.

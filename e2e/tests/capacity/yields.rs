@@ -9,7 +9,7 @@ use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use kube::api::{Api, DynamicObject, ListParams};
 use lws_api::names::{REPLACEMENT_GATE, ds_label, label};
 use lws_e2e::{
@@ -18,9 +18,9 @@ use lws_e2e::{
 };
 use serde_json::json;
 
+use super::fixtures::{TIMEOUT, serving_uids, wait_for_unschedulable};
+
 const DEADLINE: Duration = Duration::from_secs(3);
-/// Many runs share two cores.
-const TIMEOUT: Duration = Duration::from_secs(240);
 
 fn set(ctx: &TestContext, name: &str, replicas: i64, size: i64) -> LwsBuilder {
     let policy = json!({"schedulingDeadlineSeconds": DEADLINE.as_secs()});
@@ -33,6 +33,21 @@ fn exclusive(lws: LwsBuilder) -> LwsBuilder {
     lws.spec(json!({"placementPolicy": {"type": "ExclusiveTopology", "topology": "rack"}}))
 }
 
+/// Keeps each group in one rack, which other groups may share.
+fn with_rack_affinity(lws: LwsBuilder) -> LwsBuilder {
+    let term = json!({
+        "topologyKey": "rack",
+        "labelSelector": {"matchLabels": {"app": "llm"}},
+        "matchLabelKeys": [label::GROUP_KEY],
+    });
+    lws.pod(json!({
+        "metadata": {"labels": {"app": "llm"}},
+        "spec": {"affinity": {"podAffinity": {
+            "requiredDuringSchedulingIgnoredDuringExecution": [term],
+        }}},
+    }))
+}
+
 async fn wait_for_serving(ctx: &TestContext, groups: usize) -> Result<()> {
     let holds = |state: &NamespaceState| {
         let mut pods = state.all(Kind::Pod);
@@ -41,25 +56,6 @@ async fn wait_for_serving(ctx: &TestContext, groups: usize) -> Result<()> {
     };
     let description = format!("{groups} groups serve and no successor is held");
     ctx.wait_for_within(TIMEOUT, &description, holds).await
-}
-
-/// Waits until `count` pods are unschedulable.
-async fn wait_for_unschedulable(ctx: &TestContext, count: usize) -> Result<()> {
-    let holds = |state: &NamespaceState| {
-        let pods = state.all(Kind::Pod);
-        let conditions = pods.filter_map(|pod| pod.condition_entry("PodScheduled"));
-        conditions
-            .filter(|it| it["reason"] == "Unschedulable")
-            .count()
-            == count
-    };
-    let description = format!("{count} pods are unschedulable");
-    ctx.wait_for_within(TIMEOUT, &description, holds).await
-}
-
-fn serving_uids(state: &NamespaceState) -> BTreeSet<String> {
-    let pods = state.serving_groups().into_iter().flatten();
-    pods.map(|pod| pod.uid().to_owned()).collect()
 }
 
 fn deleted_leaders(state: &NamespaceState) -> usize {
@@ -145,14 +141,18 @@ async fn nothing_yields_with_enough_room(ctx: &TestContext, shape: Shape) -> Res
 }
 
 /// Without the policy, a partial group is only reported. With it, the group moves.
-async fn exclusive_group_leaves_a_small_rack(ctx: &TestContext, shape: Shape) -> Result<()> {
+async fn group_leaves_a_small_rack(
+    ctx: &TestContext,
+    shape: Shape,
+    confine: fn(LwsBuilder) -> LwsBuilder,
+) -> Result<()> {
     ctx.add_gpu_nodes("small", 2, 1).await?;
     // The template's own preference would lead every successor back.
     let small = json!({"key": "rack", "operator": "In", "values": ["small"]});
     let preferred = json!([{"weight": 10, "preference": {"matchExpressions": [small]}}]);
     let affinity =
         json!({"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": preferred}});
-    let lws = exclusive(set(ctx, "llm", 1, 3)).pod(json!({"spec": {"affinity": affinity}}));
+    let lws = confine(set(ctx, "llm", 1, 3)).pod(json!({"spec": {"affinity": affinity}}));
     ctx.create(shape.build(lws.clone().spec(json!({"capacityPolicy": null}))))
         .await?;
     let report = "1 of them hold room for 2 pod(s) with 2 nvidia.com/gpu";
@@ -168,12 +168,9 @@ async fn exclusive_group_leaves_a_small_rack(ctx: &TestContext, shape: Shape) ->
     ctx.wait_for_idle(DEADLINE * 2).await?;
     assert_eq!(deleted_leaders(&ctx.state()), 0);
 
-    let kind = match shape {
-        Shape::Ordinal | Shape::Hash => Kind::Lws,
-        Shape::Disaggregated => Kind::DisaggregatedSet,
-    };
     let patch = json!({"spec": shape.build(lws)["spec"]});
-    ctx.patch(kind, "llm", patch).await?;
+    ctx.patch(shape.kind(), "llm", patch).await?;
+    ctx.wait_for_event("Normal", "GroupYielded", "").await?;
     wait_for_serving(ctx, 1).await?;
     let state = ctx.state();
     assert_eq!(deleted_leaders(&state), 1);
@@ -236,7 +233,7 @@ async fn sets_stop_blocking_each_other() -> Result<()> {
 
 #[tokio::test]
 async fn exclusive_group_moves_to_a_rack_that_fits() -> Result<()> {
-    on_shared_cluster(async |ctx| exclusive_group_leaves_a_small_rack(ctx, Shape::Ordinal).await)
+    on_shared_cluster(async |ctx| group_leaves_a_small_rack(ctx, Shape::Ordinal, exclusive).await)
         .await
 }
 
@@ -248,10 +245,64 @@ async fn every_shape_yields_only_when_it_helps() -> Result<()> {
             ctx.for_every_shape(1, other_groups_serve_once_nodes_are_added),
             ctx.for_every_shape(1, one_of_two_sets_serves),
             ctx.for_every_shape(1, nothing_yields_with_enough_room),
-            ctx.for_every_shape(1, exclusive_group_leaves_a_small_rack),
+            ctx.for_every_shape(1, async |ctx, shape| group_leaves_a_small_rack(
+                ctx, shape, exclusive
+            )
+            .await),
             ctx.for_every_shape(1, retries_back_off_if_no_rack_fits),
         )
         .map(drop)
+    })
+    .await
+}
+
+#[tokio::test]
+#[ignore = "suite capacity: runs in every shape"]
+async fn group_with_a_pod_affinity_moves_to_a_rack_that_fits() -> Result<()> {
+    let scenario = async |ctx: &TestContext, shape| {
+        group_leaves_a_small_rack(ctx, shape, with_rack_affinity).await
+    };
+    on_shared_cluster(async |ctx| ctx.for_every_shape(1, scenario).await).await
+}
+
+/// A scale-down removes the highest indexes, so they should not be the ones that serve.
+#[tokio::test]
+#[ignore = "suite capacity: waits for four yields"]
+async fn highest_index_yields_first() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        // The workers wait for a node label, so that each of the 6 groups gets one node.
+        let nodes = ctx.add_gpu_nodes("a", 6, 1).await?.join(" ");
+        let lws = set(ctx, "llm", 6, 3)
+            .group(json!({"leaderTemplate": ctx.gpu_pod(1)}))
+            .pod(json!({"spec": {"nodeSelector": {"workers": "true"}}}));
+        ctx.apply(lws.clone().spec(json!({"capacityPolicy": null})))
+            .await?;
+        wait_for_unschedulable(ctx, 12).await?;
+        ctx.wait_for_steady_state().await?;
+        // Group 0 becomes the youngest, so that age and index disagree.
+        let old = ctx.state().group_uids("llm", 0);
+        ctx.delete(Kind::Pod, "llm-0").await?;
+        ctx.wait_for_replacement("llm", 0, &old).await?;
+        ctx.wait_for_idle(DEADLINE).await?;
+        ctx.kubectl_line(&format!("label nodes {nodes} workers=true"))
+            .await?;
+
+        let first = ctx.state().group_uids("llm", 0);
+        let since = ctx.history_position();
+        ctx.apply(lws).await?;
+        wait_for_serving(ctx, 2).await?;
+        // The scheduler may complete any group with the freed nodes, and that one is skipped.
+        let yielded: Vec<String> = ctx.state().history()[since..]
+            .iter()
+            .filter(|it| it.kind == Kind::Pod && it.verb == Verb::Deleted && it.object.is_leader())
+            .map(|it| it.object.name().to_owned())
+            .collect();
+        ensure!(yielded.iter().rev().is_sorted(), "yielded: {yielded:?}");
+
+        ctx.scale("llm", 2).await?;
+        ctx.wait_for_available("llm").await?;
+        assert_eq!(ctx.state().group_uids("llm", 0), first);
+        Ok(())
     })
     .await
 }

@@ -2,7 +2,7 @@
 //!
 //! Fixtures and terms are defined in [`lws_e2e`].
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use lws_api::names::annotation;
@@ -68,4 +68,34 @@ async fn rollout_of_200_groups_respects_max_unavailable() -> Result<()> {
         Ok(())
     })
     .await
+}
+
+/// Prints the time of each rollout, for comparisons between builds.
+#[tokio::test]
+#[ignore = "suite scale: 100 groups"]
+async fn rollout_of_100_groups_with_surge_finishes() -> Result<()> {
+    for identity in ["Ordinal", "Hash"] {
+        on_own_cluster("surge", async |ctx| {
+            let set = LwsBuilder::new("demo", 100, 2)
+                .identity(identity)
+                .max_surge(10);
+            ctx.apply(set.clone()).await?;
+            wait_for_available(ctx).await?;
+            for (unavailable, image) in [(10, "nginx:1.28"), (1, "nginx:1.29")] {
+                let start = Instant::now();
+                ctx.apply(set.clone().max_unavailable(unavailable).image(image))
+                    .await?;
+                ctx.wait_for_within(TIMEOUT, "the rollout finishes", |state| {
+                    state.is_available("demo")
+                        && state.pods_of("demo").all(|pod| pod.image() == image)
+                })
+                .await?;
+                let time = start.elapsed();
+                println!("{identity}, maxSurge 10, maxUnavailable {unavailable}: {time:.1?}");
+            }
+            Ok(())
+        })
+        .await?;
+    }
+    Ok(())
 }

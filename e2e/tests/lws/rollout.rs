@@ -637,18 +637,3 @@ async fn rejected_template_scales_down_no_role() -> Result<()> {
     })
     .await
 }
-
-#[tokio::test]
-async fn rollout_with_a_scale_up_finishes_within_a_full_quota() -> Result<()> {
-    on_shared_cluster(async |ctx| {
-        ctx.kubectl(&["create", "quota", "pods", "--hard=pods=2"])
-            .await?;
-        ctx.kubectl(&["wait", "quota/pods", "--for=jsonpath={.status.used}"])
-            .await?;
-        ctx.apply(LwsBuilder::new("demo", 1, 2)).await?;
-        ctx.wait_for_available("demo").await?;
-        ctx.apply(LwsBuilder::new("demo", 2, 1)).await?;
-        ctx.wait_for_available("demo").await
-    })
-    .await
-}

@@ -1,0 +1,171 @@
+//! Rollouts finish in exactly the room that the set already uses, without `capacityPolicy`.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
+
+use anyhow::{Result, ensure};
+use lws_api::names::label;
+use lws_e2e::{DsBuilder, GPU, LwsBuilder, Object, TestContext, on_shared_cluster};
+use serde_json::{Value, json};
+
+use super::fixtures::{NEW, OLD, ensure_nodes_kept, is_new, pod, wait_for_only};
+
+/// The groups, pods per group and GPUs per pod of each role. One role is a LeaderWorkerSet, and two
+/// are a DisaggregatedSet.
+type Roles = &'static [(u32, u32, u32)];
+
+const ONE_ROLE: Roles = &[(4, 3, 1)];
+const EQUAL_ROLES: Roles = &[(4, 3, 1), (4, 3, 1)];
+const UNEQUAL_ROLES: Roles = &[(5, 2, 1), (3, 4, 1)];
+
+/// What leaves no room for another pod.
+#[derive(Clone, Copy, Debug)]
+enum Full {
+    Nodes,
+    GpuQuota,
+    PodQuota,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Rollout {
+    full: Full,
+    identity: &'static str,
+    from: Roles,
+    to: Roles,
+    surge: u32,
+    unavailable: u32,
+    startup: &'static str,
+}
+
+impl Rollout {
+    fn new(
+        full: Full,
+        identity: &'static str,
+        roles: Roles,
+        (surge, unavailable): (u32, u32),
+    ) -> Self {
+        Self {
+            full,
+            identity,
+            from: roles,
+            to: roles,
+            surge,
+            unavailable,
+            startup: "LeaderCreated",
+        }
+    }
+
+    fn resized(self, to: Roles) -> Self {
+        Self { to, ..self }
+    }
+
+    fn startup(self, startup: &'static str) -> Self {
+        Self { startup, ..self }
+    }
+
+    fn manifest(self, ctx: &TestContext, roles: Roles, image: &str) -> Value {
+        let lws = |&(groups, size, gpus): &(u32, u32, u32)| {
+            LwsBuilder::new("llm", groups.into(), size.into())
+                .identity(self.identity)
+                .max_surge(self.surge)
+                .max_unavailable(self.unavailable)
+                .spec(json!({"startupPolicy": self.startup}))
+                .pod(pod(ctx, image, gpus))
+                .json()
+        };
+        match roles {
+            [prefill, decode] => DsBuilder::new("llm", &[])
+                .role("prefill", json!({"spec": lws(prefill)["spec"]}))
+                .role("decode", json!({"spec": lws(decode)["spec"]}))
+                .into(),
+            _ => lws(&roles[0]),
+        }
+    }
+
+    /// Returns whether the pod has an index that only exists during an Ordinal rollout.
+    fn is_surge_index(self, pod: &Object) -> bool {
+        let index = pod.label(label::GROUP_INDEX).and_then(|it| it.parse().ok());
+        matches!((self.identity, self.to), ("Ordinal", &[(groups, ..)]) if index >= Some(groups))
+    }
+}
+
+/// Counts the pods if each role lacks `missing` groups.
+fn pods(roles: Roles, missing: u32) -> usize {
+    let counts = roles
+        .iter()
+        .map(|(groups, size, _)| (groups - missing) * size);
+    counts.sum::<u32>() as usize
+}
+
+async fn finishes(ctx: &TestContext, rollout: Rollout) -> Result<()> {
+    let Rollout { from, to, .. } = rollout;
+    let gpus: u32 = from
+        .iter()
+        .map(|(groups, size, gpus)| groups * size * gpus)
+        .sum();
+    let (capacity, quota) = match rollout.full {
+        Full::Nodes => (gpus, None),
+        Full::GpuQuota => (100, Some(format!("requests.{GPU}={gpus}"))),
+        Full::PodQuota => (100, Some(format!("pods={}", pods(from, 0)))),
+    };
+    ctx.add_gpu_nodes("a", 1, capacity).await?;
+    ctx.apply(rollout.manifest(ctx, from, OLD)).await?;
+    wait_for_only(ctx, OLD, pods(from, 0)).await?;
+    if let Some(limit) = quota {
+        ctx.create_quota(&limit).await?;
+    }
+
+    let since = ctx.history_position();
+    ctx.apply(rollout.manifest(ctx, to, NEW)).await?;
+    wait_for_only(ctx, NEW, pods(to, 0)).await?;
+    ensure_nodes_kept(ctx, |pod| is_new(pod) && !rollout.is_surge_index(pod))?;
+    let ready = ctx.state().min_ready_pods(since, |_| true);
+    ensure!(
+        ready >= pods(from, rollout.unavailable),
+        "only {ready} pods were ready"
+    );
+    Ok(())
+}
+
+async fn all_finish(rollouts: Vec<Rollout>) -> Result<()> {
+    on_shared_cluster(async |ctx| ctx.for_every_case(11, rollouts, finishes).await).await
+}
+
+fn matrix(full: Full) -> Vec<Rollout> {
+    let mut rollouts = Vec::new();
+    for identity in ["Ordinal", "Hash"] {
+        for roles in [ONE_ROLE, EQUAL_ROLES, UNEQUAL_ROLES] {
+            for limits in [(1, 1), (3, 1), (2, 2)] {
+                rollouts.push(Rollout::new(full, identity, roles, limits));
+            }
+        }
+        for roles in [ONE_ROLE, EQUAL_ROLES] {
+            rollouts.push(Rollout::new(full, identity, roles, (1, 1)).startup("LeaderReady"));
+        }
+    }
+    rollouts
+}
+
+#[tokio::test]
+async fn rollout_finishes_without_spare_room() -> Result<()> {
+    all_finish(vec![
+        Rollout::new(Full::PodQuota, "Ordinal", &[(2, 3, 1)], (1, 1)),
+        Rollout::new(Full::PodQuota, "Hash", &[(2, 3, 1)], (1, 1)),
+        Rollout::new(Full::Nodes, "Hash", &[(3, 2, 1), (2, 3, 1)], (1, 1)),
+        Rollout::new(Full::PodQuota, "Ordinal", &[(1, 2, 1)], (0, 1)).resized(&[(2, 1, 1)]),
+    ])
+    .await
+}
+
+#[tokio::test]
+#[ignore = "suite capacity: many rollouts"]
+async fn every_rollout_finishes_on_full_nodes() -> Result<()> {
+    let split =
+        Rollout::new(Full::Nodes, "Ordinal", &[(1, 1, 4); 2], (0, 1)).resized(&[(2, 1, 2); 2]);
+    all_finish([vec![split], matrix(Full::Nodes)].concat()).await
+}
+
+#[tokio::test]
+#[ignore = "suite capacity: many rollouts"]
+async fn every_rollout_finishes_under_a_full_quota() -> Result<()> {
+    all_finish(matrix(Full::GpuQuota)).await
+}
