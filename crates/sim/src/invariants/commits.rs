@@ -441,7 +441,6 @@ fn check_pod(
     }
 }
 
-
 /// Returns whether the StatefulSet of a leader has been scaled to below its index.
 fn is_above_replicas(store: &Store, leader: &Value) -> bool {
     let index = label(leader, labels::GROUP_INDEX).parse::<i64>();

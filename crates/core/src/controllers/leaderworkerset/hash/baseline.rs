@@ -83,9 +83,13 @@ pub(super) fn restored_groups(
     if ready.clone().any(|leader| is_old(leader, revision_key)) {
         return None;
     }
+    // A failed surge group can have the room of the only restored group.
+    let mut pending = snapshot.capacity.pending.iter();
+    let needs_room = snapshot.lws.exceeds_quota()
+        || pending.any(|group| !is_old(&group.members.leader, revision_key));
     match ready.count().saturating_sub(unconfirmed) {
-        // Nothing shows that the restored revision works.
-        0 => None,
+        // Nothing shows that the restored revision works, and it can still show that.
+        0 if !needs_room => None,
         available => u32::try_from(available).ok(),
     }
 }

@@ -200,6 +200,8 @@ impl Rollout<'_> {
         let desired = self.limits.desired_replicas;
         let replicas = if self.replicas < desired {
             desired
+        } else if self.has_only_old_surge() {
+            self.retain_serving(desired, self.replicas)
         } else {
             self.retain_serving(self.limits.replicas_for(desired), self.replicas)
         };
@@ -211,6 +213,13 @@ impl Rollout<'_> {
             replicas,
             ..RolloutStep::default()
         }
+    }
+
+    /// Returns whether a rollout is undone before it has replaced a desired group. Its surge groups
+    /// then need no update, and could take the room of a desired group that has failed.
+    fn has_only_old_surge(self) -> bool {
+        let desired = 0..self.limits.desired_replicas;
+        count_except(self.groups, desired, |group| group.is_updated) == 0
     }
 
     /// Returns the next step for a StatefulSet that already has the current template.

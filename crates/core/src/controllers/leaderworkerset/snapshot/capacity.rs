@@ -243,7 +243,9 @@ fn stage(lws: &Lws, yielded: &YieldedGroup, pending: &[PendingGroup], cache: &Ca
     let is_yielded = |pod: &Pod| yields::is_about(yielded, &pod.meta);
     let pods = || cache.pods_with_index(lws.key(), &yielded.group);
     if pods().any(|pod| is_yielded(pod) && !pod.meta.is_terminating()) {
-        let group = pending.iter().find(|group| is_yielded(&group.members.leader));
+        let group = pending
+            .iter()
+            .find(|group| is_yielded(&group.members.leader));
         if group.is_some_and(|group| group.may_yield) {
             return YieldStage::Due;
         }
