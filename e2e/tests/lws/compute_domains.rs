@@ -304,6 +304,32 @@ async fn act_as_driver(ctx: &TestContext) -> Result<()> {
     Ok(())
 }
 
+/// Gives terminating pods a terminal phase, which the fake nodes do not. On Kubernetes 1.34, the
+/// foreground deletion of a pod waits for its claim, which stays reserved while the pod is Running.
+async fn act_as_kubelet(ctx: &TestContext) -> Result<()> {
+    let is_stopping = |pod: &&Object| pod.is_terminating() && pod.at("/status/phase") != "Failed";
+    let stopping: Vec<_> = ctx
+        .state()
+        .all(Kind::Pod)
+        .filter(is_stopping)
+        .cloned()
+        .collect();
+    let (api, params) = (ctx.api(Kind::Pod), PatchParams::default());
+    for pod in stopping {
+        let patch = json!({"metadata": {"uid": pod.uid()}, "status": {"phase": "Failed"}});
+        match api
+            .patch_status(pod.name(), &params, &Patch::Merge(patch))
+            .await
+        {
+            Ok(_) => {}
+            // The pod is gone or was replaced.
+            Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409 | 422) => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Ok(())
+}
+
 /// Waits until `count` domains have a label, and `size` ready pods claim each. Returns their names.
 async fn serving_domains(
     ctx: &TestContext,
@@ -312,6 +338,7 @@ async fn serving_domains(
 ) -> Result<BTreeSet<String>> {
     wait_for("the pods of all domains are ready", async || {
         act_as_driver(ctx).await?;
+        act_as_kubelet(ctx).await?;
         let names = domains(ctx, selector).await?;
         let state = ctx.state();
         let mut serving = pods(&state, selector);
@@ -332,6 +359,7 @@ async fn serving_domains(
 async fn wait_until_gone(ctx: &TestContext, domain: &str) -> Result<()> {
     wait_for("the domain is gone", async || {
         act_as_driver(ctx).await?;
+        act_as_kubelet(ctx).await?;
         let stored = domain_api(ctx).get_opt(domain).await?;
         if stored
             .as_ref()
@@ -343,7 +371,7 @@ async fn wait_until_gone(ctx: &TestContext, domain: &str) -> Result<()> {
             let spec = &pod.data["spec"];
             let is_member = spec["resourceClaims"][0]["resourceClaimTemplateName"] == domain;
             assert!(
-                !is_member || spec["nodeName"].is_null(),
+                !is_member || spec["nodeName"].is_null() || pod.data["status"]["phase"] == "Failed",
                 "{:?}",
                 pod.metadata.name
             );

@@ -109,9 +109,9 @@ async fn lws_takeover_restarts_no_pod() -> Result<()> {
             ] {
                 let mut events = state.events(reason);
                 // The StatefulSet controller reports and retries a conflict when it updates the
-                // owner of a claim at the same time as the manager.
+                // owner of a claim at the same time as the manager. The case varies by version.
                 events.retain(|note| {
-                    !(note.starts_with("Update Pod")
+                    !(note.to_lowercase().starts_with("update pod")
                         && note.contains("the object has been modified"))
                 });
                 assert_eq!(events, Vec::<&str>::new(), "{reason}");
