@@ -71,8 +71,6 @@ async fn assert_no_requests_for(ctx: &TestContext, time: Duration) -> Result<()>
 async fn rejected_leader_pods_cause_no_request_loop() -> Result<()> {
     on_own_cluster("rejected-leaders", async |ctx| {
         let name = "demo".to_owned();
-        let log = ctx.env().audit_log();
-        let position = log.position()?;
         let pod = json!({"spec": {"priorityClassName": "missing"}});
         ctx.create(LwsBuilder::new(&name, 1, 2).pod(pod)).await?;
         ctx.wait_for_event(
@@ -81,6 +79,15 @@ async fn rejected_leader_pods_cause_no_request_loop() -> Result<()> {
             "no PriorityClass with name missing",
         )
         .await?;
+        ctx.wait_for("the set reports the rejection", |state| {
+            state
+                .find(Kind::Lws, &name)
+                .is_some_and(|set| set.is("ReplicaFailure"))
+        })
+        .await?;
+        // The number of earlier writes depends on conflicts with the StatefulSet controller.
+        let log = ctx.env().audit_log();
+        let position = log.position()?;
         tokio::time::sleep(Duration::from_secs(20)).await;
         {
             let state = ctx.state();
@@ -98,7 +105,7 @@ async fn rejected_leader_pods_cause_no_request_loop() -> Result<()> {
             .filter(|request| request.namespace == ctx.namespace())
             .filter(|request| request.is_from_manager() && request.is_write());
         assert!(
-            writes.clone().count() < 12,
+            writes.clone().count() < 6,
             "{:?}",
             writes.collect::<Vec<_>>()
         );
