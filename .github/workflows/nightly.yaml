@@ -16,14 +16,22 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        suite: [failover, scale, capacity, disruption, kubernetes-versions, kueue, karpenter, cert-manager, monitoring, simulation, fuzz]
+        suite: [newest-kubernetes, failover, scale, capacity, disruption, kubernetes-versions, kueue, karpenter, cert-manager, monitoring, simulation, fuzz]
+        # Empty selects the suite's default version.
+        kubernetes: [""]
+        include:
+        - {suite: capacity, kubernetes: "1.37"}
+        - {suite: disruption, kubernetes: "1.37"}
+        - {suite: dedicated, kubernetes: "1.37"}
+    env:
+      LWS_KUBERNETES: ${{ matrix.kubernetes }}
     steps:
     - uses: actions/checkout@v5
       with:
         persist-credentials: false
     - uses: ./.github/actions/setup
       with:
-        suite: ${{ matrix.suite }}
+        suite: ${{ matrix.suite }}${{ matrix.kubernetes }}
     - if: matrix.suite == 'karpenter'
       name: Allow network namespaces
       run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0

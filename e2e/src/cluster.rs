@@ -58,12 +58,7 @@ pub async fn client_config(kubeconfig: &Path) -> Result<Config> {
 /// Returns the version under test: `$LWS_KUBERNETES`, or the one that needs no compiling.
 pub(crate) fn kubernetes() -> Kubernetes {
     static VERSION: LazyLock<Kubernetes> =
-        LazyLock::new(|| match std::env::var("LWS_KUBERNETES") {
-            Ok(name) => {
-                Kubernetes::named(&name).expect("LWS_KUBERNETES must be a supported version")
-            }
-            Err(_) => Tools::prebuilt_version().expect("KUBEBUILDER_ASSETS must be usable"),
-        });
+        LazyLock::new(|| Tools::version_under_test().expect("a usable version of Kubernetes"));
     *VERSION
 }
 

@@ -17,11 +17,12 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 use futures::future::try_join_all;
 use futures::{FutureExt, StreamExt, stream};
+use k8s_openapi::api::authorization::v1::SubjectAccessReview;
 use k8s_openapi::api::core::v1::{Namespace, Node, ServiceAccount};
 use kube::Client;
 use kube::api::{Api, DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams};
 use kube::runtime::{WatchStreamExt, watcher};
-use lws_testenv::{Certificates, Component, TestEnv};
+use lws_testenv::{Certificates, Component, MANAGER_USER, TestEnv};
 use parking_lot::{Mutex, MutexGuard};
 use serde_json::{Value, json};
 use tokio::sync::{Semaphore, mpsc, watch};
@@ -239,6 +240,16 @@ impl TestContext {
     /// Returns the cluster and its manager.
     pub fn env(&self) -> &TestEnv {
         &self.env
+    }
+
+    /// Sends a SubjectAccessReview for the manager with these `resourceAttributes`.
+    pub async fn manager_is_allowed(&self, attributes: Value) -> Result<bool> {
+        let review = json!({"spec": {"user": MANAGER_USER, "resourceAttributes": attributes}});
+        let reviews: Api<SubjectAccessReview> = Api::all(self.client());
+        let review = reviews
+            .create(&PostParams::default(), &serde_json::from_value(review)?)
+            .await?;
+        Ok(review.status.context("the review has no status")?.allowed)
     }
 
     /// Returns a client with administrator permissions.

@@ -37,5 +37,4 @@ mod operations {
     mod upgrade;
     mod upstream_takeover;
     mod vllm;
-    mod write_back;
 }

@@ -57,8 +57,10 @@ mod operations {
     mod examples;
     mod fake_nodes;
     mod helm_wait;
+    mod least_privilege;
     mod plugin;
     mod plugin_conventions;
     mod plugin_preview;
     mod plugin_validate;
+    mod write_back;
 }

@@ -21,6 +21,7 @@ const EXAMPLES: &str = "Examples:
   cargo xtask test --suite failover   one suite
   cargo xtask test --full             every suite
 
+Suites run on the prebuilt Kubernetes, or on $LWS_KUBERNETES, unless they need a specific version.
 Missing tools are downloaded or built once (see `cargo xtask cluster --help`).";
 
 /// End-to-end tests mostly wait for the cluster, so more of them run than there are cores.
@@ -49,6 +50,8 @@ const CAPACITY_TESTS: &str = "capacity::";
 /// The module whose ignored tests belong to the suite `scale`. All remaining ignored tests of the
 /// shared cluster need the newest Kubernetes.
 const SCALE_TESTS_ON_SHARED_CLUSTER: &str = "ds::rollout::";
+/// The modules of the dedicated tests whose ignored tests need the newest Kubernetes.
+const NEWEST_TESTS_ON_DEDICATED_CLUSTERS: [&str; 2] = ["gang::unavailable::", "operations::rbac::"];
 /// Modules of the shared-cluster tests that run on every version of Kubernetes.
 const SMOKE_TESTS: [&str; 10] = [
     "admission::",
@@ -91,10 +94,10 @@ enum Suite {
     Operations,
     /// The manifests and the Helm chart.
     Packaging,
+    /// Tests that each start a prebuilt control plane, such as drains and upgrades.
+    Dedicated,
     /// What needs Kubernetes 1.37, such as native gang scheduling. Compiles Kubernetes.
     NewestKubernetes,
-    /// Tests that each start a cluster, such as drains and upgrades. Compiles Kubernetes.
-    Dedicated,
     /// The mdBook build, the GitHub workflows, and the licenses and sources of dependencies.
     Repository,
     /// The release binary and groups in real containers. Needs root on Linux.
@@ -105,11 +108,11 @@ enum Suite {
     Vllm,
     /// Leader election while managers and the API server are killed or paused.
     Failover,
-    /// Rollouts of 100 and 200 groups, and the manager's memory with a tenant's large objects.
+    /// Large rollouts, and the manager's memory with a tenant's large objects. Compiles Kubernetes.
     Scale,
-    /// Repeated runs of `capacityPolicy` on full nodes, on the oldest and newest Kubernetes.
+    /// Repeated runs of `capacityPolicy` on full nodes.
     Capacity,
-    /// Preemptions, drains and stopped rollouts, on the oldest and newest Kubernetes.
+    /// Preemptions, drains and stopped rollouts.
     Disruption,
     /// The suites e2e, edge-cases and operations on Kubernetes 1.37, and part of e2e on 1.35 and
     /// 1.36.
@@ -136,9 +139,10 @@ pub fn run(arguments: &Arguments) -> Result<()> {
         [] => &Suite::DEFAULT,
         named => named,
     };
+    let version = Tools::version_under_test()?;
     let mut report = Report::new(Interrupt::on_signal()?);
     for suite in suites {
-        suite.run(&mut report);
+        suite.run(&mut report, version);
     }
     // Ctrl-C kills the test processes before they can stop their dedicated clusters.
     let stopped = Cluster::stop_orphans();
@@ -170,13 +174,12 @@ impl Suite {
     /// The suites that need nothing beyond the prebuilt control plane of the demo.
     const DEFAULT: [Self; 2] = [Self::Unit, Self::E2e];
     /// The suites that `.ci/run` runs after the default ones.
-    const ALSO_IN_CI: [Self; 7] = [
+    const ALSO_IN_CI: [Self; 6] = [
         Self::Lint,
         Self::Seeds,
         Self::EdgeCases,
         Self::Operations,
         Self::Packaging,
-        Self::NewestKubernetes,
         Self::Dedicated,
     ];
 
@@ -190,7 +193,7 @@ impl Suite {
         value.get_help().cloned().unwrap_or_default().to_string()
     }
 
-    fn run(self, report: &mut Report) {
+    fn run(self, report: &mut Report, version: Kubernetes) {
         let newest = Kubernetes::default();
         match self {
             Self::Lint => {
@@ -211,17 +214,17 @@ impl Suite {
                 for other in EDGE_CASE_TESTS.into_iter().chain([OPERATIONS_TESTS]) {
                     tests.args(["--skip", other]);
                 }
-                on_shared_cluster(report, Tools::prebuilt_version()?, &mut tests)
+                on_shared_cluster(report, version, &mut tests)
             }),
             Self::EdgeCases => report.step("edge cases on a shared cluster", |report| {
                 let mut tests = e2e(&["shared_cluster"])?;
                 tests.args(EDGE_CASE_TESTS);
-                on_shared_cluster(report, Tools::prebuilt_version()?, &mut tests)
+                on_shared_cluster(report, version, &mut tests)
             }),
             Self::Operations => report.step("plugin, examples and helm --wait", |report| {
                 let mut tests = e2e(&["shared_cluster"])?;
                 tests.arg(OPERATIONS_TESTS);
-                on_shared_cluster(report, Tools::prebuilt_version()?, &mut tests)
+                on_shared_cluster(report, version, &mut tests)
             }),
             Self::Seeds => report.step("remaining seeds of the simulator", |report| {
                 report.tests(&mut simulate::remaining_tests())
@@ -231,29 +234,35 @@ impl Suite {
                 report.tests(&mut cargo(&chart_archive))?;
                 report.tests(&mut e2e(&["packaging"])?)
             }),
-            Self::NewestKubernetes => report.step("e2e on the newest Kubernetes", |report| {
-                let mut tests = e2e(&["shared_cluster", "conformance"])?;
-                tests.args(["--ignored", "--skip", SCALE_TESTS_ON_SHARED_CLUSTER]);
-                tests.args(["--skip", CAPACITY_TESTS]);
-                on_shared_cluster(report, newest, &mut tests)
-            }),
+            Self::NewestKubernetes => {
+                report.step("newest Kubernetes on a shared cluster", |report| {
+                    let mut tests = e2e(&["shared_cluster", "conformance"])?;
+                    tests.args(["--ignored", "--skip", SCALE_TESTS_ON_SHARED_CLUSTER]);
+                    tests.args(["--skip", CAPACITY_TESTS]);
+                    on_shared_cluster(report, newest, &mut tests)
+                });
+                report.step("newest Kubernetes on dedicated clusters", |report| {
+                    let filter = [&["--ignored"][..], &NEWEST_TESTS_ON_DEDICATED_CLUSTERS].concat();
+                    on_dedicated_clusters(report, newest, &filter)
+                });
+            }
             Self::Dedicated => report.step("e2e on dedicated clusters", |report| {
-                on_dedicated_clusters(report, &[])
+                on_dedicated_clusters(report, version, &[])
             }),
             Self::RealNode => report.step("real node", |report| {
                 prepare_real_node(Progress::Lines)?;
-                on_dedicated_clusters(report, &["--ignored", "real_node::"])
+                on_dedicated_clusters(report, newest, &["--ignored", "real_node::"])
             }),
             Self::Image => report.step("image", |report| {
                 ImageTools::ensure(Progress::Lines)?;
-                on_dedicated_clusters(report, &["--ignored", "operations::image::"])
+                on_dedicated_clusters(report, newest, &["--ignored", "operations::image::"])
             }),
             Self::Vllm => report.step("vLLM", |report| {
                 Vllm::prepare(Progress::Lines)?;
-                on_dedicated_clusters(report, &["--ignored", "vllm::"])
+                on_dedicated_clusters(report, newest, &["--ignored", "vllm::"])
             }),
             Self::Failover => report.step("failover", |report| {
-                on_dedicated_clusters(report, &["--ignored", "leader_election::"])
+                on_dedicated_clusters(report, version, &["--ignored", "leader_election::"])
             }),
             Self::Scale => {
                 report.step("decoding of large objects", |report| {
@@ -269,33 +278,22 @@ impl Suite {
                     ]);
                     // Each test can use all cores, which would make the waits of another time out.
                     tests.arg("--test-threads=1");
+                    // Older StatefulSet controllers replace one group at a time.
                     on_shared_cluster(report, newest, &mut tests)
                 });
             }
-            Self::Capacity => {
-                for version in [Kubernetes::V1_34, newest] {
-                    report.step(
-                        &format!("capacity on Kubernetes {}", version.name()),
-                        |report| {
-                            let mut tests = e2e(&["shared_cluster"])?;
-                            // Each test runs many scenarios at once.
-                            tests.args(["--ignored", CAPACITY_TESTS, "--test-threads=1"]);
-                            on_shared_cluster(report, version, &mut tests)
-                        },
-                    );
-                }
-            }
-            Self::Disruption => {
-                for version in [Kubernetes::V1_34, newest] {
-                    let name = format!("disruption on Kubernetes {}", version.name());
-                    report.step(&name, |report| {
-                        let mut tests = e2e(&["disruption"])?;
-                        // Each test runs many scenarios at once.
-                        tests.args(["--include-ignored", "--test-threads=1"]);
-                        on_shared_cluster(report, version, &mut tests)
-                    });
-                }
-            }
+            Self::Capacity => report.step("capacity", |report| {
+                let mut tests = e2e(&["shared_cluster"])?;
+                // Each test runs many scenarios at once.
+                tests.args(["--ignored", CAPACITY_TESTS, "--test-threads=1"]);
+                on_shared_cluster(report, version, &mut tests)
+            }),
+            Self::Disruption => report.step("disruption", |report| {
+                let mut tests = e2e(&["disruption"])?;
+                // Each test runs many scenarios at once.
+                tests.args(["--include-ignored", "--test-threads=1"]);
+                on_shared_cluster(report, version, &mut tests)
+            }),
             Self::KubernetesVersions => {
                 for version in [Kubernetes::V1_35, Kubernetes::V1_36, newest] {
                     report.step(&format!("Kubernetes {}", version.name()), |report| {
@@ -309,11 +307,10 @@ impl Suite {
             }
             Self::Kueue => report.step("Kueue", |report| {
                 Tools::ensure_one(Tool::Kueue, Progress::Lines)?;
-                on_dedicated_clusters(report, &["--ignored", "kueue::"])
+                on_dedicated_clusters(report, version, &["--ignored", "kueue::"])
             }),
             Self::Karpenter => report.step("Karpenter", |report| {
                 // Nothing can be downloaded from within the namespace.
-                let version = Tools::prebuilt_version()?;
                 Tools::ensure(&Cache::from_env()?, version, Progress::Lines)?;
                 Tools::ensure_one(Tool::Karpenter, Progress::Lines)?;
                 Tools::source_dir(Tool::Karpenter)?;
@@ -323,14 +320,12 @@ impl Suite {
                 report.tests(&mut in_network_namespace(&tests)?)
             }),
             Self::CertManager => report.step("cert-manager", |report| {
-                Tools::ensure(&Cache::from_env()?, newest, Progress::Lines)?;
+                Tools::ensure(&Cache::from_env()?, version, Progress::Lines)?;
                 Tools::ensure_one(Tool::CertManager, Progress::Lines)?;
                 let mut tests = e2e(&["packaging"])?;
-                tests.env(VERSION_VARIABLE, newest.name());
                 report.tests(tests.args(["--ignored", "cert_manager::"]))
             }),
             Self::Monitoring => report.step("monitoring", |report| {
-                let version = Tools::prebuilt_version()?;
                 Tools::ensure(&Cache::from_env()?, version, Progress::Lines)?;
                 Tools::ensure_one(Tool::Promtool, Progress::Lines)?;
                 report.tests(e2e(&["packaging"])?.args(["--ignored", "monitoring::"]))
@@ -370,8 +365,7 @@ fn e2e(targets: &[&str]) -> Result<Command> {
     Ok(command("--"))
 }
 
-fn on_dedicated_clusters(report: &mut Report, filter: &[&str]) -> Result<()> {
-    let version = Kubernetes::default();
+fn on_dedicated_clusters(report: &mut Report, version: Kubernetes, filter: &[&str]) -> Result<()> {
     // The tests would install the tools too, but without showing progress.
     Tools::ensure(&Cache::from_env()?, version, Progress::Lines)?;
     let mut tests = e2e(&["own_cluster"])?;

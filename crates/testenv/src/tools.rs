@@ -240,6 +240,19 @@ impl Tools {
         Ok(provided.or(pinned).unwrap_or_default())
     }
 
+    /// Returns the version of Kubernetes for end-to-end tests: `$LWS_KUBERNETES`, or the prebuilt
+    /// one.
+    ///
+    /// # Errors
+    /// When the variable names an unsupported version, or as [`Tools::prebuilt_version`].
+    pub fn version_under_test() -> Result<Kubernetes> {
+        match env::var("LWS_KUBERNETES") {
+            Ok(name) if !name.is_empty() => Kubernetes::named(&name)
+                .with_context(|| format!("LWS_KUBERNETES names the unsupported version {name}")),
+            _ => Self::prebuilt_version(),
+        }
+    }
+
     /// Installs the missing binaries of a cluster.
     ///
     /// # Errors

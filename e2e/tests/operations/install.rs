@@ -67,12 +67,16 @@ fn chart_is_valid(target: &Target) -> Result<()> {
     Ok(())
 }
 
-fn check_both_orders() -> Result<()> {
+#[test]
+fn client_and_server_side_apply_work_in_either_order() -> Result<()> {
     let file = workspace_root()
         .join("manifests.yaml")
         .display()
         .to_string();
-    let options = Options::new(&name_in_checkout("e2e-manifests"));
+    let options = Options {
+        kubernetes: Tools::version_under_test()?,
+        ..Options::new(&name_in_checkout("e2e-manifests"))
+    };
     let cluster = Cluster::temporary(&options)?;
     apply_twice(&cluster, &SERVER_SIDE, &file)?;
     apply_twice(&cluster, &APPLY, &file)?;
@@ -80,9 +84,4 @@ fn check_both_orders() -> Result<()> {
     kubectl(&cluster, &["delete", "--filename"], &file)?;
     apply_twice(&cluster, &APPLY, &file)?;
     apply_twice(&cluster, &SERVER_SIDE, &file)
-}
-
-#[tokio::test]
-async fn client_and_server_side_apply_work_in_either_order() -> Result<()> {
-    lws_e2e::run_exclusively(check_both_orders).await
 }

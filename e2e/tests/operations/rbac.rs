@@ -3,12 +3,10 @@
 //! Fixtures and terms are defined in [`lws_e2e`].
 
 use anyhow::{Context, Result};
-use k8s_openapi::api::authorization::v1::SubjectAccessReview;
 use k8s_openapi::api::rbac::v1::{ClusterRole, PolicyRule};
 use kube::Api;
 use kube::api::PostParams;
 use lws_e2e::{DsBuilder, Kind, LwsBuilder, TestContext, on_own_cluster, wait_for};
-use lws_testenv::MANAGER_USER;
 use serde_json::{Value, json};
 
 const ROLE: &str = "lws-manager-role";
@@ -103,18 +101,8 @@ impl Permission {
             "namespace": ctx.namespace(), "group": self.group, "resource": resource,
             "subresource": subresource, "verb": self.verb,
         });
-        manager_is_allowed(ctx, attributes).await
+        ctx.manager_is_allowed(attributes).await
     }
-}
-
-/// Sends a SubjectAccessReview for the manager with these `resourceAttributes`.
-async fn manager_is_allowed(ctx: &TestContext, attributes: Value) -> Result<bool> {
-    let review = json!({"spec": {"user": MANAGER_USER, "resourceAttributes": attributes}});
-    let reviews: Api<SubjectAccessReview> = Api::all(ctx.client());
-    let review = reviews
-        .create(&PostParams::default(), &serde_json::from_value(review)?)
-        .await?;
-    Ok(review.status.context("the review has no status")?.allowed)
 }
 
 /// Replaces the rules of the manager's ClusterRole.
@@ -172,7 +160,6 @@ async fn missing_permission_is_logged_and_affects_nothing_else() -> Result<()> {
         for (prefix, permissions, spec) in [
             ("ordinal", &ORDINAL[..], json!({})),
             ("hash", &HASH[..], json!({"groupIdentity": "Hash"})),
-            ("gang", &GANG[..], json!({"scheduling": {}})),
         ] {
             for (number, revoked) in permissions.iter().enumerate() {
                 let name = format!("{prefix}-{number}");
@@ -190,6 +177,21 @@ async fn missing_permission_is_logged_and_affects_nothing_else() -> Result<()> {
             ctx.wait_for_ds_available(&name).await?;
         }
         assert_eq!(ctx.state().pod_uids("before"), before);
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+#[ignore = "suite newest-kubernetes: needs the PodGroup API"]
+async fn missing_permission_for_gangs_is_logged() -> Result<()> {
+    on_own_cluster("gang-rbac", async |ctx| {
+        ctx.create_and_wait(LwsBuilder::new("before", 1, 2)).await?;
+        for revoked in &GANG {
+            let lws = LwsBuilder::new(revoked.resource, 1, 2).spec(json!({"scheduling": {}}));
+            create_without_permission(ctx, revoked, lws.json()).await?;
+            ctx.wait_for_available(revoked.resource).await?;
+        }
         Ok(())
     })
     .await
@@ -284,30 +286,4 @@ async fn manager_is_unready_until_it_may_list(ctx: &TestContext) -> Result<()> {
     assert!(manager.is_running() && !manager.is_ready());
     set_rules(ctx, &rules).await?;
     wait_for("the manager is ready", async || Ok(manager.is_ready())).await
-}
-
-#[tokio::test]
-async fn manager_can_update_only_its_own_lease_and_webhook_configurations() -> Result<()> {
-    on_own_cluster("named-rbac", async |ctx| {
-        let admission = "admissionregistration.k8s.io";
-        let mutating = "lws-mutating-webhook-configuration";
-        let validating = "lws-validating-webhook-configuration";
-        let lease = "b8b2488c.x-k8s.io";
-        for (group, resource, namespace, own) in [
-            (admission, "mutatingwebhookconfigurations", "", mutating),
-            (admission, "validatingwebhookconfigurations", "", validating),
-            ("coordination.k8s.io", "leases", "lws-system", lease),
-        ] {
-            for (verb, name) in [("update", own), ("update", "other"), ("patch", "other")] {
-                let attributes = json!({
-                    "verb": verb, "group": group, "resource": resource,
-                    "namespace": namespace, "name": name,
-                });
-                let is_allowed = manager_is_allowed(ctx, attributes).await?;
-                assert_eq!(is_allowed, name == own, "{verb} {resource}/{name}");
-            }
-        }
-        Ok(())
-    })
-    .await
 }

@@ -10,26 +10,13 @@ use kube::api::PostParams;
 use lws_api::extensions::{PLACEMENT_POLICY, added_fields};
 use lws_api::names::{GROUP_READY, annotation, ds_annotation, ds_label};
 use lws_e2e::{
-    DsBuilder, Kind, LwsBuilder, NamespaceState, Object, TestContext, on_own_cluster, wait_for,
+    DsBuilder, Kind, LwsBuilder, NamespaceState, Object, TestContext, on_shared_cluster, wait_for,
 };
 use lws_sim::actors::go_client;
-use lws_testenv::workspace_root;
+use lws_testenv::{Tools, workspace_root};
 use serde_json::{Value, json};
 
 const KEEP_EXTENSIONS: &str = "leaderworkerset.sigs.k8s.io/keep-extensions";
-
-/// The cases share a cluster, because each takes less time than starting one.
-#[tokio::test]
-async fn replacing_a_set_restarts_nothing_and_loses_no_state() -> Result<()> {
-    on_own_cluster("write-back", async |ctx| {
-        ctx.in_new_namespace(running_groups_keep_their_pods).await?;
-        ctx.in_new_namespace(replace_keeps_the_stored_state).await?;
-        ctx.in_new_namespace(admission_policy_keeps_the_extensions)
-            .await?;
-        ctx.in_new_namespace(examples_keep_their_templates).await
-    })
-    .await
-}
 
 /// Reads a set, changes it with `edit`, sends it as an update and waits for the controller.
 async fn replace(
@@ -82,178 +69,193 @@ fn policies() -> Value {
     json!({"disruptionPolicy": {"maxUnavailable": 2}, "minReadySeconds": 1})
 }
 
-async fn running_groups_keep_their_pods(ctx: &TestContext) -> Result<()> {
-    let container = json!({
-        "name": "c", "image": "nginx:1.27", "env": [{"name": "E", "value": ""}],
-        "ports": [{"containerPort": 80, "protocol": ""}],
-        "resources": {"limits": {"cpu": "0.01", "memory": "1024Ki"}},
-    });
-    let pod = json!({"spec": {"hostNetwork": false, "containers": [container]}});
-    let mut spec = policies();
-    spec["leaderWorkerTemplate"] =
-        json!({"size": 2, "leaderTemplate": null, "workerTemplate": pod});
-    let lws = LwsBuilder::new("llm", 1, 2).spec(spec.clone());
-    let ds = DsBuilder::new("pd", &[("a", 1), ("b", 1)]).role("a", json!({"spec": spec}));
-    ctx.create_and_wait(lws.clone()).await?;
-    ctx.create_ds_and_wait(ds.clone()).await?;
-    ctx.sync_watches().await?;
-    let observe = || {
-        let state = ctx.state();
-        (
-            state.pod_uids("llm"),
-            state.ds_pod_uids("pd"),
-            templates(&state),
-        )
-    };
-    let before = observe();
-    assert_eq!(
-        ctx.state().pod("llm-0").condition(GROUP_READY),
-        Some("True")
-    );
-
-    replace(ctx, Kind::Lws, "llm", go_client::write_back).await?;
-    replace(ctx, Kind::DisaggregatedSet, "pd", go_client::write_back).await?;
-    ctx.replace_spec(lws).await?;
-    ctx.replace_ds_spec(ds).await?;
-    ctx.wait_for_steady_state().await?;
-    assert_eq!(observe(), before);
-    Ok(())
-}
-
-async fn replace_keeps_the_stored_state(ctx: &TestContext) -> Result<()> {
-    // No volume is provisioned, so the set never becomes available, which would prune the count.
-    let claim = json!({
-        "metadata": {"name": "data", "labels": {"backup": "daily"}},
-        "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}},
-    });
-    let lws = LwsBuilder::new("llm", 1, 1).group(json!({"volumeClaimTemplates": [claim]}));
-    ctx.create(lws).await?;
-    ctx.create(DsBuilder::new("pd", &[("a", 1), ("b", 1)]))
-        .await?;
-    wait_for("the claim has the labels of its template", async || {
-        let claims = ctx.kubectl_line("get pvc -l backup=daily -o name").await?;
-        Ok(claims.contains("data-llm-0"))
-    })
-    .await?;
-    for (kind, resource, name, key, value) in [
-        (
-            Kind::Lws,
-            "lws",
-            "llm",
-            annotation::GROUP_RESTART_COUNTS,
-            r#"{"r/0":1}"#,
-        ),
-        (
-            Kind::DisaggregatedSet,
-            "dset",
-            "pd",
-            ds_annotation::REVISION_HASH_VERSION,
-            "mine",
-        ),
-    ] {
-        ctx.annotate(kind, name, json!({key: value})).await?;
-        let bare = |set: &Value| {
-            let mut set = set.clone();
-            json_patch::merge(
-                &mut set,
-                &json!({"metadata": {"annotations": null}, "status": null}),
-            );
-            set
+#[tokio::test]
+async fn running_groups_keep_their_pods() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let container = json!({
+            "name": "c", "image": "nginx:1.27", "env": [{"name": "E", "value": ""}],
+            "ports": [{"containerPort": 80, "protocol": ""}],
+            "resources": {"limits": {"cpu": "0.01", "memory": "1024Ki"}},
+        });
+        let pod = json!({"spec": {"hostNetwork": false, "containers": [container]}});
+        let mut spec = policies();
+        spec["leaderWorkerTemplate"] =
+            json!({"size": 2, "leaderTemplate": null, "workerTemplate": pod});
+        let lws = LwsBuilder::new("llm", 1, 2).spec(spec.clone());
+        let ds = DsBuilder::new("pd", &[("a", 1), ("b", 1)]).role("a", json!({"spec": spec}));
+        ctx.create_and_wait(lws.clone()).await?;
+        ctx.create_ds_and_wait(ds.clone()).await?;
+        ctx.sync_watches().await?;
+        let observe = || {
+            let state = ctx.state();
+            (
+                state.pod_uids("llm"),
+                state.ds_pod_uids("pd"),
+                templates(&state),
+            )
         };
-        let replaced = replace(ctx, kind, name, bare).await?;
-        assert_eq!(replaced.annotation(key), Some(value));
-        ctx.kubectl(&["annotate", resource, name, &format!("{key}-")])
-            .await?;
-        let stored = ctx.api(kind).get(name).await?.metadata.annotations;
-        assert_ne!(
-            stored.unwrap_or_default().get(key).map(String::as_str),
-            Some(value)
+        let before = observe();
+        assert_eq!(
+            ctx.state().pod("llm-0").condition(GROUP_READY),
+            Some("True")
         );
-    }
-    Ok(())
-}
 
-async fn admission_policy_keeps_the_extensions(ctx: &TestContext) -> Result<()> {
-    let file = workspace_root().join("config/admission-policy/extensions.yaml");
-    ctx.kubectl(&["apply", "-f", &file.display().to_string()])
-        .await?;
-    let plain = || LwsBuilder::new("llm", 0, 2);
-    let is_defaulted = async |lws: LwsBuilder| -> Result<bool> {
-        let admitted = ctx.dry_run_create(lws).await?;
-        Ok(admitted.at("/spec/disruptionPolicy/maxUnavailable") == 1)
-    };
-    let label = format!("{KEEP_EXTENSIONS}=true");
-    ctx.kubectl(&["label", "namespace", ctx.namespace(), &label])
-        .await?;
-    wait_for("the policy is in force", async || {
-        is_defaulted(plain()).await
-    })
-    .await?;
-    for labels in [
-        json!({KEEP_EXTENSIONS: "false"}),
-        json!({ds_label::NAME: "pd"}),
-    ] {
-        assert!(!is_defaulted(plain().metadata(json!({"labels": labels}))).await?);
-    }
-    ctx.in_new_namespace(async |unlabeled: &TestContext| {
-        let admitted = unlabeled.dry_run_create(plain()).await?;
-        assert!(admitted.at("/spec/disruptionPolicy").is_null());
+        replace(ctx, Kind::Lws, "llm", go_client::write_back).await?;
+        replace(ctx, Kind::DisaggregatedSet, "pd", go_client::write_back).await?;
+        ctx.replace_spec(lws).await?;
+        ctx.replace_ds_spec(ds).await?;
+        ctx.wait_for_steady_state().await?;
+        assert_eq!(observe(), before);
         Ok(())
     })
-    .await?;
+    .await
+}
 
-    let mut fields = policies();
-    fields[PLACEMENT_POLICY] = json!({"type": "ExclusiveTopology", "topology": "rack"});
-    let scaling = json!({"scaleUpDuringRollout": "Immediate", "subRoleScaleDelaySeconds": 0});
-    let ds = DsBuilder::new("pd", &[("a", 0), ("b", 0)])
-        .spec(json!({"revisionHistoryLimit": 3, "scalingPolicy": scaling}))
-        .role("b", json!({"spec": fields}));
-    for (kind, set) in [
-        (Kind::Lws, ctx.create(plain().spec(fields.clone())).await?),
-        (Kind::DisaggregatedSet, ctx.create(ds).await?),
-    ] {
-        let written = replace(ctx, kind, set.name(), go_client::write_back).await?;
-        assert_eq!(
-            added_fields(written.at("/spec")),
-            added_fields(set.at("/spec"))
-        );
-    }
-    let lws = ctx.state().lws("llm").clone();
-    assert_eq!(lws.int_at("/spec/disruptionPolicy/maxUnavailable"), 2);
-    let ds = ctx.state().get(Kind::DisaggregatedSet, "pd").clone();
-    let limit = |role: usize| {
-        ds.int_at(&format!(
-            "/spec/roles/{role}/spec/disruptionPolicy/maxUnavailable"
-        ))
-    };
-    assert_eq!([limit(0), limit(1)], [1, 2]);
-
-    // Removing the whole `scalingPolicy` keeps its newer fields, but a patch can reset them.
-    let defaults = json!({"scaleUpDuringRollout": "Deferred", "subRoleScaleDelaySeconds": 2});
-    for (sent, expected) in [(&Value::Null, &scaling), (&defaults, &defaults)] {
-        let patch = json!({"spec": {"scalingPolicy": sent}});
-        let admitted = ctx
-            .dry_run_patch(Kind::DisaggregatedSet, "pd", patch)
+#[tokio::test]
+async fn replace_keeps_the_stored_state() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        // No volume is provisioned, so the set is never available, which would prune the count.
+        let claim = json!({
+            "metadata": {"name": "data", "labels": {"backup": "daily"}},
+            "spec": {
+                "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}},
+            },
+        });
+        let lws = LwsBuilder::new("llm", 1, 1).group(json!({"volumeClaimTemplates": [claim]}));
+        ctx.create(lws).await?;
+        ctx.create(DsBuilder::new("pd", &[("a", 1), ("b", 1)]))
             .await?;
-        for field in ["scaleUpDuringRollout", "subRoleScaleDelaySeconds"] {
-            assert_eq!(admitted.at("/spec/scalingPolicy")[field], expected[field]);
+        wait_for("the claim has the labels of its template", async || {
+            let claims = ctx.kubectl_line("get pvc -l backup=daily -o name").await?;
+            Ok(claims.contains("data-llm-0"))
+        })
+        .await?;
+        for (kind, resource, name, key, value) in [
+            (
+                Kind::Lws,
+                "lws",
+                "llm",
+                annotation::GROUP_RESTART_COUNTS,
+                r#"{"r/0":1}"#,
+            ),
+            (
+                Kind::DisaggregatedSet,
+                "dset",
+                "pd",
+                ds_annotation::REVISION_HASH_VERSION,
+                "mine",
+            ),
+        ] {
+            ctx.annotate(kind, name, json!({key: value})).await?;
+            let bare = |set: &Value| {
+                let mut set = set.clone();
+                json_patch::merge(
+                    &mut set,
+                    &json!({"metadata": {"annotations": null}, "status": null}),
+                );
+                set
+            };
+            let replaced = replace(ctx, kind, name, bare).await?;
+            assert_eq!(replaced.annotation(key), Some(value));
+            ctx.kubectl(&["annotate", resource, name, &format!("{key}-")])
+                .await?;
+            let stored = ctx.api(kind).get(name).await?.metadata.annotations;
+            assert_ne!(
+                stored.unwrap_or_default().get(key).map(String::as_str),
+                Some(value)
+            );
         }
-    }
+        Ok(())
+    })
+    .await
+}
 
-    let removal = r#"{"spec":{"minReadySeconds":null}}"#;
-    let arguments = [
-        "patch",
-        "lws",
-        "llm",
-        "--type=merge",
-        "-o",
-        "json",
-        "-p",
-        removal,
-    ];
-    let patched: Value = serde_json::from_str(&ctx.kubectl(&arguments).await?)?;
-    assert!(patched["spec"]["minReadySeconds"].is_null());
-    Ok(())
+#[tokio::test]
+#[ignore = "suite newest-kubernetes: needs MutatingAdmissionPolicy"]
+async fn admission_policy_keeps_the_extensions() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let file = workspace_root().join("config/admission-policy/extensions.yaml");
+        ctx.kubectl(&["apply", "-f", &file.display().to_string()])
+            .await?;
+        let plain = || LwsBuilder::new("llm", 0, 2);
+        let is_defaulted = async |lws: LwsBuilder| -> Result<bool> {
+            let admitted = ctx.dry_run_create(lws).await?;
+            Ok(admitted.at("/spec/disruptionPolicy/maxUnavailable") == 1)
+        };
+        let label = format!("{KEEP_EXTENSIONS}=true");
+        ctx.kubectl(&["label", "namespace", ctx.namespace(), &label])
+            .await?;
+        wait_for("the policy is in force", async || {
+            is_defaulted(plain()).await
+        })
+        .await?;
+        for labels in [
+            json!({KEEP_EXTENSIONS: "false"}),
+            json!({ds_label::NAME: "pd"}),
+        ] {
+            assert!(!is_defaulted(plain().metadata(json!({"labels": labels}))).await?);
+        }
+        ctx.in_new_namespace(async |unlabeled: &TestContext| {
+            let admitted = unlabeled.dry_run_create(plain()).await?;
+            assert!(admitted.at("/spec/disruptionPolicy").is_null());
+            Ok(())
+        })
+        .await?;
+
+        let mut fields = policies();
+        fields[PLACEMENT_POLICY] = json!({"type": "ExclusiveTopology", "topology": "rack"});
+        let scaling = json!({"scaleUpDuringRollout": "Immediate", "subRoleScaleDelaySeconds": 0});
+        let ds = DsBuilder::new("pd", &[("a", 0), ("b", 0)])
+            .spec(json!({"revisionHistoryLimit": 3, "scalingPolicy": scaling}))
+            .role("b", json!({"spec": fields}));
+        for (kind, set) in [
+            (Kind::Lws, ctx.create(plain().spec(fields.clone())).await?),
+            (Kind::DisaggregatedSet, ctx.create(ds).await?),
+        ] {
+            let written = replace(ctx, kind, set.name(), go_client::write_back).await?;
+            assert_eq!(
+                added_fields(written.at("/spec")),
+                added_fields(set.at("/spec"))
+            );
+        }
+        let lws = ctx.state().lws("llm").clone();
+        assert_eq!(lws.int_at("/spec/disruptionPolicy/maxUnavailable"), 2);
+        let ds = ctx.state().get(Kind::DisaggregatedSet, "pd").clone();
+        let limit = |role: usize| {
+            ds.int_at(&format!(
+                "/spec/roles/{role}/spec/disruptionPolicy/maxUnavailable"
+            ))
+        };
+        assert_eq!([limit(0), limit(1)], [1, 2]);
+
+        // Removing the whole `scalingPolicy` keeps its newer fields, but a patch can reset them.
+        let defaults = json!({"scaleUpDuringRollout": "Deferred", "subRoleScaleDelaySeconds": 2});
+        for (sent, expected) in [(&Value::Null, &scaling), (&defaults, &defaults)] {
+            let patch = json!({"spec": {"scalingPolicy": sent}});
+            let admitted = ctx
+                .dry_run_patch(Kind::DisaggregatedSet, "pd", patch)
+                .await?;
+            for field in ["scaleUpDuringRollout", "subRoleScaleDelaySeconds"] {
+                assert_eq!(admitted.at("/spec/scalingPolicy")[field], expected[field]);
+            }
+        }
+
+        let removal = r#"{"spec":{"minReadySeconds":null}}"#;
+        let arguments = [
+            "patch",
+            "lws",
+            "llm",
+            "--type=merge",
+            "-o",
+            "json",
+            "-p",
+            removal,
+        ];
+        let patched: Value = serde_json::from_str(&ctx.kubectl(&arguments).await?)?;
+        assert!(patched["spec"]["minReadySeconds"].is_null());
+        Ok(())
+    })
+    .await
 }
 
 /// Returns the sets in all files of `examples/`, under distinct names.
@@ -282,36 +284,44 @@ fn example_sets() -> Result<Vec<(Kind, Value)>> {
     Ok(sets)
 }
 
-async fn examples_keep_their_templates(ctx: &TestContext) -> Result<()> {
-    // The examples do not all fit the cluster, and the templates show a rollout without pods.
-    ctx.kubectl_line("create quota no-pods --hard=pods=0")
-        .await?;
-    let mut created = Vec::new();
-    for (kind, mut set) in example_sets()? {
-        // The quota must not hold back a rollout by failing its dry run.
-        set["metadata"]["annotations"][annotation::SKIP_DRY_RUN] = json!("true");
-        // The cluster lacks the feature gate for this field, which is in no template.
-        if let Some(Value::Object(replica)) = set.pointer_mut("/spec/scheduling/replica") {
-            replica.remove("schedulingConstraints");
-        }
-        created.push((kind, ctx.create(set).await?));
-    }
-    ctx.wait_for_steady_state().await?;
-    let before = templates(&ctx.state());
-    assert!(before.len() >= 2 * created.len());
-
-    for (kind, set) in &created {
-        let write_back = |stored: &Value| {
-            let mut sent = go_client::write_back(stored);
-            // Dropping `placementPolicy` does change the pods.
-            if let Some(placement) = stored["spec"].get(PLACEMENT_POLICY) {
-                sent["spec"][PLACEMENT_POLICY] = placement.clone();
+#[tokio::test]
+async fn examples_keep_their_templates() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        // The examples do not all fit the cluster, and the templates show a rollout without pods.
+        ctx.kubectl_line("create quota no-pods --hard=pods=0")
+            .await?;
+        let mut created = Vec::new();
+        let has_gangs = Tools::version_under_test()?.has_gang_scheduling();
+        for (kind, mut set) in example_sets()? {
+            if set["spec"].get("scheduling").is_some() && !has_gangs {
+                continue;
             }
-            sent
-        };
-        replace(ctx, *kind, set.name(), write_back).await?;
-    }
-    ctx.wait_for_steady_state().await?;
-    assert_eq!(templates(&ctx.state()), before);
-    Ok(())
+            // The quota must not hold back a rollout by failing its dry run.
+            set["metadata"]["annotations"][annotation::SKIP_DRY_RUN] = json!("true");
+            // The cluster lacks the feature gate for this field, which is in no template.
+            if let Some(Value::Object(replica)) = set.pointer_mut("/spec/scheduling/replica") {
+                replica.remove("schedulingConstraints");
+            }
+            created.push((kind, ctx.create(set).await?));
+        }
+        ctx.wait_for_steady_state().await?;
+        let before = templates(&ctx.state());
+        assert!(before.len() >= 2 * created.len());
+
+        for (kind, set) in &created {
+            let write_back = |stored: &Value| {
+                let mut sent = go_client::write_back(stored);
+                // Dropping `placementPolicy` does change the pods.
+                if let Some(placement) = stored["spec"].get(PLACEMENT_POLICY) {
+                    sent["spec"][PLACEMENT_POLICY] = placement.clone();
+                }
+                sent
+            };
+            replace(ctx, *kind, set.name(), write_back).await?;
+        }
+        ctx.wait_for_steady_state().await?;
+        assert_eq!(templates(&ctx.state()), before);
+        Ok(())
+    })
+    .await
 }

@@ -118,7 +118,7 @@ fn installs_nothing_without_an_image() {
 #[test]
 fn installs_the_built_image_and_waits_for_the_rollout() {
     let options = Options {
-        kubernetes: Tools::prebuilt_version().unwrap(),
+        kubernetes: Tools::version_under_test().unwrap(),
         ..Options::new(&name_in_checkout("deploy"))
     };
     let cluster = Cluster::temporary(&options).unwrap();
