@@ -6,7 +6,7 @@ use std::sync::Arc;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_core::cache::{Cache, Triggers};
 use lws_core::controllers::disruption::DISRUPTION_PROTECTED;
-use lws_core::model::{GroupView, Kind, Lws, Meta, ObjectKey, Pod};
+use lws_core::model::{GroupView, Kind, Lws, Members, Meta, ObjectKey, Pod};
 use lws_core::status::conditions::{NODE_LOST, find_true};
 use lws_webhook::Registrar;
 use prometheus::{IntGaugeVec, Result};
@@ -80,7 +80,7 @@ type Usage = BTreeMap<Role, Unused>;
 /// What the groups that do not serve occupy.
 #[derive(Default)]
 struct Unused {
-    /// The groups that are [partial](lws_core::model::Members::is_partial).
+    /// The groups that are [partial](Members::is_partial).
     partial_groups: i64,
     accelerators: i64,
 }
@@ -98,18 +98,22 @@ impl Unused {
                 .group(key)
                 .into_iter()
                 .flat_map(|it| it.workers(cache));
-            let mut pods: Vec<&Pod> = leader.into_iter().chain(workers).map(Arc::as_ref).collect();
+            let mut pods: Vec<Arc<Pod>> = leader.into_iter().chain(workers).cloned().collect();
             pods.retain(|pod| {
                 cache.is_member(lws, pod) && !pod.is_terminal() && !pod.has_stopped()
             });
             for pod in pods.iter().filter(|pod| pod.is_bound()) {
                 self.accelerators += i64::from(pod.accelerators);
             }
-            if let Some(leader) = leader
-                && !leader.meta.is_terminating()
-                && cache.members(leader).is_partial()
+            pods.retain(|pod| !pod.meta.is_terminating());
+            if let Some((leader, workers)) = pods.split_first()
+                && leader.is_leader()
             {
-                self.partial_groups += 1;
+                let group = Members {
+                    leader: leader.clone(),
+                    workers: workers.to_vec(),
+                };
+                self.partial_groups += i64::from(group.is_partial());
             }
         }
     }

@@ -76,12 +76,12 @@ fn changes_that_can_ungate_a_leader_trigger_the_lws() {
     cache.put(worker(7).uid("worker").controller_uid("sts"));
     assert_eq!(
         cache.delete(worker(7).uid("worker").controller_uid("sts")),
-        enqueued(&["x"], &["x-7", "x-gated"]),
+        enqueued(&["x"], &["x-7"]),
         "the last pod of a group"
     );
     assert_eq!(
         cache.put(hash_leader("new").gated()),
-        enqueued(&["x"], &["x-gated", "x-new", "x-kept"]),
+        enqueued(&["x"], &["x-new", "x-kept"]),
         "another gated leader"
     );
     assert_eq!(

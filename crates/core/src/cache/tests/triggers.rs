@@ -111,7 +111,7 @@ fn new_generation_resets_the_backoff() {
 
 #[test]
 fn stateful_set_triggers_its_owners_and_waiting_groups() {
-    let lws_and_waiting = enqueued(&["x"], &["x-1", "x-3", "x-4"]);
+    let lws_and_waiting = enqueued(&["x"], &["x-3", "x-4"]);
 
     let by_label_only = stateful_set("z")
         .of_lws("x")
@@ -377,21 +377,16 @@ fn pod_changes_trigger_their_group() {
 }
 
 #[test]
-fn pod_deletions_trigger_gated_groups() {
-    for (change, expected) in [
-        (deleted(worker(0)), vec!["x-0", "x-1"]),
-        (deleted(leader(0)), vec!["x-0", "x-1"]),
+fn deleted_and_bound_pods_trigger_the_lws_of_a_gated_leader() {
+    for (change, is_triggered) in [
+        (deleted(worker(0)), true),
         // A new UID under the same name implies a deletion.
-        (applied(worker(0).uid("worker9")), vec!["x-0", "x-1"]),
-        // Additions and updates trigger only their own group, whether or not it is gated.
-        (applied(leader(7).gated()), vec!["x-7"]),
-        (applied(leader(7)), vec!["x-7"]),
-        (applied(worker(7).gated()), vec!["x-7"]),
-        (applied(leader(0).version(2)), vec!["x-0"]),
-        (applied(leader(1).version(2)), vec!["x-1"]),
+        (applied(worker(0).uid("worker9")), true),
+        (applied(worker(7).on_node("n")), true),
+        (applied(worker(7)), false),
     ] {
-        let actual = five_groups().apply_pods(change.clone()).groups;
-        assert_eq!(actual, enqueued(&[], &expected).groups, "{change:?}");
+        let triggers = five_groups().apply_pods(change.clone());
+        assert_eq!(triggers.lws.contains(&key("x")), is_triggered, "{change:?}");
     }
 }
 
@@ -404,6 +399,7 @@ fn stopped_hash_pod_with_a_finalizer_triggers_the_lws_of_a_gated_leader() {
         (vec![], 0, false),
     ] {
         let mut cache = Cache::default();
+        cache.put(crate::testing::lws("x"));
         cache.relist([leader(1).hash_identity().gated(), terminating()]);
         let metadata =
             serde_json::json!({"finalizers": finalizers, "deletionGracePeriodSeconds": grace});

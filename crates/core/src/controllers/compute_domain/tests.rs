@@ -245,7 +245,7 @@ fn leader_waits_for_a_live_domain_of_its_own_set() {
         let mut cache = cache();
         cache.put(gated_leader());
         let triggers = cache.put(stored);
-        assert!(triggers.groups.contains(&key("demo-0")) && triggers.lws.contains(&key("demo")));
+        assert!(triggers.lws.contains(&key("demo")));
         assert_eq!(wait(&cache, &set, gated_leader()), expected);
     }
 }
@@ -275,7 +275,7 @@ fn leader_without_gpus_waits_for_the_domain_of_its_slice() {
     cache.put(leader.clone());
     assert_eq!(wait(&cache, &child().build(), leader.clone()), Some(None));
     let triggers = cache.put(domain().label(label::COMPUTE_DOMAIN_OWNER, "pd-uid"));
-    assert!(triggers.groups.contains(&key("pd-0-r-decode-0")));
+    assert!(triggers.lws.contains(&key("pd-0-r-decode")));
     assert_eq!(wait(&cache, &child().build(), leader), None);
 }
 
@@ -285,5 +285,5 @@ fn first_list_triggers_the_domains_that_are_missing() {
     cache.put(gated_leader());
     assert_eq!(steps(&cache), []);
     let triggers = cache.relist(Vec::<ComputeDomain>::new());
-    assert_eq!(Vec::from_iter(triggers.groups), [key("d"), key("demo-0")]);
+    assert_eq!(Vec::from_iter(triggers.groups), [key("d")]);
 }

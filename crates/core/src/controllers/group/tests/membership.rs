@@ -4,7 +4,7 @@
 //! In the [fixture](super::fixture), LeaderWorkerSet `x` has revision `r`. Its group 0 is leader
 //! `x-0` with workers `x-0-1` and `x-0-2`.
 
-use lws_api::names::{REPLACEMENT_GATE, annotation, label};
+use lws_api::names::{annotation, label};
 use serde_json::json;
 
 use super::fixture::{Fixture, REVISION, running_group};
@@ -113,20 +113,6 @@ fn copy_of_a_worker_never_recreates_the_group() {
         assert!(fixture.reconcile("x-0").writes().is_empty(), "{name}");
         assert!(fixture.snapshot("x-0").tombstones.is_empty());
     }
-}
-
-#[test]
-fn terminating_copy_of_a_worker_does_not_keep_a_leader_gated() {
-    let mut fixture = running_group();
-    fixture.copy_pod("x-0-1", "db-1", json!({}));
-    fixture.terminate(Kind::Pod, "db-1");
-    fixture.remove_group(0);
-    fixture.add_leader(0);
-    fixture.edit_pod(
-        "x-0",
-        json!({"spec": {"schedulingGates": [{"name": REPLACEMENT_GATE}]}}),
-    );
-    assert_eq!(fixture.reconcile("x-0").writes()[0], "patch Pod x-0");
 }
 
 #[test]

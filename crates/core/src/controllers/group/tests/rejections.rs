@@ -188,7 +188,7 @@ fn rejected_ordinal_leader_is_only_reported_if_no_backoff_applies() {
         fixture.now_seconds = age;
         replace_rejected_leader(&mut fixture);
         let result = fixture.reconcile("x-0");
-        assert!(reasons(&result).contains(&Reason::GateRemoved));
+        assert_eq!(reasons(&result), []);
         assert_reports(&result, "x-0");
         assert_eq!(fixture.reconcile("x-0").plan.failure, None);
     }

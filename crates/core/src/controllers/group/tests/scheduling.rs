@@ -14,14 +14,10 @@ use crate::testing::{native, workload};
 const WORKLOAD: &str = "w";
 /// The PodGroup of group 0: `<Workload>.<suffix unique to the leader>-<group index>-<revision>`.
 const POD_GROUP: &str = "w.x7k2p-0-r";
-/// The writes that start group 0. The patch removes the scheduling gate.
-const START_GROUP: [&str; 3] = [
-    "create PodGroup w.x7k2p-0-r",
-    "patch Pod x-0",
-    "create StatefulSet x-0",
-];
+/// The writes that start group 0.
+const START_GROUP: [&str; 2] = ["create PodGroup w.x7k2p-0-r", "create StatefulSet x-0"];
 
-/// Builds a LeaderWorkerSet, its Workload and a gated leader.
+/// Builds a LeaderWorkerSet, its Workload and a pending leader.
 fn with_scheduling(scheduling: Value, template: Value) -> Fixture {
     let mut fixture = Fixture::new(json!({"scheduling": scheduling}));
     fixture.cache.set_capabilities(native());
@@ -33,12 +29,12 @@ fn with_scheduling(scheduling: Value, template: Value) -> Fixture {
             .controlled_by("LeaderWorkerSet", "x", "set")
             .spec(json!({"controllerRef": controller, "podGroupTemplates": template})),
     );
-    add_gated_leader(&mut fixture, "w.x7k2p");
+    add_pending_leader(&mut fixture, "w.x7k2p");
     fixture
 }
 
-/// Adds a gated leader with this `workload-name` annotation.
-fn add_gated_leader(fixture: &mut Fixture, workload: &str) {
+/// Adds a pending leader with this `workload-name` annotation.
+fn add_pending_leader(fixture: &mut Fixture, workload: &str) {
     fixture.add_leader(0);
     fixture.edit_pod(
         "x-0",
@@ -47,7 +43,7 @@ fn add_gated_leader(fixture: &mut Fixture, workload: &str) {
                 annotation::WORKLOAD_AWARE_SCHEDULING: "replica", annotation::WORKLOAD_NAME: workload,
             }},
             "spec": {
-                "nodeName": null, "schedulingGates": [{"name": REPLACEMENT_GATE}],
+                "nodeName": null,
                 "schedulingGroup": {"podGroupName": format!("{workload}-0-r")},
             },
             "status": {"phase": "Pending", "conditions": null},
@@ -67,7 +63,7 @@ fn one_gang_per_group() -> Fixture {
 }
 
 #[test]
-fn pod_group_precedes_gate_removal_and_workers() {
+fn pod_group_precedes_workers() {
     let mut fixture = one_gang_per_group();
     fixture.assert_writes("x-0", START_GROUP);
     let group = fixture.object(Kind::PodGroup, POD_GROUP).unwrap();
@@ -86,19 +82,11 @@ fn pod_group_precedes_gate_removal_and_workers() {
 #[test]
 fn pod_group_is_created_while_the_leader_is_gated() {
     let mut fixture = one_gang_per_group();
-    fixture.put(
-        Kind::Pod,
-        json!({
-            "metadata": {"name": "x-0-2", "uid": "old", "labels":
-                {label::NAME: "x", label::WORKER_INDEX: "2", label::GROUP_INDEX: "0"}},
-            "spec": {"containers": []}, "status": {"phase": "Running"},
-        }),
+    fixture.edit_pod(
+        "x-0",
+        json!({"spec": {"schedulingGates": [{"name": REPLACEMENT_GATE}]}}),
     );
-    let result = fixture.reconcile("x-0");
-    assert_eq!(result.writes(), ["create PodGroup w.x7k2p-0-r"]);
-    assert_eq!(result.requeue_seconds(), Some(10));
-    fixture.remove(Kind::Pod, "x-0-2");
-    fixture.assert_writes("x-0", ["patch Pod x-0", "create StatefulSet x-0"]);
+    fixture.assert_writes("x-0", ["create PodGroup w.x7k2p-0-r"]);
 }
 
 #[test]
@@ -282,14 +270,10 @@ fn pod_group_uses_the_template_of_an_owners_workload() {
 fn group_that_loses_a_node_is_replaced_by_a_new_gang() {
     let mut fixture = one_gang_per_group();
     start_and_lose_node(&mut fixture);
-    add_gated_leader(&mut fixture, "w.b4m9q");
+    add_pending_leader(&mut fixture, "w.b4m9q");
     fixture.assert_writes(
         "x-0",
-        [
-            "create PodGroup w.b4m9q-0-r",
-            "patch Pod x-0",
-            "create StatefulSet x-0",
-        ],
+        ["create PodGroup w.b4m9q-0-r", "create StatefulSet x-0"],
     );
     let workers = fixture.object(Kind::StatefulSet, "x-0").unwrap();
     let annotations = &workers["spec"]["template"]["metadata"]["annotations"];

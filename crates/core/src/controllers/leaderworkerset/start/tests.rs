@@ -78,10 +78,11 @@ fn add(cache: &mut Cache, set: Builder<Lws>, groups: &str) {
         let mut first = owned_leader(name, group).revision(revision);
         if is_hash {
             let owner = format!("{name}-{revision}");
-            first =
-                first
-                    .hash_identity()
-                    .controlled_by("ReplicaSet", &owner, &format!("{owner}-uid"));
+            first = first
+                .name(&format!("{owner}-{group}"))
+                .hostname(&format!("{name}-{group}"))
+                .hash_identity()
+                .controlled_by("ReplicaSet", &owner, &format!("{owner}-uid"));
         }
         let letters = match word {
             "O" => "bbb",
@@ -135,7 +136,9 @@ fn planned(cache: &Cache, seconds: i64) -> Plan {
 /// Returns the indexes of the leaders that are written for `reason`.
 fn written(plan: &Plan, reason: Reason) -> String {
     let steps = plan.steps.iter().filter(|step| step.reason == reason);
-    let indexes: Vec<_> = steps.map(|it| &it.intent.target().key.name[2..]).collect();
+    let indexes: Vec<_> = steps
+        .filter_map(|it| it.intent.target().key.name.rsplit('-').next())
+        .collect();
     indexes.join(" ")
 }
 

@@ -524,7 +524,7 @@ fn unschedulable_workers_are_reported_with_what_their_groups_hold() {
         progressing.unwrap().message,
         "3 group(s) cannot be scheduled. Pod a-1-2: 0/6 nodes are available. 2 of them hold room \
          for 3 pod(s) with 24 nvidia.com/gpu without serving. Add capacity. If several groups \
-         block each other, or an exclusive group is in too small a domain, set \
+         block each other, or a group is tied to too small a domain, set \
          capacityPolicy.schedulingDeadlineSeconds"
     );
 }

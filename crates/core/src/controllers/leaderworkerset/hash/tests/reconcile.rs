@@ -11,11 +11,12 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::controllers::leaderworkerset::LwsSnapshot;
+use crate::controllers::leaderworkerset::snapshot::capacity::PendingGroup;
 use crate::controllers::leaderworkerset::tests::fixture::{
     Reconciled, as_stored, key_of, reconcile, reconcile_with, revision, stored_service,
     without_children,
 };
-use crate::model::{Kind, Lws, Phase, Uid};
+use crate::model::{Kind, Lws, Members, Phase, Uid};
 use crate::plan::{Intent, Reason};
 use crate::resources::leader_deployment::leader_deployment;
 use crate::resources::leader_template::LeaderTemplate;
@@ -282,7 +283,7 @@ fn leader_that_waits_for_a_terminating_group_emits_an_event_and_requeues() {
     );
     let message = "Normal GroupReplacementDeferred Leader pod g waits for 1 terminating group(s) to be removed before scheduling";
     assert_eq!(result.events()[0], message);
-    assert_eq!(result.plan.plan.requeue_after.unwrap().as_secs(), 10);
+    assert_eq!(result.plan.plan.requeue_after.unwrap().as_secs(), 5);
 }
 
 #[test]
@@ -294,7 +295,7 @@ fn leader_that_waits_for_a_slot_requeues_without_an_event() {
         ["apply Deployment leader_workload_differs"]
     );
     assert!(result.plan.plan.events.is_empty());
-    assert_eq!(result.plan.plan.requeue_after.unwrap().as_secs(), 10);
+    assert_eq!(result.plan.plan.requeue_after.unwrap().as_secs(), 5);
 }
 
 #[test]
@@ -575,6 +576,10 @@ fn baseline_is_kept_while_old_groups_may_exist() {
 /// Returns the Deployment's `maxUnavailable` for an LWS with 4 replicas and `maxUnavailable: 25%`.
 /// The current revision was created at second 1, and `r0` at second `outdated_created`.
 fn max_unavailable_with(pods: &str, outdated_created: i64) -> Value {
+    max_unavailable(&with_two_revisions(pods, outdated_created))
+}
+
+fn with_two_revisions(pods: &str, outdated_created: i64) -> LwsSnapshot {
     let strategy = json!({"rollingUpdateConfiguration": {"maxUnavailable": "25%"}});
     let lws = hash_lws(json!({"spec": {"replicas": 4, "rolloutStrategy": strategy}}));
     let mut snapshot = running(lws, pods_from(pods));
@@ -588,7 +593,11 @@ fn max_unavailable_with(pods: &str, outdated_created: i64) -> Value {
     meta.controller_ref.as_mut().unwrap().uid = "workers-uid".into();
     meta.creation_timestamp = Some(at(9));
     snapshot.revisions.insert(0, of_workers);
-    let deployment = reconcile(&snapshot).body("Deployment");
+    snapshot
+}
+
+fn max_unavailable(snapshot: &LwsSnapshot) -> Value {
+    let deployment = reconcile(snapshot).body("Deployment");
     deployment["spec"]["strategy"]["rollingUpdate"]["maxUnavailable"].clone()
 }
 
@@ -616,6 +625,31 @@ fn rollback_lowers_the_floor_if_only_the_restored_revision_has_ready_groups() {
         ("1 ready, 3 unready", json!("25%")),
     ] {
         assert_eq!(max_unavailable_with(pods, 2), expected, "{pods}");
+    }
+}
+
+#[test]
+fn rollback_removes_failed_groups_for_a_restored_one_that_has_no_room() {
+    for (pods, unschedulable, expected) in [
+        ("1 unready, 1 unready-outdated", 0, json!(4)),
+        ("1 unready, 1 unready-outdated", 1, json!("25%")),
+        ("1 unready, 1 ready-outdated", 0, json!("25%")),
+    ] {
+        let mut snapshot = with_two_revisions(pods, 2);
+        snapshot.capacity.pending.push(PendingGroup {
+            members: Members {
+                leader: snapshot.leaders[unschedulable].clone(),
+                workers: Vec::new(),
+            },
+            may_yield: false,
+            revision: None,
+            domain: None,
+        });
+        assert_eq!(
+            max_unavailable(&snapshot),
+            expected,
+            "{pods} {unschedulable}"
+        );
     }
 }
 

@@ -172,6 +172,14 @@ fn ready_surge_group_releases_another_old_group() {
 }
 
 #[test]
+fn undo_removes_a_surge_group_instead_of_updating_it_unless_it_serves() {
+    config(1, 0, 1)
+        .template_changed((2, 1), "no", (1, 1))
+        .step((1, 1), "n", (1, 0))
+        .template_changed((2, 1), "nO", (2, 2));
+}
+
+#[test]
 fn zero_max_unavailable_waits_for_the_surge_group() {
     config(4, 0, 1)
         .template_changed((4, 0), "OOOO", (5, 4))

@@ -41,6 +41,7 @@ fn leader_waits_for_the_workers_of_its_index_unless_nothing_deletes_them() {
             true,
         ),
         (worker("a", 0, 1).orphaned(), false),
+        (worker("a", 0, 1).name("copy").terminating(), false),
         (worker("a", 1, 1).terminating(), false),
     ] {
         let mut cache = cluster(only_group(), "g");
