@@ -149,10 +149,9 @@ impl fmt::Display for WaitReason {
             Self::ServiceMissing => f.write_str("for its Service"),
             Self::PodGroupMissing => f.write_str("for its PodGroup"),
             Self::ComputeDomain(domain) => write!(f, "because {domain}"),
-            Self::Order(OrderLimit::MaxUnavailable(groups)) => write!(
-                f,
-                "until an earlier new group has its nodes, because a rollout starts at most \
-                 {groups} group(s) at a time (maxUnavailable)"
+            Self::Order(OrderLimit::EarlierGroup) => f.write_str(
+                "until an earlier new group has its nodes, because a rollout starts at most one \
+                 group at a time beyond the room that it has freed",
             ),
             Self::Order(OrderLimit::Role(role)) => write!(
                 f,

@@ -25,9 +25,7 @@ use crate::plan::denial::START_ORDER_DENIAL;
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct StartOrder {
     template: NewTemplate,
-    /// The groups that the rollout removes ahead of their replacements.
-    max_unavailable: u32,
-    /// The old groups that it has removed so far.
+    /// The old groups that the rollout has removed so far.
     freed: u32,
     /// The Ordinal indexes below this one had a group before the rollout, and so have volumes.
     reused_indexes: u32,
@@ -43,8 +41,8 @@ pub(crate) struct StartOrder {
 /// The limit that keeps the next group of a rollout from starting.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum OrderLimit {
-    /// This many new groups already ask for room.
-    MaxUnavailable(u32),
+    /// The freed room is taken, and an earlier group still lacks nodes.
+    EarlierGroup,
     /// The group could take the room that this role of its slice frees for itself.
     Role(Box<str>),
 }
@@ -70,12 +68,14 @@ impl StartOrder {
 
     /// Checks whether one more new group may ask for room.
     fn check_next(&self) -> Result<(), OrderLimit> {
-        // The room exists, for example because a new group has failed and left its nodes.
+        // The room exists. That includes the room of a new group that has failed.
         if self.started.total() < self.freed {
             return Ok(());
         }
-        if self.started.pending >= self.max_unavailable {
-            return Err(OrderLimit::MaxUnavailable(self.max_unavailable));
+        // One more group may look for spare room. If it finds none, it gets the room that is freed
+        // next, which two such groups could divide.
+        if self.started.pending > 0 {
+            return Err(OrderLimit::EarlierGroup);
         }
         match &self.role_limit {
             Some((limit, role)) if self.started.total() >= *limit => {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use jiff::SignedDuration;
 use lws_api::leaderworkerset::GroupIdentity;
-use lws_api::names::{ds_label, label};
+use lws_api::names::{ds_annotation, ds_label, label};
 
 use super::StartOrder;
 use crate::cache::Cache;
@@ -22,18 +22,20 @@ impl StartOrder {
     /// Returns `None` unless `lws` runs the new groups of a rollout that has an order.
     pub fn observe(lws: &Lws, cache: &Cache) -> Option<Self> {
         let limits = RolloutLimits::from_spec(&lws.spec).ok()?;
-        if limits.max_surge == 0 {
+        // Sub-roles have limits of their own, which their child does not show.
+        let has_sub_roles = lws
+            .meta
+            .annotations
+            .get(ds_annotation::SUBROLE_REPLICAS)
+            .is_some();
+        if (limits.max_surge == 0 || limits.max_unavailable == 0) && !has_sub_roles {
             return None;
         }
         let template = NewTemplate::observe(lws, cache)?;
-        let scope = Scope::of_slice(lws, limits, cache)
-            .or_else(|| Scope::of_set(lws, limits, &template, cache))?;
-        if scope.max_unavailable == 0 {
-            return None;
-        }
+        let scope =
+            Scope::of_slice(lws, cache).or_else(|| Scope::of_set(lws, limits, &template, cache))?;
         let groups = template.groups(lws, cache);
         Some(Self {
-            max_unavailable: scope.max_unavailable,
             freed: scope.freed,
             reused_indexes: scope.reused_indexes,
             started: NewGroups::count(lws, &groups),
@@ -50,7 +52,6 @@ impl StartOrder {
 
 /// The fields of a [`StartOrder`] that depend on the kind of set that rolls out.
 struct Scope {
-    max_unavailable: u32,
     freed: u32,
     reused_indexes: u32,
     role_limit: Option<(u32, Box<str>)>,
@@ -79,7 +80,6 @@ impl Scope {
         let baseline = state::rollout_baseline(workload);
         let size = baseline.unwrap_or(u32::MAX).min(limits.desired_replicas);
         Some(Self {
-            max_unavailable: size.saturating_sub(limits.floor(baseline)),
             freed: size.saturating_sub(old),
             reused_indexes: match identity {
                 GroupIdentity::Ordinal => size,
@@ -90,7 +90,7 @@ impl Scope {
     }
 
     /// Returns the rollout of a DisaggregatedSet's slice, if `child` has its target revision.
-    fn of_slice(child: &Lws, limits: RolloutLimits, cache: &Cache) -> Option<Self> {
+    fn of_slice(child: &Lws, cache: &Cache) -> Option<Self> {
         let shares = |key, other: &Lws| other.meta.label(key) == child.meta.label(key);
         let (new, old): (Vec<&Lws>, Vec<&Lws>) = cache
             .peers_of(child)
@@ -106,7 +106,6 @@ impl Scope {
             .fold(0, u32::saturating_add);
         let other_roles = new.iter().filter(|peer| !shares(ds_label::ROLE, peer));
         Some(Self {
-            max_unavailable: limits.max_unavailable,
             freed: old_size.min(full_size(child)).saturating_sub(remaining),
             reused_indexes: 0,
             role_limit: other_roles
@@ -135,8 +134,7 @@ fn has_target_revision(child: &Lws, cache: &Cache) -> bool {
 
 /// Returns the groups of a child's role when its revision is complete.
 fn full_size(child: &Lws) -> u32 {
-    let initial = state::initial_replicas(&child.meta).unwrap_or_default();
-    initial.max(unsigned(child.spec.replicas()))
+    state::initial_replicas(&child.meta).unwrap_or(unsigned(child.spec.replicas()))
 }
 
 /// Returns how many groups of `child` may be past the gate beside the `other` role of its revision.

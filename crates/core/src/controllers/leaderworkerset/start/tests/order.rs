@@ -12,11 +12,13 @@ fn both_identities(set: Builder<Lws>) -> [Builder<Lws>; 2] {
 }
 
 #[test]
-fn only_max_unavailable_new_groups_ask_for_room() {
+fn new_groups_take_the_freed_room_and_then_start_one_at_a_time() {
     for (surge, unavailable, groups, expected) in [
         (1, 1, "O O O g g", "3"),
         (2, 2, "O O g g g g", "2 3"),
         (2, 2, "O O uuu g g g", "3"),
+        (2, 2, "O O bbb bbb g g", "4"),
+        (2, 2, "O O bbb bbu g g", ""),
         (3, 1, "O O O bbb g g g", "4"),
         (1, 1, "O O O g s", ""),
         (1, 1, "O O O g bb", ""),
