@@ -110,7 +110,7 @@ enum Suite {
     Failover,
     /// Large rollouts, and the manager's memory with a tenant's large objects. Compiles Kubernetes.
     Scale,
-    /// Repeated runs of `capacityPolicy` on full nodes.
+    /// Rollouts, priority and `capacityPolicy` on full nodes and under full quotas.
     Capacity,
     /// Preemptions, drains and stopped rollouts.
     Disruption,

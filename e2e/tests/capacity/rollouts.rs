@@ -5,6 +5,7 @@
 use anyhow::{Result, ensure};
 use lws_api::names::label;
 use lws_e2e::{DsBuilder, GPU, LwsBuilder, Object, TestContext, on_shared_cluster};
+use lws_testenv::DELETE_AFTER;
 use serde_json::{Value, json};
 
 use super::fixtures::{NEW, OLD, ensure_nodes_kept, is_new, pod, wait_for_only};
@@ -63,6 +64,12 @@ impl Rollout {
     }
 
     fn manifest(self, ctx: &TestContext, roles: Roles, image: &str) -> Value {
+        // If old pods exit at once, a leader without workers cannot tell that the cluster is full.
+        let termination = if self.startup == "LeaderReady" {
+            "4s"
+        } else {
+            "0s"
+        };
         let lws = |&(groups, size, gpus): &(u32, u32, u32)| {
             LwsBuilder::new("llm", groups.into(), size.into())
                 .identity(self.identity)
@@ -70,6 +77,7 @@ impl Rollout {
                 .max_unavailable(self.unavailable)
                 .spec(json!({"startupPolicy": self.startup}))
                 .pod(pod(ctx, image, gpus))
+                .pod(json!({"metadata": {"annotations": {DELETE_AFTER: termination}}}))
                 .json()
         };
         match roles {

@@ -17,8 +17,8 @@ use super::fixtures::{
     wait_for_only, wait_for_recovery, wait_for_unschedulable,
 };
 
-/// The time for which groups are left waiting. A node autoscaler needs at least as long.
-const WAIT: Duration = Duration::from_secs(45);
+/// The time for which groups are left waiting. A DisaggregatedSet makes room after a minute.
+const WAIT: Duration = Duration::from_secs(70);
 
 /// Adds a node with room for all leaders, so that a group whose worker has no room is partial.
 async fn add_leader_node(ctx: &TestContext) -> Result<()> {
@@ -47,7 +47,7 @@ enum Case {
 
 /// The cases mostly wait, so they run at the same time.
 #[tokio::test]
-#[ignore = "suite capacity: lets groups wait for 45 seconds"]
+#[ignore = "suite capacity: lets groups wait for 70 seconds"]
 async fn groups_that_wait_for_nodes_are_left_alone() -> Result<()> {
     let mut cases = Vec::from(["Ordinal", "Hash"].map(Case::SeparatePools));
     for case in [Case::SlowPreemption, Case::PausedRollout, Case::Crash] {

@@ -97,10 +97,7 @@ pub(super) fn decide<'a>(snapshot: &LwsSnapshot, places: Starts<'a>) -> Starts<'
     starts
 }
 
-/// Returns whether the index of each gated Ordinal leader is free, from the lowest index up.
-///
-/// A scale-down removes the highest indexes, and so does the end of a rollout. A model that is
-/// loaded in a low one is therefore the least likely to be discarded.
+/// Returns whether the index of each gated Ordinal leader is free.
 pub(super) fn ordinal_places(snapshot: &LwsSnapshot, now: Timestamp) -> Starts<'_> {
     let (lws, gates) = (&snapshot.lws, &snapshot.gates);
     let workload_replicas = snapshot.leader_sts.as_ref().map_or(0, |sts| sts.replicas);
@@ -124,7 +121,13 @@ pub(super) fn ordinal_places(snapshot: &LwsSnapshot, now: Timestamp) -> Starts<'
         };
         places.push((leader, place));
     }
-    places.sort_by_key(|(leader, _)| leader.meta.group_index());
+    // A rollout replaces the highest index first, so that one may already have served. Added
+    // indexes follow from the lowest up, because a scale-down removes the highest.
+    let reused = gates.order.as_ref().map_or(0, |order| order.reused_indexes);
+    places.sort_by_key(|(leader, _)| match leader.meta.group_index() {
+        Some(index) if index < reused => Some(reused - 1 - index),
+        index => index,
+    });
     places
 }
 

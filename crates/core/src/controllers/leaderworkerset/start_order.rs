@@ -25,10 +25,11 @@ use crate::plan::denial::START_ORDER_DENIAL;
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct StartOrder {
     template: NewTemplate,
-    /// The old groups that the rollout has removed so far.
+    /// The old groups that the rollout has removed so far, plus the groups of a scale-up that
+    /// does not wait for the rollout.
     freed: u32,
     /// The Ordinal indexes below this one had a group before the rollout, and so have volumes.
-    reused_indexes: u32,
+    pub reused_indexes: u32,
     /// The new groups that are past the gate.
     started: NewGroups,
     /// The PodGroups of those that lack nodes.

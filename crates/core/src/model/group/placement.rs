@@ -20,7 +20,8 @@ pub enum Placement {
     Placed,
     /// The leader has a node, and `startupPolicy: LeaderReady` delays the workers.
     AwaitingLeader,
-    /// A pod has the scheduling gate of another program, such as Kueue.
+    /// A pod has the scheduling gate of another program, such as Kueue, or all pods wait for
+    /// Volcano. Such a queue chooses the next group itself.
     Queued,
     /// A pod has preempted others, which may take minutes to exit.
     Preempting,
@@ -62,7 +63,9 @@ impl Members {
             && view.waits_for_leader(lws.spec.startup_policy())
         {
             Placement::AwaitingLeader
-        } else if self.pods().any(Pod::has_foreign_gate) {
+        } else if self.pods().any(Pod::has_foreign_gate)
+            || (!lacks_pods && !self.leader.volcano_group().is_empty())
+        {
             Placement::Queued
         } else if self.pods().any(|pod| !pod.nominated_node.is_empty()) {
             Placement::Preempting

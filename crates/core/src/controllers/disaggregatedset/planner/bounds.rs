@@ -149,8 +149,12 @@ impl RoleBounds {
 
     /// Checks whether the role is starved although it has freed room for another group, or has no
     /// group yet, without which the target cannot serve.
+    ///
+    /// A role with `maxUnavailable: 0` relies on added capacity for that first group. It may be
+    /// waiting for a node of its own pool, which no other role could give it.
     pub fn is_owed_room(&self, rename: Option<Rename>) -> bool {
-        self.role.is_unschedulable && self.target.committed < self.freed(rename).max(1)
+        let first = self.role.max_unavailable.min(1);
+        self.role.is_unschedulable && self.target.committed < self.freed(rename).max(first)
     }
 
     /// Returns how many groups of the target take the place of drained ones.

@@ -136,9 +136,10 @@ fn planned(cache: &Cache, seconds: i64) -> Plan {
 /// Returns the indexes of the leaders that are written for `reason`.
 fn written(plan: &Plan, reason: Reason) -> String {
     let steps = plan.steps.iter().filter(|step| step.reason == reason);
-    let indexes: Vec<_> = steps
+    let mut indexes: Vec<_> = steps
         .filter_map(|it| it.intent.target().key.name.rsplit('-').next())
         .collect();
+    indexes.sort_unstable();
     indexes.join(" ")
 }
 

@@ -3,15 +3,17 @@
 use std::collections::BTreeSet;
 
 use jiff::SignedDuration;
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use lws_api::disaggregatedset::ScaleUpPolicy;
 use lws_api::leaderworkerset::GroupIdentity;
-use lws_api::names::{ds_annotation, ds_label, label};
+use lws_api::names::{ds_label, label};
 
 use super::StartOrder;
 use crate::cache::Cache;
 use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::controllers::leaderworkerset::summary::UPDATING;
 use crate::model::numbers::{count, unsigned};
-use crate::model::{GroupView, Lws, Members, Placement, Pod, state};
+use crate::model::{Ds, GroupView, IntOrPercent, Lws, Members, Placement, Pod, Round, state};
 use crate::resources::requests::Requests;
 use crate::status::conditions::find_true;
 
@@ -22,13 +24,7 @@ impl StartOrder {
     /// Returns `None` unless `lws` runs the new groups of a rollout that has an order.
     pub fn observe(lws: &Lws, cache: &Cache) -> Option<Self> {
         let limits = RolloutLimits::from_spec(&lws.spec).ok()?;
-        // Sub-roles have limits of their own, which their child does not show.
-        let has_sub_roles = lws
-            .meta
-            .annotations
-            .get(ds_annotation::SUBROLE_REPLICAS)
-            .is_some();
-        if (limits.max_surge == 0 || limits.max_unavailable == 0) && !has_sub_roles {
+        if !has_surge_and_unavailable(lws, limits, cache) {
             return None;
         }
         let template = NewTemplate::observe(lws, cache)?;
@@ -48,6 +44,30 @@ impl StartOrder {
             template,
         })
     }
+}
+
+/// Returns whether both limits are above 0, for `lws` or for one of its sub-roles.
+fn has_surge_and_unavailable(lws: &Lws, limits: RolloutLimits, cache: &Cache) -> bool {
+    let roles = parent(lws, cache).map_or(&[][..], |ds| &ds.spec.roles);
+    let role = roles
+        .iter()
+        .find(|it| it.name == lws.meta.label(ds_label::ROLE));
+    let Some(role) = role.filter(|role| role.has_sub_roles()) else {
+        return limits.max_surge > 0 && limits.max_unavailable > 0;
+    };
+    let is_positive = |own: Option<&IntOrString>, inherited: u32| match own {
+        Some(limit) => IntOrPercent::resolve(limit, 1, Round::Up) > Some(0),
+        None => inherited > 0,
+    };
+    role.sub_roles().iter().any(|sub_role| {
+        is_positive(sub_role.max_surge.as_ref(), limits.max_surge)
+            && is_positive(sub_role.max_unavailable.as_ref(), limits.max_unavailable)
+    })
+}
+
+fn parent<'a>(child: &Lws, cache: &'a Cache) -> Option<&'a Ds> {
+    let ds = cache.disaggregated_set(&child.meta.ds_key()?)?;
+    Some(&**ds).filter(|ds| child.meta.is_controlled_by(&ds.meta.uid))
 }
 
 /// The fields of a [`StartOrder`] that depend on the kind of set that rolls out.
@@ -77,8 +97,11 @@ impl Scope {
         if old == 0 && !has_surge_indexes {
             return None;
         }
-        let baseline = state::rollout_baseline(workload);
-        let size = baseline.unwrap_or(u32::MAX).min(limits.desired_replicas);
+        let size = match state::rollout_baseline(workload) {
+            Some(baseline) if old > limits.user_partition => baseline.min(limits.desired_replicas),
+            // The partition can keep a rollout here for days, and a scale-up must not wait.
+            _ => limits.desired_replicas,
+        };
         Some(Self {
             freed: size.saturating_sub(old),
             reused_indexes: match identity {
@@ -104,9 +127,13 @@ impl Scope {
         let remaining = replaced()
             .map(|peer| unsigned(peer.spec.replicas()))
             .fold(0, u32::saturating_add);
+        let size = match parent(child, cache).map(|ds| ds.spec.scale_up_policy()) {
+            Some(ScaleUpPolicy::Immediate) => full_size(child),
+            Some(ScaleUpPolicy::Deferred) | None => old_size.min(full_size(child)),
+        };
         let other_roles = new.iter().filter(|peer| !shares(ds_label::ROLE, peer));
         Some(Self {
-            freed: old_size.min(full_size(child)).saturating_sub(remaining),
+            freed: size.saturating_sub(remaining),
             reused_indexes: 0,
             role_limit: other_roles
                 .filter_map(|other| {
@@ -277,6 +304,8 @@ impl NewGroups {
             match group.placement(lws) {
                 Placement::Ended | Placement::Gated => {}
                 Placement::Placed | Placement::Queued => counts.placed += 1,
+                // It is tied to a domain that no other group can enter, so they share no room.
+                Placement::Unschedulable if has_exclusive_domain(&group.leader) => {}
                 Placement::AwaitingLeader => awaiting_leader += 1,
                 Placement::Preempting
                 | Placement::OverQuota
@@ -298,6 +327,10 @@ impl NewGroups {
     pub fn total(self) -> u32 {
         self.placed + self.pending
     }
+}
+
+fn has_exclusive_domain(leader: &Pod) -> bool {
+    leader.is_bound() && state::exclusive_topology(&leader.meta).is_some()
 }
 
 /// Returns whether the rollout began on a cluster that was not full.

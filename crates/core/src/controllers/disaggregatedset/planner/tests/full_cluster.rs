@@ -53,6 +53,17 @@ fn surge_group_gives_back_the_room_that_another_role_freed() {
     assert_eq!(unobserved.decision(), Blocked);
 }
 
+#[test]
+fn surge_group_is_not_withdrawn_for_a_role_that_has_freed_nothing() {
+    let slice = SliceModel::desired([3, 3])
+        .surge_only(2)
+        .old(ready([3, 3]))
+        .target(replicas([2, 2]).ready([2, 0]))
+        .unschedulable_role(1)
+        .at_standstill();
+    assert_eq!(slice.decision(), Blocked);
+}
+
 /// All roles change their number of groups and the size of each group by the same factors.
 #[test]
 fn rollout_whose_end_state_fits_finishes_within_its_budget() {

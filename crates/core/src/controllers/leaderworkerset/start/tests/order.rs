@@ -5,7 +5,7 @@ use lws_api::names::{annotation, ds_annotation, ds_label};
 use super::*;
 use crate::controllers::leaderworkerset::LeaderDenial;
 use crate::plan::denial::ApiDenial;
-use crate::testing::{controller_revision, deletes_only_if_unchanged};
+use crate::testing::{controller_revision, deletes_only_if_unchanged, disaggregated_set};
 
 fn both_identities(set: Builder<Lws>) -> [Builder<Lws>; 2] {
     [set.clone(), set.hash_identity()]
@@ -47,7 +47,7 @@ fn failed_group_recovers_ahead_of_the_new_groups_that_wait() {
         // The room of the failed group is not free for the next new one.
         ("_ O O uuu g", ""),
         // A new group has served, or the rollout could not have removed two old ones.
-        ("O O g g uuu", "2"),
+        ("O O - g uuu", "3"),
     ] {
         for set in both_identities(set("a", 1, 1)) {
             assert_eq!(
@@ -60,8 +60,36 @@ fn failed_group_recovers_ahead_of_the_new_groups_that_wait() {
 }
 
 #[test]
+fn index_that_was_updated_first_recovers_first() {
+    assert_eq!(started(&cluster(set("a", 1, 1), "O O g g uuu")), "3");
+}
+
+#[test]
+fn scale_up_does_not_wait_for_a_rollout_that_has_reached_its_partition() {
+    for (partition, expected) in [(2, "4 5"), (1, "4")] {
+        let set = set("a", 1, 1).replicas(6).partition(partition);
+        let mut cache = cluster(set, "O O bbb bbb g g g");
+        let workload = leader_sts("a").revision("new").replicas(7);
+        cache.put(workload.annotation(annotation::ROLLOUT_BASELINE, 4));
+        assert_eq!(started(&cache), expected, "{partition}");
+    }
+}
+
+#[test]
+fn group_waits_neither_for_one_in_an_exclusive_domain_nor_for_volcano() {
+    for key in [
+        annotation::EXCLUSIVE_TOPOLOGY,
+        annotation::VOLCANO_GROUP_NAME,
+    ] {
+        let mut cache = cluster(set("a", 1, 1), "O O O g bbu");
+        cache.put(owned_leader("a", 4).on_node("node").annotation(key, "x"));
+        assert_eq!(started(&cache), "3", "{key}");
+    }
+}
+
+#[test]
 fn surge_indexes_keep_their_order_after_the_last_old_group() {
-    assert_eq!(started(&cluster(set("a", 3, 1), "g g bbb bbb bbb")), "0");
+    assert_eq!(started(&cluster(set("a", 3, 1), "g g bbb bbb bbb")), "1");
 }
 
 #[test]
@@ -171,6 +199,16 @@ fn role_waits_neither_for_one_that_is_ready_nor_for_another_slice() {
         "1"
     );
     assert_eq!(started(&slice(roles, |b| b.label(ds_label::SLICE, 1))), "1");
+}
+
+#[test]
+fn limits_of_sub_roles_override_those_of_their_child() {
+    for (unavailable, expected) in [(json!(0), "1"), (json!("25%"), ""), (json!(null), "")] {
+        let mut cache = slice([(4, 3, "uuu g"), (4, 3, "uuu g")], |b| b);
+        let role = json!({"name": "a", "subRoles": [{"name": "x", "maxUnavailable": unavailable}]});
+        cache.put(disaggregated_set("ds").spec(json!({"roles": [role]})));
+        assert_eq!(started(&cache), expected, "{unavailable}");
+    }
 }
 
 #[test]
