@@ -13,6 +13,7 @@ pub mod group;
 mod hash_leaders;
 pub mod leaderworkerset;
 mod node_pool;
+mod removal;
 mod stored_revisions;
 #[cfg(test)]
 mod tests;

@@ -17,7 +17,7 @@
 //! 4. `respond` applies `maxGroupRestarts` and `restartBackoff`, with `rejection` for the pods that
 //!    a kubelet refuses to run.
 //! 5. `blame` counts a crash against the node on which it began.
-//! 6. `recreate` deletes the leader.
+//! 6. `recreate` takes the group down, through the shared module `removal`.
 //!
 //! `rules` selects the action of `failurePolicy` for a failure, and `exhausted` handles a group
 //! that may not be recreated. A group that keeps its pods gets its `upkeep`, which includes its

@@ -1,6 +1,5 @@
 //! Terminates, retains and releases the groups that may not be recreated any more.
 
-use lws_api::failure::FailureAction;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{EXHAUSTED_FINALIZER, annotation, label};
 use serde_json::json;
@@ -9,10 +8,10 @@ use super::context::GroupContext;
 use super::snapshot::GroupSnapshot;
 use super::{recreate, steps};
 use crate::controllers::hash_leaders::{is_replaced, is_surplus};
+use crate::controllers::removal::Removal;
 use crate::model::state::RestartCounts;
 use crate::model::{Deployment, FOREGROUND_FINALIZER, Lws, Pod, StatefulSet, state};
-use crate::plan::events::Action;
-use crate::plan::{Intervention, PlanError, PodFailureCause, Reason, RecordedFailure, Step};
+use crate::plan::{PlanError, PodFailureCause, Reason, Step};
 
 /// The next action on an [exhausted](Pod::is_exhausted) group.
 pub(super) enum Exhausted<'a> {
@@ -79,21 +78,7 @@ pub(super) fn terminate(group: &GroupContext<'_>, cause: Option<PodFailureCause>
             steps.push(steps::patch_pod(pod, body, Reason::BudgetExhausted));
         }
     }
-    let summary = match RecordedFailure::read(leader).map(|recorded| recorded.action) {
-        Some(FailureAction::FailGroup) => "A FailGroup rule matched",
-        _ => "Restart budget exhausted",
-    };
-    let note = format!(
-        "{summary}; terminated group {} and stopped automatic recovery",
-        group.index()
-    );
-    let event = group.warning("ReplicaRestartBudgetExceeded", Action::Delete, note);
-    steps.extend(recreate::delete_group(
-        group,
-        Intervention::Exhaustion,
-        event,
-        cause,
-    ));
+    steps.extend(recreate::after_failure(group, &Removal::Exhausted(cause)));
     steps
 }
 

@@ -10,9 +10,10 @@ use std::time::Duration;
 use super::context::Timers;
 use super::snapshot::GroupSnapshot;
 use super::steps;
-use crate::model::{FOREGROUND_FINALIZER, Kind, Pod, StatefulSet};
+use crate::controllers::removal::Removal;
+use crate::model::{FOREGROUND_FINALIZER, Kind, Lws, Pod, StatefulSet};
 use crate::plan::ownership::is_worker_sts;
-use crate::plan::{Intent, OnError, Reason, Step};
+use crate::plan::{OnError, Reason, Step};
 
 /// The interval at which endangered claims are checked again. No change of theirs triggers a group.
 const CLAIMS_INTERVAL: Duration = Duration::from_secs(1);
@@ -23,7 +24,7 @@ pub(super) enum StalledDeletion<'a> {
     Workers(&'a StatefulSet),
     /// A Hash leader that was deleted in the foreground. It would remain until its StatefulSet is
     /// gone, and hold back a replacement that needs the name of neither.
-    Leader(&'a Pod),
+    Leader(&'a Lws, &'a Pod),
 }
 
 /// Returns the deletions that are due. This applies whatever the group's verdict, because the
@@ -43,8 +44,10 @@ pub(super) fn stalled_deletions<'a>(
             stalled.push(StalledDeletion::Workers(sts));
         }
     }
-    if let Some(leader) = waiting_leader(snapshot) {
-        stalled.push(StalledDeletion::Leader(leader));
+    if let Some(leader) = waiting_leader(snapshot)
+        && let Some(lws) = snapshot.owning_lws()
+    {
+        stalled.push(StalledDeletion::Leader(lws, leader));
     }
     stalled
 }
@@ -52,15 +55,14 @@ pub(super) fn stalled_deletions<'a>(
 impl StalledDeletion<'_> {
     /// Builds the deletion. The object must be unchanged, because it may be orphaning its
     /// dependents by now.
-    pub(super) fn step(&self) -> Step {
-        let step = match self {
-            Self::Workers(sts) => steps::delete_stateful_set(sts, Reason::OwnerLingering),
-            Self::Leader(leader) => Step::new(
-                Reason::WorkerStsLingering,
-                Intent::delete_unchanged(Kind::Pod, &leader.meta),
-            ),
+    pub(super) fn steps(&self) -> impl Iterator<Item = Step> {
+        let steps = match self {
+            Self::Workers(sts) => vec![steps::delete_stateful_set(sts, Reason::OwnerLingering)],
+            Self::Leader(lws, leader) => Removal::WorkerStsLingers.steps(lws, &[leader]),
         };
-        step.on_error(OnError::Continue)
+        steps
+            .into_iter()
+            .map(|step| step.on_error(OnError::Continue))
     }
 }
 

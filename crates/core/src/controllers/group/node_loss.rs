@@ -14,14 +14,10 @@ use lws_api::failure::NodeLostPolicy;
 use super::context::{GroupContext, Timers};
 use super::snapshot::{GroupSnapshot, was_worker_of};
 use super::steps;
+use crate::controllers::removal::{Removal, verify_node};
 use crate::model::membership::{is_leader, is_worker};
-use crate::model::{
-    FOREGROUND_FINALIZER, Kind, Lws, NodeState, ObjectKey, Phase, Pod, StatefulSet, Target,
-};
-use crate::plan::events::{Action, Event};
-use crate::plan::{
-    Intent, OnError, PodFailureCause, PodFailureKind, Propagation, Reason, Requirement, Step,
-};
+use crate::model::{Lws, NodeState, Phase, Pod, StatefulSet};
+use crate::plan::{OnError, PodFailureCause, PodFailureKind, Reason, Step};
 
 /// A pod on a *lost* node: one that is not Ready or was deleted.
 #[derive(Clone, Copy)]
@@ -37,21 +33,20 @@ impl<'a> LostPod<'a> {
         Some(Self { pod, node })
     }
 
-    /// Describes the loss for events, logs and the status.
-    pub(super) fn cause(self) -> PodFailureCause {
-        PodFailureCause {
+    /// Returns the removal of the pod's group.
+    pub(super) fn removal(self) -> Removal<'a> {
+        let cause = PodFailureCause {
             pod: self.pod.key().name.clone(),
             node: self.pod.node.clone(),
             kind: PodFailureKind::Disrupted("NodeLost".into()),
             container: None,
-        }
+        };
+        Removal::NodeLost(cause, self.node)
     }
 
     /// Builds the check that the node is still lost.
     pub(super) fn verify_node(self) -> Step {
-        let node = Target::new(Kind::Node, ObjectKey::new("", &self.pod.node));
-        let intent = Intent::verify(node, Requirement::NodeState(self.node));
-        Step::new(Reason::NodeLost, intent)
+        verify_node(&self.pod.node, self.node)
     }
 
     /// Returns the time since which the node is lost. That of a deletion is `now` for the first
@@ -267,7 +262,9 @@ pub(super) fn remove(stuck_pods: &[StuckPod<'_>]) -> Vec<Step> {
                 leader.verify_node(),
                 steps::delete_stateful_set(sts, Reason::LeaderStuck),
             ],
-            StuckPod::Unreachable(lost, lws) => force_delete(lws, lost),
+            StuckPod::Unreachable(lost, lws) => {
+                Removal::Unreachable(lost.pod, lost.node).steps(lws, &[lost.pod])
+            }
         };
         for step in steps {
             all.push(step.in_batch(batch).on_error(OnError::SkipBatch));
@@ -276,53 +273,6 @@ pub(super) fn remove(stuck_pods: &[StuckPod<'_>]) -> Vec<Step> {
     all
 }
 
-/// Deletes a pod without a grace period, unless it has a PersistentVolumeClaim that only one node
-/// may mount.
-fn force_delete(lws: &Lws, lost: LostPod<'_>) -> Vec<Step> {
-    let pod = lost.pod;
-    // The propagation policy of this request replaces that of the first deletion.
-    let propagation = if pod.meta.has_finalizer(FOREGROUND_FINALIZER) {
-        Propagation::Foreground
-    } else {
-        Propagation::Background
-    };
-    let state = if lost.node == NodeState::Deleted {
-        "deleted"
-    } else {
-        "unreachable"
-    };
-    let note = format!(
-        "Force-deleted pod {} on {state} node {}",
-        pod.key().name,
-        pod.node
-    );
-    let event = Event::warning(lws, "PodForceDeleted", Action::Delete, note).related(pod);
-    let intent = Intent::delete_pod(pod, propagation, Some(0));
-    let delete = Step::new(Reason::PodUnreachable, intent).event_on_success(event);
-    let claims = pod.claims.iter().map(|claim| verify_claim(lws, pod, claim));
-    claims
-        .chain([
-            steps::verify_failure_policy(lws),
-            lost.verify_node(),
-            delete,
-        ])
-        .collect()
-}
-
 fn seconds(seconds: i32) -> SignedDuration {
     SignedDuration::from_secs(seconds.max(0).into())
-}
-
-/// Builds the check that several nodes may mount a PersistentVolumeClaim. It is read from the API
-/// server, because only claims from `volumeClaimTemplates` are cached.
-fn verify_claim(lws: &Lws, pod: &Pod, claim: &str) -> Step {
-    let target = Target::new(Kind::PersistentVolumeClaim, pod.key().sibling(claim));
-    let intent = Intent::verify(target, Requirement::SharedClaim);
-    let note = format!(
-        "Pod {} is not force-deleted, because node {} may still have exclusive access to claim {claim}",
-        pod.key().name,
-        pod.node
-    );
-    let event = Event::warning(lws, "ForceDeleteSkipped", Action::Ignore, note).related(pod);
-    Step::new(Reason::PodUnreachable, intent).event_on_failure(event)
 }

@@ -18,9 +18,10 @@ use super::{
     blame, exhausted, lingering, node_loss, readiness_gate, recreate, rejection, respond, steps,
 };
 use crate::cache::Cache;
+use crate::controllers::removal::Removal;
 use crate::model::{Kind, ObjectKey, Uid};
 use crate::plan::ownership::check_owner;
-use crate::plan::{Intervention, Plan, PlanError, Reason, RecordedFailure};
+use crate::plan::{Plan, PlanError, Reason, RecordedFailure};
 
 /// The result of planning a group.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -89,7 +90,8 @@ pub fn plan(snapshot: &GroupSnapshot, now: Timestamp) -> GroupPlan {
         ..Plan::default()
     };
     emit(snapshot, verdict, now, &mut plan);
-    plan.steps.extend(stalled.iter().map(StalledDeletion::step));
+    plan.steps
+        .extend(stalled.iter().flat_map(StalledDeletion::steps));
     plan.steps.extend(node_loss::remove(&stuck_pods));
     if let Some(domain) = &snapshot.domain {
         domain.emit(&mut plan);
@@ -143,7 +145,13 @@ fn emit(snapshot: &GroupSnapshot, verdict: GroupVerdict<'_>, now: Timestamp, pla
                 .extend(respond::record_failure(&group, &failure, now));
         }
         GroupVerdict::Respond(group, response) => emit_response(&group, response, now, plan),
-        GroupVerdict::Recreate(group, recreation) => plan.steps.extend(recreation.steps(&group)),
+        // The leader can exit during the backoff after a crash.
+        GroupVerdict::Recreate(group, removal @ Removal::LeaderExited(_)) => {
+            plan.steps.extend(recreate::after_failure(&group, &removal));
+        }
+        GroupVerdict::Recreate(group, removal) => {
+            plan.steps.extend(removal.steps(group.lws, &[group.leader]));
+        }
         GroupVerdict::Keep(group, upkeep) => upkeep.emit(&group, now, plan),
     }
 }
@@ -157,9 +165,8 @@ fn emit_response(group: &GroupContext<'_>, response: Response, now: Timestamp, p
                 plan.steps.push(respond::store_counts(group, &counts));
             }
             plan.steps.extend(blame::record(group, now));
-            let intervention = Intervention::RecreationAfterFailure(cause.kind.clone());
             plan.steps
-                .extend(recreate::after_failure(group, cause, intervention));
+                .extend(recreate::after_failure(group, &Removal::PodFailed(cause)));
         }
         Response::StartBackoff {
             cause,
@@ -220,7 +227,7 @@ fn recent_failure(
         return None;
     }
     let cause = match verdict {
-        GroupVerdict::Recreate(group, recreation) => recreation.cause(group)?,
+        GroupVerdict::Recreate(_, removal) => removal.cause()?.clone(),
         GroupVerdict::Respond(
             _,
             Response::Recreate { cause, .. }

@@ -13,6 +13,7 @@ use lws_api::names::label;
 use super::context::{GroupContext, Timers};
 use super::failure::{FailureKind, PodFailure};
 use super::steps;
+use crate::controllers::removal::verify_failure_policy;
 use crate::model::state::RestartCounts;
 use crate::model::{Kind, Pod, Target, state};
 use crate::plan::events::Action;
@@ -169,7 +170,7 @@ pub(super) fn record_failure(
     failed: &PodFailure<'_>,
     now: Timestamp,
 ) -> Vec<Step> {
-    let mut steps = vec![steps::verify_failure_policy(group.lws)];
+    let mut steps = vec![verify_failure_policy(group.lws)];
     // Unlike a restart, unreadiness can be temporary, so verify that the cached worker is current.
     // The patch of the leader has its own precondition.
     if matches!(

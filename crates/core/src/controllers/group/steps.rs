@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use crate::model::{Kind, Lws, Meta, Pod, StatefulSet, Target};
-use crate::plan::{Intent, Precondition, Propagation, Reason, Requirement, Step, Subresource};
+use crate::plan::{Intent, Precondition, Propagation, Reason, Step, Subresource};
 
 /// Deletes a StatefulSet with foreground propagation, unless it has changed. It may have been
 /// orphaned, or be orphaning its pods, which a second deletion would override.
@@ -27,17 +27,6 @@ pub(super) fn patch_pod(pod: &Pod, body: Value, reason: Reason) -> Step {
 pub(super) fn patch_lws(lws: &Lws, body: Value, reason: Reason) -> Step {
     let intent = Intent::patch_unchanged(Kind::LeaderWorkerSet, &lws.meta, body);
     Step::new(reason, intent)
-}
-
-/// Checks that the cached `failurePolicy` is current, before a write that it alone justifies. If it
-/// is not, the watch event of the new policy triggers the next reconcile.
-pub(super) fn verify_failure_policy(lws: &Lws) -> Step {
-    let requirement = Requirement::FailurePolicy {
-        generation: lws.meta.generation,
-        policy: lws.spec.failure_policy.clone().map(Box::new),
-    };
-    let intent = Intent::verify(Target::of(Kind::LeaderWorkerSet, &lws.meta), requirement);
-    Step::new(Reason::OwnerCheck, intent)
 }
 
 /// Checks that a pod that is cached as unready has not changed since.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use jiff::Timestamp;
 use lws_api::failure::FailureAction;
 use lws_api::leaderworkerset::{GroupIdentity, PodTerminationPolicy};
 
@@ -10,13 +11,14 @@ use super::context::{GroupContext, Timers};
 use super::exhausted::{self, Exhausted};
 use super::failure::{FailureKind, PodFailure};
 use super::pacing::{Pace, Turn};
-use super::recreate::{self, Recreation};
 use super::respond::{self, Response};
 use super::snapshot::GroupSnapshot;
 use super::upkeep::{self, Upkeep};
 use super::{detect, node_loss, rejection};
+use crate::controllers::removal::Removal;
 use crate::model::membership::is_leader;
-use crate::model::{Lws, Pod, StatefulSet, Uid, state};
+use crate::model::state::yields;
+use crate::model::{Lws, Members, Pod, StatefulSet, Uid, state};
 use crate::plan::{PlanError, Reason, RecordedFailure};
 
 /// The interval at which the failure of a group that is still starting is checked again.
@@ -49,7 +51,7 @@ pub(super) enum GroupVerdict<'a> {
     /// A pod failed, and the restart budget and the backoff have selected the response.
     Respond(GroupContext<'a>, Response),
     /// The group is recreated regardless of the restart budget and the backoff.
-    Recreate(GroupContext<'a>, Recreation<'a>),
+    Recreate(GroupContext<'a>, Removal<'a>),
     /// The group keeps its pods, and gets the objects that it lacks.
     Keep(GroupContext<'a>, Box<Upkeep<'a>>),
 }
@@ -159,33 +161,13 @@ pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> As
 ///   [`respond::choose`] may delay the recreation or exhaust the group instead. Under a
 ///   `failurePolicy`, cases 4 and 5 only record the failure, and the next reconcile finds it as
 ///   case 2.
-/// - Cases 1, 3, 6 and 7 are a [`Recreation`], which neither waits nor counts as a restart, and
-///   applies under every `restartPolicy`. For case 6, `leaderworkerset::yielding` chooses the
-///   group.
+/// - Cases 1, 3, 6 and 7 neither wait nor count as a restart, and apply under every
+///   `restartPolicy`. For case 6, `leaderworkerset::yielding` chooses the group.
 /// - A leader that its kubelet rejects is not counted as a restart either, but has a backoff: in
 ///   case 1 with Hash identity, and through its successor in case 2 with Ordinal identity. A
 ///   rejected worker is case 4. See [`rejection`].
 ///
-/// Either way, [`delete_group`](super::recreate::delete_group) deletes the leader, and the leader's
-/// StatefulSet or ReplicaSet replaces it. The garbage collector deletes the workers, unless
-/// `delete_group` has done so to give them the shorter grace period of a crash, or they must
-/// [stop before their leader is gone](workers_to_stop).
-///
-/// A group is also replaced if someone else deletes its leader, which is not counted as a failure:
-///
-/// - In a rollout, the StatefulSet or ReplicaSet controller of Kubernetes does. With
-///   `groupIdentity: Ordinal`, `leaderworkerset::ordinal` deletes the outdated leaders that the
-///   StatefulSet controller would not. An edit of the leaders' pod template by another client
-///   starts a rollout too.
-/// - `leaderworkerset::start` deletes a gated leader whose quota earlier groups need.
-/// - With a `disruptionPolicy`, `admission::eviction` evicts the leader in place of a worker.
-/// - A user or another controller can delete or evict it, as any pod.
-///
-/// An [`Exhausted`] group has its leader deleted too, but is replaced only once it is released. The
-/// remaining deletions of pods clean up: [`node_loss::remove`] finishes those that are stuck on a
-/// lost node, [`lingering`](super::lingering) those that a finalizer stalls, and the
-/// LeaderWorkerSet controller deletes ownerless workers that no leader can adopt, and scaled-down
-/// leaders whose StatefulSet is stuck (`leaderworkerset::create_retry`).
+/// [`Removal`] has the deletion for each, and the reasons of the LeaderWorkerSet controller.
 fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'a> {
     // 1. A Hash leader has exited for good. Only one that its kubelet rejected has a backoff.
     if group.leader.is_terminal() && group.lws.spec.group_identity() == GroupIdentity::Hash {
@@ -193,7 +175,8 @@ fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'
         if let Some(response) = rejection::hash_backoff(&group, timers) {
             return GroupVerdict::respond(group, response).handling(tombstones);
         }
-        return GroupVerdict::Recreate(group, Recreation::LeaderTerminated).handling(tombstones);
+        let cause = PodFailure::new(group.leader, FailureKind::Terminal).cause();
+        return GroupVerdict::Recreate(group, Removal::LeaderExited(cause)).handling(tombstones);
     }
     let group = match group.at_revision() {
         Ok(group) => group,
@@ -218,7 +201,7 @@ fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'
     let detection = detect::detect(&group);
     let handled = detection.handled_tombstones;
     if let Some(lost) = node_loss::lost_member(&group, detection.failed.is_some(), timers) {
-        return GroupVerdict::Recreate(group, Recreation::NodeLost(lost)).handling(handled);
+        return GroupVerdict::Recreate(group, lost.removal()).handling(handled);
     }
 
     // 4. A container restarted or a pod was deleted, now or before a backoff, and no rule of
@@ -257,14 +240,14 @@ fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'
     }
 
     // 6. The group is partial beyond `capacityPolicy.schedulingDeadlineSeconds`, and yields.
-    if let Some(recreation) = recreate::due_yield(&group, timers.now) {
-        return GroupVerdict::Recreate(group, recreation).handling(handled);
+    if let Some(removal) = due_yield(&group, timers.now) {
+        return GroupVerdict::Recreate(group, removal).handling(handled);
     }
 
     // 7. The workers wait in another gang than their leader, so neither can become complete.
     let children = children::assess(&group, timers);
     if matches!(children.workers, Workers::InAnotherGang) {
-        return GroupVerdict::Recreate(group, Recreation::SplitGang).handling(handled);
+        return GroupVerdict::Recreate(group, Removal::SplitGang).handling(handled);
     }
 
     if detection.needs_recheck {
@@ -273,6 +256,25 @@ fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'
     let unready = upkeep::unready_record(&group, is_delayed, timers.now);
     let upkeep = upkeep::assess(&group, children, unready, detection.postponed);
     GroupVerdict::Keep(group, Box::new(upkeep)).handling(handled)
+}
+
+/// Returns the yield that the status of the LeaderWorkerSet asks for, unless the group has found
+/// room or may not yield for another reason by now.
+fn due_yield<'a>(group: &GroupContext<'a>, now: Timestamp) -> Option<Removal<'a>> {
+    let entry = yields::due(group.lws, &group.leader.meta, now)?;
+    let pods = group.snapshot.pods_with_index.iter();
+    let members = Members {
+        leader: group.leader.clone(),
+        workers: pods.filter(|pod| group.has_worker(pod)).cloned().collect(),
+    };
+    if !members.may_yield(group.lws) {
+        return None;
+    }
+    let unschedulable = group.members().find(|pod| pod.is_unschedulable())?;
+    Some(Removal::Yield {
+        unschedulable,
+        competitor: entry.competitor.as_deref(),
+    })
 }
 
 /// Decides about a failure that no earlier reconcile has recorded.

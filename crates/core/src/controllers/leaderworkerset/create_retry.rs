@@ -10,11 +10,12 @@ use serde_json::Value;
 
 use super::builder::LwsPlanBuilder;
 use super::snapshot::LwsSnapshot;
+use crate::controllers::removal::Removal;
 use crate::model::state::{self, Annotation};
-use crate::model::{Kind, Pod, StatefulSet, Target};
+use crate::model::{Kind, Lws, Pod, StatefulSet, Target};
 use crate::plan::batch::BATCH_SIZE;
 use crate::plan::metadata_patch::MetadataPatch;
-use crate::plan::{Intent, OnError, Precondition, Reason, Step, Subresource};
+use crate::plan::{Intent, OnError, Precondition, Reason, Step};
 use crate::status::conditions::{FAILED_CREATE, REPLICA_FAILURE, find_true};
 
 /// Seconds between retries in a rollout, in which old groups free capacity step by step.
@@ -94,17 +95,12 @@ impl<'a> CreateRetry<'a> {
     }
 
     /// Deletes the surplus leaders, if their StatefulSet is still the cached one.
-    pub fn delete_surplus_leaders(&self, builder: &mut LwsPlanBuilder<'_>) {
+    pub fn delete_surplus_leaders(&self, lws: &Lws, builder: &mut LwsPlanBuilder<'_>) {
         let Some((sts, leaders)) = &self.surplus else {
             return;
         };
-        let step =
-            |intent| Step::new(Reason::GroupScaledDown, intent).on_error(OnError::SkipToStatus);
-        // A StatefulSet that was scaled up again needs these leaders.
-        let confirm = Intent::assert_unchanged(Kind::StatefulSet, &sts.meta, Subresource::Status);
-        builder.push(step(confirm));
-        for leader in leaders.iter().take(BATCH_SIZE) {
-            builder.push(step(Intent::delete_unchanged(Kind::Pod, &leader.meta)));
+        for step in Removal::ScaledDown(sts).steps(lws, leaders) {
+            builder.push(step.on_error(OnError::SkipToStatus));
         }
     }
 
@@ -126,6 +122,7 @@ fn surplus_leaders(snapshot: &LwsSnapshot) -> Option<(&StatefulSet, Vec<&Pod>)> 
         .filter(|leader| leader.meta.is_controlled_by(&sts.meta.uid))
         .filter(|leader| !leader.meta.is_terminating())
         .filter(|leader| leader.meta.group_index() >= Some(replicas))
+        .take(BATCH_SIZE)
         .collect();
     if leaders.is_empty() {
         return None;

@@ -185,7 +185,7 @@ fn emit(
         // The check in front of these deletions would conflict with our own write, and abort the
         // reconcile. They are left to the one that a changed StatefulSet triggers.
         if workload.as_ref().is_none_or(|write| !write.is_planned) {
-            retry.delete_surplus_leaders(builder);
+            retry.delete_surplus_leaders(lws, builder);
         }
     }
     Emitted {

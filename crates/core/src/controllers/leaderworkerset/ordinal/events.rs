@@ -2,7 +2,7 @@
 //! emits keep its exact wording.
 
 use super::rollout::{RolloutStep, StsState};
-use crate::model::{Lws, Pod};
+use crate::model::Lws;
 use crate::plan::events::{Action, Event, Reference};
 
 /// Reports the groups that a lower partition lets Kubernetes update, or `None` if it is not lower.
@@ -22,12 +22,6 @@ pub(super) fn updating(
         format!("Updating replicas {} to {last} (inclusive)", new.partition)
     };
     Some(Event::normal(lws, "GroupsUpdating", Action::Update, message).related(revision))
-}
-
-/// Reports that the controller itself deleted the leader of an old group.
-pub(super) fn replacing(lws: &Lws, leader: &Pod, index: u32) -> Event {
-    let message = format!("Deleted the outdated leader of replica {index} to continue the rollout");
-    Event::normal(lws, "GroupsUpdating", Action::Delete, message).related(leader)
 }
 
 /// Reports the groups that a lower replica count removes. Like upstream, it also calls them surge

@@ -18,9 +18,10 @@ use crate::controllers::leaderworkerset::leader_workload::{WorkloadOwnership, re
 use crate::controllers::leaderworkerset::overruled::{self, UPDATE_STRATEGY};
 use crate::controllers::leaderworkerset::stop_cause::StopCause;
 use crate::controllers::leaderworkerset::stored_template::TemplateWrite;
+use crate::controllers::removal::Removal;
 use crate::model::{Kind, Pod, PodGroupRef, StatefulSet};
 use crate::plan::events::Event;
-use crate::plan::{Intent, OnError, Reason, Step, Subresource};
+use crate::plan::{Intent, OnError, Reason, Step};
 use crate::resources::leader_sts::{LeaderSts, leader_sts};
 
 /// The next rollout step, with the observations that it follows from.
@@ -189,22 +190,13 @@ impl<'a> OrdinalRollout<'a> {
             return;
         }
         builder.require_current_spec();
-        // A stale StatefulSet in the cache would make newer leaders look outdated.
-        let confirm = Intent::assert_unchanged(Kind::StatefulSet, &sts.meta, Subresource::Status);
-        builder
-            .push(Step::new(Reason::GroupBlocksRollout, confirm).on_error(OnError::SkipToStatus));
-        for (index, leader) in blocked {
-            let event = events::replacing(context.lws, leader, index);
-            builder.push(delete_leader(leader).event_on_success(event));
+        for step in Removal::BlocksRollout(sts).steps(context.lws, &blocked) {
+            builder.push(step.on_error(OnError::SkipToStatus));
         }
     }
 
-    /// Returns the index and leader of each old group that the controller has to delete itself.
-    fn blocked_groups<'s>(
-        &self,
-        context: &LwsContext<'s>,
-        sts: &StatefulSet,
-    ) -> Vec<(u32, &'s Pod)> {
+    /// Returns the leaders of the old groups that the controller has to delete itself.
+    fn blocked_groups<'s>(&self, context: &LwsContext<'s>, sts: &StatefulSet) -> Vec<&'s Pod> {
         let leaders = context.snapshot.leaders.iter().filter(|leader| {
             leader.meta.is_controlled_by(&sts.meta.uid) && !leader.meta.is_terminating()
         });
@@ -227,7 +219,7 @@ impl<'a> OrdinalRollout<'a> {
                 && let Some(index) = leader.meta.group_index()
                 && indexes.contains(&index)
             {
-                blocked.push((index, &**leader));
+                blocked.push(&**leader);
             }
         }
         blocked
@@ -269,11 +261,5 @@ fn on_delete_patch() -> Value {
 /// StatefulSet from a backup.
 fn switch_to_on_delete(sts: &StatefulSet) -> Step {
     let intent = Intent::patch_unchanged(Kind::StatefulSet, &sts.meta, on_delete_patch());
-    Step::new(Reason::GroupBlocksRollout, intent).on_error(OnError::SkipToStatus)
-}
-
-/// Deletes a leader as the StatefulSet controller does: its workers stop after it.
-fn delete_leader(leader: &Pod) -> Step {
-    let intent = Intent::delete_unchanged(Kind::Pod, &leader.meta);
     Step::new(Reason::GroupBlocksRollout, intent).on_error(OnError::SkipToStatus)
 }

@@ -8,12 +8,13 @@ use jiff::{SignedDuration, Timestamp};
 use super::{Start, Starts, WaitReason};
 use crate::controllers::leaderworkerset::builder::LwsPlanBuilder;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
+use crate::controllers::removal::Removal;
 use crate::model::state::yields;
-use crate::model::{Kind, Lws, Pod};
+use crate::model::{Lws, Pod};
 use crate::plan::batch::{BATCH_SIZE, NEXT_BATCH_DELAY};
 use crate::plan::events::{Action, Event};
 use crate::plan::scheduling_gate::{DEFERRED, WAITING, remove_gate};
-use crate::plan::{Intent, OnError, Reason, Step};
+use crate::plan::{OnError, Step};
 use crate::resources::affinity::colocation_topology;
 
 /// A leader's wait is reported from this age on, and checked again at this interval. Shorter waits
@@ -48,7 +49,9 @@ pub(crate) fn emit(
     for (leader, reason) in waiting.take(BATCH_SIZE) {
         builder.requeue_after(NOTICEABLE_WAIT);
         if wastes_quota(snapshot, leader, reason) {
-            builder.push(free_quota(lws, leader).on_error(OnError::Continue));
+            for step in Removal::QuotaNeeded.steps(lws, &[leader]) {
+                builder.push(step.on_error(OnError::Continue));
+            }
         } else if let Some(event) = report(lws, leader, reason, now) {
             builder.event(event);
         }
@@ -80,17 +83,6 @@ fn wastes_quota(snapshot: &LwsSnapshot, leader: &Pod, reason: &WaitReason) -> bo
     matches!(reason, WaitReason::Order(_))
         && snapshot.gates.is_quota_needed
         && !stateful_sets.any(|sts| sts.meta.is_controlled_by(&leader.meta.uid))
-}
-
-/// Deletes a leader unless it has changed, and so only while it is gated.
-fn free_quota(lws: &Lws, leader: &Pod) -> Step {
-    let note = format!(
-        "Deleted leader pod {}, which has not started, because earlier groups need its quota",
-        leader.key().name
-    );
-    let event = Event::normal(lws, WAITING, Action::Delete, note).related(leader);
-    let delete = Intent::delete_unchanged(Kind::Pod, &leader.meta);
-    Step::new(Reason::QuotaNeeded, delete).event_on_success(event)
 }
 
 /// Builds the event that explains a wait, which `kubectl lws status` shows too.
