@@ -9,16 +9,16 @@
 //!
 //! # Reading order
 //!
-//! 1. `reconcile` lists every step of a reconcile, in order.
-//! 2. `snapshot` is its input. `context` adds what all steps derive from it, above all the
+//! 1. `verdict` makes every decision of a reconcile, and `reconcile` turns them into writes.
+//! 2. `snapshot` is the input. `context` adds what all decisions derive from it, above all the
 //!    [`limits`] and the current revision, which [`revisions`] selects.
 //! 3. [`ordinal`] and `hash` decide how far a rollout advances, one for each `groupIdentity`.
 //!    `stop` tells both whether it is paused or has missed its deadline, and `parking` keeps it
 //!    so at 0 replicas.
-//! 4. `ownership`, `claims`, `template_check`, `scheduling` and `children` are the steps that both
-//!    identities share. They append to the plan in `builder`. So does `create_retry`, which acts
-//!    only while pods are rejected. `stored_template` and `overruled` deal with what other clients
-//!    and webhooks do to the leader workload.
+//! 4. Both identities share `ownership`, `claims`, `template_check`, `scheduling` and
+//!    `workload_verdict`, and the writes in `children`. `create_retry` acts only while pods are
+//!    rejected. `stored_template` and `overruled` deal with what other clients and webhooks do to
+//!    the leader workload.
 //! 5. `start` decides which gated leaders may start, with the `start_order` of a rollout.
 //!    `yielding` chooses the partial groups that give up their nodes.
 //! 6. `status` reports the result, from the `output` of planning and a `summary` of the groups.
@@ -26,7 +26,6 @@
 //!
 //! [`history`] serves `kubectl lws rollout history` and `undo`, and takes no part in a reconcile.
 
-mod builder;
 mod children;
 mod claims;
 mod compute_domains;
@@ -44,17 +43,21 @@ mod overruled;
 mod ownership;
 mod parking;
 mod reconcile;
+mod restart_counts;
 pub mod revisions;
 mod scheduling;
 mod snapshot;
 mod start;
 mod start_order;
 mod status;
+mod steps;
 mod stop;
 mod stop_cause;
 mod stored_template;
 mod summary;
 mod template_check;
+mod verdict;
+mod workload_verdict;
 mod yielding;
 
 pub use leader_workload::{Applied, Overruled, TemplateHashes};

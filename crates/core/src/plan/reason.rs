@@ -14,8 +14,6 @@ pub enum Reason {
     LeaderWorkloadMissing,
     /// The leader workload differs from the desired state.
     LeaderWorkloadDiffers,
-    /// The leader workload has no controller and is to be adopted.
-    LeaderWorkloadOrphaned,
     /// The cached owner or scaler is checked against the API server before a write that depends on
     /// it, such as an adoption or a scale-down.
     OwnerCheck,

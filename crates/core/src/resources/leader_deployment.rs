@@ -13,34 +13,70 @@ use crate::plan::ownership::leader_selector;
 
 /// Annotations with this prefix belong to the Deployment controller.
 const DEPLOYMENT_PREFIX: &str = "deployment.kubernetes.io/";
+/// The default `progressDeadlineSeconds` of a Deployment.
+const DEFAULT_DEADLINE_SECONDS: i32 = 600;
+
+/// The settings with which the controller steers the Deployment. `maxSurge` is always the spec's.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct DeploymentParameters {
+    /// The number of groups.
+    pub replicas: u32,
+    /// `maxUnavailable` in groups, or `None` for the value of the spec, which may be a percentage.
+    pub max_unavailable: Option<u32>,
+    /// The seconds for which a leader must be ready before it counts as available.
+    pub min_ready_seconds: i32,
+    /// Whether the Deployment only scales, and replaces no leader.
+    pub is_paused: bool,
+}
+
+impl DeploymentParameters {
+    /// Creates the parameters for `replicas` groups without a rollout.
+    pub fn new(replicas: u32) -> Self {
+        Self {
+            replicas,
+            ..Self::default()
+        }
+    }
+}
 
 /// Builds the Deployment for a create or a server-side apply.
-pub fn leader_deployment(leaders: &LeaderTemplate<'_>, replicas: u32) -> Value {
+pub fn leader_deployment(leaders: &LeaderTemplate<'_>, parameters: DeploymentParameters) -> Value {
     let lws = leaders.lws;
-    let mut metadata = leaders.workload_metadata(replicas);
+    let mut metadata = leaders.workload_metadata(parameters.replicas);
     if let Some(annotations) = &mut metadata.annotations {
         annotations.retain(|key, _| !key.starts_with(DEPLOYMENT_PREFIX));
     }
+    let mut spec = DeploymentSpec {
+        replicas: Some(int32(parameters.replicas)),
+        selector: match_labels(leader_selector(lws.key())),
+        strategy: Some(strategy(lws, parameters.max_unavailable)),
+        ..Default::default()
+    };
+    if parameters.is_paused {
+        spec.paused = Some(true);
+    }
+    if let seconds @ 1.. = parameters.min_ready_seconds {
+        spec.min_ready_seconds = Some(seconds.min(i32::MAX - 1));
+        // The Deployment's own deadline is not used, but it must exceed `minReadySeconds`.
+        spec.progress_deadline_seconds = Some(seconds.saturating_add(DEFAULT_DEADLINE_SECONDS));
+    }
     let mut deployment = to_json(Deployment {
         metadata,
-        spec: DeploymentSpec {
-            replicas: Some(int32(replicas)),
-            selector: match_labels(leader_selector(lws.key())),
-            strategy: Some(strategy(lws)),
-            ..Default::default()
-        },
+        spec,
         status: None,
     });
     set_spec_field(&mut deployment, "template", template(leaders));
     deployment
 }
 
-fn strategy(lws: &Lws) -> DeploymentStrategy {
+fn strategy(lws: &Lws, max_unavailable: Option<u32>) -> DeploymentStrategy {
     let (mut unavailable, surge) = (lws.spec.max_unavailable(), lws.spec.max_surge());
     // A LeaderWorkerSet with 0 replicas may set both limits to 0, but a Deployment may not.
     let is_zero =
         |limit: &IntOrString| IntOrPercent::parse(limit).is_some_and(IntOrPercent::is_zero);
-    if is_zero(&unavailable) && is_zero(&surge) {
+    if let Some(groups) = max_unavailable {
+        unavailable = IntOrString::Int(int32(groups));
+    } else if is_zero(&unavailable) && is_zero(&surge) {
         unavailable = IntOrString::Int(1);
     }
     DeploymentStrategy {
@@ -78,7 +114,10 @@ mod tests {
     fn built(mut patch: Value) -> Value {
         patch["spec"]["groupIdentity"] = json!("Hash");
         let lws = demo_with(patch);
-        let mut built = leader_deployment(&LeaderTemplate::new(&lws, "key"), 2);
+        let mut built = leader_deployment(
+            &LeaderTemplate::new(&lws, "key"),
+            DeploymentParameters::new(2),
+        );
         built.sort_all_objects();
         built
     }

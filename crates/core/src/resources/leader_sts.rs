@@ -5,7 +5,7 @@ use k8s_openapi::api::apps::v1::{
 };
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use lws_api::names::GROUP_READY;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::claims::add_claims;
 use super::leader_template::{LeaderTemplate, readiness_gates};
@@ -68,6 +68,11 @@ pub fn leader_sts(input: &LeaderSts<'_>) -> Value {
         &lws.key().namespace,
     );
     sts
+}
+
+/// Builds the merge patch that sets the update strategy `OnDelete`.
+pub(crate) fn on_delete_patch() -> Value {
+    json!({"spec": {"updateStrategy": {"type": "OnDelete", "rollingUpdate": null}}})
 }
 
 /// Builds the pod template of the StatefulSet.

@@ -12,7 +12,6 @@ use lws_api::names::label;
 
 use super::interface::{LwsGangPlan, LwsInput};
 use crate::model::{Kind, Meta};
-use crate::plan::ownership::check_owner;
 use crate::plan::{Intent, OnError, Reason, Step};
 
 const GRACE_PERIOD: Duration = Duration::from_secs(30);
@@ -49,10 +48,8 @@ impl LwsGangPlan {
                 continue;
             }
             // Without the grace period, a stale spec has had no time to catch up.
-            if remaining.is_some() && !self.checks_lws {
-                let check = check_owner(Kind::LeaderWorkerSet, &lws.meta);
-                self.plan.steps.push(check);
-                self.checks_lws = true;
+            if remaining.is_some() {
+                self.needs_current_spec = true;
             }
             let intent = Intent::delete_unchanged(kind, group);
             let step = Step::new(Reason::PodGroupObsolete, intent);

@@ -69,8 +69,8 @@ pub(crate) enum GangReadiness {
 #[derive(Default)]
 pub(crate) struct LwsGangPlan {
     pub plan: Plan,
-    /// Whether `plan` checks that the cached LeaderWorkerSet is current.
-    pub checks_lws: bool,
+    /// Whether `plan` may run only if the cached LeaderWorkerSet is current.
+    pub needs_current_spec: bool,
     pub readiness: GangReadiness,
     /// The input of the status condition.
     pub status: SchedulingStatus,

@@ -24,7 +24,7 @@ use crate::plan::ownership::controller_reference;
 use crate::plan::quota::GroupUsage;
 use crate::plan::{FailedWrite, Intent, OnError, Purpose, Reason, Step, WriteId};
 use crate::resources::group_size;
-use crate::resources::leader_deployment::leader_deployment;
+use crate::resources::leader_deployment::{DeploymentParameters, leader_deployment};
 use crate::resources::leader_sts::{LeaderSts, leader_sts};
 use crate::resources::leader_template::LeaderTemplate;
 use crate::resources::requests::Requests;
@@ -304,7 +304,10 @@ fn leader_workload(lws: &Lws, revision_key: &str) -> (Kind, Value) {
             Kind::StatefulSet,
             leader_sts(&LeaderSts::new(leaders, replicas)),
         ),
-        GroupIdentity::Hash => (Kind::Deployment, leader_deployment(&leaders, replicas)),
+        GroupIdentity::Hash => (
+            Kind::Deployment,
+            leader_deployment(&leaders, DeploymentParameters::new(replicas)),
+        ),
     }
 }
 

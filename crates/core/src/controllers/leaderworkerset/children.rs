@@ -1,70 +1,31 @@
 //! Writes the objects that a LeaderWorkerSet (LWS) owns, whatever its `groupIdentity`: the
 //! ControllerRevision, the leader workload, the shared Service and the PodDisruptionBudget.
 
-use jiff::Timestamp;
 use lws_api::leaderworkerset::SubdomainPolicy;
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use super::builder::{LEFTOVER_REQUEUE_DELAY, LwsPlanBuilder};
 use super::context::LwsContext;
 use super::events;
-use super::leader_workload::{Applied, LeaderWorkload, TemplateHashes, WorkloadOwnership};
-use super::overruled::{self, Controls};
-use super::revisions::{RevisionObject, RevisionReason};
-use super::stored_template::{TemplateWrite, hash, stored_hash, template_of};
+use super::leader_workload::LeaderWorkload;
+use super::revisions::RevisionObject;
+use super::steps::{LEFTOVER_REQUEUE_DELAY, report_blocked};
+use super::workload_verdict::{Assist, WorkloadChange, WorkloadVerdict};
 use crate::controllers::claim_retention::RetentionPolicy;
 use crate::controllers::disruption::PdbWrite;
-use crate::model::{Kind, Service, Target};
+use crate::controllers::removal::Removal;
+use crate::model::{Kind, Lws, Service, Target};
 use crate::plan::events::Event;
 use crate::plan::ownership::{Ownership, check_owner, classify, controller};
 use crate::plan::{
-    Intent, OnAlreadyExists, OnError, Precondition, Purpose, Reason, Step, Subresource, WriteId,
+    Intent, OnAlreadyExists, OnError, Plan, Precondition, Purpose, Reason, Step, WriteId,
 };
 use crate::resources;
+use crate::resources::leader_sts::on_delete_patch;
 use crate::resources::service::{repair, shared_selector, shared_service};
-
-/// The planned write of the leader workload.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct WorkloadWrite {
-    /// False if the write is unnecessary or blocked.
-    pub is_planned: bool,
-    /// The hash of the desired object, with which the next reconcile can skip an identical apply.
-    desired_hash: u64,
-    /// The hash of the desired pod template.
-    desired_template: u64,
-    /// The hash of the stored pod template, if the write leaves it as it is.
-    kept_template: Option<u64>,
-    controls: Controls,
-}
-
-impl WorkloadWrite {
-    /// Builds the record of this write, which returned `response`, decoded as `stored`.
-    pub(super) fn record(
-        &self,
-        stored: LeaderWorkload<'_>,
-        response: &Value,
-        now: Timestamp,
-    ) -> (Applied, TemplateHashes) {
-        let applied = Applied {
-            desired_hash: self.desired_hash,
-            uid: stored.meta.uid.clone(),
-            generation: stored.meta.generation,
-            metadata_hash: stored.metadata_hash,
-            template_hash: hash(template_of(response)),
-            overruled: self.controls.overruled_in(response, now),
-        };
-        let templates = TemplateHashes {
-            desired: self.desired_template,
-            // If a write that kept the template returns another one, that has yet to be checked.
-            stored: self.kept_template.unwrap_or(applied.template_hash),
-        };
-        (applied, templates)
-    }
-}
 
 /// Creates the current revision if it is missing. A failure skips the remaining writes, because
 /// workers are built from the revision that their leader refers to.
-pub(super) fn create_revision(context: &LwsContext<'_>, builder: &mut LwsPlanBuilder<'_>) {
+pub(super) fn create_revision(context: &LwsContext<'_>, plan: &mut Plan) {
     let lws = context.lws;
     let RevisionObject::New(new) = &context.revision.object else {
         return;
@@ -81,121 +42,24 @@ pub(super) fn create_revision(context: &LwsContext<'_>, builder: &mut LwsPlanBui
         .purpose(Purpose::LwsChild)
         .event_on_success(event)
         .event_on_failure(events::revision_not_created(lws));
-    // After a controller failover, the cache may lack both a new revision and the edit of the LWS
-    // that caused it. The outdated template would then be stored under the key of the new one.
-    if new.reason == RevisionReason::Missing {
-        builder.check_spec();
-    }
-    builder.push(step.on_error(OnError::SkipToStatus));
+    plan.steps.push(step.on_error(OnError::SkipToStatus));
 }
 
-/// The desired leader workload, and the change that it requires.
-pub(super) struct WorkloadVerdict<'a> {
-    change: WorkloadChange<'a>,
-    desired: Value,
-    write: WorkloadWrite,
-}
-
-enum WorkloadChange<'a> {
-    Unchanged,
-    Create,
-    Apply(LeaderWorkload<'a>),
-    /// The workload cannot be created, with the explanation for the user.
-    Blocked(String),
-}
-
-impl WorkloadVerdict<'_> {
-    /// Returns whether the workload is to be created or applied.
-    pub fn needs_write(&self) -> bool {
-        self.write.is_planned
-    }
-}
-
-/// Decides how the leader workload becomes `desired`.
-pub(super) fn assess_workload<'a>(
-    context: &LwsContext<'a>,
-    mut desired: Value,
-    template: TemplateWrite,
-    now: Timestamp,
-) -> WorkloadVerdict<'a> {
-    let (lws, kind) = (context.lws, context.kind);
-    // A template with unsupported values must not be rolled out, so keep the stored one.
-    let is_paused = lws.unsupported.blocks_rollout();
-    if is_paused
-        && let Some(stored) = context
-            .workload
-            .owned()
-            .and_then(|workload| workload.template)
-        && let Some(template) = desired.pointer_mut("/spec/template")
-    {
-        *template = crate::revision::without_nulls(&stored.unpack());
-    }
-    template.annotate(context, &mut desired);
-    if let Some(cause) = context.parked_by {
-        cause.record(&mut desired);
-    }
-    let desired_hash = hash(Some(&desired));
-    let change = match context.workload {
-        WorkloadOwnership::Owned(workload)
-            if workload.is_unchanged_since(context.snapshot.applied.as_ref(), desired_hash)
-                && !overruled::is_retry_due(context, now) =>
-        {
-            WorkloadChange::Unchanged
-        }
-        WorkloadOwnership::Owned(workload) => WorkloadChange::Apply(workload),
-        WorkloadOwnership::Missing if is_paused => {
-            WorkloadChange::Blocked(lws.unsupported.message())
-        }
-        WorkloadOwnership::Missing => WorkloadChange::Create,
-        WorkloadOwnership::Foreign => {
-            WorkloadChange::Blocked(events::workload_name_conflict(lws, kind))
-        }
-    };
-    let write = WorkloadWrite {
-        is_planned: matches!(change, WorkloadChange::Create | WorkloadChange::Apply(_)),
-        desired_hash,
-        desired_template: hash(template_of(&desired)),
-        kept_template: match (&change, template) {
-            (WorkloadChange::Apply(workload), TemplateWrite::Keep) => {
-                Some(stored_hash(context, *workload))
-            }
-            _ => None,
-        },
-        controls: Controls::of(&desired),
-    };
-    if let WorkloadChange::Apply(workload) = &change {
-        template.keep_stored_values(*workload, &mut desired);
-    }
-    WorkloadVerdict {
-        change,
-        desired,
-        write,
-    }
-}
-
-/// Carries out `verdict`. `on_update` holds the events to emit after a successful apply, and
-/// `removes_groups` says whether it lets Kubernetes delete groups even if the template is
-/// unchanged.
+/// Writes the leader workload and the shared Service.
 pub(super) fn write_workload(
     context: &LwsContext<'_>,
-    builder: &mut LwsPlanBuilder<'_>,
+    plan: &mut Plan,
     verdict: WorkloadVerdict<'_>,
-    on_update: Vec<Event>,
-    removes_groups: bool,
-) -> WorkloadWrite {
+) {
     let (lws, kind) = (context.lws, context.kind);
     match verdict.change {
         WorkloadChange::Unchanged => {}
         WorkloadChange::Create => {
-            check_before_creating_claims(context, builder);
-            create_workload(context, builder, verdict.desired);
+            check_before_creating_claims(context, plan);
+            create_workload(context, plan, verdict.desired);
         }
         WorkloadChange::Apply(workload) => {
-            check_before_adoption(context, builder, workload);
-            if removes_groups || context.revision.template_changed {
-                builder.require_current_spec();
-            }
-            apply_workload(context, builder, workload, verdict.desired, on_update);
+            apply_workload(context, plan, workload, verdict.desired, verdict.on_update);
         }
         WorkloadChange::Blocked(error) => {
             let id = WriteId {
@@ -203,45 +67,49 @@ pub(super) fn write_workload(
                 target: Target::of(kind, &lws.meta),
                 is_create: true,
             };
-            builder.report_blocked(id, events::leaders_not_created(lws, kind), error);
+            report_blocked(plan, id, events::leaders_not_created(lws, kind), error);
         }
     }
-    verdict.write
+    ensure_service(context, plan);
 }
 
-/// Verifies that the cached LWS is current before it adopts `workload`. The LWS may just have
-/// been deleted with `--cascade=orphan`, and the garbage collector would delete the leaders that
-/// the user meant to keep.
-fn check_before_adoption(
-    context: &LwsContext<'_>,
-    builder: &mut LwsPlanBuilder<'_>,
-    workload: LeaderWorkload<'_>,
-) {
-    let lws = context.lws;
-    if workload.meta.is_controlled_by(&lws.meta.uid) {
-        return;
-    }
-    let intent = Intent::assert_unchanged(Kind::LeaderWorkerSet, &lws.meta, Subresource::Status);
-    builder.push(Step::new(Reason::LeaderWorkloadOrphaned, intent));
-    builder.mark_spec_checked();
+/// Builds the steps of an [`Assist`].
+pub(super) fn assist_steps(lws: &Lws, assist: &Assist<'_>) -> Vec<Step> {
+    let steps = match assist {
+        // Server-side apply cannot remove `rollingUpdate` if another field manager shares it, such
+        // as the tool that restored the StatefulSet from a backup.
+        Assist::SwitchToOnDelete(sts) => {
+            let intent = Intent::patch_unchanged(Kind::StatefulSet, &sts.meta, on_delete_patch());
+            vec![Step::new(Reason::GroupBlocksRollout, intent)]
+        }
+        Assist::ReplaceLeaders(sts, leaders) => Removal::BlocksRollout(sts).steps(lws, leaders),
+        Assist::RemoveLeaders(sts, leaders) => Removal::ScaledDown(sts).steps(lws, leaders),
+        Assist::ShrinkReplicaSet(replica_set, replicas) => {
+            let body = json!({"spec": {"replicas": replicas}});
+            let intent = Intent::patch_unchanged(Kind::ReplicaSet, &replica_set.meta, body);
+            let step = Step::new(Reason::ReplicaSetIdle, intent);
+            vec![step.purpose(Purpose::LwsChild).warn_on_failure(lws)]
+        }
+    };
+    let steps = steps.into_iter();
+    steps
+        .map(|step| step.on_error(OnError::SkipToStatus))
+        .collect()
 }
 
-/// Verifies that a set with `whenDeleted: Delete` still exists before its leader workload is
-/// created. The workload may be missing because the garbage collector has just deleted it. A new
-/// one would be collected too, but the claims that it creates meanwhile would never get an owner.
-fn check_before_creating_claims(context: &LwsContext<'_>, builder: &mut LwsPlanBuilder<'_>) {
-    let lws = context.lws;
-    if !RetentionPolicy::new(&lws.spec).when_deleted {
-        return;
-    }
-    let retention = context.snapshot.retention.as_ref();
-    match retention.and_then(|retention| retention.parent.as_ref()) {
-        Some(ds) => builder.push(check_owner(Kind::DisaggregatedSet, &ds.meta)),
-        None => builder.require_current_spec(),
+/// Verifies that the DisaggregatedSet of a child with `whenDeleted: Delete` still exists. The claims
+/// of a new leader workload would otherwise never get an owner.
+fn check_before_creating_claims(context: &LwsContext<'_>, plan: &mut Plan) {
+    if RetentionPolicy::new(&context.lws.spec).when_deleted
+        && let Some(retention) = &context.snapshot.retention
+        && let Some(ds) = &retention.parent
+    {
+        plan.steps
+            .push(check_owner(Kind::DisaggregatedSet, &ds.meta));
     }
 }
 
-fn create_workload(context: &LwsContext<'_>, builder: &mut LwsPlanBuilder<'_>, body: Value) {
+fn create_workload(context: &LwsContext<'_>, plan: &mut Plan, body: Value) {
     let (lws, kind) = (context.lws, context.kind);
     let on_already_exists = OnAlreadyExists::AcceptIfControlled {
         controller: controller(lws),
@@ -257,12 +125,12 @@ fn create_workload(context: &LwsContext<'_>, builder: &mut LwsPlanBuilder<'_>, b
         ))
         .event_on_failure(events::leaders_not_created(lws, kind))
         .on_error(OnError::Continue);
-    builder.push(step);
+    plan.steps.push(step);
 }
 
 fn apply_workload(
     context: &LwsContext<'_>,
-    builder: &mut LwsPlanBuilder<'_>,
+    plan: &mut Plan,
     workload: LeaderWorkload<'_>,
     body: Value,
     on_update: Vec<Event>,
@@ -285,27 +153,28 @@ fn apply_workload(
         .purpose(Purpose::LeaderWorkload)
         .event_on_failure(events::leaders_not_updated(context.lws, context.kind))
         .on_error(OnError::Continue);
-    builder.push(step);
+    plan.steps.push(step);
 }
 
 /// Creates or repairs the headless Service that all groups share. An equivalent one that a user
 /// created is used unchanged.
-pub(super) fn ensure_service(context: &LwsContext<'_>, builder: &mut LwsPlanBuilder<'_>) {
+fn ensure_service(context: &LwsContext<'_>, plan: &mut Plan) {
     let lws = context.lws;
     // An existing Service is kept after a policy change, because old groups still use it.
     if lws.spec.subdomain_policy() != SubdomainPolicy::Shared {
         return;
     }
     let Some(service) = &context.snapshot.service else {
-        return create_service(context, builder);
+        return create_service(context, plan);
     };
     match classify(&service.meta, &controller(lws)) {
         Ownership::Owned if !service.meta.is_terminating() => {
-            repair_service(context, builder, service)
+            repair_service(context, plan, service)
         }
-        Ownership::Owned | Ownership::Leftover => builder.requeue_after(LEFTOVER_REQUEUE_DELAY),
+        Ownership::Owned | Ownership::Leftover => plan.requeue(LEFTOVER_REQUEUE_DELAY),
         Ownership::Foreign if service.is_reusable_for(&shared_selector(lws)) => {}
-        Ownership::Foreign => builder.report_blocked(
+        Ownership::Foreign => report_blocked(
+            plan,
             WriteId {
                 purpose: Purpose::SharedService,
                 target: Target::of(Kind::Service, &lws.meta),
@@ -317,7 +186,7 @@ pub(super) fn ensure_service(context: &LwsContext<'_>, builder: &mut LwsPlanBuil
     }
 }
 
-fn create_service(context: &LwsContext<'_>, builder: &mut LwsPlanBuilder<'_>) {
+fn create_service(context: &LwsContext<'_>, plan: &mut Plan) {
     let lws = context.lws;
     let target = Target::of(Kind::Service, &lws.meta);
     let on_already_exists = OnAlreadyExists::AcceptIfSelectorMatches {
@@ -326,60 +195,42 @@ fn create_service(context: &LwsContext<'_>, builder: &mut LwsPlanBuilder<'_>) {
         foreign: events::service_name_conflict(lws),
     };
     let intent = Intent::create(target, shared_service(lws), on_already_exists);
-    write_service(context, builder, Reason::ServiceMissing, intent);
+    write_service(context, plan, Reason::ServiceMissing, intent);
 }
 
-fn repair_service(context: &LwsContext<'_>, builder: &mut LwsPlanBuilder<'_>, service: &Service) {
+fn repair_service(context: &LwsContext<'_>, plan: &mut Plan, service: &Service) {
     let Some(body) = repair(service, &shared_selector(context.lws)) else {
         return;
     };
     let intent = Intent::patch_unchanged(Kind::Service, &service.meta, body);
-    write_service(context, builder, Reason::ServiceDiffers, intent);
+    write_service(context, plan, Reason::ServiceDiffers, intent);
 }
 
-fn write_service(
-    context: &LwsContext<'_>,
-    builder: &mut LwsPlanBuilder<'_>,
-    reason: Reason,
-    intent: Intent,
-) {
+fn write_service(context: &LwsContext<'_>, plan: &mut Plan, reason: Reason, intent: Intent) {
     let step = Step::new(reason, intent)
         .purpose(Purpose::SharedService)
         .event_on_failure(events::service_not_created(context.lws))
         .on_error(OnError::Continue);
-    builder.push(step);
+    plan.steps.push(step);
 }
 
 /// Makes the PodDisruptionBudget match `disruptionPolicy`.
-pub(super) fn reconcile_disruption_budget(
-    context: &LwsContext<'_>,
-    builder: &mut LwsPlanBuilder<'_>,
-) {
+pub(super) fn write_pdbs(context: &LwsContext<'_>, plan: &mut Plan, writes: Vec<PdbWrite<'_>>) {
     let Some(pdbs) = &context.snapshot.pdbs else {
         return;
     };
-    let replicas = u32::try_from(context.lws.spec.replicas()).ok();
-    for write in pdbs.writes(|_| replicas) {
-        match write {
-            PdbWrite::CheckOwner => {
-                builder.push(pdbs.step(write));
-                builder.mark_spec_checked();
-            }
-            PdbWrite::Create(..) | PdbWrite::Adopt(_) => {
-                builder.push(pdbs.step(write).purpose(Purpose::LwsChild));
-            }
-            PdbWrite::Update(..) | PdbWrite::Delete(_) => {
-                // A stale spec could weaken the budget.
-                builder.require_current_spec();
-                builder.push(pdbs.step(write).purpose(Purpose::LwsChild));
-            }
+    for write in writes {
+        // The reconcile checks the LWS once, for all writes that need it.
+        if !matches!(write, PdbWrite::CheckOwner) {
+            plan.steps.push(pdbs.step(write).purpose(Purpose::LwsChild));
         }
     }
 }
 
 /// Reports a template change that is not rolled out because the spec has unsupported values.
-pub(super) fn report_withheld_template(context: &LwsContext<'_>, builder: &mut LwsPlanBuilder<'_>) {
-    builder.report_blocked(
+pub(super) fn report_withheld_template(context: &LwsContext<'_>, plan: &mut Plan) {
+    report_blocked(
+        plan,
         WriteId {
             purpose: Purpose::LeaderWorkload,
             target: Target::of(context.kind, &context.lws.meta),

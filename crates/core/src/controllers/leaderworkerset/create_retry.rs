@@ -8,14 +8,12 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::builder::LwsPlanBuilder;
 use super::snapshot::LwsSnapshot;
-use crate::controllers::removal::Removal;
 use crate::model::state::{self, Annotation};
-use crate::model::{Kind, Lws, Pod, StatefulSet, Target};
+use crate::model::{Kind, Pod, StatefulSet, Target};
 use crate::plan::batch::BATCH_SIZE;
 use crate::plan::metadata_patch::MetadataPatch;
-use crate::plan::{Intent, OnError, Precondition, Reason, Step};
+use crate::plan::{Intent, OnError, Plan, Precondition, Reason, Step};
 use crate::status::conditions::{FAILED_CREATE, REPLICA_FAILURE, find_true};
 
 /// Seconds between retries in a rollout, in which old groups free capacity step by step.
@@ -35,7 +33,7 @@ pub(crate) struct CreateRetry<'a> {
     worker_sets: Vec<&'a StatefulSet>,
     /// The leader StatefulSet with the leaders above its replicas, if there are any. Its controller
     /// deletes none of them while it fails to create one, although that one may need their quota.
-    surplus: Option<(&'a StatefulSet, Vec<&'a Pod>)>,
+    pub surplus: Option<(&'a StatefulSet, Vec<&'a Pod>)>,
 }
 
 impl<'a> CreateRetry<'a> {
@@ -81,8 +79,8 @@ impl<'a> CreateRetry<'a> {
     }
 
     /// Annotates the worker StatefulSets, and schedules the next retry.
-    pub fn mark_worker_sets(&self, builder: &mut LwsPlanBuilder<'_>) {
-        builder.requeue_after(self.until_next);
+    pub fn mark_worker_sets(&self, plan: &mut Plan) {
+        plan.requeue(self.until_next);
         let due = self
             .worker_sets
             .iter()
@@ -90,17 +88,8 @@ impl<'a> CreateRetry<'a> {
         for sts in due.take(BATCH_SIZE) {
             let target = Target::of(Kind::StatefulSet, &sts.meta);
             let intent = Intent::patch(target, Precondition::same_object(&sts.meta), self.patch());
-            builder.push(Step::new(Reason::CreateRetried, intent).on_error(OnError::Continue));
-        }
-    }
-
-    /// Deletes the surplus leaders, if their StatefulSet is still the cached one.
-    pub fn delete_surplus_leaders(&self, lws: &Lws, builder: &mut LwsPlanBuilder<'_>) {
-        let Some((sts, leaders)) = &self.surplus else {
-            return;
-        };
-        for step in Removal::ScaledDown(sts).steps(lws, leaders) {
-            builder.push(step.on_error(OnError::SkipToStatus));
+            plan.steps
+                .push(Step::new(Reason::CreateRetried, intent).on_error(OnError::Continue));
         }
     }
 

@@ -1,7 +1,7 @@
 //! Reconciles a LeaderWorkerSet with `groupIdentity: Hash`, whose leaders run in a Deployment.
 //!
 //! Groups have no order, and the Deployment scales and updates them. This module never deletes a
-//! leader. Start at [`writes`], which combines five decisions:
+//! leader. Start at [`verdict`], which combines five decisions:
 //!
 //! - [`baseline`]: how many groups the Deployment must keep available.
 //! - [`min_ready`]: when it may count a new group as available.
@@ -12,10 +12,10 @@
 pub(crate) mod baseline;
 mod min_ready;
 mod replacement;
-mod restart_counts;
+pub(super) mod restart_counts;
 pub(super) mod status;
 mod stopped;
-pub(super) mod writes;
+pub(super) mod verdict;
 
 #[cfg(test)]
 mod tests;

@@ -2,9 +2,9 @@
 
 use lws_api::capacity::YieldStatus;
 
-use super::children::WorkloadWrite;
 use super::hash::status::HashStatusInput;
 use super::ordinal::status::OrdinalStatusInput;
+use super::workload_verdict::WorkloadWrite;
 use crate::model::Uid;
 use crate::plan::Plan;
 use crate::scheduling::condition::SchedulingStatus;
@@ -42,7 +42,7 @@ pub(crate) struct LwsStatusInput {
     pub group_input: GroupStatusInput,
     /// The rollout is [parked](super::parking), and so is incomplete although no old group exists.
     pub is_parked: bool,
-    /// `None` if gang scheduling blocks the leader workload.
+    /// The write of the leader workload, if there is one.
     pub workload: Option<WorkloadWrite>,
     /// The input of the scheduling condition, if `spec.scheduling` is set.
     pub scheduling: Option<SchedulingStatus>,

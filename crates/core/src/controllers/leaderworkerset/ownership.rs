@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use lws_api::names::label;
 use serde_json::{Map, Value, json};
 
-use super::builder::LwsPlanBuilder;
 use super::claims;
 use super::context::LwsContext;
 use super::leader_workload::{WorkloadOwnership, workload_kind};
@@ -24,29 +23,38 @@ use crate::plan::{Intent, OnError, Purpose, Reason, Step};
 use crate::resources::claims::retain_always;
 use crate::resources::service::shared_selector;
 
-/// Repairs worker StatefulSets, enforces claim retention, and adopts or deletes orphans.
-pub(super) fn reconcile(context: &LwsContext<'_>, builder: &mut LwsPlanBuilder<'_>) {
-    let (snapshot, lws) = (context.snapshot, context.lws);
-    let has_claims = !lws.spec.leader_worker_template.claim_templates().is_empty();
-    match context.workload {
-        // Objects with the same labels may belong to the owner of that workload.
-        WorkloadOwnership::Foreign => return,
-        // A leader workload that is created for an already deleted LWS is garbage collected. It
-        // would take the leaders that it adopted with it, and leave new claims behind.
-        WorkloadOwnership::Missing if has_claims || !snapshot.leaders.is_empty() => {
-            builder.require_current_spec();
+/// The writes that repair worker StatefulSets, enforce claim retention, and adopt or delete orphans.
+#[derive(Default)]
+pub(super) struct Corrections {
+    pub steps: Vec<Step>,
+    /// Objects change their owner, which a deleted LWS must not become.
+    pub needs_current_spec: bool,
+}
+
+impl Corrections {
+    pub fn decide(context: &LwsContext<'_>) -> Self {
+        let (snapshot, lws) = (context.snapshot, context.lws);
+        let has_claims = !lws.spec.leader_worker_template.claim_templates().is_empty();
+        let workload_adopts = match context.workload {
+            // Objects with the same labels may belong to the owner of that workload.
+            WorkloadOwnership::Foreign => return Self::default(),
+            // A leader workload that is created for an already deleted LWS is garbage collected.
+            // It would take the leaders that it adopted with it, and leave new claims behind.
+            WorkloadOwnership::Missing => has_claims || !snapshot.leaders.is_empty(),
+            WorkloadOwnership::Owned(_) => false,
+        };
+        let steps: Vec<Step> = snapshot
+            .stateful_sets
+            .values()
+            .filter_map(|sts| repair_worker_sts(lws, sts))
+            .chain(claims::plan(snapshot))
+            .chain(resolve_orphans(snapshot))
+            .map(|step| step.purpose(Purpose::LwsChild).warn_on_failure(lws))
+            .collect();
+        Self {
+            needs_current_spec: workload_adopts || !steps.is_empty(),
+            steps,
         }
-        WorkloadOwnership::Missing | WorkloadOwnership::Owned(_) => {}
-    }
-    let corrections = snapshot
-        .stateful_sets
-        .values()
-        .filter_map(|sts| repair_worker_sts(lws, sts))
-        .chain(claims::plan(snapshot))
-        .chain(resolve_orphans(snapshot));
-    for correction in corrections {
-        builder.require_current_spec();
-        builder.push(correction.purpose(Purpose::LwsChild).warn_on_failure(lws));
     }
 }
 

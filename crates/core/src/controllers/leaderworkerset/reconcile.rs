@@ -8,23 +8,20 @@ use std::time::Duration;
 use jiff::Timestamp;
 use lws_api::leaderworkerset::GroupIdentity;
 
-use super::builder::{LEFTOVER_REQUEUE_DELAY, LwsPlanBuilder};
-use super::children::WorkloadWrite;
 use super::context::{Blocked, LwsContext};
-use super::create_retry::CreateRetry;
-use super::hash::writes::{HashRollout, update_restart_counts};
-use super::ordinal::writes::OrdinalRollout;
+use super::hash::verdict::HashRollout;
 use super::output::{GroupStatusInput, LwsPlan, LwsStatusInput};
 use super::parking::Parking;
+use super::restart_counts::CountsChange;
 use super::snapshot::LwsSnapshot;
+use super::steps::{LEFTOVER_REQUEUE_DELAY, write_restart_counts};
 use super::template_check::TemplateVerdict;
-use super::{
-    children, ordinal, overruled, ownership, revisions, scheduling, start, template_check, yielding,
-};
+use super::verdict::{LeaderRollout, LwsVerdict};
+use super::{children, ordinal, overruled, ownership, revisions, start, template_check, yielding};
 use crate::model::{Kind, Lws, Target};
-use crate::plan::{Intent, Plan, PlanError, Precondition, Reason, Step};
-use crate::scheduling::GangReadiness;
-use crate::scheduling::condition::SchedulingStatus;
+use crate::plan::batch::truncate_messages;
+use crate::plan::ownership::check_owner;
+use crate::plan::{Intent, OnError, Plan, PlanError, Precondition, Purpose, Reason, Step};
 use crate::status::node_failures;
 use crate::status::patch::lws_status_patch;
 use crate::status::progress::time_left;
@@ -61,7 +58,7 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
     let parking = Parking::decide(&context, now);
     let parked = parking.as_ref().and_then(Parking::context);
     let is_parked = parked.is_some();
-    let verdict = match parked {
+    let template = match parked {
         Some(previous) => TemplateVerdict::KeepPrevious {
             previous: Box::new(previous),
             retries: false,
@@ -69,164 +66,147 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
         None => template_check::assess(rejection.as_ref(), reverted.as_ref()),
     };
 
-    let mut builder = LwsPlanBuilder::new(&lws.meta);
-    let emitted = match verdict {
+    let (effective, verdict) = match &template {
         TemplateVerdict::FollowSpec | TemplateVerdict::Retry => {
-            emit(&context, &rollout, &mut builder, now)
+            (&context, LwsVerdict::decide(&context, &rollout, now))
         }
-        TemplateVerdict::KeepPrevious { previous, retries } => {
-            let rollout = LeaderRollout::decide(&previous, now);
-            let emitted = emit(&previous, &rollout, &mut builder, now);
-            // The dry runs come last, because a failed one skips all later steps.
-            if retries {
-                template_check::dry_run(&context, &mut builder);
-            }
-            emitted
+        TemplateVerdict::KeepPrevious { previous, .. } => {
+            let rollout = LeaderRollout::decide(previous, now);
+            (&**previous, LwsVerdict::decide(previous, &rollout, now))
         }
     };
     let yielding = yielding::assess(snapshot, now);
-    for delay in [next_timer(snapshot, now), yielding.requeue_after]
-        .into_iter()
-        .flatten()
-    {
-        builder.requeue_after(delay);
-    }
-    if let Some(delay) = overruled::requeue_delay(&context, now) {
-        builder.requeue_after(delay);
-    }
 
-    let unneeded = match &emitted.scheduling {
-        Some(scheduling) => scheduling.unused.clone(),
-        None => Vec::new(),
-    };
     // The status refers to the spec, whichever template is reconciled.
+    let (group_input, unreplaced_groups) = match &rollout {
+        LeaderRollout::Ordinal(rollout) => (
+            GroupStatusInput::Ordinal(rollout.status_input(&context)),
+            Vec::new(),
+        ),
+        LeaderRollout::Hash(rollout) => (
+            GroupStatusInput::Hash(HashRollout::status_input(&context)),
+            rollout.unreplaced_groups(&context, now),
+        ),
+    };
+    let scheduling = verdict.gangs.as_ref().map(|gangs| gangs.status.clone());
+    let unneeded = scheduling.iter().flat_map(|it| it.unused.clone()).collect();
     let status_input = LwsStatusInput {
         revision_key: context.revision.key.clone(),
-        group_input: rollout.status_input(&context),
+        group_input,
         is_parked,
-        workload: emitted.workload,
-        scheduling: emitted.scheduling,
+        workload: verdict.workload.as_ref().and_then(|it| it.write.clone()),
+        scheduling,
         yields: yielding.status,
-        unreplaced_groups: rollout.unreplaced_groups(&context, now),
+        unreplaced_groups,
     };
+
+    let delays = [
+        next_timer(snapshot, now),
+        yielding.requeue_after,
+        overruled::requeue_delay(&context, now),
+    ];
+    let mut plan = Plan {
+        requeue_after: delays.into_iter().flatten().min(),
+        warnings: warnings(snapshot, &verdict),
+        ..Plan::default()
+    };
+    emit(effective, verdict, &mut plan, now);
+    // These dry runs come last, because a failed one skips all later steps.
+    if let TemplateVerdict::KeepPrevious { retries: true, .. } = template {
+        template_check::dry_run(&context, &mut plan);
+    }
     LwsPlan {
-        plan: builder.finish(),
+        plan,
         status_input: Some(status_input),
         unneeded,
         rejection,
     }
 }
 
-/// Appends the writes for the template of `context`, in the order in which they are executed.
-fn emit(
-    context: &LwsContext<'_>,
-    rollout: &LeaderRollout<'_>,
-    builder: &mut LwsPlanBuilder<'_>,
-    now: Timestamp,
-) -> Emitted {
-    let (snapshot, lws) = (context.snapshot, context.lws);
-    builder.warn(revisions::ambiguous_keys(
+/// Appends the writes that carry out `verdict`, in the order in which they are executed.
+fn emit(context: &LwsContext<'_>, verdict: LwsVerdict<'_>, plan: &mut Plan, now: Timestamp) {
+    if context.withholds_template {
+        children::report_withheld_template(context, plan);
+    }
+
+    // Gates come as early as they can, so that a failed group is replaced even if a later write
+    // keeps failing.
+    let spec_check = spec_check(context, &verdict);
+    if verdict.counts.precedes_starts {
+        plan.steps.extend(spec_check);
+        start::writes::emit(context.snapshot, &verdict.starts, plan, now);
+    } else {
+        start::writes::emit(context.snapshot, &verdict.starts, plan, now);
+        plan.steps.extend(spec_check);
+    }
+
+    // Ownership precedes the rollout, so that replacing a group deletes no claim by accident.
+    plan.steps.extend(verdict.corrections.steps);
+
+    if verdict.needs_dry_run {
+        template_check::dry_run(context, plan);
+    }
+    children::create_revision(context, plan);
+
+    // The gang scheduling objects must exist before the pods that refer to them.
+    if let Some(gangs) = verdict.gangs {
+        plan.steps.extend(gangs.plan.steps);
+        plan.events.extend(gangs.plan.events);
+        plan.errors.extend(gangs.plan.errors);
+        if let Some(delay) = gangs.plan.requeue_after {
+            plan.requeue(delay);
+        }
+    }
+    let mut assists = Vec::new();
+    if let Some(workload) = verdict.workload {
+        for assist in &workload.assists {
+            assists.extend(children::assist_steps(context.lws, assist));
+        }
+        children::write_workload(context, plan, workload);
+    }
+    children::write_pdbs(context, plan, verdict.pdbs);
+    if let Some(retry) = &verdict.retry {
+        retry.mark_worker_sets(plan);
+    }
+    // These come last, because a failed guard skips all later steps.
+    plan.steps.extend(assists);
+}
+
+/// Returns the one step of a reconcile that fails if the cached LWS is stale, and then skips the
+/// remaining writes. A patch of the restart counts has that effect too.
+fn spec_check(context: &LwsContext<'_>, verdict: &LwsVerdict<'_>) -> Option<Step> {
+    let lws = &context.lws.meta;
+    let patch = match &verdict.counts.change {
+        CountsChange::Inherit(counts) => write_restart_counts(lws, counts, Reason::CountInherited),
+        CountsChange::Prune(counts) => write_restart_counts(lws, counts, Reason::CountsObsolete),
+        CountsChange::None if verdict.counts.precedes_starts => {
+            check_owner(Kind::LeaderWorkerSet, lws)
+        }
+        CountsChange::None if verdict.needs_current_spec(context) => {
+            return Some(check_owner(Kind::LeaderWorkerSet, lws));
+        }
+        CountsChange::None => return None,
+    };
+    Some(
+        patch
+            .purpose(Purpose::RestartCounts)
+            .on_error(OnError::SkipToStatus),
+    )
+}
+
+/// Returns the log messages about input that is ignored.
+fn warnings(snapshot: &LwsSnapshot, verdict: &LwsVerdict<'_>) -> Vec<String> {
+    let lws = &snapshot.lws;
+    let mut warnings = Vec::from_iter(revisions::ambiguous_keys(
         &snapshot.revisions,
         &lws.meta.uid,
     ));
-    if context.withholds_template {
-        children::report_withheld_template(context, builder);
+    if lws.spec.group_identity() == GroupIdentity::Ordinal {
+        warnings.extend(ordinal::groups::mislabeled_leaders(snapshot));
     }
-
-    // Gates come first, so that a failed group is replaced even if a later write keeps failing.
-    let places = match rollout {
-        LeaderRollout::Ordinal(_) => start::ordinal_places(snapshot, now),
-        LeaderRollout::Hash(rollout) => rollout.places(context, now),
-    };
-    let starts = start::decide(snapshot, places);
-    match rollout {
-        LeaderRollout::Ordinal(_) => builder.warn(ordinal::groups::mislabeled_leaders(snapshot)),
-        // This must succeed before a gate is removed, or the group would start with a count of 0.
-        LeaderRollout::Hash(_) => {
-            update_restart_counts(context, builder, &start::writes::starting(&starts));
-        }
-    }
-    start::writes::emit(snapshot, &starts, builder, now);
-
-    // Ownership precedes the rollout, so that replacing a group deletes no claim by accident.
-    ownership::reconcile(context, builder);
-
-    // Nothing is stored for a new template before the API server has accepted it.
-    if template_check::is_needed(context) {
-        template_check::dry_run(context, builder);
-    }
-    children::create_revision(context, builder);
-
-    let next_step = match rollout {
-        LeaderRollout::Ordinal(rollout) => {
-            rollout.prune_restart_counts(context, builder);
-            Some(rollout.next)
-        }
-        LeaderRollout::Hash(_) => None,
-    };
-
-    let retry = CreateRetry::decide(snapshot, now);
-
-    // The gang scheduling objects must exist before the pods that refer to them.
-    let (readiness, scheduling) = scheduling::prepare_gangs(context, builder, next_step, now);
-    let workload = match (readiness, rollout) {
-        (GangReadiness::Blocked, _) => None,
-        (GangReadiness::Ready(pod_group), LeaderRollout::Ordinal(rollout)) => {
-            Some(rollout.write_leaders(context, builder, pod_group.as_ref(), retry.as_ref(), now))
-        }
-        (GangReadiness::Ready(pod_group), LeaderRollout::Hash(rollout)) => {
-            Some(rollout.write_leaders(context, builder, pod_group.as_ref(), retry.as_ref(), now))
-        }
-    };
-
-    children::reconcile_disruption_budget(context, builder);
-    if let Some(retry) = &retry {
-        retry.mark_worker_sets(builder);
-        // The check in front of these deletions would conflict with our own write, and abort the
-        // reconcile. They are left to the one that a changed StatefulSet triggers.
-        if workload.as_ref().is_none_or(|write| !write.is_planned) {
-            retry.delete_surplus_leaders(lws, builder);
-        }
-    }
-    Emitted {
-        workload,
-        scheduling,
-    }
-}
-
-/// The fields of [`LwsStatusInput`] that are known only once the writes are planned.
-struct Emitted {
-    workload: Option<WorkloadWrite>,
-    scheduling: Option<SchedulingStatus>,
-}
-
-/// The decision on how far the leaders may be scaled and updated, by `groupIdentity`.
-enum LeaderRollout<'a> {
-    Ordinal(OrdinalRollout<'a>),
-    Hash(HashRollout<'a>),
-}
-
-impl<'a> LeaderRollout<'a> {
-    fn decide(context: &LwsContext<'a>, now: Timestamp) -> Self {
-        match context.lws.spec.group_identity() {
-            GroupIdentity::Ordinal => Self::Ordinal(OrdinalRollout::decide(context, now)),
-            GroupIdentity::Hash => Self::Hash(HashRollout::decide(context, now)),
-        }
-    }
-
-    fn status_input(&self, context: &LwsContext<'_>) -> GroupStatusInput {
-        match self {
-            Self::Ordinal(rollout) => GroupStatusInput::Ordinal(rollout.status_input(context)),
-            Self::Hash(_) => GroupStatusInput::Hash(HashRollout::status_input(context)),
-        }
-    }
-
-    fn unreplaced_groups(&self, context: &LwsContext<'_>, now: Timestamp) -> Vec<String> {
-        match self {
-            Self::Ordinal(_) => Vec::new(),
-            Self::Hash(rollout) => rollout.unreplaced_groups(context, now),
-        }
-    }
+    warnings.extend_from_slice(&verdict.counts.warnings);
+    truncate_messages(&mut warnings);
+    warnings
 }
 
 /// Returns a plan without writes that tries again later.

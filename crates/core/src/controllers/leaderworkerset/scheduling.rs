@@ -1,30 +1,24 @@
-//! Adds the gang scheduling provider's steps to the plan of a LeaderWorkerSet.
+//! Asks the gang scheduling provider what a LeaderWorkerSet needs.
 
 use jiff::Timestamp;
 use lws_api::names::label;
 
-use super::builder::LwsPlanBuilder;
 use super::context::LwsContext;
 use super::ordinal::rollout::RolloutStep;
 use crate::controllers::stored_revisions::{by_key, eligible, restore};
-use crate::scheduling::condition::SchedulingStatus;
-use crate::scheduling::{GangReadiness, LwsInput, Ordinals, SchedulingError, SchedulingReason};
+use crate::scheduling::{LwsGangPlan, LwsInput, Ordinals, SchedulingError, SchedulingReason};
 
-/// Plans the objects that must precede the leader workload. Returns whether that workload may
-/// be written, and the input of the status condition if `spec.scheduling` is set.
+/// Returns what must precede the leader workload, or `None` without `spec.scheduling`.
 ///
 /// `rollout` is the desired state of the leader StatefulSet, or `None` with
 /// `groupIdentity: Hash`.
-pub(super) fn prepare_gangs(
+pub(super) fn assess_gangs(
     context: &LwsContext<'_>,
-    builder: &mut LwsPlanBuilder<'_>,
     rollout: Option<RolloutStep>,
     now: Timestamp,
-) -> (GangReadiness, Option<SchedulingStatus>) {
+) -> Option<LwsGangPlan> {
     let (snapshot, lws) = (context.snapshot, context.lws);
-    let Some(scheduling) = &lws.spec.scheduling else {
-        return (GangReadiness::Ready(None), None);
-    };
+    let scheduling = lws.spec.scheduling.as_ref()?;
     let current = context.revision.key.as_str();
     let spec_at = |key: &str| {
         if key == current {
@@ -54,12 +48,7 @@ pub(super) fn prepare_gangs(
         }),
         now,
     };
-    let planned = snapshot.gangs.provider().plan_lws(&input, scheduling);
-    builder.append(planned.plan);
-    if planned.checks_lws {
-        builder.mark_spec_checked();
-    }
-    (planned.readiness, Some(planned.status))
+    Some(snapshot.gangs.provider().plan_lws(&input, scheduling))
 }
 
 /// Returns the key of the revision from which a leader below the partition is created, or `None`

@@ -24,6 +24,7 @@ use crate::controllers::hash_leaders::LeaderState;
 use crate::model::state::yields;
 use crate::model::{Pod, state};
 use crate::plan::RecordedFailure;
+use crate::plan::batch::BATCH_SIZE;
 
 /// The decision about one gated leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -95,6 +96,12 @@ pub(super) fn decide<'a>(snapshot: &LwsSnapshot, places: Starts<'a>) -> Starts<'
         starts.push((leader, start));
     }
     starts
+}
+
+/// Returns the leaders whose gates this reconcile removes.
+pub(crate) fn starting<'a>(starts: &Starts<'a>) -> Vec<&'a Arc<Pod>> {
+    let now = starts.iter().filter(|(_, start)| *start == Start::Now);
+    now.map(|(leader, _)| *leader).take(BATCH_SIZE).collect()
 }
 
 /// Returns whether the index of each gated Ordinal leader is free.

@@ -20,10 +20,10 @@ use serde_json::Value;
 
 use self::results::{WorkloadResult, WriteResults};
 use self::update::{StatusUpdate, build_status};
-use super::builder::write_restart_counts;
 use super::leader_workload::{Applied, LeaderWorkload, TemplateHashes};
 use super::output::{GroupStatusInput, LwsPlan, LwsStatusInput};
 use super::snapshot::{LwsSnapshot, ReportedWrite};
+use super::steps::write_restart_counts;
 use super::summary::StatusSummary;
 use super::{events, hash, ordinal, stop};
 use crate::controllers::disruption;
@@ -318,9 +318,8 @@ fn last_applied(
     result: WorkloadResult<'_>,
     now: Timestamp,
 ) -> (Option<Applied>, Option<TemplateHashes>) {
-    let write = match &status_input.workload {
-        Some(write) if write.is_planned => write,
-        _ => return (snapshot.applied.clone(), None),
+    let Some(write) = &status_input.workload else {
+        return (snapshot.applied.clone(), None);
     };
     let WorkloadResult::Written(response) = result else {
         return (None, None);

@@ -38,7 +38,7 @@ pub(super) enum TemplateWrite {
 }
 
 impl TemplateWrite {
-    /// Decides on the template of `desired`, the leader workload for the current revision.
+    /// Decides on `desired`, the pod template for the current revision.
     pub fn decide(context: &LwsContext<'_>, desired: &Value, now: Timestamp) -> Self {
         let Some(workload) = context.workload.owned() else {
             return Self::Replace;
@@ -46,7 +46,7 @@ impl TemplateWrite {
         if workload.meta.label(label::REVISION) != context.revision.key {
             return Self::Replace;
         }
-        let (Some(packed), Some(desired)) = (workload.template, template_of(desired)) else {
+        let Some(packed) = workload.template else {
             return Self::Keep;
         };
         if context.lws.unsupported.blocks_rollout() {

@@ -8,7 +8,6 @@ use lws_api::leaderworkerset::{GroupIdentity, RollingUpdateConfiguration};
 use lws_api::names::label;
 use serde::Deserialize;
 
-use super::builder::LwsPlanBuilder;
 use super::claims::with_stored_templates;
 use super::context::LwsContext;
 use super::leader_workload::{LeaderWorkload, WorkloadOwnership};
@@ -17,6 +16,7 @@ use super::snapshot::LwsSnapshot;
 use crate::controllers::stored_revisions::{by_key, placement_of, restore};
 use crate::model::state::compute_domain::is_per_group;
 use crate::model::{Deployment, Lws};
+use crate::plan::Plan;
 use crate::status::template_check::{self, Rejection};
 
 /// The template that a reconcile works towards.
@@ -84,10 +84,10 @@ pub(super) fn known_rejection(context: &LwsContext<'_>) -> Option<Rejection> {
 }
 
 /// Appends the dry runs of the template. One that fails skips all later steps.
-pub(super) fn dry_run(context: &LwsContext<'_>, builder: &mut LwsPlanBuilder<'_>) {
+pub(super) fn dry_run(context: &LwsContext<'_>, plan: &mut Plan) {
     let effective = with_stored_templates(context.snapshot);
     for step in template_check::steps(context.lws, &effective, &context.revision.key) {
-        builder.push(step);
+        plan.steps.push(step);
     }
 }
 

@@ -16,7 +16,7 @@ use super::workload::WorkloadLookup;
 use super::{pod_groups, workload};
 use crate::model::{Kind, Level, Lws, Meta, Pod, PodGroupRef, StatefulSet, state};
 use crate::plan::Purpose;
-use crate::plan::ownership::{adopt_by_lws, check_owner};
+use crate::plan::ownership::adopt_by_lws;
 use crate::resources::group_size;
 use crate::scheduling::error::{SchedulingError, SchedulingReason};
 use crate::scheduling::interface::{
@@ -83,10 +83,7 @@ fn use_own_workload(
             workload::ensure(lws, &WorkloadLookup::Existing(orphan), &templates).is_ok()
         });
         if let Some(orphan) = orphan {
-            out.plan
-                .steps
-                .push(check_owner(Kind::LeaderWorkerSet, &lws.meta));
-            out.checks_lws = true;
+            out.needs_current_spec = true;
             let step = adopt_by_lws(Kind::Workload, &orphan.meta, lws);
             out.require(step, Purpose::GangWorkload);
             out.status.is_unfinished = true;

@@ -1,9 +1,8 @@
 //! Keeps a scale-up or failed groups from blocking a rollout with `groupIdentity: Hash`.
 
 use lws_api::names::label;
-use serde_json::{Value, json};
 
-use crate::controllers::leaderworkerset::leader_workload::{LeaderWorkload, record_baseline};
+use crate::controllers::leaderworkerset::leader_workload::LeaderWorkload;
 use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::controllers::leaderworkerset::revisions::{self, CurrentRevision};
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
@@ -16,7 +15,7 @@ use crate::model::{Deployment, GroupView, Pod};
 ///
 /// For example, one edit changes the template and raises `replicas` from 4 to 8, with
 /// `maxUnavailable: 1`. The Deployment would wait for 7 available groups. The baseline is 4, so the
-/// floor is 3, and [`apply_baseline`] gives the Deployment `maxUnavailable: 5`.
+/// floor is 3, and the Deployment gets `maxUnavailable: 5`.
 pub(crate) fn baseline(
     snapshot: &LwsSnapshot,
     limits: RolloutLimits,
@@ -91,24 +90,6 @@ pub(super) fn restored_groups(
         // Nothing shows that the restored revision works, and it can still show that.
         0 if !needs_room => None,
         available => u32::try_from(available).ok(),
-    }
-}
-
-/// Records the baseline in the desired Deployment, and lets the groups above `floor` be
-/// unavailable.
-pub(super) fn apply_baseline(
-    deployment: &mut Value,
-    limits: RolloutLimits,
-    baseline: Option<u32>,
-    floor: u32,
-) {
-    record_baseline(deployment, baseline);
-    // In the ordinary case the Deployment keeps the value of the spec, which may be a percentage.
-    let has_grown = baseline.is_some_and(|groups| groups < limits.desired_replicas);
-    if has_grown || floor < limits.floor(baseline) {
-        let unavailable = limits.desired_replicas.saturating_sub(floor);
-        let strategy = json!({"rollingUpdate": {"maxUnavailable": unavailable}});
-        json_patch::merge(deployment, &json!({"spec": {"strategy": strategy}}));
     }
 }
 

@@ -8,36 +8,27 @@
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use k8s_openapi::api::apps::v1::DeploymentSpec;
-use serde_json::Value;
 
 use crate::controllers::hash_leaders::{LeaderState, in_revision};
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::model::availability::available_at;
 use crate::model::{GroupView, Pod};
-use crate::resources::{group_size, spec_patch};
+use crate::resources::group_size;
 
 /// The seconds added to `minReadySeconds`, and thus the longest controller outage that is covered.
 /// The limit keeps one flapping leader from blocking the rollout indefinitely.
 const OUTAGE_MARGIN_SECONDS: i32 = 120;
-/// The default `progressDeadlineSeconds` of a Deployment.
-const DEFAULT_DEADLINE_SECONDS: i32 = 600;
 
-/// Sets `minReadySeconds` of the desired Deployment, so that no `unconfirmed` leader is available.
+/// Returns `minReadySeconds` for the Deployment, so that no `unconfirmed` leader is available.
 ///
 /// For example, with `minReadySeconds: 30`, a new leader becomes ready at second 0, and a worker is
 /// briefly unready until second 20. The group is available at second 50, so the Deployment gets
 /// 30 + 120 + 20 seconds. The reconcile at second 50 restores 30, and the rollout continues.
-pub(super) fn apply(
-    deployment: &mut Value,
-    snapshot: &LwsSnapshot,
-    unconfirmed: &[&Pod],
-    now: Timestamp,
-) {
+pub(super) fn seconds(snapshot: &LwsSnapshot, unconfirmed: &[&Pod], now: Timestamp) -> i32 {
     let spec = &snapshot.lws.spec;
     let mut seconds = spec.min_ready_seconds();
     if seconds == 0 {
-        return;
+        return 0;
     }
     // Without workers, the Deployment sees the whole group.
     if !unconfirmed.is_empty() && group_size(spec) > 1 {
@@ -48,13 +39,7 @@ pub(super) fn apply(
             .saturating_add(OUTAGE_MARGIN_SECONDS)
             .saturating_add(delays.max().unwrap_or(0));
     }
-    // The Deployment's own deadline is not used, but it must exceed `minReadySeconds`.
-    let patch = spec_patch(&DeploymentSpec {
-        min_ready_seconds: Some(seconds.min(i32::MAX - 1)),
-        progress_deadline_seconds: Some(seconds.saturating_add(DEFAULT_DEADLINE_SECONDS)),
-        ..Default::default()
-    });
-    json_patch::merge(deployment, &patch);
+    seconds
 }
 
 /// Returns the leaders of the *unconfirmed* groups of a revision: the leader is ready, but not all

@@ -15,7 +15,7 @@ use crate::model::state::RestartCounts;
 
 /// Gives `leader` the highest count that a deleted group of its revision left behind. Returns
 /// whether any count changed.
-pub(super) fn inherit(counts: &mut RestartCounts, leaders: &[Arc<Pod>], leader: &Pod) -> bool {
+pub(crate) fn inherit(counts: &mut RestartCounts, leaders: &[Arc<Pod>], leader: &Pod) -> bool {
     let revision = leader.meta.label(label::REVISION);
     counts.inherit(
         revision,
@@ -25,7 +25,7 @@ pub(super) fn inherit(counts: &mut RestartCounts, leaders: &[Arc<Pod>], leader: 
 }
 
 /// Drops the counts that no replacement can inherit. Returns whether any changed.
-pub(super) fn prune(
+pub(crate) fn prune(
     counts: &mut RestartCounts,
     leaders: &[Arc<Pod>],
     revision: &str,

@@ -20,26 +20,25 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use lws_api::names::label;
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use crate::controllers::leaderworkerset::builder::LwsPlanBuilder;
 use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::controllers::leaderworkerset::overruled;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::leaderworkerset::stop::NewGroups;
 use crate::controllers::leaderworkerset::stop_cause::StopCause;
+use crate::controllers::leaderworkerset::workload_verdict::Assist;
 use crate::model::numbers::{count, unsigned};
-use crate::model::{Deployment, GroupView, IntOrPercent, Kind, Pod, ReplicaSet, Round, state};
+use crate::model::{Deployment, GroupView, IntOrPercent, Pod, ReplicaSet, Round, state};
 use crate::plan::metadata_patch::MetadataPatch;
-use crate::plan::{Intent, OnError, Purpose, Reason, Step};
 
 /// The writes that keep a rollout stopped.
 pub(super) struct HashStop<'a> {
     cause: StopCause,
     /// The Deployment runs until it has started surge groups, because no updated group is left
     /// whose recovery could end the stop.
-    starts_trial: bool,
+    pub starts_trial: bool,
     scaling: Scaling,
     /// The ReplicaSets that have replicas, oldest first.
     replica_sets: Vec<(&'a ReplicaSet, ReplicaSetShare)>,
@@ -94,37 +93,20 @@ impl<'a> HashStop<'a> {
             })
     }
 
-    /// Adds the stop to the desired Deployment.
-    pub fn apply(&self, deployment: &mut Value) {
+    /// Records the stop in the annotations of the desired Deployment.
+    pub fn record(&self, deployment: &mut Value) {
         self.cause.record(deployment);
-        let spec = if self.starts_trial {
-            json!({"strategy": {"rollingUpdate": {"maxUnavailable": 0}}})
-        } else {
-            json!({"paused": true})
-        };
-        json_patch::merge(deployment, &json!({"spec": spec}));
         if let Some(groups) = self.scaling.idle_limit {
             let patch = MetadataPatch::annotations([state::encode_idle_limit(groups)]);
             json_patch::merge(deployment, &patch.body());
         }
     }
 
-    /// Shrinks an idle ReplicaSet, if one has too many replicas.
-    pub fn emit(&self, context: &LwsContext<'_>, builder: &mut LwsPlanBuilder<'_>) {
-        let Some(Shrink { position, replicas }) = self.scaling.shrink else {
-            return;
-        };
-        let Some((replica_set, _)) = self.replica_sets.get(position) else {
-            return;
-        };
-        let body = json!({"spec": {"replicas": replicas}});
-        let intent = Intent::patch_unchanged(Kind::ReplicaSet, &replica_set.meta, body);
-        let step = Step::new(Reason::ReplicaSetIdle, intent)
-            .purpose(Purpose::LwsChild)
-            .warn_on_failure(context.lws)
-            .on_error(OnError::Continue);
-        builder.require_current_spec();
-        builder.push(step);
+    /// Returns the new size of an idle ReplicaSet, if one has too many replicas.
+    pub fn shrink(&self) -> Option<Assist<'a>> {
+        let Shrink { position, replicas } = self.scaling.shrink?;
+        let (replica_set, _) = self.replica_sets.get(position)?;
+        Some(Assist::ShrinkReplicaSet(replica_set, replicas))
     }
 }
 

@@ -1,12 +1,10 @@
 //! Removes the gates of the leaders that start, and reports why the others wait.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Start, Starts, WaitReason};
-use crate::controllers::leaderworkerset::builder::LwsPlanBuilder;
+use super::{Start, Starts, WaitReason, starting};
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::removal::Removal;
 use crate::model::state::yields;
@@ -14,46 +12,36 @@ use crate::model::{Lws, Pod};
 use crate::plan::batch::{BATCH_SIZE, NEXT_BATCH_DELAY};
 use crate::plan::events::{Action, Event};
 use crate::plan::scheduling_gate::{DEFERRED, WAITING, remove_gate};
-use crate::plan::{OnError, Step};
+use crate::plan::{OnError, Plan, Step};
 use crate::resources::affinity::colocation_topology;
 
 /// A leader's wait is reported from this age on, and checked again at this interval. Shorter waits
 /// are routine, and not worth a request.
 const NOTICEABLE_WAIT: Duration = Duration::from_secs(5);
 
-/// Returns the leaders whose gates this reconcile removes.
-pub(crate) fn starting<'a>(starts: &Starts<'a>) -> Vec<&'a Arc<Pod>> {
-    let now = starts.iter().filter(|(_, start)| *start == Start::Now);
-    now.map(|(leader, _)| *leader).take(BATCH_SIZE).collect()
-}
-
 /// Appends the writes and events for `starts`.
-pub(crate) fn emit(
-    snapshot: &LwsSnapshot,
-    starts: &Starts<'_>,
-    builder: &mut LwsPlanBuilder<'_>,
-    now: Timestamp,
-) {
+pub(crate) fn emit(snapshot: &LwsSnapshot, starts: &Starts<'_>, plan: &mut Plan, now: Timestamp) {
     let lws = &*snapshot.lws;
     let starting = starting(starts);
     if starting.len() == BATCH_SIZE {
-        builder.requeue_after(NEXT_BATCH_DELAY);
+        plan.requeue(NEXT_BATCH_DELAY);
     }
     for leader in starting {
-        builder.push(admit(lws, leader, now).on_error(OnError::Continue));
+        plan.steps
+            .push(admit(lws, leader, now).on_error(OnError::Continue));
     }
     let waiting = starts.iter().filter_map(|(leader, start)| match start {
         Start::Now => None,
         Start::Wait(reason) => Some((leader, reason)),
     });
     for (leader, reason) in waiting.take(BATCH_SIZE) {
-        builder.requeue_after(NOTICEABLE_WAIT);
+        plan.requeue(NOTICEABLE_WAIT);
         if wastes_quota(snapshot, leader, reason) {
             for step in Removal::QuotaNeeded.steps(lws, &[leader]) {
-                builder.push(step.on_error(OnError::Continue));
+                plan.steps.push(step.on_error(OnError::Continue));
             }
         } else if let Some(event) = report(lws, leader, reason, now) {
-            builder.event(event);
+            plan.events.push(event);
         }
     }
 }

@@ -56,9 +56,10 @@ fn orphaned_stateful_set_is_adopted() {
     let result = reconcile(&with_sts(json!({}), matching_selector()));
     // The first patch fails if the LWS was just deleted with `--cascade=orphan`.
     assert_eq!(
-        result.writes()[1..3],
+        result.writes()[..3],
         [
-            "patch LeaderWorkerSet leader_workload_orphaned",
+            "patch LeaderWorkerSet owner_check",
+            "create ControllerRevision revision_missing",
             "upgrade-managed-fields+apply StatefulSet leader_workload_differs"
         ]
     );

@@ -28,8 +28,8 @@ fn template_change_starts_a_rollout() {
     assert_eq!(
         result.writes(),
         [
-            "create ControllerRevision revision_missing",
             "patch LeaderWorkerSet owner_check",
+            "create ControllerRevision revision_missing",
             "apply StatefulSet leader_workload_differs"
         ]
     );

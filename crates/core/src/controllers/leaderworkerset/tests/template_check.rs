@@ -83,7 +83,9 @@ fn only_template_errors_stall_the_rollout() {
     ] {
         let mut snapshot = edited();
         let result = denied(&snapshot, kind, message);
-        assert_eq!(!result.outcome.written.is_empty(), rolls_out, "{message}");
+        let mut written = result.outcome.written.iter();
+        let writes_child = written.any(|it| it.target.kind != Kind::LeaderWorkerSet);
+        assert_eq!(writes_child, rolls_out, "{message}");
         assert_eq!(record(&mut snapshot, &result), stalls, "{message}");
     }
 }

@@ -18,7 +18,7 @@ use crate::controllers::leaderworkerset::tests::fixture::{
 };
 use crate::model::{Kind, Lws, Members, Phase, Uid};
 use crate::plan::{Intent, Reason};
-use crate::resources::leader_deployment::leader_deployment;
+use crate::resources::leader_deployment::{DeploymentParameters, leader_deployment};
 use crate::resources::leader_template::LeaderTemplate;
 use crate::resources::service::shared_service;
 use crate::status::conditions::find_true;
@@ -36,7 +36,10 @@ fn is_available(result: &Reconciled) -> bool {
 
 fn stored_deployment(lws: &Lws) -> Value {
     let (key, replicas) = (key_of(lws), u32::try_from(lws.spec.replicas()).unwrap());
-    let mut object = as_stored(leader_deployment(&LeaderTemplate::new(lws, &key), replicas));
+    let mut object = as_stored(leader_deployment(
+        &LeaderTemplate::new(lws, &key),
+        DeploymentParameters::new(replicas),
+    ));
     object["status"] =
         json!({"replicas": 2, "readyReplicas": 2, "updatedReplicas": 2, "observedGeneration": 1});
     object
@@ -228,7 +231,7 @@ fn orphaned_deployment_is_adopted() {
         reconcile(&snapshot).writes(),
         [
             "patch Pod gate_removed",
-            "patch LeaderWorkerSet leader_workload_orphaned",
+            "patch LeaderWorkerSet owner_check",
             "upgrade-managed-fields+apply Deployment leader_workload_differs"
         ]
     );

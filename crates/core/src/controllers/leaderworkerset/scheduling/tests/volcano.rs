@@ -10,10 +10,9 @@ use lws_api::names::{annotation, label};
 use serde_json::{Value, json};
 
 use super::condition;
-use crate::controllers::leaderworkerset::builder::LwsPlanBuilder;
 use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::controllers::leaderworkerset::ordinal::rollout::RolloutStep;
-use crate::controllers::leaderworkerset::scheduling::prepare_gangs;
+use crate::controllers::leaderworkerset::scheduling::assess_gangs;
 use crate::controllers::leaderworkerset::tests::fixture::{
     Replicas, change_leader_sts, key_of, leader_sts, reconcile, revision, running,
     two_ready_groups, without_children,
@@ -109,15 +108,16 @@ fn pod_groups_below_the_partition_keep_their_revision() {
         .into();
     let assert_revisions = |snapshot: &LwsSnapshot, partition, expected: [&str; 3]| {
         let context = LwsContext::new(snapshot).unwrap();
-        let mut builder = LwsPlanBuilder::new(&snapshot.lws.meta);
         let rollout = RolloutStep {
             partition,
             replicas: 3,
             baseline: None,
             on_delete: false,
         };
-        prepare_gangs(&context, &mut builder, Some(rollout), NOW);
-        let steps = builder.finish().steps;
+        let steps = assess_gangs(&context, Some(rollout), NOW)
+            .unwrap()
+            .plan
+            .steps;
         for (index, key) in expected.iter().enumerate() {
             let name = &*steps[index].intent.target().key.name;
             assert_eq!(name, format!("demo-{index}-{key}"), "partition {partition}");

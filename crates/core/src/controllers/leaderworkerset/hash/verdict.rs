@@ -1,27 +1,22 @@
-//! Plans the writes for a LeaderWorkerSet (LWS) with `groupIdentity: Hash`.
-
-use std::sync::Arc;
+//! Decides on the Deployment of a LeaderWorkerSet (LWS) with `groupIdentity: Hash`.
 
 use jiff::Timestamp;
 use lws_api::names::label;
 
-use super::baseline::{apply_baseline, baseline, restored_groups};
+use super::baseline::{baseline, restored_groups};
 use super::min_ready;
 use super::replacement::{ReplacementInput, places, unreplaced_groups};
-use super::restart_counts::{inherit, prune};
 use super::status::HashStatusInput;
 use super::stopped::{HashStop, has_old_replicas};
-use crate::controllers::leaderworkerset::builder::{LwsPlanBuilder, write_restart_counts};
-use crate::controllers::leaderworkerset::children::{self, WorkloadWrite};
 use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::controllers::leaderworkerset::create_retry::CreateRetry;
+use crate::controllers::leaderworkerset::leader_workload::record_baseline;
 use crate::controllers::leaderworkerset::start::Starts;
 use crate::controllers::leaderworkerset::stored_template::TemplateWrite;
+use crate::controllers::leaderworkerset::workload_verdict::{WorkloadVerdict, assess_workload};
 use crate::model::state::yields;
-use crate::model::{Kind, Pod, PodGroupRef};
-use crate::plan::Reason;
-use crate::plan::ownership::check_owner;
-use crate::resources::leader_deployment::leader_deployment;
+use crate::model::{Pod, PodGroupRef};
+use crate::resources::leader_deployment::{self, DeploymentParameters, leader_deployment};
 
 /// The number of groups that the Deployment must keep, with the observations that it follows from.
 pub(crate) struct HashRollout<'a> {
@@ -82,47 +77,61 @@ impl<'a> HashRollout<'a> {
         places(&self.replacement_input(context, now), is_shrinking)
     }
 
-    /// Writes the Deployment and the shared Service.
-    pub fn write_leaders(
-        &self,
-        context: &LwsContext<'_>,
-        builder: &mut LwsPlanBuilder<'_>,
-        pod_group: Option<&PodGroupRef>,
-        retry: Option<&CreateRetry<'_>>,
-        now: Timestamp,
-    ) -> WorkloadWrite {
-        let leaders = context.leader_template(pod_group);
-        let replicas = match &self.stop {
-            Some(stop) => stop.replicas(),
-            None => context.limits.desired_replicas,
+    /// Returns all settings of the Deployment that decide its next step.
+    fn parameters(&self, context: &LwsContext<'_>, now: Timestamp) -> DeploymentParameters {
+        let (limits, stop) = (context.limits, self.stop.as_ref());
+        let has_grown = self
+            .baseline
+            .is_some_and(|groups| groups < limits.desired_replicas);
+        let max_unavailable = if stop.is_some_and(|stop| stop.starts_trial) {
+            Some(0)
+        } else if has_grown || self.floor < limits.floor(self.baseline) {
+            // Every group above the floor may be unavailable.
+            Some(limits.desired_replicas.saturating_sub(self.floor))
+        } else {
+            None
         };
-        let mut desired = leader_deployment(&leaders, replicas);
-        apply_baseline(&mut desired, context.limits, self.baseline, self.floor);
         // A higher `minReadySeconds` is needed only during a rollout.
         let unconfirmed: &[&Pod] = match self.baseline {
             Some(_) => &self.unconfirmed,
             None => &[],
         };
-        if let Some(stop) = &self.stop {
-            stop.apply(&mut desired);
-            stop.emit(context, builder);
+        DeploymentParameters {
+            replicas: stop.map_or(limits.desired_replicas, HashStop::replicas),
+            max_unavailable,
+            min_ready_seconds: min_ready::seconds(context.snapshot, unconfirmed, now),
+            is_paused: stop.is_some_and(|stop| !stop.starts_trial),
         }
-        min_ready::apply(&mut desired, context.snapshot, unconfirmed, now);
-        let deployment = context.snapshot.deployment.as_ref();
-        let scales_down =
-            deployment.is_some_and(|stored| context.lws.spec.replicas() < stored.replicas);
-        // During a rollout, the limits decide how many old groups the Deployment removes.
-        let was_paused = deployment.is_some_and(|stored| stored.is_paused);
-        let removes_groups = scales_down || was_paused || self.baseline.is_some();
+    }
+
+    /// Returns the Deployment with those [parameters](Self::parameters).
+    pub fn workload(
+        &self,
+        context: &LwsContext<'a>,
+        pod_group: Option<&PodGroupRef>,
+        retry: Option<&CreateRetry<'_>>,
+        now: Timestamp,
+    ) -> WorkloadVerdict<'a> {
+        let leaders = context.leader_template(pod_group);
+        let template = TemplateWrite::decide(context, &leader_deployment::template(&leaders), now);
+        let mut desired = leader_deployment(&leaders, self.parameters(context, now));
+        record_baseline(&mut desired, self.baseline);
+        if let Some(stop) = &self.stop {
+            stop.record(&mut desired);
+        }
         if let Some(retry) = retry {
             retry.mark_leader_workload(&mut desired);
         }
-        let template = TemplateWrite::decide(context, &desired, now);
-        let verdict = children::assess_workload(context, desired, template, now);
-        let workload =
-            children::write_workload(context, builder, verdict, Vec::new(), removes_groups);
-        children::ensure_service(context, builder);
-        workload
+        let deployment = context.snapshot.deployment.as_ref();
+        let scales_down =
+            deployment.is_some_and(|stored| context.lws.spec.replicas() < stored.replicas);
+        let was_paused = deployment.is_some_and(|stored| stored.is_paused);
+        WorkloadVerdict {
+            // During a rollout, the limits decide how many old groups the Deployment removes.
+            removes_groups: scales_down || was_paused || self.baseline.is_some(),
+            assists: Vec::from_iter(self.stop.as_ref().and_then(HashStop::shrink)),
+            ..assess_workload(context, desired, template, now)
+        }
     }
 
     fn replacement_input<'s>(
@@ -154,39 +163,4 @@ impl<'a> HashRollout<'a> {
             unreplaced: &context.lws.status.unreplaced_groups,
         }
     }
-}
-
-/// Prunes the restart counts, and transfers those of deleted groups to the `admitted` leaders.
-pub(crate) fn update_restart_counts(
-    context: &LwsContext<'_>,
-    builder: &mut LwsPlanBuilder<'_>,
-    admitted: &[&Arc<Pod>],
-) {
-    let (lws, leaders) = (context.lws, &context.snapshot.leaders);
-    let Some(mut counts) = builder.read_restart_counts() else {
-        return;
-    };
-    let invalid_keys = counts.keys_without_revision();
-    builder.warn(invalid_keys.map(|key| format!("invalid group restart count key {key:?}")));
-    let template = &lws.spec.leader_worker_template;
-    let pruned = prune(&mut counts, leaders, &context.revision.key, context.limits);
-    let mut inherited = false;
-    let is_counting = template.max_group_restarts.is_some() || template.restart_backoff.is_some();
-    if is_counting {
-        for leader in admitted {
-            inherited |= inherit(&mut counts, leaders, leader);
-        }
-    }
-    let patch = if inherited {
-        write_restart_counts(&lws.meta, &counts, Reason::CountInherited)
-    } else if pruned {
-        write_restart_counts(&lws.meta, &counts, Reason::CountsObsolete)
-    } else if is_counting && !admitted.is_empty() {
-        // The cached LWS may lack a count that the group controller has just stored, so check that
-        // it is current.
-        check_owner(Kind::LeaderWorkerSet, &lws.meta)
-    } else {
-        return;
-    };
-    builder.push_counts_patch(patch);
 }

@@ -1,16 +1,13 @@
-//! Turns the step that [`rollout`] chooses into writes.
+//! Decides what the leader StatefulSet needs for the step that [`rollout`] chooses.
 
 use std::collections::BTreeSet;
 
 use jiff::Timestamp;
-use serde_json::{Value, json};
 
 use super::events;
 use super::groups::{self, OrdinalGroup};
 use super::rollout::{self, GroupStates, RolloutStep, StsState, stopped};
 use super::status::OrdinalStatusInput;
-use crate::controllers::leaderworkerset::builder::{LwsPlanBuilder, write_restart_counts};
-use crate::controllers::leaderworkerset::children::{self, WorkloadWrite};
 use crate::controllers::leaderworkerset::claims;
 use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::controllers::leaderworkerset::create_retry::CreateRetry;
@@ -18,11 +15,12 @@ use crate::controllers::leaderworkerset::leader_workload::{WorkloadOwnership, re
 use crate::controllers::leaderworkerset::overruled::{self, UPDATE_STRATEGY};
 use crate::controllers::leaderworkerset::stop_cause::StopCause;
 use crate::controllers::leaderworkerset::stored_template::TemplateWrite;
-use crate::controllers::removal::Removal;
-use crate::model::{Kind, Pod, PodGroupRef, StatefulSet};
+use crate::controllers::leaderworkerset::workload_verdict::{
+    Assist, WorkloadChange, WorkloadVerdict, assess_workload,
+};
+use crate::model::{Pod, PodGroupRef, StatefulSet};
 use crate::plan::events::Event;
-use crate::plan::{Intent, OnError, Reason, Step};
-use crate::resources::leader_sts::{LeaderSts, leader_sts};
+use crate::resources::leader_sts::{self, LeaderSts, leader_sts, on_delete_patch};
 
 /// The next rollout step, with the observations that it follows from.
 pub(crate) struct OrdinalRollout<'a> {
@@ -82,65 +80,60 @@ impl<'a> OrdinalRollout<'a> {
         }
     }
 
-    /// Writes the leader StatefulSet and the shared Service, and replaces the old groups that the
-    /// StatefulSet controller skips.
-    pub fn write_leaders(
+    /// Returns the StatefulSet for the next step, and the leaders that its controller skips.
+    pub fn workload(
         &self,
-        context: &LwsContext<'_>,
-        builder: &mut LwsPlanBuilder<'_>,
+        context: &LwsContext<'a>,
         pod_group: Option<&PodGroupRef>,
-        retry: Option<&CreateRetry<'_>>,
+        retry: Option<&CreateRetry<'a>>,
         now: Timestamp,
-    ) -> WorkloadWrite {
+    ) -> WorkloadVerdict<'a> {
+        let leaders = context.leader_template(pod_group);
+        let template = TemplateWrite::decide(context, &leader_sts::template(&leaders), now);
+        let next = match self.current {
+            // Like a new template, a restored one must release no group in the same write.
+            Some(current) if template.restores() => RolloutStep {
+                partition: self.next.partition.max(current.replicas),
+                ..self.next
+            },
+            _ => self.next,
+        };
         let mut desired = leader_sts(&LeaderSts {
-            leaders: context.leader_template(pod_group),
+            leaders,
             desired_replicas: context.limits.desired_replicas,
-            replicas: self.next.replicas,
-            partition: self.next.partition,
+            replicas: next.replicas,
+            partition: next.partition,
             max_unavailable: context.limits.sts_max_unavailable(),
         });
-        let template = TemplateWrite::decide(context, &desired, now);
-        // Like a new template, a restored one must release no group in the same write.
-        let mut next = self.next;
-        if template.restores()
-            && let Some(current) = self.current
-        {
-            next.partition = next.partition.max(current.replicas);
-            json_patch::merge(&mut desired, &partition_patch(next.partition));
-        }
         let mut on_update = self.update_events(context, next);
         if let Some(sts) = self.sts {
             on_update.extend(claims::keep_templates(context.lws, sts, &mut desired));
         }
-        record_baseline(
-            &mut desired,
-            self.next.baseline.or(context.pending_baseline()),
-        );
+        record_baseline(&mut desired, next.baseline.or(context.pending_baseline()));
         if let Some(cause) = self.stop {
             cause.record(&mut desired);
         }
-        // The server-side apply only preserves `OnDelete`. See `switch_to_on_delete` for the switch
-        // itself.
-        if self.next.on_delete && self.sts.is_some_and(|sts| sts.on_delete) {
+        // The server-side apply only preserves `OnDelete`. The switch itself is an `Assist`.
+        if next.on_delete && self.sts.is_some_and(|sts| sts.on_delete) {
             json_patch::merge(&mut desired, &on_delete_patch());
         }
-        let removes_groups = self.current.is_some_and(|current| {
-            next.replicas < current.replicas || next.partition < current.partition
-        });
         if let Some(retry) = retry {
             retry.mark_leader_workload(&mut desired);
         }
-        let verdict = children::assess_workload(context, desired, template, now);
-        // Delete leaders only once the StatefulSet is known to have this step's template and
-        // strategy. Otherwise they could be recreated from the old template.
-        let may_delete_leaders = !verdict.needs_write() && self.is_step_in_effect(context);
-        let workload =
-            children::write_workload(context, builder, verdict, on_update, removes_groups);
-        children::ensure_service(context, builder);
-        if may_delete_leaders && self.stop.is_none() {
-            self.replace_blocked_groups(context, builder);
+        let verdict = assess_workload(context, desired, template, now);
+        WorkloadVerdict {
+            on_update,
+            removes_groups: self.current.is_some_and(|current| {
+                next.replicas < current.replicas || next.partition < current.partition
+            }),
+            // Until the StatefulSet has this step, it would recreate a leader from the old
+            // template.
+            assists: match (&verdict.change, self.sts) {
+                (WorkloadChange::Unchanged, Some(sts)) => self.assists(context, sts, retry),
+                _ => Vec::new(),
+            },
+            ..verdict
         }
-        workload
     }
 
     /// Returns whether the last write took effect as far as deleting a leader depends on it. If a
@@ -151,48 +144,30 @@ impl<'a> OrdinalRollout<'a> {
         })
     }
 
-    /// Drops the restart counts of scaled-down groups, so that a later scale-up starts them with a
-    /// count of 0.
-    pub fn prune_restart_counts(&self, context: &LwsContext<'_>, builder: &mut LwsPlanBuilder<'_>) {
-        let Some(mut counts) = builder.read_restart_counts() else {
-            return;
-        };
-        builder.warn(
-            counts
-                .invalid_keys()
-                .map(|key| format!("invalid group restart count key {key:?}")),
-        );
-        let active = self.next.replicas.max(context.limits.desired_replicas);
-        if !counts.keep_groups_below(active) {
-            return;
-        }
-        let step = write_restart_counts(&context.lws.meta, &counts, Reason::CountsObsolete);
-        builder.push_counts_patch(step);
-    }
-
-    /// Replaces old groups that are due for an update but that the StatefulSet controller skips.
+    /// Returns the steps that the StatefulSet controller would not take.
     ///
     /// That controller waits while leaders are unready or cannot be created, even if they need the
-    /// resources of the old groups. It also never updates a leader below the partition.
-    fn replace_blocked_groups(&self, context: &LwsContext<'_>, builder: &mut LwsPlanBuilder<'_>) {
-        let Some(sts) = self.sts else {
-            return;
-        };
-        if !sts.is_observed() {
-            return;
+    /// resources of old or scaled-down groups. It also never updates a leader below the partition.
+    fn assists(
+        &self,
+        context: &LwsContext<'a>,
+        sts: &'a StatefulSet,
+        retry: Option<&CreateRetry<'a>>,
+    ) -> Vec<Assist<'a>> {
+        let mut assists = Vec::new();
+        if self.stop.is_none() && sts.is_observed() && self.is_step_in_effect(context) {
+            if self.next.on_delete && !sts.on_delete {
+                return vec![Assist::SwitchToOnDelete(sts)];
+            }
+            let blocked = self.blocked_groups(context, sts);
+            if !blocked.is_empty() {
+                assists.push(Assist::ReplaceLeaders(sts, blocked));
+            }
         }
-        if self.next.on_delete && !sts.on_delete {
-            builder.push(switch_to_on_delete(sts));
-            return;
+        if let Some((sts, surplus)) = retry.and_then(|retry| retry.surplus.clone()) {
+            assists.push(Assist::RemoveLeaders(sts, surplus));
         }
-        let blocked = self.blocked_groups(context, sts);
-        if blocked.is_empty() {
-            return;
-        }
-        builder.require_current_spec();
-        for step in Removal::BlocksRollout(sts).steps(context.lws, &blocked) {
-            builder.push(step.on_error(OnError::SkipToStatus));
-        }
+        assists
     }
 
     /// Returns the leaders of the old groups that the controller has to delete itself.
@@ -246,20 +221,4 @@ impl<'a> OrdinalRollout<'a> {
         }
         on_update
     }
-}
-
-fn partition_patch(partition: u32) -> Value {
-    json!({"spec": {"updateStrategy": {"rollingUpdate": {"partition": partition}}}})
-}
-
-fn on_delete_patch() -> Value {
-    json!({"spec": {"updateStrategy": {"type": "OnDelete", "rollingUpdate": null}}})
-}
-
-/// Switches the update strategy to `OnDelete` with a merge patch. Server-side apply cannot remove
-/// `rollingUpdate` if another field manager shares it, such as the tool that restored the
-/// StatefulSet from a backup.
-fn switch_to_on_delete(sts: &StatefulSet) -> Step {
-    let intent = Intent::patch_unchanged(Kind::StatefulSet, &sts.meta, on_delete_patch());
-    Step::new(Reason::GroupBlocksRollout, intent).on_error(OnError::SkipToStatus)
 }

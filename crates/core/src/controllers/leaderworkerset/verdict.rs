@@ -1,0 +1,123 @@
+//! Decides what a LeaderWorkerSet (LWS) needs for one template, before any write is planned.
+
+use jiff::Timestamp;
+use lws_api::leaderworkerset::GroupIdentity;
+
+use super::context::LwsContext;
+use super::create_retry::CreateRetry;
+use super::hash::verdict::HashRollout;
+use super::ordinal::verdict::OrdinalRollout;
+use super::ownership::Corrections;
+use super::restart_counts::CountsVerdict;
+use super::revisions::{RevisionObject, RevisionReason};
+use super::start::{self, Starts};
+use super::workload_verdict::WorkloadVerdict;
+use super::{scheduling, template_check};
+use crate::controllers::disruption::PdbWrite;
+use crate::scheduling::{GangReadiness, LwsGangPlan};
+
+/// All decisions of one reconcile, in the order in which they are carried out.
+pub(super) struct LwsVerdict<'a> {
+    /// Which gated leaders start.
+    pub starts: Starts<'a>,
+    /// Whether the restart counts change.
+    pub counts: CountsVerdict,
+    /// Which children are adopted, repaired or deleted.
+    pub corrections: Corrections,
+    /// Whether the API server must accept the template before anything is stored for it.
+    pub needs_dry_run: bool,
+    /// What the gang scheduling provider needs, if `spec.scheduling` is set.
+    pub gangs: Option<LwsGangPlan>,
+    /// How the leader workload changes, or `None` if it waits for the gang scheduling objects.
+    pub workload: Option<WorkloadVerdict<'a>>,
+    /// How the PodDisruptionBudget changes.
+    pub pdbs: Vec<PdbWrite<'a>>,
+    /// Which workloads are asked to retry a rejected pod.
+    pub retry: Option<CreateRetry<'a>>,
+}
+
+/// The decision on how far the leaders may be scaled and updated, by `groupIdentity`.
+pub(super) enum LeaderRollout<'a> {
+    Ordinal(OrdinalRollout<'a>),
+    Hash(HashRollout<'a>),
+}
+
+impl<'a> LeaderRollout<'a> {
+    pub fn decide(context: &LwsContext<'a>, now: Timestamp) -> Self {
+        match context.lws.spec.group_identity() {
+            GroupIdentity::Ordinal => Self::Ordinal(OrdinalRollout::decide(context, now)),
+            GroupIdentity::Hash => Self::Hash(HashRollout::decide(context, now)),
+        }
+    }
+}
+
+impl<'a> LwsVerdict<'a> {
+    /// Decides what the template of `context` and the next step of its `rollout` require.
+    pub fn decide(context: &LwsContext<'a>, rollout: &LeaderRollout<'a>, now: Timestamp) -> Self {
+        let snapshot = context.snapshot;
+        let (starts, counts, next_step) = match rollout {
+            LeaderRollout::Ordinal(rollout) => {
+                let starts = start::decide(snapshot, start::ordinal_places(snapshot, now));
+                let counts = CountsVerdict::for_ordinal(context, rollout.next.replicas);
+                (starts, counts, Some(rollout.next))
+            }
+            LeaderRollout::Hash(rollout) => {
+                let starts = start::decide(snapshot, rollout.places(context, now));
+                let counts = CountsVerdict::for_hash(context, &start::starting(&starts));
+                (starts, counts, None)
+            }
+        };
+        let retry = CreateRetry::decide(snapshot, now);
+        let gangs = scheduling::assess_gangs(context, next_step, now);
+        let readiness = gangs
+            .as_ref()
+            .map_or(&GangReadiness::Ready(None), |it| &it.readiness);
+        let workload = match (readiness, rollout) {
+            (GangReadiness::Blocked, _) => None,
+            (GangReadiness::Ready(pod_group), LeaderRollout::Ordinal(rollout)) => {
+                Some(rollout.workload(context, pod_group.as_ref(), retry.as_ref(), now))
+            }
+            (GangReadiness::Ready(pod_group), LeaderRollout::Hash(rollout)) => {
+                Some(rollout.workload(context, pod_group.as_ref(), retry.as_ref(), now))
+            }
+        };
+        let pdbs = match &snapshot.pdbs {
+            Some(pdbs) => pdbs.writes(|_| u32::try_from(context.lws.spec.replicas()).ok()),
+            None => Vec::new(),
+        };
+        Self {
+            starts,
+            counts,
+            corrections: Corrections::decide(context),
+            needs_dry_run: template_check::is_needed(context),
+            gangs,
+            workload,
+            pdbs,
+            retry,
+        }
+    }
+
+    /// Returns whether a decision would do harm if the cached LWS were stale. After a failover, it
+    /// could undo an edit that the previous manager has applied.
+    pub fn needs_current_spec(&self, context: &LwsContext<'_>) -> bool {
+        // The cache may lack both a new revision and the edit of the LWS that caused it. The
+        // outdated template would then be stored under the key of the new one.
+        let restores_revision = matches!(
+            &context.revision.object,
+            RevisionObject::New(new) if new.reason == RevisionReason::Missing
+        );
+        // A stale spec could weaken the budget.
+        let changes_pdb = self
+            .pdbs
+            .iter()
+            .any(|it| !matches!(it, PdbWrite::Create(..)));
+        restores_revision
+            || changes_pdb
+            || self.corrections.needs_current_spec
+            || self.gangs.as_ref().is_some_and(|it| it.needs_current_spec)
+            || self
+                .workload
+                .as_ref()
+                .is_some_and(|it| it.needs_current_spec(context))
+    }
+}

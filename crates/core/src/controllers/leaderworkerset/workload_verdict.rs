@@ -1,0 +1,172 @@
+//! Decides whether the leader workload of a LeaderWorkerSet (LWS) is written, for both identities.
+
+use jiff::Timestamp;
+use serde_json::Value;
+
+use super::context::LwsContext;
+use super::events;
+use super::leader_workload::{Applied, LeaderWorkload, TemplateHashes, WorkloadOwnership};
+use super::overruled::{self, Controls};
+use super::stored_template::{TemplateWrite, hash, stored_hash, template_of};
+use crate::controllers::claim_retention::RetentionPolicy;
+use crate::model::{Pod, ReplicaSet, StatefulSet};
+use crate::plan::events::Event;
+
+/// The desired leader workload, and the change that it requires.
+pub(crate) struct WorkloadVerdict<'a> {
+    pub change: WorkloadChange<'a>,
+    pub desired: Value,
+    /// `None` if the write is unnecessary or blocked.
+    pub write: Option<WorkloadWrite>,
+    /// The events to emit after a successful apply.
+    pub on_update: Vec<Event>,
+    /// An apply lets Kubernetes delete groups, even if the template is unchanged.
+    pub removes_groups: bool,
+    pub assists: Vec<Assist<'a>>,
+}
+
+/// A step that the controller of the workload would not take by itself.
+pub(crate) enum Assist<'a> {
+    /// The StatefulSet gets the strategy `OnDelete`, under which a leader below the partition is
+    /// recreated from the new template.
+    SwitchToOnDelete(&'a StatefulSet),
+    /// These old leaders are due for their update.
+    ReplaceLeaders(&'a StatefulSet, Vec<&'a Pod>),
+    /// These leaders are above the replicas.
+    RemoveLeaders(&'a StatefulSet, Vec<&'a Pod>),
+    /// The ReplicaSet has no ready group, and is scaled down to this size.
+    ShrinkReplicaSet(&'a ReplicaSet, u32),
+}
+
+pub(crate) enum WorkloadChange<'a> {
+    Unchanged,
+    Create,
+    Apply(LeaderWorkload<'a>),
+    /// The workload cannot be created, with the explanation for the user.
+    Blocked(String),
+}
+
+impl WorkloadVerdict<'_> {
+    /// Returns whether the verdict would do harm if the cached LWS were stale.
+    pub fn needs_current_spec(&self, context: &LwsContext<'_>) -> bool {
+        let for_write = match &self.change {
+            WorkloadChange::Unchanged | WorkloadChange::Blocked(_) => false,
+            // The garbage collector may just have deleted the workload. A new one would be
+            // collected too, but the claims that it creates meanwhile would never get an owner.
+            WorkloadChange::Create => RetentionPolicy::new(&context.lws.spec).when_deleted,
+            // The LWS may just have been deleted with `--cascade=orphan`. After an adoption, the
+            // garbage collector would delete the leaders that the user meant to keep.
+            WorkloadChange::Apply(workload) if workload.meta.controller_ref.is_none() => true,
+            WorkloadChange::Apply(_) => self.removes_groups || context.revision.template_changed,
+        };
+        for_write
+            || self.assists.iter().any(|assist| match assist {
+                Assist::ReplaceLeaders(..) | Assist::ShrinkReplicaSet(..) => true,
+                Assist::SwitchToOnDelete(_) | Assist::RemoveLeaders(..) => false,
+            })
+    }
+}
+
+/// Decides how the leader workload becomes `desired`. The caller adds what depends on its kind.
+pub(super) fn assess_workload<'a>(
+    context: &LwsContext<'a>,
+    mut desired: Value,
+    template: TemplateWrite,
+    now: Timestamp,
+) -> WorkloadVerdict<'a> {
+    let (lws, kind) = (context.lws, context.kind);
+    // A template with unsupported values must not be rolled out, so keep the stored one.
+    let is_unsupported = lws.unsupported.blocks_rollout();
+    if is_unsupported
+        && let Some(stored) = context
+            .workload
+            .owned()
+            .and_then(|workload| workload.template)
+        && let Some(template) = desired.pointer_mut("/spec/template")
+    {
+        *template = crate::revision::without_nulls(&stored.unpack());
+    }
+    template.annotate(context, &mut desired);
+    if let Some(cause) = context.parked_by {
+        cause.record(&mut desired);
+    }
+    let desired_hash = hash(Some(&desired));
+    let change = match context.workload {
+        WorkloadOwnership::Owned(workload)
+            if workload.is_unchanged_since(context.snapshot.applied.as_ref(), desired_hash)
+                && !overruled::is_retry_due(context, now) =>
+        {
+            WorkloadChange::Unchanged
+        }
+        WorkloadOwnership::Owned(workload) => WorkloadChange::Apply(workload),
+        WorkloadOwnership::Missing if is_unsupported => {
+            WorkloadChange::Blocked(lws.unsupported.message())
+        }
+        WorkloadOwnership::Missing => WorkloadChange::Create,
+        WorkloadOwnership::Foreign => {
+            WorkloadChange::Blocked(events::workload_name_conflict(lws, kind))
+        }
+    };
+    let write = WorkloadWrite {
+        desired_hash,
+        desired_template: hash(template_of(&desired)),
+        kept_template: match (&change, template) {
+            (WorkloadChange::Apply(workload), TemplateWrite::Keep) => {
+                Some(stored_hash(context, *workload))
+            }
+            _ => None,
+        },
+        controls: Controls::of(&desired),
+    };
+    if let WorkloadChange::Apply(workload) = &change {
+        template.keep_stored_values(*workload, &mut desired);
+    }
+    WorkloadVerdict {
+        write: match change {
+            WorkloadChange::Create | WorkloadChange::Apply(_) => Some(write),
+            WorkloadChange::Unchanged | WorkloadChange::Blocked(_) => None,
+        },
+        change,
+        desired,
+        on_update: Vec::new(),
+        removes_groups: false,
+        assists: Vec::new(),
+    }
+}
+
+/// The planned write of the leader workload.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct WorkloadWrite {
+    /// The hash of the desired object, with which the next reconcile can skip an identical apply.
+    desired_hash: u64,
+    /// The hash of the desired pod template.
+    desired_template: u64,
+    /// The hash of the stored pod template, if the write leaves it as it is.
+    kept_template: Option<u64>,
+    controls: Controls,
+}
+
+impl WorkloadWrite {
+    /// Builds the record of this write, which returned `response`, decoded as `stored`.
+    pub(super) fn record(
+        &self,
+        stored: LeaderWorkload<'_>,
+        response: &Value,
+        now: Timestamp,
+    ) -> (Applied, TemplateHashes) {
+        let applied = Applied {
+            desired_hash: self.desired_hash,
+            uid: stored.meta.uid.clone(),
+            generation: stored.meta.generation,
+            metadata_hash: stored.metadata_hash,
+            template_hash: hash(template_of(response)),
+            overruled: self.controls.overruled_in(response, now),
+        };
+        let templates = TemplateHashes {
+            desired: self.desired_template,
+            // If a write that kept the template returns another one, that has yet to be checked.
+            stored: self.kept_template.unwrap_or(applied.template_hash),
+        };
+        (applied, templates)
+    }
+}
