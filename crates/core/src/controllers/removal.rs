@@ -55,7 +55,7 @@ pub(super) enum Removal<'a> {
     /// Decided in `leaderworkerset::ordinal::verdict`.
     BlocksRollout(&'a StatefulSet),
     /// The index is above the replicas of this StatefulSet, whose controller deletes no pod while
-    /// it fails to create one. Decided in `leaderworkerset::create_retry`.
+    /// it fails to create one. Decided in `leader_workload::create_retry`.
     ScaledDown(&'a StatefulSet),
     /// The leader is gated, and earlier groups of a rollout need its share of a ResourceQuota.
     /// Decided in `leaderworkerset::start`.

@@ -5,12 +5,12 @@ use lws_api::leaderworkerset::PodTerminationPolicy;
 use lws_api::names::label;
 use serde_json::Value;
 
-use super::compute_domains;
 use super::leader_workload::{LeaderWorkload, WorkloadOwnership, workload_kind};
 use super::limits::{InvalidLimit, RolloutLimits};
-use super::revisions::{self, CurrentRevision, RevisionObject};
 use super::snapshot::LwsSnapshot;
-use super::stop_cause::StopCause;
+use super::stop::cause::StopCause;
+use super::template::compute_domains;
+use super::template::revisions::{self, CurrentRevision, RevisionObject};
 use crate::controllers::stored_revisions::by_key;
 use crate::model::{Kind, Lws, Meta, PodGroupRef, Uid, state};
 use crate::plan::events::Reference;
@@ -31,7 +31,7 @@ pub(crate) struct LwsContext<'a> {
     /// The template has changed, but is not rolled out because the spec has unsupported values.
     /// `revision` is then that of the leader workload.
     pub withholds_template: bool,
-    /// Set if `lws` holds an old revision because its rollout is [parked](super::parking).
+    /// Set if `lws` holds an old revision because its rollout is [parked](super::stop::parking).
     pub parked_by: Option<StopCause>,
     /// The start of the names of the ComputeDomains of `revision`, if its groups get any.
     domain_prefix: Option<String>,

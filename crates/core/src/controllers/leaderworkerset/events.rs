@@ -1,7 +1,7 @@
 //! Events about a LeaderWorkerSet. Those that upstream (kubernetes-sigs/lws) also emits keep its
 //! exact wording.
 
-use super::revisions::RevisionReason;
+use super::template::revisions::RevisionReason;
 use crate::model::{Kind, Lws};
 use crate::plan::events::{Action, Event, Reference};
 

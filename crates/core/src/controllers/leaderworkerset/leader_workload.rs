@@ -1,5 +1,10 @@
 //! A common view of the StatefulSet or Deployment that runs the leader pods.
 
+pub(super) mod create_retry;
+pub(super) mod missing_pods;
+pub(super) mod overruled;
+pub(super) mod verdict;
+
 use jiff::Timestamp;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{GROUP_READY, annotation};

@@ -3,8 +3,8 @@
 use lws_api::capacity::YieldStatus;
 
 use super::hash::status::HashStatusInput;
+use super::leader_workload::verdict::WorkloadWrite;
 use super::ordinal::status::OrdinalStatusInput;
-use super::workload_verdict::WorkloadWrite;
 use crate::model::Uid;
 use crate::plan::Plan;
 use crate::scheduling::condition::SchedulingStatus;
@@ -40,7 +40,7 @@ pub(crate) struct LwsStatusInput {
     pub revision_key: String,
     /// The groups, compared with that revision.
     pub group_input: GroupStatusInput,
-    /// The rollout is [parked](super::parking), and so is incomplete although no old group exists.
+    /// The rollout is [parked](super::stop::parking), and so is incomplete although no old group exists.
     pub is_parked: bool,
     /// The write of the leader workload, if there is one.
     pub workload: Option<WorkloadWrite>,

@@ -1,16 +1,17 @@
 //! Corrects the ownership of the children of a LeaderWorkerSet (LWS), after a restore from a
 //! backup, a deletion with `--cascade=orphan`, or a migration from upstream.
 
+pub(super) mod claims;
+
 use std::collections::BTreeMap;
 
 use lws_api::names::label;
 use serde_json::{Map, Value, json};
 
-use super::claims;
 use super::context::LwsContext;
 use super::leader_workload::{WorkloadOwnership, workload_kind};
-use super::revisions::is_adoptable;
 use super::snapshot::LwsSnapshot;
+use super::template::revisions::is_adoptable;
 use crate::controllers::claim_retention::is_deleted_with;
 use crate::controllers::stored_revisions::eligible;
 use crate::model::identity::parse_ordinal;

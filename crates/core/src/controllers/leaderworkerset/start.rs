@@ -8,6 +8,7 @@
 //! each take the same room. Reconciles of one LWS are serialized, and each waits until the cache
 //! has observed the writes of the previous one.
 
+pub(super) mod order;
 #[cfg(test)]
 mod tests;
 pub(super) mod writes;
@@ -17,8 +18,8 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 
+use self::order::OrderLimit;
 use super::snapshot::LwsSnapshot;
-use super::start_order::OrderLimit;
 use crate::controllers::compute_domain::AwaitedDomain;
 use crate::controllers::hash_leaders::LeaderState;
 use crate::model::state::yields;

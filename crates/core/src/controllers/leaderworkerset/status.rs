@@ -6,6 +6,7 @@
 mod delayed_recreation;
 pub(super) mod health;
 mod results;
+pub(super) mod summary;
 mod unschedulable;
 pub(super) mod update;
 mod working_revisions;
@@ -19,12 +20,12 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use self::results::{WorkloadResult, WriteResults};
+use self::summary::StatusSummary;
 use self::update::{StatusUpdate, build_status};
 use super::leader_workload::{Applied, LeaderWorkload, TemplateHashes};
 use super::output::{GroupStatusInput, LwsPlan, LwsStatusInput};
 use super::snapshot::{LwsSnapshot, ReportedWrite};
 use super::steps::write_restart_counts;
-use super::summary::StatusSummary;
 use super::{events, hash, ordinal, stop};
 use crate::controllers::disruption;
 use crate::controllers::stored_revisions::by_key;

@@ -1,11 +1,14 @@
 //! Decides whether the rollout of a LeaderWorkerSet (LWS) is stopped, whatever its `groupIdentity`.
 
+pub(super) mod cause;
+pub(super) mod parking;
+
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use lws_api::progress::RolloutProgress;
 
+use self::cause::StopCause;
 use super::context::LwsContext;
-use super::stop_cause::StopCause;
 use crate::model::{Lws, state};
 use crate::status::progress::exceeded;
 

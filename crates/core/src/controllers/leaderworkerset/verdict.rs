@@ -4,15 +4,16 @@ use jiff::Timestamp;
 use lws_api::leaderworkerset::GroupIdentity;
 
 use super::context::LwsContext;
-use super::create_retry::CreateRetry;
 use super::hash::verdict::HashRollout;
+use super::leader_workload::create_retry::CreateRetry;
+use super::leader_workload::verdict::WorkloadVerdict;
 use super::ordinal::verdict::OrdinalRollout;
 use super::ownership::Corrections;
 use super::restart_counts::CountsVerdict;
-use super::revisions::{RevisionObject, RevisionReason};
+use super::scheduling;
 use super::start::{self, Starts};
-use super::workload_verdict::WorkloadVerdict;
-use super::{scheduling, template_check};
+use super::template::revisions::{RevisionObject, RevisionReason};
+use super::template::template_check;
 use crate::controllers::disruption::PdbWrite;
 use crate::scheduling::{GangReadiness, LwsGangPlan};
 

@@ -10,7 +10,7 @@ use lws_api::leaderworkerset::{LeaderWorkerSet, LeaderWorkerSetSpec};
 use lws_api::names::label;
 use lws_core::controllers::disaggregatedset::children::DsChildren;
 use lws_core::controllers::disaggregatedset::revision::{history as ds_history, undo_patch};
-use lws_core::controllers::leaderworkerset::history as lws_history;
+use lws_core::controllers::leaderworkerset::template::history as lws_history;
 use lws_core::model::membership::retain_members;
 use lws_core::model::{Ds, Lws, Pod, Revision, state, wire};
 use lws_core::resources::revision::revision_data;

@@ -4,8 +4,8 @@ use lws_api::names::label;
 
 use crate::controllers::leaderworkerset::leader_workload::LeaderWorkload;
 use crate::controllers::leaderworkerset::limits::RolloutLimits;
-use crate::controllers::leaderworkerset::revisions::{self, CurrentRevision};
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
+use crate::controllers::leaderworkerset::template::revisions::{self, CurrentRevision};
 use crate::model::{Deployment, GroupView, Pod};
 
 /// Returns the [baseline](LeaderWorkload::baseline) of the rollout; `None` without a rollout.

@@ -10,11 +10,11 @@ use lws_api::names::label;
 
 use crate::controllers::hash_leaders::{LeaderState, in_revision};
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
-use crate::controllers::leaderworkerset::stop::progress_target;
-use crate::controllers::leaderworkerset::summary::{
+use crate::controllers::leaderworkerset::status::summary::{
     AVAILABLE, DEGRADED, DesiredCondition, NOT_AVAILABLE, NOT_DEGRADED, NOT_PROGRESSING,
     NOT_UPDATING, PROGRESSING, StatusSummary, UPDATING,
 };
+use crate::controllers::leaderworkerset::stop::progress_target;
 use crate::model::numbers::count;
 use crate::model::{Deployment, DeploymentStatus, GroupView, Pod};
 use crate::status::progress::ObservedRollout;

@@ -23,12 +23,12 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::controllers::leaderworkerset::context::LwsContext;
+use crate::controllers::leaderworkerset::leader_workload::overruled;
+use crate::controllers::leaderworkerset::leader_workload::verdict::Assist;
 use crate::controllers::leaderworkerset::limits::RolloutLimits;
-use crate::controllers::leaderworkerset::overruled;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::leaderworkerset::stop::NewGroups;
-use crate::controllers::leaderworkerset::stop_cause::StopCause;
-use crate::controllers::leaderworkerset::workload_verdict::Assist;
+use crate::controllers::leaderworkerset::stop::cause::StopCause;
 use crate::model::numbers::{count, unsigned};
 use crate::model::{Deployment, GroupView, IntOrPercent, Pod, ReplicaSet, Round, state};
 use crate::plan::metadata_patch::MetadataPatch;

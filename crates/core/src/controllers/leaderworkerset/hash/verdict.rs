@@ -9,11 +9,13 @@ use super::replacement::{ReplacementInput, places, unreplaced_groups};
 use super::status::HashStatusInput;
 use super::stopped::{HashStop, has_old_replicas};
 use crate::controllers::leaderworkerset::context::LwsContext;
-use crate::controllers::leaderworkerset::create_retry::CreateRetry;
+use crate::controllers::leaderworkerset::leader_workload::create_retry::CreateRetry;
 use crate::controllers::leaderworkerset::leader_workload::record_baseline;
+use crate::controllers::leaderworkerset::leader_workload::verdict::{
+    WorkloadVerdict, assess_workload,
+};
 use crate::controllers::leaderworkerset::start::Starts;
-use crate::controllers::leaderworkerset::stored_template::TemplateWrite;
-use crate::controllers::leaderworkerset::workload_verdict::{WorkloadVerdict, assess_workload};
+use crate::controllers::leaderworkerset::template::stored_template::TemplateWrite;
 use crate::model::state::yields;
 use crate::model::{Pod, PodGroupRef};
 use crate::resources::leader_deployment::{self, DeploymentParameters, leader_deployment};

@@ -8,8 +8,8 @@ use lws_api::names::label;
 use super::rollout::{GroupState, GroupStates, StsState};
 use crate::controllers::leaderworkerset::leader_workload::LeaderWorkload;
 use crate::controllers::leaderworkerset::limits::RolloutLimits;
-use crate::controllers::leaderworkerset::revisions;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
+use crate::controllers::leaderworkerset::template::revisions;
 use crate::model::{GroupView, Pod, StatefulSet};
 use crate::resources::group_size;
 

@@ -4,11 +4,11 @@
 use super::groups::OrdinalGroup;
 use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
-use crate::controllers::leaderworkerset::stop::progress_target;
-use crate::controllers::leaderworkerset::summary::{
+use crate::controllers::leaderworkerset::status::summary::{
     AVAILABLE, DEGRADED, DesiredCondition, NOT_AVAILABLE, NOT_DEGRADED, NOT_PROGRESSING,
     NOT_UPDATING, PROGRESSING, StatusSummary, UPDATING,
 };
+use crate::controllers::leaderworkerset::stop::progress_target;
 use crate::resources::int32;
 use crate::status::progress::ObservedRollout;
 

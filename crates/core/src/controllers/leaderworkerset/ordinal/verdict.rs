@@ -8,16 +8,16 @@ use super::events;
 use super::groups::{self, OrdinalGroup};
 use super::rollout::{self, GroupStates, RolloutStep, StsState, stopped};
 use super::status::OrdinalStatusInput;
-use crate::controllers::leaderworkerset::claims;
 use crate::controllers::leaderworkerset::context::LwsContext;
-use crate::controllers::leaderworkerset::create_retry::CreateRetry;
-use crate::controllers::leaderworkerset::leader_workload::{WorkloadOwnership, record_baseline};
-use crate::controllers::leaderworkerset::overruled::{self, UPDATE_STRATEGY};
-use crate::controllers::leaderworkerset::stop_cause::StopCause;
-use crate::controllers::leaderworkerset::stored_template::TemplateWrite;
-use crate::controllers::leaderworkerset::workload_verdict::{
+use crate::controllers::leaderworkerset::leader_workload::create_retry::CreateRetry;
+use crate::controllers::leaderworkerset::leader_workload::overruled::{self, UPDATE_STRATEGY};
+use crate::controllers::leaderworkerset::leader_workload::verdict::{
     Assist, WorkloadChange, WorkloadVerdict, assess_workload,
 };
+use crate::controllers::leaderworkerset::leader_workload::{WorkloadOwnership, record_baseline};
+use crate::controllers::leaderworkerset::ownership::claims;
+use crate::controllers::leaderworkerset::stop::cause::StopCause;
+use crate::controllers::leaderworkerset::template::stored_template::TemplateWrite;
 use crate::model::{Pod, PodGroupRef, StatefulSet};
 use crate::plan::events::Event;
 use crate::resources::leader_sts::{self, LeaderSts, leader_sts, on_delete_patch};

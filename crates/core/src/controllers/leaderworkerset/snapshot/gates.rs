@@ -6,7 +6,7 @@ use std::sync::Arc;
 use lws_api::names::label;
 
 use crate::cache::Cache;
-use crate::controllers::leaderworkerset::start_order::{self, StartOrder};
+use crate::controllers::leaderworkerset::start::order::{self, StartOrder};
 use crate::model::membership::is_worker;
 use crate::model::state::compute_domain;
 use crate::model::{Kind, Lws, Pod, StatefulSet, Uid, state};
@@ -27,7 +27,7 @@ pub struct GateSnapshot {
     pub(crate) after_rejection: BTreeSet<Uid>,
     /// The order of the rollout, if there is one.
     pub(crate) order: Option<StartOrder>,
-    /// See [`start_order::is_quota_needed`].
+    /// See [`order::is_quota_needed`].
     pub(crate) is_quota_needed: bool,
 }
 
@@ -50,7 +50,7 @@ impl GateSnapshot {
                     .is_some_and(|sts| sts.meta.is_adoptable() && is_worker_sts(sts, lws.key()))
             }),
             after_rejection: select(&|leader| has_backoff && follows_rejection(leader, cache)),
-            is_quota_needed: order.is_some() && start_order::is_quota_needed(lws, cache),
+            is_quota_needed: order.is_some() && order::is_quota_needed(lws, cache),
             order,
         }
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use lws_api::names::ds_label;
 
 use crate::cache::Cache;
-use crate::controllers::leaderworkerset::summary::UPDATING;
+use crate::controllers::leaderworkerset::status::summary::UPDATING;
 use crate::model::{Lws, Pod, StatefulSet};
 use crate::status::conditions::{REPLICA_FAILURE, find_true};
 

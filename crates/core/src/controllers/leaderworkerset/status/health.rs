@@ -11,7 +11,7 @@ use super::unschedulable;
 use crate::cache::Cache;
 use crate::controllers::compute_domain::AwaitedDomain;
 use crate::controllers::leaderworkerset::snapshot::{LwsSnapshot, ReportedWrite};
-use crate::controllers::leaderworkerset::summary::{
+use crate::controllers::leaderworkerset::status::summary::{
     AVAILABLE, EXHAUSTED, PROGRESSING, StatusSummary, UPDATING,
 };
 use crate::model::{GroupView, Kind, Pod, Uid, clock, state};

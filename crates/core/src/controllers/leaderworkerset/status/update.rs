@@ -5,7 +5,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use lws_api::leaderworkerset::LeaderWorkerSetStatus;
 use lws_api::names::label;
 
-use crate::controllers::leaderworkerset::summary::{
+use crate::controllers::leaderworkerset::status::summary::{
     DesiredCondition, NOT_UPDATING, PROGRESSING, StatusSummary,
 };
 use crate::model::Lws;
@@ -182,7 +182,7 @@ fn selector(lws: &Lws) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::controllers::leaderworkerset::summary::{
+    use crate::controllers::leaderworkerset::status::summary::{
         AVAILABLE, DEGRADED, NOT_DEGRADED, UPDATING,
     };
     use crate::testing::{NOW, default_lws, format_conditions, parse_conditions};

@@ -13,8 +13,8 @@ use super::fixture::{
 };
 use crate::controllers::leaderworkerset::LwsSnapshot;
 use crate::controllers::leaderworkerset::context::LwsContext;
-use crate::controllers::leaderworkerset::history::{entries, undo_patch};
-use crate::controllers::leaderworkerset::template_check::with_previous_template;
+use crate::controllers::leaderworkerset::template::history::{entries, undo_patch};
+use crate::controllers::leaderworkerset::template::template_check::with_previous_template;
 use crate::model::{ComputeDomain, Lws};
 use crate::testing::{Builder, cached_map, demo};
 

@@ -14,7 +14,7 @@ use super::fixture::{
     Replicas, add_group, as_stored, converged, key_of, reconcile, revision, running,
     two_ready_groups, without_children,
 };
-use crate::controllers::leaderworkerset::history::{entries, undo_patch};
+use crate::controllers::leaderworkerset::template::history::{entries, undo_patch};
 use crate::model::Lws;
 use crate::plan::Reason;
 use crate::resources::leader_sts::{LeaderSts, leader_sts};

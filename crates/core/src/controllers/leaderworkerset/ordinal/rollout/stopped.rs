@@ -10,7 +10,7 @@ use super::{
 };
 use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::controllers::leaderworkerset::stop::NewGroups;
-use crate::controllers::leaderworkerset::stop_cause::StopCause;
+use crate::controllers::leaderworkerset::stop::cause::StopCause;
 
 /// Returns the next step of a stopped rollout. It releases no old group.
 pub(crate) fn next_step(

@@ -16,9 +16,9 @@ use lws_api::names::{ds_label, label};
 use lws_api::template::ClaimTemplate;
 use serde_json::{Value, json};
 
-use super::snapshot::LwsSnapshot;
-use super::snapshot::retention::Retention;
 use crate::controllers::claim_retention::group_of;
+use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
+use crate::controllers::leaderworkerset::snapshot::retention::Retention;
 use crate::model::{Kind, Lws, StatefulSet, VolumeClaim, state};
 use crate::plan::events::{Action, Event};
 use crate::plan::ownership::{check_owner, controller_reference, group_name};
@@ -44,7 +44,7 @@ enum ClaimChange {
 }
 
 /// Returns the writes that make the claims of an LWS match its retention policy.
-pub(super) fn plan(snapshot: &LwsSnapshot) -> Vec<Step> {
+pub(crate) fn plan(snapshot: &LwsSnapshot) -> Vec<Step> {
     let Some(retention) = &snapshot.retention else {
         return Vec::new();
     };
@@ -208,7 +208,7 @@ fn is_scaled_down(snapshot: &LwsSnapshot, running: &BTreeSet<u32>, group: u32) -
 
 /// Puts the stored claim templates into the desired leader StatefulSet, and returns a warning if
 /// they differ from the LWS's. They are immutable, so a change would block scaling and rollouts.
-pub(super) fn keep_templates(
+pub(crate) fn keep_templates(
     lws: &Lws,
     stored: &StatefulSet,
     desired: &mut Value,
@@ -246,7 +246,7 @@ pub(super) fn keep_templates(
 
 /// Returns the LWS with the claim templates that its leaders really get, so that a dry run rejects
 /// a mount of a template that was added after the leader StatefulSet was created.
-pub(super) fn with_stored_templates(snapshot: &LwsSnapshot) -> Lws {
+pub(crate) fn with_stored_templates(snapshot: &LwsSnapshot) -> Lws {
     let mut lws = Lws::clone(&snapshot.lws);
     if let Some(sts) = &snapshot.leader_sts
         && lws

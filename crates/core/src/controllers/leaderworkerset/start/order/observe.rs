@@ -11,7 +11,7 @@ use lws_api::names::{ds_label, label};
 use super::StartOrder;
 use crate::cache::Cache;
 use crate::controllers::leaderworkerset::limits::RolloutLimits;
-use crate::controllers::leaderworkerset::summary::UPDATING;
+use crate::controllers::leaderworkerset::status::summary::UPDATING;
 use crate::model::numbers::{count, unsigned};
 use crate::model::{Ds, GroupView, IntOrPercent, Lws, Members, Placement, Pod, Round, state};
 use crate::resources::requests::Requests;

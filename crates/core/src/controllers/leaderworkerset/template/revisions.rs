@@ -243,7 +243,7 @@ impl DesiredData {
 ///
 /// For example, with revisions A, B and C created in that order, a return to A from leaders of B
 /// and C is a rollback. A return to B is not one while a leader of A remains.
-pub(super) fn is_rollback(
+pub(crate) fn is_rollback(
     lws: &Lws,
     revisions: &[Arc<Revision>],
     leaders: &[Arc<Pod>],
@@ -269,7 +269,7 @@ pub(super) fn is_rollback(
 }
 
 /// Returns whether an [`eligible`] revision is an orphan that the LWS adopts.
-pub(super) fn is_adoptable(lws: &Lws, revision: &Revision) -> bool {
+pub(crate) fn is_adoptable(lws: &Lws, revision: &Revision) -> bool {
     revision.meta.is_adoptable()
         && !revision.key().is_empty()
         && is_named_after(lws, &revision.meta.key.name)

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use lws_api::template::PodTemplate;
 use serde_json::Value;
 
-use super::snapshot::LwsSnapshot;
+use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::model::{Kind, Uid};
 use crate::plan::quota::GroupUsage;
 use crate::resources::requests::Requests;
@@ -21,7 +21,7 @@ pub struct MissingPods {
 }
 
 impl MissingPods {
-    /// Selects the workloads among the [`incomplete`](super::incomplete_owners) owners.
+    /// Selects the workloads among the [`incomplete`](crate::controllers::leaderworkerset::incomplete_owners) owners.
     pub fn new(snapshot: &LwsSnapshot, incomplete: &BTreeMap<Uid, Kind>) -> Self {
         let worker_sets: BTreeSet<&Uid> = snapshot
             .stateful_sets

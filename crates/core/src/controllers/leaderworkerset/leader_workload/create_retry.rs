@@ -8,7 +8,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::snapshot::LwsSnapshot;
+use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::model::state::{self, Annotation};
 use crate::model::{Kind, Pod, StatefulSet, Target};
 use crate::plan::batch::BATCH_SIZE;

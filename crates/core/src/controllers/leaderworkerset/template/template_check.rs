@@ -8,11 +8,11 @@ use lws_api::leaderworkerset::{GroupIdentity, RollingUpdateConfiguration};
 use lws_api::names::label;
 use serde::Deserialize;
 
-use super::claims::with_stored_templates;
-use super::context::LwsContext;
-use super::leader_workload::{LeaderWorkload, WorkloadOwnership};
-use super::ordinal::groups::effective_partition;
-use super::snapshot::LwsSnapshot;
+use crate::controllers::leaderworkerset::context::LwsContext;
+use crate::controllers::leaderworkerset::leader_workload::{LeaderWorkload, WorkloadOwnership};
+use crate::controllers::leaderworkerset::ordinal::groups::effective_partition;
+use crate::controllers::leaderworkerset::ownership::claims::with_stored_templates;
+use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::stored_revisions::{by_key, placement_of, restore};
 use crate::model::state::compute_domain::is_per_group;
 use crate::model::{Deployment, Lws};
@@ -20,10 +20,10 @@ use crate::plan::Plan;
 use crate::status::template_check::{self, Rejection};
 
 /// The template that a reconcile works towards.
-pub(super) enum TemplateVerdict<'a> {
+pub(crate) enum TemplateVerdict<'a> {
     /// The template of the spec is not known to be rejected.
     FollowSpec,
-    /// The API server rejects the template, or the rollout is [parked](super::parking). An earlier
+    /// The API server rejects the template, or the rollout is [parked](crate::controllers::leaderworkerset::stop::parking). An earlier
     /// revision is reconciled instead, so that scaling and repairs continue.
     KeepPrevious {
         /// The context for the spec as it is in that revision.
@@ -37,7 +37,7 @@ pub(super) enum TemplateVerdict<'a> {
 }
 
 /// Decides which template to reconcile. `reverted` is the result of [`with_previous_template`].
-pub(super) fn assess<'a>(
+pub(crate) fn assess<'a>(
     rejection: Option<&Rejection>,
     reverted: Option<&'a LwsSnapshot>,
 ) -> TemplateVerdict<'a> {
@@ -58,7 +58,7 @@ pub(super) fn assess<'a>(
 }
 
 /// Returns whether the template would replace groups, and so must be checked first.
-pub(super) fn is_needed(context: &LwsContext<'_>) -> bool {
+pub(crate) fn is_needed(context: &LwsContext<'_>) -> bool {
     if template_check::is_skipped(&context.lws.meta) || context.parked_by.is_some() {
         return false;
     }
@@ -74,7 +74,7 @@ pub(super) fn is_needed(context: &LwsContext<'_>) -> bool {
 }
 
 /// Returns the stored rejection of a template that has yet to be rolled out.
-pub(super) fn known_rejection(context: &LwsContext<'_>) -> Option<Rejection> {
+pub(crate) fn known_rejection(context: &LwsContext<'_>) -> Option<Rejection> {
     if !is_needed(context) {
         return None;
     }
@@ -84,7 +84,7 @@ pub(super) fn known_rejection(context: &LwsContext<'_>) -> Option<Rejection> {
 }
 
 /// Appends the dry runs of the template. One that fails skips all later steps.
-pub(super) fn dry_run(context: &LwsContext<'_>, plan: &mut Plan) {
+pub(crate) fn dry_run(context: &LwsContext<'_>, plan: &mut Plan) {
     let effective = with_stored_templates(context.snapshot);
     for step in template_check::steps(context.lws, &effective, &context.revision.key) {
         plan.steps.push(step);
@@ -92,13 +92,13 @@ pub(super) fn dry_run(context: &LwsContext<'_>, plan: &mut Plan) {
 }
 
 /// Returns the snapshot with the spec reverted to the revision of the leader workload.
-pub(super) fn with_previous_template(snapshot: &LwsSnapshot) -> Option<LwsSnapshot> {
+pub(crate) fn with_previous_template(snapshot: &LwsSnapshot) -> Option<LwsSnapshot> {
     let workload = snapshot.leader_workload()?;
     with_template_of(snapshot, workload.meta.label(label::REVISION))
 }
 
 /// Returns the snapshot with the spec reverted to the revision `key`.
-pub(super) fn with_template_of(snapshot: &LwsSnapshot, key: &str) -> Option<LwsSnapshot> {
+pub(crate) fn with_template_of(snapshot: &LwsSnapshot, key: &str) -> Option<LwsSnapshot> {
     let lws = &*snapshot.lws;
     let workload = snapshot.leader_workload()?;
     let revision = by_key(&snapshot.revisions, &lws.meta.uid, key)?;

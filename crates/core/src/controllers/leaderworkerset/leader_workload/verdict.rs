@@ -3,12 +3,14 @@
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::context::LwsContext;
-use super::events;
-use super::leader_workload::{Applied, LeaderWorkload, TemplateHashes, WorkloadOwnership};
 use super::overruled::{self, Controls};
-use super::stored_template::{TemplateWrite, hash, stored_hash, template_of};
+use super::{Applied, LeaderWorkload, TemplateHashes, WorkloadOwnership};
 use crate::controllers::claim_retention::RetentionPolicy;
+use crate::controllers::leaderworkerset::context::LwsContext;
+use crate::controllers::leaderworkerset::events;
+use crate::controllers::leaderworkerset::template::stored_template::{
+    TemplateWrite, hash, stored_hash, template_of,
+};
 use crate::model::{Pod, ReplicaSet, StatefulSet};
 use crate::plan::events::Event;
 
@@ -68,7 +70,7 @@ impl WorkloadVerdict<'_> {
 }
 
 /// Decides how the leader workload becomes `desired`. The caller adds what depends on its kind.
-pub(super) fn assess_workload<'a>(
+pub(crate) fn assess_workload<'a>(
     context: &LwsContext<'a>,
     mut desired: Value,
     template: TemplateWrite,
@@ -148,7 +150,7 @@ pub(crate) struct WorkloadWrite {
 
 impl WorkloadWrite {
     /// Builds the record of this write, which returned `response`, decoded as `stored`.
-    pub(super) fn record(
+    pub(crate) fn record(
         &self,
         stored: LeaderWorkload<'_>,
         response: &Value,

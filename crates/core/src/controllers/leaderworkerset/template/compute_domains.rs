@@ -5,9 +5,9 @@
 
 use lws_api::names::label;
 
-use super::leader_workload::LeaderWorkload;
 use super::revisions::{CurrentRevision, RevisionObject};
-use super::snapshot::LwsSnapshot;
+use crate::controllers::leaderworkerset::leader_workload::LeaderWorkload;
+use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::stored_revisions::by_key;
 use crate::model::state::compute_domain;
 use crate::model::{CompactMap, ComputeDomain, Lws, Meta};
@@ -18,7 +18,7 @@ use crate::resources::compute_domain::needs_domain;
 /// that an upgrade restarts no pod.
 ///
 /// This controller writes the annotation together with a revision that records it.
-pub(super) fn is_dormant(snapshot: &LwsSnapshot, workload: LeaderWorkload<'_>) -> bool {
+pub(crate) fn is_dormant(snapshot: &LwsSnapshot, workload: LeaderWorkload<'_>) -> bool {
     let lws = &snapshot.lws.meta;
     let key = workload.meta.label(label::REVISION);
     compute_domain::is_per_group(lws)
@@ -30,7 +30,7 @@ pub(super) fn is_dormant(snapshot: &LwsSnapshot, workload: LeaderWorkload<'_>) -
 
 /// Returns the [prefix](compute_domain::prefix) in the leader template of `revision`, or `None` if
 /// its groups get no domains.
-pub(super) fn prefix_of(
+pub(crate) fn prefix_of(
     snapshot: &LwsSnapshot,
     workload: Option<LeaderWorkload<'_>>,
     revision: &CurrentRevision,
@@ -56,7 +56,7 @@ pub(super) fn prefix_of(
 
 /// Returns the prefix for a set that requests domains. That in the annotations of its `running`
 /// leaders stays, because a set that has adopted them has another UID, and must not restart them.
-pub(super) fn prefix(lws: &Lws, running: Option<&CompactMap>) -> Option<String> {
+pub(crate) fn prefix(lws: &Lws, running: Option<&CompactMap>) -> Option<String> {
     if let Some(annotations) = running
         && let Some(stored) = compute_domain::prefix(annotations)
     {

@@ -13,9 +13,11 @@ use lws_api::names::label;
 use lws_api::packed::Packed;
 use serde_json::{Value, json};
 
-use super::context::LwsContext;
-use super::leader_workload::{LeaderWorkload, TemplateHashes, includes};
-use super::overruled;
+use crate::controllers::leaderworkerset::context::LwsContext;
+use crate::controllers::leaderworkerset::leader_workload::overruled;
+use crate::controllers::leaderworkerset::leader_workload::{
+    LeaderWorkload, TemplateHashes, includes,
+};
 use crate::model::state;
 use crate::plan::Purpose;
 use crate::plan::metadata_patch::MetadataPatch;
@@ -26,7 +28,7 @@ const OWN_PREFIX: &str = "leaderworkerset.sigs.k8s.io/";
 
 /// The effect that a write of the leader workload is meant to have on its pod template.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum TemplateWrite {
+pub(crate) enum TemplateWrite {
     /// Store the template of another revision, or the first one.
     Replace,
     /// Store the desired template again, because another client has changed its values.
@@ -115,19 +117,19 @@ impl TemplateWrite {
 }
 
 /// Returns the pod template of a StatefulSet or Deployment.
-pub(super) fn template_of(workload: &Value) -> Option<&Value> {
+pub(crate) fn template_of(workload: &Value) -> Option<&Value> {
     workload.pointer("/spec/template")
 }
 
 /// Hashes JSON. The result is valid only within one process.
-pub(super) fn hash(value: Option<&Value>) -> u64 {
+pub(crate) fn hash(value: Option<&Value>) -> u64 {
     let mut hasher = DefaultHasher::new();
     value.hash(&mut hasher);
     hasher.finish()
 }
 
 /// Returns the [`hash`] of the stored pod template, without unpacking it in steady state.
-pub(super) fn stored_hash(context: &LwsContext<'_>, workload: LeaderWorkload<'_>) -> u64 {
+pub(crate) fn stored_hash(context: &LwsContext<'_>, workload: LeaderWorkload<'_>) -> u64 {
     match &context.snapshot.applied {
         Some(applied) if workload.has_spec_of(applied) => applied.template_hash,
         _ => hash(workload.template.map(Packed::unpack).as_ref()),

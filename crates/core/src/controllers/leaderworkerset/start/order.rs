@@ -100,7 +100,7 @@ impl StartOrder {
 ///
 /// A gated leader counts against a quota. So the leaders that wait for the order are then deleted,
 /// and [denied](LeaderDenial) when their workload creates them again.
-pub(super) fn is_quota_needed(lws: &Lws, cache: &Cache) -> bool {
+pub(crate) fn is_quota_needed(lws: &Lws, cache: &Cache) -> bool {
     let mut rejected = cache.peers_of(lws).filter(|set| set.exceeds_quota());
     rejected.any(|set| {
         let mut groups = cache.leaders_of(set.key()).map(|it| cache.members(it));

@@ -6,8 +6,8 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::context::LwsContext;
-use super::leader_workload::Overruled;
+use super::Overruled;
+use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::status::conditions::{AVAILABLE, find_true};
 
 /// Delay before an overruled write is repeated. No watch reports that the webhook was fixed.
@@ -15,7 +15,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(30);
 
 const REPLICAS: &str = "/spec/replicas";
 /// The update strategy of a StatefulSet.
-pub(super) const UPDATE_STRATEGY: &str = "/spec/updateStrategy/type";
+pub(crate) const UPDATE_STRATEGY: &str = "/spec/updateStrategy/type";
 /// The fields through which the controller scales and rolls out, the most important first.
 const CONTROLS: [&str; 9] = [
     "/spec/template/metadata/labels/leaderworkerset.sigs.k8s.io~1template-revision-hash",
@@ -35,7 +35,7 @@ pub(crate) struct Controls(Vec<(&'static str, Value)>);
 
 impl Controls {
     /// Reads them from the desired leader workload.
-    pub(super) fn of(desired: &Value) -> Self {
+    pub(crate) fn of(desired: &Value) -> Self {
         let values = CONTROLS
             .into_iter()
             .filter_map(|field| Some((field, desired.pointer(field)?.clone())));
@@ -43,7 +43,7 @@ impl Controls {
     }
 
     /// Returns the first field that has another value in `response`, the object as it was stored.
-    pub(super) fn overruled_in(&self, response: &Value, now: Timestamp) -> Option<Overruled> {
+    pub(crate) fn overruled_in(&self, response: &Value, now: Timestamp) -> Option<Overruled> {
         let stored = |field| response.pointer(field).unwrap_or(&Value::Null);
         let (field, written) = self
             .0
@@ -63,12 +63,12 @@ impl Controls {
 }
 
 /// Returns how the last write was overruled, if it was.
-pub(super) fn last<'a>(context: &LwsContext<'a>) -> Option<&'a Overruled> {
+pub(crate) fn last<'a>(context: &LwsContext<'a>) -> Option<&'a Overruled> {
     context.snapshot.applied.as_ref()?.overruled.as_ref()
 }
 
 /// Returns the time until the last write is repeated, or `None` if it needs no retry.
-pub(super) fn retry_delay(context: &LwsContext<'_>, now: Timestamp) -> Option<Duration> {
+pub(crate) fn retry_delay(context: &LwsContext<'_>, now: Timestamp) -> Option<Duration> {
     let overruled = last(context)?;
     // A policy may force a strategy for good, and steady state must cost no requests.
     let is_available = find_true(&context.lws.status.conditions, AVAILABLE).is_some();
@@ -80,12 +80,12 @@ pub(super) fn retry_delay(context: &LwsContext<'_>, now: Timestamp) -> Option<Du
 }
 
 /// Returns whether the last write is to be repeated now.
-pub(super) fn is_retry_due(context: &LwsContext<'_>, now: Timestamp) -> bool {
+pub(crate) fn is_retry_due(context: &LwsContext<'_>, now: Timestamp) -> bool {
     retry_delay(context, now) == Some(Duration::ZERO)
 }
 
 /// Returns the delay after which the LeaderWorkerSet has to be reconciled for a retry.
-pub(super) fn requeue_delay(context: &LwsContext<'_>, now: Timestamp) -> Option<Duration> {
+pub(crate) fn requeue_delay(context: &LwsContext<'_>, now: Timestamp) -> Option<Duration> {
     let delay = retry_delay(context, now)?;
     // A retry that is due is part of this reconcile, and may be overruled too.
     Some(if delay.is_zero() { RETRY_DELAY } else { delay })

@@ -8,15 +8,15 @@
 use jiff::Timestamp;
 use lws_api::names::label;
 
-use super::context::LwsContext;
-use super::snapshot::LwsSnapshot;
-use super::stop::NewGroups;
-use super::stop_cause::StopCause;
-use super::template_check::with_template_of;
+use super::NewGroups;
+use super::cause::StopCause;
+use crate::controllers::leaderworkerset::context::LwsContext;
+use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
+use crate::controllers::leaderworkerset::template::template_check::with_template_of;
 use crate::model::Kind;
 
 /// A parked rollout.
-pub(super) struct Parking {
+pub(crate) struct Parking {
     cause: StopCause,
     /// The key of the revision to keep.
     key: String,

@@ -17,7 +17,7 @@ pub(crate) enum StopCause {
 
 impl StopCause {
     /// Records the cause in the desired leader workload. A pause is recorded on the LWS itself.
-    pub(super) fn record(self, workload: &mut Value) {
+    pub(crate) fn record(self, workload: &mut Value) {
         if self == Self::DeadlineExceeded {
             let patch = MetadataPatch::annotations([state::encode_rollout_stalled()]);
             json_patch::merge(workload, &patch.body());

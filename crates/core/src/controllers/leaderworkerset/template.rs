@@ -1,0 +1,11 @@
+//! Selects the revision that a LeaderWorkerSet runs, and checks its pod templates.
+//!
+//! [`revisions`] selects the revision, and `template_check` tries a new one with a dry run.
+//! `stored_template` deals with what other clients and webhooks do to the leaders' template.
+//! [`history`] serves `kubectl lws rollout history` and `undo`, and takes no part in a reconcile.
+
+pub(super) mod compute_domains;
+pub mod history;
+pub mod revisions;
+pub(super) mod stored_template;
+pub(super) mod template_check;
