@@ -74,6 +74,10 @@ pub fn check() -> Result<()> {
     let mut errors = Vec::new();
     for file in &pages {
         errors.extend(commands::check(file)?);
+        // Upgrade instructions use names that have been removed.
+        if file.ends_with("CHANGELOG.md") {
+            continue;
+        }
         for name in unknown_names(&fs::read_to_string(file)?, &names) {
             errors.push(format!("{}: unknown name {name}", file.display()));
         }
