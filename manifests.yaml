@@ -18772,7 +18772,7 @@ spec:
                 properties:
                   avoidedDomains:
                     description: Topology domains that were too small for a group
-                      with exclusive placement. Its replacement prefers the others.
+                      that must run in one. Its replacement prefers the others.
                     items:
                       type: string
                     maxItems: 32

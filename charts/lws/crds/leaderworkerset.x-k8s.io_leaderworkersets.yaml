@@ -9132,7 +9132,7 @@ spec:
                 properties:
                   avoidedDomains:
                     description: >-
-                      Topology domains that were too small for a group with exclusive placement. Its
+                      Topology domains that were too small for a group that must run in one. Its
                       replacement prefers the others.
                     items:
                       type: string

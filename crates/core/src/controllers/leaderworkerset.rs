@@ -16,8 +16,8 @@
 //!    `stop` tells both whether it is paused or has missed its deadline.
 //! 4. Both identities share `leader_workload`, `ownership`, `scheduling`, `restart_counts` and the
 //!    writes in `children`.
-//! 5. `start` decides which gated leaders may start. `yielding` chooses the partial groups that give
-//!    up their nodes.
+//! 5. `start` decides which gated leaders may start. `yielding` chooses the partial groups that
+//!    give up their nodes.
 //! 6. `status` reports the result, from the `output` of planning.
 
 mod children;

@@ -97,8 +97,8 @@ pub(super) fn assist_steps(lws: &Lws, assist: &Assist<'_>) -> Vec<Step> {
         .collect()
 }
 
-/// Verifies that the DisaggregatedSet of a child with `whenDeleted: Delete` still exists. The claims
-/// of a new leader workload would otherwise never get an owner.
+/// Verifies that the DisaggregatedSet of a child with `whenDeleted: Delete` still exists. The
+/// claims of a new leader workload would otherwise never get an owner.
 fn check_before_creating_claims(context: &LwsContext<'_>, plan: &mut Plan) {
     if RetentionPolicy::new(&context.lws.spec).when_deleted
         && let Some(retention) = &context.snapshot.retention

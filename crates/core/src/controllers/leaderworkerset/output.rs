@@ -40,7 +40,8 @@ pub(crate) struct LwsStatusInput {
     pub revision_key: String,
     /// The groups, compared with that revision.
     pub group_input: GroupStatusInput,
-    /// The rollout is [parked](super::stop::parking), and so is incomplete although no old group exists.
+    /// The rollout is [parked](super::stop::parking), and so is incomplete although no old group
+    /// exists.
     pub is_parked: bool,
     /// The write of the leader workload, if there is one.
     pub workload: Option<WorkloadWrite>,

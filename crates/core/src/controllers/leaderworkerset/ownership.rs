@@ -24,7 +24,8 @@ use crate::plan::{Intent, OnError, Purpose, Reason, Step};
 use crate::resources::claims::retain_always;
 use crate::resources::service::shared_selector;
 
-/// The writes that repair worker StatefulSets, enforce claim retention, and adopt or delete orphans.
+/// The writes that repair worker StatefulSets, enforce claim retention, and adopt or delete
+/// orphans.
 #[derive(Default)]
 pub(super) struct Corrections {
     pub steps: Vec<Step>,

@@ -96,8 +96,8 @@ pub struct LwsSnapshot {
 }
 
 impl LwsSnapshot {
-    /// Returns whether `leader` belongs to a leader workload that the LWS controls or adopts. Labels
-    /// are not enough, because any pod can copy them.
+    /// Returns whether `leader` belongs to a leader workload that the LWS controls or adopts.
+    /// Labels are not enough, because any pod can copy them.
     pub(super) fn owns_leader(&self, leader: &Pod) -> bool {
         let ownership = WorkloadOwnership::classify(&self.lws, self.leader_workload());
         let (Some(WorkloadOwnership::Owned(workload)), Some(owner)) =

@@ -21,7 +21,7 @@ pub struct MissingPods {
 }
 
 impl MissingPods {
-    /// Selects the workloads among the [`incomplete`](crate::controllers::leaderworkerset::incomplete_owners) owners.
+    /// Selects the workloads among the `incomplete` owners, which lack pods.
     pub fn new(snapshot: &LwsSnapshot, incomplete: &BTreeMap<Uid, Kind>) -> Self {
         let worker_sets: BTreeSet<&Uid> = snapshot
             .stateful_sets

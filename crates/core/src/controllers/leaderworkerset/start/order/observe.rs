@@ -17,7 +17,8 @@ use crate::model::{Ds, GroupView, IntOrPercent, Lws, Members, Placement, Pod, Ro
 use crate::resources::requests::Requests;
 use crate::status::conditions::find_true;
 
-/// A leader that is bound this soon after the start of a rollout did not wait for an old pod's node.
+/// A leader that is bound this soon after the start of a rollout did not wait for an old pod's
+/// node.
 const IMMEDIATE_BINDING: SignedDuration = SignedDuration::from_secs(2);
 
 impl StartOrder {
