@@ -159,6 +159,7 @@ impl Mutation {
                     Arc::make_mut(sts).meta.controller_ref = Some(owner);
                 }
             }
+            Some(IgnoresPredecessors) => snapshot.gates = Default::default(),
             Some(IgnoresTerminatingGroups) => {
                 let group = |pod: &Arc<Pod>| pod.meta.label(label::GROUP_INDEX).to_owned();
                 let is_live = |pod: &&Arc<Pod>| pod.is_leader() && !pod.meta.is_terminating();
@@ -187,12 +188,7 @@ impl Mutation {
                     Arc::make_mut(pod).phase = Phase::Running;
                 }
             }
-            IgnoresPredecessors => {
-                snapshot.pods_with_worker_names.clear();
-                if leader.is_gated() {
-                    snapshot.pods_with_index.clear();
-                }
-            }
+            IgnoresPredecessors => snapshot.pods_with_worker_names.clear(),
             BlamesNewLeader => {
                 let owner = owner("v1", "Pod", &leader.meta);
                 for worker in &mut snapshot.workers {

@@ -74,7 +74,7 @@ struct GangLws<'a> {
 }
 
 impl GangLws<'_> {
-    /// Checks the scheduling objects, and returns whether another client blocks a group.
+    /// Checks the scheduling objects, and returns whether a group is blocked.
     fn check(&self) -> Result<bool, Violation> {
         let workload = self.workload()?;
         let mut is_blocked = false;
@@ -308,8 +308,20 @@ impl GangLws<'_> {
         }
     }
 
+    /// Returns whether `leader` may wait for the order of a rollout with surge, because a group of
+    /// its revision has started and finds no room.
+    fn follows_pending_group(&self, leader: &Value) -> bool {
+        let limits = &self.lws["spec"]["rolloutStrategy"]["rollingUpdateConfiguration"];
+        let is_pending = |pod: &Arc<Value>| {
+            label(pod, labels::REVISION) == label(leader, labels::REVISION)
+                && !has_replacement_gate(pod)
+                && node_name(pod).is_none()
+        };
+        limits["maxSurge"] != 0 && !self.has_capacity() && self.pods().any(is_pending)
+    }
+
     /// Checks that a group has all its pods and its leader has no scheduling gate. Returns true if
-    /// the gate stays because of an orphaned pod.
+    /// the gate stays because of an orphaned pod or an earlier group.
     fn check_group(&self, leader: &Value) -> Result<bool, Violation> {
         let name = str_at(leader, "/metadata/name").unwrap_or_default();
         let group = label(leader, labels::GROUP_INDEX);
@@ -317,7 +329,7 @@ impl GangLws<'_> {
             controller(pod).is_none() && label(pod, labels::GROUP_INDEX) == group
         };
         if has_replacement_gate(leader) {
-            return if self.all_pods().any(is_orphan) {
+            return if self.all_pods().any(is_orphan) || self.follows_pending_group(leader) {
                 Ok(true)
             } else {
                 Invariant::Converges.fail(format!("leader {name} still has its scheduling gate"))
