@@ -2,6 +2,8 @@
 //!
 //! Every pod needs one GPU, and every node has one. Fixtures and terms are defined in [`lws_e2e`].
 
+use std::time::Duration;
+
 use anyhow::{Result, ensure};
 use lws_e2e::{Kind, LwsBuilder, Shape, TestContext, on_shared_cluster};
 use lws_testenv::DELETE_AFTER;
@@ -52,6 +54,8 @@ async fn lose_nodes_to_surge_and_undo(ctx: &TestContext, shape: Shape) -> Result
     ctx.add_gpu_nodes("a", 2, 1).await?;
     ctx.apply(shape.build(lws(OLD))).await?;
     wait_for_only(ctx, OLD, 2).await?;
+    // A rollback is recognized by creation timestamps, which have a resolution of one second.
+    tokio::time::sleep(Duration::from_secs(1)).await;
     // The new pods never become ready, as with a bad image.
     ctx.apply(shape.build(lws(NEW).manual_readiness())).await?;
     ctx.wait_for_event("Warning", "GroupUnschedulable", "")
