@@ -25,7 +25,7 @@ use crate::apiserver::{Commit, Key, Kind, Store, is_terminating, str_at};
 /// that still waits does so by its decision. A run's `restartBackoff` must be shorter.
 pub const QUIET_PERIOD: Duration = Duration::from_secs(10);
 
-/// What has happened to the groups of a run. A group goes by the UID of its leader.
+/// The history of the groups in a run, keyed by the UID of each leader.
 #[derive(Clone, Debug, Default)]
 pub struct History {
     /// The controller of each StatefulSet.

@@ -52,7 +52,7 @@ pub struct LwsSnapshot {
     /// All pods, except those stuck terminating because a node is not ready. Empty unless a leader
     /// with `groupIdentity: Hash` has a scheduling gate, or such a group is terminating.
     pub pods: Vec<Arc<Pod>>,
-    /// What the leaders with a scheduling gate may have to wait for.
+    /// The state that determines whether gated leaders can start.
     pub gates: GateSnapshot,
     /// The ComputeDomains that leaders with a scheduling gate wait for, by the leader's UID.
     pub awaited_domains: BTreeMap<Uid, AwaitedDomain>,

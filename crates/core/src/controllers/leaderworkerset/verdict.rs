@@ -19,21 +19,21 @@ use crate::scheduling::{GangReadiness, LwsGangPlan};
 
 /// All decisions of one reconcile, in the order in which they are carried out.
 pub(super) struct LwsVerdict<'a> {
-    /// Which gated leaders start.
+    /// The decision for each gated leader.
     pub starts: Starts<'a>,
-    /// Whether the restart counts change.
+    /// The change to the restart counts.
     pub counts: CountsVerdict,
-    /// Which children are adopted, repaired or deleted.
+    /// The writes that adopt, repair or delete children.
     pub corrections: Corrections,
     /// Whether the API server must accept the template before anything is stored for it.
     pub needs_dry_run: bool,
-    /// What the gang scheduling provider needs, if `spec.scheduling` is set.
+    /// The plan of the gang scheduling provider, if `spec.scheduling` is set.
     pub gangs: Option<LwsGangPlan>,
-    /// How the leader workload changes, or `None` if it waits for the gang scheduling objects.
+    /// The change to the leader workload, or `None` if it waits for the gang scheduling objects.
     pub workload: Option<WorkloadVerdict<'a>>,
-    /// How the PodDisruptionBudget changes.
+    /// The changes to the PodDisruptionBudget.
     pub pdbs: Vec<PdbWrite<'a>>,
-    /// Which workloads are asked to retry a rejected pod.
+    /// The workloads that must retry the creation of a rejected pod.
     pub retry: Option<CreateRetry<'a>>,
 }
 

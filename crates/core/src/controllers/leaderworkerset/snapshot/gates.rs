@@ -13,7 +13,7 @@ use crate::model::{Kind, Lws, Pod, StatefulSet, Uid, state};
 use crate::plan::ownership::{ExpectedController, Ownership, classify, is_worker_sts};
 use crate::resources::worker_sts::worker_sts_name;
 
-/// The surroundings of the gated leaders. Each set holds the UIDs of such leaders.
+/// The state that determines whether gated leaders can start. Each set holds leader UIDs.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct GateSnapshot {
     /// Their per-group Service exists.
