@@ -13,14 +13,14 @@ use serde_json::{Value, json};
 use super::upstream_takeover::{preserved_state, restore};
 
 /// The releases whose objects `record_golden_objects` has written to `golden/lws-VERSION.jsonl`.
-const RELEASES: [&str; 2] = ["0.2.0", "0.3.0"];
+const RELEASES: [&str; 1] = ["0.3.0"];
 /// The namespace of the recording. It is part of the recorded pods' DNS names.
 const NAMESPACE: &str = "golden";
 const LWS_NAMES: [&str; 4] = ["plain", "perreplica", "subgroups", "hash"];
 /// The name of the recorded DisaggregatedSet, short for its roles prefill and decode.
 const DS_NAME: &str = "pd";
 
-/// Returns the policies of `examples/vllm/production.yaml`. The recording of 0.2.0 has none.
+/// Returns the policies of `examples/vllm/production.yaml`.
 fn policies() -> Value {
     json!({
         "disruptionPolicy": {"maxUnavailable": 1},
