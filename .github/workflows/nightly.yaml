@@ -16,10 +16,13 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        suite: [newest-kubernetes, failover, scale, capacity, disruption, kubernetes-versions, kueue, karpenter, cert-manager, monitoring, simulation, fuzz]
+        suite: [newest-kubernetes, failover, scale, capacity, disruption, kueue, karpenter, cert-manager, monitoring, simulation, fuzz]
         # Empty selects the suite's default version.
         kubernetes: [""]
         include:
+        - {suite: e2e, kubernetes: "1.37"}
+        - {suite: edge-cases, kubernetes: "1.37"}
+        - {suite: operations, kubernetes: "1.37"}
         - {suite: capacity, kubernetes: "1.37"}
         - {suite: disruption, kubernetes: "1.37"}
         - {suite: dedicated, kubernetes: "1.37"}

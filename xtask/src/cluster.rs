@@ -10,7 +10,7 @@ const EXAMPLES: &str = "Examples:
   cargo xtask cluster up
   eval \"$(cargo xtask cluster env)\" && kubectl get nodes
   cargo xtask cluster up --name second --nodes 8
-  cargo xtask cluster up --name old --kubernetes 1.35
+  cargo xtask cluster up --name old --kubernetes 1.34
   cargo xtask cluster up --name real --nodes 0 --real-node
   cargo xtask cluster status
   cargo xtask cluster down --all
@@ -36,7 +36,7 @@ enum Command {
     Up {
         #[command(flatten)]
         name: Name,
-        /// Version of the control plane: 1.34 (prebuilt), 1.35, 1.36 or 1.37.
+        /// Version of the control plane: 1.34 (prebuilt) or 1.37.
         #[arg(long, value_name = "VERSION", default_value = "1.37", value_parser = parse_version)]
         kubernetes: Kubernetes,
         /// Number of fake nodes.

@@ -52,19 +52,6 @@ const CAPACITY_TESTS: &str = "capacity::";
 const SCALE_TESTS_ON_SHARED_CLUSTER: &str = "ds::rollout::";
 /// The modules of the dedicated tests whose ignored tests need the newest Kubernetes.
 const NEWEST_TESTS_ON_DEDICATED_CLUSTERS: [&str; 2] = ["gang::unavailable::", "operations::rbac::"];
-/// Modules of the shared-cluster tests that run on every version of Kubernetes.
-const SMOKE_TESTS: [&str; 10] = [
-    "admission::",
-    "autoscaling::",
-    "create::",
-    "lws::deletion::",
-    "ds::lifecycle::",
-    "hash_identity::",
-    "recreate::",
-    "rollout::",
-    "scale::",
-    "schema::",
-];
 
 /// Arguments of `cargo xtask test`.
 #[derive(Args)]
@@ -114,9 +101,6 @@ enum Suite {
     Capacity,
     /// Preemptions, drains and stopped rollouts.
     Disruption,
-    /// The suites e2e, edge-cases and operations on Kubernetes 1.37, and part of e2e on 1.35 and
-    /// 1.36.
-    KubernetesVersions,
     /// Admission of groups by a real Kueue.
     Kueue,
     /// Drift and consolidation by a real Karpenter. Needs a network namespace.
@@ -294,17 +278,6 @@ impl Suite {
                 tests.args(["--include-ignored", "--test-threads=1"]);
                 on_shared_cluster(report, version, &mut tests)
             }),
-            Self::KubernetesVersions => {
-                for version in [Kubernetes::V1_35, Kubernetes::V1_36, newest] {
-                    report.step(&format!("Kubernetes {}", version.name()), |report| {
-                        let mut tests = e2e(&["shared_cluster"])?;
-                        if version != newest {
-                            tests.args(SMOKE_TESTS);
-                        }
-                        on_shared_cluster(report, version, &mut tests)
-                    });
-                }
-            }
             Self::Kueue => report.step("Kueue", |report| {
                 Tools::ensure_one(Tool::Kueue, Progress::Lines)?;
                 on_dedicated_clusters(report, version, &["--ignored", "kueue::"])

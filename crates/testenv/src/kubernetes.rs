@@ -1,14 +1,10 @@
-//! The supported control plane versions.
+//! The tested control plane versions: the oldest and the newest that lws supports.
 
 /// A minor version of Kubernetes. The patch release is pinned in `xtask/tools`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Kubernetes {
     /// 1.34.
     V1_34,
-    /// 1.35.
-    V1_35,
-    /// 1.36.
-    V1_36,
     /// 1.37.
     #[default]
     V1_37,
@@ -16,14 +12,12 @@ pub enum Kubernetes {
 
 impl Kubernetes {
     /// All versions, oldest first.
-    pub const ALL: [Self; 4] = [Self::V1_34, Self::V1_35, Self::V1_36, Self::V1_37];
+    pub const ALL: [Self; 2] = [Self::V1_34, Self::V1_37];
 
     /// Returns the version as a string such as `1.37`.
     pub fn name(self) -> &'static str {
         match self {
             Self::V1_34 => "1.34",
-            Self::V1_35 => "1.35",
-            Self::V1_36 => "1.36",
             Self::V1_37 => "1.37",
         }
     }
@@ -49,8 +43,6 @@ impl Kubernetes {
     pub(crate) fn module_dir(self) -> Option<&'static str> {
         match self {
             Self::V1_34 => None,
-            Self::V1_35 => Some("kubernetes-1.35"),
-            Self::V1_36 => Some("kubernetes-1.36"),
             Self::V1_37 => Some("kubernetes"),
         }
     }
