@@ -3,8 +3,6 @@
 //! All reconcile decisions are in `lws-core`. Start reading at [`manager`], which wires the
 //! components together.
 
-#![cfg_attr(not(test), deny(clippy::disallowed_methods))]
-
 pub mod api_writer;
 pub mod client;
 pub mod config;

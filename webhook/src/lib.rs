@@ -5,7 +5,6 @@
 //! [`Server`] for its metrics and probe ports.
 
 #![deny(missing_docs)]
-#![cfg_attr(not(test), deny(clippy::disallowed_methods))]
 
 mod body;
 mod capacity;

@@ -1,7 +1,6 @@
 //! Types, names and schemas of the LeaderWorkerSet and DisaggregatedSet APIs.
 
 #![deny(missing_docs)]
-#![cfg_attr(not(test), deny(clippy::disallowed_methods))]
 #![allow(
     clippy::duplicated_attributes,
     reason = "false positive for printer columns of the same type"

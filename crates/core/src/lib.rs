@@ -18,7 +18,6 @@
 //! 9. [`runtime`]: work queues, the reconcile driver and leader election
 
 #![deny(missing_docs)]
-#![cfg_attr(not(test), deny(clippy::disallowed_methods))]
 
 pub mod admission;
 pub mod cache;

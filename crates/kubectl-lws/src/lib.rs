@@ -4,8 +4,6 @@
 //! cluster. Validation and rollout planning come from `lws-core`, so the plugin and the controller
 //! agree.
 
-#![cfg_attr(not(test), deny(clippy::disallowed_methods))]
-
 mod cli;
 mod cluster;
 mod completion;

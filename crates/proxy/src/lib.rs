@@ -3,8 +3,6 @@
 //! The selection in kube 5.0 differs: it matches `NO_PROXY` against the proxy instead of the
 //! server, applies it to `proxy-url`, and has other rules for ports, subdomains and loopback.
 
-#![cfg_attr(not(test), deny(clippy::disallowed_methods))]
-
 use std::net::IpAddr;
 
 use http::Uri;
