@@ -8,6 +8,7 @@ mod compute_domains;
 mod configuration;
 mod gang;
 mod installation;
+mod outcome;
 mod permissions;
 mod stored;
 mod switch_back;
@@ -21,7 +22,7 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 
-use self::checks::{Check, CheckStatus};
+use self::outcome::{Check, CheckStatus};
 use crate::cluster::Connection;
 use crate::output::{self, Cell, Colors, Format, Style, Table};
 

@@ -5,18 +5,13 @@ use k8s_openapi::api::admissionregistration::v1::WebhookClientConfig;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use lws_core::plan::denial::{WebhookCallError, WebhookFailure};
-use serde::Serialize;
 use x509_parser::pem::Pem;
 
-use super::installation::{DryRunResult, Installation, Lookup, MUTATING, VALIDATING};
-use super::{compute_domains, gang, permissions, webhook_rules};
+use super::installation::{CRDS, DryRunResult, Installation, Lookup, MUTATING, VALIDATING};
+use super::outcome::{Check, CheckStatus};
+use super::permissions::Permission;
+use super::{compute_domains, gang, webhook_rules};
 
-/// The CRDs of an installation.
-pub const CRDS: [&str; 3] = [
-    "leaderworkersets.leaderworkerset.x-k8s.io",
-    "disaggregatedsets.disaggregatedset.x-k8s.io",
-    "disaggregatedsetrolescalers.disaggregatedset.x-k8s.io",
-];
 /// The webhook configurations of an installation, each with the webhooks that no set works without.
 const WEBHOOKS: [(&str, &[&str]); 2] = [
     (MUTATING, &["mleaderworkerset.kb.io", "mpod.kb.io"]),
@@ -32,70 +27,6 @@ const MAX_MINOR: u32 = 37;
 const EXPIRY_WARNING: SignedDuration = SignedDuration::from_hours(14 * 24);
 /// Number of lease durations without renewal after which a Lease counts as abandoned.
 const STALE_LEASE_DURATIONS: i64 = 2;
-
-/// The outcome of a check.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, strum::Display)]
-#[strum(serialize_all = "camelCase")]
-#[serde(rename_all = "camelCase")]
-pub enum CheckStatus {
-    Good,
-    /// Works, but needs attention.
-    Warning,
-    /// Does not work. The command exits with 1.
-    Broken,
-    /// Could not be checked, or does not apply.
-    Unknown,
-}
-
-/// One row of the report.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Check {
-    pub area: &'static str,
-    pub status: CheckStatus,
-    /// The observed state.
-    pub found: String,
-    /// The suggested fix.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub advice: Option<String>,
-}
-
-impl Check {
-    fn new(area: &'static str, status: CheckStatus, found: impl Into<String>) -> Self {
-        let found = found.into();
-        Self {
-            area,
-            status,
-            found,
-            advice: None,
-        }
-    }
-
-    pub fn good(area: &'static str, found: impl Into<String>) -> Self {
-        Self::new(area, CheckStatus::Good, found)
-    }
-
-    pub fn warning(area: &'static str, found: impl Into<String>) -> Self {
-        Self::new(area, CheckStatus::Warning, found)
-    }
-
-    pub fn broken(area: &'static str, found: impl Into<String>) -> Self {
-        Self::new(area, CheckStatus::Broken, found)
-    }
-
-    pub fn unknown(area: &'static str, found: impl Into<String>) -> Self {
-        Self::new(area, CheckStatus::Unknown, found)
-    }
-
-    pub fn advise(self, advice: impl Into<String>) -> Self {
-        let advice = Some(advice.into());
-        Self { advice, ..self }
-    }
-
-    /// Creates an inconclusive check for an object that could not be read.
-    pub fn unreadable(area: &'static str, message: &str) -> Self {
-        Self::unknown(area, format!("cannot be read: {message}"))
-    }
-}
 
 /// Runs all checks.
 pub fn checks(installation: &Installation) -> Vec<Check> {
@@ -113,7 +44,7 @@ pub fn checks(installation: &Installation) -> Vec<Check> {
     checks.push(duplicate_installations(installation));
     checks.push(gang::check(installation));
     checks.extend(compute_domains::check(installation));
-    checks.push(permissions::check(installation));
+    checks.push(permissions(installation));
     checks
 }
 
@@ -404,4 +335,24 @@ fn is_held(lease: &Lease, now: Timestamp) -> bool {
     };
     let holder = spec.holder_identity.as_deref().unwrap_or_default();
     !holder.is_empty() && renewed(spec, now).is_some_and(|(_, is_recent)| is_recent)
+}
+
+fn permissions(installation: &Installation) -> Check {
+    let area = "permissions";
+    let missing = match &installation.missing_permissions {
+        Err(message) => return Check::unreadable(area, message),
+        Ok(None) => {
+            return Check::unknown(
+                area,
+                "skipped because the manager's ServiceAccount is unknown",
+            );
+        }
+        Ok(Some(missing)) => missing,
+    };
+    if missing.is_empty() {
+        return Check::good(area, "the manager has the required permissions");
+    }
+    let missing: Vec<String> = missing.iter().map(Permission::to_string).collect();
+    Check::broken(area, format!("the manager cannot {}", missing.join(", ")))
+        .advise("reapply the ClusterRoles of this release")
 }

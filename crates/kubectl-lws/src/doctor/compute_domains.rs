@@ -2,17 +2,16 @@
 
 use lws_core::model::Kind;
 
-use super::checks::Check;
-use super::configuration::{self, is_gate_enabled};
+use super::configuration::{self, uses_compute_domains};
 use super::installation::Installation;
+use super::outcome::Check;
 
-pub const FEATURE_GATE: &str = "AutoComputeDomain";
 const AREA: &str = "ComputeDomains";
 
 /// Returns `None` without the feature gate.
 pub fn check(installation: &Installation) -> Option<Check> {
     let configuration = configuration::or_default(&installation.configuration);
-    if !is_gate_enabled(&configuration, FEATURE_GATE) {
+    if !uses_compute_domains(&configuration) {
         return None;
     }
     let api = Kind::ComputeDomain.api_version();

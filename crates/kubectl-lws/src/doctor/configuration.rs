@@ -3,15 +3,13 @@
 use k8s_openapi::api::core::v1::ConfigMap;
 use serde_json::Value;
 
-use super::installation::Lookup;
-
 pub fn parse(map: &ConfigMap) -> Result<Value, serde_saphyr::Error> {
     let file = map.data.as_ref().and_then(|data| data.values().next());
     serde_saphyr::from_str(file.map_or("", String::as_str))
 }
 
 /// Returns the configuration, or one that enables nothing if it cannot be read.
-pub fn or_default(map: &Lookup<ConfigMap>) -> Value {
+pub fn or_default(map: &Result<Option<ConfigMap>, String>) -> Value {
     match map {
         Ok(Some(map)) => parse(map).unwrap_or_default(),
         Ok(None) | Err(_) => Value::Null,
@@ -22,6 +20,10 @@ pub fn scheduler_provider(configuration: &Value) -> Option<&str> {
     configuration
         .pointer("/gangSchedulingManagement/schedulerProvider")?
         .as_str()
+}
+
+pub fn uses_compute_domains(configuration: &Value) -> bool {
+    is_gate_enabled(configuration, "AutoComputeDomain")
 }
 
 /// Resolves a feature gate as the manager does: an explicit value overrides `AllAlpha`.

@@ -1,8 +1,8 @@
 //! Checks that the API of the configured gang scheduler is served.
 
-use super::checks::Check;
 use super::configuration::{is_gate_enabled, parse, scheduler_provider};
 use super::installation::Installation;
+use super::outcome::Check;
 
 const AREA: &str = "gang scheduling";
 

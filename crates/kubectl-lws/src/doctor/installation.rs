@@ -20,12 +20,17 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::checks::CRDS;
 use super::configuration;
 use super::permissions::{self, Permission};
 use crate::cluster::Cluster;
 use crate::objects;
 
+/// The CRDs of an installation.
+pub const CRDS: [&str; 3] = [
+    "leaderworkersets.leaderworkerset.x-k8s.io",
+    "disaggregatedsets.disaggregatedset.x-k8s.io",
+    "disaggregatedsetrolescalers.disaggregatedset.x-k8s.io",
+];
 /// The default name of the leader election Lease.
 const LEASE: &str = "b8b2488c.x-k8s.io";
 const DEPLOYMENT: &str = "lws-controller-manager";

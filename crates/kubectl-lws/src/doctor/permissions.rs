@@ -1,5 +1,4 @@
-//! Checks that the manager has the cluster-wide permissions that the manifests of this release
-//! grant it.
+//! The cluster-wide permissions that the manifests of this release grant the manager.
 
 use std::fmt;
 
@@ -8,12 +7,8 @@ use k8s_openapi::api::rbac::v1::{ClusterRole, PolicyRule};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::checks::Check;
-use super::compute_domains;
-use super::configuration::{is_gate_enabled, scheduler_provider};
-use super::installation::Installation;
+use super::configuration::{scheduler_provider, uses_compute_domains};
 
-const AREA: &str = "permissions";
 const CLUSTER_ROLES: [&str; 2] = [
     include_str!("../../../../config/rbac/role.yaml"),
     include_str!("../../../../config/rbac/proxy_role.yaml"),
@@ -78,7 +73,7 @@ pub fn required(configuration: &Value) -> Result<Vec<Permission>, serde_saphyr::
         rules.extend(role.rules.into_iter().flatten());
     }
     let uses_volcano = scheduler_provider(configuration) == Some("volcano");
-    let uses_domains = is_gate_enabled(configuration, compute_domains::FEATURE_GATE);
+    let uses_domains = uses_compute_domains(configuration);
     for (is_used, patch) in [(uses_volcano, VOLCANO_PATCH), (uses_domains, DOMAIN_PATCH)] {
         if is_used {
             let patch: Vec<AddRule> = serde_saphyr::from_str(patch)?;
@@ -107,23 +102,4 @@ fn granted_by(rule: &PolicyRule) -> Vec<Permission> {
         }
     }
     permissions
-}
-
-pub fn check(installation: &Installation) -> Check {
-    let missing = match &installation.missing_permissions {
-        Err(message) => return Check::unreadable(AREA, message),
-        Ok(None) => {
-            return Check::unknown(
-                AREA,
-                "skipped because the manager's ServiceAccount is unknown",
-            );
-        }
-        Ok(Some(missing)) => missing,
-    };
-    if missing.is_empty() {
-        return Check::good(AREA, "the manager has the required permissions");
-    }
-    let missing: Vec<String> = missing.iter().map(Permission::to_string).collect();
-    Check::broken(AREA, format!("the manager cannot {}", missing.join(", ")))
-        .advise("reapply the ClusterRoles of this release")
 }

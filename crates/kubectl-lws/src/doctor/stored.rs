@@ -9,7 +9,7 @@ use lws_api::rolescaler::DisaggregatedSetRoleScaler;
 use lws_core::model::decode::Lenient;
 use serde_json::Value;
 
-use super::checks::Check;
+use super::outcome::Check;
 use crate::cluster::Cluster;
 use crate::objects;
 use crate::schema;

@@ -18,7 +18,7 @@ use lws_core::status::conditions::{
 };
 use serde_json::{Value, json};
 
-use super::checks::Check;
+use super::outcome::Check;
 use super::stored::list;
 use crate::cluster::Cluster;
 

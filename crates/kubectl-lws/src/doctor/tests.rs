@@ -5,8 +5,9 @@ use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use rcgen::{CertificateParams, KeyPair, date_time_ymd};
 use serde_json::{Value, json};
 
-use super::checks::{CRDS, Check, CheckStatus, checks};
-use super::installation::{DryRunResult, Installation, Lookup};
+use super::checks::checks;
+use super::installation::{CRDS, DryRunResult, Installation, Lookup};
+use super::outcome::{Check, CheckStatus};
 use super::permissions::{Permission, required};
 use super::{render, webhook_rules};
 use crate::fixtures::from_json;

@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::Event;
 use kube::api::{Api, ListParams};
 use lws_api::names::{WATCH_FAILED, WATCH_RECOVERED};
 
-use super::checks::Check;
+use super::outcome::Check;
 use crate::cluster::Cluster;
 use crate::objects::{self, last_observed};
 
@@ -59,7 +59,7 @@ mod tests {
     use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 
     use super::*;
-    use crate::doctor::checks::CheckStatus;
+    use crate::doctor::outcome::CheckStatus;
 
     #[test]
     fn watch_is_broken_until_it_recovers_or_the_reports_stop() {

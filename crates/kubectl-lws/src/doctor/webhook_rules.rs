@@ -3,8 +3,8 @@
 
 use serde_json::{Value, json};
 
-use super::checks::Check;
 use super::installation::Installation;
+use super::outcome::Check;
 
 const AREA: &str = "webhook rules";
 const CONFIGURATIONS: &str = include_str!("../../../../config/webhook/configurations.yaml");
