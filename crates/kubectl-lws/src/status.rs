@@ -1,13 +1,14 @@
 //! `kubectl lws status`: shows a tree of groups and pods, and why they are not ready.
 //!
-//! [`fetch`] reads the objects, [`report`] and [`roles`] build the tree, [`reasons`] explains what
-//! is not ready, and [`render`] formats the result.
+//! [`fetch`] reads a [`snapshot`], [`report`] and [`roles`] build the tree, [`reasons`] explains
+//! what is not ready, and [`render`] formats the result.
 
 mod fetch;
 mod reasons;
 mod render;
 mod report;
 mod roles;
+mod snapshot;
 
 #[cfg(test)]
 mod tests;

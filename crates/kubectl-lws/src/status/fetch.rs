@@ -11,8 +11,9 @@ use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::label;
 use lws_core::model::decode::Lenient;
 
-use super::report::{Snapshot, report};
+use super::report::report;
 use super::roles::DsReport;
+use super::snapshot::Snapshot;
 use crate::cluster::{Cluster, Kind};
 use crate::names::{ObjectName, list_if_accessible};
 use crate::objects;

@@ -29,7 +29,7 @@ use lws_core::status::conditions::{
 };
 use lws_core::status::progress::DEADLINE_EXCEEDED;
 
-use super::report::{
+use super::snapshot::{
     Snapshot, events_for, is_controlled_by, is_leader, is_ready, label_value, node_name, warnings,
 };
 use crate::objects::last_observed;

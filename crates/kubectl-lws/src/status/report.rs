@@ -2,10 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use jiff::Timestamp;
-use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
-use k8s_openapi::api::core::v1::{Event, Node, Pod, Service};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
+use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use lws_api::failure::RecentFailure;
 use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet};
@@ -16,29 +13,10 @@ use lws_core::model::{Meta, state};
 use serde::Serialize;
 
 use super::reasons;
-use crate::objects::last_observed;
+use super::snapshot::{Snapshot, is_leader, is_ready, label_value, node_name};
 
 /// The maximum number of groups without pods that a report lists.
 const MAX_EMPTY_GROUPS: usize = 10;
-
-/// The objects that a report is built from.
-#[derive(Clone, Debug)]
-pub struct Snapshot {
-    pub lws: LeaderWorkerSet,
-    /// The member pods of the LeaderWorkerSet.
-    pub pods: Vec<Pod>,
-    /// All StatefulSets of the namespace.
-    pub stateful_sets: Vec<StatefulSet>,
-    /// The Deployment with the LeaderWorkerSet's name, regardless of its owner.
-    pub deployment: Option<Deployment>,
-    /// All Services of the namespace.
-    pub services: Vec<Service>,
-    /// All events of the namespace.
-    pub events: Vec<Event>,
-    /// Empty if the user cannot list nodes.
-    pub nodes: Vec<Node>,
-    pub now: Timestamp,
-}
 
 /// The group counts and conditions of a LeaderWorkerSet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -188,70 +166,6 @@ pub fn report(snapshot: &Snapshot) -> Report {
     }
 }
 
-impl Snapshot {
-    /// Returns the conditions of the LeaderWorkerSet.
-    pub fn conditions(&self) -> &[Condition] {
-        match &self.lws.status {
-            Some(status) => &status.conditions,
-            None => &[],
-        }
-    }
-
-    pub fn node(&self, name: &str) -> Option<&Node> {
-        self.nodes.iter().find(|node| node.name_any() == name)
-    }
-
-    /// Returns the leader StatefulSet, if the LeaderWorkerSet controls it.
-    pub fn leader_sts(&self) -> Option<&StatefulSet> {
-        self.stateful_set(&self.lws.name_any())
-            .filter(|object| is_controlled_by(&object.metadata, &self.lws.metadata))
-    }
-
-    /// Returns the StatefulSet with this name, regardless of its owner.
-    pub fn stateful_set(&self, name: &str) -> Option<&StatefulSet> {
-        self.stateful_sets
-            .iter()
-            .find(|object| object.metadata.name.as_deref() == Some(name))
-    }
-}
-
-/// Returns a label value, or an empty string.
-pub fn label_value<'a>(meta: &'a ObjectMeta, key: &str) -> &'a str {
-    meta.labels
-        .as_ref()
-        .and_then(|labels| labels.get(key))
-        .map_or("", String::as_str)
-}
-
-pub fn is_controlled_by(meta: &ObjectMeta, owner: &ObjectMeta) -> bool {
-    meta.owner_references.iter().flatten().any(|reference| {
-        reference.controller == Some(true) && Some(&reference.uid) == owner.uid.as_ref()
-    })
-}
-
-pub fn node_name(pod: &Pod) -> Option<&str> {
-    pod.spec.as_ref()?.node_name.as_deref()
-}
-
-pub fn is_leader(pod: &Pod) -> bool {
-    label_value(&pod.metadata, label::WORKER_INDEX) == "0"
-}
-
-/// Returns whether the pod is ready and not terminating.
-pub fn is_ready(pod: &Pod) -> bool {
-    if pod.metadata.deletion_timestamp.is_some() {
-        return false;
-    }
-    let conditions = pod
-        .status
-        .as_ref()
-        .and_then(|status| status.conditions.as_deref());
-    conditions
-        .unwrap_or_default()
-        .iter()
-        .any(|condition| condition.type_ == "Ready" && condition.status == "True")
-}
-
 /// Pods by their `group-index` label. The key starts with its numeric value to sort the groups.
 type PodsByGroup<'a> = BTreeMap<(usize, String), Vec<&'a Pod>>;
 
@@ -377,21 +291,4 @@ fn member(snapshot: &Snapshot, pod: &Pod) -> Member {
             reasons::pod(snapshot, pod)
         },
     }
-}
-
-/// Returns the latest warning message for each event reason of an object.
-pub fn warnings<'a>(events: &'a [Event], about: &ObjectMeta) -> BTreeMap<&'a str, &'a str> {
-    events_for(events, about)
-        .into_iter()
-        .filter(|event| event.type_.as_deref() == Some("Warning"))
-        .filter_map(|event| Some((event.reason.as_deref()?, event.message.as_deref()?)))
-        .collect()
-}
-
-/// Returns the events of an object, oldest first.
-pub fn events_for<'a>(events: &'a [Event], about: &ObjectMeta) -> Vec<&'a Event> {
-    let is_match = |event: &&Event| event.involved_object.uid == about.uid;
-    let mut found: Vec<&Event> = events.iter().filter(is_match).collect();
-    found.sort_by_key(|event| last_observed(event));
-    found
 }

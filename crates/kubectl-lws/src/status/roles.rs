@@ -10,7 +10,8 @@ use serde::Serialize;
 
 use super::reasons::{avoided_nodes, ignored_disruption_policy, refused_eviction};
 use super::render;
-use super::report::{Report, events_for};
+use super::report::Report;
+use super::snapshot::events_for;
 use crate::output::{Colors, Style, one_line};
 use crate::rollout::pause::describe_wait;
 

@@ -7,8 +7,9 @@ use lws_api::names::{EXHAUSTED_FINALIZER, REPLACEMENT_GATE, annotation, label};
 use serde_json::{Value, json};
 
 use super::render;
-use super::report::{Report, Snapshot, report, summary};
+use super::report::{Report, report, summary};
 use super::roles::DsReport;
+use super::snapshot::Snapshot;
 use crate::fixtures::{condition, from_json, merged};
 use crate::output::Colors;
 
