@@ -3,6 +3,7 @@
 //! [`fetch`] reads the live state, [`report`] runs the controller's planners on it, and [`render`]
 //! formats the result.
 
+mod decode;
 mod fetch;
 mod render;
 mod report;

@@ -21,7 +21,7 @@ use lws_core::model::decode::Lenient;
 use lws_core::model::{Lws, RoleScaler, Uid, wire};
 use serde_json::{Value, json};
 
-use super::report::lws;
+use super::decode::lws;
 use crate::cluster::{Cluster, Kind};
 use crate::manifest::Manifest;
 

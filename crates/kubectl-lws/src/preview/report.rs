@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::{Context, Result};
-use lws_api::disaggregatedset::DisaggregatedSet;
-use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet};
+use anyhow::Result;
+use lws_api::leaderworkerset::GroupIdentity;
 use lws_core::controllers::leaderworkerset::LwsSnapshot;
 use lws_core::controllers::leaderworkerset::limits::RolloutLimits;
 use lws_core::model::{Ds, Lws, state};
@@ -16,6 +15,7 @@ use lws_core::preview::{disaggregatedset, ordinal};
 use serde::Serialize;
 use serde_json::Value;
 
+use super::decode::{ds, lws};
 use super::fetch::{LiveState, Running};
 use crate::cluster::Kind;
 use crate::manifest::Manifest;
@@ -499,20 +499,6 @@ fn changes(old: Option<&Value>, new: &Value) -> Vec<String> {
         paths.retain(|path| path != "spec.leaderWorkerTemplate");
     }
     paths
-}
-
-/// Decodes a LeaderWorkerSet into the controller's model.
-pub fn lws(object: Value) -> Result<Lws> {
-    let decoded: LeaderWorkerSet =
-        serde_json::from_value(object).context("not a LeaderWorkerSet")?;
-    Ok(decoded.into())
-}
-
-/// Decodes a DisaggregatedSet into the controller's model.
-pub fn ds(object: Value) -> Result<Ds> {
-    let decoded: DisaggregatedSet =
-        serde_json::from_value(object).context("not a DisaggregatedSet")?;
-    Ok(decoded.into())
 }
 
 #[cfg(test)]

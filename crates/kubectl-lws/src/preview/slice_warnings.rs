@@ -98,7 +98,7 @@ mod tests {
     use lws_core::preview::disaggregatedset::preview_from_steady_state;
     use serde_json::json;
 
-    use crate::preview::report::ds;
+    use crate::preview::decode::ds;
 
     /// Values of `maxSurge` and `maxUnavailable`.
     const NO_SURGE: (i32, i32) = (0, 1);

@@ -9,8 +9,8 @@ use lws_core::resources::child_lws::{ChildLimits, ChildLws, child_lws};
 use lws_core::status::template_check;
 use serde_json::{Value, json};
 
+use super::decode::{ds, lws};
 use super::fetch::create;
-use super::report::{ds, lws};
 use crate::cluster::{Cluster, Kind};
 
 /// A placeholder that is as long as the revision in the name of a role's LeaderWorkerSet.
