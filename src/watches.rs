@@ -58,6 +58,9 @@ pub fn gang_scheduling_kinds(provider: SchedulerProvider) -> &'static [Watched] 
 }
 
 /// The parts of a Volcano PodGroup that the controller reads.
+///
+/// Deriving `CustomResource` would make `spec` required. Its `no_spec` option flattens instead,
+/// which hides the path that lenient decoding needs to drop an invalid value.
 #[derive(Clone, Debug, Deserialize)]
 struct VolcanoPodGroup {
     metadata: ObjectMeta,
@@ -93,6 +96,8 @@ impl From<VolcanoPodGroup> for VolcanoGroup {
 }
 
 /// The part of a ComputeDomain that the controller reads.
+///
+/// Deriving `CustomResource` would require a `spec`, or with `no_spec` parse the unused fields.
 #[derive(Clone, Debug, Deserialize)]
 struct WireComputeDomain {
     metadata: ObjectMeta,

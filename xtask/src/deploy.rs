@@ -85,6 +85,8 @@ pub fn run(arguments: &Arguments) -> Result<()> {
 }
 
 /// Accepts a duration for kubectl, which would reject an invalid one only after the installation.
+///
+/// `kube::core::Duration` accepts `1m0` and an empty string, and panics on `1h-5m`.
 fn duration(text: &str) -> Result<String> {
     /// Keeps a number of hours within the range of a Go duration.
     const MAX_NUMBER: f64 = 1e6;

@@ -139,6 +139,8 @@ pub async fn run(connection: &Connection, command: &Command, colors: Colors) -> 
 }
 
 /// Parses a timeout. As in kubectl, zero needs no unit and means no limit.
+///
+/// `kube::core::Duration` panics on `1h-5m` and on overflow, and reads an empty string as zero.
 fn parse_timeout(text: &str) -> Result<Duration, String> {
     if text == "0" {
         return Ok(Duration::MAX);

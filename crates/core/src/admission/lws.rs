@@ -1,6 +1,9 @@
 //! Defaulting and validation of LeaderWorkerSets.
 //!
 //! The rules take an `LwsView`, so they also validate the roles of a DisaggregatedSet.
+//!
+//! Ranges are not checked with `validator`: it reports Rust field names in no fixed order, while a
+//! denial lists JSON paths in the order of the rules.
 
 mod capacity_policy;
 mod claims;

@@ -1,4 +1,6 @@
 //! Evaluates the CEL rules (`x-kubernetes-validations`) of a schema.
+//!
+//! `kube-cel` 0.8 cannot compile these rules, because they use optional chaining (`self.?spec`).
 
 use std::collections::HashMap;
 use std::sync::{Arc, LazyLock, Mutex, PoisonError};
