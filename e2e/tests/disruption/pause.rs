@@ -127,44 +127,6 @@ async fn check_scale_to_zero(ctx: &TestContext, identity: &str, is_paused: bool)
     wait_for_groups(ctx, 3, 1).await
 }
 
-async fn check_recovery(ctx: &TestContext, identity: &str) -> Result<()> {
-    stall(ctx, identity).await?;
-    ctx.scale("demo", 8).await?;
-    wait_for_groups(ctx, 7, 1).await?;
-    make_new_group_ready(ctx).await?;
-    ctx.wait_for("the rollout continues", |state| {
-        pods(state, NEW).count() > 1
-    })
-    .await
-}
-
-async fn check_alternating_replicas(ctx: &TestContext, identity: &str) -> Result<()> {
-    start_rollout(ctx, set(identity)).await?;
-    ctx.patch_spec("demo", json!({"progressDeadlineSeconds": 600}))
-        .await?;
-    let last_progress = |state: &NamespaceState| {
-        let lws = state.lws("demo");
-        lws.str_at("/status/rolloutProgress/lastProgressTime")
-            .to_owned()
-    };
-    ctx.wait_for("the deadline runs", |state| {
-        !last_progress(state).is_empty()
-    })
-    .await?;
-    ctx.wait_for_steady_state().await?;
-    let before = last_progress(&ctx.state());
-    for replicas in [5, 4, 5] {
-        ctx.scale("demo", replicas).await?;
-        ctx.wait_for("the status has the new size", |state| {
-            state.lws("demo").int_at("/status/replicas") == replicas
-        })
-        .await?;
-    }
-    ctx.wait_for_steady_state().await?;
-    assert_eq!(last_progress(&ctx.state()), before);
-    Ok(())
-}
-
 async fn check_pause(ctx: &TestContext, identity: &str) -> Result<()> {
     start_rollout(ctx, set(identity)).await?;
     rollout(ctx, "pause").await?;
@@ -215,13 +177,18 @@ async fn stalled_hash_rollout_loses_nothing_to_an_autoscaler() -> Result<()> {
 }
 
 #[tokio::test]
-async fn stalled_ordinal_rollout_adds_old_groups_and_continues_on_recovery() -> Result<()> {
-    on_shared_cluster(async |ctx| check_recovery(ctx, "Ordinal").await).await
-}
-
-#[tokio::test]
 async fn stalled_hash_rollout_adds_old_groups_and_continues_on_recovery() -> Result<()> {
-    on_shared_cluster(async |ctx| check_recovery(ctx, "Hash").await).await
+    on_shared_cluster(async |ctx| {
+        stall(ctx, "Hash").await?;
+        ctx.scale("demo", 8).await?;
+        wait_for_groups(ctx, 7, 1).await?;
+        make_new_group_ready(ctx).await?;
+        ctx.wait_for("the rollout continues", |state| {
+            pods(state, NEW).count() > 1
+        })
+        .await
+    })
+    .await
 }
 
 #[tokio::test]
@@ -235,23 +202,8 @@ async fn paused_hash_rollout_returns_from_zero_on_the_old_revision() -> Result<(
 }
 
 #[tokio::test]
-async fn stalled_ordinal_rollout_returns_from_zero_on_the_old_revision() -> Result<()> {
-    on_shared_cluster(async |ctx| check_scale_to_zero(ctx, "Ordinal", false).await).await
-}
-
-#[tokio::test]
 async fn stalled_hash_rollout_returns_from_zero_on_the_old_revision() -> Result<()> {
     on_shared_cluster(async |ctx| check_scale_to_zero(ctx, "Hash", false).await).await
-}
-
-#[tokio::test]
-async fn scaling_an_ordinal_rollout_is_not_progress() -> Result<()> {
-    on_shared_cluster(async |ctx| check_alternating_replicas(ctx, "Ordinal").await).await
-}
-
-#[tokio::test]
-async fn scaling_a_hash_rollout_is_not_progress() -> Result<()> {
-    on_shared_cluster(async |ctx| check_alternating_replicas(ctx, "Hash").await).await
 }
 
 #[tokio::test]

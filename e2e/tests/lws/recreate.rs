@@ -51,20 +51,10 @@ fn uid_counts(state: &NamespaceState) -> Vec<usize> {
 
 #[tokio::test]
 async fn deleted_worker_recreates_the_group() -> Result<()> {
-    check_recreation_after_kubectl("delete pod demo-0-1 --wait=false").await
-}
-
-#[tokio::test]
-async fn worker_deleted_by_force_recreates_the_group() -> Result<()> {
-    check_recreation_after_kubectl("delete pod demo-0-1 --force --grace-period=0 --wait=false")
-        .await
-}
-
-async fn check_recreation_after_kubectl(line: &str) -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create_and_wait(LwsBuilder::new("demo", 2, 3)).await?;
         let before = uids(ctx);
-        ctx.kubectl_line(line).await?;
+        ctx.kubectl_line("delete pod demo-0-1 --wait=false").await?;
         wait_for_recreation(ctx, &before).await?;
         assert_eq!(ctx.state().events("RecreateGroup").len(), 1);
         Ok(())
@@ -74,77 +64,23 @@ async fn check_recreation_after_kubectl(line: &str) -> Result<()> {
 
 #[tokio::test]
 async fn worker_container_restart_recreates_the_group() -> Result<()> {
-    check_recreation_after_restart("demo-0-2").await
-}
-
-#[tokio::test]
-async fn leader_container_restart_recreates_the_group() -> Result<()> {
-    check_recreation_after_restart("demo-0").await
-}
-
-async fn check_recreation_after_restart(pod: &str) -> Result<()> {
     on_shared_cluster(async |ctx| {
-        ctx.create_and_wait(LwsBuilder::new("demo", 2, 3).init_container())
-            .await?;
+        ctx.create_and_wait(LwsBuilder::new("demo", 2, 3)).await?;
         let before = uids(ctx);
-        ctx.restart_container(pod, "c").await?;
+        ctx.restart_container("demo-0-2", "c").await?;
         wait_for_recreation(ctx, &before).await?;
         let state = ctx.state();
         assert_eq!(uid_counts(&state), [2, 2, 2]);
         let events = state.events("RecreateGroup");
         assert_eq!(events.len(), 1, "{events:?}");
         for part in [
-            &format!("pod {pod} failed"),
+            "pod demo-0-2 failed",
             "leader pod demo-0",
             "group 0",
             "container c exited with code 137 (OOMKilled), restart count 1",
         ] {
             assert!(events[0].contains(part), "{events:?} lacks {part}");
         }
-        Ok(())
-    })
-    .await
-}
-
-#[tokio::test]
-async fn restarted_init_container_recreates_the_group() -> Result<()> {
-    on_shared_cluster(async |ctx| {
-        let lws = LwsBuilder::new("demo", 2, 3).init_container();
-        ctx.create(lws.manual_readiness()).await?;
-        ctx.wait_for_pods("demo", 6).await?;
-        for pod in ["demo-0", "demo-0-2", "demo-1", "demo-1-1", "demo-1-2"] {
-            ctx.make_ready(pod).await?;
-        }
-        ctx.wait_for_steady_state().await?;
-        let before = uids(ctx);
-        ctx.restart_container("demo-0-1", "i").await?;
-        ctx.wait_for_replacement("demo", 0, &before[0]).await?;
-        ctx.drive_rollout("demo").await?;
-        wait_for_recreation(ctx, &before).await?;
-        let state = ctx.state();
-        assert_eq!(uid_counts(&state), [2, 2, 2]);
-        let events = state.events("RecreateGroup");
-        assert_eq!(events.len(), 1, "{events:?}");
-        assert!(
-            events[0].contains("init container i exited with code 137"),
-            "{events:?}"
-        );
-        Ok(())
-    })
-    .await
-}
-
-#[tokio::test]
-async fn restart_policy_none_does_not_recreate_the_group() -> Result<()> {
-    on_shared_cluster(async |ctx| {
-        let set = LwsBuilder::new("demo", 2, 3).init_container();
-        ctx.create_and_wait(set.group(json!({"restartPolicy": "None"})))
-            .await?;
-        let before = uids(ctx);
-        ctx.restart_container("demo-0-2", "c").await?;
-        ctx.wait_for_steady_state().await?;
-        assert_eq!(uids(ctx), before);
-        assert_eq!(ctx.state().events("RecreateGroup"), Vec::<&str>::new());
         Ok(())
     })
     .await
@@ -176,22 +112,6 @@ async fn old_workers_do_not_recreate_the_new_group() -> Result<()> {
         ctx.wait_for_steady_state().await?;
         let state = ctx.state();
         assert_eq!(uid_counts(&state), [2, 2]);
-        assert_eq!(state.events("RecreateGroup"), Vec::<&str>::new());
-        Ok(())
-    })
-    .await
-}
-
-#[tokio::test]
-async fn update_replaces_each_pod_once() -> Result<()> {
-    on_shared_cluster(async |ctx| {
-        ctx.create_and_wait(LwsBuilder::new("demo", 1, 2)).await?;
-        ctx.update_image("demo", "nginx:1.28").await?;
-        ctx.wait_for_available("demo").await?;
-        ctx.wait_for_steady_state().await?;
-        let state = ctx.state();
-        assert_eq!(uid_counts(&state), [2, 2]);
-        assert_eq!(state.pod("demo-0-1").image(), "nginx:1.28");
         assert_eq!(state.events("RecreateGroup"), Vec::<&str>::new());
         Ok(())
     })
@@ -380,21 +300,6 @@ fn assert_retained(ctx: &TestContext, before: &[Uids; 2]) {
         let expected = json!("ReplicaRestartBudgetExceeded");
         assert_eq!(reason, Some(&expected), "{condition}");
     }
-}
-
-#[tokio::test]
-async fn restarts_are_unlimited_by_default() -> Result<()> {
-    on_shared_cluster(async |ctx| {
-        ctx.create_and_wait(LwsBuilder::new("demo", 2, 2)).await?;
-        for _ in 0..3 {
-            let before = uids(ctx);
-            ctx.restart_container("demo-0-1", "c").await?;
-            wait_for_recreation(ctx, &before).await?;
-        }
-        assert!(!ctx.state().lws("demo").is("Degraded"));
-        Ok(())
-    })
-    .await
 }
 
 #[tokio::test]

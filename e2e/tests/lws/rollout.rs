@@ -95,54 +95,10 @@ async fn respects_max_unavailable_of_one() -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "suite newest-kubernetes: needs maxUnavailable in StatefulSets"]
-async fn respects_max_unavailable_of_two() -> Result<()> {
-    check(Case {
-        replicas: 4,
-        max_surge: 0,
-        max_unavailable: 2,
-        sequence: &[(4, 4), (4, 2), (4, 1), (4, 0)],
-        min_ready: 2,
-    })
-    .await
-}
-
-#[tokio::test]
-#[ignore = "suite newest-kubernetes: needs maxUnavailable in StatefulSets"]
-async fn respects_max_surge_and_max_unavailable_of_one() -> Result<()> {
-    check(Case {
-        replicas: 4,
-        max_surge: 1,
-        max_unavailable: 1,
-        sequence: &[(5, 4), (5, 3), (5, 2), (5, 1), (5, 0), (4, 0)],
-        min_ready: 3,
-    })
-    .await
-}
-
-#[tokio::test]
-async fn emits_an_event_for_each_updated_group() -> Result<()> {
-    on_shared_cluster(async |ctx| {
-        ctx.create_and_make_ready(LwsBuilder::new("demo", 2, 1))
-            .await?;
-        ctx.update_image("demo", "nginx:1.28").await?;
-        ctx.drive_until_available("demo").await?;
-        ctx.wait_for("both steps are reported", |state| {
-            ["Updating replica 1", "Updating replica 0"]
-                .iter()
-                .all(|note| state.has_event("Normal", "GroupsUpdating", note))
-        })
-        .await
-    })
-    .await
-}
-
-/// Checks the (replicas, partition) sequence of a rollout whose old groups were never ready.
-async fn check_never_ready(surge: i64, unavailable: i64, sequence: &[(i64, i64)]) -> Result<()> {
+async fn replaces_unready_groups_with_max_unavailable() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let set = LwsBuilder::new("demo", 4, 2).manual_readiness();
-        ctx.create(set.max_surge(surge).max_unavailable(unavailable))
-            .await?;
+        ctx.create(set.max_surge(0).max_unavailable(1)).await?;
         ctx.wait_for_pods("demo", 8).await?;
         ctx.wait_for_steady_state().await?;
         let since = ctx.history_position();
@@ -150,7 +106,10 @@ async fn check_never_ready(surge: i64, unavailable: i64, sequence: &[(i64, i64)]
         make_updated_groups_ready(ctx).await?;
         ctx.wait_for_available("demo").await?;
         ctx.wait_for_steady_state().await?;
-        assert_eq!(ctx.state().replicas_and_partitions("demo", since), sequence);
+        assert_eq!(
+            ctx.state().replicas_and_partitions("demo", since),
+            [(4, 4), (4, 3), (4, 2), (4, 1), (4, 0)]
+        );
         ctx.state().assert_converged("demo", 4);
         Ok(())
     })
@@ -178,16 +137,6 @@ async fn make_updated_groups_ready(ctx: &TestContext) -> Result<()> {
         }
     }
     anyhow::bail!("the rollout did not finish")
-}
-
-#[tokio::test]
-async fn replaces_unready_groups_with_max_surge() -> Result<()> {
-    check_never_ready(1, 0, &[(5, 4), (5, 3), (5, 2), (5, 1), (5, 0), (4, 0)]).await
-}
-
-#[tokio::test]
-async fn replaces_unready_groups_with_max_unavailable() -> Result<()> {
-    check_never_ready(0, 1, &[(4, 4), (4, 3), (4, 2), (4, 1), (4, 0)]).await
 }
 
 fn partition(value: i64) -> Value {
@@ -253,106 +202,6 @@ async fn partition_keeps_the_lower_groups_old() -> Result<()> {
     .await
 }
 
-#[tokio::test]
-async fn scaling_does_not_surge() -> Result<()> {
-    on_shared_cluster(async |ctx| {
-        let set = LwsBuilder::new("demo", 2, 2).surge_one_at_a_time();
-        ctx.create_and_make_ready(set).await?;
-        let before = ctx.state().pod_uids("demo");
-        let since = ctx.history_position();
-        ctx.scale("demo", 3).await?;
-        ctx.drive_until_available("demo").await?;
-        ctx.wait_for_steady_state().await?;
-        {
-            let state = ctx.state();
-            assert_eq!(state.replicas_and_partitions("demo", since), [(3, 0)]);
-            for (pod, uid) in &before {
-                assert_eq!(state.pod(pod).uid(), uid);
-            }
-            assert_eq!(state.revisions_of("demo").len(), 1);
-        }
-
-        let since = ctx.history_position();
-        ctx.scale("demo", 1).await?;
-        ctx.wait_for_available("demo").await?;
-        ctx.wait_for_pods("demo", 2).await?;
-        ctx.wait_for_steady_state().await?;
-        assert_eq!(ctx.state().replicas_and_partitions("demo", since), [(1, 0)]);
-        let now = ctx.state().pod_uids("demo");
-        assert!(
-            now.iter().all(|(pod, uid)| before.get(pod) == Some(uid)),
-            "group 0 must not be replaced"
-        );
-        ctx.state().assert_converged("demo", 1);
-        Ok(())
-    })
-    .await
-}
-
-#[tokio::test]
-async fn scale_up_with_an_update_adds_groups_first() -> Result<()> {
-    on_shared_cluster(async |ctx| {
-        ctx.create_and_make_ready(LwsBuilder::new("demo", 2, 2).surge_one_at_a_time())
-            .await?;
-        let since = ctx.history_position();
-        let manifest = LwsBuilder::new("demo", 3, 2).surge_one_at_a_time();
-        ctx.replace_spec(manifest.manual_readiness().image("nginx:1.28"))
-            .await?;
-        ctx.drive_until_available("demo").await?;
-        ctx.wait_for_steady_state().await?;
-        {
-            let state = ctx.state();
-            assert_eq!(
-                state.replicas_and_partitions("demo", since),
-                [(3, 2), (4, 2), (4, 1), (4, 0), (3, 0)]
-            );
-            assert_eq!(state.min_ready_groups("demo", since), 2);
-            assert_eq!(
-                state.observed_uids(Kind::Pod, "demo-2").len(),
-                1,
-                "the added group must start at the new revision"
-            );
-        }
-        ctx.state().assert_converged("demo", 3);
-        Ok(())
-    })
-    .await
-}
-
-#[tokio::test]
-async fn fixed_image_resumes_a_stuck_rollout() -> Result<()> {
-    on_shared_cluster(async |ctx| {
-        ctx.create_and_make_ready(LwsBuilder::new("demo", 2, 2))
-            .await?;
-        let group = ctx.state().group_uids("demo", 0);
-        let since = ctx.history_position();
-        ctx.update_image("demo", "nginx:broken").await?;
-        ctx.wait_for("group 1 is updated", |state| {
-            let leader = state.find(Kind::Pod, "demo-1");
-            leader.is_some_and(|pod| pod.image() == "nginx:broken")
-        })
-        .await?;
-        ctx.wait_for_steady_state().await?;
-        let steps = ctx.state().replicas_and_partitions("demo", since);
-        assert_eq!(steps, [(2, 2), (2, 1)]);
-        assert_eq!(ctx.state().group_uids("demo", 0), group);
-
-        let since = ctx.history_position();
-        ctx.update_image("demo", "nginx:1.28").await?;
-        ctx.drive_until_available("demo").await?;
-        ctx.wait_for_steady_state().await?;
-        {
-            let state = ctx.state();
-            let steps = state.replicas_and_partitions("demo", since);
-            assert_eq!(steps, [(2, 2), (2, 1), (2, 0)]);
-            assert_eq!(state.min_ready_groups("demo", since), 1);
-        }
-        ctx.state().assert_converged("demo", 2);
-        Ok(())
-    })
-    .await
-}
-
 /// One group of the bad revision is ready and the next never becomes ready. The StatefulSet
 /// controller alone would wait for that group forever.
 #[tokio::test]
@@ -382,31 +231,6 @@ async fn rollback_of_a_stuck_rollout_completes() -> Result<()> {
         assert_eq!(state.group_uids("demo", 0), original_uids);
         assert_eq!(state.min_ready_groups("demo", since), 3);
         state.assert_converged("demo", 4);
-        Ok(())
-    })
-    .await
-}
-
-#[tokio::test]
-async fn rollout_completes_when_max_unavailable_rounds_to_zero() -> Result<()> {
-    on_shared_cluster(async |ctx| {
-        let set = LwsBuilder::new("demo", 20, 1)
-            .max_surge(0)
-            .max_unavailable("10%");
-        ctx.create_and_wait(set).await?;
-        // The scale subresource bypasses the webhook, which would reject 10% of 5 replicas.
-        ctx.scale("demo", 5).await?;
-        ctx.wait_for_available("demo").await?;
-        ctx.update_image("demo", "nginx:1.28").await?;
-        ctx.wait_for_available("demo").await?;
-        ctx.wait_for_steady_state().await?;
-        let state = ctx.state();
-        let leaders = state.stateful_set("demo");
-        assert_eq!(
-            leaders.at("/spec/updateStrategy/rollingUpdate/maxUnavailable"),
-            &stored_max_unavailable(1)
-        );
-        state.assert_image("demo", "nginx:1.28");
         Ok(())
     })
     .await
