@@ -126,6 +126,12 @@ impl DsBuilder {
         }))
     }
 
+    /// Merges into `metadata`.
+    pub fn metadata(mut self, patch: Value) -> Self {
+        merge(&mut self.0["metadata"], &patch);
+        self
+    }
+
     /// Merges into `spec`.
     pub fn spec(mut self, patch: Value) -> Self {
         merge(&mut self.0["spec"], &patch);
@@ -177,7 +183,8 @@ impl DsBuilder {
         self.pods(json!({"metadata": {"annotations": {MANUAL_STATUS: "true"}}}))
     }
 
-    fn each_role(mut self, patch: Value) -> Self {
+    /// Merges into every role.
+    pub fn each_role(mut self, patch: Value) -> Self {
         for role in self.roles_mut() {
             merge(role, &patch);
         }
@@ -217,7 +224,8 @@ fn rollout_strategy(limits: &Value) -> Value {
     json!({"rolloutStrategy": {"type": "RollingUpdate", "rollingUpdateConfiguration": limits}})
 }
 
-fn default_pod() -> Value {
+/// Builds the pod template that the builders start with.
+pub fn default_pod() -> Value {
     json!({"spec": {"containers": [{"name": "c", "image": "nginx:1.27"}]}})
 }
 

@@ -39,7 +39,7 @@ mod tls;
 mod xtask;
 
 pub use background::BackgroundCommand;
-pub use builders::{DsBuilder, LwsBuilder, standalone_pod, unrelated_workload};
+pub use builders::{DsBuilder, LwsBuilder, default_pod, standalone_pod, unrelated_workload};
 pub use cluster::{
     build_manager, build_plugin, client_config, plugin_command, stored_max_unavailable,
 };

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use lws_api::names::{annotation, env, label};
-use lws_e2e::LwsBuilder;
+use lws_e2e::{LwsBuilder, default_pod};
 use serde_json::{Value, json};
 
 pub const NAMESPACE: &str = "bench";
@@ -87,7 +87,7 @@ fn stateful_set(lws: &str, name: &str, replicas: u32, metadata: PodMetadata) -> 
     };
     let mut pod = json!({
         "metadata": {"labels": selector},
-        "spec": {"containers": [{"name": "c", "image": "nginx:1.27"}]},
+        "spec": default_pod()["spec"],
     });
     if metadata == PodMetadata::Full {
         let address = format!("{name}.{lws}.{NAMESPACE}");

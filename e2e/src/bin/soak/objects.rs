@@ -64,16 +64,13 @@ pub fn lws(index: i64) -> Value {
 }
 
 fn ds(index: i64) -> Value {
-    let mut ds = DsBuilder::new(&ds_name(index), &ROLES.map(|role| (role, 2)));
-    for role in ROLES {
-        ds = ds
-            .role(role, json!({"spec": {"leaderWorkerTemplate": {"size": 2}}}))
-            .role(role, json!({"spec": {"groupIdentity": identity(index)}}))
-            .role(role, json!({"spec": group_policies(index)}));
-    }
-    let mut ds = Value::from(ds.spec(rollout_policies(index)));
-    ds["metadata"]["namespace"] = NAMESPACE.into();
-    ds
+    DsBuilder::new(&ds_name(index), &ROLES.map(|role| (role, 2)))
+        .metadata(json!({"namespace": NAMESPACE}))
+        .each_role(json!({"spec": {"leaderWorkerTemplate": {"size": 2}}}))
+        .each_role(json!({"spec": {"groupIdentity": identity(index)}}))
+        .each_role(json!({"spec": group_policies(index)}))
+        .spec(rollout_policies(index))
+        .into()
 }
 
 /// Returns the `groupIdentity`: Hash for three of every seven objects. No other setting repeats
