@@ -116,7 +116,7 @@ impl Context {
             Snapshot::LeaderWorkerSet(snapshot) => self
                 .runtime
                 .read(|runtime| incomplete_owners(snapshot, runtime.cache())),
-            Snapshot::Group(_) | Snapshot::DisaggregatedSet(_) => BTreeMap::new(),
+            _ => BTreeMap::new(),
         };
         let mut reconcile = Reconcile::new(snapshot, Timestamp::now());
         let _span = span(controller, key, reconcile.planned()).entered();
@@ -157,16 +157,15 @@ impl Context {
 /// Returns a span with the log fields that controller-runtime uses.
 fn span(controller: Controller, key: &ObjectKey, planned: &Planned) -> Span {
     let meta = match planned {
-        Planned::LeaderWorkerSet(snapshot, _) => &snapshot.lws.meta,
-        Planned::DisaggregatedSet(snapshot, _) => &snapshot.ds.meta,
+        Planned::LeaderWorkerSet(snapshot, _) => Some(&snapshot.lws.meta),
+        Planned::DisaggregatedSet(snapshot, _) => Some(&snapshot.ds.meta),
         // Most group reconciles have nothing to do or log, so skip the cost of a span.
         Planned::Group(..) if planned.plan().is_idle() => return Span::none(),
         Planned::Group(snapshot, _) => {
-            let Some(pod) = snapshot.leader.as_ref().or(snapshot.workers.first()) else {
-                return Span::none();
-            };
-            &pod.meta
+            let pod = snapshot.leader.as_ref().or(snapshot.workers.first());
+            pod.map(|pod| &pod.meta)
         }
+        Planned::Stateless(_) => None,
     };
     tracing::info_span!(
         target: "lws::reconcile",
@@ -174,8 +173,8 @@ fn span(controller: Controller, key: &ObjectKey, planned: &Planned) -> Span {
         controller = controller.name(),
         namespace = %key.namespace,
         name = %key.name,
-        uid = meta.uid.as_str(),
-        generation = meta.generation,
+        uid = meta.map(|meta| meta.uid.as_str()),
+        generation = meta.map(|meta| meta.generation),
         reconcileID = Uuid::new_v4().to_string(),
     )
 }

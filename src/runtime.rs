@@ -82,8 +82,13 @@ impl SharedRuntime {
     /// Creates a runtime with the given number of workers for each controller. It reconciles
     /// nothing until this manager wins the leader election.
     pub fn new(lws: usize, group: usize, ds: usize) -> Self {
+        let workers = |controller| match controller {
+            Controller::LeaderWorkerSet | Controller::Capacity => lws,
+            Controller::Group | Controller::ComputeDomain => group,
+            Controller::DisaggregatedSet => ds,
+        };
         let config = Config {
-            workers: Controller::ALL.into_iter().zip([lws, group, ds]).collect(),
+            workers: Controller::ALL.map(|it| (it, workers(it))).into(),
             cooldown: COOLDOWN,
             resync_period: Some(RESYNC_PERIOD),
         };

@@ -172,6 +172,7 @@ impl Progress {
                     .collect();
                 self.state.lock().blocked.insert(key.clone(), blocked);
             }
+            Planned::Stateless(_) => {}
         }
     }
 
@@ -190,6 +191,7 @@ impl Progress {
                 self.forget_object("ds", key, now);
                 self.groups.forget_set(Kind::DisaggregatedSet, key);
             }
+            Controller::Capacity | Controller::ComputeDomain => {}
         }
     }
 

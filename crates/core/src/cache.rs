@@ -48,7 +48,6 @@ pub(crate) use self::role_scope::RoleScope;
 use self::scheduling::Gangs;
 pub use self::scheduling::{PodGroups, PriorityClasses};
 pub use self::triggers::Triggers;
-use self::unschedulable::ContestedNamespaces;
 use crate::model::{
     ControllerRef, Deployment, Ds, GroupView, Kind, Lws, Members, Meta, Node, ObjectKey, Pod,
     ReplicaSet, Revision, RoleScaler, Service, StatefulSet, Target, Uid, VolumeClaim, membership,
@@ -379,17 +378,25 @@ impl Cache {
         self.scalers_by_ds.lookup(ds, &self.scalers)
     }
 
-    /// Returns the keys of all LeaderWorkerSets, groups and DisaggregatedSets.
+    /// Returns the LeaderWorkerSets of a namespace.
+    pub fn leader_worker_sets_in<'a>(
+        &'a self,
+        namespace: &'a str,
+    ) -> impl Iterator<Item = &'a Arc<Lws>> {
+        change::in_namespace(&self.leader_worker_sets, namespace)
+    }
+
+    /// Returns the keys of all controllers.
     pub fn all_keys(&self) -> Triggers {
+        let sets = self
+            .leader_worker_sets
+            .keys()
+            .chain(self.disaggregated_sets.keys());
         Triggers {
             lws: self.leader_worker_sets.keys().cloned().collect(),
-            groups: self
-                .pods
-                .groups
-                .keys()
-                .chain(self.compute_domain_keys())
-                .cloned()
-                .collect(),
+            groups: self.pods.groups.keys().cloned().collect(),
+            capacity: sets.map(|key| key.sibling("")).collect(),
+            domains: self.compute_domain_keys().cloned().collect(),
             ds: self.disaggregated_sets.keys().cloned().collect(),
             ..Triggers::default()
         }
@@ -480,7 +487,6 @@ impl Cache {
     pub fn apply_leader_worker_sets(&mut self, change: Change<Lws>) -> Triggers {
         self.record_latest_version(Kind::LeaderWorkerSet, &change);
         let mut triggers = Triggers::default();
-        let mut contested = ContestedNamespaces::new();
         for delta in deltas(&self.leader_worker_sets, change) {
             replace(&mut self.leader_worker_sets, &delta);
             update_index(&mut self.children_by_ds, &delta, Meta::ds_key);
@@ -488,9 +494,8 @@ impl Cache {
             self.forget_evictions(&delta);
             self.index_domain_lws(&delta, &mut triggers);
             self.trigger_for_lws(&delta, &mut triggers);
-            self.trigger_for_yields(&delta, &mut triggers, &mut contested);
+            self.trigger_for_yields(&delta, &mut triggers);
         }
-        self.trigger_contestants(&contested, &mut triggers);
         triggers
     }
 
@@ -618,7 +623,6 @@ impl Cache {
         self.record_latest_version(Kind::Pod, &change);
         let mut triggers = Triggers::default();
         let mut waiting = triggers::WaitingGroups::default();
-        let mut contested = ContestedNamespaces::new();
         for delta in deltas(&self.pods.objects, change) {
             let sts_owner = delta.deletion().and_then(|pod| self.sts_owner(pod));
             self.pods.apply(&delta, sts_owner);
@@ -634,9 +638,8 @@ impl Cache {
             self.trigger_for_lost_pod(&delta, &mut triggers);
             self.trigger_for_budget(&delta, &mut triggers);
             self.trigger_for_pod(&delta, &mut triggers, &mut waiting);
-            self.trigger_for_placement(&delta, &mut triggers, &mut contested);
+            self.trigger_for_placement(&delta, &mut triggers);
         }
-        self.trigger_contestants(&contested, &mut triggers);
         self.trigger_waiting(waiting, &mut triggers);
         triggers
     }

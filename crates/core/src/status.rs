@@ -4,7 +4,6 @@
 
 pub mod conditions;
 pub mod history;
-pub(crate) mod node_failures;
 pub(crate) mod patch;
 pub mod progress;
 pub mod template_check;

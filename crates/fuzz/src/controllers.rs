@@ -116,6 +116,8 @@ impl Harness {
             (Controller::Group, keys.groups),
             (Controller::LeaderWorkerSet, keys.lws),
             (Controller::DisaggregatedSet, keys.ds),
+            (Controller::Capacity, keys.capacity),
+            (Controller::ComputeDomain, keys.domains),
         ] {
             for key in keys {
                 let Some(reconcile) =

@@ -1,7 +1,4 @@
 //! Caches ComputeDomains, and indexes the pods and LeaderWorkerSets that refer to them.
-//!
-//! The group controller reconciles a domain under the domain's own name, so its key is one of
-//! [`Triggers::groups`].
 
 use std::sync::Arc;
 
@@ -82,7 +79,7 @@ impl Cache {
 
     /// Triggers a domain, and the LeaderWorkerSets of the leaders that wait for it.
     fn trigger_for_domain(&self, key: &ObjectKey, triggers: &mut Triggers) {
-        triggers.groups.insert(key.clone());
+        triggers.domains.insert(key.clone());
         for pod in self.pods_in_domain(key) {
             if pod.is_leader() && pod.is_gated() {
                 triggers.lws.extend(pod.meta.lws_key());
@@ -114,7 +111,7 @@ impl Cache {
             let domain = pod.key().sibling(&pod.compute_domain);
             self.domains.pods.edit(edit, &domain, pod.key());
             if !is_routine {
-                triggers.groups.insert(domain);
+                triggers.domains.insert(domain);
             }
         }
     }
@@ -125,14 +122,14 @@ impl Cache {
             if let Some(name) = lws.slice_domain() {
                 let domain = lws.key().sibling(&name);
                 self.domains.children.edit(edit, &domain, lws.key());
-                triggers.groups.insert(domain);
+                triggers.domains.insert(domain);
             }
         }
         if let (None, Some(added)) = (&delta.old, &delta.new) {
             for leader in self.leaders_of(added.key()) {
                 let name = compute_domain::name(&leader.meta);
                 triggers
-                    .groups
+                    .domains
                     .extend(name.map(|name| added.key().sibling(name)));
             }
         }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use lws_api::capacity::{MAX_NODE_FAILURES, NodeFailure};
 
-use super::change::Delta;
+use super::change::{Delta, in_namespace};
 use super::{Cache, TOMBSTONE_TTL, Triggers};
 use crate::model::state::node_failures::{FailureLog, is_counted, new_failure};
 use crate::model::{Ds, Kind, Lws, Node, Pod, Uid};
@@ -49,19 +49,32 @@ impl Cache {
         if log.policies.is_empty() {
             return None;
         }
-        self.with_unstored_failures(log)
+        Some(self.with_unstored_failures(log))
     }
 
-    /// Adds the rejections that are not stored yet. Returns `None` if the log is not in use and
-    /// needs no cleanup.
-    pub(crate) fn with_unstored_failures(&self, mut log: FailureLog) -> Option<FailureLog> {
-        if log.policies.is_empty() && log.failures.is_empty() && log.reported.is_empty() {
-            return None;
-        }
+    /// Returns the logs of a namespace that are not empty.
+    pub(crate) fn failure_logs_in(&self, namespace: &str) -> Vec<FailureLog> {
+        // The policy of an undecodable set is unknown, so its log is left as it is.
+        let of_lws = self
+            .leader_worker_sets_in(namespace)
+            .filter(|lws| !lws.unsupported.is_undecodable())
+            .map(|lws| FailureLog::of_lws(lws));
+        let of_ds = in_namespace(&self.disaggregated_sets, namespace)
+            .filter(|ds| !ds.unsupported.is_undecodable())
+            .map(|ds| FailureLog::of_ds(ds));
+        of_lws
+            .chain(of_ds)
+            .map(|log| self.with_unstored_failures(log))
+            .filter(|log| !log.is_empty())
+            .collect()
+    }
+
+    /// Adds the rejections that are not stored yet.
+    fn with_unstored_failures(&self, mut log: FailureLog) -> FailureLog {
         if let Some(unstored) = self.unstored_failures.get(&log.uid) {
             log.failures.extend(unstored.by_pod.clone());
         }
-        Some(log)
+        log
     }
 
     /// Counts a pod that has just been [rejected](Pod::is_rejected).
@@ -77,6 +90,11 @@ impl Cache {
 
     /// Applies the change of a LeaderWorkerSet to the unstored failures.
     pub(super) fn track_lws_failures(&mut self, delta: &Delta<Lws>, triggers: &mut Triggers) {
+        if let Some(new) = &delta.new
+            && !FailureLog::of_lws(new).is_empty()
+        {
+            triggers.add_capacity(new.key());
+        }
         match (&delta.old, &delta.new) {
             (None, Some(new)) => self.count_existing_rejections(new, triggers),
             (Some(_), Some(new)) => self.forget_stored(&new.meta.uid, || FailureLog::of_lws(new)),
@@ -87,6 +105,11 @@ impl Cache {
 
     /// Applies the change of a DisaggregatedSet to the unstored failures.
     pub(super) fn track_ds_failures(&mut self, delta: &Delta<Ds>, triggers: &mut Triggers) {
+        if let Some(new) = &delta.new
+            && !FailureLog::of_ds(new).is_empty()
+        {
+            triggers.add_capacity(new.key());
+        }
         match (&delta.old, &delta.new) {
             (None, Some(new)) => {
                 let children: Vec<_> = self.children_of(new.key()).cloned().collect();
@@ -139,11 +162,7 @@ impl Cache {
             let failure = new_failure(pod, &pod.reason);
             unstored.by_pod.insert(pod.meta.uid.to_string(), failure);
         }
-        if log.keeper.kind == Kind::DisaggregatedSet {
-            triggers.ds.insert(log.keeper.key);
-        } else {
-            triggers.lws.insert(log.keeper.key);
-        }
+        triggers.add_capacity(lws.key());
     }
 
     /// Forgets the failures that `keeper` has stored, or all of them if it has no policy any more.

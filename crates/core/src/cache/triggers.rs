@@ -27,8 +27,12 @@ use crate::model::{
 pub struct Triggers {
     /// The keys for the LeaderWorkerSet controller.
     pub lws: BTreeSet<ObjectKey>,
-    /// The keys for the group controller, each of which names a leader pod or a ComputeDomain.
+    /// The keys for the group controller, each of which names a leader pod.
     pub groups: BTreeSet<ObjectKey>,
+    /// The keys for the capacity controller, each of which has a namespace and no name.
+    pub capacity: BTreeSet<ObjectKey>,
+    /// The keys for the ComputeDomain controller.
+    pub domains: BTreeSet<ObjectKey>,
     /// The LeaderWorkerSets whose generation changed, which resets their retry backoff.
     pub lws_spec_changed: BTreeSet<ObjectKey>,
     /// The keys for the DisaggregatedSet controller.
@@ -50,7 +54,12 @@ pub(super) struct WaitingGroups {
 impl Triggers {
     /// Returns whether there is no key to enqueue.
     pub fn is_empty(&self) -> bool {
-        self.lws.is_empty() && self.groups.is_empty() && self.ds.is_empty()
+        *self == Self::default()
+    }
+
+    /// Triggers the capacity controller for the namespace of `set`.
+    pub(super) fn add_capacity(&mut self, set: &ObjectKey) {
+        self.capacity.insert(set.sibling(""));
     }
 
     fn add_groups<'a>(&mut self, groups: impl Iterator<Item = &'a ObjectKey>) {

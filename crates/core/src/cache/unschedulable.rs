@@ -1,17 +1,13 @@
 //! Finds the groups that the scheduler cannot place, and enqueues the sets that depend on them.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use lws_api::names::label;
 
-use super::change::{Delta, in_namespace};
+use super::change::Delta;
 use super::{Cache, Triggers};
 use crate::model::state::yields;
 use crate::model::{Lws, Pod};
-
-/// The namespaces in which a batch of changes can alter which group yields.
-pub(super) type ContestedNamespaces = BTreeSet<Arc<str>>;
 
 impl Cache {
     /// Returns the leaders of the groups of a LeaderWorkerSet that have an
@@ -26,24 +22,13 @@ impl Cache {
             .filter(move |pod| pod.is_leader() && self.is_member(lws, pod))
     }
 
-    /// Returns the LeaderWorkerSets of a namespace whose groups take part in yielding.
-    pub fn sets_that_yield<'a>(&'a self, namespace: &'a str) -> impl Iterator<Item = &'a Arc<Lws>> {
-        in_namespace(&self.leader_worker_sets, namespace)
-            .filter(|lws| yields::deadline(lws).is_some())
-    }
-
     /// Returns whether a LeaderWorkerSet has unschedulable pods or a record of yields.
     pub fn lacks_room(&self, lws: &Lws) -> bool {
         lws.status.yields.is_some() || self.pods.unschedulable.get(lws.key()).next().is_some()
     }
 
     /// Triggers a LeaderWorkerSet that lacks room, or just did, if the placement of a pod changed.
-    pub(super) fn trigger_for_placement(
-        &self,
-        delta: &Delta<Pod>,
-        triggers: &mut Triggers,
-        contested: &mut ContestedNamespaces,
-    ) {
+    pub(super) fn trigger_for_placement(&self, delta: &Delta<Pod>, triggers: &mut Triggers) {
         let (old, new) = (delta.old.as_deref(), delta.new.as_deref());
         let has_moved = old.map(placement) != new.map(placement);
         let has_new_message =
@@ -57,28 +42,28 @@ impl Cache {
             {
                 triggers.lws.insert(lws.key().clone());
                 if has_moved && yields::deadline(lws).is_some() {
-                    contested.insert(lws.key().namespace.clone());
+                    triggers.add_capacity(lws.key());
                 }
             }
         }
     }
 
-    /// Triggers the groups that must yield, if the deadline or the record of a
-    /// LeaderWorkerSet changed.
-    pub(super) fn trigger_for_yields(
-        &self,
-        delta: &Delta<Lws>,
-        triggers: &mut Triggers,
-        contested: &mut ContestedNamespaces,
-    ) {
+    /// Triggers the capacity controller, and the groups that must yield if the deadline or the
+    /// record of a LeaderWorkerSet changed.
+    pub(super) fn trigger_for_yields(&self, delta: &Delta<Lws>, triggers: &mut Triggers) {
         let (old, new) = (delta.old.as_deref(), delta.new.as_deref());
+        if let Some(lws) = new
+            && lws.status.yields.is_some()
+        {
+            triggers.add_capacity(lws.key());
+        }
         if old.and_then(yields::deadline) == new.and_then(yields::deadline)
             && old.and_then(yields::read) == new.and_then(yields::read)
         {
             return;
         }
         for lws in delta.versions() {
-            contested.insert(lws.key().namespace.clone());
+            triggers.add_capacity(lws.key());
             for yielded in lws.status.yields.iter().flat_map(|status| &status.groups) {
                 let pods = self.pods_with_index(lws.key(), &yielded.group);
                 let leaders = pods.filter(|pod| pod.is_leader());
@@ -86,19 +71,6 @@ impl Cache {
                     .groups
                     .extend(leaders.map(|leader| leader.key().clone()));
             }
-        }
-    }
-
-    /// Triggers the LeaderWorkerSets that compete for room in these namespaces.
-    pub(super) fn trigger_contestants(
-        &self,
-        contested: &ContestedNamespaces,
-        triggers: &mut Triggers,
-    ) {
-        for namespace in contested {
-            let sets = self.sets_that_yield(namespace);
-            let keys = sets.filter(|lws| self.lacks_room(lws)).map(|lws| lws.key());
-            triggers.lws.extend(keys.cloned());
         }
     }
 }

@@ -3,8 +3,6 @@
 //! It creates the group's Service, PodGroups and worker StatefulSet, and recreates a failed group
 //! by deleting the leader, which the leader StatefulSet or ReplicaSet then replaces.
 //!
-//! It also reconciles each [ComputeDomain](super::compute_domain), under the name of that domain.
-//!
 //! A reconcile has three parts: [`observe`] takes a snapshot from the cache, `verdict` decides what
 //! the group needs, and [`plan`] turns that verdict into writes.
 //!

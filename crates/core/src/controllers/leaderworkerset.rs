@@ -16,8 +16,7 @@
 //!    `stop` tells both whether it is paused or has missed its deadline.
 //! 4. Both identities share `leader_workload`, `ownership`, `scheduling`, `restart_counts` and the
 //!    writes in `children`.
-//! 5. `start` decides which gated leaders may start. `yielding` chooses the partial groups that
-//!    give up their nodes.
+//! 5. `start` decides which gated leaders may start.
 //! 6. `status` reports the result, from the `output` of planning.
 
 mod children;
@@ -39,7 +38,6 @@ mod steps;
 mod stop;
 pub mod template;
 mod verdict;
-mod yielding;
 
 pub use leader_workload::missing_pods::MissingPods;
 pub use leader_workload::{Applied, Overruled, TemplateHashes};

@@ -58,7 +58,7 @@
 //! | LeaderWorkerSet | `status.unreplacedGroups` | `leaderworkerset::hash::replacement` | LWS | LWS | Each terminating group holds back a leader |
 //! | LeaderWorkerSet | `status.workingRevisions` | [`node_failures::is_counted`] | LWS | LWS, group | No failure counts against a node until a group is available |
 //! | LeaderWorkerSet | `status.recentFailures` | `state::recent_failures` | LWS | LWS, plugin | The list starts empty |
-//! | LeaderWorkerSet | `status.yields` | [`yields`] | LWS | LWS, group, plugin | No group yields, and no successor waits for a round |
+//! | LeaderWorkerSet | `status.yields` | [`yields`] | capacity | capacity, LWS, group, plugin | No group yields, and no successor waits for a round |
 //! | Child, ControllerRevision | `content-hash` | [`content_hash`] | DS | DS | A child's revision label is its hash |
 //! | Child | `initial-replicas` | [`initial_replicas`] | DS | DS, LWS | DS uses `spec.replicas`; a scale-down deletes no claim |
 //! | Child | `original-created` | [`original_created`] | DS | DS | The child's own creation time counts |
@@ -67,7 +67,7 @@
 //! | DisaggregatedSet | `paused` | [`is_ds_paused`] | user, plugin | DS, plugin | Rollouts proceed |
 //! | DisaggregatedSet | `revision-hash-version` | [`has_hash_version`] | DS | DS | The revisions may have legacy hashes |
 //! | Both sets | `last-unready-recreation` | [`UnreadyRecreation`] | group | group | The next group is recreated at its deadline |
-//! | Both sets | `status.nodeFailures`, `status.avoidedNodes` | [`node_failures`] | group, LWS, DS | all, webhook, plugin | No node is avoided |
+//! | Both sets | `status.nodeFailures`, `status.avoidedNodes` | [`node_failures`] | group, capacity | group, capacity, webhook, plugin | No node is avoided |
 //! | Both sets | `status.dryRunFailure`, condition `Stalled` | `status::template_check` | LWS, DS | LWS, DS | The template is not known to be rejected |
 //!
 //! The other conditions are read back by type, status, reason and transition time. A stored message

@@ -94,6 +94,8 @@ pub enum Reason {
     NodeBlamed,
     /// The stored failures of nodes, or the list of avoided nodes, are out of date.
     NodeFailuresDiffer,
+    /// `status.yields` is out of date.
+    YieldsDiffer,
     /// The workers of a group became ready, or no longer are.
     GroupReadyDiffers,
     /// The workers of a ready group appear unready, which is checked against the API server.

@@ -13,16 +13,17 @@ use super::expectations::{ExpectationState, Expectations};
 use super::reconcile::{Completed, Observed, Planned, ReconcileOutcome, Snapshot};
 use super::workqueue::{WorkItem, WorkQueue, unit_interval};
 use crate::cache::{Cache, Triggers};
+use crate::controllers::compute_domain::DomainSnapshot;
 use crate::controllers::disaggregatedset::ScaleDelays;
 use crate::controllers::leaderworkerset::{Applied, ReportedWrite, TemplateHashes};
-use crate::controllers::{disaggregatedset, group, leaderworkerset};
+use crate::controllers::{capacity, disaggregatedset, group, leaderworkerset};
 use crate::model::state::recent_failures;
 use crate::model::{Kind, Meta, ObjectKey, Target, Uid};
 
 /// The [`Config::cooldown`] that is used in production.
 pub const COOLDOWN: Duration = Duration::from_millis(200);
 
-/// One of the three controllers.
+/// A controller, which has a work queue of its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Controller {
     /// The controller of LeaderWorkerSets.
@@ -31,18 +32,30 @@ pub enum Controller {
     Group,
     /// The controller of DisaggregatedSets.
     DisaggregatedSet,
+    /// The controller of `capacityPolicy`. A key has a namespace and no name.
+    Capacity,
+    /// The controller of ComputeDomains.
+    ComputeDomain,
 }
 
 impl Controller {
     /// All controllers.
-    pub const ALL: [Self; 3] = [Self::LeaderWorkerSet, Self::Group, Self::DisaggregatedSet];
+    pub const ALL: [Self; 5] = [
+        Self::LeaderWorkerSet,
+        Self::Group,
+        Self::DisaggregatedSet,
+        Self::Capacity,
+        Self::ComputeDomain,
+    ];
 
-    /// Returns the name used in logs and metrics, which matches that in kubernetes-sigs/lws.
+    /// Returns the name used in logs and metrics. The first three match kubernetes-sigs/lws.
     pub fn name(self) -> &'static str {
         match self {
             Self::LeaderWorkerSet => "leaderworkerset",
             Self::Group => "pod",
             Self::DisaggregatedSet => "disaggregatedset",
+            Self::Capacity => "capacity",
+            Self::ComputeDomain => "computedomain",
         }
     }
 }
@@ -52,8 +65,8 @@ impl Controller {
 pub struct Config {
     /// The controllers to run, each with its maximum number of concurrent reconciles.
     pub workers: Vec<(Controller, usize)>,
-    /// The minimum time between two reconciles of one LeaderWorkerSet. Every group triggers a
-    /// reconcile whose cost grows with the number of groups, so bursts must be coalesced.
+    /// The minimum time between two reconciles of one LeaderWorkerSet or namespace. Every group
+    /// triggers a reconcile whose cost grows with the number of groups, so bursts are coalesced.
     pub cooldown: Duration,
     /// The interval, ±20%, after which a key is reconciled without a trigger.
     pub resync_period: Option<Duration>,
@@ -259,6 +272,12 @@ impl Runtime {
                 triggers.ds,
                 triggers.ds_spec_changed,
             ),
+            (Controller::Capacity, triggers.capacity, Default::default()),
+            (
+                Controller::ComputeDomain,
+                triggers.domains,
+                Default::default(),
+            ),
         ] {
             if let Some(state) = self.queues.get_mut(&controller) {
                 // A new spec may fix the error, so it does not inherit the backoff.
@@ -307,6 +326,12 @@ impl Runtime {
                     state_of(&self.scale_delays, &snapshot.ds.meta).unwrap_or_default();
                 Snapshot::DisaggregatedSet(snapshot.into())
             }
+            Controller::Capacity => {
+                Snapshot::Capacity(capacity::observe(&key.namespace, &self.cache)?.into())
+            }
+            Controller::ComputeDomain => {
+                Snapshot::ComputeDomain(DomainSnapshot::observe(key, &self.cache)?.into())
+            }
         }))
     }
 
@@ -341,7 +366,10 @@ impl Runtime {
                 if expectations.record(key, completed.written.clone(), now) {
                     queue.add(key.clone(), now);
                 }
-                if controller == Controller::LeaderWorkerSet {
+                if matches!(
+                    controller,
+                    Controller::LeaderWorkerSet | Controller::Capacity
+                ) {
                     queue.cooldown(key, self.cooldown, now);
                 }
                 if let Some(period) = self.resync_period {
@@ -391,6 +419,7 @@ impl Runtime {
                 let delays = Some(plan.scale_delays.clone());
                 set_state(&mut self.scale_delays, &snapshot.ds.meta, delays);
             }
+            Planned::Stateless(_) => {}
         }
     }
 
@@ -419,7 +448,7 @@ impl Runtime {
                 self.ignored_children.remove(key);
                 self.scale_delays.remove(key);
             }
-            Controller::Group => {}
+            Controller::Group | Controller::Capacity | Controller::ComputeDomain => {}
         }
     }
 }

@@ -9,8 +9,9 @@ use jiff::Timestamp;
 use lws_api::packed::Packed;
 
 use super::workqueue::ReconcileResult;
+use crate::controllers::compute_domain::DomainSnapshot;
 use crate::controllers::leaderworkerset::{Applied, CreateFailure, ReportedWrite, TemplateHashes};
-use crate::controllers::{disaggregatedset, group, leaderworkerset};
+use crate::controllers::{capacity, disaggregatedset, group, leaderworkerset};
 use crate::plan::Plan;
 use crate::plan::events::Event;
 use crate::plan::executor::{Executor, Request};
@@ -25,6 +26,10 @@ pub enum Snapshot {
     Group(Arc<group::GroupSnapshot>),
     /// A DisaggregatedSet and its children.
     DisaggregatedSet(Arc<disaggregatedset::DsSnapshot>),
+    /// The sets of a namespace that lack room or avoid nodes.
+    Capacity(Arc<capacity::CapacitySnapshot>),
+    /// A ComputeDomain and its users.
+    ComputeDomain(Arc<DomainSnapshot>),
 }
 
 /// A [`Snapshot`] that lacks the parts which are too slow to compute while the cache is locked.
@@ -64,6 +69,12 @@ impl Observed {
                 let children = snapshot.children.list.iter();
                 sizes.extend(children.map(|child| child.lws.unpacked_bytes()));
             }
+            Snapshot::Capacity(snapshot) => {
+                let groups = snapshot.contestants.iter().flat_map(|set| &set.pending);
+                let revisions = groups.flat_map(|group| &group.revision);
+                sizes.extend(revisions.map(|it| it.data.unpacked_bytes()));
+            }
+            Snapshot::ComputeDomain(_) => {}
         }
         sizes.into_iter().max().unwrap_or_default()
     }
@@ -92,6 +103,8 @@ pub enum Planned {
         Arc<disaggregatedset::DsSnapshot>,
         Box<disaggregatedset::DsPlan>,
     ),
+    /// A plan of a controller that keeps nothing in memory and has no status stage.
+    Stateless(Box<Plan>),
 }
 
 impl Planned {
@@ -101,6 +114,7 @@ impl Planned {
             Self::LeaderWorkerSet(_, planned) => &planned.plan,
             Self::Group(_, planned) => &planned.plan,
             Self::DisaggregatedSet(_, planned) => &planned.plan,
+            Self::Stateless(plan) => plan,
         }
     }
 }
@@ -139,7 +153,7 @@ impl Reconcile {
         // A reconcile that is aborted before its status leaves the report as it is.
         let reported_write = match &snapshot {
             Snapshot::LeaderWorkerSet(snapshot) => snapshot.reported_write.clone(),
-            Snapshot::Group(_) | Snapshot::DisaggregatedSet(_) => None,
+            _ => None,
         };
         let planned = match snapshot {
             Snapshot::LeaderWorkerSet(snapshot) => {
@@ -154,6 +168,10 @@ impl Reconcile {
                 let plan = disaggregatedset::plan(&snapshot, now);
                 Planned::DisaggregatedSet(snapshot, plan.into())
             }
+            Snapshot::Capacity(snapshot) => {
+                Planned::Stateless(capacity::plan(&snapshot, now).into())
+            }
+            Snapshot::ComputeDomain(snapshot) => Planned::Stateless(snapshot.plan().into()),
         };
         Self {
             executor: Executor::new(planned.plan().steps.clone()),
@@ -176,8 +194,10 @@ impl Reconcile {
         if let Some(request) = self.executor.next_request() {
             return NextAction::Send(request);
         }
-        // A group has no status, and that of a set is written once.
-        if matches!(self.planned, Planned::Group(..)) || self.plan_outcome.is_some() {
+        // Only the two kinds of set have a status stage, and it runs once.
+        if matches!(self.planned, Planned::Group(..) | Planned::Stateless(_))
+            || self.plan_outcome.is_some()
+        {
             return NextAction::Finish;
         }
         // After an aborted plan the snapshot may be stale, so no status is derived from it.
@@ -205,7 +225,7 @@ impl Reconcile {
             Planned::DisaggregatedSet(snapshot, plan) => {
                 disaggregatedset::plan_status(snapshot, plan, outcome, self.planned_at)
             }
-            Planned::Group(..) => Vec::new(),
+            Planned::Group(..) | Planned::Stateless(_) => Vec::new(),
         };
         let previous = std::mem::replace(&mut self.executor, Executor::new(steps));
         self.plan_outcome = Some(previous.finish());

@@ -16,6 +16,9 @@ use lws_api::rolescaler::DisaggregatedSetRoleScalerStatus;
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use crate::model::state::node_failures::FailureLog;
+use crate::plan::{Intent, Precondition};
+
 /// Builds the status patch of a LeaderWorkerSet.
 pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
     #[derive(Serialize)]
@@ -24,7 +27,6 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
         conditions: Option<&'a Vec<Condition>>,
         rollout_progress: Option<Value>,
         dry_run_failure: Option<Value>,
-        yields: Option<Value>,
         ready_replicas: Option<NonZeroI32>,
         available_replicas: Option<NonZeroI32>,
         updated_replicas: Option<NonZeroI32>,
@@ -49,16 +51,15 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
         recent_failures,
         working_revisions,
         unreplaced_groups,
-        // See `status::node_failures`.
+        // The capacity controller writes these.
         node_failures: _,
         avoided_nodes: _,
-        yields,
+        yields: _,
     } = status;
     status_patch(LwsStatusPatch {
         conditions: non_empty(conditions),
         rollout_progress: rollout_progress.as_ref().map(progress_patch),
         dry_run_failure: dry_run_failure.as_ref().map(dry_run_failure_patch),
-        yields: yields.as_ref().map(yields_patch),
         ready_replicas: NonZeroI32::new(*ready_replicas),
         available_replicas: NonZeroI32::new(*available_replicas),
         updated_replicas: NonZeroI32::new(*updated_replicas),
@@ -98,7 +99,7 @@ pub(crate) fn ds_status_patch(status: &DisaggregatedSetStatus) -> Value {
         conditions,
         rollout_progress,
         dry_run_failure,
-        // See `status::node_failures`.
+        // The capacity controller writes these.
         node_failures: _,
         avoided_nodes: _,
     } = status;
@@ -160,13 +161,29 @@ fn dry_run_failure_patch(failure: &DryRunFailure) -> Value {
     })
 }
 
-fn yields_patch(yields: &YieldStatus) -> Value {
-    json!({
-        "groups": non_empty(&yields.groups),
-        "unsuccessfulRounds": NonZeroI32::new(yields.unsuccessful_rounds),
-        "releaseTime": yields.release_time,
-        "avoidedDomains": non_empty(&yields.avoided_domains),
-    })
+/// Builds the patch that replaces or removes `status.yields`.
+pub(crate) fn yields_patch(yields: Option<&YieldStatus>) -> Value {
+    let yields = yields.map(|yields| {
+        json!({
+            "groups": non_empty(&yields.groups),
+            "unsuccessfulRounds": NonZeroI32::new(yields.unsuccessful_rounds),
+            "releaseTime": yields.release_time,
+            "avoidedDomains": non_empty(&yields.avoided_domains),
+        })
+    });
+    status_patch(json!({"yields": yields}))
+}
+
+/// Builds the write that merges `status` into the set that keeps a log of node failures.
+///
+/// Group reconciles and the capacity controller both add failures. Each failure has its own key, so
+/// the write needs no resourceVersion, and a repeated one counts once.
+pub(crate) fn patch_failure_log(log: &FailureLog, status: Value) -> Intent {
+    let same_object = Precondition {
+        uid: log.uid.clone(),
+        resource_version: None,
+    };
+    Intent::patch_status(log.keeper.clone(), same_object, status_patch(status))
 }
 
 fn status_patch(status: impl Serialize) -> Value {

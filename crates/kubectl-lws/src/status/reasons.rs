@@ -16,7 +16,7 @@ use lws_api::names::{
     COMPUTE_DOMAIN_CLAIM, EXHAUSTED_FINALIZER, GROUP_READY, REPLACEMENT_GATE, annotation, label,
 };
 use lws_core::admission::eviction::EVICTION_REFUSED;
-use lws_core::controllers::compute_domain::BLOCKED_REASONS;
+use lws_core::controllers::awaited_domain::BLOCKED_REASONS;
 use lws_core::controllers::disruption::{BUDGET_MANAGED, DISRUPTION_PROTECTED};
 use lws_core::model;
 use lws_core::model::state::{compute_domain, yields};

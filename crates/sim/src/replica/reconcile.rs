@@ -46,6 +46,7 @@ pub(super) fn plan(mut snapshot: Snapshot, mutation: Mutation, at: Timestamp) ->
         Snapshot::LeaderWorkerSet(lws) => mutation.mutate_lws_snapshot(Arc::make_mut(lws)),
         Snapshot::Group(group) => mutation.mutate_group_snapshot(Arc::make_mut(group)),
         Snapshot::DisaggregatedSet(ds) => mutation.mutate_ds_snapshot(Arc::make_mut(ds)),
+        Snapshot::Capacity(_) | Snapshot::ComputeDomain(_) => {}
     }
     Reconcile::new(snapshot, at)
 }
@@ -85,7 +86,7 @@ impl RunningReconcile {
                 .leader_sts
                 .as_ref()
                 .map(|sts| sts.meta.label(label::REVISION)),
-            Snapshot::Group(_) | Snapshot::DisaggregatedSet(..) => None,
+            _ => None,
         }
     }
 
@@ -93,7 +94,7 @@ impl RunningReconcile {
     pub fn ds_snapshot(&self) -> Option<&Arc<disaggregatedset::DsSnapshot>> {
         match &self.snapshot {
             Snapshot::DisaggregatedSet(snapshot) => Some(snapshot),
-            Snapshot::LeaderWorkerSet(_) | Snapshot::Group(_) => None,
+            _ => None,
         }
     }
 
@@ -128,12 +129,16 @@ impl RunningReconcile {
             _ => mutation.mutate_plan(&planned),
         };
         let events = &self.reconcile.planned().plan().events;
-        check(match (&self.snapshot, phase) {
-            (Snapshot::LeaderWorkerSet(lws), Phase::Plan) => Decision::Lws(lws, &steps, at),
-            (Snapshot::LeaderWorkerSet(lws), Phase::Status) => Decision::LwsStatus(lws, &steps),
-            (Snapshot::Group(group), _) => Decision::Group(group, &steps),
-            (Snapshot::DisaggregatedSet(ds), _) => Decision::Ds(ds, &steps, events, at),
-        });
+        match (&self.snapshot, phase) {
+            (Snapshot::LeaderWorkerSet(lws), Phase::Plan) => check(Decision::Lws(lws, &steps, at)),
+            (Snapshot::LeaderWorkerSet(lws), Phase::Status) => {
+                check(Decision::LwsStatus(lws, &steps))
+            }
+            (Snapshot::Group(group), _) => check(Decision::Group(group, &steps)),
+            (Snapshot::DisaggregatedSet(ds), _) => check(Decision::Ds(ds, &steps, events, at)),
+            // Their invariants are checked on the stored objects.
+            (Snapshot::Capacity(_) | Snapshot::ComputeDomain(_), _) => {}
+        }
         self.reconcile.executor = Executor::new(steps);
     }
 }

@@ -107,11 +107,17 @@ impl Setup {
 
     /// Returns the controllers that the run needs.
     pub(super) fn controllers(&self) -> &'static [Controller] {
-        use Controller::{DisaggregatedSet, Group, LeaderWorkerSet};
+        use Controller::{Capacity, ComputeDomain, DisaggregatedSet, Group, LeaderWorkerSet};
         match (self.needs_all_controllers(), self.ds.map(|ds| ds.children)) {
-            (true, _) | (_, Some(ChildMode::Real)) => &[DisaggregatedSet, LeaderWorkerSet, Group],
+            (true, _) | (_, Some(ChildMode::Real)) => &[
+                DisaggregatedSet,
+                LeaderWorkerSet,
+                Group,
+                Capacity,
+                ComputeDomain,
+            ],
             (false, Some(ChildMode::Modeled)) => &[DisaggregatedSet],
-            (false, None) => &[LeaderWorkerSet, Group],
+            (false, None) => &[LeaderWorkerSet, Group, Capacity, ComputeDomain],
         }
     }
 

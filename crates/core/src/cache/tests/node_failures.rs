@@ -51,7 +51,7 @@ fn count(cache: &Cache) -> usize {
 fn second_rejection_steers_the_next_pod_before_anything_is_stored() {
     let mut cache = cache_with(avoiding());
     let triggers = cache.put(failed(worker(0), REJECTION));
-    assert!(triggers.lws.contains(&key("x")));
+    assert!(triggers.capacity.contains(&key("")));
     cache.delete(failed(worker(0), REJECTION).terminating());
     assert_eq!(count(&cache), 1);
     assert!(avoided_by(&cache, "x", 0).is_empty());
@@ -135,7 +135,7 @@ fn all_children_of_a_ds_share_its_log() {
     cache.put(child(lws("of-an-earlier-ds"), "another-uid"));
     cache.put(failed(worker(0), REJECTION));
     let triggers = cache.put(failed(worker(1), REJECTION));
-    assert!(triggers.ds.contains(&key("pd")));
+    assert!(triggers.capacity.contains(&key("")));
     assert_eq!(avoided_by(&cache, "other-role", 0), ["bad"]);
     assert!(avoided_by(&cache, "of-an-earlier-ds", 0).is_empty());
 }

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::cache::Cache;
+use crate::controllers::awaited_domain::{AwaitedDomain, BLOCKED_REASONS};
 use crate::controllers::group;
 use crate::model::{ComputeDomain, DomainSupport, Lws, Pod};
 use crate::plan::executor::{Executor, Request};
@@ -63,8 +64,8 @@ fn child() -> Builder<Lws> {
 }
 
 fn plan(cache: &Cache) -> Plan {
-    match group::observe(&key("d"), cache) {
-        Some(snapshot) => group::plan(&snapshot, NOW).plan,
+    match DomainSnapshot::observe(&key("d"), cache) {
+        Some(snapshot) => snapshot.plan(),
         None => Plan::default(),
     }
 }
@@ -82,7 +83,7 @@ fn wait(cache: &Cache, lws: &Lws, leader: Builder<Pod>) -> Option<Option<&'stati
 #[test]
 fn leader_gets_a_protected_domain_without_an_owner_reference() {
     let mut cache = cache();
-    assert!(cache.put(gated_leader()).groups.contains(&key("d")));
+    assert!(cache.put(gated_leader()).domains.contains(&key("d")));
     let body = steps(&cache)[0].body();
     let labels = json!({
         label::NAME: "demo", label::GROUP_INDEX: "0", label::REVISION: "r",
@@ -102,12 +103,12 @@ fn leader_gets_a_protected_domain_without_an_owner_reference() {
 #[test]
 fn child_gets_the_domain_of_its_slice_and_keeps_it_without_pods() {
     let mut cache = cache();
-    assert!(cache.put(child()).groups.contains(&key("d")));
+    assert!(cache.put(child()).domains.contains(&key("d")));
     let labels = steps(&cache)[0].body()["metadata"]["labels"].take();
     assert_eq!(labels[label::COMPUTE_DOMAIN_OWNER], "pd-uid");
     cache.put(compute_domain("d").labels(labels));
     assert_eq!(steps(&cache), []);
-    assert!(cache.delete(child()).groups.contains(&key("d")));
+    assert!(cache.delete(child()).domains.contains(&key("d")));
     assert_eq!(format_steps(&steps(&cache)), DELETION);
 }
 
@@ -133,7 +134,7 @@ fn set_that_is_cached_after_its_leader_triggers_the_domain() {
     let mut cache = cache();
     cache.delete(demo());
     cache.put(gated_leader());
-    assert!(cache.put(demo()).groups.contains(&key("d")));
+    assert!(cache.put(demo()).domains.contains(&key("d")));
 }
 
 #[test]
@@ -148,9 +149,9 @@ fn domain_outlives_its_set_until_the_last_pod_is_gone() {
         cache.put(pod.clone());
         cache.delete(demo());
         assert_eq!(steps(&cache), [], "{pod:?}");
-        assert!(cache.delete(pod).groups.contains(&key("d")));
+        assert!(cache.delete(pod).domains.contains(&key("d")));
         assert_eq!(format_steps(&steps(&cache)), DELETION);
-        assert!(cache.all_keys().groups.contains(&key("d")));
+        assert!(cache.all_keys().domains.contains(&key("d")));
     }
 }
 
@@ -223,7 +224,7 @@ fn deleted_domain_is_released_once_no_pod_runs_in_it() {
     cache.put(claiming_worker().on_node("n").terminating());
     assert_eq!(steps(&cache), []);
     let triggers = cache.put(claiming_worker().on_node("n").phase("Failed"));
-    assert!(triggers.groups.contains(&key("d")));
+    assert!(triggers.domains.contains(&key("d")));
     let released = json!({"metadata": {"finalizers": ["driver"]}});
     assert_eq!(steps(&cache)[0].body(), released);
 }
@@ -285,5 +286,5 @@ fn first_list_triggers_the_domains_that_are_missing() {
     cache.put(gated_leader());
     assert_eq!(steps(&cache), []);
     let triggers = cache.relist(Vec::<ComputeDomain>::new());
-    assert_eq!(Vec::from_iter(triggers.groups), [key("d")]);
+    assert_eq!(Vec::from_iter(triggers.domains), [key("d")]);
 }

@@ -14,7 +14,6 @@ use super::scale_delay::ScaleDelays;
 use super::targets::external_leaves;
 use crate::cache::Cache;
 use crate::controllers::disruption::DisruptionBudgets;
-use crate::model::state::node_failures::FailureLog;
 use crate::model::{DomainSupport, Ds, Lws, ObjectKey, Revision, RoleScaler, state};
 use crate::resources::{child_lws, role_scaler};
 
@@ -37,8 +36,6 @@ pub struct DsSnapshot {
     pub orphans: Vec<Arc<Lws>>,
     /// The PodDisruptionBudgets, if any exists or a `disruptionPolicy` requires one.
     pub pdbs: Option<DisruptionBudgets>,
-    /// The failures that count against nodes, if there are any or a role has a policy for them.
-    pub failure_log: Option<FailureLog>,
     /// Scalers that are labeled with the DisaggregatedSet's name, sorted by name.
     pub scalers: Vec<Arc<RoleScaler>>,
     /// Scalers that have a name that the DisaggregatedSet needs, regardless of owner.
@@ -149,7 +146,6 @@ pub(crate) fn capture(key: &ObjectKey, cache: &Cache) -> Option<DsSnapshot> {
             .map(|lws| (lws.key().name.clone(), lws.clone()))
             .collect(),
         pdbs: DisruptionBudgets::for_ds(&ds, cache),
-        failure_log: cache.with_unstored_failures(FailureLog::of_ds(&ds)),
         orphans: cache
             .children_of(key)
             .filter(|lws| lws.meta.is_adoptable())

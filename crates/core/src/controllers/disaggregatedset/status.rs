@@ -21,7 +21,7 @@ use crate::plan::outcome::Outcome;
 use crate::plan::{Intent, Precondition, Purpose, Reason, Step};
 use crate::status::conditions::ConditionDetail;
 use crate::status::patch::ds_status_patch;
-use crate::status::{node_failures, template_check};
+use crate::status::template_check;
 
 /// Returns the status patches that follow the execution of `plan`, scalers first.
 pub fn plan_status(
@@ -62,9 +62,6 @@ pub fn plan_status(
         None => Precondition::unchanged(&snapshot.ds.meta),
     };
     steps.extend(ds_status_step(snapshot, precondition, status, now));
-    if let Some(log) = &snapshot.failure_log {
-        steps.extend(node_failures::update(log, now));
-    }
     steps
 }
 

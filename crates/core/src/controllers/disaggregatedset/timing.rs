@@ -17,7 +17,6 @@ use super::snapshot::DsSnapshot;
 use super::targets::desired_roles;
 use crate::model::availability::until_next;
 use crate::model::numbers::unsigned;
-use crate::status::node_failures;
 use crate::status::progress::{ObservedRollout, exceeded, time_left};
 
 /// Checks whether a group is *soaking*: it is ready, but not yet for `minReadySeconds`, so a
@@ -150,8 +149,8 @@ pub(super) fn deadline(snapshot: &DsSnapshot) -> Option<i32> {
         .max()
 }
 
-/// Returns the delay until the deadline passes, the failure of a node expires or an observed group
-/// becomes available. For the other groups, the status of their child triggers a reconcile.
+/// Returns the delay until the deadline passes or an observed group becomes available. For the
+/// other groups, the status of their child triggers a reconcile.
 pub(super) fn requeue_after(snapshot: &DsSnapshot, now: Timestamp) -> Option<Duration> {
     let mut times = Vec::new();
     for child in &snapshot.children.list {
@@ -164,9 +163,7 @@ pub(super) fn requeue_after(snapshot: &DsSnapshot, now: Timestamp) -> Option<Dur
     }
     let progress = snapshot.ds.status.rollout_progress.as_ref();
     let until_deadline = time_left(progress, deadline(snapshot), now);
-    let log = snapshot.failure_log.as_ref();
-    let until_expiry = log.and_then(|log| node_failures::requeue_after(log, now));
-    [until_next(times, now), until_deadline, until_expiry]
+    [until_next(times, now), until_deadline]
         .into_iter()
         .flatten()
         .min()

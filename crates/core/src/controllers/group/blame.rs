@@ -3,7 +3,9 @@
 //! The [cache](crate::cache::Cache::failure_log_for) counts the pods that a kubelet rejects.
 
 use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use lws_api::capacity::NodeFailure;
+use serde_json::json;
 
 use super::context::GroupContext;
 use super::rules;
@@ -11,17 +13,20 @@ use super::snapshot::was_worker_of;
 use crate::model::state::WorkerRecord;
 use crate::model::state::node_failures::{FailureLog, is_counted, new_failure};
 use crate::model::{Pod, Restart};
-use crate::plan::{RecordedFailure, Step};
-use crate::status::node_failures;
+use crate::plan::{OnError, Reason, RecordedFailure, Step};
+use crate::status::patch::patch_failure_log;
 
 /// Returns the write that counts the failure of a group, if a node is to blame.
 ///
 /// It must precede the first write to a pod, so that a manager that stops in between leaves the
 /// evidence for the next one. The key is the leader's UID, so a group counts only once.
 pub(super) fn record(group: &GroupContext<'_>, now: Timestamp) -> Option<Step> {
-    let (log, failure) = assess(group)?;
+    let (log, mut failure) = assess(group)?;
+    failure.time = Some(Time(now));
     let uid = group.leader.meta.uid.as_str();
-    Some(node_failures::add(log, uid, &failure, now))
+    let intent = patch_failure_log(log, json!({"nodeFailures": {uid: failure}}));
+    // A failed write must not prevent the recovery.
+    Some(Step::new(Reason::NodeBlamed, intent).on_error(OnError::Tolerate))
 }
 
 /// Decides whether the log lacks a crash of this group.

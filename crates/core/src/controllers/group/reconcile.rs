@@ -93,9 +93,6 @@ pub fn plan(snapshot: &GroupSnapshot, now: Timestamp) -> GroupPlan {
     plan.steps
         .extend(stalled.iter().flat_map(StalledDeletion::steps));
     plan.steps.extend(node_loss::remove(&stuck_pods));
-    if let Some(domain) = &snapshot.domain {
-        domain.emit(&mut plan);
-    }
     GroupPlan {
         plan,
         handled_tombstones,

@@ -8,7 +8,6 @@ use lws_api::names::label;
 use super::pacing::PacingSnapshot;
 use crate::admission::recreation_queue::RecreationQueue;
 use crate::cache::{Cache, LostNodes, Tombstone, WorkerStsDeletions};
-use crate::controllers::compute_domain::DomainSnapshot;
 use crate::controllers::node_pool::NodePools;
 use crate::controllers::stored_revisions::by_key;
 use crate::model::state::node_failures::FailureLog;
@@ -80,20 +79,12 @@ pub struct GroupSnapshot {
     pub failure_log: Option<FailureLog>,
     /// The gang scheduling objects of this group.
     pub gangs: GangSnapshot,
-    /// A ComputeDomain that has the key of this reconcile.
-    pub domain: Option<DomainSnapshot>,
 }
 
 /// Takes a snapshot of the group whose leader pod is `key`. Returns `None` if the group has neither
-/// pods nor tombstones, and the key names nothing else that this controller reconciles.
+/// pods nor tombstones.
 pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<GroupSnapshot> {
-    let domain = DomainSnapshot::observe(key, cache);
-    let Some(group) = cache.group(key) else {
-        return Some(GroupSnapshot {
-            domain: Some(domain?),
-            ..GroupSnapshot::default()
-        });
-    };
+    let group = cache.group(key)?;
     let leader = cache.pod(key).filter(|pod| pod.is_leader());
     let mut workers: Vec<_> = group.workers(cache).cloned().collect();
     workers.sort_by_cached_key(|pod| (worker_index(pod), pod.key().clone()));
@@ -115,7 +106,6 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<GroupSnapshot> {
         lost_nodes: cache.lost_nodes(pods),
         workers,
         tombstones,
-        domain,
         ..GroupSnapshot::default()
     };
     if let Some(lws_key) = &lws_key {

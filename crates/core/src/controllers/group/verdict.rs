@@ -162,7 +162,7 @@ pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> As
 ///   `failurePolicy`, cases 4 and 5 only record the failure, and the next reconcile finds it as
 ///   case 2.
 /// - Cases 1, 3, 6 and 7 neither wait nor count as a restart, and apply under every
-///   `restartPolicy`. For case 6, `leaderworkerset::yielding` chooses the group.
+///   `restartPolicy`. For case 6, the capacity controller chooses the group.
 /// - A leader that its kubelet rejects is not counted as a restart either, but has a backoff: in
 ///   case 1 with Hash identity, and through its successor in case 2 with Ordinal identity. A
 ///   rejected worker is case 4. See [`rejection`].

@@ -1,7 +1,5 @@
 //! The result of planning, which the status stage combines with the outcome of the writes.
 
-use lws_api::capacity::YieldStatus;
-
 use super::hash::status::HashStatusInput;
 use super::leader_workload::verdict::WorkloadWrite;
 use super::ordinal::status::OrdinalStatusInput;
@@ -47,8 +45,6 @@ pub(crate) struct LwsStatusInput {
     pub workload: Option<WorkloadWrite>,
     /// The input of the scheduling condition, if `spec.scheduling` is set.
     pub scheduling: Option<SchedulingStatus>,
-    /// The next `status.yields`.
-    pub yields: Option<YieldStatus>,
     /// The next `status.unreplacedGroups`.
     pub unreplaced_groups: Vec<String>,
 }

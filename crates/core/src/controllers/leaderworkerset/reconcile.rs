@@ -19,12 +19,11 @@ use super::stop::parking::Parking;
 use super::template::template_check::TemplateVerdict;
 use super::template::{revisions, template_check};
 use super::verdict::{LeaderRollout, LwsVerdict};
-use super::{children, ordinal, ownership, start, yielding};
+use super::{children, ordinal, ownership, start};
 use crate::model::{Kind, Lws, Target};
 use crate::plan::batch::truncate_messages;
 use crate::plan::ownership::check_owner;
 use crate::plan::{Intent, OnError, Plan, PlanError, Precondition, Purpose, Reason, Step};
-use crate::status::node_failures;
 use crate::status::patch::lws_status_patch;
 use crate::status::progress::time_left;
 
@@ -77,7 +76,6 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
             (&**previous, LwsVerdict::decide(previous, &rollout, now))
         }
     };
-    let yielding = yielding::assess(snapshot, now);
 
     // The status refers to the spec, whichever template is reconciled.
     let (group_input, unreplaced_groups) = match &rollout {
@@ -98,13 +96,11 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
         is_parked,
         workload: verdict.workload.as_ref().and_then(|it| it.write.clone()),
         scheduling,
-        yields: yielding.status,
         unreplaced_groups,
     };
 
     let delays = [
         next_timer(snapshot, now),
-        yielding.requeue_after,
         overruled::requeue_delay(&context, now),
     ];
     let mut plan = Plan {
@@ -226,18 +222,13 @@ fn wait(blocked: Blocked) -> Plan {
     }
 }
 
-/// Returns the delay until a group becomes available, the failure of a node expires or the progress
-/// deadline passes.
+/// Returns the delay until a group becomes available or the progress deadline passes.
 ///
 /// The stored deadline is enough, because writing a new one triggers another reconcile.
 fn next_timer(snapshot: &LwsSnapshot, now: Timestamp) -> Option<Duration> {
     let (spec, status) = (&snapshot.lws.spec, &snapshot.lws.status);
     let delays = [
         snapshot.availability.requeue_after(now),
-        snapshot
-            .failure_log
-            .as_ref()
-            .and_then(|log| node_failures::requeue_after(log, now)),
         time_left(
             status.rollout_progress.as_ref(),
             spec.progress_deadline_seconds,

@@ -1,7 +1,6 @@
 //! Collects the cached objects that a LeaderWorkerSet (LWS) reconcile reads.
 
 mod availability;
-pub(super) mod capacity;
 mod gates;
 mod node_loss;
 pub(super) mod retention;
@@ -15,16 +14,15 @@ use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::label;
 
 use self::availability::Availability;
-use self::capacity::CapacitySnapshot;
 use self::gates::GateSnapshot;
 use self::node_loss::NodeLoss;
 use self::retention::Retention;
 use self::shortfall::Shortfall;
 use super::leader_workload::{Applied, LeaderWorkload, TemplateHashes, WorkloadOwnership};
 use crate::cache::Cache;
-use crate::controllers::compute_domain::AwaitedDomain;
+use crate::controllers::awaited_domain::AwaitedDomain;
 use crate::controllers::disruption::DisruptionBudgets;
-use crate::model::state::node_failures::FailureLog;
+use crate::controllers::pending_groups::{PendingGroup, pending_groups};
 use crate::model::{
     CompactMap, Deployment, Kind, Lws, ObjectKey, Pod, ReplicaSet, Revision, Service, StatefulSet,
     Uid, VolumeClaim,
@@ -47,8 +45,8 @@ pub struct LwsSnapshot {
     pub replica_sets: BTreeMap<Uid, Arc<ReplicaSet>>,
     /// The pods on nodes that are not ready.
     pub node_loss: NodeLoss,
-    /// The groups that the scheduler cannot place, and their competitors.
-    pub capacity: CapacitySnapshot,
+    /// The groups that the scheduler cannot place.
+    pub pending: Vec<PendingGroup>,
     /// All pods, except those stuck terminating because a node is not ready. Empty unless a leader
     /// with `groupIdentity: Hash` has a scheduling gate, or such a group is terminating.
     pub pods: Vec<Arc<Pod>>,
@@ -86,8 +84,6 @@ pub struct LwsSnapshot {
     pub reported_write: Option<ReportedWrite>,
     /// The group failures that this manager has observed. Set by the `runtime` module.
     pub failures: Vec<RecentFailure>,
-    /// The failures that count against nodes, if the LWS keeps any or has a policy for them.
-    pub failure_log: Option<FailureLog>,
     /// The reason that a pod, worker StatefulSet or Service is missing. The manager binary sets it
     /// from `FailedCreate` events and ResourceQuotas, which are not cached.
     pub create_failure: Option<CreateFailure>,
@@ -145,7 +141,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<LwsSnapshot> {
         deployment: deployment.cloned(),
         pods,
         node_loss,
-        capacity: CapacitySnapshot::observe(&lws, cache),
+        pending: pending_groups(&lws, cache),
         gates: GateSnapshot::observe(&lws, &gated, cache),
         awaited_domains: AwaitedDomain::of_leaders(&lws, &leaders, cache),
         leader_sts: cache.stateful_set(key).cloned(),
@@ -163,7 +159,6 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<LwsSnapshot> {
         settled_templates: None,
         reported_write: None,
         failures: Vec::new(),
-        failure_log: cache.with_unstored_failures(FailureLog::of_lws(&lws)),
         create_failure: None,
         gangs: GangSnapshot::observe(&lws, cache),
         lws,

@@ -20,7 +20,7 @@ use jiff::Timestamp;
 
 use self::order::OrderLimit;
 use super::snapshot::LwsSnapshot;
-use crate::controllers::compute_domain::AwaitedDomain;
+use crate::controllers::awaited_domain::AwaitedDomain;
 use crate::controllers::hash_leaders::LeaderState;
 use crate::model::state::yields;
 use crate::model::{Pod, state};

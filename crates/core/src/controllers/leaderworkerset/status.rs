@@ -35,13 +35,13 @@ use crate::plan::events::{Action, Event};
 use crate::plan::outcome::Outcome;
 use crate::plan::ownership::check_owner;
 use crate::plan::{FailedWrite, Intent, Precondition, Purpose, Reason, Step, WriteId};
+use crate::status::history;
 use crate::status::patch::lws_status_patch;
-use crate::status::{history, node_failures};
 
 /// The writes that conclude a reconcile.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct StatusPlan {
-    /// The status patch, then updates of the revision history, restart counts and node failures.
+    /// The status patch, then updates of the revision history and the restart counts.
     pub steps: Vec<Step>,
     /// The last apply of the leader workload, if its result is known.
     pub applied: Option<Applied>,
@@ -114,9 +114,9 @@ pub fn plan_status(
     }
     if is_update_done && can_delete_old_revisions(snapshot, status_input, response) {
         let obsolete = obsolete_revisions(snapshot, status_input);
-        // Either patch fails if the cached LWS is stale, and so replaces the check.
-        let is_spec_checked = results.patches_counts || writes_status;
-        if !obsolete.is_empty() && !is_spec_checked {
+        // A stale spec could lack a rollback to one of these revisions. The status patch fails in that
+        // case too, and would make a later check conflict.
+        if !obsolete.is_empty() && !writes_status {
             steps.push(check_owner(Kind::LeaderWorkerSet, &lws.meta));
         }
         steps.extend(obsolete.into_iter().map(history::delete));
@@ -125,10 +125,6 @@ pub fn plan_status(
     // the status write triggers prunes the counts instead.
     if is_update_done && !writes_status {
         steps.extend(prune_restart_counts(snapshot, status_input));
-    }
-    // This comes last, because it changes the resource version too.
-    if let Some(log) = &snapshot.failure_log {
-        steps.extend(node_failures::update(log, now));
     }
     StatusPlan {
         steps,
@@ -195,7 +191,6 @@ fn desired_status(
     update.status.working_revisions = working_revisions::list(snapshot, now);
     update.status.recent_failures =
         recent_failures::merge(&update.status.recent_failures, &snapshot.failures);
-    update.status.yields.clone_from(&status_input.yields);
     update
         .status
         .unreplaced_groups

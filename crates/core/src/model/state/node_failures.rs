@@ -54,6 +54,11 @@ impl FailureLog {
         }
     }
 
+    /// Returns whether the log has no failure and reports no node.
+    pub fn is_empty(&self) -> bool {
+        self.failures.is_empty() && self.reported.is_empty()
+    }
+
     /// Returns the *avoided* nodes: those on which, for one of the policies, `afterFailures`
     /// failures began within the `forSeconds` before `now`.
     pub fn avoided_at(&self, now: Timestamp) -> BTreeSet<&str> {

@@ -1,6 +1,6 @@
 //! `status.yields` of a LeaderWorkerSet, and the times after which its parts expire.
 //!
-//! The LeaderWorkerSet controller writes it. Every reader applies the expiry itself, so no group
+//! The capacity controller writes it. Every reader applies the expiry itself, so no group
 //! waits forever if that controller cannot update the status.
 
 use std::time::Duration;

@@ -207,7 +207,6 @@ pub(crate) fn snapshot(ds: Ds, children: Vec<DsChild>) -> DsSnapshot {
         domain_support: Default::default(),
         name_conflicts: Default::default(),
         pdbs: None,
-        failure_log: None,
         orphans: Vec::new(),
         scalers: Vec::new(),
         scalers_by_name: Default::default(),

@@ -83,7 +83,7 @@ pub(super) fn restored_groups(
         return None;
     }
     // A failed surge group can have the room of the only restored group.
-    let mut pending = snapshot.capacity.pending.iter();
+    let mut pending = snapshot.pending.iter();
     let needs_room = snapshot.lws.exceeds_quota()
         || pending.any(|group| !is_old(&group.members.leader, revision_key));
     match ready.count().saturating_sub(unconfirmed) {

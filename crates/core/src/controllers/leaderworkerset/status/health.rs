@@ -9,7 +9,7 @@ use lws_api::names::label;
 
 use super::unschedulable;
 use crate::cache::Cache;
-use crate::controllers::compute_domain::AwaitedDomain;
+use crate::controllers::awaited_domain::AwaitedDomain;
 use crate::controllers::leaderworkerset::snapshot::{LwsSnapshot, ReportedWrite};
 use crate::controllers::leaderworkerset::status::summary::{
     AVAILABLE, EXHAUSTED, PROGRESSING, StatusSummary, UPDATING,

@@ -14,9 +14,6 @@ pub(super) struct WriteResults<'a> {
     pub succeeded: bool,
     /// The resource version of the LeaderWorkerSet after the patch of its restart counts.
     pub lws_version: Option<&'a str>,
-    /// Whether a step stores or checks the restart counts, which fails if the cached
-    /// LeaderWorkerSet is stale.
-    pub patches_counts: bool,
     pub workload: WorkloadResult<'a>,
     pub dry_run: template_check::DryRunResult,
     pub gang_prerequisites: Prerequisites,
@@ -48,7 +45,6 @@ impl<'a> WorkloadResult<'a> {
 impl<'a> WriteResults<'a> {
     pub fn new(lws: &Lws, plan: &'a Plan, outcome: &'a Outcome) -> Self {
         let mut lws_version = None;
-        let mut patches_counts = false;
         let mut workload = WorkloadResult::NoResponse;
         let mut failed_writes = plan.blocked_writes.clone();
         for (step, result) in outcome.results_of(&plan.steps) {
@@ -64,15 +60,11 @@ impl<'a> WriteResults<'a> {
                 }
                 _ => {}
             }
-            if step.purpose == Some(Purpose::RestartCounts) {
-                patches_counts = true;
-            }
             failed_writes.extend(replica_failure(lws, step, result));
         }
         Self {
             succeeded: plan.errors.is_empty() && outcome.is_complete(),
             lws_version,
-            patches_counts,
             workload,
             dry_run: template_check::DryRunResult::new(&plan.steps, outcome),
             gang_prerequisites: Prerequisites::new(&plan.steps, outcome),

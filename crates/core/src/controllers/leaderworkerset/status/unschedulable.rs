@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
-use crate::controllers::leaderworkerset::snapshot::capacity::{ExtendedRequests, PendingGroup};
+use crate::controllers::pending_groups::{ExtendedRequests, PendingGroup};
 use crate::model::Lws;
 
 /// Returns the message of `GroupUnschedulable`, or `None` if no group is pending. It has the
 /// scheduler's reason for one pod, what partial groups hold, and the remedy.
 pub(super) fn describe(snapshot: &LwsSnapshot) -> Option<String> {
-    let (lws, pending) = (&*snapshot.lws, &snapshot.capacity.pending);
+    let (lws, pending) = (&*snapshot.lws, &snapshot.pending);
     let mut pods = pending.iter().flat_map(|group| group.members.pods());
     let pod = pods.find(|pod| pod.is_unschedulable())?;
     let reason = match pod.scheduler_message.trim_end_matches('.') {

@@ -49,7 +49,7 @@ pub(crate) fn without_children(lws: Lws) -> LwsSnapshot {
         replica_sets: Default::default(),
         pods: Vec::new(),
         node_loss: Default::default(),
-        capacity: Default::default(),
+        pending: Vec::new(),
         gates: Default::default(),
         awaited_domains: Default::default(),
         service: None,
@@ -66,7 +66,6 @@ pub(crate) fn without_children(lws: Lws) -> LwsSnapshot {
         settled_templates: None,
         reported_write: None,
         failures: Vec::new(),
-        failure_log: None,
         create_failure: None,
         gangs: Default::default(),
     }

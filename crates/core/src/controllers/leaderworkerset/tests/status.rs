@@ -271,7 +271,7 @@ fn unschedulable_leaders_are_reported_whenever_their_number_changes() {
         let mut cache = Cache::default();
         cache.put(&snapshot.lws);
         cache.relist(&snapshot.leaders);
-        snapshot.capacity = observe(snapshot.lws.key(), &cache).unwrap().capacity;
+        snapshot.pending = observe(snapshot.lws.key(), &cache).unwrap().pending;
         let result = reconcile(&snapshot);
         let steps = result.status_plan.steps.iter();
         let events = steps.flat_map(|step| &step.on_success);

@@ -11,11 +11,11 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::controllers::leaderworkerset::LwsSnapshot;
-use crate::controllers::leaderworkerset::snapshot::capacity::PendingGroup;
 use crate::controllers::leaderworkerset::tests::fixture::{
     Reconciled, as_stored, key_of, reconcile, reconcile_with, revision, stored_service,
     without_children,
 };
+use crate::controllers::pending_groups::PendingGroup;
 use crate::model::{Kind, Lws, Members, Phase, Uid};
 use crate::plan::{Intent, Reason};
 use crate::resources::leader_deployment::{DeploymentParameters, leader_deployment};
@@ -639,7 +639,7 @@ fn rollback_removes_failed_groups_for_a_restored_one_that_has_no_room() {
         ("1 unready, 1 ready-outdated", 0, json!("25%")),
     ] {
         let mut snapshot = with_two_revisions(pods, 2);
-        snapshot.capacity.pending.push(PendingGroup {
+        snapshot.pending.push(PendingGroup {
             members: Members {
                 leader: snapshot.leaders[unschedulable].clone(),
                 workers: Vec::new(),

@@ -7,8 +7,9 @@ use lws_api::names::{COMPUTE_DOMAIN_FINALIZER, ds_label, label};
 use serde_json::json;
 
 use crate::cache::Cache;
+use crate::controllers::awaited_domain::slice_owner;
 use crate::model::state::compute_domain;
-use crate::model::{ComputeDomain, Kind, Lws, ObjectKey, Pod, Target, Uid};
+use crate::model::{ComputeDomain, Kind, Lws, ObjectKey, Pod, Target};
 use crate::plan::events::{Action, Event};
 use crate::plan::{Intent, OnAlreadyExists, Plan, Reason, Requirement, Step};
 use crate::resources;
@@ -97,8 +98,9 @@ impl DomainSnapshot {
         DomainVerdict::Keep
     }
 
-    /// Adds the writes that the domain needs.
-    pub(crate) fn emit(&self, plan: &mut Plan) {
+    /// Plans the writes that the domain needs.
+    pub(crate) fn plan(&self) -> Plan {
+        let mut plan = Plan::default();
         match self.assess() {
             DomainVerdict::Keep => {}
             DomainVerdict::Create(demand) => plan.steps.push(create(&self.key, demand)),
@@ -119,17 +121,8 @@ impl DomainSnapshot {
             }
             DomainVerdict::Release(domain) => plan.steps.push(release(domain)),
         }
+        plan
     }
-}
-
-/// Returns the name and UID of the set that owns the slice domain of `child`. An orphaned child
-/// stands in for its DisaggregatedSet.
-pub(super) fn slice_owner(child: &Lws) -> (&str, &Uid) {
-    let uid = match child.meta.controller_of_kind(Kind::DisaggregatedSet) {
-        Some(ds) => &ds.uid,
-        None => &child.meta.uid,
-    };
-    (child.meta.label(ds_label::NAME), uid)
 }
 
 fn group_demand(key: &ObjectKey, cache: &Cache) -> Option<Demand> {

@@ -1,87 +1,52 @@
-//! Makes partial groups yield their nodes to each other, for
-//! `capacityPolicy.schedulingDeadlineSeconds`. See `docs/design/capacity.md`.
+//! Derives `status.yields` of each LeaderWorkerSet from the verdict for its namespace.
 //!
-//! Every LeaderWorkerSet of a namespace computes the same verdict with [`decide`], and stores its
-//! own part in `status.yields`. The group controller deletes a group that is listed there, and
-//! [`start`](super::start) leaves the gate of its successor in place.
+//! The group controller deletes a group that is listed there, and the LeaderWorkerSet controller
+//! leaves the gate of its successor in place.
 //!
 //! A *round* starts with the first yield, and ends when no further one is possible. All successors
 //! are then released.
 
-mod contest;
-
 #[cfg(test)]
 mod tests;
-
-use std::time::Duration;
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use lws_api::capacity::{MAX_AVOIDED_DOMAINS, YieldStatus, YieldedGroup};
 use lws_api::names::label;
 
-use self::contest::{Choice, YieldVerdict, decide};
-use super::snapshot::LwsSnapshot;
-use super::snapshot::capacity::{Contestant, YieldStage};
+use super::snapshot::{CapacitySnapshot, Contestant, YieldStage};
+use super::verdict::{Choice, YieldVerdict};
 use crate::model::state::{UidBinding, yields};
 
-/// The longest requeue delay of a set that competes. The revisions, StatefulSets and nodes of other
-/// sets trigger no reconcile of this one.
-const RECHECK_INTERVAL: Duration = Duration::from_secs(60);
-
-/// The part of one LeaderWorkerSet in the verdict for its namespace.
-#[derive(Debug, Default)]
-pub(super) struct Yielding {
-    /// The next `status.yields`.
-    pub status: Option<YieldStatus>,
-    /// The delay after which the verdict can change without a watch event.
-    pub requeue_after: Option<Duration>,
-}
-
-/// Decides whether a group of the set yields, and whether its successors stay gated.
-pub(super) fn assess(snapshot: &LwsSnapshot, now: Timestamp) -> Yielding {
-    let (lws, capacity) = (&snapshot.lws, &snapshot.capacity);
-    let sets = &capacity.contestants;
-    let Some(own) = sets.iter().find(|set| set.lws.meta.uid == lws.meta.uid) else {
-        return Yielding::default();
-    };
+/// Returns the next `status.yields` of the set `own`.
+pub(super) fn next_status(
+    snapshot: &CapacitySnapshot,
+    own: &Contestant,
+    verdict: &YieldVerdict<'_>,
+    now: Timestamp,
+) -> Option<YieldStatus> {
     let stored = yields::read(&own.lws).cloned().unwrap_or_default();
     let round_start = stored.groups.first().map(|group| group.time.clone());
     let mut status = YieldStatus {
         groups: unreleased_groups(own, now),
         ..stored
     };
-    let recheck_at = match decide(capacity, now) {
-        YieldVerdict::Yield(choice) => {
-            if choice.set.meta.uid == lws.meta.uid {
-                record(&mut status, &choice, now);
-            }
-            None
+    match verdict {
+        YieldVerdict::Yield(choice) if choice.set.meta.uid == own.lws.meta.uid => {
+            record(&mut status, choice, now);
         }
-        YieldVerdict::Wait { until } => Some(until),
-        YieldVerdict::Release { recheck_at } => {
-            status.groups.clear();
-            recheck_at
-        }
-    };
+        YieldVerdict::Yield(_) | YieldVerdict::Wait { .. } => {}
+        YieldVerdict::Release { .. } => status.groups.clear(),
+    }
     if let Some(start) = round_start
         && status.groups.is_empty()
     {
-        let has_helped = capacity.last_completion >= start.map(|time| time.0);
+        let has_helped = snapshot.last_completion >= start.map(|time| time.0);
         end_round(&mut status, has_helped, now);
     }
-    // The successor of a surge group needs the record too, and may not exist yet.
-    let needs_no_room = capacity.is_placed && !snapshot.shortfall.lacks_leaders;
-    let is_obsolete = status.groups.is_empty()
-        && (needs_no_room
-            || (status.unsuccessful_rounds == 0 && status.avoided_domains.is_empty()));
-    let delay = recheck_at.map_or(RECHECK_INTERVAL, |time| {
-        time.duration_since(now).unsigned_abs()
-    });
-    Yielding {
-        status: if is_obsolete { None } else { Some(status) },
-        requeue_after: Some(delay.min(RECHECK_INTERVAL)),
-    }
+    let has_history = status.unsuccessful_rounds != 0 || !status.avoided_domains.is_empty();
+    let is_needed = !status.groups.is_empty() || (has_history && !own.is_placed);
+    is_needed.then_some(status)
 }
 
 /// Returns the entries that still apply, with the time at which each group had left its nodes.

@@ -1,7 +1,4 @@
 //! Writes `status.nodeFailures` and `status.avoidedNodes` of both kinds of set.
-//!
-//! These are not part of the usual status patch, because group reconciles add failures too. Each
-//! failure has its own key, so no patch needs a resourceVersion, and a repeated one counts once.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -16,11 +13,12 @@ use crate::model::availability::until_next;
 use crate::model::clock;
 use crate::model::state::node_failures::{FailureLog, has_expired};
 use crate::plan::events::{Action, Event, Reference};
-use crate::plan::{Intent, OnError, Precondition, Reason, Step};
+use crate::plan::{OnError, Reason, Step};
+use crate::status::patch::patch_failure_log;
 
 /// Returns the write that stores the new failures of a log, removes those that no longer count, and
 /// reports the avoided nodes. Returns `None` if the status is up to date.
-pub(crate) fn update(log: &FailureLog, now: Timestamp) -> Option<Step> {
+pub(super) fn update(log: &FailureLog, now: Timestamp) -> Option<Step> {
     let mut next = FailureLog {
         failures: retained(log, now),
         ..log.clone()
@@ -28,7 +26,10 @@ pub(crate) fn update(log: &FailureLog, now: Timestamp) -> Option<Step> {
     let mut changes: BTreeMap<&str, Option<NodeFailure>> = BTreeMap::new();
     for (uid, failure) in &log.failures {
         if failure.time.is_none() && !log.policies.is_empty() {
-            let failure = at(failure, now);
+            let failure = NodeFailure {
+                time: Some(Time(now)),
+                ..failure.clone()
+            };
             next.failures.insert(uid.clone(), failure.clone());
             changes.insert(uid.as_str(), Some(failure));
         } else if !next.failures.contains_key(uid) {
@@ -50,18 +51,12 @@ pub(crate) fn update(log: &FailureLog, now: Timestamp) -> Option<Step> {
         json!(avoided)
     };
     let status = json!({"nodeFailures": changes, "avoidedNodes": avoided});
-    Some(patch(log, status, Reason::NodeFailuresDiffer).events_on_success(events))
-}
-
-/// Returns the write that adds one failure under the key `uid`. It is optional, so that it never
-/// prevents a recovery.
-pub(crate) fn add(log: &FailureLog, uid: &str, failure: &NodeFailure, now: Timestamp) -> Step {
-    let status = json!({"nodeFailures": {uid: at(failure, now)}});
-    patch(log, status, Reason::NodeBlamed).on_error(OnError::Tolerate)
+    let step = Step::new(Reason::NodeFailuresDiffer, patch_failure_log(log, status));
+    Some(step.events_on_success(events).on_error(OnError::Continue))
 }
 
 /// Returns the delay until the next failure stops counting, which causes no watch event.
-pub(crate) fn requeue_after(log: &FailureLog, now: Timestamp) -> Option<Duration> {
+pub(super) fn requeue_after(log: &FailureLog, now: Timestamp) -> Option<Duration> {
     let mut ends = Vec::new();
     for time in log.failures.values().filter_map(|it| it.time.as_ref()) {
         for policy in &log.policies {
@@ -96,13 +91,6 @@ fn retained(log: &FailureLog, now: Timestamp) -> BTreeMap<String, NodeFailure> {
     retained
 }
 
-fn at(failure: &NodeFailure, now: Timestamp) -> NodeFailure {
-    NodeFailure {
-        time: Some(Time(now)),
-        ..failure.clone()
-    }
-}
-
 fn avoided_event(log: &FailureLog, node: &str) -> Option<Event> {
     let failures = || log.failures.values().filter(|failure| failure.node == node);
     let last = failures().max_by_key(|failure| failure.time.as_ref().map(|time| time.0))?;
@@ -117,18 +105,6 @@ fn avoided_event(log: &FailureLog, node: &str) -> Option<Event> {
         uid: log.uid.clone(),
     };
     Some(Event::warning(keeper, "NodeAvoided", Action::Update, note))
-}
-
-fn patch(log: &FailureLog, status: Value, reason: Reason) -> Step {
-    let same_object = Precondition {
-        uid: log.uid.clone(),
-        resource_version: None,
-    };
-    let body = json!({"status": status});
-    Step::new(
-        reason,
-        Intent::patch_status(log.keeper.clone(), same_object, body),
-    )
 }
 
 #[cfg(test)]

@@ -8,9 +8,8 @@ use jiff::Timestamp;
 use lws_api::capacity::MAX_YIELDED_GROUPS;
 use lws_api::leaderworkerset::GroupIdentity;
 
-use crate::controllers::leaderworkerset::snapshot::capacity::{
-    CapacitySnapshot, Contestant, ExtendedRequests, PendingGroup, Share, YieldStage,
-};
+use super::snapshot::{CapacitySnapshot, Contestant, YieldStage};
+use crate::controllers::pending_groups::{ExtendedRequests, PendingGroup, Share};
 use crate::model::state::{self, yields};
 use crate::model::{Lws, Pod, Uid};
 
@@ -42,7 +41,7 @@ pub(super) struct Choice<'a> {
     pub competitor: Option<&'a Pod>,
 }
 
-/// Decides the next step from stored objects alone, so all sets choose the same group.
+/// Decides the next step from stored objects alone, so a new manager continues the round.
 pub(super) fn decide(snapshot: &CapacitySnapshot, now: Timestamp) -> YieldVerdict<'_> {
     let sets = &snapshot.contestants;
 

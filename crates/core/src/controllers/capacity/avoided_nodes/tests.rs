@@ -4,13 +4,9 @@ use serde_json::{Map, Value, json};
 
 use super::{requeue_after, update};
 use crate::cache::Cache;
+use crate::controllers::capacity::{observe, plan};
 use crate::controllers::disaggregatedset::tests::fixture as ds;
-use crate::controllers::disaggregatedset::{self, observe};
-use crate::controllers::leaderworkerset;
-use crate::controllers::leaderworkerset::tests::fixture::reconcile;
 use crate::model::state::node_failures::FailureLog;
-use crate::plan::Reason;
-use crate::plan::executor::Executor;
 use crate::testing::{CacheExt, NOW, StepExt, at, demo, key, secs};
 
 /// Builds `status.nodeFailures` from a node and a second for each. The keys count from `000`.
@@ -105,26 +101,23 @@ fn oldest_failures_beyond_the_limits_are_removed() {
 }
 
 #[test]
-fn lws_reconcile_updates_its_log_and_returns_for_the_expiry() {
-    let status = json!({"nodeFailures": failures(&[("a", 0), ("a", 0)])});
-    let mut cache = Cache::default();
-    cache.put(demo().spec(policy()).status(status));
-    let result = reconcile(&leaderworkerset::observe(&key("demo"), &cache).unwrap());
-    let last = result.status_plan.steps.last().unwrap();
-    assert_eq!(last.reason, Reason::NodeFailuresDiffer);
-    assert_eq!(result.plan.plan.requeue_after, Some(secs(100)));
-}
-
-#[test]
-fn ds_reconcile_updates_its_log() {
+fn reconcile_updates_the_logs_of_both_kinds_of_set_and_returns_for_the_expiry() {
+    let entries = [("a", 0), ("a", 0)];
     let mut object = ds::nginx(policy(), json!({}));
-    object.status.node_failures = log_of(&[("a", 0), ("a", 0)], &[]).failures;
+    object.status.node_failures = log_of(&entries, &[]).failures;
+    let status = json!({"nodeFailures": failures(&entries)});
     let mut cache = Cache::default();
-    cache.put(object);
-    let snapshot = observe(&key("nginx-disagg"), &cache).unwrap();
-    let plan = disaggregatedset::plan(&snapshot, NOW);
-    let outcome = Executor::new(plan.plan.steps.clone()).finish();
-    let steps = disaggregatedset::plan_status(&snapshot, &plan, &outcome, NOW);
-    let last = steps.last().unwrap();
-    assert_eq!(last.body()["status"]["avoidedNodes"], json!(["a"]));
+    assert!(!cache.put(object).capacity.is_empty());
+    assert!(
+        !cache
+            .put(demo().spec(policy()).status(status))
+            .capacity
+            .is_empty()
+    );
+    let plan = plan(&observe(&key("demo").namespace, &cache).unwrap(), NOW);
+    assert_eq!(plan.steps.len(), 2);
+    for step in &plan.steps {
+        assert_eq!(step.body()["status"]["avoidedNodes"], json!(["a"]));
+    }
+    assert_eq!(plan.requeue_after, Some(secs(100)));
 }

@@ -6,14 +6,16 @@ use lws_api::names::{annotation, ds_label};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::cache::Cache;
+use crate::cache::{Cache, Triggers};
+use crate::controllers::capacity;
 use crate::controllers::leaderworkerset::observe;
 use crate::controllers::leaderworkerset::tests::fixture::reconcile;
 use crate::model::{Lws, Pod};
+use crate::plan::Plan;
 use crate::resources::revision::revision_data;
 use crate::testing::{
-    Builder, CacheExt, at, controller_revision, key, leader, leader_sts, lws, node, secs, worker,
-    worker_sts,
+    Builder, CacheExt, StepExt, at, controller_revision, key, leader, leader_sts, lws, node, secs,
+    worker, worker_sts,
 };
 
 const START: i64 = 1000;
@@ -100,26 +102,38 @@ impl Namespace {
     }
 
     /// Changes the stored LeaderWorkerSet, and returns the keys that this enqueues.
-    fn edit(&mut self, set: &str, change: impl FnOnce(&mut Lws)) -> crate::cache::Triggers {
+    fn edit(&mut self, set: &str, change: impl FnOnce(&mut Lws)) -> Triggers {
         let mut stored = Lws::clone(self.cache.lws(&key(set)).unwrap());
         change(&mut stored);
         self.cache.put(stored)
     }
 
-    fn assess(&self, set: &str, second: i64) -> Yielding {
-        let snapshot = observe(&key(set), &self.cache).unwrap();
-        assess(&snapshot, at(second))
+    fn plan(&self, second: i64) -> Plan {
+        let snapshot = capacity::observe(&key("").namespace, &self.cache).unwrap_or_default();
+        capacity::plan(&snapshot, at(second))
     }
 
-    /// Stores the verdict of every set, all from the same state. Returns the listed groups.
+    /// Stores the planned statuses, and returns the keys that the last of them enqueues.
+    fn store(&mut self, second: i64) -> Triggers {
+        let mut triggers = Triggers::default();
+        for step in self.plan(second).steps {
+            let mut stored = Value::Null;
+            json_patch::merge(&mut stored, &step.body()["status"]["yields"]);
+            let status = serde_json::from_value(stored).unwrap();
+            triggers = self.edit(&step.intent.target().key.name, |lws| {
+                lws.status.yields = status
+            });
+        }
+        triggers
+    }
+
+    /// Stores the verdict, and returns the listed groups.
     fn reconcile(&mut self, second: i64) -> Vec<String> {
-        let sets = self.sets.clone();
-        let verdicts: Vec<_> = sets.iter().map(|set| self.assess(set, second)).collect();
+        self.store(second);
         let mut listed = Vec::new();
-        for (set, verdict) in sets.iter().zip(verdicts) {
-            let groups = verdict.status.iter().flat_map(|status| &status.groups);
-            listed.extend(groups.map(|entry| format!("{set}-{}", entry.group)));
-            self.edit(set, |lws| lws.status.yields = verdict.status);
+        for set in &self.sets {
+            let groups = self.status(set).unwrap_or_default().groups;
+            listed.extend(groups.iter().map(|entry| format!("{set}-{}", entry.group)));
         }
         listed
     }
@@ -213,10 +227,7 @@ fn gated_preempting_failed_and_gang_scheduled_groups_do_not_compete() {
 #[test]
 fn deadline_starts_with_the_first_binding_and_waits_for_the_scheduler() {
     let mut namespace = Namespace::of(set("a"), &[2, 1]);
-    assert_eq!(
-        namespace.assess("a", START + 5).requeue_after,
-        Some(secs(55))
-    );
+    assert_eq!(namespace.plan(START + 5).requeue_after, Some(secs(55)));
     assert!(namespace.reconcile(OVERDUE - 1).is_empty());
     namespace.cache.put(bound(member("a", 1, 0), START + 30));
     assert!(namespace.reconcile(OVERDUE + 29).is_empty());
@@ -494,22 +505,21 @@ fn no_group_yields_if_the_status_has_no_room_to_record_it() {
 }
 
 #[test]
-fn changes_of_one_set_enqueue_its_competitors() {
-    let mut namespace = Namespace::of(set("a"), &[2])
-        .and(set("b"), &[1])
-        .and(set("whole"), &[3]);
-    let expected = [key("a"), key("b")].into();
-    let triggers = namespace.cache.put(bound(member("a", 0, 2), START));
-    assert_eq!(triggers.lws, expected);
-    let triggers = namespace.edit("a", |a| a.spec.capacity_policy = None);
-    assert_eq!(triggers.lws, expected);
+fn changes_of_one_set_enqueue_the_namespace_and_no_other_set() {
+    let mut namespace = Namespace::of(set("a"), &[2]).and(set("b"), &[1]);
+    for triggers in [
+        namespace.cache.put(bound(member("a", 0, 2), START)),
+        namespace.edit("a", |a| a.spec.capacity_policy = None),
+    ] {
+        assert_eq!(triggers.lws, [key("a")].into());
+        assert_eq!(triggers.capacity, [key("")].into());
+    }
 }
 
 #[test]
 fn recorded_yield_enqueues_its_group() {
     let mut namespace = Namespace::of(set("a"), &[2, 1]);
-    let status = namespace.assess("a", OVERDUE).status;
-    let triggers = namespace.edit("a", |a| a.status.yields = status);
+    let triggers = namespace.store(OVERDUE);
     assert_eq!(triggers.groups, [key("a-1")].into());
 }
 

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use super::lifecycle::slice_owner;
+use lws_api::names::ds_label;
+
 use crate::cache::Cache;
 use crate::model::state::compute_domain;
 use crate::model::{DomainSupport, Kind, Lws, ObjectKey, Pod, Uid};
@@ -116,4 +117,14 @@ fn unusable(key: &ObjectKey, (set, uid): (&str, &Uid), cache: &Cache) -> Option<
         return Some(DomainState::Terminating);
     }
     None
+}
+
+/// Returns the name and UID of the set that owns the slice domain of `child`. An orphaned child
+/// stands in for its DisaggregatedSet.
+pub(super) fn slice_owner(child: &Lws) -> (&str, &Uid) {
+    let uid = match child.meta.controller_of_kind(Kind::DisaggregatedSet) {
+        Some(ds) => &ds.uid,
+        None => &child.meta.uid,
+    };
+    (child.meta.label(ds_label::NAME), uid)
 }

@@ -1,0 +1,152 @@
+//! Collects the sets of a namespace that compete for room or avoid nodes.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use jiff::Timestamp;
+use lws_api::capacity::YieldedGroup;
+
+use crate::cache::Cache;
+use crate::controllers::pending_groups::{PendingGroup, pending_groups};
+use crate::model::state::node_failures::FailureLog;
+use crate::model::state::yields;
+use crate::model::{Lws, Placement, Pod};
+
+/// The state of `capacityPolicy` in one namespace.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct CapacitySnapshot {
+    /// The sets that take part in yielding and lack room.
+    pub contestants: Vec<Contestant>,
+    /// The sets that no longer take part, but still have `status.yields`.
+    pub opted_out: Vec<Arc<Lws>>,
+    /// The last time at which a group of a set that takes part was completely bound. It is observed
+    /// only while one of those sets keeps successors gated.
+    pub last_completion: Option<Timestamp>,
+    /// The last time at which the leader of a group that is still *starting* was bound: its workers
+    /// neither all have a node nor are unschedulable. It is observed like `last_completion`.
+    pub last_start: Option<Timestamp>,
+    /// The logs of node failures that are not empty.
+    pub failure_logs: Vec<FailureLog>,
+}
+
+/// A LeaderWorkerSet whose groups take part in yielding.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Contestant {
+    pub lws: Arc<Lws>,
+    pub pending: Vec<PendingGroup>,
+    /// Whether the set runs a role of a DisaggregatedSet, and none of its groups is bound
+    /// completely.
+    pub is_starved_role: bool,
+    /// Whether the desired groups and all others, such as surge groups, exist and are bound.
+    pub is_placed: bool,
+    /// The stage of each entry of `status.yields.groups`, by the UID of its leader.
+    pub stages: BTreeMap<String, YieldStage>,
+}
+
+/// The progress of one yield.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum YieldStage {
+    /// The group controller has yet to delete the leader.
+    Due,
+    /// The group was not deleted and may no longer yield, for example because it found room.
+    Withdrawn,
+    /// The leader was deleted, and some of the pods still occupy a node.
+    Leaving,
+    /// The nodes are free.
+    Vacated,
+}
+
+/// Takes a snapshot of a namespace. Returns `None` if none of its sets needs attention.
+pub fn observe(namespace: &str, cache: &Cache) -> Option<CapacitySnapshot> {
+    let mut snapshot = CapacitySnapshot {
+        failure_logs: cache.failure_logs_in(namespace),
+        ..CapacitySnapshot::default()
+    };
+    let (participants, others): (Vec<_>, Vec<_>) = cache
+        .leader_worker_sets_in(namespace)
+        .partition(|lws| yields::deadline(lws).is_some());
+    for lws in participants.iter().filter(|lws| cache.lacks_room(lws)) {
+        snapshot.contestants.push(Contestant::observe(lws, cache));
+    }
+    for lws in others.into_iter().filter(|lws| lws.status.yields.is_some()) {
+        snapshot.opted_out.push(lws.clone());
+    }
+    if snapshot
+        .contestants
+        .iter()
+        .any(|set| !set.stages.is_empty())
+    {
+        let sets = || participants.iter();
+        snapshot.last_completion = sets().flat_map(|set| completions(set, cache)).max();
+        snapshot.last_start = sets().flat_map(|set| starts(set, cache)).max();
+    }
+    (snapshot != CapacitySnapshot::default()).then_some(snapshot)
+}
+
+impl Contestant {
+    fn observe(lws: &Arc<Lws>, cache: &Cache) -> Self {
+        let pending = pending_groups(lws, cache);
+        let yielded = yields::read(lws).into_iter().flat_map(|it| &it.groups);
+        let desired = usize::try_from(lws.spec.replicas()).unwrap_or_default();
+        let existing = cache.leaders_of(lws.key()).count();
+        let placed = completions(lws, cache).count();
+        Self {
+            stages: yielded
+                .map(|group| (group.leader_uid.clone(), stage(lws, group, &pending, cache)))
+                .collect(),
+            is_starved_role: lws.meta.controller_ref.is_some()
+                && lws.meta.ds_key().is_some()
+                && placed == 0,
+            is_placed: placed >= desired.max(existing) && !cache.lacks_leaders(lws),
+            lws: lws.clone(),
+            pending,
+        }
+    }
+
+    /// Returns the yields whose successors stay gated, with their stages.
+    pub fn unreleased(&self, now: Timestamp) -> impl Iterator<Item = (&YieldedGroup, YieldStage)> {
+        yields::unreleased(&self.lws, now)
+            .filter_map(|group| Some((group, *self.stages.get(&group.leader_uid)?)))
+            .filter(|(_, stage)| *stage != YieldStage::Withdrawn)
+    }
+}
+
+fn stage(lws: &Lws, yielded: &YieldedGroup, pending: &[PendingGroup], cache: &Cache) -> YieldStage {
+    let is_yielded = |pod: &Pod| yields::is_about(yielded, &pod.meta);
+    let pods = || cache.pods_with_index(lws.key(), &yielded.group);
+    if pods().any(|pod| is_yielded(pod) && !pod.meta.is_terminating()) {
+        let group = pending
+            .iter()
+            .find(|group| is_yielded(&group.members.leader));
+        if group.is_some_and(|group| group.may_yield) {
+            return YieldStage::Due;
+        }
+        return YieldStage::Withdrawn;
+    }
+    // After a failover, a manager with a stale cache may have admitted the successor too early.
+    let is_replaced = pods().any(|pod| pod.is_leader() && !is_yielded(pod) && !pod.is_gated());
+    if !is_replaced && pods().any(|pod| pod.is_bound() && !pod.is_terminal()) {
+        return YieldStage::Leaving;
+    }
+    YieldStage::Vacated
+}
+
+/// Returns [`Members::placed_at`] for each completely bound group of a set.
+fn completions<'a>(lws: &'a Lws, cache: &'a Cache) -> impl Iterator<Item = Timestamp> + 'a {
+    cache
+        .leaders_of(lws.key())
+        .filter(|leader| leader.is_bound() && !leader.meta.is_terminating())
+        .filter_map(|leader| cache.members(leader).placed_at())
+}
+
+/// Returns when the leader of each [starting](CapacitySnapshot::last_start) group was bound.
+fn starts<'a>(lws: &'a Lws, cache: &'a Cache) -> impl Iterator<Item = Timestamp> + 'a {
+    cache
+        .leaders_of(lws.key())
+        .filter(|leader| leader.is_bound() && !leader.meta.is_terminating())
+        .filter(move |leader| {
+            let placement = cache.members(leader).placement(lws);
+            matches!(placement, Placement::AwaitingLeader | Placement::Scheduling)
+        })
+        .filter_map(|leader| leader.conditions.scheduled_at())
+}
