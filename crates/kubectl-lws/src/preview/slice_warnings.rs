@@ -155,8 +155,8 @@ mod tests {
     }
 
     #[test]
-    fn renaming_all_roles_needs_a_group_above_max_surge() {
+    fn renaming_all_roles_needs_no_group_above_max_surge() {
         let text = warnings([("a", 2), ("b", 4)], [("c", 2), ("d", 4)], NO_SURGE);
-        assert!(text.contains("capacity for 1 more group"), "{text}");
+        assert_eq!(text, "");
     }
 }

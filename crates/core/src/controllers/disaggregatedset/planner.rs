@@ -1,7 +1,7 @@
 //! Chooses the next replica counts of one slice during a rollout.
 //!
-//! [`decide`] lists the decisions in order. It sees only the numbers in a [`SliceRollout`], and
-//! keeps no state between steps. `docs/design/disaggregatedset.md` has worked examples.
+//! `decide_by_role` lists the decisions in order. It sees only the numbers in a [`SliceRollout`],
+//! and keeps no state between steps. `docs/design/disaggregatedset.md` has worked examples.
 
 mod bounds;
 mod capacity;
@@ -19,6 +19,7 @@ mod window;
 
 pub use self::check::Violation;
 use self::check::{check, check_with_sub_roles};
+use self::rename::Renames;
 pub use self::scale_down::deferred_replicas;
 pub use self::state::{
     ReplicaCounts, ReplicaStep, RoleState, SharedChild, SharedSubRole, SliceRollout, StepKind,
@@ -46,6 +47,15 @@ pub enum RolloutDecision {
 /// # Errors
 /// Fails if the chosen step breaks an invariant, which indicates a bug in the planner.
 pub fn decide(rollout: &SliceRollout) -> Result<RolloutDecision, Violation> {
+    let renames = Renames::find(rollout);
+    Ok(match decide_by_role(&renames.with_new_names(rollout))? {
+        RolloutDecision::Step(step) => RolloutDecision::Step(renames.with_old_names(step)),
+        other => other,
+    })
+}
+
+/// Decides about a rollout in which no role is renamed.
+fn decide_by_role(rollout: &SliceRollout) -> Result<RolloutDecision, Violation> {
     let candidates = selection::candidates(rollout);
     let step = if !candidates.is_empty() {
         // From the least to the most disruptive kind. Each is tried on all old revisions before the
@@ -54,7 +64,6 @@ pub fn decide(rollout: &SliceRollout) -> Result<RolloutDecision, Violation> {
             candidates.iter().find_map(|active| build(rollout, *active))
         };
         selection::ordinary(rollout, &candidates)
-            .or_else(|| first(step::trim))
             .or_else(|| first(step::release))
             .or_else(|| first(step::bootstrap))
             .or_else(|| first(capacity::make_room))

@@ -344,13 +344,6 @@ fn check_update(
     let is_rolling = read::is_rolling(snapshot, slice(child));
     let is_immediate = snapshot.ds.spec.scale_down_policy()
         == lws_api::disaggregatedset::ScaleDownPolicy::Immediate;
-    // When roles are renamed, the new roles may shrink even with the `Deferred` policy.
-    let is_new_role = !snapshot.children.in_slice(slice(child)).any(|old| {
-        old.revision() != snapshot.target.revision
-            && old.role() == label(child, labels::ROLE)
-            && old.replicas() > 0
-            && !old.is_terminating()
-    });
     let was_observed = snapshot.children.list.iter().any(|cached| {
         *cached.lws.meta.resource_version
             == *str_at(before, "/metadata/resourceVersion").unwrap_or_default()
@@ -365,7 +358,7 @@ fn check_update(
     // Added groups can be withdrawn on a full cluster. `promises` checks how far.
     let mut observations = snapshot.observations.values().flatten();
     let lacks_capacity = observations.any(|observed| observed.unschedulable_since.is_some());
-    let is_excused = is_immediate || is_new_role || lacks_capacity;
+    let is_excused = is_immediate || lacks_capacity;
     let may_shrink = is_old || !is_rolling || is_excused || has_sub_roles(child);
     if (to > from && is_old) || (to < from && !may_shrink) {
         return Invariant::RolesAdvanceTogether.fail(format!("{key} changed from {from} to {to}"));

@@ -27,6 +27,7 @@ const PROMISES: [Promise; 10] = [
 /// # Errors
 /// The first broken promise.
 pub fn check(step: &RolloutStep) -> Result<(), Violation> {
+    let step = &step.with_new_names();
     for promise in PROMISES {
         if let Err(Violation { invariant, message }) = promise(step) {
             return invariant.fail(format!("{message}: {step:?}"));
@@ -99,14 +100,10 @@ fn availability_fallback_gives_up_one_group(step: &RolloutStep) -> Result<(), Vi
     }
     for role in &step.roles {
         let floor = floor(step, role);
-        let is_taken_over = role.replicas == 0
-            && step
-                .added_roles()
-                .any(|added| step.new.serving(added).before > 0);
         let lowered = if !step.is_serving() {
             // There is no service to protect, and it returns only if capacity is freed.
             floor.min(step.ready(role).before) - 1
-        } else if floor > 1 || is_taken_over {
+        } else if floor > 1 {
             floor - 1
         } else {
             floor
@@ -171,13 +168,9 @@ fn roles_drain_in_proportion(step: &RolloutStep) -> Result<(), Violation> {
 }
 
 /// The new revision does not shrink during a rollout, unless a role was scaled down with
-/// `scaleDownDuringRollout: Immediate`. If all roles are renamed, one may also give up groups so
-/// that the others can start. `MakingRoom` withdraws only groups that were added to the old ones.
+/// `scaleDownDuringRollout: Immediate`. `MakingRoom` withdraws only groups that were added to the
+/// old ones.
 fn scale_downs_are_deferred(step: &RolloutStep) -> Result<(), Violation> {
-    let is_kept = |role: &Role| role.replicas > 0 && step.running().any(|old| old.has(role));
-    if step.added_roles().next().is_some() && !step.roles.iter().any(is_kept) {
-        return Ok(());
-    }
     for role in &step.roles {
         let new = step.new.groups(role).replicas;
         let is_requested = step.scales_down_immediately && new.before > role.replicas;
@@ -191,7 +184,7 @@ fn scale_downs_are_deferred(step: &RolloutStep) -> Result<(), Violation> {
 }
 
 /// With `scaleUpDuringRollout: Immediate`, a step gives each role the groups that it lacks over all
-/// revisions. The exceptions are a role that a rename adds, and a cluster that is full.
+/// revisions. The exception is a cluster that is full.
 fn immediate_scale_ups_do_not_wait(step: &RolloutStep) -> Result<(), Violation> {
     if !step.scales_up_immediately || step.lacks_capacity {
         return Ok(());
@@ -199,8 +192,7 @@ fn immediate_scale_ups_do_not_wait(step: &RolloutStep) -> Result<(), Violation> 
     for role in &step.roles {
         let new = step.new.groups(role).replicas;
         let old = step.replicas(role).before - new.before;
-        let is_added = step.added_roles().any(|added| added.name == role.name);
-        if old + new.after < role.replicas && !is_added {
+        if old + new.after < role.replicas {
             return RoleLimits.fail(format!("{} waits for its scale-up", role.name));
         }
     }
@@ -222,33 +214,8 @@ fn protected_size(step: &RolloutStep, role: &Role) -> i64 {
 }
 
 /// Returns the groups that a role keeps available: its [`protected_size`] less `maxUnavailable`.
-///
-/// For a role that a rename removes, `replicas` is the part of its old size that the added roles
-/// have yet to replace. Other removed roles have no floor.
 fn floor(step: &RolloutStep, role: &Role) -> i64 {
-    if role.replicas > 0 {
-        return protected_size(step, role) - role.max_unavailable;
-    }
-    let Some(old) = step.drained().find(|old| step.renames(old)) else {
-        return 0;
-    };
-    let size = old.groups(role).full_size;
-    let replaced = step
-        .added_roles()
-        .map(|added| size * step.new.serving(added).before / added.replicas)
-        .min();
-    size - replaced.unwrap_or(0) - max_unavailable_of_removed(step, role)
-}
-
-/// Returns the `maxUnavailable` of a role that a rename removes.
-fn max_unavailable_of_removed(step: &RolloutStep, role: &Role) -> i64 {
-    if step.added_roles().all(|added| added.max_unavailable == 0) {
-        0
-    } else if step.added_roles().all(|added| added.max_surge == 0) {
-        role.max_unavailable.max(1)
-    } else {
-        role.max_unavailable
-    }
+    protected_size(step, role) - role.max_unavailable
 }
 
 /// Returns whether the step takes the ready or the serving groups of a role below `limit`.
@@ -258,20 +225,14 @@ fn falls_below(step: &RolloutStep, role: &Role, limit: i64) -> bool {
 }
 
 /// Returns whether the drained revision may stop serving, because `maxUnavailable` covers all
-/// groups of one of its roles. A renamed role counts only with `AvailabilityFallback`.
+/// groups of one of its roles.
 fn allows_outage(step: &RolloutStep) -> bool {
-    let is_covered = |old: &Revision, role: &Role| {
-        if role.replicas > 0 {
-            role.max_unavailable >= protected_size(step, role)
-        } else {
-            step.announces_fallback
-                && max_unavailable_of_removed(step, role) >= old.groups(role).full_size
-        }
-    };
+    let is_covered =
+        |role: &Role| role.replicas > 0 && role.max_unavailable >= protected_size(step, role);
     step.drained().any(|old| {
         step.roles
             .iter()
-            .any(|role| old.has(role) && is_covered(old, role))
+            .any(|role| old.has(role) && is_covered(role))
     })
 }
 

@@ -98,22 +98,30 @@ impl RolloutStep {
             .filter(|old| old.0.values().any(|groups| groups.replicas.removed() > 0))
     }
 
-    /// Returns whether the update is a *rename* for an old revision: it removes one of its roles
-    /// and adds another.
-    pub fn renames(&self, old: &Revision) -> bool {
-        let is_removed = |role: &Role| role.replicas == 0 && old.has(role);
-        let is_added = |role: &Role| role.replicas > 0 && !old.has(role);
-        self.roles.iter().any(is_removed) && self.roles.iter().any(is_added)
-    }
-
-    /// Lists the roles that a [rename](Self::renames) adds.
-    pub fn added_roles(&self) -> impl Iterator<Item = &Role> {
-        self.roles.iter().filter(|role| {
-            role.replicas > 0
-                && self
-                    .running()
-                    .any(|old| self.renames(old) && !old.has(role))
-        })
+    /// Returns the step with the old groups of each renamed role under its new name. Removed and
+    /// added roles are paired by size, and then by `maxUnavailable`.
+    pub fn with_new_names(&self) -> Self {
+        let mut step = self.clone();
+        for old in &mut step.old {
+            let changed = self
+                .roles
+                .iter()
+                .filter(|role| old.has(role) == (role.replicas == 0));
+            let mut changed = Vec::from_iter(changed);
+            changed.sort_by_key(|role| {
+                (
+                    -role.replicas.max(old.groups(role).full_size),
+                    role.max_unavailable,
+                )
+            });
+            let (removed, added): (Vec<&Role>, Vec<_>) =
+                changed.into_iter().partition(|role| old.has(role));
+            for (from, to) in removed.into_iter().zip(added) {
+                let groups = old.0.remove(&from.name).unwrap();
+                old.0.insert(to.name.clone(), groups);
+            }
+        }
+        step
     }
 }
 

@@ -5,7 +5,6 @@ use std::iter::zip;
 
 use lws_api::disaggregatedset::{ScaleDownPolicy, ScaleUpPolicy};
 
-use super::rename::{self, Rename, RenamePart};
 use super::state::{ReplicaCounts, RoleState, SliceRollout};
 
 /// The bounds of all roles.
@@ -15,8 +14,6 @@ pub(super) struct Bounds {
     pub rows: Vec<RoleBounds>,
     /// The active revision may stop serving. Each role still keeps its own floor of ready groups.
     pub allows_outage: bool,
-    /// The progress of a rename; `None` if there is none, or if it is finished.
-    pub rename: Option<Rename>,
     /// The number of roles that are [owed room](RoleBounds::is_owed_room).
     pub owed_roles: usize,
     /// Whether the groups that a role lacks over all revisions wait for the rollout.
@@ -27,7 +24,6 @@ pub(super) struct Bounds {
 #[derive(Clone, Debug, Default)]
 pub(super) struct RoleBounds {
     pub role: RoleState,
-    pub rename_part: RenamePart,
 
     /// The *floor*: groups that must stay available over all revisions. It is normally
     /// `desired - maxUnavailable`.
@@ -65,33 +61,21 @@ pub(super) struct RoleBounds {
 impl Bounds {
     /// Computes the bounds for draining the old revision at index `active`, if any.
     pub fn new(rollout: &SliceRollout, active: Option<usize>) -> Self {
-        let parts = rename::parts(rollout);
-        let rename = Rename::detect(rollout, &parts);
-        let mut rows = target_rows(rollout, &parts);
+        let mut rows = target_rows(rollout);
         for (index, revision) in rollout.old.iter().enumerate() {
-            add_old_revision(&mut rows, rollout, revision, Some(index) == active);
+            add_old_revision(&mut rows, revision, Some(index) == active);
         }
         set_ceilings(&mut rows, rollout.policy);
 
-        let drains_replaced_roles = active
-            .and_then(|index| rollout.old.get(index))
-            .is_some_and(|revision| rename::is_renamed(rollout, revision));
         for row in &mut rows {
-            row.floor = match (rename, row.rename_part) {
-                // Its desired size is 0, but it serves until the successors take over.
-                (Some(rename), RenamePart::Replaced(replaced)) if drains_replaced_roles => {
-                    rename.floor(replaced)
-                }
-                // Based on the desired size, so that old groups keep serving during a scale-up.
-                _ => row.role.desired.saturating_sub(row.role.max_unavailable),
-            };
+            // Based on the desired size, so that old groups keep serving during a scale-up.
+            row.floor = row.role.desired.saturating_sub(row.role.max_unavailable);
         }
         Self {
             allows_outage: allows_outage(&rows),
-            owed_roles: rows.iter().filter(|row| row.is_owed_room(rename)).count(),
+            owed_roles: rows.iter().filter(|row| row.is_owed_room()).count(),
             scale_up_policy: rollout.scale_up_policy,
             rows,
-            rename,
         }
     }
 
@@ -99,19 +83,10 @@ impl Bounds {
     /// that the availability rules of a drain apply to it.
     pub fn for_target(rollout: &SliceRollout) -> Self {
         let mut bounds = Self::new(rollout, None);
-        let replaced: Vec<_> = bounds
-            .rows
-            .iter()
-            .filter_map(|row| Some((row.rename_part.replaced()?, row.parked_serving)))
-            .collect();
         for row in &mut bounds.rows {
             row.baseline = row.role.desired;
             row.active = std::mem::take(&mut row.target);
             row.active_serving = std::mem::take(&mut row.target_serving);
-            if row.rename_part.is_successor() {
-                let exchanged = rename::successor_floor(row.role, &replaced);
-                row.floor = row.floor.max(exchanged);
-            }
         }
         bounds
     }
@@ -152,21 +127,17 @@ impl RoleBounds {
     ///
     /// A role with `maxUnavailable: 0` relies on added capacity for that first group. It may be
     /// waiting for a node of its own pool, which no other role could give it.
-    pub fn is_owed_room(&self, rename: Option<Rename>) -> bool {
+    pub fn is_owed_room(&self) -> bool {
         let first = self.role.max_unavailable.min(1);
-        self.role.is_unschedulable && self.target.committed < self.freed(rename).max(first)
+        self.role.is_unschedulable && self.target.committed < self.freed().max(first)
     }
 
     /// Returns how many groups of the target take the place of drained ones.
-    pub fn freed(&self, rename: Option<Rename>) -> u64 {
-        match (rename, self.rename_part) {
-            (Some(rename), RenamePart::Successor) => rename.freed_plus_surge(RoleState {
-                max_surge: 0,
-                ..self.role
-            }),
-            _ if self.old_size == 0 => self.role.desired,
-            _ => self.size_in_place().saturating_sub(self.old_replicas),
+    pub fn freed(&self) -> u64 {
+        if self.old_size == 0 {
+            return self.role.desired;
         }
+        self.size_in_place().saturating_sub(self.old_replicas)
     }
 
     /// Returns the role's groups in a rollout [in place](super::capacity).
@@ -190,16 +161,15 @@ fn allows_outage(rows: &[RoleBounds]) -> bool {
 }
 
 /// Builds one row per role with the groups of the target.
-fn target_rows(rollout: &SliceRollout, parts: &[RenamePart]) -> Vec<RoleBounds> {
+fn target_rows(rollout: &SliceRollout) -> Vec<RoleBounds> {
     let serving = zip(
         rollout.target_serving_of(|counts| counts.ready),
         rollout.target_serving(),
     );
     let mut rows = Vec::new();
-    for ((role, part), (serving, committed_serving)) in zip(zip(&rollout.roles, parts), serving) {
+    for (role, (serving, committed_serving)) in zip(&rollout.roles, serving) {
         let mut row = RoleBounds {
             role: *role,
-            rename_part: *part,
             target: role.target,
             ..RoleBounds::default()
         };
@@ -214,14 +184,8 @@ fn target_rows(rollout: &SliceRollout, parts: &[RenamePart]) -> Vec<RoleBounds> 
 }
 
 /// Adds the groups of one old revision to the sums.
-fn add_old_revision(
-    rows: &mut [RoleBounds],
-    rollout: &SliceRollout,
-    revision: &[ReplicaCounts],
-    is_active: bool,
-) {
+fn add_old_revision(rows: &mut [RoleBounds], revision: &[ReplicaCounts], is_active: bool) {
     let has_replicas = revision.iter().any(|counts| counts.replicas > 0);
-    let is_renamed = rename::is_renamed(rollout, revision);
     let serving = zip(
         ReplicaCounts::serving(revision, |counts| counts.ready),
         ReplicaCounts::serving(revision, |counts| counts.committed),
@@ -236,8 +200,8 @@ fn add_old_revision(
             row.old_replicas += counts.replicas;
             row.old_size = row.old_size.max(counts.baseline());
         }
-        // The availability of a removed role matters only where a successor replaces it.
-        if row.role.desired == 0 && !is_renamed {
+        // The availability of a removed role does not matter.
+        if row.role.desired == 0 {
             continue;
         }
         row.total_ready += counts.ready;

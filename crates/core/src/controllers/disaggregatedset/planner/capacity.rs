@@ -88,10 +88,10 @@ pub(super) fn withdrawn(bounds: &Bounds, row: &RoleBounds) -> u64 {
 /// Returns the most replicas that a role of the target gets while another role is owed room, or
 /// `None` if no other is. Without this limit, withdrawn groups would come back at once.
 pub(super) fn growth_limit(bounds: &Bounds, row: &RoleBounds) -> Option<u64> {
-    if bounds.owed_roles <= usize::from(row.is_owed_room(bounds.rename)) || row.role.desired == 0 {
+    if bounds.owed_roles <= usize::from(row.is_owed_room()) || row.role.desired == 0 {
         return None;
     }
     // A role that may lose no group cannot advance without one surge group.
     let needed_surge = u64::from(row.role.max_unavailable == 0);
-    Some((row.freed(bounds.rename) + needed_surge).max(1))
+    Some((row.freed() + needed_surge).max(1))
 }

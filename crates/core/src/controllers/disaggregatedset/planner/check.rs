@@ -117,8 +117,7 @@ impl<'a> StepChecker<'a> {
             return !self.shrinks();
         }
         self.target().all(|(row, count)| {
-            let lowest = scale_down::scaled_down(self.rollout.policy, row)
-                .min(scale_down::trimmed(&self.bounds, row));
+            let lowest = scale_down::scaled_down(self.rollout.policy, row);
             let is_withdrawn = self.step.kind == StepKind::MakeRoom
                 && count >= capacity::withdrawn(&self.bounds, row);
             count >= lowest || is_withdrawn
@@ -140,7 +139,7 @@ impl<'a> StepChecker<'a> {
         if self.step.kind == StepKind::GrowOnly {
             return true;
         }
-        let needed = |row: &RoleBounds| scale_up::needed_replicas(&self.bounds, row);
+        let needed = |row: &RoleBounds| scale_up::needed_replicas(row);
         let window = Window::new(
             self.target()
                 .map(|(row, count)| (needed(row), count.max(row.target.replicas))),

@@ -63,26 +63,6 @@ pub(super) fn scaled_down(policy: ScaleDownPolicy, row: &RoleBounds) -> u64 {
     keep_started_groups(row, headroom)
 }
 
-/// Returns the size to which a [trim](super::step::trim) step reduces a role of the target.
-pub(super) fn trimmed(bounds: &Bounds, row: &RoleBounds) -> u64 {
-    let Some(rename) = bounds.rename else {
-        return row.target.replicas;
-    };
-    if !row.rename_part.is_successor() || rename.is_serving() {
-        // In a target that serves, every role already has its first group.
-        return row.target.replicas;
-    }
-    if bounds
-        .rows
-        .iter()
-        .any(|row| row.role.desired > 0 && row.old_size > 0)
-    {
-        // A role keeps its name, so its drain can free the capacity instead.
-        return row.target.replicas;
-    }
-    keep_started_groups(row, rename.freed_plus_surge(row.role))
-}
-
 /// Raises `goal` to the desired replicas, so that groups that are starting and will be needed later
 /// are kept. If no pod is bound to a node yet, one group is enough.
 fn keep_started_groups(row: &RoleBounds, goal: u64) -> u64 {
@@ -98,7 +78,7 @@ fn keep_started_groups(row: &RoleBounds, goal: u64) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::slice::{SliceModel, ready, replicas};
+    use crate::testing::slice::{SliceModel, ready};
 
     #[test]
     fn target_shrinks_only_while_its_remaining_groups_are_known_to_serve() {
@@ -121,17 +101,5 @@ mod tests {
         let slice = SliceModel::desired([2]).surge_only(1).old(ready([0]));
         let bounds = Bounds::new(&slice.target(ready([1])).rollout(), Some(0));
         assert_eq!(scaled_down(ScaleDownPolicy::Immediate, &bounds.rows[0]), 1);
-    }
-
-    #[test]
-    fn only_successors_of_a_target_that_does_not_serve_are_trimmed() {
-        for (target_ready, expected) in [([0, 3, 0], [1, 1, 2]), ([0, 3, 1], [1, 3, 2])] {
-            let slice = SliceModel::desired([0, 1, 3])
-                .old(ready([1, 0, 0]).baseline([1, 0, 0]))
-                .target(replicas([1, 3, 2]).ready(target_ready));
-            let bounds = Bounds::new(&slice.rollout(), Some(0));
-            let actual = Vec::from_iter(bounds.rows.iter().map(|row| trimmed(&bounds, row)));
-            assert_eq!(actual, expected, "{target_ready:?}");
-        }
     }
 }

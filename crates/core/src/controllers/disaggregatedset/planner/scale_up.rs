@@ -6,7 +6,6 @@ use lws_api::disaggregatedset::ScaleUpPolicy;
 
 use super::bounds::{Bounds, RoleBounds};
 use super::capacity;
-use super::rename::RenamePart;
 use super::window::Window;
 
 /// The upper bounds for one role of the target.
@@ -44,21 +43,16 @@ pub(super) fn next_replicas(bounds: &Bounds, limits: &[GrowthLimit]) -> Vec<u64>
 pub(super) fn limits(bounds: &Bounds) -> Vec<GrowthLimit> {
     let largest = bounds.rows.iter().map(size).max().unwrap_or_default();
     let limit = |row: &RoleBounds| GrowthLimit {
-        needed: needed_replicas(bounds, row),
+        needed: needed_replicas(row),
         allowed: allowed_replicas(bounds, row, largest),
     };
     bounds.rows.iter().map(limit).collect()
 }
 
 /// Returns the size that the target needs to replace the active revision, at least one group.
-pub(super) fn needed_replicas(bounds: &Bounds, row: &RoleBounds) -> u64 {
+pub(super) fn needed_replicas(row: &RoleBounds) -> u64 {
     let desired = row.role.desired;
-    let needed = if bounds.rename.is_some() {
-        // Only the target's groups replace a removed role, so parked ones do not count.
-        desired
-    } else {
-        desired.saturating_sub(row.parked_serving)
-    };
+    let needed = desired.saturating_sub(row.parked_serving);
     needed.max(desired.min(1)).max(row.target.replicas)
 }
 
@@ -68,8 +62,7 @@ pub(super) fn needed_replicas(bounds: &Bounds, row: &RoleBounds) -> u64 {
 /// Unready old groups count, so that a failure alone adds nothing. For example, with 4 old groups
 /// and 10 desired, the result is 6.
 pub(super) fn immediate_replicas(bounds: &Bounds, row: &RoleBounds) -> u64 {
-    // The groups that a successor replaces have another name, so it only seems to lack them all.
-    if bounds.scale_up_policy == ScaleUpPolicy::Deferred || row.rename_part.is_successor() {
+    if bounds.scale_up_policy == ScaleUpPolicy::Deferred {
         return 0;
     }
     let missing = row.role.desired.saturating_sub(row.old_replicas);
@@ -82,15 +75,12 @@ fn allowed_replicas(bounds: &Bounds, row: &RoleBounds, largest: u64) -> u64 {
     // Old replicas count as observed, not as they will be after this step's drain, which may fail.
     let below_ceiling = row.ceiling.saturating_sub(row.old_replicas);
     let starting = max_starting(size(row), role.max_surge + role.max_unavailable, largest);
-    let paced = match (bounds.rename, row.rename_part) {
-        // A successor has no old groups of its own, so the replaced roles set its pace.
-        (Some(rename), RenamePart::Successor) => rename
-            .max_replicas(role)
-            .min(rename.serving_share(role.desired) + starting),
+    let paced = if row.old_replicas > 0 {
         // Growth stays close to the ready groups, so a broken revision stalls after a few groups.
-        _ if row.old_replicas > 0 => row.target.committed + starting,
+        row.target.committed + starting
+    } else {
         // The role is new or already drained, so only the window paces it.
-        _ => below_ceiling,
+        below_ceiling
     };
     role.desired
         .min(below_ceiling)

@@ -1,4 +1,4 @@
-//! Builds the ordinary step, and the four exceptions for a rollout that has none.
+//! Builds the ordinary step, and the three exceptions for a rollout that has none.
 //!
 //! Each function takes the position of the active revision, and returns `None` if its step does not
 //! apply or would change nothing.
@@ -6,7 +6,6 @@
 use std::iter::zip;
 
 use super::bounds::{Bounds, RoleBounds};
-use super::rename::RenamePart;
 use super::state::{ReplicaStep, SliceRollout, StepKind};
 use super::{drain, scale_down, scale_up};
 
@@ -30,16 +29,6 @@ pub(super) fn ordinary(rollout: &SliceRollout, active: Option<usize>) -> Option<
     step_if_changed(&bounds, StepKind::Ordinary, active, old, target)
 }
 
-/// Shrinks the successors if an update renames all roles and the target does not serve yet.
-///
-/// The groups of one successor may hold the quota that the first group of another one needs. The
-/// step exceeds no limit, so its kind is ordinary.
-pub(super) fn trim(rollout: &SliceRollout, active: usize) -> Option<ReplicaStep> {
-    let bounds = Bounds::new(rollout, Some(active));
-    let target = scale_down::towards(rollout, &bounds, |row| scale_down::trimmed(&bounds, row))?;
-    resize_target(&bounds, StepKind::Ordinary, active, target)
-}
-
 /// Drains one group ahead of the other roles to make room for a role that would otherwise need a
 /// [`bootstrap`] step.
 ///
@@ -48,17 +37,11 @@ pub(super) fn trim(rollout: &SliceRollout, active: usize) -> Option<ReplicaStep>
 pub(super) fn release(rollout: &SliceRollout, active: usize) -> Option<ReplicaStep> {
     let bootstrapped = bootstrap(rollout, active)?.target;
     let bounds = Bounds::new(rollout, Some(active));
-    let is_stuck: Vec<bool> = zip(&bounds.rows, bootstrapped)
-        .map(|(row, count)| count > row.target.replicas)
-        .collect();
-    let is_successor_stuck = zip(&bounds.rows, &is_stuck)
-        .any(|(row, is_stuck)| *is_stuck && row.rename_part.is_successor());
-    for (index, (row, is_stuck)) in zip(&bounds.rows, is_stuck).enumerate() {
-        // A role gets room from its own old groups, and a successor from a replaced role.
-        let makes_room = is_stuck || (is_successor_stuck && row.rename_part.is_replaced());
+    for (index, (row, count)) in zip(&bounds.rows, bootstrapped).enumerate() {
+        let is_stuck = count > row.target.replicas;
         // The revision stops serving with the last group of a role.
         let kept = if bounds.allows_outage { 0 } else { 1 };
-        if !makes_room || row.active.replicas <= kept {
+        if !is_stuck || row.active.replicas <= kept {
             continue;
         }
         let mut old = bounds.active_replicas();
@@ -124,7 +107,7 @@ pub(super) fn fallback(rollout: &SliceRollout, active: usize) -> Option<ReplicaS
     // The roles that are not stuck keep their floors, unless the others cannot drain without them.
     let mut sparing = relaxed.clone();
     for (row, strict) in zip(&mut sparing.rows, &strict.rows) {
-        if !row.is_surge_stuck() && !row.rename_part.is_replaced() {
+        if !row.is_surge_stuck() {
             row.floor = strict.floor;
         }
     }
@@ -140,29 +123,11 @@ pub(super) fn fallback(rollout: &SliceRollout, active: usize) -> Option<ReplicaS
 /// Relaxes `bounds` for a fallback. Serving stops only if a role's `maxUnavailable` covers all its
 /// groups.
 pub(super) fn fallback_bounds(mut bounds: Bounds) -> Bounds {
-    let may_lose_all_groups = |row: &RoleBounds| match row.rename_part {
-        // The rename measures the role only in the revisions that it applies to, and the active one
-        // may have more groups of it.
-        RenamePart::Replaced(role) => {
-            row.active.replicas > 0 && role.size.max(row.baseline) <= role.max_unavailable
-        }
-        RenamePart::Unaffected | RenamePart::Successor => false,
-    };
-    if !bounds.allows_outage && bounds.rows.iter().any(may_lose_all_groups) {
-        // A replaced role permits an outage, which a rename has avoided so far. Use that
-        // permission before exceeding a limit.
-        bounds.allows_outage = true;
-        return bounds;
-    }
     let is_down = bounds.allows_outage && bounds.rows.iter().all(|row| row.total_serving == 0);
-    let successors_serve = bounds.rename.is_some_and(|rename| rename.is_serving());
     for row in &mut bounds.rows {
         row.floor = if is_down && row.is_surge_stuck() {
             // Keeping even the last ready group would make the outage permanent.
             row.floor.min(row.total_ready).saturating_sub(1)
-        } else if successors_serve && row.rename_part.is_replaced() {
-            // The successors have taken over, so the role can lose its last group.
-            row.floor.saturating_sub(1)
         } else if row.floor > 1 {
             row.floor - 1
         } else {
@@ -176,23 +141,7 @@ pub(super) fn fallback_bounds(mut bounds: Bounds) -> Bounds {
 /// Checks whether draining to `counts` frees capacity for unschedulable groups above `maxSurge`.
 pub(super) fn frees_capacity(bounds: &Bounds, counts: &[u64]) -> bool {
     zip(&bounds.rows, counts)
-        .filter(|(row, count)| **count < row.active.replicas)
-        .any(|(row, _)| match row.rename_part {
-            RenamePart::Replaced(role) => role.max_unavailable > 0 && is_rename_stuck(bounds),
-            RenamePart::Unaffected | RenamePart::Successor => row.is_surge_stuck(),
-        })
-}
-
-/// Checks whether the slice as a whole is above `maxSurge` and cannot schedule its new pods. The
-/// roles are summed, because successors use the capacity of the replaced roles.
-fn is_rename_stuck(bounds: &Bounds) -> bool {
-    let rows = &bounds.rows;
-    let replicas: u64 = rows.iter().map(RoleBounds::total_replicas).sum();
-    let allowed: u64 = rows
-        .iter()
-        .map(|row| row.role.desired + row.role.max_surge)
-        .sum();
-    replicas > allowed && rows.iter().any(|row| row.role.is_unschedulable)
+        .any(|(row, count)| *count < row.active.replicas && row.is_surge_stuck())
 }
 
 fn drain_active(
@@ -234,7 +183,7 @@ fn step_if_changed(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::slice::{SliceModel, ready, replicas};
+    use crate::testing::slice::{SliceModel, replicas};
 
     /// Returns the floors of a fallback, and whether it allows an outage.
     fn fallback_floors(slice: &SliceModel) -> (Vec<u64>, bool) {
@@ -260,44 +209,5 @@ mod tests {
             slice.roles[1].is_unschedulable = is_unschedulable;
             assert_eq!(fallback_floors(&slice), (floors, true), "{slice:?}");
         }
-    }
-
-    #[test]
-    fn fallback_keeps_the_last_group_of_a_successor() {
-        let slice = SliceModel::desired([0, 2])
-            .old(ready([2, 0]).baseline([2, 0]))
-            .target(ready([0, 1]));
-        assert_eq!(fallback_floors(&slice), (vec![0, 1], false));
-    }
-
-    #[test]
-    fn fallback_lowers_the_floors_unless_a_replaced_role_newly_allows_an_outage() {
-        // `maxUnavailable` covers only a replaced role that is already drained.
-        let slice = SliceModel::desired([0, 0, 2]).old(ready([0, 3, 0]).baseline([1, 3, 0]));
-        assert_eq!(fallback_floors(&slice), (vec![0, 1, 1], false));
-        // The second role allows an outage already.
-        let slice = SliceModel::desired([0, 1, 3]).old(ready([1, 1, 0]).baseline([1, 1, 0]));
-        assert_eq!(fallback_floors(&slice), (vec![0, 0, 1], true));
-    }
-
-    #[test]
-    fn fallback_allows_no_outage_for_a_role_that_is_small_only_in_another_revision() {
-        // The newer revision has both the removed and the added role, so only the older is renamed.
-        let slice = SliceModel::desired([0, 4])
-            .old(ready([4, 4]).baseline([4, 4]))
-            .old(ready([1, 0]).baseline([1, 0]));
-        assert_eq!(fallback_floors(&slice), (vec![0, 2], false));
-    }
-
-    #[test]
-    fn replaced_role_is_released_only_for_a_successor_that_cannot_grow() {
-        let released = |slice: SliceModel| release(&slice.rollout(), 0).map(|step| step.old);
-        let slice = SliceModel::desired([0, 2]).old(ready([2, 0]).baseline([2, 0]));
-        assert_eq!(released(slice), Some(vec![1, 0]));
-        // The successor has its group, and the last role is the one that cannot grow.
-        let slice = SliceModel::desired([0, 1, 2])
-            .old(ready([2, 0, 2]).baseline([2, 0, 2]))
-            .target(replicas([0, 1, 0]));
-        assert_eq!(released(slice), Some(vec![2, 0, 1]));
     }
 }

@@ -115,8 +115,7 @@ fn exceeds_max_unavailable(rollout: &SliceRollout, child: &SharedChild, counts: 
                 let floor = role.desired.saturating_sub(role.max_unavailable);
                 floor.saturating_sub(role.target.committed)
             }
-            // The floor of a removed sub-role depends on the rename, so it must lose nothing
-            // beyond what the step intends.
+            // A removed sub-role still serves, so it loses only what the step intends.
             Some(_) | None => u64::MAX,
         };
         expected(sub_role).saturating_sub(shortfall) < expected(sub_role).min(needed)

@@ -198,16 +198,13 @@ fn step_below_the_floor_is_reported() {
 
 #[test]
 #[rustfmt::skip]
-fn renamed_role_that_drains_ahead_of_its_successor_is_reported() {
-    // `a` with 4 groups becomes `b` with 2.
-    let rename = |old, new| desired(&[0, 2]).old(&[old, NONE]).updated(&[NONE, new]);
+fn renamed_role_that_falls_below_its_floor_is_reported() {
+    let rename = |old, new| desired(&[0, 4]).old(&[old, NONE]).updated(&[NONE, new]).with_new_names();
     assert_steps(roles_keep_their_floor, [
         (Kept, "maxUnavailable", rename(ready(4).to(3), NONE)),
         (Broken, "nothing replaced", rename(ready(4).to(2), NONE)),
-        (Kept, "half replaced", rename(ready(4).to(1), ready(1))),
-        (Broken, "more than half", rename(ready(4).to(0), ready(1))),
-        (Broken, "successor forbids loss", rename(ready(4).to(3), NONE).limits(1, 0)),
-        (Kept, "removed without successor", desired(&[0, 2]).updated(&[NONE, ready(2)])
+        (Kept, "half replaced", rename(ready(4).to(1), ready(2))),
+        (Kept, "removed", desired(&[0, 2]).updated(&[NONE, ready(2)])
             .old(&[ready(4).to(0), ready(2).to(0)])),
     ]);
 }
@@ -232,7 +229,6 @@ fn step_above_the_ceiling_is_reported() {
 fn fallback_beyond_one_group_is_reported() {
     let full = |step: RolloutStep| step.unschedulable().fallback();
     let last_group = |b| desired(&[2, 2]).old(&[ready(1).to(0), b]);
-    let rename = || desired(&[0, 2, 2]).old(&[ready(1).to(0), ready(2), NONE]);
     assert_steps(availability_fallback_gives_up_one_group, [
         (Kept, "one group", full(desired(&[4]).old(&[ready(4).to(2)]))),
         (Broken, "two groups", full(desired(&[4]).old(&[ready(4).to(1)]))),
@@ -240,7 +236,6 @@ fn fallback_beyond_one_group_is_reported() {
         (Broken, "capacity is available", desired(&[4]).old(&[ready(4).to(2)]).fallback()),
         (Broken, "last serving group", full(last_group(ready(1).to(0)))),
         (Kept, "not serving anyway", full(last_group(ready(1).unready(1).to(0)))),
-        (Kept, "maxUnavailable covers a renamed role", full(rename())),
     ]);
 }
 
@@ -280,8 +275,6 @@ fn shrinking_the_new_revision_is_reported() {
         (Broken, "deferred", slice(2)),
         (Kept, "immediate", slice(2).immediate()),
         (Broken, "no scale-down", slice(4).immediate()),
-        (Kept, "all roles renamed", desired(&[0, 3]).old(&[ready(4), NONE])
-            .updated(&[NONE, ready(3).unready(3).to(1)])),
     ]);
 }
 
@@ -296,6 +289,6 @@ fn immediate_scale_up_that_waits_is_reported() {
         (Kept, "all of them", immediate(slice(6))),
         (Kept, "full cluster", immediate(slice(1)).unschedulable()),
         (Kept, "renamed role", immediate(desired(&[0, 4]).limits(1, 0).old(&[ready(4), NONE])
-            .updated(&[NONE, NONE.to(1)]))),
+            .updated(&[NONE, NONE.to(1)]).with_new_names())),
     ]);
 }

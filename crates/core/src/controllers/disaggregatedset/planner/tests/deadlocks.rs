@@ -132,28 +132,7 @@ fn outage_releases_the_last_ready_group_for_an_unschedulable_group_above_max_sur
 }
 
 #[test]
-fn rename_takes_a_fallback_step_if_a_group_above_max_surge_is_unschedulable() {
-    let all_roles = SliceModel::desired([2, 4, 0, 0])
-        .old(ready([0, 0, 1, 1]).baseline([0, 0, 2, 4]))
-        .target(replicas([2, 3, 0, 0]).ready([2, 2, 0, 0]))
-        .unschedulable_role(1);
-    assert_eq!(
-        all_roles.next_step(),
-        fallback().old([0, 0, 0, 0]).target([2, 3, 0, 0])
-    );
-    let one_role = SliceModel::desired([2, 1, 0])
-        .old(ready([1, 0, 1]).baseline([2, 0, 1]))
-        .target(replicas([1, 1, 0]).ready([1, 0, 0]))
-        .unschedulable_role(1);
-    assert_eq!(
-        one_role.next_step(),
-        fallback().old([0, 0, 0]).target([1, 1, 0])
-    );
-}
-
-#[test]
 fn fallback_gives_up_no_group_that_the_limits_protect() {
-    let rename = || SliceModel::desired([0, 2]).unschedulable_role(1);
     for slice in [
         // The last group of a role stays, even if it is unready.
         SliceModel::desired([1])
@@ -161,24 +140,6 @@ fn fallback_gives_up_no_group_that_the_limits_protect() {
             .old(replicas([1]))
             .target(replicas([2]))
             .unschedulable_role(0),
-        // So does that of a removed role whose successor does not serve.
-        rename()
-            .old(replicas([2, 0]).ready([1, 0]).baseline([2, 0]))
-            .target(replicas([0, 1])),
-        // The successor forbids unavailable groups.
-        rename()
-            .max_surges([0, 1])
-            .max_unavailables([2, 0])
-            .immediate()
-            .old(ready([3, 0]).baseline([3, 0]))
-            .target(replicas([0, 2])),
-        // The groups of both roles together are within `maxSurge`.
-        rename()
-            .max_surge(1)
-            .max_unavailable(1)
-            .rollback()
-            .old(replicas([3, 0]).ready([2, 0]).baseline([3, 0]))
-            .target(replicas([0, 1])),
         // Only the role that can be scheduled would be drained.
         SliceModel::desired([2, 3])
             .max_surges([0, 1])

@@ -14,23 +14,6 @@ fn plain_rollout_keeps_the_roles_in_proportion() {
 }
 
 #[test]
-fn renamed_role_alternates_with_its_successor() {
-    // The roles are prefill, generate and decode.
-    SliceModel::template_change([4, 0, 4])
-        .scaled_to([4, 4, 0])
-        .assert_steps([
-            ordinary().old([3, 0, 3]).target([0, 0, 0]),
-            ordinary().old([3, 0, 3]).target([1, 1, 0]),
-            ordinary().old([2, 0, 2]).target([1, 1, 0]),
-            ordinary().old([2, 0, 2]).target([2, 2, 0]),
-            ordinary().old([1, 0, 1]).target([2, 2, 0]),
-            ordinary().old([1, 0, 1]).target([3, 3, 0]),
-            ordinary().old([0, 0, 0]).target([3, 3, 0]),
-            grow_only().target([4, 4, 0]),
-        ]);
-}
-
-#[test]
 fn unready_old_group_with_the_highest_ordinal_is_drained_once_the_new_group_is_ready() {
     let slice = SliceModel::desired([4]).old(replicas([3]).ready([2]).unready_at_the_end());
     assert_eq!(slice.clone().target(replicas([1])).decision(), Blocked);

@@ -6,6 +6,7 @@ use fastrand::Rng;
 use lws_api::disaggregatedset::ScaleDownPolicy;
 
 use crate::controllers::disaggregatedset::planner::bounds::Bounds;
+use crate::controllers::disaggregatedset::planner::rename::Renames;
 use crate::controllers::disaggregatedset::planner::{
     ReplicaCounts, ReplicaStep, RolloutDecision, SliceRollout, StepKind, drain,
 };
@@ -280,6 +281,7 @@ fn random_slice(rng: &mut Rng) -> SliceModel {
         );
         slice = slice.old(ready(replicas).baseline(baseline));
     }
+    rename_old_groups(&mut slice);
     if one_in(3, rng) {
         slice = slice.immediate_scale_up();
     }
@@ -351,8 +353,15 @@ fn restore_previous_template(slice: &mut SliceModel) {
     }
 }
 
+/// Gives the old groups of renamed roles their new names, because the limits apply to both together.
+fn rename_old_groups(slice: &mut SliceModel) {
+    let rollout = slice.rollout();
+    slice.old = Renames::find(&rollout).with_new_names(&rollout).old;
+}
+
 /// Returns the planner's decision. If that is a step, checks its invariants and applies it.
 fn advance(slice: &mut SliceModel, seed: u64) -> RolloutDecision {
+    rename_old_groups(slice);
     let decision = slice.decision();
     if let RolloutDecision::Step(step) = &decision {
         assert_invariants(slice, step, seed);
@@ -411,11 +420,9 @@ fn assert_invariants(before: &SliceModel, step: &ReplicaStep, seed: u64) {
     let mut after = before.clone();
     after.apply(step);
     if before.policy == ScaleDownPolicy::Deferred {
-        let is_rename = Bounds::new(&rollout, None).rename.is_some();
         for (role, count) in zip(&before.roles, &step.target) {
-            let is_trimmed = is_rename && *count >= role.desired;
             assert!(
-                *count >= role.target.replicas || is_trimmed,
+                *count >= role.target.replicas,
                 "target shrinks, seed {seed}"
             );
         }
