@@ -36,9 +36,6 @@ use crate::plan::metadata_patch::MetadataPatch;
 /// The writes that keep a rollout stopped.
 pub(super) struct HashStop<'a> {
     cause: StopCause,
-    /// The Deployment runs until it has started surge groups, because no updated group is left
-    /// whose recovery could end the stop.
-    pub starts_trial: bool,
     scaling: Scaling,
     /// The ReplicaSets that have replicas, oldest first.
     replica_sets: Vec<(&'a ReplicaSet, ReplicaSetShare)>,
@@ -57,16 +54,12 @@ impl<'a> HashStop<'a> {
         }
         let new = new_groups(context, now);
         let cause = StopCause::assess(context, new, now)?;
-        let starts_trial = cause == StopCause::DeadlineExceeded
-            && new.requested == 0
-            && limits.max_surge > 0
-            && unsigned(deployment.replicas) == limits.desired_replicas;
         let replica_sets: Vec<_> = active(snapshot)
             .into_iter()
             .map(|replica_set| (replica_set, ReplicaSetShare::of(replica_set, snapshot)))
             .collect();
         // A Deployment that a policy keeps from being paused would undo every correction.
-        let scaling = if starts_trial || overruled::last(context).is_some() {
+        let scaling = if overruled::last(context).is_some() {
             Scaling::to(limits.desired_replicas)
         } else {
             let shares: Vec<_> = replica_sets.iter().map(|(_, share)| *share).collect();
@@ -74,7 +67,6 @@ impl<'a> HashStop<'a> {
         };
         Some(Self {
             cause,
-            starts_trial,
             scaling,
             replica_sets,
         })

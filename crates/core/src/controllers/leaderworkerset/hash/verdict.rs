@@ -85,9 +85,7 @@ impl<'a> HashRollout<'a> {
         let has_grown = self
             .baseline
             .is_some_and(|groups| groups < limits.desired_replicas);
-        let max_unavailable = if stop.is_some_and(|stop| stop.starts_trial) {
-            Some(0)
-        } else if has_grown || self.floor < limits.floor(self.baseline) {
+        let max_unavailable = if has_grown || self.floor < limits.floor(self.baseline) {
             // Every group above the floor may be unavailable.
             Some(limits.desired_replicas.saturating_sub(self.floor))
         } else {
@@ -102,7 +100,7 @@ impl<'a> HashRollout<'a> {
             replicas: stop.map_or(limits.desired_replicas, HashStop::replicas),
             max_unavailable,
             min_ready_seconds: min_ready::seconds(context.snapshot, unconfirmed, now),
-            is_paused: stop.is_some_and(|stop| !stop.starts_trial),
+            is_paused: stop.is_some(),
         }
     }
 

@@ -38,8 +38,6 @@ pub(crate) fn next_step(
     let (replicas, partition) = if template_changed {
         let replicas = stopped.replicas(false);
         (replicas, replicas)
-    } else if stopped.needs_trial_group() {
-        (rollout.replicas.saturating_add(1), rollout.replicas)
     } else {
         let adds_new = stopped.adds_new_groups();
         let replicas = stopped.replicas(adds_new);
@@ -70,18 +68,6 @@ struct StoppedRollout<'a> {
 }
 
 impl StoppedRollout<'_> {
-    /// Returns whether to start a surge group, because no updated group is left whose recovery
-    /// could end the stop. It waits for the desired groups, which may need the same resources.
-    fn needs_trial_group(self) -> bool {
-        let Rollout { limits, groups, .. } = self.rollout;
-        let desired = limits.desired_replicas;
-        self.cause == StopCause::DeadlineExceeded
-            && limits.max_replicas() > desired
-            && self.current.replicas == desired
-            && !self.current.is_unobserved
-            && count(groups, 0..desired, GroupState::is_old_and_ready) == desired
-    }
-
     /// Returns whether a scale-up uses the new revision. It has to serve, and after a missed
     /// deadline it has to be the only one that does.
     fn adds_new_groups(self) -> bool {
@@ -219,9 +205,8 @@ mod tests {
                 (4, 4),
                 "nor does it after a scale-down",
             ),
-            ("OO", 2, [2, 2], 1, (3, 2), "a trial group is added"),
-            ("OO-", 2, [2, 2], 1, (3, 2), "and kept"),
-            ("Oo", 2, [2, 2], 1, (2, 2), "but after the desired groups"),
+            ("OO", 2, [2, 2], 1, (2, 2), "no surge group is added"),
+            ("OO-", 2, [2, 2], 1, (3, 2), "or removed"),
         ] {
             let stopped = Stopped {
                 groups,
