@@ -134,9 +134,6 @@ pub mod annotation {
     /// On a leader: since when its group is unready, and whether its recreation is delayed. An
     /// extension.
     pub const GROUP_UNREADY: &str = "leaderworkerset.sigs.k8s.io/group-unready";
-    /// On either kind of set: when a group of each role was last recreated for
-    /// `unreadyDeadlineSeconds`. An extension.
-    pub const LAST_UNREADY_RECREATION: &str = "leaderworkerset.sigs.k8s.io/last-unready-recreation";
     /// On a pod: the container restarts that matched an `Ignore` rule of the `failurePolicy`. An
     /// extension.
     pub const IGNORED_RESTARTS: &str = "leaderworkerset.sigs.k8s.io/ignored-restarts";

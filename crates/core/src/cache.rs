@@ -14,6 +14,7 @@ mod disruption;
 mod index;
 mod node_failures;
 mod nodes;
+mod observed_failures;
 mod ownership;
 mod pods;
 mod predicates;
@@ -32,6 +33,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
+use lws_api::failure::RecentFailure;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::label;
 
@@ -89,6 +91,8 @@ pub struct Cache {
     worker_sts_deletions: DeletionsByLeader,
     /// By the UID of the set that will store them.
     unstored_failures: BTreeMap<Uid, node_failures::UnstoredFailures>,
+    /// By the UID of the LeaderWorkerSet.
+    observed_failures: BTreeMap<Uid, Vec<RecentFailure>>,
     gangs: Gangs,
     domains: compute_domains::ComputeDomains,
     disruptions: disruption::Disruptions,
@@ -492,6 +496,9 @@ impl Cache {
             update_index(&mut self.children_by_ds, &delta, Meta::ds_key);
             self.track_lws_failures(&delta, &mut triggers);
             self.forget_evictions(&delta);
+            if let Some(lws) = delta.deletion() {
+                self.observed_failures.remove(&lws.meta.uid);
+            }
             self.index_domain_lws(&delta, &mut triggers);
             self.trigger_for_lws(&delta, &mut triggers);
             self.trigger_for_yields(&delta, &mut triggers);

@@ -11,6 +11,7 @@ use lws_api::names::label;
 pub use self::placement::{Members, Placement};
 use super::membership::worker_ordinal_of;
 use super::numbers::count;
+use super::state::UnreadyRecord;
 use super::{IgnoredContainers, Pod, StatefulSet, availability};
 
 /// A group as seen from its leader pod and the worker StatefulSet that this pod controls.
@@ -157,6 +158,27 @@ impl<'a> GroupView<'a> {
         members
             .filter(|pod| !pod.containers_ready && !ignored.excuse(pod))
             .min_by_key(|pod| pod.conditions.containers_unready_since())
+    }
+
+    /// Returns the time since which a container of the `members` is unready, if any is.
+    ///
+    /// Kubernetes keeps only the time since which any container of a pod is unready. That may be an
+    /// ignored one that has been down for hours, so a group with ignored containers has an
+    /// [`UnreadyRecord`] of the time at which another one was first found unready. Until that is
+    /// stored, the result is `now`.
+    pub fn unready_since<'p>(
+        self,
+        members: impl Iterator<Item = &'p Pod>,
+        ignored: &IgnoredContainers,
+        now: Timestamp,
+    ) -> Option<Timestamp> {
+        let pod = Self::longest_unready(members, ignored)?;
+        let reported = pod.conditions.containers_unready_since()?;
+        if ignored.is_empty() {
+            return Some(reported);
+        }
+        let recorded = UnreadyRecord::read(&self.leader.meta).map_or(now, |record| record.since);
+        Some(reported.max(recorded))
     }
 
     /// Returns whether the group is ready at its full size. `workers` are the pods that it

@@ -57,7 +57,7 @@
 //! | LeaderWorkerSet | `paused` | [`is_lws_paused`] | user, plugin | LWS, plugin | The rollout is not paused |
 //! | LeaderWorkerSet | `status.unreplacedGroups` | `leaderworkerset::hash::replacement` | LWS | LWS | Each terminating group holds back a leader |
 //! | LeaderWorkerSet | `status.workingRevisions` | [`node_failures::is_counted`] | LWS | LWS, group | No failure counts against a node until a group is available |
-//! | LeaderWorkerSet | `status.recentFailures` | `state::recent_failures` | LWS | LWS, plugin | The list starts empty |
+//! | LeaderWorkerSet | `status.recentFailures` | `state::recent_failures` | LWS | LWS, group, plugin | The list starts empty |
 //! | LeaderWorkerSet | `status.yields` | [`yields`] | capacity | capacity, LWS, group, plugin | No group yields, and no successor waits for a round |
 //! | Child, ControllerRevision | `content-hash` | [`content_hash`] | DS | DS | A child's revision label is its hash |
 //! | Child | `initial-replicas` | [`initial_replicas`] | DS | DS, LWS | DS uses `spec.replicas`; a scale-down deletes no claim |
@@ -66,7 +66,6 @@
 //! | DisaggregatedSet | `max-unavailable` | [`max_unavailable`] | DS | DS | A removed role has the default limits |
 //! | DisaggregatedSet | `paused` | [`is_ds_paused`] | user, plugin | DS, plugin | Rollouts proceed |
 //! | DisaggregatedSet | `revision-hash-version` | [`has_hash_version`] | DS | DS | The revisions may have legacy hashes |
-//! | Both sets | `last-unready-recreation` | [`UnreadyRecreation`] | group | group | The next group is recreated at its deadline |
 //! | Both sets | `status.nodeFailures`, `status.avoidedNodes` | [`node_failures`] | group, capacity | group, capacity, webhook, plugin | No node is avoided |
 //! | Both sets | `status.dryRunFailure`, condition `Stalled` | `status::template_check` | LWS, DS | LWS, DS | The template is not known to be rejected |
 //!
@@ -118,7 +117,7 @@ pub use self::pod_template::{
     raw_leader_name, scheduling_level, subgroup_topology, workload_name,
 };
 pub use self::restart_counts::{RestartCounts, RestartCountsError};
-pub use self::unready::{UnreadyRecord, UnreadyRecreation};
+pub use self::unready::UnreadyRecord;
 pub use self::worker_record::WorkerRecord;
 use super::identity::sha256_hex;
 use super::{Meta, Uid};
@@ -128,7 +127,6 @@ use super::{Meta, Uid};
 pub const ON_SETS: &[&str] = &[
     annotation::GROUP_RESTART_CHARGED_LEADERS,
     annotation::GROUP_RESTART_COUNTS,
-    annotation::LAST_UNREADY_RECREATION,
     ds_annotation::COMPUTE_DOMAIN_REQUESTED,
     ds_annotation::CONTENT_HASH,
     ds_annotation::INITIAL_REPLICAS,
@@ -158,7 +156,7 @@ pub fn is_stored(object: &Meta, (key, value): &Annotation) -> bool {
 /// | Value | Place of the UID |
 /// |---|---|
 /// | `group-was-ready` | The whole value |
-/// | `ignored-restarts`, `group-unready`, an entry of `last-unready-recreation` | The first item of the list |
+/// | `ignored-restarts`, `group-unready` | The first item of the list |
 /// | `group-failure` | The JSON field `leader` |
 /// | `worker-uids` | The annotation `worker-uids-leader`, since upstream defines the value's format |
 /// | An entry of `status.yields.groups` | The field `leaderUID` |

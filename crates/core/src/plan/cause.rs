@@ -9,7 +9,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::model::Restart;
-use crate::model::state::recent_failures::WORKER_LOST;
+use crate::model::state::recent_failures::{UNREADY_DEADLINE_EXCEEDED, WORKER_LOST};
 
 /// A pod failure, taken from the last observed state of the pod. The `group-failure` annotation
 /// stores its serialized form.
@@ -56,7 +56,7 @@ impl PodFailureCause {
                 .as_ref()
                 .map_or("", |container| &container.reason),
             PodFailureKind::StartupDeadline => "StartupDeadlineExceeded",
-            PodFailureKind::UnreadyDeadline => "UnreadyDeadlineExceeded",
+            PodFailureKind::UnreadyDeadline => UNREADY_DEADLINE_EXCEEDED,
             PodFailureKind::Disrupted(reason) => reason,
             PodFailureKind::Deleted => "Deleted",
             PodFailureKind::Terminated => "Failed",

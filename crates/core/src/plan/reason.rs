@@ -48,8 +48,6 @@ pub enum Reason {
     StartupCompleted,
     /// The leader's record of the unreadiness of its group is out of date.
     UnreadyRecordDiffers,
-    /// A group has exceeded its unready deadline, and takes its turn to be recreated.
-    TurnTaken,
     /// A container restart matches an `Ignore` rule.
     RestartIgnored,
     /// The cause of a failure and the action of the failure policy are annotated on the leader.

@@ -7,8 +7,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use lws_api::failure::RecentFailure;
-
 use super::expectations::{ExpectationState, Expectations};
 use super::reconcile::{Completed, Observed, Planned, ReconcileOutcome, Snapshot};
 use super::workqueue::{WorkItem, WorkQueue, unit_interval};
@@ -17,7 +15,6 @@ use crate::controllers::compute_domain::DomainSnapshot;
 use crate::controllers::disaggregatedset::ScaleDelays;
 use crate::controllers::leaderworkerset::{Applied, ReportedWrite, TemplateHashes};
 use crate::controllers::{capacity, disaggregatedset, group, leaderworkerset};
-use crate::model::state::recent_failures;
 use crate::model::{Kind, Meta, ObjectKey, Target, Uid};
 
 /// The [`Config::cooldown`] that is used in production.
@@ -128,9 +125,6 @@ pub struct Runtime {
     settled_templates: ObjectState<TemplateHashes>,
     /// The failed write that each LeaderWorkerSet reports, so that retries do not reword it.
     reported_writes: ObjectState<ReportedWrite>,
-    /// The latest group failures of each LeaderWorkerSet, whose next status write includes them.
-    /// Writing them from each group would delay a mass recovery with conflicts.
-    failures: ObjectState<Vec<RecentFailure>>,
     /// The LeaderWorkerSets that each DisaggregatedSet ignores and has reported in an event.
     ignored_children: ObjectState<Vec<Arc<str>>>,
     /// The changes to the sub-roles of each DisaggregatedSet that are not applied yet.
@@ -156,7 +150,6 @@ impl Runtime {
             applied: BTreeMap::new(),
             settled_templates: BTreeMap::new(),
             reported_writes: BTreeMap::new(),
-            failures: BTreeMap::new(),
             ignored_children: BTreeMap::new(),
             scale_delays: BTreeMap::new(),
         }
@@ -313,8 +306,6 @@ impl Runtime {
                 snapshot.applied = state_of(&self.applied, &snapshot.lws.meta);
                 snapshot.settled_templates = state_of(&self.settled_templates, &snapshot.lws.meta);
                 snapshot.reported_write = state_of(&self.reported_writes, &snapshot.lws.meta);
-                snapshot.failures =
-                    state_of(&self.failures, &snapshot.lws.meta).unwrap_or_default();
                 Snapshot::LeaderWorkerSet(snapshot.into())
             }
             Controller::Group => Snapshot::Group(group::observe(key, &self.cache)?.into()),
@@ -405,10 +396,11 @@ impl Runtime {
                 let succeeded = completed.all_steps_succeeded;
                 plan.record_outcome(&mut self.cache, key, succeeded, completed.finished_at);
                 if succeeded
-                    && plan.failure.is_some()
+                    && let Some(failure) = &plan.failure
                     && let Some(lws) = &snapshot.lws
                 {
-                    self.add_failures(&lws.meta, plan.failure.as_slice(), now);
+                    let triggers = self.cache.record_failure(lws, failure);
+                    self.enqueue(triggers, now);
                 }
             }
             Planned::DisaggregatedSet(snapshot, plan) => {
@@ -423,26 +415,12 @@ impl Runtime {
         }
     }
 
-    /// Keeps failures for the status of a LeaderWorkerSet, and enqueues it if they are new.
-    fn add_failures(&mut self, lws: &Meta, failures: &[RecentFailure], now: Duration) {
-        let known = state_of(&self.failures, lws).unwrap_or_default();
-        let merged = recent_failures::merge(&known, failures);
-        if merged != known
-            && let Some(state) = self.queues.get_mut(&Controller::LeaderWorkerSet)
-        {
-            self.failures
-                .insert(lws.key.clone(), (lws.uid.clone(), merged));
-            state.queue.add(lws.key.clone(), now);
-        }
-    }
-
     fn clear_state(&mut self, controller: Controller, key: &ObjectKey) {
         match controller {
             Controller::LeaderWorkerSet => {
                 self.applied.remove(key);
                 self.settled_templates.remove(key);
                 self.reported_writes.remove(key);
-                self.failures.remove(key);
             }
             Controller::DisaggregatedSet => {
                 self.ignored_children.remove(key);

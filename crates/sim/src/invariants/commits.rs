@@ -196,7 +196,6 @@ fn check_lws(history: &mut History, commit: &Commit) -> Result<(), Violation> {
         let mut all = all.cloned().unwrap_or_default();
         all.remove(counts);
         all.remove(annotations::GROUP_RESTART_CHARGED_LEADERS);
-        all.remove(annotations::LAST_UNREADY_RECREATION);
         all
     };
     if is_by_manager(commit) {

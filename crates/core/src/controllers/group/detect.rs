@@ -15,7 +15,7 @@ use super::failure::{FailureKind, PodFailure};
 use super::rules;
 use super::snapshot::{GroupSnapshot, was_worker_of};
 use crate::cache::{Tombstone, leader_name};
-use crate::model::state::{self, UnreadyRecord, WorkerRecord};
+use crate::model::state::{self, WorkerRecord};
 use crate::model::{GroupView, Lws, Phase, Pod, Uid};
 use crate::plan::PlanError;
 
@@ -270,23 +270,13 @@ pub(super) fn exceeded_deadline<'a>(
 }
 
 /// Returns the start of the unready deadline, if that deadline is running.
-///
-/// Kubernetes keeps only the time since which any container of a pod is unready. That may be an
-/// ignored one that has been down for hours, so a group with ignored containers has an
-/// [`UnreadyRecord`] of the time at which another one was first found unready.
 pub(super) fn unready_since(group: &GroupContext<'_>, now: Timestamp) -> Option<Timestamp> {
     let policy = group.failure_policy()?;
     if policy.unready_deadline_seconds.is_none() || !state::was_ready(&group.leader.meta) {
         return None;
     }
     let ignored = group.snapshot.ignored_containers();
-    let pod = GroupView::longest_unready(group.members(), &ignored)?;
-    let reported = pod.conditions.containers_unready_since()?;
-    if ignored.is_empty() {
-        return Some(reported);
-    }
-    let recorded = UnreadyRecord::read(&group.leader.meta).map_or(now, |record| record.since);
-    Some(reported.max(recorded))
+    GroupView::of_leader(group.leader).unready_since(group.members(), &ignored, now)
 }
 
 /// Returns whether the group has a lost node and either `nodeLost` handles it or the group has

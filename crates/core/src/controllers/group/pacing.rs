@@ -2,9 +2,8 @@
 //!
 //! Groups that become unready together usually have a shared cause, such as a backend that their
 //! readiness probes depend on. Once it is gone, a group that was kept serves at once, while one
-//! that was recreated still has to load its model. So the groups of a [scope](RoleScope) take
-//! *turns*. A turn is a write to their set with a resourceVersion precondition, so two concurrent
-//! reconciles cannot both take it.
+//! that was recreated still has to load its model. So within a [scope](RoleScope), only the group
+//! that has been unready longest is recreated, one interval after the previous one.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,50 +11,28 @@ use std::time::Duration;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::cache::{Cache, RoleScope};
-use crate::model::state::{self, UnreadyRecreation};
-use crate::model::{Kind, Lws, Meta, Pod};
-use crate::plan::metadata_patch::MetadataPatch;
-use crate::plan::{Intent, OnError, Reason, Step};
+use crate::model::state::recent_failures::UNREADY_DEADLINE_EXCEEDED;
+use crate::model::{GroupView, IgnoredContainers, Lws, ObjectKey, Pod, state};
+use crate::plan::{PodFailureKind, RecordedFailure};
 
 /// The number of periods over which the recreation of all groups is spread, if there are as many.
 const PERIODS: u32 = 4;
-/// The number of unready deadlines after which a [`Turn`] is overdue: its own, and one per period.
-const OVERDUE_AFTER_DEADLINES: i32 = 5;
 
 /// The state of the other groups, which determines when this one may be recreated.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PacingSnapshot {
-    /// The kind of `keeper`.
-    kind: Kind,
-    /// The LeaderWorkerSet or DisaggregatedSet that stores the last turn.
-    keeper: Meta,
-    /// The name of the role, which is empty if `keeper` is a LeaderWorkerSet.
-    role: Box<str>,
     /// The desired number of groups.
     groups: u32,
+    /// The earliest start of another group's unready deadline, and the leader of that group.
+    longest_unready: Option<(Timestamp, ObjectKey)>,
+    /// The time of the last recreation for that deadline. The age of the youngest leader cannot
+    /// stand in for it, because a scale-up or a crash loop would then keep a hung group waiting.
+    last_recreation: Option<Timestamp>,
     /// The creation time of the youngest group that has become ready.
     latest_start: Option<Timestamp>,
     unready_deadline: SignedDuration,
     /// Zero if there is none.
     startup_deadline: SignedDuration,
-}
-
-/// Whether a group that has exceeded its unready deadline is recreated now.
-pub(super) enum Pace<'a> {
-    /// It already has the turn.
-    Proceed,
-    /// It is recreated if it can take the turn.
-    TakeTurn(Turn<'a>),
-    /// Another group was recreated too recently.
-    Wait(Duration),
-}
-
-/// A turn that no group has taken.
-pub(super) struct Turn<'a> {
-    pacing: &'a PacingSnapshot,
-    /// Whether the group has waited so long that it is recreated even if the write fails, as it
-    /// would if an admission policy protects the set. A conflict still means that it came second.
-    is_overdue: bool,
 }
 
 impl PacingSnapshot {
@@ -72,101 +49,118 @@ impl PacingSnapshot {
         if is_ready || !state::was_ready(&leader.meta) {
             return None;
         }
-        let scope = RoleScope::of(lws, cache);
-        let groups = scope
-            .sets
+        let sets = RoleScope::of(lws, cache).sets;
+        let groups = sets
             .iter()
             .map(|set| u32::try_from(set.spec.replicas()).unwrap_or(0))
             .fold(0, u32::saturating_add);
         if groups <= 1 {
             return None;
         }
-        let latest_start = scope
-            .sets
-            .iter()
-            .flat_map(|set| cache.leaders_of(set.key()))
-            .filter(|other| state::was_ready(&other.meta))
-            .filter_map(|other| other.meta.creation_timestamp)
-            .max();
-        let (kind, keeper, role) = match scope.role {
-            Some((ds, role)) => (Kind::DisaggregatedSet, &ds.meta, role),
-            None => (Kind::LeaderWorkerSet, &lws.meta, ""),
-        };
+        let leaders = sets.iter().flat_map(|set| cache.leaders_of(set.key()));
         let seconds = |seconds: i32| SignedDuration::from_secs(seconds.into());
         Some(Self {
-            kind,
-            keeper: keeper.clone(),
-            role: role.into(),
             groups,
-            latest_start,
+            longest_unready: sets
+                .iter()
+                .flat_map(|set| unready_groups(set, cache))
+                .filter(|(_, other)| other != leader.key())
+                .min(),
+            last_recreation: sets
+                .iter()
+                .filter_map(|set| last_recreation(set, cache))
+                .max(),
+            latest_start: leaders
+                .filter(|other| state::was_ready(&other.meta))
+                .filter_map(|other| other.meta.creation_timestamp)
+                .max(),
             unready_deadline: seconds(unready_deadline),
             startup_deadline: seconds(policy.startup_deadline_seconds.unwrap_or(0)),
         })
     }
 
-    /// Decides about the group of `leader`, which has been unready since `unready_since`.
+    /// Returns how long the overdue group of `leader` waits before it is checked again, or `None`
+    /// if it is recreated now.
     ///
-    /// A quarter of the groups get a turn in each period. The period is the unready deadline once a
-    /// new group has become ready, which shows that recreating helps. Until then it is the startup
-    /// deadline, if that is longer. The wait is never unbounded, because a replacement can also
-    /// fail to start for a reason of its own.
+    /// A quarter of the groups are recreated in each period. The period is the unready deadline
+    /// once a new group has become ready, which shows that recreating helps. Until then it is the
+    /// startup deadline, if that is longer. The wait is never unbounded, because a replacement can
+    /// also fail to start for a reason of its own.
     ///
     /// For example, 4 groups with deadlines of 120 s and 1800 s become unready at 0 s. The first is
     /// recreated at 120 s. If it is ready at 700 s, the others follow by 820 s, 940 s and 1060 s.
     /// If it never is, they follow at 1920 s, 3720 s and 5520 s.
-    pub(super) fn assess(
+    pub(super) fn delay(
         &self,
         leader: &Pod,
         unready_since: Timestamp,
         now: Timestamp,
-    ) -> Pace<'_> {
-        let patience = self
-            .unready_deadline
-            .saturating_mul(OVERDUE_AFTER_DEADLINES);
-        let turn = Turn {
-            pacing: self,
-            is_overdue: now.duration_since(unready_since) >= patience,
-        };
-        let Some(last) = UnreadyRecreation::read(&self.keeper, &self.role) else {
-            return Pace::TakeTurn(turn);
-        };
-        // Creation times have whole seconds.
-        let onset = unready_since.min(last.time).as_second();
-        let has_helped = self
-            .latest_start
-            .is_some_and(|start| start.as_second() >= onset);
-        let period = if has_helped {
+    ) -> Option<Duration> {
+        let last = self.last_recreation;
+        let onset = last.map_or(unready_since, |last| last.min(unready_since));
+        let period = if self.latest_start >= Some(onset) {
             self.unready_deadline
         } else {
             self.unready_deadline.max(self.startup_deadline)
         };
-        let turns = i32::try_from(self.groups.div_ceil(PERIODS)).unwrap_or(i32::MAX);
-        let interval = period.checked_div(turns).unwrap_or(period);
-        let elapsed = now.duration_since(last.time);
+        let per_period = i32::try_from(self.groups.div_ceil(PERIODS)).unwrap_or(i32::MAX);
+        let interval = period.checked_div(per_period).unwrap_or(period);
         // A time far in the future comes from a wrong clock, and must not stop all recreations.
-        if elapsed.abs() >= interval {
-            return Pace::TakeTurn(turn);
-        }
-        if last.is_of(&leader.meta) {
-            return Pace::Proceed;
-        }
+        let wait = if let Some(elapsed) = last.map(|last| now.duration_since(last))
+            && elapsed.abs() < interval
+        {
+            interval.saturating_sub(elapsed)
+        } else if let Some((since, other)) = &self.longest_unready
+            && (*since, other) < (unready_since, leader.key())
+        {
+            interval
+        } else {
+            return None;
+        };
         // No watch event tells this group that another one has become ready.
-        let wait = interval.saturating_sub(elapsed).min(self.unready_deadline);
-        Pace::Wait(wait.unsigned_abs())
+        Some(wait.min(self.unready_deadline).unsigned_abs())
     }
 }
 
-impl Turn<'_> {
-    /// Builds the write that gives the turn to the group of `leader`.
-    pub(super) fn take(&self, leader: &Pod, now: Timestamp) -> Step {
-        let pacing = self.pacing;
-        let turn = UnreadyRecreation::encode(&pacing.keeper, &pacing.role, &leader.meta, now);
-        let body = MetadataPatch::annotations([turn]).body();
-        let intent = Intent::patch_unchanged(pacing.kind, &pacing.keeper, body);
-        let step = Step::new(Reason::TurnTaken, intent);
-        if self.is_overdue {
-            return step.on_error(OnError::Continue);
+/// Returns the start of the unready deadline and the leader of each group that it can recreate.
+/// Waiting for any other group would never end.
+fn unready_groups(lws: &Lws, cache: &Cache) -> Vec<(Timestamp, ObjectKey)> {
+    let ignored = IgnoredContainers::of(lws.spec.failure_policy.as_ref());
+    let mut groups = Vec::new();
+    for leader in cache.leaders_of(lws.key()) {
+        let is_leaving = lws.meta.is_terminating()
+            || leader.meta.is_terminating()
+            || leader.is_recreate_pending()
+            || RecordedFailure::read(leader).is_some();
+        if is_leaving || !state::was_ready(&leader.meta) || !cache.is_member(lws, leader) {
+            continue;
         }
-        step
+        let group = cache.members(leader);
+        if let Some(since) =
+            GroupView::of_leader(leader).unready_since(group.pods(), &ignored, Timestamp::MAX)
+            && cache
+                .lost_nodes(group.workers.iter().chain([leader]))
+                .is_empty()
+        {
+            groups.push((since, leader.key().clone()));
+        }
     }
+    groups
+}
+
+/// A failure is first recorded on the leader, and is a recent failure once that leader is deleted.
+fn last_recreation(lws: &Lws, cache: &Cache) -> Option<Timestamp> {
+    let recorded = cache
+        .leaders_of(lws.key())
+        .filter_map(|leader| RecordedFailure::read(leader))
+        .filter(|failure| failure.cause.kind == PodFailureKind::UnreadyDeadline)
+        .map(|failure| failure.time.0);
+    let reported = lws
+        .status
+        .recent_failures
+        .iter()
+        .chain(cache.observed_failures(lws))
+        .filter(|failure| failure.reason == UNREADY_DEADLINE_EXCEEDED)
+        .filter_map(|failure| Some(failure.time.as_ref()?.0));
+    recorded.chain(reported).max()
 }

@@ -136,11 +136,6 @@ fn emit(snapshot: &GroupSnapshot, verdict: GroupVerdict<'_>, now: Timestamp, pla
             plan.steps
                 .extend(respond::record_failure(&group, &failure, now));
         }
-        GroupVerdict::RecordInTurn(group, failure, turn) => {
-            plan.steps.push(turn.take(group.leader, now));
-            plan.steps
-                .extend(respond::record_failure(&group, &failure, now));
-        }
         GroupVerdict::Respond(group, response) => emit_response(&group, response, now, plan),
         // The leader can exit during the backoff after a crash.
         GroupVerdict::Recreate(group, removal @ Removal::LeaderExited(_)) => {

@@ -10,7 +10,6 @@ use super::children::{self, Workers};
 use super::context::{GroupContext, Timers};
 use super::exhausted::{self, Exhausted};
 use super::failure::{FailureKind, PodFailure};
-use super::pacing::{Pace, Turn};
 use super::respond::{self, Response};
 use super::snapshot::GroupSnapshot;
 use super::upkeep::{self, Upkeep};
@@ -46,8 +45,6 @@ pub(super) enum GroupVerdict<'a> {
     Exhausted(GroupContext<'a>, Exhausted<'a>),
     /// A failure is stored on the leader, and the next reconcile responds to it.
     Record(GroupContext<'a>, PodFailure<'a>),
-    /// Like `Record`, provided that the group can take its turn among the unready groups.
-    RecordInTurn(GroupContext<'a>, PodFailure<'a>, Turn<'a>),
     /// A pod failed, and the restart budget and the backoff have selected the response.
     Respond(GroupContext<'a>, Response),
     /// The group is recreated regardless of the restart budget and the backoff.
@@ -220,22 +217,17 @@ fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'
     }
 
     // 5. A pod has not become ready, or has stayed unready, within a deadline of `failurePolicy`.
-    //    Groups that were ready take turns, and are kept until theirs has come.
+    //    Groups that became unready together are recreated one after another.
     let mut is_delayed = false;
     if let Some(failure) = detect::exceeded_deadline(&group, timers) {
-        let (snapshot, since) = (group.snapshot, detect::unready_since(&group, timers.now));
-        let (Some(pacing), Some(since)) = (&snapshot.pacing, since) else {
+        if let Some(pacing) = &group.snapshot.pacing
+            && let Some(since) = detect::unready_since(&group, timers.now)
+            && let Some(delay) = pacing.delay(group.leader, since, timers.now)
+        {
+            timers.requeue(delay);
+            is_delayed = true;
+        } else {
             return assess_failure(group, failure, handled, timers);
-        };
-        match pacing.assess(group.leader, since, timers.now) {
-            Pace::Proceed => return assess_failure(group, failure, handled, timers),
-            Pace::TakeTurn(turn) => {
-                return GroupVerdict::RecordInTurn(group, failure, turn).handling(handled);
-            }
-            Pace::Wait(delay) => {
-                timers.requeue(delay);
-                is_delayed = true;
-            }
         }
     }
 

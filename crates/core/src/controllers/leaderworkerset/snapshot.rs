@@ -82,7 +82,7 @@ pub struct LwsSnapshot {
     pub settled_templates: Option<TemplateHashes>,
     /// The failed write that this manager last reported. Set by the `runtime` module.
     pub reported_write: Option<ReportedWrite>,
-    /// The group failures that this manager has observed. Set by the `runtime` module.
+    /// The group failures that this manager has observed.
     pub failures: Vec<RecentFailure>,
     /// The reason that a pod, worker StatefulSet or Service is missing. The manager binary sets it
     /// from `FailedCreate` events and ResourceQuotas, which are not cached.
@@ -158,7 +158,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<LwsSnapshot> {
         applied: None,
         settled_templates: None,
         reported_write: None,
-        failures: Vec::new(),
+        failures: cache.observed_failures(&lws).to_vec(),
         create_failure: None,
         gangs: GangSnapshot::observe(&lws, cache),
         lws,

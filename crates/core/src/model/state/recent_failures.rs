@@ -6,6 +6,8 @@ use crate::model::VOLUNTARY_DISRUPTIONS;
 
 /// The reason for a worker that disappeared while no manager watched it.
 pub(crate) const WORKER_LOST: &str = "WorkerLost";
+/// The reason of a recreation for `unreadyDeadlineSeconds`.
+pub(crate) const UNREADY_DEADLINE_EXCEEDED: &str = "UnreadyDeadlineExceeded";
 const MAX_MESSAGE_CHARS: usize = 256;
 
 /// Returns the latest distinct failures of both lists, newest first. Evictions and preemptions

@@ -152,7 +152,6 @@ fn is_managed(key: &str, value: &str, app: &str) -> bool {
         || key.starts_with(MANAGED_PREFIX)
         || key == annotation::GROUP_RESTART_COUNTS
         || key == annotation::GROUP_RESTART_CHARGED_LEADERS
-        || key == annotation::LAST_UNREADY_RECREATION
 }
 
 /// Returns whether Kueue's webhook writes this key. The `podset` keys are written by users.

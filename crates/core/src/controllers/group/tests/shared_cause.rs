@@ -12,7 +12,7 @@ use super::node_loss::{due_at, one_pod_per_node, recreation, set_node};
 use crate::cache::Triggers;
 use crate::model::Kind;
 use crate::model::state::UnreadyRecord;
-use crate::plan::{OnError, RecordedFailure};
+use crate::plan::RecordedFailure;
 use crate::testing::{CacheExt, disaggregated_set, key, lws, node, owner};
 
 /// Reports which of the containers `c` and `log` are unready. As the kubelet does, this changes the
@@ -182,22 +182,30 @@ fn overdue(replicas: u32) -> Fixture {
 }
 
 #[test]
-fn turn_is_a_conditional_write_that_survives_an_interruption() {
-    let mut fixture = overdue(2);
-    let first = fixture.reconcile("x-0");
-    assert_eq!(first.writes()[0], "patch LeaderWorkerSet x");
-    assert!(first.version_checks()[0]);
-    let unrecorded = json!({"metadata": {"annotations": {annotation::GROUP_FAILURE: null}}});
-    fixture.edit_pod("x-0", unrecorded);
-    fixture.assert_writes("x-0", ["verify LeaderWorkerSet x", "patch Pod x-0"]);
-}
-
-#[test]
-fn refused_turn_delays_a_group_only_for_four_more_deadlines() {
-    for (second, expected) in [(49, OnError::Stop), (50, OnError::Continue)] {
+fn group_waits_only_for_an_earlier_one_that_the_deadline_can_recreate() {
+    type Change = fn(&mut Fixture);
+    let changes: [(Change, bool); 4] = [
+        (|_| {}, true),
+        (|it| set_unready(it, "x-0", &[]), false),
+        (
+            |it| {
+                it.terminate(Kind::Pod, "x-0");
+            },
+            false,
+        ),
+        (
+            |it| {
+                it.edit_pod("x-0-1", json!({"spec": {"nodeName": "lost"}}));
+                set_node(it, "lost", "Unknown", 0);
+            },
+            false,
+        ),
+    ];
+    for (case, (change, waits)) in changes.into_iter().enumerate() {
         let mut fixture = overdue(2);
-        fixture.now_seconds = second;
-        assert_eq!(fixture.reconcile("x-0").steps()[0].on_error, expected);
+        change(&mut fixture);
+        fixture.reconcile("x-1");
+        assert_eq!(recorded_action(&fixture, "x-1").is_none(), waits, "{case}");
     }
 }
 
@@ -221,32 +229,36 @@ fn group_that_recovers_while_it_waits_is_kept() {
 }
 
 #[test]
-fn invalid_or_future_turn_delays_no_group() {
-    let future = json!({"": format!("other,{}", time(9000))}).to_string();
-    for stored in ["[", r#"{"":"other,soon"}"#, future.as_str()] {
-        let mut fixture = overdue(2);
-        fixture.annotate_lws(annotation::LAST_UNREADY_RECREATION, stored);
-        fixture.reconcile("x-0");
-        assert!(recorded_action(&fixture, "x-0").is_some(), "{stored}");
-    }
-}
-
-#[test]
-fn groups_of_a_role_take_turns_across_slices() {
-    for (last_role, first_write) in [
-        ("decode", "patch Pod x-0"),
-        ("prefill", "patch DisaggregatedSet llm"),
+fn only_a_recent_recreation_for_the_deadline_in_the_same_role_delays_a_group() {
+    for (role, reason, second, waits) in [
+        ("decode", "UnreadyDeadlineExceeded", 5, true),
+        ("decode", "UnreadyDeadlineExceeded", 0, false),
+        ("decode", "UnreadyDeadlineExceeded", 9000, false),
+        ("decode", "OOMKilled", 5, false),
+        ("prefill", "UnreadyDeadlineExceeded", 5, false),
     ] {
         let mut fixture = overdue(1);
-        let last = json!({last_role: format!("other,{}", time(5))});
-        fixture.add(disaggregated_set("llm").annotation(annotation::LAST_UNREADY_RECREATION, last));
-        let metadata = json!({
-            "labels": {ds_label::NAME: "llm", ds_label::ROLE: "decode"},
-            "ownerReferences": owner("DisaggregatedSet", "llm", "llm-uid"),
-        });
-        fixture.add(lws("y").replicas(1).metadata(metadata.clone()));
-        fixture.edit(Kind::LeaderWorkerSet, "x", json!({"metadata": metadata}));
-        assert_eq!(fixture.reconcile("x-0").writes()[0], first_write);
+        fixture.add(disaggregated_set("llm"));
+        let child = |role| {
+            json!({
+                "labels": {ds_label::NAME: "llm", ds_label::ROLE: role},
+                "ownerReferences": owner("DisaggregatedSet", "llm", "llm-uid"),
+            })
+        };
+        let failure = json!({"group": "0", "pod": "y-0", "reason": reason, "time": time(second)});
+        let status = json!({"recentFailures": [failure]});
+        fixture.add(lws("y").replicas(1).metadata(child(role)).status(status));
+        fixture.edit(
+            Kind::LeaderWorkerSet,
+            "x",
+            json!({"metadata": child("decode")}),
+        );
+        fixture.reconcile("x-0");
+        assert_eq!(
+            recorded_action(&fixture, "x-0").is_none(),
+            waits,
+            "{role} {reason} {second}"
+        );
     }
 }
 

@@ -1,0 +1,33 @@
+//! Keeps the latest group failures of each LeaderWorkerSet, whose next status write includes them.
+//! Writing them from each group would delay a mass recovery with conflicts.
+
+use lws_api::failure::RecentFailure;
+
+use super::{Cache, Triggers};
+use crate::model::Lws;
+use crate::model::state::recent_failures;
+
+impl Cache {
+    /// Returns the latest failures that this manager has observed in the groups of `lws`.
+    pub(crate) fn observed_failures(&self, lws: &Lws) -> &[RecentFailure] {
+        self.observed_failures
+            .get(&lws.meta.uid)
+            .map_or(&[], Vec::as_slice)
+    }
+
+    /// Adds a failure, and triggers the LeaderWorkerSet if it is new.
+    pub(crate) fn record_failure(&mut self, lws: &Lws, failure: &RecentFailure) -> Triggers {
+        let mut triggers = Triggers::default();
+        let known = self.observed_failures(lws);
+        let merged = recent_failures::merge(known, std::slice::from_ref(failure));
+        // Nothing would remove the entry of a set that was deleted during the reconcile.
+        let exists = self
+            .lws(lws.key())
+            .is_some_and(|cached| cached.meta.uid == lws.meta.uid);
+        if exists && merged != known {
+            self.observed_failures.insert(lws.meta.uid.clone(), merged);
+            triggers.lws.insert(lws.key().clone());
+        }
+        triggers
+    }
+}
