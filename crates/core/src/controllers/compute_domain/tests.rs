@@ -6,13 +6,12 @@ use serde_json::{Value, json};
 use super::*;
 use crate::cache::Cache;
 use crate::controllers::awaited_domain::{AwaitedDomain, BLOCKED_REASONS};
-use crate::controllers::group;
 use crate::model::{ComputeDomain, DomainSupport, Lws, Pod};
 use crate::plan::executor::{Executor, Request};
 use crate::plan::{Plan, Step};
 use crate::testing::{
-    Builder, CacheExt, NOW, StepExt, compute_domain, deletes_only_if_unchanged, demo, format_steps,
-    key, leader, lws, with_domains, worker,
+    Builder, CacheExt, StepExt, compute_domain, deletes_only_if_unchanged, demo, format_steps, key,
+    leader, lws, with_domains, worker,
 };
 
 const DELETION: [&str; 3] = [
@@ -210,8 +209,8 @@ fn domain_whose_name_cannot_be_a_label_value_is_not_deleted() {
     for (length, is_deleted) in [(63, true), (64, false)] {
         let (mut cache, name) = (cache(), "d".repeat(length));
         cache.put(domain().name(&name));
-        let snapshot = group::observe(&key(&name), &cache);
-        let has_steps = snapshot.is_some_and(|it| !group::plan(&it, NOW).plan.steps.is_empty());
+        let snapshot = DomainSnapshot::observe(&key(&name), &cache);
+        let has_steps = snapshot.is_some_and(|it| !it.plan().steps.is_empty());
         assert_eq!(has_steps, is_deleted, "{length}");
     }
 }

@@ -1,7 +1,7 @@
 //! The worked examples of `docs/design/disaggregatedset.md` and of the planner's documentation.
 
 use crate::controllers::disaggregatedset::planner::RolloutDecision::Blocked;
-use crate::testing::slice::{SliceModel, bootstrap, grow_only, ordinary, ready, replicas};
+use crate::testing::slice::{SliceModel, bootstrap, ordinary, ready, replicas};
 
 #[test]
 fn plain_rollout_keeps_the_roles_in_proportion() {
