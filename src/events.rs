@@ -474,7 +474,7 @@ mod tests {
         recorder.send(normal_event("first"));
         sleep(Duration::from_secs(5)).await;
         let until = Instant::now() + Duration::from_secs(60);
-        fence.hold(until, until);
+        fence.open_until(until, until);
         let mut names = Vec::new();
         // The 409 shows that the first request was committed despite its 503.
         for code in [503, 409] {

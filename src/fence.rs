@@ -32,7 +32,7 @@ impl Fence {
         Self::from(State::Open)
     }
 
-    /// Creates a fence that admits no writes until [`Self::hold`] is called.
+    /// Creates a fence that admits no writes until [`Self::open_until`] is called.
     pub fn pending() -> Self {
         Self::from(State::Pending)
     }
@@ -42,7 +42,7 @@ impl Fence {
     }
 
     /// Admits writes that start before `until`. They must finish by `expiry`.
-    pub fn hold(&self, until: Instant, expiry: Instant) {
+    pub fn open_until(&self, until: Instant, expiry: Instant) {
         let mut state = self.0.lock();
         if *state != State::Closed {
             *state = State::Held { until, expiry };
@@ -80,7 +80,7 @@ mod tests {
         let (until, expiry) = (now + Duration::from_secs(10), now + Duration::from_secs(15));
         let fence = Fence::pending();
         assert_eq!(fence.admit(now), Err(Fenced));
-        fence.hold(until, expiry);
+        fence.open_until(until, expiry);
         assert_eq!(fence.admit(now), Ok(Some(expiry)));
         assert_eq!(fence.admit(until), Err(Fenced));
     }
@@ -90,7 +90,7 @@ mod tests {
         let now = Instant::now();
         let fence = Fence::pending();
         fence.close();
-        fence.hold(now + Duration::from_secs(10), now + Duration::from_secs(15));
+        fence.open_until(now + Duration::from_secs(10), now + Duration::from_secs(15));
         assert_eq!(fence.admit(now), Err(Fenced));
     }
 }

@@ -220,7 +220,7 @@ impl Election {
                 self.elector.succeeded(to_record(&lease), sent_at);
                 self.last = lease;
                 if let Some(fence) = self.elector.fence() {
-                    self.fence.hold(
+                    self.fence.open_until(
                         self.started + fence.start_by,
                         self.started + fence.finish_by,
                     );

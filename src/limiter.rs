@@ -95,7 +95,7 @@ impl Limiter {
 
     /// Waits until a request may start.
     pub async fn acquire(&self, namespace: &str) {
-        // A namespace reserves one token at a time, so waiting namespaces take turns.
+        // A namespace reserves one token at a time, so waiting namespaces alternate.
         let _guard = self.namespaces.lock(namespace).await;
         let wait = self.reserve(Instant::now());
         if !wait.is_zero() {

@@ -339,8 +339,8 @@ impl Manager {
         }
     }
 
-    /// Drains reconciles and events, releases the Lease, and closes the listeners last, because the
-    /// API server keeps calling them until the Service endpoints are updated.
+    /// Finishes reconciles and events, releases the Lease, and closes the listeners last, because
+    /// the API server keeps calling them until the Service endpoints are updated.
     async fn stop(self) {
         let started = Instant::now();
         self.health.set_stopping();

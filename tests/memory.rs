@@ -1,7 +1,7 @@
 //! Bounds the memory that hostile objects cost, for every watched kind.
 //!
 //! The real watches list and watch a fake API server. The tests count the heap of the whole
-//! process, so they have their own binary and take turns. `--nocapture` shows their measurements.
+//! process, so they have their own binary and run serially. `--nocapture` shows their measurements.
 
 #![allow(clippy::unwrap_used, reason = "helpers of a test")]
 
@@ -32,7 +32,7 @@ use tokio::time::timeout;
 #[global_allocator]
 static HEAP: PeakAlloc = PeakAlloc;
 /// Held by the test that measures [`HEAP`].
-static TURN: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+static SERIAL: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
 /// The most that the cache may keep for each byte of an object that one list or map has inflated.
 const MAX_FACTOR: f64 = 2.5;
@@ -133,7 +133,7 @@ const OTHER_SHAPES: [(&str, Shape); 26] = [
 
 #[tokio::test(start_paused = true)]
 async fn hostile_objects_of_every_watched_kind_cost_about_their_size() {
-    let _turn = TURN.lock().await;
+    let _serial = SERIAL.lock().await;
     let idle = measure(PODS, Vec::new()).await;
     let expected = NAMESPACED.into_iter().chain(CLUSTER_SCOPED);
     assert_eq!(idle.watched, expected.map(String::from).collect());
@@ -161,7 +161,7 @@ async fn hostile_objects_of_every_watched_kind_cost_about_their_size() {
 /// These lists are cached as typed values, which take more than [`MAX_FACTOR`] times their size.
 #[tokio::test(start_paused = true)]
 async fn lists_that_the_crd_limits_add_a_bounded_amount() {
-    let _turn = TURN.lock().await;
+    let _serial = SERIAL.lock().await;
     let list = |item: &str, count| vec![item; count].join(",");
     let sub_roles = list(r#"{"name":"a"}"#, 32);
     let rule = format!(r#"{{"onPodConditions":[{}]}}"#, list(r#"{"type":"a"}"#, 20));
@@ -176,7 +176,7 @@ async fn lists_that_the_crd_limits_add_a_bounded_amount() {
 /// Only the manager writes these lists, but a tenant can cause as many entries as the CRD allows.
 #[tokio::test(start_paused = true)]
 async fn record_of_yields_adds_a_bounded_amount() {
-    let _turn = TURN.lock().await;
+    let _serial = SERIAL.lock().await;
     let (uid, time) = ("u".repeat(36), "2026-01-01T00:00:00Z");
     let entry =
         format!(r##"{{"group":"#","leaderUID":"{uid}","competitor":"a-0","time":"{time}"}}"##);
@@ -195,7 +195,7 @@ async fn record_of_yields_adds_a_bounded_amount() {
 
 #[tokio::test(start_paused = true)]
 async fn list_is_not_held_in_memory_as_a_whole() {
-    let _turn = TURN.lock().await;
+    let _serial = SERIAL.lock().await;
     // The cache keeps nothing of these, so only the pages of the list count.
     let text = format!(r#""a":"{}""#, "a".repeat(1 << 20));
     let objects = (0..24).map(|index| object(index, ("metadata.annotations", &text), 1));
@@ -207,7 +207,7 @@ async fn list_is_not_held_in_memory_as_a_whole() {
 #[tokio::test(start_paused = true)]
 #[ignore = "suite scale: decodes about 70 MB"]
 async fn largest_objects_are_decoded_in_bounded_memory() {
-    let _turn = TURN.lock().await;
+    let _serial = SERIAL.lock().await;
     // All kinds share the code that limits metadata, and custom resources need the most.
     let in_metadata = METADATA_SHAPES.map(|shape| (LWS, shape));
     let mut failures = Vec::new();

@@ -94,7 +94,7 @@ webhooks:
   rules:
   - {apiGroups: [disaggregatedset.x-k8s.io], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [disaggregatedsets], scope: '*'}
   sideEffects: None
-# Denies changes to pod templates that would replace groups outside the rollout budget. It fails
+# Denies changes to pod templates that would replace groups outside the rollout limits. It fails
 # closed, because no pod of a group can be created while the manager is down.
 - name: vworkload.kb.io
   admissionReviewVersions: [v1]

@@ -286,7 +286,7 @@ async fn unparsable_response_has_an_unknown_outcome() {
 async fn write_has_an_unknown_outcome_after_the_lease_expires_or_it_times_out() {
     let (leading, lease_duration) = (Fence::pending(), Duration::from_secs(15));
     let now = Instant::now();
-    leading.hold(now + Duration::from_secs(10), now + lease_duration);
+    leading.open_until(now + Duration::from_secs(10), now + lease_duration);
     for (fence, timeout) in [(leading, lease_duration), (Fence::open(), WRITE_TIMEOUT)] {
         let (writer, mut handle) = writer(fence);
         let start = Instant::now();

@@ -6,7 +6,7 @@ use lws_core::model::{Kind, Lws, ObjectKey};
 /// A role of a DisaggregatedSet, or a LeaderWorkerSet that is not part of one.
 ///
 /// A DisaggregatedSet has a LeaderWorkerSet for each role, slice and revision. Series that were
-/// named after those would start anew with every rollout, and show each drained one as an outage.
+/// named after those would start anew with every rollout, and show each retired one as an outage.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Role {
     pub kind: Kind,

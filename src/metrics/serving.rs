@@ -99,9 +99,7 @@ impl Unused {
                 .into_iter()
                 .flat_map(|it| it.workers(cache));
             let mut pods: Vec<Arc<Pod>> = leader.into_iter().chain(workers).cloned().collect();
-            pods.retain(|pod| {
-                cache.is_member(lws, pod) && !pod.is_terminal() && !pod.has_stopped()
-            });
+            pods.retain(|pod| cache.is_member(lws, pod) && !pod.is_terminal() && !pod.has_exited());
             for pod in pods.iter().filter(|pod| pod.is_bound()) {
                 self.accelerators += i64::from(pod.accelerators);
             }

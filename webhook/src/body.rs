@@ -77,7 +77,7 @@ impl BodyReader {
 
     /// Reads and discards the rest of the body. Otherwise a client that is still sending would get
     /// a connection reset instead of the response.
-    pub(crate) async fn drain(mut self) {
+    pub(crate) async fn discard_rest(mut self) {
         self.prefix = Vec::new();
         while Instant::now() < self.deadline && matches!(self.next().await, Ok(Some(_))) {}
     }

@@ -23,7 +23,7 @@ pub(crate) struct Owner {
 #[derive(Debug)]
 pub(crate) struct CapacityPool {
     capacity: usize,
-    /// Enforces the capacity while evicted holders are still releasing their resources.
+    /// Enforces the capacity while evicted holders are still freeing their resources.
     permits: Arc<Semaphore>,
     reservations: Mutex<Reservations>,
 }
@@ -44,7 +44,7 @@ struct Entry {
     evicted: CancellationToken,
 }
 
-/// A share of a [`CapacityPool`], released on drop.
+/// A share of a [`CapacityPool`], freed on drop.
 #[derive(Debug)]
 pub(crate) struct Reservation {
     pool: Arc<CapacityPool>,

@@ -93,7 +93,7 @@ impl From<Outcome> for Status {
         match outcome {
             Outcome::Allowed => Self::success(),
             Outcome::Forwarded(leader) => retry(&format!(
-                "evicted the leader {leader}; this pod is deleted once the leader has stopped"
+                "evicted the leader {leader}; this pod is deleted once the leader has exited"
             )),
             Outcome::Blocked(message) | Outcome::Error(message) => retry(&message),
             Outcome::Waiting => retry("an eviction or replacement of the group is in progress"),
@@ -284,7 +284,7 @@ impl Evictions {
                 }
             }
             EvictionDecision::Replaced { .. } => Outcome::NotFound,
-            EvictionDecision::Stopped => Outcome::Stopped,
+            EvictionDecision::Exited => Outcome::Stopped,
             EvictionDecision::Uncached => {
                 let stored = self.send(pod, pods.get_metadata_opt(&pod.name)).await?;
                 match stored.map(|stored| Meta::filtered(&stored.metadata)) {

@@ -110,7 +110,7 @@ impl Admission {
         let (path, reason) = (webhook.path(), &status.message);
         info!(webhook = path, client = %peer.address, uid, namespace, reason, "request rejected");
         self.metrics.record_denial(webhook.kind(), &status.reason);
-        reader.drain().await;
+        reader.discard_rest().await;
 
         // Respond with an HTTP error instead of a denial. The mutation of workloads relies on
         // `failurePolicy: Ignore`, which does not apply to denials, and a conversion cannot be

@@ -34,7 +34,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(90);
 /// Maximum time between requests. hyper has no timeout for a client that stops reading.
 const STALL_TIMEOUT: Duration = Duration::from_secs(120);
 /// Time that requests in flight may continue after shutdown begins.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Delay after a failed accept, which usually means that file descriptors are exhausted.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Size limit of a connection's I/O buffers, and therefore of request headers.
@@ -96,7 +96,7 @@ impl Server {
 
     /// Serves until `shutdown` completes, then waits up to 5 seconds for requests in flight.
     pub async fn serve(self, shutdown: impl Future<Output = ()>) {
-        let draining = CancellationToken::new();
+        let closing = CancellationToken::new();
         let mut tasks = JoinSet::new();
         if let Ok(address) = self.listener.local_addr() {
             info!(%address, tls = self.acceptor.is_some(), "serving");
@@ -105,7 +105,7 @@ impl Server {
             loop {
                 match self.listener.accept().await {
                     Ok((stream, address)) => {
-                        if let Some(connection) = self.admit(address, &draining).await {
+                        if let Some(connection) = self.admit(address, &closing).await {
                             tasks.spawn(connection.run(stream, self.acceptor.clone()));
                         }
                     }
@@ -122,14 +122,14 @@ impl Server {
             () = shutdown => {}
         }
         drop(self.listener);
-        draining.cancel();
-        let drained = async { while tasks.join_next().await.is_some() {} };
-        if timeout(DRAIN_TIMEOUT, drained).await.is_err() {
+        closing.cancel();
+        let all_closed = async { while tasks.join_next().await.is_some() {} };
+        if timeout(CLOSE_TIMEOUT, all_closed).await.is_err() {
             warn!("closing connections that did not finish before the shutdown deadline");
         }
     }
 
-    async fn admit(&self, address: SocketAddr, draining: &CancellationToken) -> Option<Connection> {
+    async fn admit(&self, address: SocketAddr, closing: &CancellationToken) -> Option<Connection> {
         let (address, disconnect) = (address.ip(), CancellationToken::new());
         let owner = Owner {
             address,
@@ -142,7 +142,7 @@ impl Server {
                 disconnect,
             },
             router: self.router.clone(),
-            draining: draining.clone(),
+            closing: closing.clone(),
             requests: Notify::new(),
         })
     }
@@ -153,7 +153,7 @@ struct Connection {
     reservation: Reservation,
     peer: Peer,
     router: Router,
-    draining: CancellationToken,
+    closing: CancellationToken,
     /// Notified at the start of each request.
     requests: Notify,
 }
@@ -202,7 +202,7 @@ impl Connection {
         let mut connection = pin!(connection);
         let result = tokio::select! {
             result = connection.as_mut() => result,
-            () = self.draining.cancelled() => {
+            () = self.closing.cancelled() => {
                 connection.as_mut().graceful_shutdown();
                 connection.await
             }

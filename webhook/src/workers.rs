@@ -42,7 +42,7 @@ impl Workers {
         body: &[u8],
     ) -> Option<[OwnedSemaphorePermit; 2]> {
         // A namespace's backlog waits for its own semaphore. The shared ones are FIFO, so
-        // namespaces take turns in them.
+        // namespaces alternate in them.
         let permit = self.semaphore(namespace).acquire_owned().await.ok()?;
         let is_small = body.len() <= MAX_SMALL_BODY_BYTES
             && JsonSize::estimate(body).total <= MAX_SMALL_PARSED_BYTES;

@@ -201,7 +201,7 @@ spec:
       for: 5m
       labels: {severity: warning}
       annotations:
-        summary: "{{ $value | humanize }} groups of {{ $labels.namespace }}/{{ $labels.name }} exhausted their restart budget."
+        summary: "{{ $value | humanize }} groups of {{ $labels.namespace }}/{{ $labels.name }} exhausted their restart limit."
         description: Inspect the retained pods, then run `kubectl lws recover {{ $labels.name }} -n {{ $labels.namespace }}`.
         runbook_url: docs/tasks/troubleshooting.md#leaderworkersetrestartbudgetexhausted
     - alert: LwsProgressDeadlineExceeded

@@ -26,7 +26,7 @@ pub struct FailurePolicy {
     #[schemars(range(min = 1))]
     pub startup_deadline_seconds: Option<i32>,
     /// Seconds that a pod may be unready after its group was ready once. The group is then
-    /// recreated, in turn with others that are unready too. Unlimited if unset.
+    /// recreated, in sequence with others that are unready too. Unlimited if unset.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub unready_deadline_seconds: Option<i32>,
@@ -104,9 +104,9 @@ pub struct FailureRule {
 pub enum FailureAction {
     /// Leaves the group running.
     Ignore,
-    /// Recreates the group without using its restart budget.
+    /// Recreates the group without using its restart limit.
     RecreateGroupAndIgnoreMaxRestarts,
-    /// Recreates the group within its restart budget.
+    /// Recreates the group within its restart limit.
     #[default]
     RecreateGroup,
     /// Stops the group as if it had exceeded `maxGroupRestarts`.

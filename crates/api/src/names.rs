@@ -118,7 +118,7 @@ pub mod annotation {
     pub const WORKER_UIDS: &str = "leaderworkerset.sigs.k8s.io/worker-uids";
     /// UID of the leader that [`WORKER_UIDS`] was written to.
     pub const WORKER_UIDS_LEADER: &str = "leaderworkerset.sigs.k8s.io/worker-uids-leader";
-    /// `true` on the leader of an exhausted group: one that exceeded its restart budget,
+    /// `true` on the leader of an exhausted group: one that exceeded its restart limit,
     /// `maxGroupRestarts`, or matched a `FailGroup` rule.
     pub const RESTART_BUDGET_EXHAUSTED: &str =
         "leaderworkerset.sigs.k8s.io/group-restart-budget-exhausted";
@@ -266,7 +266,7 @@ pub mod ds_env {
 
 /// Finalizer that keeps the pods of an exhausted group for inspection.
 pub const EXHAUSTED_FINALIZER: &str = "leaderworkerset.sigs.k8s.io/group-restart-budget-cleanup";
-/// Scheduling gate that holds a leader until the group it replaces is deleted.
+/// Scheduling gate that blocks a leader until the group it replaces is deleted.
 pub const REPLACEMENT_GATE: &str = "leaderworkerset.sigs.k8s.io/group-replacement";
 /// Readiness gate that keeps a pod unready until the rest of its group is ready.
 pub const GROUP_READY: &str = "leaderworkerset.sigs.k8s.io/group-ready";

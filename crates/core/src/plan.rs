@@ -8,6 +8,7 @@ mod cause;
 pub mod denial;
 pub mod events;
 pub mod executor;
+mod expected_controller;
 mod intent;
 mod intervention;
 pub(crate) mod metadata_patch;

@@ -17,7 +17,7 @@ const EXAMPLES: &str = "Examples:
   kubectl lws preview -f llm.yaml      Show what applying a manifest would do
   kubectl lws rollout status llm       Wait for a rollout to complete
   kubectl lws rollout undo llm         Roll back to the previous revision
-  kubectl lws recover llm              Recreate groups that exhausted their restart budget
+  kubectl lws recover llm              Recreate groups that exhausted their restart limit
   kubectl lws validate -f llm.yaml     Validate a manifest without a cluster
   kubectl lws doctor                   Check the installation";
 
@@ -42,7 +42,7 @@ enum Command {
     Rollout(rollout::Command),
     /// Show what applying a manifest would do.
     Preview(preview::Arguments),
-    /// Recreate groups that exhausted their restart budget.
+    /// Recreate groups that exhausted their restart limit.
     Recover(recover::Arguments),
     /// Validate manifests without a cluster.
     Validate(validate::Arguments),

@@ -1,4 +1,4 @@
-//! `kubectl lws recover`: recreates groups that exhausted their restart budget.
+//! `kubectl lws recover`: recreates groups that exhausted their restart limit.
 //!
 //! The command only annotates the leader pod. The controller recreates the group.
 
@@ -25,7 +25,7 @@ use crate::update::patch_params;
   kubectl lws recover llm        Recover all groups that exceeded maxGroupRestarts
   kubectl lws recover llm 1      Recover only group 1
 
-Recovery resets the restart budget and removes the failed pods, so inspect them first.")]
+Recovery resets the restart limit and removes the failed pods, so inspect them first.")]
 pub struct Arguments {
     /// NAME or lws/NAME.
     name: NameArg,
@@ -78,7 +78,7 @@ pub async fn run(connection: &Connection, arguments: &Arguments) -> Result<ExitC
 /// Selects the leader pods to annotate.
 ///
 /// # Errors
-/// Fails if `group` does not exist or has not exhausted its restart budget.
+/// Fails if `group` does not exist or has not exhausted its restart limit.
 pub fn select_leaders<'a>(leaders: &'a [Pod], group: Option<&str>) -> Result<Vec<&'a Pod>, String> {
     let is_exhausted = |leader: &&Pod| state::is_exhausted(&Meta::filtered(&leader.metadata));
     let Some(group) = group else {
@@ -91,7 +91,7 @@ pub fn select_leaders<'a>(leaders: &'a [Pod], group: Option<&str>) -> Result<Vec
     if !is_exhausted(&leader) {
         let name = leader.name_any();
         return Err(format!(
-            "the restart budget of group {group} is not exhausted; to recreate the group, delete its leader pod {name}"
+            "the restart limit of group {group} is not exhausted; to recreate the group, delete its leader pod {name}"
         ));
     }
     Ok(vec![leader])

@@ -387,7 +387,7 @@ fn restart_ds(stored: Lenient<DynamicObject>, now: Timestamp) -> Result<Value> {
     Ok(restart_roles(serde_json::to_value(stored.object)?, now))
 }
 
-/// Follows the rollouts in turn. The timeout applies to all of them together.
+/// Follows the rollouts in sequence. The timeout applies to all of them together.
 async fn follow(
     cluster: &Cluster,
     names: &[ObjectName],

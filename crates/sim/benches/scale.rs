@@ -16,7 +16,7 @@ use lws_core::runtime::Controller;
 use lws_sim::direct;
 
 use self::fixture::{ScaledCluster, converged, vllm};
-use self::measure::{drain, resident_mib};
+use self::measure::{resident_mib, run_until_idle};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -60,8 +60,8 @@ fn main() -> ExitCode {
     let start = Instant::now();
     runtime.start_leading(Duration::ZERO);
     let startup = listing + start.elapsed();
-    let lws = drain(&mut runtime, Controller::LeaderWorkerSet);
-    let group = drain(&mut runtime, Controller::Group);
+    let lws = run_until_idle(&mut runtime, Controller::LeaderWorkerSet);
+    let group = run_until_idle(&mut runtime, Controller::Group);
     assert_eq!(group.len(), (namespaces * groups) as usize);
     let key = ObjectKey::new("tenant-0", "vllm");
     assert_eq!(

@@ -284,7 +284,7 @@ impl Store {
         let mut object = (*live).clone();
         apply::apply(by, body, &mut object);
         defaults::fill(key.kind, &mut object);
-        apply::release_edited_fields(&live, &mut object);
+        apply::disown_edited_fields(&live, &mut object);
         admission(&mut object, &live)?;
         self.update(by, key, &live, object)
     }

@@ -104,7 +104,7 @@ impl Search {
             depth_left -= 1;
             let next = roots
                 .iter()
-                .flat_map(|(world, crashes, path)| self.successors(world, *crashes, path))
+                .flat_map(|(world, crashes, path)| self.next_states(world, *crashes, path))
                 .filter(|(world, crashes, _)| self.is_new(world, *crashes, depth_left))
                 .collect();
             roots = next;
@@ -127,7 +127,7 @@ impl Search {
         if depth_left == 0 {
             return self.visit_leaf(world, path);
         }
-        for (next, crashes, path) in self.successors(world, crashes, path) {
+        for (next, crashes, path) in self.next_states(world, crashes, path) {
             if self.counterexample.get().is_some() {
                 return;
             }
@@ -138,31 +138,31 @@ impl Search {
         }
     }
 
-    /// Returns the successors of a state, each with its remaining crashes and its path.
-    fn successors(
+    /// Returns the next states of a state, each with its remaining crashes and its path.
+    fn next_states(
         &self,
         world: &World,
         crashes: u8,
         path: &[String],
     ) -> Vec<(World, u8, Vec<String>)> {
         let extended_path = |step: String| path.iter().cloned().chain([step]).collect::<Vec<_>>();
-        let mut successors = Vec::new();
+        let mut next_states = Vec::new();
         let mut world = world.clone();
         for index in 0..world.choices() {
             let mut next = world.clone();
             let (step, result) = next.choose(index);
             self.steps.fetch_add(1, Ordering::Relaxed);
             match result {
-                Ok(()) => successors.push((next, crashes, extended_path(step))),
+                Ok(()) => next_states.push((next, crashes, extended_path(step))),
                 Err(violation) => self.record(violation, extended_path(step)),
             }
         }
         if crashes > 0 && world.active_manager().is_some() {
             let mut next = world.clone();
             next.crash_active_manager();
-            successors.push((next, crashes - 1, extended_path("crash".to_owned())));
+            next_states.push((next, crashes - 1, extended_path("crash".to_owned())));
         }
-        successors
+        next_states
     }
 
     fn is_new(&self, world: &World, crashes: u8, depth_left: u8) -> bool {

@@ -7,7 +7,7 @@
 //! A plan is the list of writes that one reconcile derives from its snapshot of the cache. A
 //! cluster has converged when faults have ended and no more writes occur. The glossary in
 //! `docs/README.md` defines the API's terms, and `docs/design/disaggregatedset.md` those of
-//! DisaggregatedSet rollouts: child, target and drain.
+//! DisaggregatedSet rollouts: child, target and retirement.
 
 pub(crate) mod capacity;
 mod claims;
@@ -80,7 +80,7 @@ pub enum Invariant {
     /// `RecreateGroupAfterStart` does not recreate a group with a pending pod.
     PendingGroupKept,
     /// Recreations are counted and stop at `maxGroupRestarts`.
-    RestartBudget,
+    RestartLimit,
     /// Recreations wait for `restartBackoff`, and those of unready groups for their turn.
     RestartBackoff,
     /// A revision identifies one template, and workers have their leader's revision.
@@ -97,7 +97,7 @@ pub enum Invariant {
     GroupsThatFitServe,
     /// A rollout with surge lets at most `maxUnavailable` new groups wait for nodes.
     StartLimit,
-    /// The successor of a group that served is not gated or denied in favor of a new group.
+    /// The replacement of a group that served is not gated or denied in favor of a new group.
     RecoveryFirst,
     /// Evictions and preemptions keep the whole groups that `disruptionPolicy` requires.
     DisruptionBudget,
@@ -121,8 +121,8 @@ pub enum Invariant {
     RolesAdvanceTogether,
     /// An old revision keeps all of its roles or none.
     WholeRevisions,
-    /// A revision is deleted only after it is drained.
-    DrainBeforeDelete,
+    /// A revision is deleted only after it is retired.
+    RetireBeforeDelete,
     /// Roles and sub-roles get the replicas that their spec or scaler specifies.
     RoleReplicas,
     /// A slice's steps affect only its children, and only removed slices are deleted.

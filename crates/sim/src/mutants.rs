@@ -37,8 +37,8 @@ pub enum Mutant {
     InflatesUpdatedReplicas,
     /// Never creates the headless Service.
     SkipsService,
-    /// Never deletes drained children.
-    KeepsDrainedRevisions,
+    /// Never deletes retired children.
+    KeepsRetiredRevisions,
     /// Never deletes old ControllerRevisions.
     KeepsControllerRevisions,
     /// Keeps the finalizer of exhausted groups in a terminating namespace.
@@ -69,7 +69,7 @@ pub enum Mutant {
     IgnoresPendingPods,
     /// Does not count recreations.
     SkipsRestartCount,
-    /// Gives each replacement Hash group a fresh restart budget.
+    /// Gives each replacement Hash group a fresh restart limit.
     SkipsCountInheritance,
     /// Treats the restart backoff as expired.
     SkipsBackoff,
@@ -105,7 +105,7 @@ pub enum Mutant {
     KeepsComputeDomains,
     /// Creates children with one replica during a rollout.
     StartsNonEmpty,
-    /// Changes the template of a draining child.
+    /// Changes the template of a retiring child.
     EditsChildTemplate,
     /// Scales the target revision up in one step.
     GrowsInOneStep,
@@ -113,15 +113,15 @@ pub enum Mutant {
     AssumesGroupsReady,
     /// Scales an old revision up instead of down.
     GrowsOldRevision,
-    /// Drains only role `a` of an old revision.
-    DrainsOneRole,
-    /// Deletes old children instead of draining them.
-    DeletesUndrained,
+    /// Retires only role `a` of an old revision.
+    RetiresOneRole,
+    /// Deletes old children instead of retiring them.
+    DeletesUnretired,
     /// Ignores the replicas of role scalers.
     IgnoresScalers,
     /// Deletes a child as if its slice had been removed.
     RemovesLiveSlice,
-    /// Updates the `initial-replicas` annotation of a child while draining it.
+    /// Updates the `initial-replicas` annotation of a child while retiring it.
     RewritesInitialReplicas,
     /// Deletes children with foreground propagation.
     DeletesInForeground,
@@ -262,13 +262,13 @@ impl Mutation {
                 GrowsInOneStep if next > current => body["spec"]["replicas"] = json!(4),
                 _ if next >= current => {}
                 GrowsOldRevision => body["spec"]["replicas"] = json!(current + 1),
-                DrainsOneRole if child.role() == "a" => body["spec"]["replicas"] = json!(0),
+                RetiresOneRole if child.role() == "a" => body["spec"]["replicas"] = json!(0),
                 EditsChildTemplate => body["spec"]["leaderWorkerTemplate"] = json!({"size": 2}),
                 RewritesInitialReplicas => {
                     body["metadata"]["annotations"][INITIAL_REPLICAS] = json!(next.to_string());
                 }
-                DeletesUndrained => {
-                    step.reason = Reason::RevisionDrained;
+                DeletesUnretired => {
+                    step.reason = Reason::RevisionRetired;
                     step.intent = delete(target, &precondition.uid);
                 }
                 _ => {}
@@ -300,7 +300,7 @@ fn drops(mutant: Mutant, step: &Step) -> bool {
     let is_patch = matches!(step.intent, Intent::Patch { .. });
     match (mutant, step.reason) {
         (SkipsService, Reason::ServiceMissing)
-        | (KeepsDrainedRevisions, Reason::RevisionDrained)
+        | (KeepsRetiredRevisions, Reason::RevisionRetired)
         | (KeepsControllerRevisions, Reason::RevisionObsolete)
         | (NeverRecreates, Reason::GroupFailed)
         | (SkipsCountInheritance, Reason::CountInherited)
@@ -366,7 +366,7 @@ fn mutate_step(mutant: Mutant, step: &mut Step) {
             step.intent = delete(target, &precondition.uid);
         }
         (DeletesRunningLeader, Reason::GroupFailed, _) => step.reason = Reason::LeaderTerminated,
-        (RemovesLiveSlice, Reason::RevisionDrained, _) => step.reason = Reason::SliceRemoved,
+        (RemovesLiveSlice, Reason::RevisionRetired, _) => step.reason = Reason::SliceRemoved,
         _ => {}
     }
 }

@@ -26,7 +26,6 @@
 //! | A serving pod | A pod that is ready and not terminating |
 
 mod avoidance;
-mod budgets;
 mod case;
 mod checks;
 mod combined;
@@ -43,6 +42,7 @@ mod failure_policy;
 mod gang;
 mod generators;
 mod hash;
+mod limits;
 mod managers;
 mod min_ready;
 mod node_loss;
@@ -101,8 +101,8 @@ pub fn suite(name: &str) -> Vec<Scenario> {
         "rollouts" => rollouts::scenarios(),
         "min_ready" => min_ready::scenarios(),
         "stopped" => stopped::scenarios(),
-        "budgets" => budgets::scenarios(),
-        "full_cluster" => budgets::full_cluster_scenarios(),
+        "limits" => limits::scenarios(),
+        "full_cluster" => limits::full_cluster_scenarios(),
         "ownership" => ownership::scenarios(),
         "write_back" => write_back::scenarios(),
         "other_writers" => other_writers::scenarios(),

@@ -12,7 +12,7 @@ use lws_core::runtime::Controller;
 use lws_sim::direct;
 
 use self::fixture::{ScaledCluster, converged, vllm};
-use self::measure::{drain, resident_mib};
+use self::measure::{resident_mib, run_until_idle};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -30,8 +30,11 @@ fn memory_per_pod_is_within_the_target_even_during_a_relist() {
 
     cluster.list_into(&mut runtime);
     runtime.start_leading(Duration::ZERO);
-    assert_eq!(drain(&mut runtime, Controller::LeaderWorkerSet).len(), 20);
-    assert_eq!(drain(&mut runtime, Controller::Group).len(), 5000);
+    assert_eq!(
+        run_until_idle(&mut runtime, Controller::LeaderWorkerSet).len(),
+        20
+    );
+    assert_eq!(run_until_idle(&mut runtime, Controller::Group).len(), 5000);
     cluster.list_into(&mut runtime);
 
     let (_, peak) = resident_mib();

@@ -11,7 +11,7 @@ pub const MANUAL_STATUS: &str = "e2e.lws/manual-status";
 /// (`"grace"`). The delay restarts whenever the terminating pod changes.
 pub const DELETE_AFTER: &str = "e2e.lws/delete-after";
 /// A pod annotation (any value) that keeps a deleted pod terminating as long as it is set.
-pub const HOLD_DELETION: &str = "e2e.lws/hold-deletion";
+pub const BLOCK_DELETION: &str = "e2e.lws/hold-deletion";
 
 /// KWOK's stages.
 pub(crate) const STAGES: &str = include_str!("kwok.yaml");
@@ -153,7 +153,7 @@ mod tests {
             assert!(selector.contains(MANUAL_STATUS), "{name}");
         }
         let delete = stage("pod-delete")["spec"].to_string();
-        assert!(delete.contains(HOLD_DELETION));
+        assert!(delete.contains(BLOCK_DELETION));
         assert!(delete.contains(DELETE_AFTER));
     }
 

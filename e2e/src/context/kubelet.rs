@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, bail};
 use jiff::Timestamp;
-use lws_testenv::HOLD_DELETION;
+use lws_testenv::BLOCK_DELETION;
 use serde_json::{Value, json};
 
 use super::TestContext;
@@ -115,7 +115,7 @@ impl TestContext {
         self.patch_pod_status(&pod, status).await
     }
 
-    /// Reports that the containers of a terminating pod have stopped.
+    /// Reports that the containers of a terminating pod have exited.
     pub async fn stop_containers(&self, name: &str) -> Result<()> {
         let pod = self.state().pod(name).clone();
         let status = json!({"phase": "Failed", "conditions": conditions(&pod, "False")});
@@ -123,18 +123,18 @@ impl TestContext {
     }
 
     /// Keeps these pods terminating once they are deleted, until [`Self::finish_termination`].
-    pub async fn hold_termination(&self, names: &[&str]) -> Result<()> {
+    pub async fn block_termination(&self, names: &[&str]) -> Result<()> {
         for name in names {
-            self.annotate(Kind::Pod, name, json!({HOLD_DELETION: "true"}))
+            self.annotate(Kind::Pod, name, json!({BLOCK_DELETION: "true"}))
                 .await?;
         }
         Ok(())
     }
 
-    /// Lets the pods that were passed to [`Self::hold_termination`] finish terminating.
+    /// Lets the pods that were passed to [`Self::block_termination`] finish terminating.
     pub async fn finish_termination(&self, names: &[&str]) -> Result<()> {
         for name in names {
-            self.annotate(Kind::Pod, name, json!({HOLD_DELETION: null}))
+            self.annotate(Kind::Pod, name, json!({BLOCK_DELETION: null}))
                 .await?;
         }
         Ok(())

@@ -61,9 +61,10 @@ async fn lose_nodes_to_surge_and_undo(ctx: &TestContext, shape: Shape) -> Result
     ctx.wait_for_event("Warning", "GroupUnschedulable", "")
         .await?;
 
-    // Otherwise the successor can be scheduled while the surge group is in the scheduler's backoff.
+    // Otherwise the replacement can be scheduled while the surge group is in the scheduler's
+    // backoff.
     let (leader, worker) = first_group(ctx)?;
-    ctx.hold_termination(&[leader.name()]).await?;
+    ctx.block_termination(&[leader.name()]).await?;
     ctx.restart_container(worker.name(), "c").await?;
     ctx.wait_for("the surge group has a node", |state| {
         let mut pods = state.all(Kind::Pod);

@@ -63,7 +63,7 @@ async fn groups_that_wait_for_nodes_are_left_alone() -> Result<()> {
 }
 
 #[tokio::test]
-async fn new_groups_wait_for_their_turn_and_say_so_but_a_crashed_one_does_not() -> Result<()> {
+async fn new_groups_wait_in_a_queue_and_say_so_but_a_crashed_one_does_not() -> Result<()> {
     on_shared_cluster(async |ctx| ctx.for_every_shape(1, new_groups_wait_at_the_gate).await).await
 }
 
@@ -114,7 +114,7 @@ async fn surge_groups_wait_for_preempted_pods(ctx: &TestContext, shape: Shape) -
         ctx.wait_for("the batch pod runs", |state| state.pod(name).is_ready())
             .await?;
     }
-    ctx.hold_termination(&batch).await?;
+    ctx.block_termination(&batch).await?;
     ctx.apply(set(NEW)).await?;
     ctx.wait_for("both batch pods are preempted", |state| {
         batch.iter().all(|name| state.pod(name).is_terminating())

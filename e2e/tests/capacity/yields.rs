@@ -54,7 +54,7 @@ async fn wait_for_serving(ctx: &TestContext, groups: usize) -> Result<()> {
         state.serving_groups().len() == groups
             && !pods.any(|pod| pod.is_terminating() || pod.has_scheduling_gate(REPLACEMENT_GATE))
     };
-    let description = format!("{groups} groups serve and no successor is held");
+    let description = format!("{groups} groups serve and no replacement is gated");
     ctx.wait_for_within(TIMEOUT, &description, holds).await
 }
 
@@ -122,7 +122,7 @@ async fn one_of_two_sets_serves(ctx: &TestContext, shape: Shape) -> Result<()> {
         matches!(placed[..], [one, other] if one == other)
     };
     ctx.wait_for("one set has both nodes", is_whole).await?;
-    // The successor is released, so that a node autoscaler sees it.
+    // The replacement is ungated, so that a node autoscaler sees it.
     wait_for_unschedulable(ctx, 1).await?;
     assert!(is_whole(&ctx.state()));
     Ok(())
@@ -147,7 +147,7 @@ async fn group_leaves_a_small_rack(
     confine: fn(LwsBuilder) -> LwsBuilder,
 ) -> Result<()> {
     ctx.add_gpu_nodes("small", 2, 1).await?;
-    // The template's own preference would lead every successor back.
+    // The template's own preference would lead every replacement back.
     let small = json!({"key": "rack", "operator": "In", "values": ["small"]});
     let preferred = json!([{"weight": 10, "preference": {"matchExpressions": [small]}}]);
     let affinity =
@@ -155,7 +155,7 @@ async fn group_leaves_a_small_rack(
     let lws = confine(set(ctx, "llm", 1, 3)).pod(json!({"spec": {"affinity": affinity}}));
     ctx.create(shape.build(lws.clone().spec(json!({"capacityPolicy": null}))))
         .await?;
-    let report = "1 of them hold room for 2 pod(s) with 2 nvidia.com/gpu";
+    let report = "1 of them occupy room for 2 pod(s) with 2 nvidia.com/gpu";
     ctx.wait_for_event("Warning", "GroupUnschedulable", report)
         .await?;
     ctx.wait_for_event(
@@ -212,8 +212,8 @@ async fn retries_back_off_if_no_rack_fits(ctx: &TestContext, shape: Shape) -> Re
         let description = format!("a yield follows {rounds} unsuccessful round(s)");
         ctx.wait_for(&description, |state| pause(state, rounds).is_some())
             .await?;
-        let (released, yielded) = pause(&ctx.state(), rounds).expect("it was observed");
-        assert!(yielded >= released + DEADLINE * 2_u32.pow(rounds));
+        let (ungated, yielded) = pause(&ctx.state(), rounds).expect("it was observed");
+        assert!(yielded >= ungated + DEADLINE * 2_u32.pow(rounds));
     }
     Ok(())
 }

@@ -283,7 +283,8 @@ async fn assign_lease(ctx: &TestContext, holder: &str, seconds: u32) -> Result<(
 
 /// A manager without the Lease admits the new workers, which become ready under the old leaders.
 #[tokio::test]
-async fn groups_whose_workers_were_replaced_during_an_outage_are_recreated_in_turn() -> Result<()> {
+async fn groups_whose_workers_were_replaced_during_an_outage_are_recreated_in_sequence()
+-> Result<()> {
     on_own_cluster("replaced-workers", async |ctx| {
         let sets = Set::all();
         let gpus: u32 = sets.iter().map(|set| set.gpus()).sum();

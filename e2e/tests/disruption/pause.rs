@@ -224,9 +224,9 @@ async fn hash_replacement_does_not_wait_for_scaled_down_groups() -> Result<()> {
         ctx.sync_watches().await?;
         let all: Vec<String> = ctx.state().pod_uids("demo").into_keys().collect();
         let all: Vec<&str> = all.iter().map(String::as_str).collect();
-        ctx.hold_termination(&all).await?;
+        ctx.block_termination(&all).await?;
         ctx.scale("demo", 1).await?;
-        ctx.wait_for("two groups drain and get no replacement", |state| {
+        ctx.wait_for("two groups terminate and get no replacement", |state| {
             let unreplaced = state.lws("demo").at("/status/unreplacedGroups").as_array();
             unreplaced.is_some_and(|keys| keys.len() == 2) && pods(state, OLD).count() == 1
         })
@@ -244,11 +244,11 @@ async fn hash_replacement_does_not_wait_for_scaled_down_groups() -> Result<()> {
             pods(state, OLD).any(|pod| pod.uid() != last.uid() && pod.is_ready())
         })
         .await?;
-        let draining: Vec<&str> = all
+        let leaving: Vec<&str> = all
             .into_iter()
             .filter(|name| *name != last.name())
             .collect();
-        ctx.finish_termination(&draining).await
+        ctx.finish_termination(&leaving).await
     })
     .await
 }

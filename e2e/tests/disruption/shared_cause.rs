@@ -125,7 +125,7 @@ async fn set_node_ready(ctx: &TestContext, name: &str, ready: Value) -> Result<(
 }
 
 #[tokio::test]
-async fn ignored_sidecar_costs_no_group_and_unready_groups_take_turns() -> Result<()> {
+async fn ignored_sidecar_costs_no_group_and_unready_groups_are_queued() -> Result<()> {
     const DEADLINE: u64 = 3;
     let scenario = async |ctx: &TestContext, shape: Shape| {
         let rule = json!({"action": "Ignore", "containerNames": ["log"]});
@@ -215,7 +215,7 @@ async fn after_seconds_applies_to_a_deleted_node() -> Result<()> {
         let lws = gpu_groups(ctx, 1, json!({"nodeLost": {"afterSeconds": 2}}));
         let old = start(ctx, shape, lws, 1).await?;
         let worker = pods(ctx, |pod| !pod.is_leader()).remove(0);
-        ctx.hold_termination(&[worker.name()]).await?;
+        ctx.block_termination(&[worker.name()]).await?;
 
         let nodes = Api::<Node>::all(ctx.client());
         let name = worker.str_at("/spec/nodeName");

@@ -110,7 +110,7 @@ async fn removing_a_slice_stops_the_leader_before_its_workers() -> Result<()> {
             .await?;
         let leader = format!("{}-0", ctx.state().child_names("llm")[1]);
         let worker = format!("{leader}-1");
-        ctx.hold_termination(&[&leader]).await?;
+        ctx.block_termination(&[&leader]).await?;
         ctx.replace_ds_spec(set).await?;
         ctx.wait_for("the leader is terminating", |state| {
             state.get(Kind::Pod, &leader).is_terminating()
@@ -122,7 +122,7 @@ async fn removing_a_slice_stops_the_leader_before_its_workers() -> Result<()> {
                 .find(Kind::Pod, &worker)
                 .is_some_and(|pod| !pod.is_terminating())
         };
-        assert!(is_running(&ctx.state()), "the worker stopped early");
+        assert!(is_running(&ctx.state()), "the worker exited early");
         ctx.finish_termination(&[&leader]).await?;
         ctx.wait_for("the worker stops", |state| !is_running(state))
             .await

@@ -180,7 +180,7 @@ async fn kueue_admits_whole_groups() -> Result<()> {
         rollout_without_surge_reuses_quota(ctx, &kueue).await?;
         surge_group_needs_quota(ctx, &kueue).await?;
         recreated_group_keeps_its_quota(ctx).await?;
-        deletion_releases_quota(ctx, &kueue).await?;
+        deletion_frees_quota(ctx, &kueue).await?;
         groups_without_leader_template(ctx, &kueue).await?;
         example_runs(ctx).await?;
         workers_on_one_host(ctx).await?;
@@ -228,7 +228,7 @@ async fn quota_for_two_of_three_groups(ctx: &TestContext, kueue: &Kueue<'_>) -> 
     kueue.wait_for_admitted("demo", 3, 3).await
 }
 
-/// Checks that scaling down releases quota and that a group beyond the quota stays fully gated.
+/// Checks that scaling down frees quota and that a group beyond the quota stays fully gated.
 async fn more_groups_than_quota(ctx: &TestContext, kueue: &Kueue<'_>) -> Result<()> {
     ctx.create(queued_with_leader("other", 1)).await?;
     kueue.wait_for_admitted("other", 1, 0).await?;
@@ -332,7 +332,7 @@ async fn recreated_group_keeps_its_quota(ctx: &TestContext) -> Result<()> {
     ctx.wait_for_available("demo").await
 }
 
-async fn deletion_releases_quota(ctx: &TestContext, kueue: &Kueue<'_>) -> Result<()> {
+async fn deletion_frees_quota(ctx: &TestContext, kueue: &Kueue<'_>) -> Result<()> {
     kueue.set_quota(8)?;
     ctx.create(queued_with_leader("next", 1)).await?;
     kueue.wait_for_admitted("next", 1, 0).await?;

@@ -28,7 +28,7 @@ const ROLE_PATCH: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
     "/../config/components/computedomain/role_patch.yaml"
 );
-/// Keeps a pod after its containers have stopped.
+/// Keeps a pod after its containers have exited.
 const HOLD: &str = "example.com/hold";
 
 #[tokio::test]

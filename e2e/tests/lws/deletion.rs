@@ -148,7 +148,7 @@ async fn cascading_deletion_stops_parallel_workers_before_their_leader_is_gone()
             ctx.create_and_wait(lws.spec(json!({"podTerminationPolicy": "Parallel"})))
                 .await?;
             let leader = format!("{cascade}-0");
-            ctx.hold_termination(&[&leader]).await?;
+            ctx.block_termination(&[&leader]).await?;
             ctx.kubectl_line(&format!(
                 "delete lws/{cascade} --cascade={cascade} --wait=false"
             ))
@@ -166,7 +166,7 @@ async fn cascading_deletion_stops_parallel_workers_before_their_leader_is_gone()
 }
 
 #[tokio::test]
-async fn workers_stop_while_a_finalizer_keeps_their_stopped_leader() -> Result<()> {
+async fn workers_stop_while_a_finalizer_keeps_their_exited_leader() -> Result<()> {
     on_shared_cluster(async |ctx| {
         for (name, identity) in SETS {
             ctx.create_and_wait(LwsBuilder::new(name, 2, 2).identity(identity))
@@ -269,7 +269,7 @@ async fn foreground_deletion_stops_a_rollout_and_leaves_nothing() -> Result<()> 
         let pods = [
             "demo-0", "demo-0-1", "demo-1", "demo-1-1", "demo-2", "demo-2-1",
         ];
-        ctx.hold_termination(&pods).await?;
+        ctx.block_termination(&pods).await?;
         let since = ctx.history_position();
         ctx.delete_foreground(Kind::Lws, "demo").await?;
         tokio::time::sleep(Duration::from_secs(10)).await;
@@ -352,7 +352,7 @@ async fn recreated_lws_does_not_adopt_its_predecessors_children() -> Result<()> 
             objects.map(|object| object.uid().to_owned()).collect()
         };
         let pods = ["demo-0", "demo-0-1", "demo-1", "demo-1-1"];
-        ctx.hold_termination(&pods).await?;
+        ctx.block_termination(&pods).await?;
         ctx.delete(Kind::Lws, "demo").await?;
         ctx.create(LwsBuilder::new("demo", 2, 2)).await?;
         tokio::time::sleep(Duration::from_secs(3)).await;

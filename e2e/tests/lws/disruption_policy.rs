@@ -86,7 +86,7 @@ fn assert_replaced_one_at_a_time(state: &NamespaceState, lws: &str, size: usize,
         } else if group.remove(pod.uid()).is_some() {
             assert!(
                 !group.values().any(|pod| pod.is_leader()),
-                "{} stopped before its leader",
+                "{} exited before its leader",
                 pod.name()
             );
         }

@@ -188,7 +188,7 @@ async fn replacement_waits_for_all_pods_of_the_old_group() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create_and_wait(hash(2, 2)).await?;
         let (worker, failed) = first_worker_and_leader(ctx)?;
-        ctx.hold_termination(&[&worker]).await?;
+        ctx.block_termination(&[&worker]).await?;
         ctx.delete(Kind::Pod, &failed).await?;
         ctx.wait_for("the replacement is deferred", |state| {
             // The event can arrive before the status shows the lost group.

@@ -10,8 +10,8 @@ use lws_e2e::{Kind, LwsBuilder, on_own_cluster};
 #[tokio::test]
 async fn exhausted_group_does_not_block_namespace_deletion() -> Result<()> {
     on_own_cluster("namespace", async |ctx| {
-        let budget = serde_json::json!({"maxGroupRestarts": 0});
-        ctx.create_and_wait(LwsBuilder::new("demo", 2, 2).group(budget))
+        let limit = serde_json::json!({"maxGroupRestarts": 0});
+        ctx.create_and_wait(LwsBuilder::new("demo", 2, 2).group(limit))
             .await?;
         ctx.delete(Kind::Pod, "demo-0-1").await?;
         ctx.wait_for_condition("demo", "Degraded").await?;

@@ -76,7 +76,7 @@ fn pin_images(stamps: bool) -> impl Fn(&mut Value) + Clone + Send + Sync + 'stat
     }
 }
 
-/// Checks that a new image is rolled out within the budget and pinned, and that scaling then
+/// Checks that a new image is rolled out within the limits and pinned, and that scaling then
 /// restarts nothing.
 async fn check_rollout_and_scaling(ctx: &TestContext) -> Result<()> {
     create_sets(ctx).await?;

@@ -91,7 +91,7 @@ async fn old_workers_do_not_recreate_the_new_group() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.create_and_wait(LwsBuilder::new("demo", 1, 2)).await?;
         let before = ctx.state().group_uids("demo", 0);
-        ctx.hold_termination(&["demo-0", "demo-0-1"]).await?;
+        ctx.block_termination(&["demo-0", "demo-0-1"]).await?;
         ctx.delete(Kind::Pod, "demo-0").await?;
         ctx.wait_for_steady_state().await?;
         ctx.finish_termination(&["demo-0"]).await?;
@@ -228,7 +228,7 @@ async fn check_recreation_waits_for_start(set: LwsBuilder) -> Result<()> {
     .await
 }
 
-/// A group that exceeds `maxGroupRestarts`, its restart budget, is *exhausted*: it terminates, and
+/// A group that exceeds `maxGroupRestarts`, its restart limit, is *exhausted*: it terminates, and
 /// its pods are kept until a user annotates the leader to recover it.
 #[tokio::test]
 async fn exhausted_group_is_retained_until_recovered() -> Result<()> {
@@ -240,10 +240,10 @@ async fn exhausted_group_is_retained_until_recovered() -> Result<()> {
         ctx.restart_container("demo-0-1", "c").await?;
         wait_for_recreation(ctx, &before).await?;
         let second = uids(ctx);
-        // A recovery requested before the budget is exhausted must have no effect.
+        // A recovery requested before the limit is exhausted must have no effect.
         recover(ctx).await?;
         ctx.restart_container("demo-0-1", "c").await?;
-        ctx.wait_for("the restart budget is exhausted", |state| {
+        ctx.wait_for("the restart limit is exhausted", |state| {
             let pods = state.group("demo", 0);
             state.lws("demo").is("Degraded") && pods.iter().all(|pod| pod.is_terminating())
         })

@@ -38,14 +38,14 @@ async fn changes_outside_the_template_start_no_rollout() -> Result<()> {
         ctx.create_and_wait(set.clone()).await?;
         ctx.wait_for_steady_state().await?;
         let before = revision_state(ctx);
-        let budget =
+        let limit =
             json!({"rolloutStrategy": {"rollingUpdateConfiguration": {"maxUnavailable": 2}}});
         let changes = [
             json!({"metadata": {"labels": {"team": "x"}}}),
             json!({"metadata": {"labels": {"team": "y"}}}),
             json!({"spec": {"replicas": 3}}),
             json!({"spec": {"replicas": 2}}),
-            json!({"spec": budget}),
+            json!({"spec": limit}),
             json!({"spec": {"startupPolicy": "LeaderReady"}}),
             json!({"spec": {"networkConfig": {"subdomainPolicy": "Shared"}}}),
         ];

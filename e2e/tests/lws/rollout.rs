@@ -41,11 +41,11 @@ async fn check(case: Case) -> Result<()> {
             assert_eq!(state.replicas_and_partitions("demo", since), case.sequence);
             assert_eq!(state.min_ready_groups("demo", since), case.min_ready);
             state.assert_image("demo", "nginx:1.28");
-            let budget = (case.max_surge + case.max_unavailable).max(1);
+            let limit = (case.max_surge + case.max_unavailable).max(1);
             let leaders = state.stateful_set("demo");
             assert_eq!(
                 leaders.at("/spec/updateStrategy/rollingUpdate/maxUnavailable"),
-                &stored_max_unavailable(budget)
+                &stored_max_unavailable(limit)
             );
             let surge = format!("demo-{}", case.replicas);
             let has_surged = !state.observed_uids(Kind::Pod, &surge).is_empty();

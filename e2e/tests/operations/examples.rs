@@ -25,7 +25,7 @@ const CONCURRENT: [(&str, &str); 7] = [
     ("hpa/lws.yaml", "scaled"),
     ("kueue/lws.yaml", "queued"),
     ("nginx/lws.yaml", "leaderworkerset-sample"),
-    ("restart-budget/lws.yaml", "careful"),
+    ("restart-limit/lws.yaml", "careful"),
     ("rollout-strategies/canary.yaml", "canary"),
     ("rollout-strategies/fast.yaml", "fast"),
     ("rollout-strategies/surge.yaml", "no-gap"),

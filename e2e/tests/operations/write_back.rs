@@ -296,7 +296,7 @@ async fn examples_keep_their_templates() -> Result<()> {
             if set["spec"].get("scheduling").is_some() && !has_gangs {
                 continue;
             }
-            // The quota must not hold back a rollout by failing its dry run.
+            // The quota must not block a rollout by failing its dry run.
             set["metadata"]["annotations"][annotation::SKIP_DRY_RUN] = json!("true");
             // The cluster lacks the feature gate for this field, which is in no template.
             if let Some(Value::Object(replica)) = set.pointer_mut("/spec/scheduling/replica") {

@@ -121,7 +121,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, namespace: n, name: failing}
       exp_annotations:
-        summary: 2 groups of n/failing exhausted their restart budget.
+        summary: 2 groups of n/failing exhausted their restart limit.
         description: Inspect the retained pods, then run `kubectl lws recover failing -n n`.
         runbook_url: docs/tasks/troubleshooting.md#leaderworkersetrestartbudgetexhausted
 

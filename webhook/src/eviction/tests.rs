@@ -215,8 +215,8 @@ async fn time_to_read_the_request_counts_against_the_response_timeout() {
 }
 
 #[tokio::test]
-async fn stopped_pod_is_reported_as_gone() {
-    let fixture = Fixture::new(Value::Null, |_| EvictionDecision::Stopped);
+async fn exited_pod_is_reported_as_gone() {
+    let fixture = Fixture::new(Value::Null, |_| EvictionDecision::Exited);
     assert_eq!(fixture.evict(TOKEN, json!({})).await, "404");
 }
 

@@ -77,7 +77,7 @@ pub enum EvictionDecision {
     },
     /// Respond with 404, because only the object of the pod is left, which is
     /// [retained](Pod::is_exhausted). After any other answer, a drain would wait for its removal.
-    Stopped,
+    Exited,
     /// Evict this leader instead, and respond with 429.
     EvictLeader(ObjectKey, Uid),
 }
@@ -209,8 +209,8 @@ fn decide_retained(pod: &Pod, cache: &Cache, now: Timestamp) -> Option<EvictionD
     if !pod.meta.has_finalizer(EXHAUSTED_FINALIZER) {
         return None;
     }
-    if pod.has_stopped() {
-        return Some(EvictionDecision::Stopped);
+    if pod.has_exited() {
+        return Some(EvictionDecision::Exited);
     }
     if pod.meta.is_terminating() {
         return Some(wait_for(pod, now));

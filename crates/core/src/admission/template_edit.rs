@@ -1,4 +1,4 @@
-//! Keeps changes to the pod templates of our own objects within the rollout budget.
+//! Keeps changes to the pod templates of our own objects within the rollout limits.
 //!
 //! The StatefulSet controller knows nothing about groups. After an edit of the templates, it would
 //! delete leaders regardless of their workers, and a worker of every group at the same time.
@@ -15,7 +15,7 @@
 //! validation checks the final object. The same happens to the garbage collector when it orphans a
 //! child, so that change is undone too.
 //!
-//! The update strategy of the leaders enforces the budget, so only the controller may loosen it,
+//! The update strategy of the leaders enforces the limits, so only the controller may loosen it,
 //! and a new template is denied if the strategy that it would be stored with does not pace it.
 
 use json_patch::jsonptr::Pointer;
@@ -96,7 +96,7 @@ impl ObjectUpdate<'_> {
     }
 
     /// Returns the operation that keeps another client's edit of the leaders' template within the
-    /// budget.
+    /// limits.
     fn pace_edit(self) -> Option<PatchOperation> {
         if self.is_by_controller() {
             return None;
@@ -105,7 +105,7 @@ impl ObjectUpdate<'_> {
         if is_deployment(self.old) {
             return self.keep_strategy();
         }
-        if !self.releases_leaders() {
+        if !self.exposes_leaders() {
             return None;
         }
         // The LeaderWorkerSet controller lowers the partition again, group by group.
@@ -118,7 +118,7 @@ impl ObjectUpdate<'_> {
     /// Validates the update of a StatefulSet or Deployment.
     ///
     /// # Errors
-    /// Returns the denial message if the new template would replace pods outside the budget.
+    /// Returns the denial message if the new template would replace pods outside the limits.
     pub fn validate_workload(self) -> Result<(), String> {
         if !self.changes(TEMPLATE) || is_terminating(self.new) || self.retires_workers() {
             return Ok(());
@@ -128,7 +128,7 @@ impl ObjectUpdate<'_> {
         if let Some(leader) = self.owner(Kind::Pod) {
             return Err(format!(
                 "the request or a mutating webhook changes the pod template of a worker \
-                 StatefulSet, which would bypass the rollout budget; edit or restart the \
+                 StatefulSet, which would bypass the rollout limits; edit or restart the \
                  LeaderWorkerSet to replace all groups, or delete pod {leader} to replace this one"
             ));
         }
@@ -137,7 +137,7 @@ impl ObjectUpdate<'_> {
         }
         if !self.is_by_controller() {
             let groups = annotation_of(self.old, annotation::REPLICAS);
-            self.check_own_budget(groups.and_then(|groups| groups.parse().ok()))?;
+            self.check_own_limits(groups.and_then(|groups| groups.parse().ok()))?;
         }
         if replicas(self.old) == 0 {
             return Ok(());
@@ -164,22 +164,22 @@ impl ObjectUpdate<'_> {
         };
         Err(format!(
             "the request or a mutating webhook changes the pod template {cause}, which would \
-             bypass the rollout budget; set the budget in the LeaderWorkerSet, and exclude this \
+             bypass the rollout limits; set the limits in the LeaderWorkerSet, and exclude this \
              Deployment from webhooks and policies that make such a change"
         ))
     }
 
     /// Fails if the leader StatefulSet would replace leaders as soon as it has its new template.
     fn check_partition(self) -> Result<(), String> {
-        let releases_leaders = if self.is_by_controller() && self.has_new_revision() {
-            self.releases_desired_leaders()
+        let exposes_leaders = if self.is_by_controller() && self.has_new_revision() {
+            self.exposes_desired_leaders()
         } else {
-            self.releases_leaders()
+            self.exposes_leaders()
         };
-        if releases_leaders {
+        if exposes_leaders {
             return Err(
                 "the request or a mutating webhook changes the pod template while the partition is \
-                 below the replicas, which would bypass the rollout budget; exclude this \
+                 below the replicas, which would bypass the rollout limits; exclude this \
                  StatefulSet from webhooks and policies that change its update strategy, or its \
                  template on every update"
                     .to_owned(),
@@ -205,7 +205,7 @@ impl ObjectUpdate<'_> {
     /// Validates the update of a LeaderWorkerSet that may be a child of a DisaggregatedSet.
     ///
     /// # Errors
-    /// Returns the denial message if a rollout within the child would exceed a budget of its set.
+    /// Returns the denial message if a rollout within the child would exceed a limit of its set.
     pub fn validate_lws(self) -> Result<(), String> {
         if self.is_by_controller()
             || is_terminating(self.new)
@@ -216,12 +216,12 @@ impl ObjectUpdate<'_> {
         if revision_of(self.new) == revision_of(self.old) {
             return Ok(());
         }
-        self.check_own_budget(raw(self.old, "/spec/replicas").as_u64())
+        self.check_own_limits(raw(self.old, "/spec/replicas").as_u64())
     }
 
     /// Fails if the object is a child of a DisaggregatedSet with this many `groups`, or the leader
-    /// workload of one, and the limits of that child do not express the budget of its role.
-    fn check_own_budget(self, groups: Option<u64>) -> Result<(), String> {
+    /// workload of one, and the limits of that child do not express those of its role.
+    fn check_own_limits(self, groups: Option<u64>) -> Result<(), String> {
         let labels = raw(self.old, "/metadata/labels");
         let Some(set) = labels.get(ds_label::NAME).and_then(Value::as_str) else {
             return Ok(());
@@ -231,28 +231,28 @@ impl ObjectUpdate<'_> {
         }
         let full_size = annotation_of(self.old, ds_annotation::INITIAL_REPLICAS);
         let full_size: Option<u64> = full_size.and_then(|groups| groups.parse().ok());
-        let budget = if annotation_of(self.old, ds_annotation::SUBROLE_REPLICAS).is_some() {
-            "the budgets of the sub-roles"
+        let limits = if annotation_of(self.old, ds_annotation::SUBROLE_REPLICAS).is_some() {
+            "the limits of the sub-roles"
         } else if full_size.is_some() && full_size != groups {
-            "the budget of the rollout in progress"
+            "the limits of the rollout in progress"
         } else {
             return Ok(());
         };
         Err(format!(
-            "this change replaces groups, and would bypass {budget} of DisaggregatedSet {set}; \
+            "this change replaces groups, and would bypass {limits} of DisaggregatedSet {set}; \
              edit that set, or run `kubectl lws rollout restart dset/{set}`"
         ))
     }
 
     /// Returns whether the StatefulSet controller would replace an existing pod by itself. It is
     /// false for a Deployment.
-    fn releases_leaders(self) -> bool {
+    fn exposes_leaders(self) -> bool {
         partition(self.new) < replicas(self.old)
     }
 
-    /// Returns whether a new revision releases more than the leaders above the replicas of the set.
+    /// Returns whether a new revision exposes more than the leaders above the replicas of the set.
     /// Neither our controller nor upstream's asks for that.
-    fn releases_desired_leaders(self) -> bool {
+    fn exposes_desired_leaders(self) -> bool {
         // The controller adds a missing revision label without starting a rollout.
         let labels = raw(self.old, "/metadata/labels");
         if labels.get(label::REVISION).is_none() {

@@ -30,7 +30,7 @@ const MAX_NAME_LENGTH: usize = 253;
 /// failure. It is kept until a reconcile has handled it, or until the leader pod starts
 /// terminating, which recreates the group anyway.
 ///
-/// A [rejected](Pod::is_rejected) Ordinal leader leaves one too, for its successor to find.
+/// A [rejected](Pod::is_rejected) Ordinal leader leaves one too, for its replacement to find.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tombstone {
     /// The last observed state of the pod.

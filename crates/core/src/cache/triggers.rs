@@ -78,7 +78,7 @@ impl Triggers {
     }
 
     /// Triggers the DisaggregatedSet that controls a LeaderWorkerSet or scaler, and the one that it
-    /// is labeled with, which may be waiting for an object of another owner to release a name.
+    /// is labeled with, which may be waiting for an object of another owner to free a name.
     pub(super) fn add_for_ds_child<T: Object>(&mut self, delta: &Delta<T>) {
         for version in delta.versions() {
             let meta = version.meta();
@@ -297,8 +297,8 @@ impl Cache {
         if old_lws != new_lws {
             waiting.gated.extend(old_lws);
         }
-        // A Hash replacement does not wait for the finalizers of a group that has stopped.
-        let lingers = |pod: &Pod| pod.has_stopped() && !pod.meta.finalizers.is_empty();
+        // A Hash replacement does not wait for the finalizers of a group that has exited.
+        let lingers = |pod: &Pod| pod.has_exited() && !pod.meta.finalizers.is_empty();
         if new.is_some_and(|pod| pod.is_hash() && lingers(pod)) && !old.is_some_and(lingers) {
             waiting.gated.extend(new_lws.clone());
         }

@@ -20,7 +20,7 @@
 //! 2. `planner.rs`: all decisions, in order.
 //! 3. `planner/step.rs`: the ordinary step and its four exceptions.
 //! 4. `planner/bounds.rs`: the fewest and the most groups of each role.
-//! 5. `planner/drain.rs`: how far an old revision shrinks, and whether its unready groups stay.
+//! 5. `planner/retire.rs`: how far an old revision shrinks, and whether its unready groups stay.
 //! 6. `planner/scale_up.rs`: how far the new revision grows.
 //! 7. `planner/window.rs`: the proportion between the roles.
 //! 8. `planner/rename.rs`: the limits when roles are renamed.

@@ -176,7 +176,7 @@ impl DisruptionBudgets {
     /// Classifies the budget of `scope`, which is to have this `name`.
     ///
     /// An orphan or a leftover also selects the pods, so those come first: either would pass for a
-    /// user's budget. Users' budgets in turn come before the owned one, which is then deleted.
+    /// user's budget. Users' budgets in sequence come before the owned one, which is then deleted.
     fn coverage<'a>(&'a self, name: &str, scope: &'a Scope) -> Coverage<'a> {
         let same_name = self.others.iter().find(|pdb| *pdb.meta.key.name == *name);
         if let Some(pdb) = same_name {
@@ -218,7 +218,7 @@ impl DisruptionBudgets {
             };
             let coverage = self.coverage(name, scope);
             // A pod that two budgets select cannot be evicted, whereas one that none selects is
-            // unprotected. So the budgets of the slices go only once their successor exists.
+            // unprotected. So the budgets of the slices go only once their replacement exists.
             if !matches!(coverage, Coverage::Owned(..) | Coverage::UserProvided(_)) {
                 needed.extend(self.slice_budgets(scope));
             }

@@ -35,12 +35,12 @@ impl PendingGroup {
         let size = u64::from(self.members.leader.group_size().unwrap_or(1));
         let total = leader.saturating_add(worker.saturating_mul(size.saturating_sub(1)));
         let bound = self.members.pods().filter(|pod| pod.is_bound());
-        let held = bound
+        let occupied = bound
             .map(|pod| if pod.is_leader() { leader } else { worker })
             .fold(0, u64::saturating_add);
         Share {
-            held,
-            missing: total.saturating_sub(held),
+            occupied,
+            missing: total.saturating_sub(occupied),
         }
     }
 }
@@ -49,7 +49,7 @@ impl PendingGroup {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Share {
     /// The requests of the pods that are bound.
-    pub held: u64,
+    pub occupied: u64,
     /// The requests of the others, including those that do not exist yet.
     pub missing: u64,
 }

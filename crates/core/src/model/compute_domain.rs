@@ -9,11 +9,11 @@ use lws_api::packed::Packed;
 use serde_json::Value;
 
 use super::identity::{safe_string, sha256_hex, short_key};
-use super::state::compute_domain::{ENABLED, is_per_group, is_per_slice, opts_out};
+use super::state::compute_domain::{
+    ENABLED, MAX_NAME_LENGTH, is_per_group, is_per_slice, is_valid_name, opts_out,
+};
 use super::{CompactMap, Ds, Lws, Meta};
 
-/// The limit on a name, which is also used as a label value.
-const MAX_NAME_LENGTH: usize = 63;
 /// The number of characters that are kept of a longer name. A dash and a digest follow them.
 const KEPT_LENGTH: usize = 52;
 /// The length of the digest of an owner's UID, and of the random part of a group's domain.
@@ -42,7 +42,7 @@ impl ComputeDomain {
     pub fn is_managed(&self) -> bool {
         !self.meta.label(label::COMPUTE_DOMAIN_OWNER).is_empty()
             && (self.meta.lws_key().is_some() || self.meta.ds_key().is_some())
-            && Self::is_valid_name(&self.meta.key.name)
+            && is_valid_name(&self.meta.key.name)
     }
 
     /// Returns whether the domain belongs to the set with this name and UID.
@@ -76,23 +76,11 @@ impl ComputeDomain {
         shorten(format!("{prefix}-s{slice}-{revision}"))
     }
 
-    /// Returns whether `name` is a valid label value in lower case. Names are read from tenants'
-    /// objects, and end up in labels and selectors.
-    pub fn is_valid_name(name: &str) -> bool {
-        let is_alphanumeric = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
-        name.len() <= MAX_NAME_LENGTH
-            && name.starts_with(is_alphanumeric)
-            && name.ends_with(is_alphanumeric)
-            && name
-                .chars()
-                .all(|c| is_alphanumeric(c) || c == '-' || c == '.')
-    }
-
     /// Returns the domain whose channel is among the `resourceClaims` of a pod or template.
     pub fn claimed_by(claims: &[Value]) -> Option<&str> {
         let channel = claims.iter().find(|claim| Self::is_channel(claim))?;
         let name = channel.get("resourceClaimTemplateName")?.as_str();
-        name.filter(|name| Self::is_valid_name(name))
+        name.filter(|name| is_valid_name(name))
     }
 
     /// Returns whether a claim of a pod or container has the name that is reserved for the channel.
@@ -216,7 +204,7 @@ mod tests {
         let [first, second] =
             [1, 2].map(|random| ComputeDomain::group_name(&prefix, "59c4bf5ddd", "0", random));
         assert_ne!(first, second);
-        assert!(ComputeDomain::is_valid_name(&first), "{first}");
+        assert!(is_valid_name(&first), "{first}");
     }
 
     #[test]
@@ -229,7 +217,7 @@ mod tests {
             ("a,b=c", false),
             ("a".repeat(64).as_str(), false),
         ] {
-            assert_eq!(ComputeDomain::is_valid_name(name), is_valid, "{name}");
+            assert_eq!(is_valid_name(name), is_valid, "{name}");
         }
     }
 

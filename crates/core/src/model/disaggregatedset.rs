@@ -25,7 +25,7 @@ pub struct Ds {
 
 impl Ds {
     /// Returns the disruption policy of the role that `child` runs, if this DisaggregatedSet
-    /// controls it. The groups of a removed role serve until the rollout has drained them, so they
+    /// controls it. The groups of a removed role serve until the rollout has retired them, so they
     /// keep the policy that was last copied to the child.
     pub fn disruption_policy_of<'a>(
         &'a self,

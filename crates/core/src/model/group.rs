@@ -184,7 +184,7 @@ impl<'a> GroupView<'a> {
     /// Returns whether the group is ready at its full size. `workers` are the pods that it
     /// [owns](Self::owns_worker).
     ///
-    /// A DisaggregatedSet drains other groups on the strength of this one. So unlike
+    /// A DisaggregatedSet retires other groups on the strength of this one. So unlike
     /// [`is_ready`](Self::is_ready), this rejects a worker StatefulSet that was scaled to another
     /// size than the leader's.
     pub fn are_all_pods_ready(self, workers: &[Arc<Pod>], ignored: &IgnoredContainers) -> bool {
@@ -230,7 +230,7 @@ impl<'a> GroupView<'a> {
 
 /// Startup.
 impl GroupView<'_> {
-    /// Returns whether the startup policy holds back the creation of the workers.
+    /// Returns whether the startup policy blocks the creation of the workers.
     pub fn waits_for_leader(self, policy: StartupPolicy) -> bool {
         match policy {
             StartupPolicy::LeaderCreated => false,
@@ -240,7 +240,7 @@ impl GroupView<'_> {
         }
     }
 
-    /// Returns whether the startup policy holds back the workers because of the leader's
+    /// Returns whether the startup policy blocks the workers because of the leader's
     /// containers. Unlike [`waits_for_leader`](Self::waits_for_leader), this never depends on the
     /// leader's `Ready` condition, and so on none of the user's readiness gates.
     pub fn waits_for_leader_containers(self, policy: StartupPolicy) -> bool {
@@ -337,7 +337,7 @@ impl<'a> GroupView<'a> {
         members.iter().any(|pod| pod.is_lingering())
             && members
                 .iter()
-                .all(|pod| pod.has_stopped() && !pod.is_exhausted())
+                .all(|pod| pod.has_exited() && !pod.is_exhausted())
     }
 
     /// Returns whether `pod` has one of the names that the group's workers get. Unlike

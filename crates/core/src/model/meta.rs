@@ -10,6 +10,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference}
 use kube::core::PartialObjectMeta;
 use lws_api::names::{annotation, ds_label, label};
 
+use super::cached_keys::{INTERNED, is_cached_key};
 use super::{CompactList, CompactMap, Kind};
 
 /// The finalizer that keeps an object until the garbage collector has deleted its dependents.
@@ -258,56 +259,6 @@ impl From<PartialObjectMeta<Namespace>> for Meta {
         Self::filtered(&namespace.metadata)
     }
 }
-
-pub(super) fn is_cached_key(key: &str) -> bool {
-    key.starts_with("leaderworkerset.sigs.k8s.io/")
-        || key.starts_with("disaggregatedset.x-k8s.io/")
-        || key == annotation::CHANGE_CAUSE
-        || key == annotation::POD_DELETION_COST
-        || key == annotation::VOLCANO_GROUP_NAME
-        || key == label::POD_TEMPLATE_HASH
-        || key == label::CONTROLLER_REVISION_HASH
-}
-
-/// Frequent keys and kinds, which are shared instead of allocated for every object.
-pub(super) const INTERNED: &[&str] = &[
-    label::NAME,
-    label::WORKER_INDEX,
-    label::GROUP_INDEX,
-    label::GROUP_KEY,
-    label::REVISION,
-    label::ROLE,
-    label::SUBGROUP_INDEX,
-    label::SUBGROUP_KEY,
-    ds_label::NAME,
-    ds_label::ROLE,
-    ds_label::SLICE,
-    ds_label::REVISION,
-    ds_label::SUBROLE,
-    label::POD_TEMPLATE_HASH,
-    label::CONTROLLER_REVISION_HASH,
-    annotation::SIZE,
-    annotation::LEADER_NAME,
-    annotation::LEADER_ADDRESS,
-    annotation::WORKER_UIDS,
-    annotation::WORKER_UIDS_LEADER,
-    annotation::SUBGROUP_SIZE,
-    annotation::SUBGROUP_POLICY_TYPE,
-    annotation::EXCLUSIVE_TOPOLOGY,
-    annotation::REPLICAS,
-    annotation::GROUP_IDENTITY,
-    annotation::VOLCANO_GROUP_NAME,
-    "apps/v1",
-    "v1",
-    "Pod",
-    "StatefulSet",
-    "ReplicaSet",
-    "Deployment",
-    "LeaderWorkerSet",
-    "leaderworkerset.x-k8s.io/v1",
-    "DisaggregatedSet",
-    "disaggregatedset.x-k8s.io/v1",
-];
 
 fn intern(text: &str) -> Cow<'static, str> {
     INTERNED.iter().find(|known| **known == text).map_or_else(

@@ -9,10 +9,11 @@ use lws_api::names::{
 };
 use serde::{Deserialize, Serialize};
 
+use super::state::compute_domain::is_valid_name;
 use super::state::recent_failures::truncate;
 use super::{
-    ComputeDomain, FOREGROUND_FINALIZER, Meta, ObjectKey, PartialReadiness, PodConditions,
-    accelerators, state, wire,
+    FOREGROUND_FINALIZER, Meta, ObjectKey, PartialReadiness, PodConditions, accelerators, state,
+    wire,
 };
 
 const DEFAULT_GRACE_PERIOD_SECONDS: u32 = 30;
@@ -161,7 +162,7 @@ impl Pod {
         state::has_hash_identity(&self.meta)
     }
 
-    /// Returns whether the pod has the `group-replacement` scheduling gate. It holds back a new
+    /// Returns whether the pod has the `group-replacement` scheduling gate. It blocks a new
     /// leader, for example until the pods of the group that it replaces have exited. A leader whose
     /// gate has been removed is *admitted*.
     pub fn is_gated(&self) -> bool {
@@ -193,7 +194,7 @@ impl Pod {
     /// `maxGroupRestarts` left, or matched a `FailGroup` rule.
     ///
     /// Its pods are deleted, but a finalizer *retains* their objects. They use no resources and
-    /// block a replacement until they are *released*, which removes the finalizer.
+    /// block a replacement until they are *finalized*, which removes the finalizer.
     pub fn is_exhausted(&self) -> bool {
         state::is_exhausted(&self.meta)
     }
@@ -246,7 +247,7 @@ impl Pod {
         matches!(self.phase, Phase::Failed | Phase::Succeeded)
     }
 
-    /// Returns the earliest time at which a disruption can have stopped a container of the pod.
+    /// Returns the earliest time at which a disruption can have terminated a container of the pod.
     ///
     /// The kubelet adds `DisruptionTarget` only after the containers have exited, which can take
     /// the whole grace period. Other components add it before they delete the pod.
@@ -263,11 +264,11 @@ impl Pod {
     }
 
     /// Returns whether the pod is being deleted and no longer waits for its containers.
-    pub fn has_stopped(&self) -> bool {
+    pub fn has_exited(&self) -> bool {
         self.meta.is_terminating() && (self.awaits_only_finalizers || self.is_terminal())
     }
 
-    /// Returns whether the pod is *lingering*: it [has stopped](Self::has_stopped) and is kept by a
+    /// Returns whether the pod is *lingering*: it [has exited](Self::has_exited) and is kept by a
     /// finalizer of another program than this controller or the garbage collector.
     ///
     /// Nothing should wait for the removal of such a pod, because that program may be waiting too.
@@ -275,7 +276,7 @@ impl Pod {
     pub fn is_lingering(&self) -> bool {
         let known = [EXHAUSTED_FINALIZER, FOREGROUND_FINALIZER, "orphan"];
         let mut finalizers = self.meta.finalizers.iter();
-        self.has_stopped() && finalizers.any(|name| !known.contains(&name))
+        self.has_exited() && finalizers.any(|name| !known.contains(&name))
     }
 
     /// Returns whether a container or init container of a pending or running pod has restarted.
@@ -387,7 +388,7 @@ fn compute_domain(meta: &Meta, spec: &wire::PodSpec) -> Box<str> {
     claims
         .find(|claim| claim.name == COMPUTE_DOMAIN_CLAIM)
         .and_then(|channel| channel.resource_claim_template_name.as_deref())
-        .filter(|name| ComputeDomain::is_valid_name(name))
+        .filter(|name| is_valid_name(name))
         .or_else(|| state::compute_domain::name(meta))
         .unwrap_or_default()
         .into()

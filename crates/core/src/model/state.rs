@@ -52,13 +52,13 @@
 //! | ControllerRevision | `change-cause` | [`Revision::change_cause`](super::Revision::change_cause) | LWS, DS | LWS, DS, plugin | The change has no description |
 //! | Claim | `delete-when-scaled` | [`is_deleted_when_scaled`] | LWS | LWS, DS | A scale-down keeps the claim |
 //! | Claim | `template-labeled` | [`is_template_labeled`] | LWS | LWS | The claim gets the labels of its template |
-//! | LeaderWorkerSet | `group-restart-counts` | [`RestartCounts`] | group, LWS | group, LWS, plugin | Missing: no restarts. Invalid: an error, and no group is recreated under a budget or backoff |
+//! | LeaderWorkerSet | `group-restart-counts` | [`RestartCounts`] | group, LWS | group, LWS, plugin | Missing: no restarts. Invalid: an error, and no group is recreated under a limit or backoff |
 //! | LeaderWorkerSet | `group-restart-charged-leaders` | [`RestartCounts`] | group, LWS | group | One restart may be counted twice |
 //! | LeaderWorkerSet | `paused` | [`is_lws_paused`] | user, plugin | LWS, plugin | The rollout is not paused |
-//! | LeaderWorkerSet | `status.unreplacedGroups` | `leaderworkerset::hash::replacement` | LWS | LWS | Each terminating group holds back a leader |
+//! | LeaderWorkerSet | `status.unreplacedGroups` | `leaderworkerset::hash::replacement` | LWS | LWS | Each terminating group blocks a leader |
 //! | LeaderWorkerSet | `status.workingRevisions` | [`node_failures::is_counted`] | LWS | LWS, group | No failure counts against a node until a group is available |
 //! | LeaderWorkerSet | `status.recentFailures` | `state::recent_failures` | LWS | LWS, group, plugin | The list starts empty |
-//! | LeaderWorkerSet | `status.yields` | [`yields`] | capacity | capacity, LWS, group, plugin | No group yields, and no successor waits for a round |
+//! | LeaderWorkerSet | `status.yields` | [`yields`] | capacity | capacity, LWS, group, plugin | No group yields, and no replacement waits for a round |
 //! | Child, ControllerRevision | `content-hash` | [`content_hash`] | DS | DS | A child's revision label is its hash |
 //! | Child | `initial-replicas` | [`initial_replicas`] | DS | DS, LWS | DS uses `spec.replicas`; a scale-down deletes no claim |
 //! | Child | `original-created` | [`original_created`] | DS | DS | The child's own creation time counts |

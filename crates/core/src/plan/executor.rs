@@ -588,7 +588,7 @@ impl Executor {
     }
 
     fn stop(&mut self) {
-        self.outcome.stopped = true;
+        self.outcome.aborted = true;
         self.position = self.steps.len();
     }
 }

@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 
 use super::Requirement;
 use super::events::Event;
-use super::ownership::ExpectedController;
+use super::expected_controller::ExpectedController;
 use super::quota::GroupUsage;
 use crate::model::{Kind, Meta, Pod, Target, Uid};
 

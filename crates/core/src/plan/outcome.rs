@@ -76,13 +76,13 @@ pub struct Outcome {
     /// Whether a write conflicted because the cache was stale.
     pub conflict: bool,
     /// Whether the reconcile was aborted, in which case no status is written.
-    pub stopped: bool,
+    pub aborted: bool,
 }
 
 impl Outcome {
     /// Returns whether every step succeeded.
     pub fn is_complete(&self) -> bool {
-        self.failure.is_none() && !self.conflict && !self.stopped
+        self.failure.is_none() && !self.conflict && !self.aborted
     }
 
     /// Pairs each of the executed `steps` with its result.

@@ -12,32 +12,11 @@ use lws_api::names::label;
 
 use crate::model::identity::short_key;
 use crate::model::{
-    CompactMap, Deployment, Kind, Lws, Meta, ObjectKey, Pod, Service, StatefulSet, Uid, state,
+    CompactMap, Deployment, Kind, Lws, Meta, ObjectKey, Pod, Service, StatefulSet, state,
 };
+pub use crate::plan::expected_controller::ExpectedController;
 use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::{Intent, Reason, Step, Subresource};
-
-/// The controller reference that an owned object must have.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ExpectedController {
-    /// The kind of the owner, such as `LeaderWorkerSet` or `Pod`.
-    pub kind: &'static str,
-    /// The name of the owner, by which the objects of its predecessor are recognized.
-    pub name: String,
-    /// The UID of the owner, which alone proves ownership.
-    pub uid: Uid,
-}
-
-impl ExpectedController {
-    /// Returns the reference to `owner`, an object of `kind`.
-    pub fn of(kind: Kind, owner: &Meta) -> Self {
-        Self {
-            kind: kind.name(),
-            name: owner.key.name.to_string(),
-            uid: owner.uid.clone(),
-        }
-    }
-}
 
 /// The relation of an existing object to its expected controller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

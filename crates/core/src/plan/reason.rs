@@ -66,21 +66,24 @@ pub enum Reason {
     /// The pod is stuck terminating on an unreachable or deleted node, and is force-deleted.
     PodUnreachable,
     /// The group has exhausted `maxGroupRestarts`.
-    BudgetExhausted,
+    #[strum(serialize = "budget_exhausted")]
+    LimitReached,
     /// The group failed and is recreated after the restart backoff.
     BackoffStarted,
     /// A kubelet has rejected a pod of a group in backoff, whose workers are therefore deleted.
     PodRejected,
     /// Pods are deleted concurrently under `podTerminationPolicy: Parallel`.
     ParallelTermination,
-    /// The leader's containers have stopped, and only a finalizer of another program keeps it.
-    LeaderStopped,
+    /// The leader's containers have exited, and only a finalizer of another program keeps it.
+    #[strum(serialize = "leader_stopped")]
+    LeaderExited,
     /// A finalizer of another program keeps a deleted object, whose pods must stop all the same.
     OwnerLingering,
-    /// A stopped leader waits only for a StatefulSet that a finalizer of another program keeps.
+    /// An exited leader waits only for a StatefulSet that a finalizer of another program keeps.
     WorkerStsLingering,
     /// The finalizer that kept the pods after `maxGroupRestarts` was exceeded is removed.
-    GroupReleased,
+    #[strum(serialize = "group_released")]
+    GroupFinalized,
     /// The restart counts of deleted groups or revisions are removed.
     CountsObsolete,
     /// With `groupIdentity: Hash`, a replacement group inherits the restart count of a deleted
@@ -109,7 +112,8 @@ pub enum Reason {
     /// The slice of a child LeaderWorkerSet was scaled down.
     SliceRemoved,
     /// An old revision of a DisaggregatedSet has no groups left.
-    RevisionDrained,
+    #[strum(serialize = "revision_drained")]
+    RevisionRetired,
     /// An existing child LeaderWorkerSet is adopted for its role.
     ChildAdopted,
     /// An annotation that the controller maintains on the DisaggregatedSet is missing or outdated.
@@ -135,7 +139,8 @@ pub enum Reason {
     /// Nothing refers to a ComputeDomain any more.
     ComputeDomainUnused,
     /// No pod runs in a deleted ComputeDomain, whose finalizer is removed.
-    ComputeDomainReleased,
+    #[strum(serialize = "compute_domain_released")]
+    ComputeDomainFinalized,
     /// The workers of a group do not join the PodGroup of their leader.
     GroupSplit,
     /// A gated leader counts against a ResourceQuota that earlier groups of its rollout need.

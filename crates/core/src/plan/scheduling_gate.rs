@@ -1,4 +1,4 @@
-//! Removes the scheduling gate that holds a leader back until its group can start.
+//! Removes the scheduling gate that blocks a leader until its group can start.
 
 use k8s_openapi::api::core::v1::PodSchedulingGate;
 use lws_api::names::{REPLACEMENT_GATE, annotation};

@@ -326,7 +326,7 @@ impl Runtime {
         }))
     }
 
-    /// Releases the worker of `key` and schedules its next reconcile. `jitter` is a random number
+    /// Frees the worker of `key` and schedules its next reconcile. `jitter` is a random number
     /// from 0 to 1.
     pub fn done(
         &mut self,

@@ -73,7 +73,7 @@ struct KeyExpectations {
 ///
 /// For example, a reconcile lowers a partition, and the response has resourceVersion 120. Until the
 /// StatefulSet watch reaches 120, the cache shows the old partition, and a reconcile would plan the
-/// same step again. So [`Self::try_start`] holds the key back, and [`Self::observe_event`] releases
+/// same step again. So [`Self::try_start`] blocks the key, and [`Self::observe_event`] unblocks
 /// it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Expectations<K> {
@@ -175,7 +175,7 @@ impl<K: Ord + Clone> Expectations<K> {
         for key in writers {
             let is_blocked = self.entries.get(&key).is_some_and(|entry| entry.blocked);
             let is_satisfied = self.prune(&key, |pending| cache.has_observed(&pending.written));
-            // A key that was never held back has no reconcile waiting.
+            // A key that was never blocked has no reconcile waiting.
             if is_blocked && is_satisfied {
                 unblocked.push(key);
             }

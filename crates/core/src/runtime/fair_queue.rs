@@ -26,7 +26,7 @@ impl Namespaced for CorrelatedEvent {
 
 /// A queue that is FIFO within a namespace and fair between namespaces.
 ///
-/// The namespace with the fewest running items goes first, and ties take turns, so a backlog delays
+/// The namespace with the fewest running items goes first, and ties alternate, so a backlog delays
 /// only its own namespace. The last free worker is reserved for a namespace that has none, so the
 /// slow items of one namespace cannot occupy all workers, unless there is only one.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn namespaces_take_turns() {
+    fn namespaces_alternate() {
         let mut queue = queue(1, &["a/1", "a/2", "a/3", "b/1", "b/2", "c/1"]);
         for expected in ["a/1", "b/1", "c/1", "a/2", "b/2", "a/3"] {
             assert_eq!((queue.pop(), queue.pop()), (Some(expected), None));

@@ -114,7 +114,7 @@ pub enum LeaseWriteFailure {
 }
 
 /// The *fence*: the deadlines that stop a leader's writes before its Lease can expire, so that they
-/// never overlap with its successor's.
+/// never overlap with the next leader's.
 ///
 /// With a `renewDeadline` of 10 s and a `leaseDuration` of 15 s, a leader that sent its last
 /// successful renewal at 100 s starts no write after 110 s, and abandons those in flight at 115 s.

@@ -201,7 +201,7 @@ impl Reconcile {
             return NextAction::Finish;
         }
         // After an aborted plan the snapshot may be stale, so no status is derived from it.
-        if self.executor.outcome().stopped {
+        if self.executor.outcome().aborted {
             return NextAction::Finish;
         }
         NextAction::PlanStatus

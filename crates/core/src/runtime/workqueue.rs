@@ -261,13 +261,13 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
         let requeue = result.requeue_after.map(|delay| now.saturating_add(delay));
         entry.attempts = attempts;
         entry.retry_at = if attempts > 0 { retry } else { None };
-        self.release(key, entry, earlier(retry, requeue));
+        self.unblock(key, entry, earlier(retry, requeue));
     }
 
     /// Puts a dequeued key back until `until` or its next trigger, without changing its backoff.
     pub fn defer(&mut self, key: &K, until: Duration) {
         let entry = self.entry(key);
-        self.release(key, entry, Some(until));
+        self.unblock(key, entry, Some(until));
     }
 
     /// Returns the time at which the next timer expires.
@@ -333,7 +333,7 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
         }
     }
 
-    fn release(&mut self, key: &K, mut entry: KeyState, due: Option<Duration>) {
+    fn unblock(&mut self, key: &K, mut entry: KeyState, due: Option<Duration>) {
         let KeyPhase::Running { triggered, .. } = entry.phase else {
             return;
         };

@@ -112,7 +112,7 @@ impl ObservedRollout {
     }
 
     /// Returns the *score*, which rises with each stage that the replacement of a group passes: its
-    /// removal, and its successor being created, ready and available.
+    /// removal, and its replacement being created, ready and available.
     fn score(&self) -> i64 {
         i64::from(self.updated) + i64::from(self.ready) + i64::from(self.available)
             - i64::from(self.outdated)

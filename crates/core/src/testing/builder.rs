@@ -218,7 +218,7 @@ impl Builder<Pod> {
         self.spec(json!({"schedulingGroup": {"podGroupName": name}}))
     }
 
-    /// Adds the scheduling gate that holds back a new leader.
+    /// Adds the scheduling gate that blocks a new leader.
     pub fn gated(self) -> Self {
         self.scheduling_gates(&[REPLACEMENT_GATE])
     }

@@ -334,8 +334,8 @@ impl SliceModel {
         }
     }
 
-    /// Deletes drained revisions while another one still has replicas, as the controller does.
-    pub fn delete_drained(&mut self) {
+    /// Deletes retired revisions while another one still has replicas, as the controller does.
+    pub fn delete_retired(&mut self) {
         let has_replicas = |old: &Vec<ReplicaCounts>| old.iter().any(|counts| counts.replicas > 0);
         if self.old.iter().any(has_replicas) {
             self.old.retain(has_replicas);
@@ -349,7 +349,7 @@ impl SliceModel {
             assert_eq!(self.next_step(), expected, "step {number}");
             self.apply(&expected);
             self.mark_target_ready();
-            self.delete_drained();
+            self.delete_retired();
         }
         self
     }
@@ -378,8 +378,8 @@ pub fn ordinary() -> ReplicaStep {
     step_of_kind(StepKind::Ordinary)
 }
 
-pub fn release() -> ReplicaStep {
-    step_of_kind(StepKind::Release)
+pub fn unblock() -> ReplicaStep {
+    step_of_kind(StepKind::Unblock)
 }
 
 pub fn bootstrap() -> ReplicaStep {

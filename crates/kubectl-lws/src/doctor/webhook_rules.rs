@@ -32,7 +32,7 @@ pub fn check(installation: &Installation) -> Check {
     }
     Check::warning(AREA, problems.join(", ")).advise(
         "reapply the webhook configurations of this release; until then, other programs can \
-         restart groups outside the rollout budget",
+         restart groups outside the rollout limits",
     )
 }
 

@@ -19,7 +19,7 @@ use crate::update::Update;
 /// The explanation of a pause in the output of `status` and `rollout status`.
 pub const PAUSED: &str = "the rollout is paused";
 
-/// The settings with which the user holds back the rollouts of a set.
+/// The settings with which the user blocks the rollouts of a set.
 pub struct PauseState {
     name: ObjectName,
     metadata: ObjectMeta,
@@ -162,7 +162,7 @@ pub fn describe_stop(object: &LeaderWorkerSet, workload: Option<&Meta>) -> Optio
     None
 }
 
-/// Names what holds back all or part of a rollout at the user's request.
+/// Names what blocks all or part of a rollout at the user's request.
 pub fn describe_wait(object: &DisaggregatedSet) -> Option<String> {
     if PauseState::of_ds(&object.metadata).is_paused {
         return Some(PAUSED.to_owned());

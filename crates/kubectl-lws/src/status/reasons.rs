@@ -116,7 +116,7 @@ pub fn lws(snapshot: &Snapshot) -> Vec<String> {
 /// Explains which groups have yielded their nodes, or why none does for now.
 fn yielding(snapshot: &Snapshot) -> Option<String> {
     let lws = Lws::from(snapshot.lws.clone());
-    let yielded: Vec<_> = yields::unreleased(&lws, snapshot.now)
+    let yielded: Vec<_> = yields::in_round(&lws, snapshot.now)
         .map(|yielded| yielded.group.as_str())
         .collect();
     if !yielded.is_empty() {
@@ -256,7 +256,7 @@ pub fn group(snapshot: &Snapshot, index: &str, pods: &[&Pod], size: usize) -> Ve
     if state::is_exhausted(&meta) {
         let name = snapshot.lws.name_any();
         return vec![format!(
-            "restart budget exhausted; pods are kept for inspection. To recreate the group, run: kubectl lws recover {name} {index} -n {}",
+            "restart limit exhausted; pods are kept for inspection. To recreate the group, run: kubectl lws recover {name} {index} -n {}",
             snapshot.lws.namespace().unwrap_or_default()
         )];
     }
@@ -266,7 +266,8 @@ pub fn group(snapshot: &Snapshot, index: &str, pods: &[&Pod], size: usize) -> Ve
     if state::UnreadyRecord::read(&meta).is_some_and(|record| record.is_delayed)
         && !meta.is_terminating()
     {
-        reasons.push("exceeded unreadyDeadlineSeconds; waits its turn to be recreated".to_owned());
+        reasons
+            .push("exceeded unreadyDeadlineSeconds; waits in a queue to be recreated".to_owned());
     }
     if pods.len() < size {
         reasons.push(missing_workers(snapshot, leader));
@@ -381,7 +382,7 @@ fn no_worker_sts(snapshot: &Snapshot, leader: &Pod) -> String {
     }
 }
 
-/// Returns whether `startupPolicy: LeaderReady` is holding back the workers.
+/// Returns whether `startupPolicy: LeaderReady` is blocking the workers.
 ///
 /// Unlike [`model::GroupView::waits_for_leader`], this reads the statuses of the containers, as the
 /// reasons of the leader pod do, and counts a terminating leader without the gate as unready.

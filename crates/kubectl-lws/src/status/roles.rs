@@ -32,7 +32,7 @@ pub struct DsReport {
     /// The reason why the DisaggregatedSet is failing or waiting.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// The pause or the limit on slices that holds back a rollout.
+    /// The pause or the limit on slices that blocks a rollout.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wait: Option<String>,
     /// One explanation for each node that the pods of all roles avoid.

@@ -145,10 +145,10 @@ fn explains_partial_groups_and_yields() {
     let backoff = json!({"yields": {"unsuccessfulRounds": 1, "releaseTime": time}});
     assert_reason(&with_status(backoff), "no group yields for 80s");
     let partial = json!({"type": "Progressing", "status": "True", "reason": "GroupUnschedulable",
-        "message": "1 of them hold room", "lastTransitionTime": time});
+        "message": "1 of them occupy room", "lastTransitionTime": time});
     assert_reason(
         &with_status(json!({"conditions": [partial]})),
-        "1 of them hold room",
+        "1 of them occupy room",
     );
 }
 
@@ -398,17 +398,17 @@ fn shows_recent_failures_without_control_characters() {
 }
 
 #[test]
-fn explains_that_an_unready_group_waits_its_turn() {
+fn explains_that_an_unready_group_waits_in_a_queue() {
     let mut snapshot = healthy();
     let record = "llm-0-uid,2026-01-01T00:00:00Z,delayed";
     let delayed = json!({"metadata": {"annotations": {annotation::GROUP_UNREADY: record}}});
     snapshot.pods[0] = leader(merged(delayed, unready()));
     let text = render::tree(&report(&snapshot), true, Colors::default());
-    assert!(text.contains("waits its turn"), "{text}");
+    assert!(text.contains("waits in a queue"), "{text}");
 }
 
 #[test]
-fn shows_restart_budget_and_backoff() {
+fn shows_restart_limit_and_backoff() {
     let mut snapshot = healthy();
     let group = &mut snapshot.lws.spec.leader_worker_template;
     group.max_group_restarts = Some(3);

@@ -7,7 +7,7 @@ use lws_core::runtime::{Controller, Dequeued, Runtime};
 use crate::fixture::reconcile;
 
 /// Reconciles every queued key and returns the durations.
-pub fn drain(runtime: &mut Runtime, controller: Controller) -> Vec<Duration> {
+pub fn run_until_idle(runtime: &mut Runtime, controller: Controller) -> Vec<Duration> {
     let mut durations = Vec::new();
     while let Some(Dequeued::Item(item)) = runtime.get(controller, Duration::ZERO) {
         let start = Instant::now();

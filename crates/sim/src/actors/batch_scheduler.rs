@@ -1,5 +1,5 @@
 //! A batch scheduler that treats a group as one job, as slurm-bridge does. Its finalizer keeps each
-//! deleted pod until all pods of the group have stopped.
+//! deleted pod until all pods of the group have exited.
 
 use lws_api::names::label as names;
 use serde_json::Value;
@@ -12,10 +12,10 @@ use crate::apiserver::{Key, Kind, Store, finalizers};
 /// The finalizer, which pods get from their template.
 pub const JOB_FINALIZER: &str = "example.com/job";
 
-/// Returns the write that releases an object, if it is a pod whose job has ended.
+/// Returns the write that finalizes an object, if it is a pod whose job has ended.
 pub fn next(store: &Store, key: &Key, pod: &Value) -> Option<Write> {
-    let has_stopped = |pod: &Value| pod["metadata"]["deletionGracePeriodSeconds"] == 0;
-    if !has_stopped(pod) || !finalizers(pod).contains(&JOB_FINALIZER) {
+    let has_exited = |pod: &Value| pod["metadata"]["deletionGracePeriodSeconds"] == 0;
+    if !has_exited(pod) || !finalizers(pod).contains(&JOB_FINALIZER) {
         return None;
     }
     let is_in_job = |other: &Value| {
@@ -24,7 +24,7 @@ pub fn next(store: &Store, key: &Key, pod: &Value) -> Option<Write> {
     };
     let is_running = store
         .list(Kind::Pod)
-        .any(|(_, other)| is_in_job(other) && node_name(other).is_some() && !has_stopped(other));
+        .any(|(_, other)| is_in_job(other) && node_name(other).is_some() && !has_exited(other));
     if is_running {
         return None;
     }

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::kubelet::available_at;
 use super::scheduler::{is_live, node_name};
-use super::workload::{adopt, controller_ref, release, selects, update_status, with_finalizers};
+use super::workload::{adopt, controller_ref, disown, selects, update_status, with_finalizers};
 use super::{Write, annotation, controller, is_ready, number, restarts, uid};
 use crate::apiserver::{Key, Kind, Store, is_terminating, str_at};
 
@@ -41,10 +41,10 @@ pub fn next(store: &Store, key: &Key) -> Vec<Write> {
         pods: pods.collect(),
     };
     let write = if is_terminating(rs) {
-        sync.release()
+        sync.disown()
     } else {
         sync.adopt()
-            .or_else(|| sync.release())
+            .or_else(|| sync.disown())
             .or_else(|| sync.scale(store))
     };
     match write {
@@ -67,10 +67,10 @@ impl Sync<'_> {
         Some(adopt(key, pod, controller_ref(self.key, self.rs)))
     }
 
-    fn release(&self) -> Option<Write> {
+    fn disown(&self) -> Option<Write> {
         let mut pods = self.pods.iter();
         let (key, pod) = pods.find(|(_, pod)| !selects(self.rs, pod))?;
-        Some(release(key, pod, self.rs))
+        Some(disown(key, pod, self.rs))
     }
 
     fn scale(&self, store: &Store) -> Option<Write> {

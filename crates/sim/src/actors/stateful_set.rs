@@ -9,7 +9,7 @@ use super::claims::Claims;
 use super::deployment::resolve;
 use super::scheduler::is_live;
 use super::workload::{
-    adopt, controller_ref, hash, ordinal, release, selects, update_status, with_finalizers,
+    adopt, controller_ref, disown, hash, ordinal, selects, update_status, with_finalizers,
 };
 use super::{Write, controller, is_ready, label, number, uid};
 use crate::apiserver::{Key, Kind, Store, is_terminating, str_at};
@@ -39,7 +39,7 @@ pub fn next(store: &Store, key: &Key, feature_gate: bool) -> Option<Write> {
         None
     } else {
         sync.adopt_revision()
-            .or_else(|| sync.adopt_or_release(store))
+            .or_else(|| sync.adopt_or_disown(store))
             .or_else(|| sync.sync_revision(store))
             .or_else(|| sync.update_claim_owners(store))
             .or_else(|| sync.sync_pods(store, feature_gate))
@@ -150,7 +150,7 @@ impl Sync<'_> {
         Some(adopt(key, revision, controller_ref(self.key, self.sts)))
     }
 
-    fn adopt_or_release(&self, store: &Store) -> Option<Write> {
+    fn adopt_or_disown(&self, store: &Store) -> Option<Write> {
         let sts_uid = uid(self.sts);
         let in_namespace = |key: &Key| key.namespace == self.key.namespace;
         let is_member = |key: &Key| ordinal(self.key, key).is_some();
@@ -162,7 +162,7 @@ impl Sync<'_> {
         if controller(pod).is_none() {
             return Some(adopt(key, pod, controller_ref(self.key, self.sts)));
         }
-        Some(release(key, pod, self.sts))
+        Some(disown(key, pod, self.sts))
     }
 
     /// Ensures that the template's revision exists and has the highest number.

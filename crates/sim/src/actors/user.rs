@@ -231,7 +231,7 @@ pub fn set_finalizers(key: Key, finalizers: &[&str]) -> UserAction {
 }
 
 /// Makes a pod unready until [`allow_ready`].
-pub fn hold_unready(name: &str) -> [UserAction; 2] {
+pub fn keep_unready(name: &str) -> [UserAction; 2] {
     [
         UserAction::Patch(
             key(Kind::Pod, name),

@@ -35,7 +35,7 @@ pub fn adopt(key: &Key, object: &Value, reference: Value) -> Write {
 }
 
 /// Returns the patch that removes a pod's owner reference to a workload.
-pub fn release(key: &Key, pod: &Value, workload: &Value) -> Write {
+pub fn disown(key: &Key, pod: &Value, workload: &Value) -> Write {
     let others: Vec<&Value> = owners(pod).filter(|o| o["uid"] != uid(workload)).collect();
     let patch = json!({"metadata": {"uid": uid(pod), "ownerReferences": others}});
     Write::Patch(key.clone(), patch)

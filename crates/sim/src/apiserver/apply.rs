@@ -63,7 +63,7 @@ pub fn record_template_edit(by: &str, old: &Value, new: &mut Value) {
 }
 
 /// Takes the template fields that a forced apply changes away from the clients that edited them.
-pub fn release_edited_fields(old: &Value, new: &mut Value) {
+pub fn disown_edited_fields(old: &Value, new: &mut Value) {
     let Some(changed) = changed_fields(&old["spec"]["template"], &new["spec"]["template"]) else {
         return;
     };

@@ -183,8 +183,8 @@ mod tests {
                 .get(&key)
                 .is_some_and(|group| super::super::is_terminating(group))
         );
-        let released = json!({"metadata": {"finalizers": null}});
-        store.patch("protection", &key, &released).unwrap();
+        let finalized = json!({"metadata": {"finalizers": null}});
+        store.patch("protection", &key, &finalized).unwrap();
         assert_eq!(store.get(&key), None);
     }
 }

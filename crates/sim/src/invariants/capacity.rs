@@ -69,14 +69,14 @@ pub fn lacks_room(store: &Store) -> bool {
     pods.any(|(_, pod)| is_live(pod) && !is_gated(pod) && node_name(pod).is_none())
 }
 
-/// Checks that no successor stays held, and that as many groups serve as fit.
+/// Checks that no replacement stays gated, and that as many groups serve as fit.
 ///
 /// The latter is promised if all sets have a deadline, and their groups have one size and can use
 /// any node of the same pool.
 pub fn check_converged(store: &Store) -> Result<(), Violation> {
     let sets = || store.list(Kind::LeaderWorkerSet);
     if let Some((key, _)) = sets().find(|(_, lws)| lws["status"]["yields"]["groups"].is_array()) {
-        return Invariant::Converges.fail(format!("{key} still holds successors"));
+        return Invariant::Converges.fail(format!("{key} still gates replacements"));
     }
     let pods = store.list(Kind::Pod).map(|(_, pod)| &**pod);
     let leaders: Vec<&Value> = pods.filter(|pod| is_leader(pod)).collect();

@@ -1,7 +1,7 @@
 //! LeaderWorkerSet invariants that are checked after every write.
 //!
 //! A [`Commit`] is a write that the API server has stored. The glossary in `docs/README.md` defines
-//! Hash identity, the restart budget and exhausted groups.
+//! Hash identity, the restart limit and exhausted groups.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -213,7 +213,7 @@ fn check_lws(history: &mut History, commit: &Commit) -> Result<(), Violation> {
 }
 
 /// Checks that restart counts never decrease. Recovery, scale-down and rollouts may remove a count,
-/// which resets the group's restart budget.
+/// which resets the group's restart limit.
 fn check_restart_counts(
     history: &mut History,
     before: &Value,
@@ -230,18 +230,18 @@ fn check_restart_counts(
             key.rsplit_once('/')
                 .map(|(revision, _)| revision.to_owned())
         };
-        let successor = now.iter().find(|(successor, inherited)| {
+        let replacement = now.iter().find(|(replacement, inherited)| {
             **inherited == count
-                && !before.contains_key(*successor)
-                && revision(successor) == revision(&key)
+                && !before.contains_key(*replacement)
+                && revision(replacement) == revision(&key)
         });
-        match (now.get(&key), successor) {
+        match (now.get(&key), replacement) {
             (Some(now), _) if *now < count => {
                 let message = format!("the count of {key} fell from {count} to {now}");
-                return Invariant::RestartBudget.fail(message);
+                return Invariant::RestartLimit.fail(message);
             }
             (Some(_), _) => {}
-            (None, Some((successor, _))) => history.move_recreation_count(&key, successor),
+            (None, Some((replacement, _))) => history.move_recreation_count(&key, replacement),
             (None, None) => history
                 .recreations
                 .retain(|(_, revision, group), _| format!("{revision}/{group}") != key),
@@ -386,7 +386,7 @@ fn check_pod(
     }
     if matches!(
         context.reason,
-        Some(Reason::GroupFailed | Reason::BudgetExhausted)
+        Some(Reason::GroupFailed | Reason::LimitReached)
     ) {
         return check_recreation(store, history, pod, commit, context);
     }
@@ -533,7 +533,7 @@ fn check_group_shape(store: &Store, history: &History, commit: &Commit) -> Resul
     Ok(())
 }
 
-/// Checks that deleting a leader follows a failure and respects the restart budget and backoff.
+/// Checks that deleting a leader follows a failure and respects the restart limit and backoff.
 fn check_recreation(
     store: &Store,
     history: &mut History,
@@ -563,7 +563,7 @@ fn check_recreation(
         ));
     }
     if was_live
-        && context.reason == Some(Reason::BudgetExhausted)
+        && context.reason == Some(Reason::LimitReached)
         && !history.writes_may_repeat
         && !is_kept_as_exhausted(leader)
     {
@@ -571,7 +571,7 @@ fn check_recreation(
             "{} exceeded maxGroupRestarts but lacks the finalizer or annotation",
             commit.key
         );
-        return Invariant::RestartBudget.fail(message);
+        return Invariant::RestartLimit.fail(message);
     }
     if !was_live
         || context.reason != Some(Reason::GroupFailed)
@@ -595,7 +595,7 @@ fn check_recreation(
         .as_i64()
         .is_some_and(|max| i64::from(previous) >= max)
     {
-        return Invariant::RestartBudget.fail(format!(
+        return Invariant::RestartLimit.fail(format!(
             "{} was recreated {} times",
             commit.key,
             previous + 1

@@ -255,15 +255,15 @@ fn check_paused(snapshot: &LwsSnapshot, body: &Value) -> Result<(), Violation> {
     let revision = crate::actors::label(body, label::REVISION);
     let partition = number(body, "/spec/updateStrategy/rollingUpdate/partition");
     let end = number(body, "/spec/replicas").min(current.replicas.into());
-    let released = snapshot.leaders.iter().find(|leader| {
+    let exposed = snapshot.leaders.iter().find(|leader| {
         let index = leader.meta.group_index().map(i64::from);
         !leader.meta.is_terminating()
             && leader.meta.label(label::REVISION) != revision
             && index.is_some_and(|index| (partition..end).contains(&index))
     });
-    match released {
+    match exposed {
         Some(leader) => {
-            Invariant::MaxUnavailable.fail(format!("{} is released while paused", leader.key()))
+            Invariant::MaxUnavailable.fail(format!("{} is exposed while paused", leader.key()))
         }
         None => Ok(()),
     }

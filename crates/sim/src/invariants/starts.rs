@@ -34,7 +34,7 @@ pub struct History {
     served: BTreeSet<String>,
     /// The groups in which a pod has crashed or was evicted, each with its LeaderWorkerSet.
     failed: BTreeMap<String, String>,
-    /// The [`slot`] of each group that served and failed, until a successor passes its gate.
+    /// The [`slot`] of each group that served and failed, until a replacement passes its gate.
     recovering: BTreeSet<String>,
 }
 
@@ -193,7 +193,7 @@ impl History {
     }
 }
 
-/// Returns what a leader shares with a successor of the same revision.
+/// Returns what a leader shares with a replacement of the same revision.
 fn slot(store: &Store, key: &Key, leader: &Value) -> String {
     let name = if spec(store, leader)["groupIdentity"] == "Hash" {
         label(leader, labels::NAME)

@@ -56,7 +56,7 @@ pub fn more_scenarios() -> Vec<Scenario> {
     let delete_worker = || DisruptPod(0, 1, PodFault::Delete);
     let delete_leader = || delete_pod("demo-0");
     let sts = |name| key(Kind::StatefulSet, name);
-    let [hold, flap] = hold_unready("demo-0");
+    let [keep, flap] = keep_unready("demo-0");
     let unique = small().with(json!({"networkConfig": {"subdomainPolicy": "UniquePerReplica"}}));
     let leader_ready = small().with(json!({"startupPolicy": "LeaderReady"}));
     let parallel = small().with(json!({"podTerminationPolicy": "Parallel"}));
@@ -66,7 +66,7 @@ pub fn more_scenarios() -> Vec<Scenario> {
         at_every_request("hash_rollout", small().hash(), [v2()]),
         at_every_request("hash_surge", small().hash().limits(1, 0), [v2()]),
         at_every_request("hash_scaling", small().hash(), [scale(4), Settle, scale(1)]),
-        at_every_request("hash_restart_budget", small().hash().max_restarts(1),
+        at_every_request("hash_restart_limit", small().hash().max_restarts(1),
             [delete_worker(), Settle, delete_worker()]),
         at_every_request("surge", small().limits(1, 0), [v2()]),
         at_every_request("surge_with_one_replica", LwsSpec::new(1, 2).limits(1, 0), [v2()]),
@@ -76,13 +76,13 @@ pub fn more_scenarios() -> Vec<Scenario> {
         at_every_request("broken_image", small(), [image(BROKEN), Wait(60), image("v3")]),
         at_every_request("creation_with_a_broken_image", small().image(BROKEN), []),
         at_every_request("unready_group", small(),
-            [hold, flap, v2(), Wait(60), allow_ready("demo-0")]),
+            [keep, flap, v2(), Wait(60), allow_ready("demo-0")]),
         at_every_request("resize", small(), [resize(1), Settle, resize(3)]),
         at_every_request("scale_during_surge", small().limits(1, 0), [v2(), scale(3)]),
         at_every_request("unique_subdomains", unique, [delete_leader()]),
         at_every_request("leader_ready", leader_ready, [force_delete_pod("demo-0-1")]),
         at_every_request("parallel_termination", parallel, [delete_leader()]),
-        at_every_request("restart_budget", small().max_restarts(1),
+        at_every_request("restart_limit", small().max_restarts(1),
             [delete_pod("demo-0-1"), Settle, delete_pod("demo-0-1")]),
         at_every_request("restart_backoff", small().backoff(20, 80),
             [delete_pod("demo-0-1"), Wait(25), delete_pod("demo-0-1")]),

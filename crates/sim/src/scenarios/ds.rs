@@ -107,7 +107,7 @@ fn scaling() -> Vec<Scenario> {
                     |role: &str| counts.get(&(first.clone(), role.to_owned())) > Some(&0);
                 ensure(
                     is_serving("a") && is_serving("b"),
-                    format!("drained early: {counts:?}"),
+                    format!("retired early: {counts:?}"),
                 )
             })
             .named("broken_role_scaled_to_zero"),
@@ -134,7 +134,7 @@ fn sub_roles() -> Vec<Scenario> {
         let spec = split(DsSpec::uniform(&[2], limits), 2, 2);
         Case::ds(spec.manifest())
             .then([Settle])
-            .then(hold_unready(&format!("{}-0", first_child(&spec).name)))
+            .then(keep_unready(&format!("{}-0", first_child(&spec).name)))
             .then([Wait(30), images("v2")])
     };
     let hash = |long, short| {

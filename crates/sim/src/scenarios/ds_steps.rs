@@ -28,7 +28,7 @@ pub fn scenarios() -> Vec<Scenario> {
              0/1 1/4, 0/0 1/4, 0/0 1/5"),
         expect_steps("single_role", rollout(&[3], (0, 1)), &["a"],
             "3 0, 2 0, 2 1, 1 1, 1 2, 0 2, 0 3"),
-        two_role_steps("large_budgets", rollout(&[8, 4], (2, 2)),
+        two_role_steps("large_limits", rollout(&[8, 4], (2, 2)),
             "8/4 0/0, 6/2 2/2, 4/1 4/3, 2/1 6/4, 0/0 8/4"),
         two_role_steps("surge_of_two", rollout(&[4, 4], (2, 0)),
             "4/4 0/0, 4/4 2/2, 2/2 2/2, 2/2 4/4, 0/0 4/4"),

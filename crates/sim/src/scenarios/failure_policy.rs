@@ -30,7 +30,7 @@ fn unready_slices() -> Scenario {
         .then([Settle])
         .then((0..3).map(|group| DisruptPod(group, 0, PodFault::StayUnready)))
         .check(|world| equal("group deletions", world.deleted_leaders().len(), 3))
-        .named("slices_take_turns")
+        .named("slices_share_one_queue")
 }
 
 fn for_identity(identity: &str, spec: &LwsSpec) -> Vec<Scenario> {
@@ -71,7 +71,7 @@ fn for_identity(identity: &str, spec: &LwsSpec) -> Vec<Scenario> {
             .then((0..4).map(|group| DisruptPod(group, 1, PodFault::StayUnready)))
             .then([Wait(90), CrashManager])
             .check(failures(&["UnreadyDeadlineExceeded"; 4]))
-            .named(&name("unready_groups_take_turns")),
+            .named(&name("unready_groups_are_queued")),
         crashes::case_at_every_request(
             &name("crash"),
             crashed(on_crash("RecreateGroup").max_restarts(1)).check(serving_pods(3)),

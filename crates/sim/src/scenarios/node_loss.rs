@@ -76,7 +76,7 @@ pub fn scenarios() -> Vec<Scenario> {
                     ])
                     .check(serving_pods(2))
                     .check(|world| equal("deletions", world.group_deletions(), 1))
-                    .named(&name("shutdown_uses_no_restart_budget")),
+                    .named(&name("shutdown_uses_no_restart_limit")),
                 Case::running(protected.clone())
                     .then([outage(pod_index, 20), Wait(10), StallWatch(Kind::Node, 300)])
                     .check(no_pod_deleted)

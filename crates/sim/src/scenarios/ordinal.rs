@@ -110,7 +110,7 @@ fn rollouts() -> Vec<Scenario> {
             .check(deletions_per_group([1, 1]))
             .named("surge_group_with_a_scheduling_gate_does_not_block"),
         running()
-            .then(hold_unready("demo-0"))
+            .then(keep_unready("demo-0"))
             .then([image("v2"), Wait(300), allow_ready("demo-0")])
             .check(deletions_per_group([1, 1]))
             .named("rollout_with_one_unready_group"),
@@ -182,7 +182,7 @@ fn failures() -> Vec<Scenario> {
         Case::running(spec().max_restarts(1))
             .repeat(3, &[delete_pod("demo-0-1"), Settle])
             .check(deletions_per_group([2, 0]))
-            .named("restart_budget"),
+            .named("restart_limit"),
         exhausted()
             .check(leader_is("demo-0", is_terminating))
             .named("exhausted_group_is_retained"),

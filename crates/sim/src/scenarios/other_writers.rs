@@ -56,7 +56,7 @@ pub fn scenarios() -> Vec<Scenario> {
             };
             let spec = limited(random_spec(rng), rng);
             let case = start(spec, rng).then([SetWebhook(Some(webhook)), scale(5)]);
-            // A webhook that has the last word gets its sidecar, in a rollout within the budget.
+            // A webhook that has the last word gets its sidecar, in a rollout within the limits.
             if webhook.has_last_word() {
                 case
             } else {
@@ -89,7 +89,7 @@ pub fn scenarios() -> Vec<Scenario> {
 }
 
 /// Creates a scenario whose set runs beside a random webhook from the start. It checks that the
-/// budget holds and that the last rollout finishes.
+/// limits hold and that the last rollout finishes.
 fn beside_webhook(name: &str, script: fn(Case, ForeignWebhook, &mut Rng) -> Case) -> Scenario {
     Scenario::random(name, SEEDS, move |rng| {
         let webhook = ForeignWebhook::random(rng);

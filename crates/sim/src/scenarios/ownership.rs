@@ -33,7 +33,7 @@ pub fn scenarios() -> Vec<Scenario> {
     all
 }
 
-/// Removes groups in every way while a finalizer keeps each pod until its whole group has stopped.
+/// Removes groups in every way while a finalizer keeps each pod until its whole group has exited.
 fn job_finalizers() -> Vec<Scenario> {
     let lingering =
         json!({"size": 2, "workerTemplate": {"metadata": {"finalizers": [JOB_FINALIZER]}}});

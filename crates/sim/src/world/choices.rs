@@ -64,7 +64,7 @@ impl World {
 
     /// Takes the step with this index, and returns its description and result.
     pub fn choose(&mut self, index: usize) -> (String, Result<(), Violation>) {
-        // Reset the generator so that equal states have equal successors.
+        // Reset the generator so that equal states have equal next states.
         self.rng = Rng::new(0);
         match self.distinct_actions().into_iter().nth(index) {
             Some((action, _)) => {

@@ -122,7 +122,7 @@ impl World {
             }
             EvictionDecision::Conflict
             | EvictionDecision::Replaced { .. }
-            | EvictionDecision::Stopped => Reply::Done,
+            | EvictionDecision::Exited => Reply::Done,
             EvictionDecision::EvictLeader(leader, uid) => {
                 if !self.setup.mutation.is(Mutant::NeverEvictsLeaders) {
                     self.serve_eviction(&Eviction {

@@ -312,7 +312,7 @@ fn pod_with_an_invented_owner_waits_only_while_it_is_new() {
 }
 
 #[test]
-fn retained_pod_counts_as_gone_once_it_has_stopped() {
+fn retained_pod_counts_as_gone_once_it_has_exited() {
     for lws in [protected(), lws("x")] {
         let mut cache = running(lws);
         let exhausted = leader("x", 0).uid("a").exhausted().retained().terminating();
@@ -322,9 +322,9 @@ fn retained_pod_counts_as_gone_once_it_has_stopped() {
             assert_eq!(evict(&cache, name, None, 0), EvictionDecision::Wait);
         }
         cache.put(exhausted.phase("Failed"));
-        assert_eq!(evict(&cache, "x-0", None, 0), EvictionDecision::Stopped);
-        let for_successor = evict(&cache, "x-0", Some("b"), 0);
-        assert_ne!(for_successor, EvictionDecision::Stopped);
+        assert_eq!(evict(&cache, "x-0", None, 0), EvictionDecision::Exited);
+        let for_replacement = evict(&cache, "x-0", Some("b"), 0);
+        assert_ne!(for_replacement, EvictionDecision::Exited);
     }
 }
 

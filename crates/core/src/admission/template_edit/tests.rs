@@ -118,7 +118,7 @@ fn edit_by_another_client_raises_the_partition() {
 }
 
 #[test]
-fn template_change_that_escaped_mutation_is_denied_if_it_releases_leaders() {
+fn template_change_that_escaped_mutation_is_denied_if_it_exposes_leaders() {
     for field_manager in [OTHER, FIELD_MANAGER] {
         for (old, is_denied) in [
             (stateful_set("LeaderWorkerSet"), true),
@@ -135,13 +135,13 @@ fn controller_changes_a_template_only_if_it_intends_to() {
     let new_revision = json!({"metadata": {"labels": {label::REVISION: "b"}}});
     let restored = json!({"metadata": {"annotations": {annotation::TEMPLATE_RESTORED: "1/2"}}});
     let leaders = deployment("LeaderWorkerSet");
-    let held = merged(stateful_set("LeaderWorkerSet"), &partition_at(3));
+    let partitioned = merged(stateful_set("LeaderWorkerSet"), &partition_at(3));
     for (old, change, image) in [
         (stateful_set("LeaderWorkerSet"), json!({}), "v1"),
         (stateful_set("Pod"), json!({}), "v1"),
         (leaders.clone(), json!({}), "v1"),
         (merged(leaders.clone(), &restored), json!({}), "v1"),
-        (held, new_revision, "v2"),
+        (partitioned, new_revision, "v2"),
         (leaders, restored, "v2"),
     ] {
         for field_manager in [FIELD_MANAGER, PATCH_FIELD_MANAGER] {
@@ -240,7 +240,7 @@ fn only_the_controller_lowers_the_partition() {
 }
 
 #[test]
-fn new_revision_is_denied_if_it_releases_a_desired_leader() {
+fn new_revision_is_denied_if_it_exposes_a_desired_leader() {
     let old = stateful_set("LeaderWorkerSet");
     let on_delete = strategy(json!({"type": "OnDelete", "rollingUpdate": null}));
     for (desired, change, is_denied) in [
@@ -330,7 +330,7 @@ fn garbage_collector_keeps_the_template_of_a_child_that_it_orphans() {
 }
 
 #[test]
-fn child_is_not_restarted_if_its_limits_miss_a_budget_of_its_set() {
+fn child_is_not_restarted_if_its_limits_miss_a_limit_of_its_set() {
     let (full_size, sub_roles) = (
         ds_annotation::INITIAL_REPLICAS,
         ds_annotation::SUBROLE_REPLICAS,
@@ -367,7 +367,7 @@ fn child_is_not_restarted_if_its_limits_miss_a_budget_of_its_set() {
         }
         for verdict in verdicts {
             match denial {
-                Some(budget) => assert!(verdict.unwrap_err().contains(budget), "{child}"),
+                Some(limits) => assert!(verdict.unwrap_err().contains(limits), "{child}"),
                 None => assert_eq!(verdict, Ok(()), "{child}"),
             }
         }

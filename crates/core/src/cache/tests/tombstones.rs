@@ -31,15 +31,15 @@ fn deleted_worker() -> Vec<(String, String, Option<String>)> {
 fn deleted_worker_leaves_a_tombstone() {
     let gone = worker(0).version(2).terminating();
 
-    let successor = worker(0).uid("worker1");
+    let same_name = worker(0).uid("worker1");
     for (change, case) in [
         (deleted(gone), "delete event"),
         (relisted([leader(0)]), "absent from a relist"),
         (
-            relisted([leader(0), successor.clone()]),
+            relisted([leader(0), same_name.clone()]),
             "replaced in a relist",
         ),
-        (applied(successor), "replaced under its name"),
+        (applied(same_name), "replaced under its name"),
     ] {
         let mut cache = one_group();
         let triggers = cache.apply_pods(change);

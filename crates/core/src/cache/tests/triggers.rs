@@ -87,8 +87,8 @@ fn new_lws_triggers_all_its_groups() {
     cache.delete(lws("x"));
     let all = enqueued(&["x"], &["x-0", "x-1", "x-2", "x-3", "x-4"]);
     assert_eq!(triggered_keys(&mut cache, applied(lws("x"))), all);
-    let successor = lws("x").uid("new");
-    assert_eq!(triggered_keys(&mut cache, applied(successor)), all);
+    let replacement = lws("x").uid("new");
+    assert_eq!(triggered_keys(&mut cache, applied(replacement)), all);
 }
 
 #[test]
@@ -391,7 +391,7 @@ fn deleted_and_bound_pods_trigger_the_lws_of_a_gated_leader() {
 }
 
 #[test]
-fn stopped_hash_pod_with_a_finalizer_triggers_the_lws_of_a_gated_leader() {
+fn exited_hash_pod_with_a_finalizer_triggers_the_lws_of_a_gated_leader() {
     let terminating = || worker(0).hash_identity().terminating();
     for (finalizers, grace, is_triggered) in [
         (vec!["example.com/job"], 0, true),

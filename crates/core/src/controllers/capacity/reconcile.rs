@@ -32,7 +32,7 @@ pub fn plan(snapshot: &CapacitySnapshot, now: Timestamp) -> Plan {
         plan.steps.push(write_yields(lws, None));
     }
     if let YieldVerdict::Wait { until }
-    | YieldVerdict::Release {
+    | YieldVerdict::Ungate {
         recheck_at: Some(until),
     } = verdict
     {

@@ -20,7 +20,7 @@ pub struct CapacitySnapshot {
     /// The sets that no longer take part, but still have `status.yields`.
     pub opted_out: Vec<Arc<Lws>>,
     /// The last time at which a group of a set that takes part was completely bound. It is observed
-    /// only while one of those sets keeps successors gated.
+    /// only while one of those sets keeps replacements gated.
     pub last_completion: Option<Timestamp>,
     /// The last time at which the leader of a group that is still *starting* was bound: its workers
     /// neither all have a node nor are unschedulable. It is observed like `last_completion`.
@@ -103,9 +103,9 @@ impl Contestant {
         }
     }
 
-    /// Returns the yields whose successors stay gated, with their stages.
-    pub fn unreleased(&self, now: Timestamp) -> impl Iterator<Item = (&YieldedGroup, YieldStage)> {
-        yields::unreleased(&self.lws, now)
+    /// Returns the yields whose replacements stay gated, with their stages.
+    pub fn in_round(&self, now: Timestamp) -> impl Iterator<Item = (&YieldedGroup, YieldStage)> {
+        yields::in_round(&self.lws, now)
             .filter_map(|group| Some((group, *self.stages.get(&group.leader_uid)?)))
             .filter(|(_, stage)| *stage != YieldStage::Withdrawn)
     }
@@ -123,7 +123,7 @@ fn stage(lws: &Lws, yielded: &YieldedGroup, pending: &[PendingGroup], cache: &Ca
         }
         return YieldStage::Withdrawn;
     }
-    // After a failover, a manager with a stale cache may have admitted the successor too early.
+    // After a failover, a manager with a stale cache may have admitted the replacement too early.
     let is_replaced = pods().any(|pod| pod.is_leader() && !is_yielded(pod) && !pod.is_gated());
     if !is_replaced && pods().any(|pod| pod.is_bound() && !pod.is_terminal()) {
         return YieldStage::Leaving;

@@ -22,10 +22,10 @@ const SETTLE_TIME: Duration = Duration::from_secs(15);
 pub(super) enum YieldVerdict<'a> {
     /// A group yields now.
     Yield(Choice<'a>),
-    /// A yield is in progress or imminent, so successors stay gated.
+    /// A yield is in progress or imminent, so replacements stay gated.
     Wait { until: Timestamp },
-    /// No yield is possible, so all successors are released.
-    Release {
+    /// No yield is possible, so all replacements are ungated.
+    Ungate {
         /// The next end of a deadline or of a backoff.
         recheck_at: Option<Timestamp>,
     },
@@ -63,7 +63,7 @@ pub(super) fn decide(snapshot: &CapacitySnapshot, now: Timestamp) -> YieldVerdic
         let backoffs = sets
             .iter()
             .filter_map(|set| yields::backoff_end(&set.lws, now));
-        return YieldVerdict::Release {
+        return YieldVerdict::Ungate {
             recheck_at: deadlines.chain(backoffs).min(),
         };
     };
@@ -83,7 +83,7 @@ fn unfinished_yield(snapshot: &CapacitySnapshot, now: Timestamp) -> Option<Times
     let is_room_wanted = is_room_wanted(sets);
     let mut ends = Vec::new();
     for set in sets {
-        for (group, stage) in set.unreleased(now) {
+        for (group, stage) in set.in_round(now) {
             let Some(timeout) = yields::timeout(group, now) else {
                 continue;
             };
@@ -91,7 +91,7 @@ fn unfinished_yield(snapshot: &CapacitySnapshot, now: Timestamp) -> Option<Times
                 (YieldStage::Vacated, _) if !is_room_wanted => {}
                 (YieldStage::Vacated, Some(vacated)) => {
                     // A short deadline must not end the wait before the scheduler has retried a
-                    // pod that is in its backoff, or the successor would get the room back.
+                    // pod that is in its backoff, or the replacement would get the room back.
                     let is_room_used = last_binding > group.time.as_ref().map(|time| time.0);
                     let wait = if is_room_used {
                         settle_time(set)
@@ -125,7 +125,7 @@ fn last_binding(snapshot: &CapacitySnapshot) -> Option<Timestamp> {
 /// leader, and has yet to ask for more.
 ///
 /// With `startupPolicy: LeaderReady`, such a group becomes partial only once its leader is ready.
-/// If the round ended before that, the released leaders could take the room of every later yield
+/// If the round ended before that, the ungated leaders could take the room of every later yield
 /// too, and no group would ever be completed.
 fn unfinished_start(snapshot: &CapacitySnapshot, now: Timestamp) -> Option<Timestamp> {
     let sets = &snapshot.contestants;
@@ -133,7 +133,7 @@ fn unfinished_start(snapshot: &CapacitySnapshot, now: Timestamp) -> Option<Times
         return None;
     }
     sets.iter()
-        .flat_map(|set| set.unreleased(now))
+        .flat_map(|set| set.in_round(now))
         .filter_map(|(group, _)| yields::timeout(group, now))
         .max()
 }
@@ -141,7 +141,7 @@ fn unfinished_start(snapshot: &CapacitySnapshot, now: Timestamp) -> Option<Times
 /// Returns the time of the first yield of the current round, or `None` if no round is open.
 fn round_start(sets: &[Contestant], now: Timestamp) -> Option<Timestamp> {
     sets.iter()
-        .flat_map(|set| set.unreleased(now))
+        .flat_map(|set| set.in_round(now))
         .filter_map(|(group, _)| Some(group.time.as_ref()?.0))
         .min()
 }
@@ -170,7 +170,7 @@ struct Competitor<'a> {
     group: &'a PendingGroup,
     /// The time from which it competes.
     deadline: Timestamp,
-    /// Whether its set is neither in backoff nor has too many gated successors.
+    /// Whether its set is neither in backoff nor has too many gated replacements.
     can_yield: bool,
     shares: BTreeMap<Pool<'a>, Share>,
 }
@@ -189,12 +189,12 @@ fn partial_groups(sets: &[Contestant], now: Timestamp) -> Vec<Competitor<'_>> {
     let mut competitors = Vec::new();
     for set in sets {
         let can_yield = yields::backoff_end(&set.lws, now).is_none()
-            && set.unreleased(now).count() < MAX_YIELDED_GROUPS;
+            && set.in_round(now).count() < MAX_YIELDED_GROUPS;
         let mut requests = ExtendedRequests::new(&set.lws);
         for group in &set.pending {
             // A group that could not be deleted in time is not chosen again in the same round.
             let is_listed = set
-                .unreleased(now)
+                .in_round(now)
                 .any(|(yielded, _)| yields::is_about(yielded, &group.members.leader.meta));
             if group.may_yield
                 && !is_listed
@@ -217,7 +217,7 @@ fn partial_groups(sets: &[Contestant], now: Timestamp) -> Vec<Competitor<'_>> {
 /// Returns when a group has been partial for `schedulingDeadlineSeconds`.
 ///
 /// During a round, the time that a group waited without any node counts too. If it takes part of
-/// the freed room, the gated successors would otherwise wait for another whole deadline.
+/// the freed room, the gated replacements would otherwise wait for another whole deadline.
 fn deadline(
     set: &Contestant,
     group: &PendingGroup,
@@ -283,7 +283,7 @@ fn leaves_domain<'a>(competitors: &[Competitor<'a>]) -> Option<Choice<'a>> {
     })
 }
 
-/// Chooses a group in the first pool whose competitors together hold enough to complete one.
+/// Chooses a group in the first pool whose competitors together occupy enough to complete one.
 fn makes_room<'a>(competitors: &[Competitor<'a>]) -> Option<Choice<'a>> {
     let mut pools: BTreeMap<&Pool<'a>, Vec<Stake<'_, 'a>>> = BTreeMap::new();
     for competitor in competitors {
@@ -311,7 +311,7 @@ impl<'a> Stake<'_, 'a> {
     /// Returns the amount that a yield would free.
     fn offer(&self) -> u64 {
         if self.competitor.can_yield {
-            self.share.held
+            self.share.occupied
         } else {
             0
         }
@@ -321,14 +321,14 @@ impl<'a> Stake<'_, 'a> {
     fn cost(&self) -> impl Ord + use<'a> {
         let leader = self.leader();
         let age = Reverse((leader.meta.creation_timestamp, leader.key()));
-        (self.share.held, age)
+        (self.share.occupied, age)
     }
 }
 
-/// Chooses the group that holds least, among those without which another can be completed.
+/// Chooses the group that occupies least, among those without which another can be completed.
 ///
-/// For example, four groups of 3 pods hold 2, 2, 1 and 1 nodes. One of the last two yields. If its
-/// node completes the first group, the two that remain hold 2 and 1, and the last yields too.
+/// For example, four groups of 3 pods occupy 2, 2, 1 and 1 nodes. One of the last two yields. If
+/// its node completes the first group, the two that remain occupy 2 and 1, and the last yields too.
 fn choose<'a>(stakes: &[Stake<'_, 'a>]) -> Option<Choice<'a>> {
     let offered = stakes.iter().map(Stake::offer).fold(0, u64::saturating_add);
     let mut completable: Vec<_> = stakes

@@ -1,10 +1,10 @@
 //! Derives `status.yields` of each LeaderWorkerSet from the verdict for its namespace.
 //!
 //! The group controller deletes a group that is listed there, and the LeaderWorkerSet controller
-//! leaves the gate of its successor in place.
+//! leaves the gate of its replacement in place.
 //!
-//! A *round* starts with the first yield, and ends when no further one is possible. All successors
-//! are then released.
+//! A *round* starts with the first yield, and ends when no further one is possible. All
+//! replacements are then ungated.
 
 #[cfg(test)]
 mod tests;
@@ -28,7 +28,7 @@ pub(super) fn next_status(
     let stored = yields::read(&own.lws).cloned().unwrap_or_default();
     let round_start = stored.groups.first().map(|group| group.time.clone());
     let mut status = YieldStatus {
-        groups: unreleased_groups(own, now),
+        groups: groups_in_round(own, now),
         ..stored
     };
     match verdict {
@@ -36,7 +36,7 @@ pub(super) fn next_status(
             record(&mut status, choice, now);
         }
         YieldVerdict::Yield(_) | YieldVerdict::Wait { .. } => {}
-        YieldVerdict::Release { .. } => status.groups.clear(),
+        YieldVerdict::Ungate { .. } => status.groups.clear(),
     }
     if let Some(start) = round_start
         && status.groups.is_empty()
@@ -50,9 +50,9 @@ pub(super) fn next_status(
 }
 
 /// Returns the entries that still apply, with the time at which each group had left its nodes.
-fn unreleased_groups(own: &Contestant, now: Timestamp) -> Vec<YieldedGroup> {
+fn groups_in_round(own: &Contestant, now: Timestamp) -> Vec<YieldedGroup> {
     let mut groups = Vec::new();
-    for (stored, stage) in own.unreleased(now) {
+    for (stored, stage) in own.in_round(now) {
         let mut group = stored.clone();
         if stage != YieldStage::Vacated {
             // One of its own pending workers can take a freed node before it is deleted.

@@ -51,7 +51,7 @@ enum DomainVerdict<'a> {
     Create(&'a Demand),
     Delete(&'a ComputeDomain),
     /// The finalizer of a terminating domain is removed.
-    Release(&'a ComputeDomain),
+    Finalize(&'a ComputeDomain),
 }
 
 impl DomainSnapshot {
@@ -85,10 +85,10 @@ impl DomainSnapshot {
             };
         };
         if domain.meta.is_terminating() {
-            // Pods without a node wait for a new domain of this name, so waiting for them in turn
-            // would never end.
+            // Pods without a node wait for a new domain of this name, so waiting for them in
+            // sequence would never end.
             if domain.meta.has_finalizer(COMPUTE_DOMAIN_FINALIZER) && !self.has_running_pod {
-                return DomainVerdict::Release(domain);
+                return DomainVerdict::Finalize(domain);
             }
             return DomainVerdict::Keep;
         }
@@ -119,7 +119,7 @@ impl DomainSnapshot {
                 }
                 plan.requeue(RECHECK_INTERVAL);
             }
-            DomainVerdict::Release(domain) => plan.steps.push(release(domain)),
+            DomainVerdict::Finalize(domain) => plan.steps.push(finalize(domain)),
         }
         plan
     }
@@ -180,10 +180,10 @@ fn create(key: &ObjectKey, demand: &Demand) -> Step {
     Step::new(Reason::ComputeDomainMissing, intent).event_on_failure(failure)
 }
 
-fn release(domain: &ComputeDomain) -> Step {
+fn finalize(domain: &ComputeDomain) -> Step {
     let mut finalizers: Vec<&str> = domain.meta.finalizers.iter().collect();
     finalizers.retain(|name| *name != COMPUTE_DOMAIN_FINALIZER);
     let body = json!({"metadata": {"finalizers": finalizers}});
     let intent = Intent::patch_unchanged(Kind::ComputeDomain, &domain.meta, body);
-    Step::new(Reason::ComputeDomainReleased, intent)
+    Step::new(Reason::ComputeDomainFinalized, intent)
 }

@@ -216,7 +216,7 @@ fn domain_whose_name_cannot_be_a_label_value_is_not_deleted() {
 }
 
 #[test]
-fn deleted_domain_is_released_once_no_pod_runs_in_it() {
+fn deleted_domain_is_finalized_once_no_pod_runs_in_it() {
     let mut cache = cache();
     cache.put(domain().terminating());
     cache.put(gated_leader());
@@ -224,8 +224,8 @@ fn deleted_domain_is_released_once_no_pod_runs_in_it() {
     assert_eq!(steps(&cache), []);
     let triggers = cache.put(claiming_worker().on_node("n").phase("Failed"));
     assert!(triggers.domains.contains(&key("d")));
-    let released = json!({"metadata": {"finalizers": ["driver"]}});
-    assert_eq!(steps(&cache)[0].body(), released);
+    let finalized = json!({"metadata": {"finalizers": ["driver"]}});
+    assert_eq!(steps(&cache)[0].body(), finalized);
 }
 
 #[test]

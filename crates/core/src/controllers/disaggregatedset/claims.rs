@@ -92,7 +92,7 @@ fn assess<'a>(ds: &Ds, claim: &'a VolumeClaim) -> Option<RetainedClaimWrite<'a>>
 }
 
 impl RetainedClaimWrite<'_> {
-    /// Builds the write. Its failure does not hold up the groups.
+    /// Builds the write. Its failure does not block the groups.
     pub fn step(self) -> Step {
         let kind = Kind::PersistentVolumeClaim;
         let patch = |claim: &VolumeClaim, patch: MetadataPatch| {
@@ -186,8 +186,8 @@ mod tests {
     }
 
     #[test]
-    fn retained_claim_is_deleted_or_released_according_to_the_policy_of_its_role() {
-        let (deleted, released) = (Some(Reason::ClaimScaledDown), Some(Reason::ClaimDiffers));
+    fn retained_claim_is_deleted_or_orphaned_according_to_the_policy_of_its_role() {
+        let (deleted, orphaned) = (Some(Reason::ClaimScaledDown), Some(Reason::ClaimDiffers));
         let uid = "nginx-disagg-uid";
         let owner = |uid| owner("DisaggregatedSet", "nginx-disagg", uid);
         // Without a patch, the DisaggregatedSet owns and has annotated the claim. Slice 1 is
@@ -218,9 +218,9 @@ mod tests {
                 json!({"deletionTimestamp": "2026-01-01T00:00:00Z"}),
                 None,
             ),
-            ("Delete", "Retain", "1", json!({}), released),
+            ("Delete", "Retain", "1", json!({}), orphaned),
             ("Delete", "Retain", "1", json!({"annotations": null}), None),
-            ("Retain", "Delete", "0", json!({}), released),
+            ("Retain", "Delete", "0", json!({}), orphaned),
             (
                 "Retain",
                 "Delete",

@@ -74,9 +74,9 @@ pub(super) fn availability_fallback(
     Event::warning(ds, "AvailabilityFallback", Action::ReleaseCapacity, message)
 }
 
-pub(super) fn making_room(ds: &Ds, slice: u32, drained: &[String], withdrawn: &[String]) -> Event {
+pub(super) fn making_room(ds: &Ds, slice: u32, retired: &[String], withdrawn: &[String]) -> Event {
     let (groups, roles) = if withdrawn.is_empty() {
-        ("old", drained)
+        ("old", retired)
     } else {
         ("additional new", withdrawn)
     };
@@ -116,7 +116,7 @@ pub(super) fn deleted_with_slice(ds: &Ds, child: &DsChild) -> Event {
     Event::normal(ds, "LWSDeleted", Action::Delete, message)
 }
 
-pub(super) fn deleted_drained(ds: &Ds, child: &DsChild) -> Event {
+pub(super) fn deleted_retired(ds: &Ds, child: &DsChild) -> Event {
     let message = format!("Deleted drained LeaderWorkerSet {}", child.name());
     Event::normal(ds, "LWSDeleted", Action::Delete, message)
 }

@@ -6,8 +6,8 @@
 mod bounds;
 mod capacity;
 mod check;
-mod drain;
 mod rename;
+mod retire;
 mod scale_down;
 mod scale_up;
 mod selection;
@@ -25,8 +25,8 @@ pub use self::state::{
     ReplicaCounts, ReplicaStep, RoleState, SharedChild, SharedSubRole, SliceRollout, StepKind,
     SubRoleGroups,
 };
-pub use self::stopped::{RunningBudget, RunningRevision, RunningSlice, StoppedSize};
-use self::sub_roles::SubRoleDrain;
+pub use self::stopped::{RunningLimits, RunningRevision, RunningSlice, StoppedSize};
+use self::sub_roles::SubRoleRetirement;
 
 /// The planner's verdict on one slice.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,7 +38,7 @@ pub enum RolloutDecision {
     /// Replica counts change.
     Step(ReplicaStep),
     /// No step is allowed until more groups become ready. Every role is at a limit on its growth,
-    /// and a drain would break a floor or remove unready groups that may still recover.
+    /// and a retirement would break a floor or remove unready groups that may still recover.
     Blocked,
 }
 
@@ -64,7 +64,7 @@ fn decide_by_role(rollout: &SliceRollout) -> Result<RolloutDecision, Violation> 
             candidates.iter().find_map(|active| build(rollout, *active))
         };
         selection::ordinary(rollout, &candidates)
-            .or_else(|| first(step::release))
+            .or_else(|| first(step::unblock))
             .or_else(|| first(step::bootstrap))
             .or_else(|| first(capacity::make_room))
             .or_else(|| first(step::fallback))
@@ -80,16 +80,18 @@ fn decide_by_role(rollout: &SliceRollout) -> Result<RolloutDecision, Violation> 
     };
     check(rollout, &step)?;
 
-    // So far sub-roles were independent, but the drain of one can take the groups of another.
+    // So far sub-roles were independent, but the retirement of one can take the groups of another.
     let step = match sub_roles::assess(rollout, &step) {
-        SubRoleDrain::Safe | SubRoleDrain::Unavoidable => return Ok(RolloutDecision::Step(step)),
-        SubRoleDrain::Wait => return Ok(RolloutDecision::Blocked),
-        SubRoleDrain::Partial { old } => ReplicaStep { old, ..step },
-        SubRoleDrain::Fallback => ReplicaStep {
+        SubRoleRetirement::Safe | SubRoleRetirement::Unavoidable => {
+            return Ok(RolloutDecision::Step(step));
+        }
+        SubRoleRetirement::Wait => return Ok(RolloutDecision::Blocked),
+        SubRoleRetirement::Partial { old } => ReplicaStep { old, ..step },
+        SubRoleRetirement::Fallback => ReplicaStep {
             kind: StepKind::Fallback,
             ..step
         },
-        SubRoleDrain::Bootstrap { old, target } => ReplicaStep {
+        SubRoleRetirement::Bootstrap { old, target } => ReplicaStep {
             kind: StepKind::Bootstrap,
             active: step.active,
             old,

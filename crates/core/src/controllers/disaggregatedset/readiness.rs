@@ -1,7 +1,7 @@
 //! Counts the ready groups of a child LeaderWorkerSet from its cached pods.
 //!
 //! The child's status is not enough for a rollout, because it includes groups that a scale-down is
-//! about to remove. Only [committed](Observation::committed) groups justify draining others.
+//! about to remove. Only [committed](Observation::committed) groups justify retiring others.
 
 mod group;
 mod workload;
@@ -46,8 +46,8 @@ impl Observation {
     /// still act on an earlier one.
     ///
     /// For example, an Ordinal child was scaled from 4 to 3, group 1 is unready, and the pods of
-    /// group 3 still run. 3 groups are ready, but only 0 and 2 are committed. A drain that relied
-    /// on group 3 would fall below `maxUnavailable` a moment later.
+    /// group 3 still run. 3 groups are ready, but only 0 and 2 are committed. A retirement that
+    /// relied on group 3 would fall below `maxUnavailable` a moment later.
     pub fn committed(&self) -> u32 {
         self.committed_where(|_| true)
     }
@@ -73,7 +73,7 @@ impl Observation {
         self.replicas.saturating_sub(serving)
     }
 
-    /// Counts the [unready tail](super::planner::ReplicaCounts::unready_tail). Draining it costs no
+    /// Counts the [unready tail](super::planner::ReplicaCounts::unready_tail). Retiring it costs no
     /// availability.
     ///
     /// A StatefulSet removes the highest ordinals first, and a ReplicaSet its unready leaders. If
@@ -162,7 +162,7 @@ pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
 /// Returns the ready groups that the child's status guarantees after any pending scale-down.
 ///
 /// This detects a stalled pod or StatefulSet watch. It would make a healthy revision look unready,
-/// and an unready revision is drained immediately.
+/// and an unready revision is retired immediately.
 ///
 /// For example, the status has 5 groups of which 4 are ready, and `spec.replicas` is 3. The 2 that
 /// leave may both be ready ones, so the cache must show at least 2 ready groups.

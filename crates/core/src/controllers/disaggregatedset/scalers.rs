@@ -175,7 +175,7 @@ fn newest<'a>(children: impl IntoIterator<Item = &'a DsChild>) -> Option<&'a DsC
 /// Returns the full size of a role, or `None` if it has no child.
 ///
 /// Prefers `initial-replicas` of the target revision, then of the newest one. The sum of
-/// `spec.replicas` is the last resort, because a rollout surges above and drains below the size.
+/// `spec.replicas` is the last resort, because a rollout surges above and retires below the size.
 fn current_size(role_children: &[&DsChild], revision: &str) -> Option<u32> {
     let newest = newest(role_children.iter().copied())?;
     let intended = |revision| {

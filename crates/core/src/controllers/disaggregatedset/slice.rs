@@ -18,7 +18,7 @@ mod turns;
 pub use self::actions::{
     MissingChild, Scale, SliceAction, SliceError, SliceEvent, SlicePlan, SliceVerdict,
 };
-pub use self::creation::CreationHold;
+pub use self::creation::DeferredCreations;
 use self::revisions::Revisions;
 pub use self::state::{ChildSummary, Slice, SliceStop};
 pub use self::turns::{SlicePacing, SliceTurns};
@@ -32,14 +32,14 @@ pub fn missing_children(slice: &Slice) -> Vec<MissingChild> {
 
 /// Plans a rollout step while an old child exists and nothing stops the rollout, and plain
 /// scaling otherwise.
-pub fn plan(slice: &Slice, hold: &CreationHold) -> SlicePlan {
+pub fn plan(slice: &Slice, deferred: &DeferredCreations) -> SlicePlan {
     let revisions = Revisions::new(slice);
     if let Some(stop) = slice.stop {
-        stopped::plan(slice, &revisions, hold, stop)
+        stopped::plan(slice, &revisions, deferred, stop)
     } else if revisions.old.is_empty() {
-        scaling::plan(slice, &revisions, hold)
+        scaling::plan(slice, &revisions, deferred)
     } else {
-        rollout::plan(slice, &revisions, hold)
+        rollout::plan(slice, &revisions, deferred)
     }
 }
 

@@ -115,7 +115,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<DsSnapshot> {
 }
 
 /// Completes a [`capture`]. This hashes and compares pod templates, so the runtime calls it after
-/// releasing the cache.
+/// unlocking the cache.
 pub(crate) fn resolve_target(snapshot: &mut DsSnapshot) {
     let is_enabled = snapshot.domain_support != DomainSupport::Disabled;
     let (children, history) = (&snapshot.children, &snapshot.revisions);

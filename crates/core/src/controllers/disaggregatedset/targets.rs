@@ -203,7 +203,7 @@ pub fn unresolved(desired: &[DesiredRole]) -> Vec<Arc<str>> {
 }
 
 /// Adds the rollout limits to each role. Returns `None` if any role is unresolved, because a
-/// guessed count could drain groups that are needed.
+/// guessed count could retire groups that are needed.
 pub fn targets(spec: &DisaggregatedSetSpec, desired: &[DesiredRole]) -> Option<Vec<RoleTarget>> {
     let mut targets = Vec::new();
     for (role, desired) in spec.roles.iter().zip(desired) {

@@ -23,7 +23,7 @@ use crate::status::progress::{ObservedRollout, exceeded, time_left};
 /// rollout must wait before it relies on the group.
 ///
 /// Old groups count as soon as they are ready. Otherwise a revision that has just started would be
-/// drained all at once, or one that crashes repeatedly would block its own replacement.
+/// retired all at once, or one that crashes repeatedly would block its own replacement.
 pub(super) fn is_soaking(
     snapshot: &DsSnapshot,
     child: &DsChild,

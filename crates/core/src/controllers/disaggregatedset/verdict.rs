@@ -41,7 +41,7 @@ pub(super) struct DsDecisions<'a> {
     pub missing_scalers: Vec<MissingScaler>,
     pub desired: Vec<DesiredRole>,
     pub scale_delays: ScaleDelays,
-    /// The replicas to scale to, which lack the changes that `scale_delays` holds back. `None`
+    /// The replicas to scale to, which lack the changes that `scale_delays` defers. `None`
     /// while those of a role are unknown.
     pub targets: Option<Vec<RoleTarget>>,
     /// Empty without `targets`: roles roll out together, so one unknown count blocks all of them.

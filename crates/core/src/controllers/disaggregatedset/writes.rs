@@ -129,7 +129,7 @@ impl DsWrites<'_> {
         let snapshot = self.snapshot;
         let slices = snapshot.slices();
         let replicas = |name: &str| {
-            // The budget of a removed role counts the groups that the rollout has yet to drain.
+            // The budget of a removed role counts the groups that the rollout has yet to retire.
             if snapshot.role(name).is_none() {
                 let children = snapshot.children.list.iter();
                 let remaining = children

@@ -182,7 +182,7 @@ impl Scope {
     }
 
     /// Returns the LeaderWorkerSets that the selector has to name. The pods of a deleted child keep
-    /// the labels of their role, and would count until they have stopped.
+    /// the labels of their role, and would count until they have exited.
     fn listed_sets(&self) -> Vec<&str> {
         if self.labels.contains_key(label::NAME) || self.sets.len() > MAX_LISTED {
             return Vec::new();

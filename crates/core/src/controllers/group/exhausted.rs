@@ -1,4 +1,4 @@
-//! Terminates, retains and releases the groups that may not be recreated any more.
+//! Terminates, retains and finalizes the groups that may not be recreated any more.
 
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{EXHAUSTED_FINALIZER, annotation, label};
@@ -18,7 +18,7 @@ pub(super) enum Exhausted<'a> {
     /// The leader is marked but not deleted, because [`terminate`] was interrupted.
     FinishTerminating,
     /// The user requested recovery, or a rollout or scale-down removes the group.
-    Release {
+    Finalize {
         /// The restart counts without that of the group, unless they stay as they are.
         counts: Option<RestartCounts>,
         retained: Vec<&'a Pod>,
@@ -26,28 +26,28 @@ pub(super) enum Exhausted<'a> {
 }
 
 /// Decides what an exhausted group needs, if anything. If the leader workload no longer owns the
-/// leader, the group can be released but is never deleted.
+/// leader, the group can be finalized but is never deleted.
 pub(super) fn assess<'a>(group: &GroupContext<'a>) -> Result<Option<Exhausted<'a>>, PlanError> {
     let (snapshot, lws, leader) = (group.snapshot, group.lws, group.leader);
-    let release = |counts: Option<RestartCounts>| {
+    let finalize = |counts: Option<RestartCounts>| {
         let retained = retained_pods(snapshot);
         if counts.is_none() && retained.is_empty() {
             return None;
         }
-        Some(Exhausted::Release { counts, retained })
+        Some(Exhausted::Finalize { counts, retained })
     };
     if blocks_workload_deletion(snapshot, lws) || is_obsolete(snapshot, lws, leader)? {
         return Ok(match lws.spec.group_identity() {
             // The LeaderWorkerSet controller prunes the restart count.
-            GroupIdentity::Ordinal => release(None),
+            GroupIdentity::Ordinal => finalize(None),
             // Clear the restart count, which a later leader would inherit. Malformed counts must
-            // not block the release.
-            GroupIdentity::Hash => release(cleared_counts(group).unwrap_or_default()),
+            // not block the finalization.
+            GroupIdentity::Hash => finalize(cleared_counts(group).unwrap_or_default()),
         });
     }
     let is_terminating = leader.meta.is_terminating();
     if is_terminating && state::is_recovery_requested(&leader.meta) {
-        return Ok(release(cleared_counts(group)?));
+        return Ok(finalize(cleared_counts(group)?));
     }
     if !is_terminating && snapshot.is_leader_owned(lws) {
         return Ok(Some(Exhausted::FinishTerminating));
@@ -75,7 +75,7 @@ pub(super) fn terminate(group: &GroupContext<'_>, cause: Option<PodFailureCause>
     for pod in members(group.snapshot, leader) {
         if is_retainable(group, pod) {
             let body = json!({"metadata": {"finalizers": with_exhausted_finalizer(pod)}});
-            steps.push(steps::patch_pod(pod, body, Reason::BudgetExhausted));
+            steps.push(steps::patch_pod(pod, body, Reason::LimitReached));
         }
     }
     steps.extend(recreate::after_failure(group, &Removal::Exhausted(cause)));
@@ -98,7 +98,7 @@ fn mark_exhausted(leader: &Pod) -> Option<Step> {
         "annotations": annotations,
         "finalizers": with_exhausted_finalizer(leader),
     }});
-    Some(steps::patch_pod(leader, body, Reason::BudgetExhausted))
+    Some(steps::patch_pod(leader, body, Reason::LimitReached))
 }
 
 /// Returns whether a worker needs the finalizer. The API server rejects new finalizers on
@@ -120,7 +120,7 @@ fn members<'a>(snapshot: &'a GroupSnapshot, leader: &'a Pod) -> impl Iterator<It
         .filter(move |pod: &&Pod| pod.meta.label(label::REVISION) == revision)
 }
 
-/// Returns the pods to release. The leader is last, or its replacement would start while the old
+/// Returns the pods to finalize. The leader is last, or its replacement would start while the old
 /// workers still hold their names.
 pub(super) fn retained_pods(snapshot: &GroupSnapshot) -> Vec<&Pod> {
     let Some(leader) = snapshot.leader.as_deref() else {
@@ -167,15 +167,15 @@ fn blocks_workload_deletion(snapshot: &GroupSnapshot, lws: &Lws) -> bool {
 }
 
 /// Removes the finalizer and the annotations of an exhausted group from each pod.
-pub(super) fn release(retained: &[&Pod]) -> Vec<Step> {
-    let release_pod = |pod: &&Pod| {
+pub(super) fn finalize(retained: &[&Pod]) -> Vec<Step> {
+    let finalize_pod = |pod: &&Pod| {
         let body = json!({"metadata": {
             "finalizers": without_exhausted_finalizer(pod),
             "annotations": {annotation::RESTART_BUDGET_EXHAUSTED: null, annotation::RECOVER: null},
         }});
-        steps::patch_pod(pod, body, Reason::GroupReleased)
+        steps::patch_pod(pod, body, Reason::GroupFinalized)
     };
-    retained.iter().map(release_pod).collect()
+    retained.iter().map(finalize_pod).collect()
 }
 
 /// Returns whether a scale-down or a rollout requires the group to be removed now.

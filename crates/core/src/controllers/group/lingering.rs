@@ -23,7 +23,7 @@ pub(super) enum StalledDeletion<'a> {
     /// A StatefulSet that was deleted in the background. Its pods would run until it is gone.
     Workers(&'a StatefulSet),
     /// A Hash leader that was deleted in the foreground. It would remain until its StatefulSet is
-    /// gone, and hold back a replacement that needs the name of neither.
+    /// gone, and block a replacement that needs the name of neither.
     Leader(&'a Lws, &'a Pod),
 }
 
@@ -73,12 +73,12 @@ fn is_lingering_worker_sts(sts: &StatefulSet) -> bool {
         && meta.lws_key().is_some_and(|lws| is_worker_sts(sts, &lws))
 }
 
-/// Returns whether `sts` has a pod that is not terminating, although its leader has stopped or is
+/// Returns whether `sts` has a pod that is not terminating, although its leader has exited or is
 /// gone. The workers of a running leader may be serving, and could not be replaced.
 fn has_abandoned_workers(snapshot: &GroupSnapshot, sts: &StatefulSet) -> bool {
     if let Some(leader) = &snapshot.leader
         && sts.meta.is_controlled_by(&leader.meta.uid)
-        && !leader.has_stopped()
+        && !leader.has_exited()
     {
         return false;
     }
@@ -88,7 +88,7 @@ fn has_abandoned_workers(snapshot: &GroupSnapshot, sts: &StatefulSet) -> bool {
         .any(|pod| pod.meta.is_controlled_by(&sts.meta.uid) && !pod.meta.is_terminating())
 }
 
-/// Returns a stopped Hash leader whose foreground deletion waits for a StatefulSet without pods.
+/// Returns an exited Hash leader whose foreground deletion waits for a StatefulSet without pods.
 fn waiting_leader(snapshot: &GroupSnapshot) -> Option<&Pod> {
     let leader = snapshot.leader.as_deref()?;
     let sts = snapshot.owned_worker_sts()?;

@@ -173,9 +173,9 @@ fn has_waited(
     lost.is_overdue(snapshot, start.max(usable_since), delay, timers)
 }
 
-/// A terminating pod whose kubelet cannot confirm that it has stopped.
+/// A terminating pod whose kubelet cannot confirm that it has exited.
 pub(super) enum StuckPod<'a> {
-    /// A leader that holds up the deletion of its workers. After an eviction, the garbage collector
+    /// A leader that blocks the deletion of its workers. After an eviction, the garbage collector
     /// waits until the leader is gone, so they would keep their accelerators indefinitely.
     BlocksWorkers(LostPod<'a>, &'a StatefulSet),
     /// A pod on an unreachable or deleted node that is due for a force deletion.

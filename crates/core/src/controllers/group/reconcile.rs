@@ -118,18 +118,18 @@ fn emit(snapshot: &GroupSnapshot, verdict: GroupVerdict<'_>, now: Timestamp, pla
             if let Some((sts, reason)) = workers {
                 plan.steps.push(steps::delete_stateful_set(sts, reason));
             }
-            plan.steps.extend(exhausted::release(&retained));
+            plan.steps.extend(exhausted::finalize(&retained));
         }
         GroupVerdict::Exhausted(group, Exhausted::FinishTerminating) => {
             plan.steps.extend(exhausted::terminate(&group, None));
         }
-        GroupVerdict::Exhausted(group, Exhausted::Release { counts, retained }) => {
+        GroupVerdict::Exhausted(group, Exhausted::Finalize { counts, retained }) => {
             // The count is cleared first, so that the new group starts at 0.
             if let Some(counts) = counts {
-                let clear = steps::patch_lws(group.lws, counts.patch(), Reason::GroupReleased);
+                let clear = steps::patch_lws(group.lws, counts.patch(), Reason::GroupFinalized);
                 plan.steps.push(clear);
             }
-            plan.steps.extend(exhausted::release(&retained));
+            plan.steps.extend(exhausted::finalize(&retained));
         }
         GroupVerdict::Record(group, failure) => {
             plan.steps.extend(blame::record(&group, now));

@@ -6,8 +6,8 @@
 //! | Rejected pod | Kubernetes | During the backoff |
 //! |---|---|---|
 //! | Worker | Deletes and recreates it | The worker StatefulSet is deleted |
-//! | Hash leader | Keeps it, and creates a gated successor | It stays, and holds that gate |
-//! | Ordinal leader | Deletes it, and creates a gated successor | The successor has its failure |
+//! | Hash leader | Keeps it, and creates a gated replacement | It stays, and keeps that gate |
+//! | Ordinal leader | Deletes it, and creates a gated replacement | That one has its failure |
 //!
 //! A rejected leader never counts as a restart, as no leader does that the cluster removes.
 
@@ -21,16 +21,16 @@ use super::respond::{self, Response, remaining_backoff};
 use super::snapshot::{GroupSnapshot, was_worker_of};
 use crate::model::{Pod, StatefulSet, Uid};
 
-/// The time for which the tombstone of a rejected leader waits for a successor. A scale-down, for
+/// The time for which the tombstone of a rejected leader waits for a replacement. A scale-down, for
 /// example, leaves it without one.
-const SUCCESSOR_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
+const REPLACEMENT_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
 
 /// Returns the backoff of a rejected Hash leader, or `None` if it can be deleted now.
 pub(super) fn hash_backoff(group: &GroupContext<'_>, timers: &mut Timers) -> Option<Response> {
     if !group.leader.is_rejected {
         return None;
     }
-    // A pod with a node name cannot be gated, so its rejected successors would pile up.
+    // A pod with a node name cannot be gated, so its rejected replacements would pile up.
     let template = group.lws.spec.leader_worker_template.leader_template();
     if template.spec_field("nodeName").is_some_and(|it| it != "") {
         return None;
@@ -107,7 +107,7 @@ pub(super) fn predecessor_entry(snapshot: &GroupSnapshot) -> Option<RecentFailur
 }
 
 /// Returns the UID of the rejected leader if its tombstone has served its purpose: the rejection
-/// `is_reported` in this reconcile, or no successor has come.
+/// `is_reported` in this reconcile, or no replacement has come.
 pub(super) fn handled_leader(
     snapshot: &GroupSnapshot,
     is_reported: bool,
@@ -116,7 +116,7 @@ pub(super) fn handled_leader(
     let rejected = &snapshot.rejected_leader.as_ref()?.meta;
     if !is_reported
         && let Some(deleted) = rejected.deletion_timestamp
-        && !timers.has_expired(deleted, SUCCESSOR_TIMEOUT)
+        && !timers.has_expired(deleted, REPLACEMENT_TIMEOUT)
     {
         return None;
     }

@@ -1,6 +1,6 @@
 //! Chooses the response to a pod failure: recreate the group, wait for its backoff, or exhaust it.
 //!
-//! The restart budget (`maxGroupRestarts`) and the backoff come from the current spec instead of
+//! The restart limit (`maxGroupRestarts`) and the backoff come from the current spec instead of
 //! the group's revision, so edits apply without a rollout.
 
 use std::time::Duration;
@@ -50,7 +50,7 @@ pub(super) enum Response {
     InvalidCounts(PlanError),
 }
 
-/// Applies the action of the failure policy, the restart budget and the backoff, in that order.
+/// Applies the action of the failure policy, the restart limit and the backoff, in that order.
 ///
 /// For example, with `maxGroupRestarts: 2` and a backoff of 10 s, a group that has been recreated
 /// once must live for 20 s. If it fails after 5 s, the response is `StartBackoff` with a wait of
@@ -116,7 +116,7 @@ pub(super) fn choose(
 
 /// Returns the time from which the `delay` runs, which is usually the creation of the leader.
 ///
-/// The successor of a rejected Hash leader spends that leader's delay behind its gate. If it is
+/// The replacement of a rejected Hash leader spends that leader's delay behind its gate. If it is
 /// rejected too, its own delay therefore runs from the rejection, up to one delay later.
 fn backoff_start(leader: &Pod, delay: Duration, now: Timestamp) -> Option<Timestamp> {
     let created = leader.meta.creation_timestamp?;

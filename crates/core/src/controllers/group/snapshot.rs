@@ -144,7 +144,7 @@ fn observe_leader(leader: &Arc<Pod>, cache: &Cache, snapshot: &mut GroupSnapshot
     if let Some(lws_key) = leader.meta.lws_key() {
         let index = leader.meta.label(label::GROUP_INDEX);
         snapshot.pods_with_index = cache.pods_with_index(&lws_key, index).cloned().collect();
-        // Only the release of such a group depends on the other groups.
+        // Only the finalization of such a group depends on the other groups.
         if leader.is_exhausted() && leader.is_hash() {
             snapshot.leaders = cache.leaders_of(&lws_key).cloned().collect();
         }

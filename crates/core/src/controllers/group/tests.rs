@@ -15,7 +15,7 @@ mod readiness;
 mod recreation_queue;
 mod rejections;
 mod replacement;
-mod restart_budget;
+mod restart_limit;
 mod scheduling;
 mod shared_cause;
 mod stale_policy;

@@ -41,13 +41,13 @@ pub(super) enum GroupVerdict<'a> {
         /// The pods whose finalizer is removed, in that order.
         retained: Vec<&'a Pod>,
     },
-    /// An exhausted group is terminated or released.
+    /// An exhausted group is terminated or finalized.
     Exhausted(GroupContext<'a>, Exhausted<'a>),
     /// A failure is stored on the leader, and the next reconcile responds to it.
     Record(GroupContext<'a>, PodFailure<'a>),
-    /// A pod failed, and the restart budget and the backoff have selected the response.
+    /// A pod failed, and the restart limit and the backoff have selected the response.
     Respond(GroupContext<'a>, Response),
-    /// The group is recreated regardless of the restart budget and the backoff.
+    /// The group is recreated regardless of the restart limit and the backoff.
     Recreate(GroupContext<'a>, Removal<'a>),
     /// The group keeps its pods, and gets the objects that it lacks.
     Keep(GroupContext<'a>, Box<Upkeep<'a>>),
@@ -161,7 +161,7 @@ pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> As
 /// - Cases 1, 3, 6 and 7 neither wait nor count as a restart, and apply under every
 ///   `restartPolicy`. For case 6, the capacity controller chooses the group.
 /// - A leader that its kubelet rejects is not counted as a restart either, but has a backoff: in
-///   case 1 with Hash identity, and through its successor in case 2 with Ordinal identity. A
+///   case 1 with Hash identity, and through its replacement in case 2 with Ordinal identity. A
 ///   rejected worker is case 4. See [`rejection`].
 ///
 /// [`Removal`] has the deletion for each, and the reasons of the LeaderWorkerSet controller.
@@ -321,7 +321,7 @@ fn workers_to_stop<'a>(
         return Some((sts, Reason::ParallelTermination));
     }
     if leader.is_lingering() {
-        return Some((sts, Reason::LeaderStopped));
+        return Some((sts, Reason::LeaderExited));
     }
     None
 }

@@ -228,7 +228,7 @@ pub(super) fn write_pdbs(context: &LwsContext<'_>, plan: &mut Plan, writes: Vec<
 }
 
 /// Reports a template change that is not rolled out because the spec has unsupported values.
-pub(super) fn report_withheld_template(context: &LwsContext<'_>, plan: &mut Plan) {
+pub(super) fn report_deferred_template(context: &LwsContext<'_>, plan: &mut Plan) {
     report_blocked(
         plan,
         WriteId {

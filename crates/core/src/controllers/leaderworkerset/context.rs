@@ -30,7 +30,7 @@ pub(crate) struct LwsContext<'a> {
     pub revision: CurrentRevision,
     /// The template has changed, but is not rolled out because the spec has unsupported values.
     /// `revision` is then that of the leader workload.
-    pub withholds_template: bool,
+    pub defers_template: bool,
     /// Set if `lws` holds an old revision because its rollout is [parked](super::stop::parking).
     pub parked_by: Option<StopCause>,
     /// The start of the names of the ComputeDomains of `revision`, if its groups get any.
@@ -55,7 +55,7 @@ impl<'a> LwsContext<'a> {
             .ok_or(Blocked::Leftover)?;
         let limits = RolloutLimits::from_spec(&lws.spec).map_err(Blocked::InvalidLimit)?;
         let desired = current_revision(snapshot, kind, workload.owned());
-        let (revision, withholds_template) = match workload.owned() {
+        let (revision, defers_template) = match workload.owned() {
             Some(running) if desired.template_changed && lws.unsupported.blocks_rollout() => {
                 (running_revision(snapshot, running, desired.object), true)
             }
@@ -69,7 +69,7 @@ impl<'a> LwsContext<'a> {
             workload,
             limits,
             revision,
-            withholds_template,
+            defers_template,
             parked_by: None,
         })
     }

@@ -123,8 +123,8 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
 
 /// Appends the writes that carry out `verdict`, in the order in which they are executed.
 fn emit(context: &LwsContext<'_>, verdict: LwsVerdict<'_>, plan: &mut Plan, now: Timestamp) {
-    if context.withholds_template {
-        children::report_withheld_template(context, plan);
+    if context.defers_template {
+        children::report_deferred_template(context, plan);
     }
 
     // Gates come as early as they can, so that a failed group is replaced even if a later write

@@ -120,7 +120,7 @@ pub(super) fn ordinal_places(snapshot: &LwsSnapshot, now: Timestamp) -> Starts<'
             Start::Wait(WaitReason::Surplus)
         } else if gates.after_rejection.contains(uid) || RecordedFailure::read(leader).is_some() {
             Start::Wait(WaitReason::RestartBackoff)
-        } else if yields::gates_successor(lws, &leader.meta, now) {
+        } else if yields::gates_replacement(lws, &leader.meta, now) {
             Start::Wait(WaitReason::Yielded)
         } else if gates.with_old_workers.contains(uid) {
             Start::Wait(WaitReason::OldGroupTerminating { groups: 1 })

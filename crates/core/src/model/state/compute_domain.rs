@@ -4,8 +4,9 @@
 use lws_api::names::{annotation, ds_annotation};
 
 use super::{Annotated, Annotation};
-use crate::model::ComputeDomain;
 
+/// The limit on a name, which is also used as a label value.
+pub(crate) const MAX_NAME_LENGTH: usize = 63;
 /// The value of either `auto-compute-domain` annotation that opts in.
 pub const ENABLED: &str = "enabled";
 /// The value that equals a missing annotation, except on a role that [opts out](opts_out).
@@ -62,10 +63,22 @@ pub fn encode_prefix(prefix: &str) -> Annotation {
 }
 
 /// Returns the name of the group's own domain, from a pod or the template of its workers. It is
-/// [valid](ComputeDomain::is_valid_name).
+/// [valid](is_valid_name).
 pub fn name(pod: &impl Annotated) -> Option<&str> {
     pod.get_annotation(annotation::COMPUTE_DOMAIN_NAME)
-        .filter(|name| ComputeDomain::is_valid_name(name))
+        .filter(|name| is_valid_name(name))
+}
+
+/// Returns whether `name` is a valid label value in lower case. Names are read from tenants'
+/// objects, and end up in labels and selectors.
+pub fn is_valid_name(name: &str) -> bool {
+    let is_alphanumeric = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
+    name.len() <= MAX_NAME_LENGTH
+        && name.starts_with(is_alphanumeric)
+        && name.ends_with(is_alphanumeric)
+        && name
+            .chars()
+            .all(|c| is_alphanumeric(c) || c == '-' || c == '.')
 }
 
 /// Encodes [`name`].

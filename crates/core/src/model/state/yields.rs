@@ -16,11 +16,11 @@ use crate::model::{Lws, Meta, clock};
 /// The time within which a group must be deleted and leave its nodes. A pod that is stuck
 /// terminating then no longer delays the next yield.
 const YIELD_TIMEOUT: Duration = Duration::from_secs(600);
-/// The longest time for which the successor of a yielded group stays gated.
+/// The longest time for which the replacement of a yielded group stays gated.
 const MAX_GATED_TIME: Duration = Duration::from_secs(3600);
 /// The longest backoff, unless the deadline itself is longer.
 const MAX_BACKOFF: Duration = Duration::from_secs(3600);
-/// The time after a release for which new leaders avoid the domains that were too small. It also
+/// The time after a round for which new leaders avoid the domains that were too small. It also
 /// ends the attempts if an admission policy rejects their affinity.
 const AVOIDANCE_PERIOD: Duration = Duration::from_secs(600);
 
@@ -41,29 +41,28 @@ pub fn read(lws: &Lws) -> Option<&YieldStatus> {
     lws.status.yields.as_ref()
 }
 
-/// Returns the yielded groups that are *unreleased*: the leaders of their successors keep the
+/// Returns the yielded groups that are *in the round*: the leaders of their replacements keep the
 /// scheduling gate, and so get no workers.
-pub fn unreleased(lws: &Lws, now: Timestamp) -> impl Iterator<Item = &YieldedGroup> {
+pub fn in_round(lws: &Lws, now: Timestamp) -> impl Iterator<Item = &YieldedGroup> {
     read(lws)
         .into_iter()
         .flat_map(|status| &status.groups)
         .filter(move |group| pending_end(group.time.as_ref(), MAX_GATED_TIME, now).is_some())
 }
 
-/// Returns whether `leader` succeeds an [`unreleased`] group with `groupIdentity: Ordinal`.
-pub fn gates_successor(lws: &Lws, leader: &Meta, now: Timestamp) -> bool {
-    unreleased(lws, now).any(|yielded| {
+/// Returns whether `leader` replaces a group [`in_round`] with `groupIdentity: Ordinal`.
+pub fn gates_replacement(lws: &Lws, leader: &Meta, now: Timestamp) -> bool {
+    in_round(lws, now).any(|yielded| {
         yielded.group == leader.label(label::GROUP_INDEX) && !is_about(yielded, leader)
     })
 }
 
 /// Returns the entry that tells the group of `leader` to yield now.
 pub fn due<'a>(lws: &'a Lws, leader: &Meta, now: Timestamp) -> Option<&'a YieldedGroup> {
-    unreleased(lws, now)
-        .find(|yielded| is_about(yielded, leader) && timeout(yielded, now).is_some())
+    in_round(lws, now).find(|yielded| is_about(yielded, leader) && timeout(yielded, now).is_some())
 }
 
-/// Returns whether `leader` is the leader of the group that yields, and not its successor.
+/// Returns whether `leader` is the leader of the group that yields, and not its replacement.
 pub fn is_about(yielded: &YieldedGroup, leader: &Meta) -> bool {
     UidBinding::new(&leader.uid).matches(&yielded.leader_uid)
 }

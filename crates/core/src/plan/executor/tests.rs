@@ -199,13 +199,13 @@ fn existing_terminating_object_is_a_conflict() {
     terminating["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z");
     executor.handle_response(Ok(terminating));
     let outcome = executor.finish();
-    assert!(outcome.conflict && outcome.stopped);
+    assert!(outcome.conflict && outcome.aborted);
     assert_eq!(outcome.events, []);
 }
 
 #[test]
 fn error_policy_decides_about_remaining_steps() {
-    for (policy, next_is_sent, stopped) in [
+    for (policy, next_is_sent, aborted) in [
         (OnError::Stop, false, true),
         (OnError::SkipToStatus, false, false),
         (OnError::Continue, true, false),
@@ -217,7 +217,7 @@ fn error_policy_decides_about_remaining_steps() {
             next_is_sent,
             "{policy:?}"
         );
-        assert_eq!(executor.outcome().stopped, stopped, "{policy:?}");
+        assert_eq!(executor.outcome().aborted, aborted, "{policy:?}");
         assert_eq!(messages(executor.outcome()), ["failed: denied"]);
     }
 }

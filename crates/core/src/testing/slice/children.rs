@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use super::SliceModel;
 use crate::controllers::disaggregatedset::planner::ReplicaCounts;
 use crate::controllers::disaggregatedset::slice::{
-    ChildSummary, CreationHold, MissingChild, Slice, SliceAction, SlicePlan, plan,
+    ChildSummary, DeferredCreations, MissingChild, Slice, SliceAction, SlicePlan, plan,
 };
 use crate::controllers::disaggregatedset::sub_roles::{
     LabeledGroup, SubRoleCounts, SubRoleState, SyncStep,
@@ -191,7 +191,7 @@ impl Slice {
 
     /// Plans one reconcile and applies its actions. New groups are ready immediately.
     pub(crate) fn reconcile(&mut self) -> SlicePlan {
-        let slice_plan = plan(self, &CreationHold::default());
+        let slice_plan = plan(self, &DeferredCreations::default());
         for action in &slice_plan.actions {
             self.apply(action);
         }

@@ -167,7 +167,7 @@ fn terminating_groups(pods: &[Arc<Pod>], unreplaced: &[String]) -> usize {
     let is_only_lingering = |group: &String| {
         let members = || pods.iter().filter(|pod| index(pod) == *group);
         members().any(|pod| pod.is_lingering())
-            && members().all(|pod| pod.has_stopped() && !pod.is_exhausted())
+            && members().all(|pod| pod.has_exited() && !pod.is_exhausted())
     };
     all.difference(&live)
         .filter(|group| !is_only_lingering(group) && !unreplaced.contains(group))
@@ -212,7 +212,7 @@ fn check_count_inherited(
     });
     match waiting {
         Some(pod) if !is_handled => {
-            Invariant::RestartBudget.fail(format!("{} inherits none of {counts:?}", pod.key().name))
+            Invariant::RestartLimit.fail(format!("{} inherits none of {counts:?}", pod.key().name))
         }
         Some(_) | None => Ok(()),
     }

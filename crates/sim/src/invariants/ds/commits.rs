@@ -293,7 +293,7 @@ fn check_revision(
     Ok(())
 }
 
-/// Checks that a deleted child was drained or belonged to a removed slice.
+/// Checks that a deleted child was retired or belonged to a removed slice.
 fn check_deletion(
     history: &History,
     before: &Value,
@@ -302,11 +302,11 @@ fn check_deletion(
 ) -> Result<(), Violation> {
     let name = str_at(before, "/metadata/name").unwrap_or_default();
     match context.reason {
-        Some(Reason::RevisionDrained) => {
+        Some(Reason::RevisionRetired) => {
             let is_tampered = history.tampered.contains(uid(before));
             let groups = number(before, "/spec/replicas");
             if revision(before) == snapshot.target.revision || (groups > 0 && !is_tampered) {
-                return Invariant::DrainBeforeDelete
+                return Invariant::RetireBeforeDelete
                     .fail(format!("{name} is deleted with {groups} groups"));
             }
         }
@@ -318,7 +318,7 @@ fn check_deletion(
             }
         }
         reason => {
-            return Invariant::DrainBeforeDelete
+            return Invariant::RetireBeforeDelete
                 .fail(format!("{name} is deleted because of {reason:?}"));
         }
     }

@@ -42,7 +42,7 @@ pub fn check_decision(
         let plan = SlicePlan::new(snapshot, slice, steps);
         if read::is_rolling(snapshot, slice) {
             plan.new_children_start_empty()?;
-            plan.revisions_are_drained_before_deletion()?;
+            plan.revisions_are_retired_before_deletion()?;
             plan.last_old_revision_stays_until_the_new_one_is_ready()?;
             plan.rollout_step_keeps_its_promises(events, now)?;
         } else {
@@ -87,7 +87,7 @@ fn slices_are_independent(snapshot: &DsSnapshot, steps: &[Step]) -> Result<(), V
     Ok(())
 }
 
-/// No child is created, scaled or drained while a role's scaler is missing.
+/// No child is created, scaled or retired while a role's scaler is missing.
 fn children_wait_for_missing_scalers(
     snapshot: &DsSnapshot,
     steps: &[Step],
@@ -103,7 +103,7 @@ fn children_wait_for_missing_scalers(
         let reason = step.reason;
         let is_rollout = matches!(
             reason,
-            Reason::ChildMissing | Reason::ChildRolled | Reason::RevisionDrained
+            Reason::ChildMissing | Reason::ChildRolled | Reason::RevisionRetired
         );
         if is_rollout || patched_replicas(step).is_some() {
             return Invariant::RoleReplicas
@@ -166,16 +166,16 @@ impl<'a> SlicePlan<'a> {
     }
 
     /// The children of an old revision are deleted together, once all have 0 replicas.
-    fn revisions_are_drained_before_deletion(&self) -> Result<(), Violation> {
+    fn revisions_are_retired_before_deletion(&self) -> Result<(), Violation> {
         for child in self.old_children().filter(|child| self.deletes(child)) {
-            let is_drained = self
+            let is_retired = self
                 .old_children()
                 .filter(|other| other.revision() == child.revision())
                 .all(|other| other.replicas() == 0 && self.deletes(other));
-            if !is_drained {
+            if !is_retired {
                 let name = child.name();
-                return Invariant::DrainBeforeDelete
-                    .fail(format!("{name} is deleted before its revision is drained"));
+                return Invariant::RetireBeforeDelete
+                    .fail(format!("{name} is deleted before its revision is retired"));
             }
         }
         Ok(())
@@ -193,7 +193,7 @@ impl<'a> SlicePlan<'a> {
                 .map_or(0, |observation| observation.committed());
             if i64::from(ready) < read::desired(self.snapshot, role).unwrap_or(0) {
                 let name = &role.name;
-                return Invariant::DrainBeforeDelete.fail(format!(
+                return Invariant::RetireBeforeDelete.fail(format!(
                     "the last old revision is deleted before {name} is ready"
                 ));
             }
@@ -205,7 +205,7 @@ impl<'a> SlicePlan<'a> {
     /// [`promises`].
     ///
     /// Slices with sub-roles are skipped, because one of their steps takes several reconciles. The
-    /// suite `budgets` checks them against the stored pods.
+    /// suite `limits` checks them against the stored pods.
     fn rollout_step_keeps_its_promises(
         &self,
         events: &[Event],
@@ -255,7 +255,7 @@ impl<'a> SlicePlan<'a> {
 
     fn deletes(&self, child: &DsChild) -> bool {
         self.steps.iter().any(|step| {
-            step.reason == Reason::RevisionDrained && step.intent.target().key.name == *child.name()
+            step.reason == Reason::RevisionRetired && step.intent.target().key.name == *child.name()
         })
     }
 

@@ -17,7 +17,7 @@ const PROMISES: [Promise; 10] = [
     availability_fallback_gives_up_one_group,
     bootstrap_surge_adds_one_group,
     room_is_made_only_for_pods_that_lack_it,
-    roles_drain_in_proportion,
+    roles_retire_in_proportion,
     scale_downs_are_deferred,
     immediate_scale_ups_do_not_wait,
 ];
@@ -42,7 +42,7 @@ fn old_revisions_shrink_one_at_a_time(step: &RolloutStep) -> Result<(), Violatio
     if old_groups.any(|groups| groups.replicas.added() > 0) {
         return RolesAdvanceTogether.fail("an old revision grows");
     }
-    if step.drained().count() > 1 {
+    if step.retired().count() > 1 {
         return RolesAdvanceTogether.fail("more than one old revision shrinks");
     }
     Ok(())
@@ -51,7 +51,7 @@ fn old_revisions_shrink_one_at_a_time(step: &RolloutStep) -> Result<(), Violatio
 /// The last groups of an old revision's roles stop together, because none can serve without the
 /// others. Limits that [allow an outage](allows_outage) waive this.
 fn old_revisions_keep_all_roles_or_none(step: &RolloutStep) -> Result<(), Violation> {
-    for old in step.drained() {
+    for old in step.retired() {
         let replicas = || old.0.values().map(|groups| groups.replicas);
         let loses_role = replicas().any(|count| count.before > 0 && count.after == 0);
         let keeps_role = replicas().any(|count| count.after > 0);
@@ -143,7 +143,7 @@ fn room_is_made_only_for_pods_that_lack_it(step: &RolloutStep) -> Result<(), Vio
 /// No role of an old revision is scaled down [far ahead](is_far_ahead) of the others. The
 /// exceptions are groups above `replicas + maxSurge`, and a single group that makes room when
 /// [waiting would not help](has_nothing_to_wait_for) or with `MakingRoom`.
-fn roles_drain_in_proportion(step: &RolloutStep) -> Result<(), Violation> {
+fn roles_retire_in_proportion(step: &RolloutStep) -> Result<(), Violation> {
     let is_stuck = step
         .roles
         .iter()
@@ -152,7 +152,7 @@ fn roles_drain_in_proportion(step: &RolloutStep) -> Result<(), Violation> {
             .roles
             .iter()
             .any(|role| has_nothing_to_wait_for(step, role));
-    for old in step.drained() {
+    for old in step.retired() {
         for role in &step.roles {
             let surplus = match role.replicas {
                 0 => 0,
@@ -160,7 +160,7 @@ fn roles_drain_in_proportion(step: &RolloutStep) -> Result<(), Violation> {
             };
             let exempt = surplus.max((is_stuck || step.makes_room).into());
             if old.groups(role).replicas.removed() > exempt && is_far_ahead(old, role) {
-                return RolesAdvanceTogether.fail(format!("{} drains too far ahead", role.name));
+                return RolesAdvanceTogether.fail(format!("{} retires too far ahead", role.name));
             }
         }
     }
@@ -224,12 +224,12 @@ fn falls_below(step: &RolloutStep, role: &Role, limit: i64) -> bool {
         || (step.serving(role).falls_below(limit) && !allows_outage(step))
 }
 
-/// Returns whether the drained revision may stop serving, because `maxUnavailable` covers all
+/// Returns whether the retired revision may stop serving, because `maxUnavailable` covers all
 /// groups of one of its roles.
 fn allows_outage(step: &RolloutStep) -> bool {
     let is_covered =
         |role: &Role| role.replicas > 0 && role.max_unavailable >= protected_size(step, role);
-    step.drained().any(|old| {
+    step.retired().any(|old| {
         step.roles
             .iter()
             .any(|role| old.has(role) && is_covered(role))

@@ -92,7 +92,7 @@ impl RolloutStep {
     }
 
     /// Lists the old revisions that the step scales down.
-    pub fn drained(&self) -> impl Iterator<Item = &Revision> {
+    pub fn retired(&self) -> impl Iterator<Item = &Revision> {
         self.old
             .iter()
             .filter(|old| old.0.values().any(|groups| groups.replicas.removed() > 0))

@@ -134,7 +134,7 @@ fn subgroup_topology_requires_a_subgroup_policy() {
 }
 
 #[test]
-fn validates_restart_budget_and_backoff() {
+fn validates_restart_limit_and_backoff() {
     let invalid = |field: &str| format!("{TEMPLATE}.{field}: Invalid value");
     let (restarts, backoff) = (invalid("maxGroupRestarts"), invalid("restartBackoff"));
     let base = invalid("restartBackoff.baseSeconds");

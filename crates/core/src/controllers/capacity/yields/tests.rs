@@ -168,7 +168,7 @@ fn highest_partial_index_yields_if_another_can_be_completed() {
 
 #[test]
 fn yield_must_be_able_to_complete_another_group() {
-    // The small group holds least, but the large one lacks more than that.
+    // The small group occupies least, but the large one lacks more than that.
     let mut namespace = Namespace::of(set("small").size(2), &[1]).and(set("large").size(8), &[4]);
     assert_eq!(namespace.reconcile(OVERDUE), ["large-0"]);
 }
@@ -283,7 +283,7 @@ fn role_without_a_whole_group_yields_last() {
 }
 
 #[test]
-fn groups_yield_one_at_a_time_and_are_released_together() {
+fn groups_yield_one_at_a_time_and_are_ungated_together() {
     let mut namespace = Namespace::of(set("a"), &[2, 1]).and(set("b"), &[2, 1]);
     assert_eq!(namespace.reconcile(OVERDUE), ["b-1"]);
     assert_eq!(namespace.reconcile(OVERDUE + 1), ["b-1"]);
@@ -384,7 +384,7 @@ fn yield_is_withdrawn_if_the_group_finds_room_first() {
 }
 
 #[test]
-fn successor_is_released_if_the_yield_is_stuck_or_pointless() {
+fn replacement_is_ungated_if_the_yield_is_stuck_or_pointless() {
     let changes: [(Change, i64); 4] = [
         // The leader is never deleted.
         (|_| {}, 600),
@@ -422,7 +422,7 @@ fn rounds_that_help_nobody_back_off_exponentially() {
         namespace.remove_group("a", 1);
         namespace.reconcile(now);
         assert!(namespace.reconcile(now + 15).is_empty());
-        // The successor takes the node back.
+        // The replacement takes the node back.
         namespace.cache.put(bound(member("a", 1, 0), now + 15));
         for index in [1, 2] {
             namespace.cache.put(unschedulable(member("a", 1, index)));
@@ -438,7 +438,7 @@ fn rounds_that_help_nobody_back_off_exponentially() {
 }
 
 #[test]
-fn backoff_is_kept_until_the_successor_of_a_surge_group_has_its_nodes() {
+fn backoff_is_kept_until_the_replacement_of_a_surge_group_has_its_nodes() {
     let backoff = json!({"unsuccessfulRounds": 1, "releaseTime": at(OVERDUE).to_string()});
     let mut namespace = Namespace::of(set("a").status(json!({"yields": backoff})), &[3]);
     namespace.cache.put(leader_sts("a").replicas(2));
@@ -458,7 +458,7 @@ fn backoff_is_kept_until_the_successor_of_a_surge_group_has_its_nodes() {
 }
 
 #[test]
-fn exclusive_group_yields_alone_and_tries_each_domain_in_turn() {
+fn exclusive_group_yields_alone_and_tries_each_domain_in_sequence() {
     let mut namespace = Namespace::of(set("a"), &[1]);
     let mut now = OVERDUE;
     for (rack, avoided) in [
@@ -524,7 +524,7 @@ fn recorded_yield_enqueues_its_group() {
 }
 
 #[test]
-fn unschedulable_workers_are_reported_with_what_their_groups_hold() {
+fn unschedulable_workers_are_reported_with_what_their_groups_occupy() {
     let without_policy = set("a").spec(json!({"capacityPolicy": null}));
     let namespace = Namespace::of(requesting(without_policy, json!({GPU: 8})), &[3, 2, 1, 0]);
     let conditions = reconcile(&observe(&key("a"), &namespace.cache).unwrap()).conditions();
@@ -532,7 +532,7 @@ fn unschedulable_workers_are_reported_with_what_their_groups_hold() {
     assert_eq!(progressing.unwrap().reason, "GroupUnschedulable");
     assert_eq!(
         progressing.unwrap().message,
-        "3 group(s) cannot be scheduled. Pod a-1-2: 0/6 nodes are available. 2 of them hold room \
+        "3 group(s) cannot be scheduled. Pod a-1-2: 0/6 nodes are available. 2 of them occupy room \
          for 3 pod(s) with 24 nvidia.com/gpu without serving. Add capacity. If several groups \
          block each other, or a group is tied to too small a domain, set \
          capacityPolicy.schedulingDeadlineSeconds"

@@ -30,7 +30,7 @@ pub(super) struct RoleBounds {
     pub floor: u64,
     /// The *ceiling*: the most replicas over all revisions. It is normally `desired + maxSurge`.
     pub ceiling: u64,
-    /// Replicas above the ceiling that may drain regardless of the other roles' progress.
+    /// Replicas above the ceiling that may retire regardless of the other roles' progress.
     pub excess: u64,
 
     /// Groups of the active revision.
@@ -39,10 +39,10 @@ pub(super) struct RoleBounds {
     pub baseline: u64,
     /// Committed serving groups of the active revision.
     pub active_serving: u64,
-    /// Committed groups of the parked revisions, whether or not they serve.
-    pub parked_committed: u64,
-    /// Committed serving groups of the parked revisions.
-    pub parked_serving: u64,
+    /// Committed groups of the inactive revisions, whether or not they serve.
+    pub inactive_committed: u64,
+    /// Committed serving groups of the inactive revisions.
+    pub inactive_serving: u64,
     /// Groups of the target.
     pub target: ReplicaCounts,
     /// Committed serving groups of the target.
@@ -59,7 +59,7 @@ pub(super) struct RoleBounds {
 }
 
 impl Bounds {
-    /// Computes the bounds for draining the old revision at index `active`, if any.
+    /// Computes the bounds for retiring the old revision at index `active`, if any.
     pub fn new(rollout: &SliceRollout, active: Option<usize>) -> Self {
         let mut rows = target_rows(rollout);
         for (index, revision) in rollout.old.iter().enumerate() {
@@ -80,7 +80,7 @@ impl Bounds {
     }
 
     /// Computes the bounds for shrinking the target. It takes the place of the active revision, so
-    /// that the availability rules of a drain apply to it.
+    /// that the availability rules of a retirement apply to it.
     pub fn for_target(rollout: &SliceRollout) -> Self {
         let mut bounds = Self::new(rollout, None);
         for row in &mut bounds.rows {
@@ -105,16 +105,16 @@ impl Bounds {
 impl RoleBounds {
     /// Returns the committed serving groups outside the active revision.
     pub fn serving_elsewhere(&self) -> u64 {
-        self.parked_serving + self.target_serving
+        self.inactive_serving + self.target_serving
     }
 
     /// Returns the committed groups outside the active revision, whether or not they serve.
     pub fn committed_elsewhere(&self) -> u64 {
         if self.role.desired == 0 {
             // The target is about to lose its groups of this role.
-            return self.parked_committed;
+            return self.inactive_committed;
         }
-        self.parked_committed + self.target.committed
+        self.inactive_committed + self.target.committed
     }
 
     /// Returns the replicas of all revisions.
@@ -132,7 +132,7 @@ impl RoleBounds {
         self.role.is_unschedulable && self.target.committed < self.freed().max(first)
     }
 
-    /// Returns how many groups of the target take the place of drained ones.
+    /// Returns how many groups of the target take the place of retired ones.
     pub fn freed(&self) -> u64 {
         if self.old_size == 0 {
             return self.role.desired;
@@ -207,15 +207,15 @@ fn add_old_revision(rows: &mut [RoleBounds], revision: &[ReplicaCounts], is_acti
         row.total_ready += counts.ready;
         row.total_serving += serving;
         if !is_active {
-            row.parked_committed += counts.committed;
-            row.parked_serving += committed_serving;
+            row.inactive_committed += counts.committed;
+            row.inactive_serving += committed_serving;
         }
     }
 }
 
 /// Sets the ceilings, and the excess above them.
 ///
-/// A role that shrinks from 8 to 4 groups already holds the capacity for 8, so its ceiling is
+/// A role that shrinks from 8 to 4 groups already occupies the capacity for 8, so its ceiling is
 /// `8 + maxSurge`. It is `4 + maxSurge` only if that capacity is wanted back during the rollout.
 fn set_ceilings(rows: &mut [RoleBounds], policy: ScaleDownPolicy) {
     let is_immediate = policy == ScaleDownPolicy::Immediate;
@@ -244,12 +244,12 @@ mod tests {
 
     #[test]
     fn groups_of_roles_that_nothing_requires_do_not_count_as_serving() {
-        let drained = ReplicaCounts {
+        let retired = ReplicaCounts {
             ready: 1,
             ..ReplicaCounts::default()
         };
         assert_eq!(
-            ReplicaCounts::serving(&[drained], |counts| counts.ready),
+            ReplicaCounts::serving(&[retired], |counts| counts.ready),
             [0]
         );
         let removed = SliceModel::desired([0, 2])

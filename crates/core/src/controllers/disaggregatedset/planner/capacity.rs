@@ -1,13 +1,13 @@
 //! Continues a rollout whose new groups find no room, within the limits that the user has set.
 //!
 //! Surge and a scale-up add groups before old ones go. On a full cluster they can take the room
-//! that another role has freed for itself, or wait for room that only their own old groups hold.
+//! that another role has freed for itself, or wait for room that only their own old groups occupy.
 //! A rollout *in place* has neither problem: each role keeps the smaller of its old and its new
 //! size until its old groups are gone. The steps here move a starved rollout towards that one.
 
 use super::bounds::{Bounds, RoleBounds};
 use super::state::{ReplicaStep, SliceRollout, StepKind};
-use super::{drain, scale_down};
+use super::{retire, scale_down};
 
 /// Frees capacity for the target, in the way that costs least.
 pub(super) fn make_room(rollout: &SliceRollout, active: usize) -> Option<ReplicaStep> {
@@ -22,7 +22,7 @@ pub(super) fn make_room(rollout: &SliceRollout, active: usize) -> Option<Replica
         old,
         target,
     };
-    if let Some(old) = drain_replaced_group(&bounds) {
+    if let Some(old) = retire_replaced_group(&bounds) {
         return Some(step(old, bounds.target_replicas()));
     }
     let as_active = in_place(Bounds::for_target(rollout));
@@ -31,9 +31,9 @@ pub(super) fn make_room(rollout: &SliceRollout, active: usize) -> Option<Replica
     {
         return Some(step(bounds.active_replicas(), target));
     }
-    // This differs from an ordinary drain only if a role grows. With 1 old group and 2 desired, the
-    // floor was 1, although each new group may need half of what the old one holds.
-    let old = drain::next_replicas(rollout, &bounds);
+    // This differs from an ordinary retirement only if a role grows. With 1 old group and 2
+    // desired, the floor was 1, although each new group may need half of what the old one occupies.
+    let old = retire::next_replicas(rollout, &bounds);
     if old == bounds.active_replicas() {
         return None;
     }
@@ -56,9 +56,9 @@ pub(super) fn in_place(mut bounds: Bounds) -> Bounds {
     bounds
 }
 
-/// Drains one old group of a role that has more ready groups than it would have in place, even if
+/// Retires one old group of a role that has more ready groups than it would have in place, even if
 /// that role is ahead of the others.
-fn drain_replaced_group(bounds: &Bounds) -> Option<Vec<u64>> {
+fn retire_replaced_group(bounds: &Bounds) -> Option<Vec<u64>> {
     for (index, row) in bounds.rows.iter().enumerate() {
         // The revision stops serving with the last group of a role.
         if row.total_ready <= row.size_in_place() || row.active.replicas <= 1 {
@@ -66,7 +66,7 @@ fn drain_replaced_group(bounds: &Bounds) -> Option<Vec<u64>> {
         }
         let mut old = bounds.active_replicas();
         *old.get_mut(index)? -= 1;
-        if drain::is_safe(bounds, &old) {
+        if retire::is_safe(bounds, &old) {
             return Some(old);
         }
     }
@@ -75,7 +75,7 @@ fn drain_replaced_group(bounds: &Bounds) -> Option<Vec<u64>> {
 
 /// Returns the size to which a role of the target shrinks, to give up room that another is owed.
 ///
-/// Groups that are pending hold nothing. They stay, so that a node autoscaler sees them.
+/// Groups that are pending occupy nothing. They stay, so that a node autoscaler sees them.
 pub(super) fn withdrawn(bounds: &Bounds, row: &RoleBounds) -> u64 {
     match growth_limit(bounds, row) {
         Some(limit) if row.target.committed > limit || row.role.has_partial_group => {

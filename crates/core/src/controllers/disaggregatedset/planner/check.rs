@@ -8,7 +8,7 @@ use std::iter::zip;
 use super::bounds::{Bounds, RoleBounds};
 use super::state::{ReplicaStep, SliceRollout, StepKind};
 use super::window::Window;
-use super::{capacity, drain, scale_down, scale_up, step};
+use super::{capacity, retire, scale_down, scale_up, step};
 
 /// An invariant that a step breaks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -55,7 +55,7 @@ pub(super) fn check_with_sub_roles(
 enum Strictness {
     Full,
     /// The limits that users set, but not the window or the purpose of a fallback. Holding one
-    /// sub-role back lets the others leave the window, and draining one can free the capacity that
+    /// sub-role back lets the others leave the window, and retiring one can free the capacity that
     /// another needs. Rejecting either would stall the rollout.
     UserLimits,
 }
@@ -87,14 +87,14 @@ impl<'a> StepChecker<'a> {
         let require = |holds: bool, violation| if holds { Ok(()) } else { Err(violation) };
         require(self.has_all_counts(), Violation::Direction)?;
         require(
-            self.drains() || self.grows() || self.shrinks(),
+            self.retires() || self.grows() || self.shrinks(),
             Violation::Empty,
         )?;
         require(self.keeps_direction(), Violation::Direction)?;
         require(self.keeps_ceiling(), Violation::Ceiling)?;
         if self.strictness == Strictness::Full {
             require(self.grows_within_window(), Violation::Window)?;
-            require(self.drains_within_window(), Violation::Window)?;
+            require(self.retires_within_window(), Violation::Window)?;
         }
         require(self.keeps_complete(), Violation::Completeness)?;
         require(self.keeps_available(), Violation::Availability)?;
@@ -112,7 +112,7 @@ impl<'a> StepChecker<'a> {
         if self.old().any(|(row, count)| count > row.active.replicas) {
             return false;
         }
-        if self.drains() {
+        if self.retires() {
             // If both shrank, each would rely on the other's ready groups.
             return !self.shrinks();
         }
@@ -151,14 +151,14 @@ impl<'a> StepChecker<'a> {
         })
     }
 
-    fn drains_within_window(&self) -> bool {
-        let window = drain::window(&self.bounds, &self.step.old);
-        let released = match self.step.kind {
-            StepKind::Release | StepKind::MakeRoom => 1,
+    fn retires_within_window(&self) -> bool {
+        let window = retire::window(&self.bounds, &self.step.old);
+        let ahead = match self.step.kind {
+            StepKind::Unblock | StepKind::MakeRoom => 1,
             _ => 0,
         };
         self.old().all(|(row, count)| {
-            count >= drain::lowest_in_window(window, row, row.excess.max(released))
+            count >= retire::lowest_in_window(window, row, row.excess.max(ahead))
         })
     }
 
@@ -171,7 +171,7 @@ impl<'a> StepChecker<'a> {
     }
 
     fn keeps_available(&self) -> bool {
-        if !drain::is_safe(&self.bounds, &self.step.old) {
+        if !retire::is_safe(&self.bounds, &self.step.old) {
             return false;
         }
         if !self.shrinks() {
@@ -185,19 +185,19 @@ impl<'a> StepChecker<'a> {
             StepKind::MakeRoom => capacity::in_place(Bounds::for_target(self.rollout)),
             _ => Bounds::for_target(self.rollout),
         };
-        drain::is_safe(&as_active, &shrunk)
+        retire::is_safe(&as_active, &shrunk)
     }
 
     fn matches_kind(&self) -> bool {
-        let only_drains = !self.grows() && !self.shrinks();
+        let only_retires = !self.grows() && !self.shrinks();
         match (self.step.kind, self.strictness) {
             (StepKind::Ordinary, _) => true,
-            (StepKind::Release, _) | (StepKind::Fallback, Strictness::UserLimits) => only_drains,
+            (StepKind::Unblock, _) | (StepKind::Fallback, Strictness::UserLimits) => only_retires,
             (StepKind::Fallback, Strictness::Full) => {
-                only_drains && step::frees_capacity(&self.bounds, &self.step.old)
+                only_retires && step::frees_capacity(&self.bounds, &self.step.old)
             }
             (StepKind::MakeRoom, _) => self.rollout.is_at_standstill() && !self.grows(),
-            (StepKind::Bootstrap, _) => !self.drains() && !self.shrinks(),
+            (StepKind::Bootstrap, _) => !self.retires() && !self.shrinks(),
             (StepKind::GrowOnly, _) => self.bounds.rows.iter().all(|row| row.old_replicas == 0),
         }
     }
@@ -212,7 +212,7 @@ impl<'a> StepChecker<'a> {
         zip(&self.bounds.rows, self.step.target.iter().copied())
     }
 
-    fn drains(&self) -> bool {
+    fn retires(&self) -> bool {
         self.old().any(|(row, count)| count < row.active.replicas)
     }
 

@@ -5,7 +5,7 @@ use std::iter::zip;
 use lws_api::disaggregatedset::ScaleDownPolicy;
 
 use super::bounds::{Bounds, RoleBounds};
-use super::drain;
+use super::retire;
 use super::state::SliceRollout;
 
 /// Returns the desired replicas of an externally scaled role under the `Deferred` policy.
@@ -40,10 +40,10 @@ pub(super) fn within(
     if goals == bounds.target_replicas() {
         return None;
     }
-    let counts: Vec<u64> = zip(goals, drain::lowest_safe(as_active))
+    let counts: Vec<u64> = zip(goals, retire::lowest_safe(as_active))
         .map(|(goal, lowest)| goal.max(lowest))
         .collect();
-    if !drain::is_safe(as_active, &counts) {
+    if !retire::is_safe(as_active, &counts) {
         return None;
     }
     Some(counts)

@@ -19,7 +19,7 @@ pub(super) struct GrowthLimit {
 
 /// Returns the next replicas of the target, never fewer than it has.
 ///
-/// The window holds every role close to the one that can grow least, so that no role takes capacity
+/// The window keeps every role close to the one that can grow least, so that no role takes capacity
 /// for groups that the others cannot match. Only [`immediate_replicas`] are exempt.
 ///
 /// For example, prefill and decode have 8 and 4 groups and `maxSurge: 2`, so their ceilings are 10
@@ -52,7 +52,7 @@ pub(super) fn limits(bounds: &Bounds) -> Vec<GrowthLimit> {
 /// Returns the size that the target needs to replace the active revision, at least one group.
 pub(super) fn needed_replicas(row: &RoleBounds) -> u64 {
     let desired = row.role.desired;
-    let needed = desired.saturating_sub(row.parked_serving);
+    let needed = desired.saturating_sub(row.inactive_serving);
     needed.max(desired.min(1)).max(row.target.replicas)
 }
 
@@ -72,14 +72,15 @@ pub(super) fn immediate_replicas(bounds: &Bounds, row: &RoleBounds) -> u64 {
 
 fn allowed_replicas(bounds: &Bounds, row: &RoleBounds, largest: u64) -> u64 {
     let role = row.role;
-    // Old replicas count as observed, not as they will be after this step's drain, which may fail.
+    // Old replicas count as observed, not as they will be after this step's retirement, which may
+    // fail.
     let below_ceiling = row.ceiling.saturating_sub(row.old_replicas);
     let starting = max_starting(size(row), role.max_surge + role.max_unavailable, largest);
     let paced = if row.old_replicas > 0 {
         // Growth stays close to the ready groups, so a broken revision stalls after a few groups.
         row.target.committed + starting
     } else {
-        // The role is new or already drained, so only the window paces it.
+        // The role is new or already retired, so only the window paces it.
         below_ceiling
     };
     role.desired

@@ -1,4 +1,4 @@
-//! Selects the old revision to drain, and finishes the rollout once none is left.
+//! Selects the old revision to retire, and finishes the rollout once none is left.
 
 use std::iter::zip;
 
@@ -7,7 +7,7 @@ use lws_api::disaggregatedset::ScaleDownPolicy;
 use super::state::{ReplicaStep, SliceRollout, StepKind};
 use super::step;
 
-/// Lists the old revisions that have replicas, in drain order.
+/// Lists the old revisions that have replicas, in retirement order.
 ///
 /// Revisions without a ready group come first, because removing them costs no availability. Then
 /// newer ones precede older ones, which keeps the longest-running revision for a rollback.

@@ -10,7 +10,7 @@ use lws_api::disaggregatedset::{ScaleDownPolicy, ScaleUpPolicy};
 /// One slice in a rollout.
 ///
 /// The *target* is the revision of the current spec, and all others are *old*. A rollout grows the
-/// target and *drains* (scales down) the old revisions, which grow only while it is
+/// target and *retires* (scales down) the old revisions, which grow only while it is
 /// [stopped](super::RunningSlice).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SliceRollout {
@@ -81,7 +81,7 @@ pub struct RoleState {
     /// Every pod of the target exists and none is bound to a node, so removing groups discards no
     /// startup progress.
     pub is_unscheduled: bool,
-    /// A group of the target holds capacity although it lacks pods or nodes.
+    /// A group of the target occupies capacity although it lacks pods or nodes.
     pub has_partial_group: bool,
     /// Groups of the target. Its full size is `desired`, whatever `initial` records.
     pub target: ReplicaCounts,
@@ -109,7 +109,7 @@ pub struct ReplicaCounts {
     /// Ready groups, including those that are about to be removed.
     pub ready: u64,
     /// Ready groups that no scale-down or deletion in flight can remove. Only these *committed*
-    /// groups justify a drain. Groups of the target count only after `minReadySeconds`.
+    /// groups justify a retirement. Groups of the target count only after `minReadySeconds`.
     pub committed: u64,
     /// Replicas that are missing, unready or terminating.
     pub unready: u64,
@@ -132,7 +132,7 @@ impl ReplicaCounts {
     }
 
     /// Returns the *baseline* of an old role: its full size, against which the progress of the
-    /// drain is measured.
+    /// retirement is measured.
     pub fn baseline(self) -> u64 {
         self.initial.max(self.replicas)
     }
@@ -216,16 +216,17 @@ impl SubRoleGroups {
 
 /// The next replica counts of a slice.
 ///
-/// A step drains at most one old revision, the *active* one. The other old revisions are *parked*.
+/// A step retires at most one old revision, the *active* one. The other old revisions are
+/// *inactive*.
 ///
-/// A drain never relies on groups that the same step creates, and growth never relies on capacity
-/// that the same step frees. The two can therefore be written separately, and a crash between them
-/// breaks neither limit.
+/// A retirement never relies on groups that the same step creates, and growth never relies on
+/// capacity that the same step frees. The two can therefore be written separately, and a crash
+/// between them breaks neither limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicaStep {
     /// The limit that the step may exceed, if any.
     pub kind: StepKind,
-    /// Position of the active revision in [`SliceRollout::old`]; `None` once all are drained.
+    /// Position of the active revision in [`SliceRollout::old`]; `None` once all are retired.
     pub active: Option<usize>,
     /// Replicas of the active revision per role. Not meaningful if `active` is `None`.
     pub old: Vec<u64>,
@@ -239,14 +240,15 @@ pub struct ReplicaStep {
 pub enum StepKind {
     /// Stays within `maxSurge` and `maxUnavailable`, and keeps the roles in proportion.
     Ordinary,
-    /// Drains one group ahead of the other roles, which avoids a [`Self::Bootstrap`] step.
-    Release,
-    /// Adds one group above `maxSurge`, because no old group can be drained safely.
+    /// Retires one group ahead of the other roles, which avoids a [`Self::Bootstrap`] step.
+    #[strum(serialize = "release")]
+    Unblock,
+    /// Adds one group above `maxSurge`, because no old group can be retired safely.
     Bootstrap,
-    /// Drains old groups or withdraws added ones, because new pods find no room. The floor of a
+    /// Retires old groups or withdraws added ones, because new pods find no room. The floor of a
     /// growing role is based on its old size.
     MakeRoom,
-    /// Drains one group beyond `maxUnavailable`, because new pods cannot be scheduled.
+    /// Retires one group beyond `maxUnavailable`, because new pods cannot be scheduled.
     Fallback,
     /// Scales the target to its full size once no old replicas remain.
     GrowOnly,

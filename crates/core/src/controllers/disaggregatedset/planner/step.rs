@@ -7,15 +7,15 @@ use std::iter::zip;
 
 use super::bounds::{Bounds, RoleBounds};
 use super::state::{ReplicaStep, SliceRollout, StepKind};
-use super::{drain, scale_down, scale_up};
+use super::{retire, scale_down, scale_up};
 
-/// Drains down to the floors and grows up to the ceilings. Both are computed from the current
+/// Retires down to the floors and grows up to the ceilings. Both are computed from the current
 /// counts, so neither relies on the other.
 pub(super) fn ordinary(rollout: &SliceRollout, active: Option<usize>) -> Option<ReplicaStep> {
     let bounds = Bounds::new(rollout, active);
-    let old = drain::next_replicas(rollout, &bounds);
+    let old = retire::next_replicas(rollout, &bounds);
     let mut target = scale_up::next_replicas(&bounds, &scale_up::limits(&bounds));
-    // A drain relies on the target's ready groups, so the target shrinks only without one.
+    // A retirement relies on the target's ready groups, so the target shrinks only without one.
     let goal = |row: &RoleBounds| scale_down::scaled_down(rollout.policy, row);
     if old == bounds.active_replicas()
         && let Some(shrunk) = scale_down::towards(rollout, &bounds, goal)
@@ -29,12 +29,12 @@ pub(super) fn ordinary(rollout: &SliceRollout, active: Option<usize>) -> Option<
     step_if_changed(&bounds, StepKind::Ordinary, active, old, target)
 }
 
-/// Drains one group ahead of the other roles to make room for a role that would otherwise need a
+/// Retires one group ahead of the other roles to make room for a role that would otherwise need a
 /// [`bootstrap`] step.
 ///
 /// The user sets `maxSurge`, whereas the window is internal, so the window is exceeded first. The
 /// floors still apply.
-pub(super) fn release(rollout: &SliceRollout, active: usize) -> Option<ReplicaStep> {
+pub(super) fn unblock(rollout: &SliceRollout, active: usize) -> Option<ReplicaStep> {
     let bootstrapped = bootstrap(rollout, active)?.target;
     let bounds = Bounds::new(rollout, Some(active));
     for (index, (row, count)) in zip(&bounds.rows, bootstrapped).enumerate() {
@@ -46,8 +46,8 @@ pub(super) fn release(rollout: &SliceRollout, active: usize) -> Option<ReplicaSt
         }
         let mut old = bounds.active_replicas();
         *old.get_mut(index)? -= 1;
-        if drain::is_safe(&bounds, &old) {
-            return drain_active(&bounds, StepKind::Release, active, old);
+        if retire::is_safe(&bounds, &old) {
+            return retire_active(&bounds, StepKind::Unblock, active, old);
         }
     }
     None
@@ -55,12 +55,13 @@ pub(super) fn release(rollout: &SliceRollout, active: usize) -> Option<ReplicaSt
 
 /// Adds one group above `maxSurge` to the roles for which waiting would not help.
 ///
-/// This breaks the deadlock in which a drain needs a new ready group and growth needs a drain. It
-/// removes nothing, and a role gets no further such group until the whole target is ready.
+/// This breaks the deadlock in which a retirement needs a new ready group and growth needs a
+/// retirement. It removes nothing, and a role gets no further such group until the whole target is
+/// ready.
 ///
 /// For example, a role of 4 groups with `maxUnavailable: 1` has 3 old groups and 1 new one, which
 /// is its ceiling. Old group 0 is broken, so it is also at its floor of 3, and a scale-down would
-/// remove the ready group 2. A second new group lets the drain continue.
+/// remove the ready group 2. A second new group lets the retirement continue.
 pub(super) fn bootstrap(rollout: &SliceRollout, active: usize) -> Option<ReplicaStep> {
     // An ordinary step may become possible once the previous scale-down has been observed.
     if rollout
@@ -79,11 +80,11 @@ pub(super) fn bootstrap(rollout: &SliceRollout, active: usize) -> Option<Replica
     let mut limits = scale_up::limits(&bounds);
     for (row, limit) in zip(&bounds.rows, &mut limits) {
         if limit.allowed > row.target.replicas {
-            // The role has room, and is held back only by the others.
+            // The role has room, and is blocked only by the others.
             continue;
         }
         // Without a first group of this role, the target can never serve. Any further group waits
-        // for those that are starting, because they may yet allow a drain.
+        // for those that are starting, because they may yet allow a retirement.
         if row.target.replicas == 0 || is_target_ready {
             limit.allowed += 1;
         }
@@ -104,7 +105,7 @@ pub(super) fn fallback(rollout: &SliceRollout, active: usize) -> Option<ReplicaS
     }
     let strict = Bounds::new(rollout, Some(active));
     let relaxed = fallback_bounds(strict.clone());
-    // The roles that are not stuck keep their floors, unless the others cannot drain without them.
+    // The roles that are not stuck keep their floors, unless the others cannot retire without them.
     let mut sparing = relaxed.clone();
     for (row, strict) in zip(&mut sparing.rows, &strict.rows) {
         if !row.is_surge_stuck() {
@@ -112,9 +113,9 @@ pub(super) fn fallback(rollout: &SliceRollout, active: usize) -> Option<ReplicaS
         }
     }
     for bounds in [sparing, relaxed] {
-        let old = drain::next_replicas(rollout, &bounds);
+        let old = retire::next_replicas(rollout, &bounds);
         if frees_capacity(&bounds, &old) {
-            return drain_active(&bounds, StepKind::Fallback, active, old);
+            return retire_active(&bounds, StepKind::Fallback, active, old);
         }
     }
     None
@@ -138,13 +139,13 @@ pub(super) fn fallback_bounds(mut bounds: Bounds) -> Bounds {
     bounds
 }
 
-/// Checks whether draining to `counts` frees capacity for unschedulable groups above `maxSurge`.
+/// Checks whether retiring to `counts` frees capacity for unschedulable groups above `maxSurge`.
 pub(super) fn frees_capacity(bounds: &Bounds, counts: &[u64]) -> bool {
     zip(&bounds.rows, counts)
         .any(|(row, count)| *count < row.active.replicas && row.is_surge_stuck())
 }
 
-fn drain_active(
+fn retire_active(
     bounds: &Bounds,
     kind: StepKind,
     active: usize,

@@ -13,14 +13,14 @@ pub struct RunningSlice {
     /// Desired replicas; `None` for a role that was removed from the spec.
     pub desired: Vec<Option<u64>>,
     /// The rollout limits of each role.
-    pub budgets: Vec<RunningBudget>,
+    pub limits: Vec<RunningLimits>,
     /// The revisions that have children, longest-running first.
     pub revisions: Vec<RunningRevision>,
 }
 
 /// The rollout limits of one role of a [`RunningSlice`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct RunningBudget {
+pub struct RunningLimits {
     /// `maxSurge`, in groups.
     pub max_surge: u64,
     /// `maxUnavailable`, in groups.
@@ -173,7 +173,7 @@ impl RunningSlice {
     /// For example, 4 old groups serve next to a broken surge group. A scale-up to 5 leaves no
     /// group missing, but with `maxUnavailable: 0` all 5 must serve.
     fn groups_below_floor(&self, role: usize, growing: usize, serves: &[bool]) -> u64 {
-        let (Some(&Some(desired)), Some(budget)) = (self.desired.get(role), self.budgets.get(role))
+        let (Some(&Some(desired)), Some(limit)) = (self.desired.get(role), self.limits.get(role))
         else {
             return 0;
         };
@@ -194,8 +194,8 @@ impl RunningSlice {
                 usable += counts.committed;
             }
         }
-        let floor = desired.saturating_sub(budget.max_unavailable);
-        let room = (desired + budget.max_surge).saturating_sub(total);
+        let floor = desired.saturating_sub(limit.max_unavailable);
+        let room = (desired + limit.max_surge).saturating_sub(total);
         floor.saturating_sub(usable).min(room)
     }
 
@@ -203,7 +203,7 @@ impl RunningSlice {
     fn missing_groups(&self, role: usize) -> u64 {
         let desired = self.desired.get(role).copied().flatten().unwrap_or(0);
         let needed = if self.is_added(role) {
-            self.successor_share(desired)
+            self.new_name_share(desired)
         } else {
             desired
         };
@@ -215,7 +215,7 @@ impl RunningSlice {
     }
 
     /// Returns the part of an added role's `desired` groups that removed roles no longer cover.
-    fn successor_share(&self, desired: u64) -> u64 {
+    fn new_name_share(&self, desired: u64) -> u64 {
         let mut share = desired;
         for (role, in_spec) in self.desired.iter().enumerate() {
             if in_spec.is_some() {
@@ -223,8 +223,8 @@ impl RunningSlice {
             }
             let old = || self.old_revisions().filter_map(move |old| old.role(role));
             let size = old().map(ReplicaCounts::baseline).max().unwrap_or(0);
-            let drained = size.saturating_sub(old().map(|counts| counts.replicas).sum());
-            if let Some(replaced) = desired.saturating_mul(drained).checked_div(size) {
+            let retired = size.saturating_sub(old().map(|counts| counts.replicas).sum());
+            if let Some(replaced) = desired.saturating_mul(retired).checked_div(size) {
                 share = share.min(replaced);
             }
         }

@@ -1,58 +1,59 @@
-//! Keeps the drain of one sub-role from taking the ready groups of another.
+//! Keeps the retirement of one sub-role from taking the ready groups of another.
 //!
 //! With Ordinal identity, sub-roles share a StatefulSet, which removes its highest ordinals. The
 //! groups that remain are relabeled to match the new counts.
 //!
 //! For example, ordinals 0 and 1 are broken groups of `x`, and 2 and 3 are ready groups of `y`.
-//! Draining `x` seems to cost nothing, but it removes ordinals 2 and 3, and leaves `y` with the two
+//! Retiring `x` seems to cost nothing, but it removes ordinals 2 and 3, and leaves `y` with the two
 //! broken groups. So `x` keeps its count until the target has grown.
 
 use std::iter::zip;
 
 use super::state::{ReplicaStep, RoleState, SharedChild, SharedSubRole, SliceRollout};
 
-/// The effect of shared children on the drain of a step.
+/// The effect of shared children on the retirement of a step.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum SubRoleDrain {
+pub(super) enum SubRoleRetirement {
     /// No sub-role drops below its floor.
     Safe,
-    /// The step makes progress without the unsafe part, so it drains only to `old`.
+    /// The step makes progress without the unsafe part, so it retires only to `old`.
     Partial { old: Vec<u64> },
-    /// Groups above `maxSurge` cannot be scheduled, so the whole drain proceeds to free capacity.
+    /// Groups above `maxSurge` cannot be scheduled, so the whole retirement proceeds to free
+    /// capacity.
     Fallback,
-    /// Groups that are starting may make the drain safe.
+    /// Groups that are starting may make the retirement safe.
     Wait,
-    /// Nothing is drained. The target gets one more group instead, even above `maxSurge`.
+    /// Nothing is retired. The target gets one more group instead, even above `maxSurge`.
     Bootstrap { old: Vec<u64>, target: Vec<u64> },
-    /// The target is complete and ready, so nothing can make the drain safer, and it proceeds.
+    /// The target is complete and ready, so nothing can make the retirement safer, and it proceeds.
     Unavoidable,
 }
 
-/// Decides how much of the drain of `step` can proceed.
-pub(super) fn assess(rollout: &SliceRollout, step: &ReplicaStep) -> SubRoleDrain {
+/// Decides how much of the retirement of `step` can proceed.
+pub(super) fn assess(rollout: &SliceRollout, step: &ReplicaStep) -> SubRoleRetirement {
     let Some(active) = step.active.and_then(|index| rollout.old.get(index)) else {
-        return SubRoleDrain::Safe;
+        return SubRoleRetirement::Safe;
     };
     let old = safe_replicas(rollout, step);
     if old == step.old {
-        return SubRoleDrain::Safe;
+        return SubRoleRetirement::Safe;
     }
     let roles = &rollout.roles;
-    let drains = zip(active, &old).any(|(current, next)| *next < current.replicas);
+    let retires = zip(active, &old).any(|(current, next)| *next < current.replicas);
     let resizes_target = zip(roles, &step.target).any(|(role, next)| *next != role.target.replicas);
-    if drains || resizes_target {
-        return SubRoleDrain::Partial { old };
+    if retires || resizes_target {
+        return SubRoleRetirement::Partial { old };
     }
     if zip(roles, &old).any(|(role, old)| {
         role.is_unschedulable && role.target.replicas + old > role.desired + role.max_surge
     }) {
-        return SubRoleDrain::Fallback;
+        return SubRoleRetirement::Fallback;
     }
     if roles
         .iter()
         .any(|role| role.target.committed < role.target.replicas.min(role.desired))
     {
-        return SubRoleDrain::Wait;
+        return SubRoleRetirement::Wait;
     }
     let can_grow = |role: &RoleState| role.target.replicas < role.desired;
     if roles.iter().any(can_grow) {
@@ -66,12 +67,12 @@ pub(super) fn assess(rollout: &SliceRollout, step: &ReplicaStep) -> SubRoleDrain
                 }
             })
             .collect();
-        return SubRoleDrain::Bootstrap { old, target };
+        return SubRoleRetirement::Bootstrap { old, target };
     }
-    SubRoleDrain::Unavoidable
+    SubRoleRetirement::Unavoidable
 }
 
-/// Returns the counts of the active revision without the unsafe part of the drain.
+/// Returns the counts of the active revision without the unsafe part of the retirement.
 ///
 /// In a child that would exceed a `maxUnavailable`, each sub-role keeps a replica for every
 /// unhealthy group that it has, so that it passes none of them on to another sub-role.
@@ -96,7 +97,8 @@ fn safe_replicas(rollout: &SliceRollout, step: &ReplicaStep) -> Vec<u64> {
     counts
 }
 
-/// Checks whether a drain to `counts` can leave a sub-role of `child` with too few healthy groups.
+/// Checks whether a retirement to `counts` can leave a sub-role of `child` with too few healthy
+/// groups.
 fn exceeds_max_unavailable(rollout: &SliceRollout, child: &SharedChild, counts: &[u64]) -> bool {
     let next = |sub_role: &SharedSubRole| counts.get(sub_role.role).copied().unwrap_or_default();
     let expected = |sub_role: &SharedSubRole| sub_role.groups.healthy_at(next(sub_role));
@@ -164,17 +166,17 @@ mod tests {
         let rollout = with_broken_low_ordinals(SliceModel::desired([2, 2]));
         assert_eq!(
             assess(&rollout, &step([0, 2], [1, 1])),
-            SubRoleDrain::Partial { old: vec![2, 2] }
+            SubRoleRetirement::Partial { old: vec![2, 2] }
         );
     }
 
     #[test]
-    fn drain_is_not_postponed_if_the_target_can_neither_grow_nor_become_more_ready() {
-        // The drain of `x` removes a ready group of `y`, which the spec no longer has.
+    fn retirement_is_not_postponed_if_the_target_can_neither_grow_nor_become_more_ready() {
+        // The retirement of `x` removes a ready group of `y`, which the spec no longer has.
         let rollout = with_broken_low_ordinals(SliceModel::desired([2, 0]).target(ready([2, 2])));
         assert_eq!(
             assess(&rollout, &step([1, 2], [2, 2])),
-            SubRoleDrain::Unavoidable
+            SubRoleRetirement::Unavoidable
         );
     }
 }

@@ -7,7 +7,7 @@
 /// The progress of a role, as a fraction of its size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct RoleProgress {
-    /// Groups created or drained so far.
+    /// Groups created or retired so far.
     pub done: u64,
     /// Size of the role, above 0.
     pub total: u64,
@@ -48,7 +48,7 @@ impl Window {
             })
     }
 
-    /// Returns the most groups that a role of `size` may have created or drained.
+    /// Returns the most groups that a role of `size` may have created or retired.
     ///
     /// With sizes 8 and 4 and the slowest role at 1/4, both may reach 2/4: 4 and 2 groups.
     pub fn max_progress(self, size: u64) -> u64 {

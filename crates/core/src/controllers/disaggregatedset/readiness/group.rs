@@ -55,7 +55,7 @@ impl ChildGroup {
     }
 
     /// Checks whether a pod has a node, or counts against a quota that keeps others from existing.
-    pub fn holds_capacity(&self, exceeds_quota: bool) -> bool {
+    pub fn occupies_capacity(&self, exceeds_quota: bool) -> bool {
         exceeds_quota || self.pods().any(|pod| pod.is_bound())
     }
 

@@ -314,7 +314,7 @@ fn worker_sts_named_after_the_leader_pod_counts() {
 }
 
 #[test]
-fn group_with_exhausted_restart_budget_is_not_committed() {
+fn group_with_exhausted_restart_limit_is_not_committed() {
     let mut fixture = Fixture::new(1, 1);
     let exhausted = annotated(annotation::RESTART_BUDGET_EXHAUSTED, "true");
     fixture.add_pod("c-0", "leaders", true, exhausted);

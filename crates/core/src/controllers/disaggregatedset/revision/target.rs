@@ -171,7 +171,7 @@ fn is_partially_adopted(child: &DsChild, children: &DsChildren) -> bool {
 /// Finds the newest revision with children whose ControllerRevision has equivalent roles.
 ///
 /// The children themselves do not always show this: a mutating webhook may have changed their
-/// templates, and a revision that is being created or drained lacks some of them.
+/// templates, and a revision that is being created or retired lacks some of them.
 fn recorded_equivalent<'a>(
     ds: &Ds,
     children: &'a DsChildren,

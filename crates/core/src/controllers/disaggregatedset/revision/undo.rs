@@ -152,7 +152,7 @@ fn with_live_fields(stored: LeaderWorkerSetSpec, live: LeaderWorkerSetSpec) -> L
     }
 }
 
-/// Gives a removed role the size that it had before it began to drain. It may have been scaled
+/// Gives a removed role the size that it had before it began to retire. It may have been scaled
 /// since the revision was recorded.
 fn restore_size(role: &mut Role, child: &DsChild) {
     let recorded = role.sub_roles.take().unwrap_or_default();

@@ -98,7 +98,7 @@ pub enum SliceAction {
         /// A change of `spec.replicas` emits `ScalingUp` or `ScalingDown`.
         emits_event: bool,
     },
-    /// Deletes a drained child.
+    /// Deletes a retired child.
     Delete {
         /// Name of the child.
         child: Arc<str>,
@@ -149,7 +149,7 @@ pub enum SliceEvent {
     /// The step removes groups because new pods find no room.
     MakingRoom {
         /// The roles of an old revision that shrink, as `role` or `role/subRole`.
-        drained: Vec<String>,
+        retired: Vec<String>,
         /// The roles of the target that shrink.
         withdrawn: Vec<String>,
     },

@@ -8,9 +8,9 @@ use super::revisions::Revisions;
 use super::state::{Slice, SliceStop};
 use crate::controllers::disaggregatedset::targets::RoleTarget;
 
-/// The creations that must wait for a reason outside the slice. The default holds back nothing.
+/// The creations that must wait for a reason outside the slice. The default defers nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct CreationHold {
+pub struct DeferredCreations {
     /// The roles whose missing child is not created in this reconcile.
     pub roles: BTreeSet<Arc<str>>,
     /// The start of the rollout is not announced in this reconcile.
@@ -46,9 +46,9 @@ impl MissingChild {
         }
     }
 
-    /// Returns the action that creates the child, unless it is held back.
-    pub(super) fn create(self, hold: &CreationHold) -> Option<SliceAction> {
-        if hold.roles.contains(&self.role) {
+    /// Returns the action that creates the child, unless it is deferred.
+    pub(super) fn create(self, deferred: &DeferredCreations) -> Option<SliceAction> {
+        if deferred.roles.contains(&self.role) {
             return None;
         }
         Some(SliceAction::Create(self))

@@ -190,7 +190,7 @@ fn removed_roles<'a>(slice: &Slice, revisions: &Revisions<'a>) -> BTreeSet<&'a A
     roles
 }
 
-/// Checks whether an old child of `role` has no sub-roles. It drains as a leaf of its own.
+/// Checks whether an old child of `role` has no sub-roles. It retires as a leaf of its own.
 fn has_old_child_without_sub_roles(revisions: &Revisions<'_>, role: &Arc<str>) -> bool {
     revisions
         .old

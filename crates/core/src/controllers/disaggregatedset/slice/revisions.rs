@@ -27,7 +27,7 @@ pub(super) struct OldRevision<'a> {
 
 impl OldRevision<'_> {
     /// Checks whether every role has 0 replicas.
-    pub fn is_drained(&self) -> bool {
+    pub fn is_retired(&self) -> bool {
         self.by_role.values().all(|child| child.replicas == 0)
     }
 }

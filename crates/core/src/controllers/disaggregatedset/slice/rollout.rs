@@ -8,7 +8,7 @@ use std::sync::Arc;
 use super::actions::{
     MissingChild, Scale, SliceAction, SliceError, SliceEvent, SlicePlan, SliceVerdict,
 };
-use super::creation::{self, CreationHold};
+use super::creation::{self, DeferredCreations};
 use super::leaves::{self, RolloutLeaf};
 use super::revisions::{ByRole, Revisions};
 use super::state::{ChildSummary, Slice};
@@ -24,7 +24,7 @@ const READINESS_UNKNOWN: &str = "waiting until the readiness of all groups is kn
 
 /// The first thing that a rollout has to do. The variants are in the order of their precedence.
 enum RolloutStage<'a> {
-    /// These children of the target revision are missing. Nothing is drained until all exist, so a
+    /// These children of the target revision are missing. Nothing is retired until all exist, so a
     /// rejected create costs no capacity.
     CreateTarget(Vec<MissingChild>),
     /// A child of the target is terminating, and its replacement needs the same name.
@@ -41,7 +41,11 @@ enum RolloutStage<'a> {
 }
 
 /// Plans one reconcile of a slice that has children of an old revision.
-pub(super) fn plan(slice: &Slice, revisions: &Revisions<'_>, hold: &CreationHold) -> SlicePlan {
+pub(super) fn plan(
+    slice: &Slice,
+    revisions: &Revisions<'_>,
+    deferred: &DeferredCreations,
+) -> SlicePlan {
     let leaves = leaves::list(slice, revisions);
     let stage = assess(slice, revisions, &leaves);
     let verdict = stage.verdict(slice);
@@ -49,14 +53,14 @@ pub(super) fn plan(slice: &Slice, revisions: &Revisions<'_>, hold: &CreationHold
     let mut writes = RolloutWrites::new(verdict, revisions, &leaves);
     writes.repair_old_baselines();
     match stage {
-        RolloutStage::CreateTarget(children) => writes.create_target(children, hold),
+        RolloutStage::CreateTarget(children) => writes.create_target(children, deferred),
         RolloutStage::AwaitDeletion => {}
         RolloutStage::TooLarge => {
             writes.errors.push(SliceError::TooLarge {
                 revisions: revisions.old.len(),
                 roles: leaves.len(),
             });
-            writes.delete_drained();
+            writes.delete_retired();
         }
         RolloutStage::SyncSubRoles(children) => writes.sync_sub_roles(children),
         RolloutStage::AwaitObservation => {
@@ -66,7 +70,7 @@ pub(super) fn plan(slice: &Slice, revisions: &Revisions<'_>, hold: &CreationHold
         RolloutStage::Planned(rollout, decision) => {
             writes.update_target_baselines();
             writes.follow(&rollout, decision);
-            writes.delete_drained();
+            writes.delete_retired();
         }
     }
     writes.finish()
@@ -210,20 +214,20 @@ impl<'a> RolloutWrites<'a> {
         }
     }
 
-    /// Drains the active revision and resizes the target.
+    /// Retires the active revision and resizes the target.
     fn take_step(&mut self, step: &ReplicaStep) {
         let revisions = self.revisions;
         let active = step.active.and_then(|index| revisions.old.get(index));
         let growth = self.resize(&revisions.target, &step.target);
-        let drain = match active {
+        let retirement = match active {
             Some(old) => self.resize(&old.by_role, &step.old),
             None => RevisionResize::default(),
         };
         let in_order = if self.leaves.iter().any(|leaf| leaf.key.sub_role.is_some()) {
-            // A sub-role drain takes several reconciles, so growth must not wait for it.
-            [growth.actions, drain.actions]
+            // A sub-role retirement takes several reconciles, so growth must not wait for it.
+            [growth.actions, retirement.actions]
         } else {
-            [drain.actions, growth.actions]
+            [retirement.actions, growth.actions]
         };
         self.actions.extend(in_order.into_iter().flatten());
 
@@ -232,12 +236,12 @@ impl<'a> RolloutWrites<'a> {
                 roles: growth.leaves,
             }),
             (StepKind::MakeRoom, _) => self.events.push(SliceEvent::MakingRoom {
-                drained: drain.leaves,
+                retired: retirement.leaves,
                 withdrawn: growth.leaves,
             }),
             (StepKind::Fallback, Some(old)) => self.events.push(SliceEvent::AvailabilityFallback {
                 revision: old.revision.clone(),
-                roles: drain.leaves,
+                roles: retirement.leaves,
             }),
             // The other steps exceed no limit that the user has set.
             _ => {}
@@ -281,11 +285,11 @@ impl<'a> RolloutWrites<'a> {
         resize
     }
 
-    fn create_target(&mut self, children: Vec<MissingChild>, hold: &CreationHold) {
+    fn create_target(&mut self, children: Vec<MissingChild>, deferred: &DeferredCreations) {
         for child in children {
-            self.actions.extend(child.create(hold));
+            self.actions.extend(child.create(deferred));
         }
-        if self.revisions.target.is_empty() && !hold.suppresses_start_event {
+        if self.revisions.target.is_empty() && !deferred.suppresses_start_event {
             self.events.push(SliceEvent::Started);
         }
     }
@@ -347,18 +351,18 @@ impl<'a> RolloutWrites<'a> {
         }
     }
 
-    /// Deletes the revisions that were already drained before this reconcile.
-    fn delete_drained(&mut self) {
+    /// Deletes the revisions that were already retired before this reconcile.
+    fn delete_retired(&mut self) {
         let old = self.revisions.old.as_slice();
         // Only an old child shows that a rollout is in progress, so the newest revision stays until
         // the target is ready.
         let keeps_newest =
-            self.verdict != SliceVerdict::Complete && old.iter().all(|old| old.is_drained());
+            self.verdict != SliceVerdict::Complete && old.iter().all(|old| old.is_retired());
         let deletable = match old {
             [_newest, older @ ..] if keeps_newest => older,
             all => all,
         };
-        for revision in deletable.iter().filter(|old| old.is_drained()) {
+        for revision in deletable.iter().filter(|old| old.is_retired()) {
             for child in &revision.children {
                 if !child.is_deletion_blocked {
                     let child = child.name.clone();

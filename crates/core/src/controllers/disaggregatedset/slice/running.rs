@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::leaves::{self, RolloutLeaf};
 use super::revisions::{ByRole, Revisions};
 use super::state::{ChildSummary, Slice};
-use crate::controllers::disaggregatedset::planner::{RunningBudget, RunningRevision, RunningSlice};
+use crate::controllers::disaggregatedset::planner::{RunningLimits, RunningRevision, RunningSlice};
 use crate::controllers::disaggregatedset::targets::LeafKey;
 
 /// The children of one revision that are not terminating.
@@ -77,12 +77,12 @@ pub(super) fn count(
             roles,
         });
     }
-    let budget = |leaf: &RolloutLeaf<'_>| RunningBudget {
+    let limit = |leaf: &RolloutLeaf<'_>| RunningLimits {
         max_surge: leaf.limits.max_surge,
         max_unavailable: leaf.limits.max_unavailable,
     };
     Some(RunningSlice {
-        budgets: leaves.iter().map(budget).collect(),
+        limits: leaves.iter().map(limit).collect(),
         desired: leaves.iter().map(desired).collect(),
         revisions: running,
     })

@@ -2,7 +2,7 @@
 //! directly to its desired replicas.
 
 use super::actions::{MissingChild, SlicePlan, SliceVerdict};
-use super::creation::CreationHold;
+use super::creation::DeferredCreations;
 use super::revisions::Revisions;
 use super::state::{ChildSummary, Slice};
 use super::sync::{ChildSync, sync_child};
@@ -20,7 +20,11 @@ enum RoleScaling<'a> {
 }
 
 /// Creates or scales the child of each role, in spec order.
-pub(super) fn plan(slice: &Slice, revisions: &Revisions<'_>, hold: &CreationHold) -> SlicePlan {
+pub(super) fn plan(
+    slice: &Slice,
+    revisions: &Revisions<'_>,
+    deferred: &DeferredCreations,
+) -> SlicePlan {
     let roles: Vec<_> = slice
         .roles
         .iter()
@@ -33,9 +37,9 @@ pub(super) fn plan(slice: &Slice, revisions: &Revisions<'_>, hold: &CreationHold
     let (mut actions, mut errors) = (Vec::new(), Vec::new());
     for role in roles {
         match role {
-            RoleScaling::Create(child) => actions.extend(child.create(hold)),
+            RoleScaling::Create(child) => actions.extend(child.create(deferred)),
             RoleScaling::AwaitDeletion => {}
-            // The next rollout measures its drain against the baseline.
+            // The next rollout measures its retirement against the baseline.
             RoleScaling::Resize(child, desired) => actions.extend(child.resize(desired, desired)),
             RoleScaling::SyncSubRoles(sync) => match sync {
                 ChildSync::Write(action) => actions.push(*action),

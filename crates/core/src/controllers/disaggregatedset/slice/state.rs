@@ -76,7 +76,7 @@ pub struct ChildSummary {
     pub has_unschedulable_pod: bool,
     /// A group has all the capacity that it needs for now, but is not committed yet.
     pub has_loading_group: bool,
-    /// A group holds capacity although it lacks pods or nodes.
+    /// A group occupies capacity although it lacks pods or nodes.
     pub has_partial_group: bool,
     /// A pod is terminating, and is not stuck in that state.
     pub has_exiting_pod: bool,

@@ -3,7 +3,7 @@
 use std::iter::zip;
 
 use super::actions::{SliceError, SliceEvent, SlicePlan, SliceVerdict};
-use super::creation::{self, CreationHold};
+use super::creation::{self, DeferredCreations};
 use super::leaves::{self, RolloutLeaf};
 use super::revisions::Revisions;
 use super::running::{self, RevisionChildren};
@@ -35,7 +35,7 @@ struct StoppedScaling<'a> {
 pub(super) fn plan(
     slice: &Slice,
     revisions: &Revisions<'_>,
-    hold: &CreationHold,
+    deferred: &DeferredCreations,
     stop: SliceStop,
 ) -> SlicePlan {
     let leaves = leaves::list(slice, revisions);
@@ -56,7 +56,7 @@ pub(super) fn plan(
 
     let mut events = Vec::new();
     let verdict = if !missing.is_empty() {
-        if revisions.target.is_empty() && !hold.suppresses_start_event {
+        if revisions.target.is_empty() && !deferred.suppresses_start_event {
             events.push(SliceEvent::Started);
         }
         SliceVerdict::CreatingTarget
@@ -83,7 +83,11 @@ pub(super) fn plan(
             },
         }
     }
-    actions.extend(missing.into_iter().filter_map(|child| child.create(hold)));
+    actions.extend(
+        missing
+            .into_iter()
+            .filter_map(|child| child.create(deferred)),
+    );
     SlicePlan {
         verdict,
         actions,

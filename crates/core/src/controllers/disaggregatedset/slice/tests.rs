@@ -9,9 +9,9 @@ mod turns;
 use super::*;
 use crate::testing::slice::{SliceModel, ready, replicas};
 
-/// Plans a slice whose creations are not held back.
+/// Plans a slice whose creations are not deferred.
 fn plan(slice: &Slice) -> SlicePlan {
-    super::plan(slice, &CreationHold::default())
+    super::plan(slice, &DeferredCreations::default())
 }
 
 /// Starts a slice whose roles have `maxSurge: 1` and `maxUnavailable: 0`.

@@ -153,7 +153,7 @@ impl SliceStanding {
                 .iter()
                 .any(|role| !revisions.target.contains_key(&role.role)),
             old_revisions: revisions.old.len(),
-            has_old_groups: revisions.old.iter().any(|old| !old.is_drained()),
+            has_old_groups: revisions.old.iter().any(|old| !old.is_retired()),
             is_starting: is_scaled_away
                 || target().any(|child| {
                     child.counts.map_or(0, |counts| counts.committed) < child.replicas

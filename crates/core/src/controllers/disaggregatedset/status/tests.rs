@@ -119,13 +119,13 @@ fn available_only_when_all_counts_match_the_spec() {
     let progressing = "Progressing=True RolloutInProgress";
     let new = |count| ready("new", "a", count);
     let rolling = vec![ready("old", "a", 1), new(1)];
-    let draining = vec![new(2), ready("old", "b", 1)];
+    let retiring = vec![new(2), ready("old", "b", 1)];
     for (case, replicas, children, entry, condition) in [
         ("steady state", 2, vec![new(2)], [2, 2, 2, 2], available),
         ("scaling up", 2, vec![new(1)], [2, 1, 1, 1], progressing),
         ("zero replicas", 0, vec![new(0)], [0, 0, 0, 0], available),
         ("rolling", 2, rolling, [2, 2, 2, 1], progressing),
-        ("removed role", 2, draining, [2, 2, 2, 2], available),
+        ("removed role", 2, retiring, [2, 2, 2, 2], available),
     ] {
         let spec = json!({"roles": [role("a", json!({"spec": {"replicas": replicas}}))]});
         let status = status(spec, json!({}), children);
@@ -477,7 +477,7 @@ fn reports_why_a_child_or_scaler_cannot_be_created() {
                 _ => Ok(json!({})),
             });
         }
-        assert!(!executor.outcome().stopped);
+        assert!(!executor.outcome().aborted);
         let steps = plan_status(&observed, &plan, executor.outcome(), NOW);
         let Intent::Patch { body, .. } = &steps[0].intent else {
             panic!("{steps:?}")

@@ -38,18 +38,18 @@ pub(super) fn unknown(parent: &str, field: &str) -> Unsupported {
 }
 
 #[test]
-fn drained_child_is_not_deleted_while_it_owns_a_claim() {
+fn retired_child_is_not_deleted_while_it_owns_a_claim() {
     let mut observed = rolling(
         &default_ds(),
         [Ready { old: 0, new: 1 }, Ready { old: 0, new: 2 }],
     );
-    assert_eq!(count(&observed, Reason::RevisionDrained), 2);
+    assert_eq!(count(&observed, Reason::RevisionRetired), 2);
     let name = "nginx-disagg-0-old-decode";
     let claim = leader_claim(name).controlled_by("StatefulSet", name, "leaders");
     let mut cache = Cache::default();
     cache.put(claim);
     observed.claims = DsClaims::observe(&observed.ds, &observed.children, &cache);
-    assert_eq!(count(&observed, Reason::RevisionDrained), 1);
+    assert_eq!(count(&observed, Reason::RevisionRetired), 1);
 }
 
 #[test]

@@ -548,7 +548,7 @@ fn scaling_replaces_percentages_with_integers() {
 }
 
 #[test]
-fn draining_a_removed_role_replaces_its_percentages() {
+fn retiring_a_removed_role_replaces_its_percentages() {
     let four = json!({"replicas": 4});
     let mut ds = nginx(four.clone(), four);
     let mut observed = rolling(&ds, [Ready { old: 4, new: 0 }, Ready { old: 2, new: 2 }]);
@@ -558,11 +558,11 @@ fn draining_a_removed_role_replaces_its_percentages() {
     ds.spec.roles.remove(0);
     observed.ds = Arc::new(ds);
     let steps = planned(&observed).plan.steps;
-    let drained = observed.children.list[0].name();
+    let retired = observed.children.list[0].name();
     let step = steps
         .iter()
-        .find(|step| step.intent.target().key.name == *drained)
-        .expect("prefill is drained");
+        .find(|step| step.intent.target().key.name == *retired)
+        .expect("prefill is retired");
     let spec = &step.body()["spec"];
     assert_eq!(spec["replicas"], 1, "25% of this rounds down to 0");
     assert_eq!(
@@ -685,7 +685,7 @@ fn failed_write_skips_only_the_rest_of_its_slice() {
     );
     let outcome = executor.finish();
     assert_eq!(outcome.events[0].reason, "LWSCreateFailed");
-    assert!(!outcome.stopped, "the status is written");
+    assert!(!outcome.aborted, "the status is written");
 }
 
 #[test]

@@ -68,7 +68,7 @@ fn empty_children_of_a_newer_revision_are_not_deleted() {
         &cached(),
         [Ready { old: 0, new: 1 }, Ready { old: 0, new: 2 }],
     );
-    assert_requires_current_spec(observed, Reason::RevisionDrained);
+    assert_requires_current_spec(observed, Reason::RevisionRetired);
 }
 
 #[test]

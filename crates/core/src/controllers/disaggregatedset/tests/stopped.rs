@@ -28,7 +28,7 @@ fn paused(spec: Value) -> Ds {
     nginx_with(json!({"metadata": {"annotations": {ds_annotation::PAUSED: "true"}}, "spec": spec}))
 }
 
-/// Builds a rollout whose next step would drain the old groups.
+/// Builds a rollout whose next step would retire the old groups.
 fn surged(ds: &Ds) -> DsSnapshot {
     rolling(ds, [Ready { old: 1, new: 1 }, Ready { old: 2, new: 1 }])
 }
@@ -153,10 +153,10 @@ fn missed_deadline_keeps_the_old_groups_until_the_new_ones_are_ready() {
         Arc::make_mut(&mut observed.ds).status.rollout_progress =
             serde_json::from_value(stored).unwrap();
         let steps = plan(&observed, at(second)).plan.steps;
-        let drains = format_steps(&steps)
+        let retires = format_steps(&steps)
             .iter()
             .any(|step| step.contains("-old-"));
-        assert_eq!(drains, expected, "{is_ready} after {second}s");
+        assert_eq!(retires, expected, "{is_ready} after {second}s");
     }
 }
 

@@ -69,7 +69,7 @@ fn has_condition(ds: &Ds, condition: &str) -> bool {
 }
 
 #[test]
-fn drain_waits_for_min_ready_seconds() {
+fn retirement_waits_for_min_ready_seconds() {
     for (ds_seconds, role_value, wait) in [
         (Some(30), None, 30),
         (None, Some(20), 20),
@@ -101,7 +101,7 @@ fn drain_waits_for_min_ready_seconds() {
 }
 
 #[test]
-fn drain_exceeds_max_unavailable_once_pods_are_unschedulable_for_a_minute() {
+fn retirement_exceeds_max_unavailable_once_pods_are_unschedulable_for_a_minute() {
     let ds = nginx(json!({"replicas": 3}), json!({"replicas": 3}));
     let mut observed = rolling(&ds, [Ready { old: 2, new: 2 }, Ready { old: 2, new: 2 }]);
     for (name, observation) in &mut observed.observations {
@@ -115,8 +115,8 @@ fn drain_exceeds_max_unavailable_once_pods_are_unschedulable_for_a_minute() {
     }
     for (second, expected) in [(59, false), (60, true)] {
         let steps = plan(&observed, at(second)).plan.steps;
-        let drains = steps.iter().any(|step| step.reason == Reason::ChildRolled);
-        assert_eq!(drains, expected, "after {second}s");
+        let retires = steps.iter().any(|step| step.reason == Reason::ChildRolled);
+        assert_eq!(retires, expected, "after {second}s");
     }
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::new_child::NewChild;
 use super::template_check::DsTemplateCheck;
-use crate::controllers::disaggregatedset::slice::{self, CreationHold, Slice};
+use crate::controllers::disaggregatedset::slice::{self, DeferredCreations, Slice};
 use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
 use crate::model::Lws;
 use crate::plan::batch::CreateBatch;
@@ -54,9 +54,9 @@ impl<'a> SliceCreations<'a> {
     }
 
     /// Returns what the plan of the slice must leave out.
-    pub(super) fn hold(&self, templates: &DsTemplateCheck) -> CreationHold {
+    pub(super) fn deferred(&self, templates: &DsTemplateCheck) -> DeferredCreations {
         let is_created = |role: &str| templates.allows_creation() && self.new_child(role).is_some();
-        CreationHold {
+        DeferredCreations {
             roles: self
                 .missing_roles
                 .iter()

@@ -122,7 +122,7 @@ pub(super) fn decide<'a>(
         .map(
             |(position, (index, slice, creations, copies))| SliceDecision {
                 index,
-                plan: slice::plan(&slice, &creations.hold(&templates)),
+                plan: slice::plan(&slice, &creations.deferred(&templates)),
                 creations,
                 copies,
                 awaits_turn: turns.queue.contains(&position),
@@ -167,7 +167,7 @@ fn counts_other_groups(snapshot: &DsSnapshot, slice: u32, role: &RoleTarget) -> 
 fn summarize(snapshot: &DsSnapshot, child: &DsChild, now: Timestamp) -> ChildSummary {
     let observation = snapshot.observation(child);
     let unschedulable_since = observation.and_then(|observed| observed.unschedulable_since);
-    // Stale pods would make a healthy revision look unready, so their counts are withheld.
+    // Stale pods would make a healthy revision look unready, so their counts are omitted.
     let known = observation.filter(|observed| !observed.is_stale);
     let counts = known.map(|observed| ReplicaCounts {
         initial: child.full_size().into(),
@@ -202,7 +202,7 @@ fn summarize(snapshot: &DsSnapshot, child: &DsChild, now: Timestamp) -> ChildSum
         has_loading_group: !loading.is_empty(),
         has_partial_group: waiting
             .iter()
-            .any(|group| group.holds_capacity(exceeds_quota)),
+            .any(|group| group.occupies_capacity(exceeds_quota)),
         has_exiting_pod: observation
             .and_then(|observed| observed.terminating_until)
             .is_some_and(|until| now.duration_since(until) < UNSCHEDULABLE_TIMEOUT),

@@ -1,7 +1,7 @@
 //! Keeps a rollout from starting while the API server rejects a role's template.
 //!
-//! No old group is drained before every role has a child of the target revision, so it is enough
-//! to hold back the creation of those children.
+//! No old group is retired before every role has a child of the target revision, so it is enough
+//! to defer the creation of those children.
 
 use super::new_child::NewChild;
 use crate::controllers::disaggregatedset::snapshot::DsSnapshot;

@@ -78,7 +78,7 @@ impl<'a> DsWrites<'a> {
                         step,
                         emits_event,
                     } => self.sync_sub_roles(child, step, *emits_event, &mut slice),
-                    SliceAction::Delete { child } => self.remove_drained(child, &mut slice),
+                    SliceAction::Delete { child } => self.remove_retired(child, &mut slice),
                 }
             }
             for copy in &decision.copies {
@@ -92,7 +92,7 @@ impl<'a> DsWrites<'a> {
         }
     }
 
-    /// Deletes the children of removed slices without draining them.
+    /// Deletes the children of removed slices without retiring them.
     pub fn remove_slices(&mut self) {
         let snapshot = self.snapshot;
         for child in &snapshot.children.list {
@@ -134,8 +134,8 @@ impl<'a> DsWrites<'a> {
                 events::initial_replicas_missing(ds, child, value, *replicas)
             }
             SliceEvent::BootstrapSurge { roles } => events::bootstrap_surge(ds, slice, roles),
-            SliceEvent::MakingRoom { drained, withdrawn } => {
-                events::making_room(ds, slice, drained, withdrawn)
+            SliceEvent::MakingRoom { retired, withdrawn } => {
+                events::making_room(ds, slice, retired, withdrawn)
             }
             SliceEvent::AvailabilityFallback { revision, roles } => {
                 events::availability_fallback(ds, slice, revision, roles)
@@ -200,10 +200,10 @@ impl<'a> DsWrites<'a> {
         }
     }
 
-    fn remove_drained(&self, name: &str, slice: &mut SliceWrites<'a, '_>) {
+    fn remove_retired(&self, name: &str, slice: &mut SliceWrites<'a, '_>) {
         if let Some(child) = slice.by_name.get(name) {
-            let event = events::deleted_drained(self.ds(), child);
-            slice.push(delete(child, Reason::RevisionDrained, event));
+            let event = events::deleted_retired(self.ds(), child);
+            slice.push(delete(child, Reason::RevisionRetired, event));
         }
     }
 

@@ -299,7 +299,7 @@ fn create_accepts_an_existing_sts_only_from_this_leader() {
 }
 
 #[test]
-fn waits_until_old_workers_release_their_names() {
+fn waits_until_old_workers_free_their_names() {
     for policy in ["Sequential", "Parallel"] {
         let mut fixture = Fixture::running(json!({"podTerminationPolicy": policy}));
         for ordinal in [1, 2] {

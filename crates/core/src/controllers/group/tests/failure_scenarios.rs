@@ -94,7 +94,7 @@ fn old_workers_do_not_fail_a_group_during_a_rollout() {
 }
 
 #[test]
-fn budget_is_exhausted_and_reset_by_recovery() {
+fn limit_is_exhausted_and_reset_by_recovery() {
     let mut fixture = with_template(json!({"maxGroupRestarts": 2}));
     fixture.add_group(0);
     for count in [1, 2] {
@@ -177,7 +177,7 @@ fn crash_loop_doubles_the_backoff() {
 }
 
 #[test]
-fn exhausted_budget_takes_precedence_over_backoff() {
+fn exhausted_limit_takes_precedence_over_backoff() {
     let mut fixture = with_template(json!({"maxGroupRestarts": 1, "restartBackoff": {}}));
     fixture.add_group(0);
     fixture.now_seconds = 2;
@@ -276,8 +276,8 @@ fn scale_down_terminates_workers_in_parallel() {
 }
 
 #[test]
-fn exhausted_group_is_released_when_the_partition_reaches_it() {
-    for (index, partition, released) in [
+fn exhausted_group_is_finalized_when_the_partition_reaches_it() {
+    for (index, partition, finalized) in [
         (1, 2, false),
         (1, 1, true),
         (0, 2, false),
@@ -292,7 +292,7 @@ fn exhausted_group_is_released_when_the_partition_reaches_it() {
         fixture.set_partition(partition);
         assert_eq!(
             fixture.reconcile(&format!("x-{index}")).writes().len(),
-            if released { 3 } else { 0 },
+            if finalized { 3 } else { 0 },
             "{index} {partition}"
         );
     }

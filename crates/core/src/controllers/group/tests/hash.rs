@@ -378,7 +378,7 @@ fn policy_none_leaves_a_deleted_worker_to_its_sts() {
 
 /// The ReplicaSet replaces such a leader but never deletes it.
 #[test]
-fn leader_in_phase_failed_is_deleted_without_using_the_restart_budget() {
+fn leader_in_phase_failed_is_deleted_without_using_the_restart_limit() {
     for (policy, reason, cause) in [
         ("None", Some("Evicted"), "Evicted"),
         ("RecreateGroupOnPodRestart", Some("Evicted"), "Evicted"),
@@ -483,7 +483,7 @@ fn exhausted_group_is_retained_until_recovery() {
 }
 
 #[test]
-fn exhausted_group_is_released_if_its_revision_is_old_or_others_fill_all_slots() {
+fn exhausted_group_is_finalized_if_its_revision_is_old_or_others_fill_all_slots() {
     let mut rolled = exhausted(2);
     set_deployment_revision(&mut rolled, "r2");
     rolled.reconcile(LEADER);
@@ -504,7 +504,7 @@ fn exhausted_group_is_released_if_its_revision_is_old_or_others_fill_all_slots()
 }
 
 #[test]
-fn release_clears_the_restart_count() {
+fn finalize_clears_the_restart_count() {
     for (stored, remaining) in [
         (
             format!("{{\"{REVISION}/{KEY}\":1,\"r0/a\":2}}"),
@@ -522,7 +522,7 @@ fn release_clears_the_restart_count() {
 }
 
 #[test]
-fn deleting_the_lws_releases_all_pods() {
+fn deleting_the_lws_finalizes_all_pods() {
     let mut fixture = exhausted(2);
     fixture.terminate(Kind::LeaderWorkerSet, "x");
     fixture.reconcile(LEADER);
@@ -557,7 +557,7 @@ fn exhausted_group_is_kept_if_the_deployment_names_no_revision() {
 }
 
 #[test]
-fn exhausted_group_is_released_after_a_restart_of_the_deployment() {
+fn exhausted_group_is_finalized_after_a_restart_of_the_deployment() {
     let mut fixture = exhausted(2);
     fixture.now_seconds = 10;
     add_leader(&mut fixture, "x-rs-bbbbb", "bb", 3);

@@ -95,13 +95,13 @@ impl LingeringGroup {
 const STOP_WORKERS: [(Kind, Propagation); 1] = [(Kind::StatefulSet, Propagation::Foreground)];
 
 #[test]
-fn workers_stop_once_their_leader_has_stopped() {
+fn workers_stop_once_their_leader_has_exited() {
     for mut group in lingering_groups() {
         assert!(group.deletions().is_empty(), "the leader runs");
         group.fixture.terminate(Kind::Pod, group.leader);
         assert!(group.deletions().is_empty(), "the leader is terminating");
         group.stop_leader();
-        assert_eq!(group.deletions(), STOP_WORKERS, "the leader has stopped");
+        assert_eq!(group.deletions(), STOP_WORKERS, "the leader has exited");
         group.remove_leader();
         assert_eq!(group.deletions(), STOP_WORKERS, "the leader is gone");
         group.fixture.remove(Kind::LeaderWorkerSet, "x");
@@ -159,7 +159,7 @@ fn worker_sts_is_not_deleted_again_while_that_would_delete_claims() {
 }
 
 #[test]
-fn stopped_hash_leader_does_not_wait_for_a_worker_sts_without_pods() {
+fn exited_hash_leader_does_not_wait_for_a_worker_sts_without_pods() {
     let [mut ordinal, mut hash] = lingering_groups();
     for group in [&mut ordinal, &mut hash] {
         group.stop_leader();

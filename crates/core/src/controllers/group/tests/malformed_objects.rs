@@ -133,8 +133,8 @@ fn lws() -> impl Strategy<Value = (Value, Value)> {
         annotation::EXCLUSIVE_TOPOLOGY,
         annotation::RECREATE_AFTER_START,
     ]);
-    (number(), number(), number(), number(), policy, subdomain, annotations).prop_map(|(size, budget, base, cap, policy, subdomain, annotations)| {
-        let spec = json!({"networkConfig": {"subdomainPolicy": subdomain}, "leaderWorkerTemplate": {"size": size, "maxGroupRestarts": budget,
+    (number(), number(), number(), number(), policy, subdomain, annotations).prop_map(|(size, limit, base, cap, policy, subdomain, annotations)| {
+        let spec = json!({"networkConfig": {"subdomainPolicy": subdomain}, "leaderWorkerTemplate": {"size": size, "maxGroupRestarts": limit,
             "restartPolicy": policy, "restartBackoff": {"baseSeconds": base, "capSeconds": cap}}});
         (without_nulls(&spec), without_nulls(&annotations))
     })

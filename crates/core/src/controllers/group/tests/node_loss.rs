@@ -79,7 +79,7 @@ pub(super) fn recreation(node: &str) -> Vec<String> {
 }
 
 #[test]
-fn group_is_recreated_without_budget_or_backoff() {
+fn group_is_recreated_without_limit_or_backoff() {
     for (name, ready) in [("x-0", "Unknown"), ("x-0-2", "Unknown"), ("x-0-1", "False")] {
         let mut fixture = with_policy();
         let triggers = set_node(&mut fixture, name, ready, 10);
@@ -93,7 +93,7 @@ fn group_is_recreated_without_budget_or_backoff() {
 }
 
 #[test]
-fn pod_that_crashes_after_the_loss_uses_no_restart_budget() {
+fn pod_that_crashes_after_the_loss_uses_no_restart_limit() {
     let mut fixture = with_policy();
     set_node(&mut fixture, "x-0-1", "Unknown", 0);
     fixture.restart("x-0");
@@ -101,7 +101,7 @@ fn pod_that_crashes_after_the_loss_uses_no_restart_budget() {
 }
 
 #[test]
-fn pod_that_is_removed_with_its_node_uses_no_restart_budget() {
+fn pod_that_is_removed_with_its_node_uses_no_restart_limit() {
     let mut fixture = with_policy();
     fixture.cache.delete(node("x-0-1"));
     fixture.remove(Kind::Pod, "x-0-1");

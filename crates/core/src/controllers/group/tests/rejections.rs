@@ -89,7 +89,7 @@ fn only_a_failure_that_the_kubelet_explains_and_that_is_no_eviction_is_a_rejecti
 }
 
 #[test]
-fn workers_are_stopped_if_another_is_rejected_during_the_backoff() {
+fn workers_are_terminated_if_another_is_rejected_during_the_backoff() {
     let mut fixture = Fixture::running(with_backoff(json!({})));
     reject_and_delete(&mut fixture, "x-0-1");
     let result = fixture.reconcile("x-0");
@@ -158,7 +158,7 @@ fn group_that_has_not_started_fails_at_the_third_rejection_of_a_worker() {
 }
 
 #[test]
-fn successor_of_a_rejected_ordinal_leader_waits_without_using_the_restart_budget() {
+fn replacement_of_a_rejected_ordinal_leader_waits_without_using_the_restart_limit() {
     let mut fixture = Fixture::running(with_backoff(json!({"maxGroupRestarts": 0})));
     replace_rejected_leader(&mut fixture);
     assert_eq!(
@@ -195,7 +195,7 @@ fn rejected_ordinal_leader_is_only_reported_if_no_backoff_applies() {
 }
 
 #[test]
-fn successor_that_is_admitted_or_of_another_revision_does_not_wait() {
+fn replacement_that_is_admitted_or_of_another_revision_does_not_wait() {
     let revision = lws_api::names::label::REVISION;
     for change in [
         json!({"spec": {"schedulingGates": null}}),
@@ -211,7 +211,7 @@ fn successor_that_is_admitted_or_of_another_revision_does_not_wait() {
 }
 
 #[test]
-fn rejected_leader_without_a_successor_is_forgotten() {
+fn rejected_leader_without_a_replacement_is_forgotten() {
     let mut fixture = Fixture::running(with_backoff(json!({})));
     reject_and_delete(&mut fixture, "x-0");
     fixture.remove_group(0);
@@ -222,8 +222,8 @@ fn rejected_leader_without_a_successor_is_forgotten() {
 }
 
 #[test]
-fn rejected_hash_leader_stays_for_the_backoff_without_using_the_restart_budget() {
-    // A successor is admitted one backoff after its creation, and then waits a whole one too.
+fn rejected_hash_leader_stays_for_the_backoff_without_using_the_restart_limit() {
+    // A replacement is admitted one backoff after its creation, and then waits a whole one too.
     for rejected_at in [0, 120] {
         let mut fixture = serving(with_backoff(json!({"maxGroupRestarts": 0})));
         fixture.now_seconds = rejected_at;
@@ -247,7 +247,7 @@ fn rejected_hash_leader_stays_for_the_backoff_without_using_the_restart_budget()
 }
 
 #[test]
-fn rejected_hash_leader_is_deleted_at_once_if_it_is_old_or_its_successor_has_no_gate() {
+fn rejected_hash_leader_is_deleted_at_once_if_it_is_old_or_its_replacement_has_no_gate() {
     let pinned = json!({"workerTemplate": {"spec": {"nodeName": "n"}}});
     for (template, age) in [(json!({}), 240), (pinned, 0)] {
         let mut fixture = serving(with_backoff(template));

@@ -136,7 +136,7 @@ fn sequential_policy_waits_for_the_containers_of_the_leader_but_not_for_its_fina
 }
 
 #[test]
-fn workers_are_not_stopped_early_while_their_deletion_would_delete_claims() {
+fn workers_are_not_terminated_early_while_their_deletion_would_delete_claims() {
     for policy in ["Sequential", "Parallel"] {
         let mut fixture = group(policy);
         fixture.terminate(Kind::Pod, "x-0");

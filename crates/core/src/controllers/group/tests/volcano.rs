@@ -392,7 +392,7 @@ fn annotations_come_from_the_lws_then_the_templates_then_the_disaggregated_set()
         fixture.edit(
             Kind::DisaggregatedSet,
             "pd",
-            json!({"metadata": {"uid": "successor"}}),
+            json!({"metadata": {"uid": "replacement"}}),
         );
         assert_ne!(created(fixture)["spec"]["queue"], "ds");
     }

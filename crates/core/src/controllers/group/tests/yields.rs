@@ -1,4 +1,4 @@
-//! The group controller's part in a yield: it deletes the group and holds its successor.
+//! The group controller's part in a yield: it deletes the group and gates its replacement.
 
 use serde_json::{Value, json};
 

@@ -29,7 +29,7 @@ pub(super) struct ReplacementInput<'a> {
     pub min_ready: usize,
     /// Determines whether a replacement waits until the group it replaces is gone.
     pub policy: GroupReplacementPolicy,
-    /// The keys of the groups that have yielded, and whose successors stay gated.
+    /// The keys of the groups that have yielded, and whose replacements stay gated.
     pub yielded: Vec<&'a str>,
     /// The stored result of [`unreplaced_groups`].
     pub unreplaced: &'a [String],
@@ -53,7 +53,7 @@ pub(super) fn places<'a>(
     // So does each group that has yielded, but it spares the recovery of an old group if it can.
     let mut yielded = Vec::from_iter((0..free).rev());
     yielded.sort_by_key(|rank| matches!(ranked.get(*rank), Some((_, Slot::Old))));
-    yielded.truncate(gated_successors(input));
+    yielded.truncate(gated_replacements(input));
 
     let mut places = Starts::new();
     for (rank, (leader, slot)) in ranked.into_iter().enumerate() {
@@ -170,7 +170,7 @@ fn is_desired(leader: &Pod, revision: &str) -> bool {
     !revision.is_empty() && leader.meta.label(label::REVISION) == revision
 }
 
-/// Counts the groups that each hold back one replacement.
+/// Counts the groups that each block one replacement.
 fn blocking_groups(input: &ReplacementInput<'_>) -> usize {
     match input.policy {
         GroupReplacementPolicy::Immediate => leaders(input.pods)
@@ -185,11 +185,11 @@ fn blocking_groups(input: &ReplacementInput<'_>) -> usize {
 }
 
 /// Returns the keys of the terminating groups that get no replacement, in a set that has `places`
-/// for groups. They hold back no leader.
+/// for groups. They block no leader.
 ///
 /// The result has to be stored. After a scale-down from 3 groups to 1, the remaining one may fail.
-/// Once its pods are gone, nothing else shows that its successor does not replace one of the other
-/// two.
+/// Once its pods are gone, nothing else shows that its replacement does not replace one of the
+/// other two.
 pub(super) fn unreplaced_groups(input: &ReplacementInput<'_>, places: usize) -> Vec<String> {
     if input.policy == GroupReplacementPolicy::Immediate {
         return Vec::new();
@@ -233,7 +233,7 @@ fn is_exhausted(members: &[&Pod]) -> bool {
 }
 
 /// Counts the yielded groups that the ReplicaSet replaces, because their leader was deleted.
-fn gated_successors(input: &ReplacementInput<'_>) -> usize {
+fn gated_replacements(input: &ReplacementInput<'_>) -> usize {
     let mut replaced: BTreeSet<&str> = input.yielded.iter().copied().collect();
     for leader in leaders(input.pods) {
         if LeaderState::from_pod(leader).is_live() {
@@ -247,7 +247,7 @@ fn gated_successors(input: &ReplacementInput<'_>) -> usize {
 ///
 /// ReplicaSets scale concurrently, so a new leader can appear before the old one terminates.
 /// Leaders without a controller are excluded because nothing will delete them, and rejected ones
-/// because their successors count for them.
+/// because their replacements count for them.
 fn surplus_groups(input: &ReplacementInput<'_>) -> usize {
     leaders(input.pods)
         .filter(|leader| {
@@ -274,8 +274,8 @@ impl GroupId<'_> {
     }
 }
 
-/// Returns the pods of each group that has no live leader, except for groups that have stopped and
-/// are only [lingering](Pod::is_lingering). [`gated_successors`] counts the `yielded` ones.
+/// Returns the pods of each group that has no live leader, except for groups that have exited and
+/// are only [lingering](Pod::is_lingering). [`gated_replacements`] counts the `yielded` ones.
 fn terminating_groups<'a>(
     pods: &'a [Arc<Pod>],
     yielded: &[&'a str],

@@ -78,7 +78,7 @@ impl<'a> HashStop<'a> {
     }
 
     /// Returns whether a leader keeps its gate, because its ReplicaSet may be about to shrink.
-    pub fn withholds(&self, leader: &Pod) -> bool {
+    pub fn defers(&self, leader: &Pod) -> bool {
         self.scaling.idle_limit.is_some()
             && self.replica_sets.iter().any(|(replica_set, share)| {
                 share.is_idle() && leader.meta.is_controlled_by(&replica_set.meta.uid)

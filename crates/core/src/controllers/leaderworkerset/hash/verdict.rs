@@ -75,7 +75,7 @@ impl<'a> HashRollout<'a> {
 
     /// Returns whether the place of each gated leader is free, in the order in which they start.
     pub fn places<'s>(&self, context: &LwsContext<'s>, now: Timestamp) -> Starts<'s> {
-        let is_shrinking = |leader: &Pod| self.stop.as_ref().is_some_and(|it| it.withholds(leader));
+        let is_shrinking = |leader: &Pod| self.stop.as_ref().is_some_and(|it| it.defers(leader));
         places(&self.replacement_input(context, now), is_shrinking)
     }
 
@@ -157,7 +157,7 @@ impl<'a> HashRollout<'a> {
             max_groups: groups(context.limits.max_replicas()),
             min_ready,
             policy: context.lws.spec.group_replacement_policy(),
-            yielded: yields::unreleased(context.lws, now)
+            yielded: yields::in_round(context.lws, now)
                 .map(|it| it.group.as_str())
                 .collect(),
             unreplaced: &context.lws.status.unreplaced_groups,

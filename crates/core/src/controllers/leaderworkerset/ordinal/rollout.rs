@@ -7,7 +7,7 @@
 //! - *Kept*: the old groups, ready or not, plus the ready new ones. This paces the replacement of
 //!   unready groups, which may only be loading.
 //!
-//! An old group at or above the partition is *released*: Kubernetes may delete it at any moment, so
+//! An old group at or above the partition is *exposed*: Kubernetes may delete it at any moment, so
 //! it is in neither count. See `docs/design/rollouts.md` for a worked example.
 //!
 //! The module `stopped` takes over while the rollout is paused or past its progress deadline.
@@ -148,7 +148,7 @@ pub fn replaceable(limits: RolloutLimits, applied: RolloutStep, groups: &GroupSt
     };
     // A group may have failed since the partition was lowered, so check the floor again.
     let spare_serving = rollout.serving(replicas).saturating_sub(rollout.floor);
-    // Deleting a released, unready group lowers neither count.
+    // Deleting an exposed, unready group lowers neither count.
     let mut indexes: Vec<u32> = old(partition..replicas, false, u32::MAX).collect();
     if on_delete {
         // Missing groups are being replaced already.
@@ -232,7 +232,7 @@ impl Rollout<'_> {
             // may have been unavailable.
             partition = partition.max(self.safe_partition());
         }
-        // Scaling is a step of its own and releases no group. The next reconcile decides that from
+        // Scaling is a step of its own and exposes no group. The next reconcile decides that from
         // the resized StatefulSet.
         let is_scaled = self.replicas < desired || current.desired_replicas != desired;
         if is_scaled {
@@ -272,7 +272,7 @@ impl Rollout<'_> {
         }
     }
 
-    /// Returns the next replica count. Surge is added only while an old group is not yet released.
+    /// Returns the next replica count. Surge is added only while an old group is not yet exposed.
     fn next_replicas(self, partition: u32) -> u32 {
         let desired = self.limits.desired_replicas;
         // Desired groups are created before surge groups, which compete for the same resources.
@@ -297,7 +297,7 @@ impl Rollout<'_> {
         })
     }
 
-    /// Returns the lowest partition that releases no ready group that the floor depends on.
+    /// Returns the lowest partition that exposes no ready group that the floor depends on.
     fn safe_partition(self) -> u32 {
         let needed = self.floor.min(self.serving(self.replicas));
         first_accepted(0..self.replicas, |partition| {
@@ -330,13 +330,13 @@ impl Rollout<'_> {
     /// Such a group consumes `maxUnavailable`, so the partition cannot pass the ready groups above
     /// it, and the rollout would deadlock. Replacing it first costs no serving capacity.
     fn needs_on_delete(self, partition: u32) -> bool {
-        // A released group is not deleted while the floor depends on it, so it blocks as well.
+        // An exposed group is not deleted while the floor depends on it, so it blocks as well.
         let partition = partition.max(self.safe_partition());
         let user_partition = self.limits.user_partition;
         let broken = count_except(self.groups, user_partition..partition, |group| {
             group.is_ready || group.is_updated
         });
-        // `OnDelete` would also update a missing leader that the user's partition holds back.
+        // `OnDelete` would also update a missing leader that the user's partition blocks.
         broken > 0
             && self.kept(partition) > self.floor
             && count_except(self.groups, 0..user_partition, |_| true) == 0

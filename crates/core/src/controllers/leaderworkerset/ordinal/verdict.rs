@@ -91,7 +91,7 @@ impl<'a> OrdinalRollout<'a> {
         let leaders = context.leader_template(pod_group);
         let template = TemplateWrite::decide(context, &leader_sts::template(&leaders), now);
         let next = match self.current {
-            // Like a new template, a restored one must release no group in the same write.
+            // Like a new template, a restored one must expose no group in the same write.
             Some(current) if template.restores() => RolloutStep {
                 partition: self.next.partition.max(current.replicas),
                 ..self.next

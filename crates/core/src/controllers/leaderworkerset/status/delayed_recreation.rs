@@ -1,4 +1,4 @@
-//! Reports the groups that wait for their turn to be recreated for `unreadyDeadlineSeconds`.
+//! Reports the groups that wait in a queue to be recreated for `unreadyDeadlineSeconds`.
 
 use std::sync::Arc;
 
@@ -32,7 +32,7 @@ pub(super) fn report(
     }
     let was_reported = find_true(conditions, RECREATION_DELAYED).is_some();
     let message = format!(
-        "Several groups exceeded unreadyDeadlineSeconds, so they are recreated in turn. Look for \
+        "Several groups exceeded unreadyDeadlineSeconds, so they are recreated in sequence. Look for \
          a shared cause, such as a backend that they depend on{}",
         waiting_for(&delayed)
     );

@@ -23,7 +23,7 @@ pub(crate) struct StatusSummary {
     pub updated: i32,
     /// `spec.replicas`.
     pub desired: u32,
-    /// A group has exhausted its restart budget.
+    /// A group has exhausted its restart limit.
     pub is_degraded: bool,
     /// The user has paused the rollouts of the set.
     pub is_paused: bool,

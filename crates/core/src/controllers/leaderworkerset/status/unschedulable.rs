@@ -8,7 +8,7 @@ use crate::controllers::pending_groups::{ExtendedRequests, PendingGroup};
 use crate::model::Lws;
 
 /// Returns the message of `GroupUnschedulable`, or `None` if no group is pending. It has the
-/// scheduler's reason for one pod, what partial groups hold, and the remedy.
+/// scheduler's reason for one pod, what partial groups occupy, and the remedy.
 pub(super) fn describe(snapshot: &LwsSnapshot) -> Option<String> {
     let (lws, pending) = (&*snapshot.lws, &snapshot.pending);
     let mut pods = pending.iter().flat_map(|group| group.members.pods());
@@ -28,9 +28,9 @@ pub(super) fn describe(snapshot: &LwsSnapshot) -> Option<String> {
         .collect();
     if !partial.is_empty() {
         message.push_str(&format!(
-            ". {} of them hold {} without serving. {}",
+            ". {} of them occupy {} without serving. {}",
             partial.len(),
-            holdings(lws, &partial),
+            occupied_resources(lws, &partial),
             remedy(lws)
         ));
     }
@@ -45,21 +45,21 @@ pub(super) fn describe(snapshot: &LwsSnapshot) -> Option<String> {
 }
 
 /// Formats the bound pods and their extended resources, as in `3 pod(s) with 24 nvidia.com/gpu`.
-fn holdings(lws: &Lws, partial: &[&PendingGroup]) -> String {
+fn occupied_resources(lws: &Lws, partial: &[&PendingGroup]) -> String {
     let mut requests = ExtendedRequests::new(lws);
     let mut resources: BTreeMap<String, u64> = BTreeMap::new();
     for group in partial {
         for (name, share) in requests.shares(group).unwrap_or_default() {
             let sum = resources.entry(name).or_default();
-            *sum = sum.saturating_add(share.held);
+            *sum = sum.saturating_add(share.occupied);
         }
     }
     let amounts: Vec<_> = resources
         .iter()
-        .filter(|(_, held)| **held > 0)
-        .map(|(name, held)| format!("{held} {name}"))
+        .filter(|(_, occupied)| **occupied > 0)
+        .map(|(name, occupied)| format!("{occupied} {name}"))
         .collect();
-    let pods: u64 = partial.iter().map(|group| group.share(1, 1).held).sum();
+    let pods: u64 = partial.iter().map(|group| group.share(1, 1).occupied).sum();
     if amounts.is_empty() {
         return format!("room for {pods} pod(s)");
     }

@@ -32,7 +32,7 @@ pub(crate) enum TemplateVerdict<'a> {
         retries: bool,
     },
     /// The API server rejects the template, and there is no revision to fall back on. The dry runs
-    /// are repeated, and hold back the writes that follow them.
+    /// are repeated, and block the writes that follow them.
     Retry,
 }
 

@@ -51,7 +51,7 @@ fn edited(mut snapshot: LwsSnapshot, fields: Value) -> LwsSnapshot {
     snapshot
 }
 
-/// Returns whether the write asks for a template change, and checks that it then releases no group.
+/// Returns whether the write asks for a template change, and checks that it then exposes no group.
 fn restores(result: &Reconciled) -> bool {
     let annotations = &result.body("StatefulSet")["metadata"]["annotations"];
     let restores = annotations.get(annotation::TEMPLATE_RESTORED).is_some();

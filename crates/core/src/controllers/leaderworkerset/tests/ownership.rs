@@ -569,7 +569,7 @@ fn claim_is_deleted_only_once_nothing_wants_or_runs_its_group() {
         ("the workers exist", with_workers, None),
         ("the leader exists", with_leader, None),
         ("the role was scaled down", child("2"), deleted),
-        ("a rollout drains the child", child("3"), None),
+        ("a rollout retires the child", child("3"), None),
     ] {
         let claim = claim("2", THIS_LWS, Some("demo-uid"));
         let step = step_in(cache, Kind::PersistentVolumeClaim, &claim);

@@ -187,7 +187,7 @@ fn failure_skips_dependent_writes_but_not_the_status() {
 
     let revision = reconcile_with(&without_children(object()), rejecting("ControllerRevision"));
     assert!(
-        !revision.outcome.stopped
+        !revision.outcome.aborted
             && revision
                 .outcome
                 .results

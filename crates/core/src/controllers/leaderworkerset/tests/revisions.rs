@@ -45,7 +45,7 @@ fn rollback_requires_an_up_to_date_lws() {
             .then(|| failure(ErrorKind::Conflict, "the object has been modified"))
     };
     let outcome = reconcile_with(&snapshot, conflicts).outcome;
-    assert!(outcome.stopped && outcome.results.last().unwrap().response().is_none());
+    assert!(outcome.aborted && outcome.results.last().unwrap().response().is_none());
 }
 
 #[test]
@@ -207,7 +207,7 @@ fn completed_rollout_removes_old_revisions_and_counts() {
 }
 
 #[test]
-fn revisions_stay_while_the_partition_holds_groups_back() {
+fn revisions_stay_while_the_partition_blocks_groups() {
     assert!(reconcile(&after_rollout(1)).status_writes().is_empty());
 }
 

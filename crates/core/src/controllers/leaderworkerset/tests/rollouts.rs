@@ -321,7 +321,7 @@ fn blocked_leader_is_deleted_only_if_the_stateful_set_would_recreate_it_as_updat
 }
 
 #[test]
-fn released_leader_is_deleted_while_the_stateful_set_waits_for_a_terminating_one() {
+fn exposed_leader_is_deleted_while_the_stateful_set_waits_for_a_terminating_one() {
     let lws = demo().replicas(3).max_unavailable(2).build();
     let mut snapshot = running(lws, Replicas(3).partition(1), "OOO");
     Arc::make_mut(&mut snapshot.leaders[2])
@@ -339,7 +339,7 @@ fn group_with_a_ready_leader_and_unready_workers_is_deleted_under_on_delete() {
 }
 
 #[test]
-fn on_delete_is_kept_while_needed_and_then_releases_groups_one_at_a_time() {
+fn on_delete_is_kept_while_needed_and_then_exposes_groups_one_at_a_time() {
     for (groups, strategy, partition) in
         [("oO", "OnDelete", None), ("OO", "RollingUpdate", Some(1))]
     {

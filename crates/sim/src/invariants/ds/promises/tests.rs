@@ -148,7 +148,7 @@ fn assert_steps<const N: usize>(promise: Promise, rows: [(Expect, &str, RolloutS
 
 #[test]
 #[rustfmt::skip]
-fn growing_or_draining_several_old_revisions_is_reported() {
+fn growing_or_retiring_several_old_revisions_is_reported() {
     let slice = || desired(&[2]).updated(&[ready(2)]);
     assert_steps(old_revisions_shrink_one_at_a_time, [
         (Kept, "one shrinks", slice().old(&[ready(1).to(0)]).old(&[ready(1)])),
@@ -216,7 +216,7 @@ fn step_above_the_ceiling_is_reported() {
     assert_steps(roles_stay_within_their_ceiling, [
         (Kept, "up to the ceiling", surge(4, ready(4), NONE.to(1))),
         (Broken, "above the ceiling", surge(4, ready(4), NONE.to(2))),
-        (Broken, "relies on the drain", surge(4, ready(4).to(3), NONE.to(2))),
+        (Broken, "relies on the retirement", surge(4, ready(4).to(3), NONE.to(2))),
         (Broken, "more than replicas", surge(4, ready(0), ready(4).to(5))),
         (Kept, "deferred scale-down", surge(2, ready(4), NONE.to(1))),
         (Broken, "immediate scale-down", surge(2, ready(4), NONE.to(1)).immediate()),
@@ -253,10 +253,10 @@ fn bootstrap_beyond_one_group_is_reported() {
 
 #[test]
 #[rustfmt::skip]
-fn role_that_drains_far_ahead_is_reported() {
+fn role_that_retires_far_ahead_is_reported() {
     let slice = |new| desired(&[8, 4]).limits(2, 8).updated(&[new; 2]);
     let (starting, started) = (ready(1).unready(1), ready(1));
-    assert_steps(roles_drain_in_proportion, [
+    assert_steps(roles_retire_in_proportion, [
         (Kept, "a quarter ahead", slice(starting).old(&[ready(8).to(6), ready(4)])),
         (Broken, "further ahead", slice(starting).old(&[ready(8).to(5), ready(4)])),
         (Kept, "the other follows", slice(starting).old(&[ready(8).to(4), ready(4).to(3)])),

@@ -1,7 +1,7 @@
-//! The release, bootstrap and fallback steps, which exceed a limit so that a rollout can continue.
+//! The unblock, bootstrap and fallback steps, which exceed a limit so that a rollout can continue.
 
 use crate::controllers::disaggregatedset::planner::RolloutDecision::Blocked;
-use crate::testing::slice::{SliceModel, bootstrap, fallback, ordinary, ready, release, replicas};
+use crate::testing::slice::{SliceModel, bootstrap, fallback, ordinary, ready, replicas, unblock};
 
 #[test]
 fn window_is_exceeded_before_max_surge() {
@@ -11,7 +11,7 @@ fn window_is_exceeded_before_max_surge() {
         .immediate()
         .old(ready([2, 2]).baseline([2, 3]))
         .target(ready([4, 2]));
-    assert_eq!(slice.next_step(), release().old([2, 1]).target([4, 2]));
+    assert_eq!(slice.next_step(), unblock().old([2, 1]).target([4, 2]));
 }
 
 #[test]
@@ -83,7 +83,7 @@ fn bootstrap_waits_until_the_last_scale_down_is_observed() {
 }
 
 #[test]
-fn only_group_of_a_role_is_drained_for_its_unschedulable_replacement() {
+fn only_group_of_a_role_is_retired_for_its_unschedulable_replacement() {
     let slice = SliceModel::desired([1, 5])
         .old(ready([1, 4]))
         .target(replicas([1, 1]).ready([0, 1]))
@@ -104,7 +104,7 @@ fn unschedulable_group_above_max_surge_causes_a_fallback_step() {
 }
 
 #[test]
-fn fallback_takes_a_group_of_another_role_only_if_the_stuck_one_cannot_drain_alone() {
+fn fallback_takes_a_group_of_another_role_only_if_the_stuck_one_cannot_retire_alone() {
     // The first role is as far ahead of the second as the window allows.
     let slice = SliceModel::desired([4, 4])
         .max_surges([0, 1])
@@ -116,7 +116,7 @@ fn fallback_takes_a_group_of_another_role_only_if_the_stuck_one_cannot_drain_alo
 }
 
 #[test]
-fn outage_releases_the_last_ready_group_for_an_unschedulable_group_above_max_surge() {
+fn outage_retires_the_last_ready_group_for_an_unschedulable_group_above_max_surge() {
     // Neither revision has a ready group of both roles.
     let with_target = |target: [u64; 2]| {
         SliceModel::desired([1, 2])
@@ -140,7 +140,7 @@ fn fallback_gives_up_no_group_that_the_limits_protect() {
             .old(replicas([1]))
             .target(replicas([2]))
             .unschedulable_role(0),
-        // Only the role that can be scheduled would be drained.
+        // Only the role that can be scheduled would be retired.
         SliceModel::desired([2, 3])
             .max_surges([0, 1])
             .max_unavailables([2, 0])

@@ -14,7 +14,7 @@ fn plain_rollout_keeps_the_roles_in_proportion() {
 }
 
 #[test]
-fn unready_old_group_with_the_highest_ordinal_is_drained_once_the_new_group_is_ready() {
+fn unready_old_group_with_the_highest_ordinal_is_retired_once_the_new_group_is_ready() {
     let slice = SliceModel::desired([4]).old(replicas([3]).ready([2]).unready_at_the_end());
     assert_eq!(slice.clone().target(replicas([1])).decision(), Blocked);
     assert_eq!(

@@ -9,7 +9,7 @@ use crate::controllers::disaggregatedset::planner::StepKind;
 use crate::testing::slice::{SliceModel, make_room, ready, replicas};
 
 #[test]
-fn only_old_group_makes_room_for_several_smaller_ones_if_the_budget_lets_it_go() {
+fn only_old_group_makes_room_for_several_smaller_ones_if_the_limits_let_it_go() {
     let slice = SliceModel::desired([2, 2])
         .old(ready([1, 1]).baseline([1, 1]))
         .target(replicas([1, 1]));
@@ -66,7 +66,7 @@ fn surge_group_is_not_withdrawn_for_a_role_that_has_freed_nothing() {
 
 /// All roles change their number of groups and the size of each group by the same factors.
 #[test]
-fn rollout_whose_end_state_fits_finishes_within_its_budget() {
+fn rollout_whose_end_state_fits_finishes_within_its_limits() {
     for seed in 0..2_500 {
         let mut rng = Rng::with_seed(seed);
         let (old_cost, new_cost, before, after) =

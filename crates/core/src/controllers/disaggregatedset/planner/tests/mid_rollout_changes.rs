@@ -26,7 +26,7 @@ fn scale_up_keeps_more_groups_available_under_both_policies() {
 }
 
 #[test]
-fn scale_down_drains_old_groups_under_both_policies() {
+fn scale_down_retires_old_groups_under_both_policies() {
     let deferred = SliceModel::template_change([4, 8]).surge_only(1);
     for slice in [deferred.clone(), deferred.immediate()] {
         slice
@@ -91,7 +91,7 @@ fn only_the_immediate_policy_applies_a_scale_down_by_an_autoscaler() {
 }
 
 #[test]
-fn second_update_drains_the_newer_revision_first() {
+fn second_update_retires_the_newer_revision_first() {
     SliceModel::desired([4, 4])
         .surge_only(1)
         .old(ready([2, 2]))

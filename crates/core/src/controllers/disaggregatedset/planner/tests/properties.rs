@@ -8,7 +8,7 @@ use lws_api::disaggregatedset::ScaleDownPolicy;
 use crate::controllers::disaggregatedset::planner::bounds::Bounds;
 use crate::controllers::disaggregatedset::planner::rename::Renames;
 use crate::controllers::disaggregatedset::planner::{
-    ReplicaCounts, ReplicaStep, RolloutDecision, SliceRollout, StepKind, drain,
+    ReplicaCounts, ReplicaStep, RolloutDecision, SliceRollout, StepKind, retire,
 };
 use crate::testing::slice::{SliceModel, ready};
 
@@ -75,7 +75,7 @@ fn limits_hold_while_groups_start_slowly() {
         let start = slice.clone();
         let mut steps_left = 60 * max_steps(&start);
         loop {
-            slice.delete_drained();
+            slice.delete_retired();
             match advance(&mut slice, seed) {
                 RolloutDecision::Complete => break,
                 RolloutDecision::Step(_) => {}
@@ -103,7 +103,7 @@ fn broken_target_preserves_availability_and_can_be_replaced() {
         slice.old.truncate(1);
         let old_serving = |slice: &SliceModel| {
             let rows = Bounds::new(&slice.rollout(), None).rows;
-            Vec::from_iter(rows.iter().map(|row| row.parked_serving))
+            Vec::from_iter(rows.iter().map(|row| row.inactive_serving))
         };
         let before = old_serving(&slice);
         let bounds = Bounds::new(&slice.rollout(), Some(0));
@@ -119,7 +119,7 @@ fn broken_target_preserves_availability_and_can_be_replaced() {
             );
         }
         change_template(&mut slice);
-        slice.delete_drained();
+        slice.delete_retired();
         finish(&mut slice, seed);
     }
 }
@@ -176,7 +176,7 @@ fn rollouts_complete_after_interruptions() {
             for _ in 0..=rng.u64(..=6) {
                 advance(&mut slice, seed);
                 mark_some_ready(&mut slice, &mut rng);
-                slice.delete_drained();
+                slice.delete_retired();
             }
             match rng.u64(..=3) {
                 0 => change_template(&mut slice),
@@ -374,7 +374,7 @@ fn advance(slice: &mut SliceModel, seed: u64) -> RolloutDecision {
 fn finish(slice: &mut SliceModel, seed: u64) {
     let start = slice.clone();
     for _ in 0..=max_steps(&start) {
-        slice.delete_drained();
+        slice.delete_retired();
         match advance(slice, seed) {
             RolloutDecision::Complete => return,
             RolloutDecision::Step(_) => mark_all_ready(slice),
@@ -434,7 +434,7 @@ fn assert_invariants(before: &SliceModel, step: &ReplicaStep, seed: u64) {
         changed += u32::from(now != was);
     }
     assert!(changed <= 1, "several old revisions changed, seed {seed}");
-    assert_drain_order(&rollout, step, seed);
+    assert_retirement_order(&rollout, step, seed);
     for (index, role) in before.roles.iter().enumerate() {
         let floor = role.desired.saturating_sub(role.max_unavailable);
         assert!(
@@ -460,9 +460,9 @@ fn is_incomplete(revision: &[ReplicaCounts]) -> bool {
     required().any(|counts| counts.replicas == 0) && required().any(|counts| counts.replicas > 0)
 }
 
-/// Asserts that no newer revision could have been drained instead. Revisions with ready groups are
+/// Asserts that no newer revision could have been retired instead. Revisions with ready groups are
 /// compared only with each other, and so are those without.
-fn assert_drain_order(rollout: &SliceRollout, step: &ReplicaStep, seed: u64) {
+fn assert_retirement_order(rollout: &SliceRollout, step: &ReplicaStep, seed: u64) {
     let Some(active) = step.active else {
         return;
     };
@@ -470,9 +470,9 @@ fn assert_drain_order(rollout: &SliceRollout, step: &ReplicaStep, seed: u64) {
     for newer in (0..active).filter(|newer| has_ready(*newer) == has_ready(active)) {
         let bounds = Bounds::new(rollout, Some(newer));
         assert_eq!(
-            drain::next_replicas(rollout, &bounds),
+            retire::next_replicas(rollout, &bounds),
             bounds.active_replicas(),
-            "wrong drain order, seed {seed}: {rollout:?} {step:?}"
+            "wrong retirement order, seed {seed}: {rollout:?} {step:?}"
         );
     }
 }

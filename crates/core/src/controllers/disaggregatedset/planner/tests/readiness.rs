@@ -4,7 +4,7 @@ use crate::controllers::disaggregatedset::planner::RolloutDecision::Blocked;
 use crate::testing::slice::{SliceModel, ordinary, ready, replicas};
 
 #[test]
-fn drain_waits_until_every_target_role_is_ready() {
+fn retirement_waits_until_every_target_role_is_ready() {
     let slice = || SliceModel::desired([8, 4]).max_surge(2).max_unavailable(2);
     assert_eq!(
         slice().old(ready([8, 4])).next_step(),
@@ -41,7 +41,7 @@ fn up_to_max_surge_plus_max_unavailable_groups_start_at_a_time() {
 #[test]
 fn rollout_waits_until_each_new_group_is_ready() {
     let mut slice = SliceModel::template_change([2, 4]).surge_only(1);
-    for (growth, drain) in [
+    for (growth, retirement) in [
         (
             ordinary().old([2, 4]).target([1, 1]),
             ordinary().old([1, 3]).target([1, 1]),
@@ -63,12 +63,12 @@ fn rollout_waits_until_each_new_group_is_ready() {
         slice.apply(&growth);
         assert_eq!(slice.decision(), Blocked);
         slice.mark_target_ready();
-        slice = slice.after_steps([drain]);
+        slice = slice.after_steps([retirement]);
     }
 }
 
 #[test]
-fn terminating_groups_do_not_justify_a_drain() {
+fn terminating_groups_do_not_justify_a_retirement() {
     let slice = SliceModel::desired([4, 4])
         .surge_only(1)
         .old(ready([3, 3]).plus_terminating([1, 1]))
@@ -77,7 +77,7 @@ fn terminating_groups_do_not_justify_a_drain() {
 }
 
 #[test]
-fn uncommitted_target_groups_do_not_justify_a_drain() {
+fn uncommitted_target_groups_do_not_justify_a_retirement() {
     // The old revision is larger than desired, but the target's ready groups may be removed.
     let slice = SliceModel::desired([1, 2])
         .max_surges([2, 0])
@@ -107,7 +107,7 @@ fn ready_old_groups_count_even_if_another_role_of_their_revision_has_no_groups()
 }
 
 #[test]
-fn window_holds_back_the_role_that_is_furthest_ahead() {
+fn window_blocks_the_role_that_is_furthest_ahead() {
     let with_target = |target| {
         SliceModel::desired([8, 4])
             .max_surge(2)
@@ -136,7 +136,7 @@ fn role_whose_new_groups_meet_its_floor_keeps_a_ready_old_group_for_the_other_ro
 }
 
 #[test]
-fn role_above_its_ceiling_drains_ahead_only_if_the_capacity_is_needed() {
+fn role_above_its_ceiling_retires_ahead_only_if_the_capacity_is_needed() {
     let slice = SliceModel::desired([3, 2])
         .max_surges([1, 0])
         .max_unavailables([0, 2])
@@ -155,7 +155,7 @@ fn role_above_its_ceiling_drains_ahead_only_if_the_capacity_is_needed() {
 }
 
 #[test]
-fn role_that_loses_no_group_does_not_block_the_drain_of_another() {
+fn role_that_loses_no_group_does_not_block_the_retirement_of_another() {
     let slice = SliceModel::desired([0, 2])
         .surge_only(1)
         .old(ready([2, 2]).committed([2, 1]).baseline([2, 2]))

@@ -3,7 +3,7 @@
 use crate::testing::slice::{SliceModel, ordinary, ready, replicas};
 
 #[test]
-fn unready_revision_drains_before_newer_ones() {
+fn unready_revision_retires_before_newer_ones() {
     let with_older = |older| {
         SliceModel::desired([4])
             .surge_only(1)
@@ -22,7 +22,7 @@ fn unready_revision_drains_before_newer_ones() {
 }
 
 #[test]
-fn old_revision_without_ready_groups_drains_before_a_newer_one() {
+fn old_revision_without_ready_groups_retires_before_a_newer_one() {
     let slice = SliceModel::desired([1])
         .max_surge(1)
         .max_unavailable(1)
@@ -32,16 +32,16 @@ fn old_revision_without_ready_groups_drains_before_a_newer_one() {
 }
 
 #[test]
-fn drained_revision_does_not_affect_the_step() {
-    // The second role grows, although not beyond its size in the drained revision.
+fn retired_revision_does_not_affect_the_step() {
+    // The second role grows, although not beyond its size in the retired revision.
     let slice = SliceModel::template_change([8, 4]).scaled_to([2, 8]);
-    let with_drained = slice.clone().old(ready([0, 0]).baseline([8, 8]));
-    assert_eq!(with_drained.next_step(), slice.next_step());
-    assert_eq!(with_drained.next_step().old, [2, 4]);
+    let with_retired = slice.clone().old(ready([0, 0]).baseline([8, 8]));
+    assert_eq!(with_retired.next_step(), slice.next_step());
+    assert_eq!(with_retired.next_step().old, [2, 4]);
 }
 
 #[test]
-fn draining_takes_precedence_over_shrinking_the_target() {
+fn retiring_takes_precedence_over_shrinking_the_target() {
     let slice = SliceModel::desired([2, 0])
         .max_surge(1)
         .max_unavailable(1)

@@ -31,7 +31,7 @@ fn roles_of_one_and_two_groups_need_no_spare_capacity() {
 }
 
 #[test]
-fn roles_of_different_sizes_drain_first_by_default() {
+fn roles_of_different_sizes_retire_first_by_default() {
     SliceModel::template_change([3, 7]).assert_steps([
         ordinary().old([2, 6]).target([0, 0]),
         ordinary().old([2, 6]).target([1, 1]),
@@ -73,7 +73,7 @@ fn roles_of_different_sizes_grow_first_with_surge() {
 }
 
 #[test]
-fn roles_of_different_sizes_drain_and_grow_with_max_surge_and_max_unavailable() {
+fn roles_of_different_sizes_retire_and_grow_with_max_surge_and_max_unavailable() {
     SliceModel::template_change([3, 7])
         .max_surge(1)
         .max_unavailable(1)
@@ -105,7 +105,7 @@ fn roles_of_one_and_five_groups_need_no_spare_capacity() {
 }
 
 #[test]
-fn single_role_drains_first_by_default() {
+fn single_role_retires_first_by_default() {
     SliceModel::template_change([3]).assert_steps([
         ordinary().old([2]).target([0]),
         ordinary().old([2]).target([1]),
@@ -151,7 +151,7 @@ fn three_roles_grow_first_with_surge() {
 }
 
 #[test]
-fn three_roles_drain_first_by_default() {
+fn three_roles_retire_first_by_default() {
     SliceModel::template_change([2, 4, 6]).assert_steps([
         ordinary().old([1, 3, 5]).target([0, 0, 0]),
         ordinary().old([1, 3, 5]).target([1, 1, 1]),
@@ -256,7 +256,7 @@ fn surge_does_not_prevent_an_outage_that_max_unavailable_allows() {
 }
 
 #[test]
-fn scale_down_first_drains_old_groups_above_the_desired_replicas() {
+fn scale_down_first_retires_old_groups_above_the_desired_replicas() {
     SliceModel::template_change([4, 8])
         .scaled_to([2, 4])
         .surge_only(1)

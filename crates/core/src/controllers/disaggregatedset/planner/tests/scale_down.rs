@@ -8,7 +8,7 @@ fn immediate(desired: impl AsRef<[u64]>) -> SliceModel {
 }
 
 #[test]
-fn immediate_policy_drains_before_it_shrinks_the_target() {
+fn immediate_policy_retires_before_it_shrinks_the_target() {
     let with_target = |target| immediate([4, 4]).old(ready([4, 4])).target(target);
     assert_eq!(
         with_target(ready([5, 5])).next_step(),
@@ -25,8 +25,8 @@ fn immediate_policy_drains_before_it_shrinks_the_target() {
 }
 
 #[test]
-fn immediate_policy_resizes_the_target_once_the_old_revision_is_drained() {
-    let drained = |desired: [u64; 2], target| immediate(desired).old(ready([0, 0])).target(target);
+fn immediate_policy_resizes_the_target_once_the_old_revision_is_retired() {
+    let retired = |desired: [u64; 2], target| immediate(desired).old(ready([0, 0])).target(target);
     for (desired, target, expected) in [
         ([4, 2], ready([5, 3]), [4, 2]),
         ([0, 0], ready([2, 3]), [0, 0]),
@@ -35,12 +35,12 @@ fn immediate_policy_resizes_the_target_once_the_old_revision_is_drained() {
         ([8, 4], ready([4, 8]), [8, 4]),
     ] {
         assert_eq!(
-            drained(desired, target).next_step(),
+            retired(desired, target).next_step(),
             ordinary().target(expected)
         );
     }
     assert_eq!(
-        drained([1, 4], replicas([1, 5]).ready([0, 4])).decision(),
+        retired([1, 4], replicas([1, 5]).ready([0, 4])).decision(),
         Blocked
     );
 }

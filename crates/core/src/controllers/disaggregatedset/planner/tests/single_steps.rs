@@ -28,7 +28,7 @@ fn two_roles_take_the_largest_step_within_their_limits() {
 }
 
 #[test]
-fn renamed_role_with_surge_grows_before_its_predecessor_drains() {
+fn renamed_role_with_surge_grows_before_its_predecessor_retires() {
     // The roles are prefill, generate and decode.
     for (target, expected) in [
         ([0, 0, 0], ordinary().old([4, 0, 2]).target([1, 1, 0])),
@@ -44,7 +44,7 @@ fn renamed_role_with_surge_grows_before_its_predecessor_drains() {
 }
 
 #[test]
-fn unready_highest_ordinal_is_drained_only_within_max_unavailable() {
+fn unready_highest_ordinal_is_retired_only_within_max_unavailable() {
     for (old, target, expected) in [
         (
             replicas([4]).ready([3]),

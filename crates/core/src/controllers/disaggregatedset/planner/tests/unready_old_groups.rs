@@ -4,7 +4,7 @@ use crate::controllers::disaggregatedset::planner::RolloutDecision::{Blocked, St
 use crate::testing::slice::{SliceModel, ordinary, ready, replicas};
 
 #[test]
-fn unready_groups_can_be_drained() {
+fn unready_groups_can_be_retired() {
     let slice = SliceModel::desired([2, 4])
         .surge_only(1)
         .old(replicas([2, 4]).ready([2, 0]));
@@ -55,7 +55,7 @@ fn unready_old_groups_make_way_for_a_target_that_has_worked() {
         (one_of_each().rollback(), 1),
         // The restored revision may be the broken one.
         (none().rollback(), 4),
-        // Without a ready old group, a drain can remove the whole revision.
+        // Without a ready old group, a retirement can remove the whole revision.
         (none().unschedulable_role(0), 4),
         (none().rollback().unschedulable_role(0), 0),
         (one_new(), 3),
@@ -71,7 +71,7 @@ fn unready_old_groups_make_way_for_a_target_that_has_worked() {
 }
 
 #[test]
-fn rollback_drains_a_failed_revision_while_a_restored_role_is_unready() {
+fn rollback_retires_a_failed_revision_while_a_restored_role_is_unready() {
     let slice = SliceModel::desired([2, 3])
         .old(replicas([1, 1]).unready_at_the_end())
         .target(replicas([1, 2]).ready([0, 2]));
@@ -117,7 +117,7 @@ fn target_that_does_not_serve_replaces_old_groups_only_if_they_can_never_serve_a
             .old(old)
             .target(replicas([1, 1]).ready([0, 1]))
     };
-    // The first role of the old revision has been drained.
+    // The first role of the old revision has been retired.
     assert_eq!(
         with_old(ready([0, 1])).next_step(),
         ordinary().old([0, 0]).target([1, 1])

@@ -151,7 +151,7 @@ fn blocked_rollout_names_the_unready_roles() {
 }
 
 #[test]
-fn revisions_of_the_same_age_drain_in_name_order() {
+fn revisions_of_the_same_age_retire_in_name_order() {
     let mut slice = surging([2])
         .old(ready([1]))
         .old(ready([1]))
@@ -162,7 +162,7 @@ fn revisions_of_the_same_age_drain_in_name_order() {
 }
 
 #[test]
-fn role_below_its_floor_drains_only_its_unready_tail_and_only_in_a_rollback() {
+fn role_below_its_floor_retires_only_its_unready_tail_and_only_in_a_rollback() {
     let with_tail = |groups: u64| {
         surging([4])
             .old(replicas([4]).ready([2]).unready_tail([groups]))
@@ -219,7 +219,7 @@ fn making_room_emits_an_event() {
     );
     let slice_plan = plan(&slice.at_standstill().with_children());
     let event = SliceEvent::MakingRoom {
-        drained: Vec::new(),
+        retired: Vec::new(),
         withdrawn: vec!["a".to_owned()],
     };
     assert_eq!(slice_plan.actions, [scale("2-a", 2, 1)]);
@@ -247,7 +247,7 @@ fn rollout_waits_for_a_terminating_target_child() {
 }
 
 #[test]
-fn newest_drained_revision_remains_until_completion() {
+fn newest_retired_revision_remains_until_completion() {
     for (newest, target, deleted) in [
         (ready([1]), ready([1]), vec!["2-a", "1-a"]),
         (ready([0]), replicas([2]), vec!["2-a", "1-a"]),
@@ -265,7 +265,7 @@ fn newest_drained_revision_remains_until_completion() {
 }
 
 #[test]
-fn second_update_drains_and_deletes_revisions_in_order() {
+fn second_update_retires_and_deletes_revisions_in_order() {
     let mut slice = surging([4, 4])
         .old(ready([2, 2]))
         .old(ready([3, 3]))
@@ -324,20 +324,20 @@ fn spec_without_roles_reports_no_start_of_a_rollout() {
 }
 
 #[test]
-fn held_back_children_are_not_created() {
+fn deferred_children_are_not_created() {
     let slice = surging([2, 2]).old(ready([2, 2])).with_children();
-    let hold = CreationHold {
+    let deferred = DeferredCreations {
         roles: ["a".into()].into(),
         suppresses_start_event: true,
     };
-    let slice_plan = crate::controllers::disaggregatedset::slice::plan(&slice, &hold);
+    let slice_plan = crate::controllers::disaggregatedset::slice::plan(&slice, &deferred);
     assert_eq!(slice_plan.verdict, SliceVerdict::CreatingTarget);
     assert_eq!(slice_plan.actions, [create("b", 0, 2)]);
     assert_eq!(slice_plan.events, []);
 }
 
 #[test]
-fn drained_child_stays_while_its_deletion_is_blocked() {
+fn retired_child_stays_while_its_deletion_is_blocked() {
     let mut slice = surging([2, 2])
         .old(ready([0, 0]))
         .target(ready([2, 2]))

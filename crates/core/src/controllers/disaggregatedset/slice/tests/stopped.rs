@@ -74,11 +74,11 @@ fn scale_up_uses_the_longest_running_revision_that_serves() {
 }
 
 #[test]
-fn pause_between_drain_and_growth_restores_the_old_groups() {
-    let drained = SliceModel::desired([1, 1])
+fn pause_between_retirement_and_growth_restores_the_old_groups() {
+    let retired = SliceModel::desired([1, 1])
         .old(ready([0, 0]))
         .target(ready([0, 0]));
-    assert_eq!(paused(drained), [1, 1, 0, 0]);
+    assert_eq!(paused(retired), [1, 1, 0, 0]);
 }
 
 #[test]
@@ -119,7 +119,7 @@ fn rollout_continues_from_the_size_to_which_the_slice_was_scaled() {
 }
 
 #[test]
-fn renamed_role_keeps_its_groups_and_its_successor_only_its_share() {
+fn renamed_role_keeps_its_groups_and_its_new_name_only_its_share() {
     for (desired, expected) in [(4, 2), (8, 4)] {
         let model = SliceModel::desired([4, 4, 4])
             .old(ready([2, 2, 0]))

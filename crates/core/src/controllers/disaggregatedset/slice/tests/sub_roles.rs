@@ -139,7 +139,7 @@ fn sub_roles_roll_out_like_roles() {
 }
 
 #[test]
-fn old_child_without_sub_roles_drains_as_one_role() {
+fn old_child_without_sub_roles_retires_as_one_role() {
     let whole = surging([3, 2]).old(ready([3, 2])).with_children();
     let split = whole.clone().with_sub_roles(TWO_AND_ONE);
     let mut removed = whole;
@@ -154,7 +154,7 @@ fn old_child_without_sub_roles_drains_as_one_role() {
 }
 
 #[test]
-fn old_revision_drains_with_its_recorded_sub_roles() {
+fn old_revision_retires_with_its_recorded_sub_roles() {
     let whole = surging([4, 1]).with_children();
     let xy = whole.clone().with_sub_roles(TWO_EACH);
     let xz = whole.clone().with_sub_roles(&[("x", 2), ("z", 2)]);
@@ -180,7 +180,7 @@ fn old_revision_drains_with_its_recorded_sub_roles() {
 }
 
 #[test]
-fn nothing_is_drained_until_every_group_has_its_sub_role_label() {
+fn nothing_is_retired_until_every_group_has_its_sub_role_label() {
     let mut target = sub_role_child(2, TWO_EACH);
     target.sub_roles_mut().groups.get_mut(&0).unwrap().sub_role = None;
     let mut slice = rolling(surging([4]), sub_role_child(1, TWO_EACH), target);
@@ -279,8 +279,8 @@ fn step_that_protects_a_sub_role_is_never_rejected() {
 }
 
 #[test]
-fn safe_part_of_a_drain_proceeds_without_exceeding_max_surge() {
-    // The new group of `y` replaces one old group. Draining `x` too would remove the other one.
+fn safe_part_of_a_retirement_proceeds_without_exceeding_max_surge() {
+    // The new group of `y` replaces one old group. Retiring `x` too would remove the other one.
     let old = sub_role_child(1, TWO_EACH).broken_ordinals([0, 1]);
     let mut slice = rolling(surging([4]), old, sub_role_child(2, ONE_EACH));
     assert_eq!(slice.reconcile().events, []);
@@ -291,7 +291,7 @@ fn safe_part_of_a_drain_proceeds_without_exceeding_max_surge() {
 }
 
 #[test]
-fn growth_within_max_surge_proceeds_while_the_drain_is_postponed() {
+fn growth_within_max_surge_proceeds_while_the_retirement_is_postponed() {
     let old = sub_role_child(1, TWO_EACH).broken_ordinals([0, 1]);
     let mut slice = rolling(surging([4]), old, sub_role_child(2, NONE));
     assert_eq!(slice.reconcile().events, []);
@@ -299,7 +299,7 @@ fn growth_within_max_surge_proceeds_while_the_drain_is_postponed() {
 }
 
 #[test]
-fn broken_groups_are_drained_if_no_sub_role_has_a_ready_group_to_lose() {
+fn broken_groups_are_retired_if_no_sub_role_has_a_ready_group_to_lose() {
     let old = sub_role_child(1, ONE_EACH).broken_ordinals([0, 1]);
     let mut slice = rolling(SliceModel::desired([4]), old, sub_role_child(2, NONE));
     slice.reconcile();
@@ -310,8 +310,8 @@ fn broken_groups_are_drained_if_no_sub_role_has_a_ready_group_to_lose() {
 }
 
 #[test]
-fn unsafe_drain_is_replaced_by_growth_of_the_roles_below_their_desired_replicas() {
-    // Draining a broken group of `x` would remove the only ready group of `y`.
+fn unsafe_retirement_is_replaced_by_growth_of_the_roles_below_their_desired_replicas() {
+    // Retiring a broken group of `x` would remove the only ready group of `y`.
     let old = sub_role_child(1, TWO_EACH).broken_ordinals([0, 1, 2]);
     let mut slice = rolling(SliceModel::desired([4, 0]), old, sub_role_child(2, NONE));
     assert_eq!(slice.reconcile().actions, [create("b", 0, 0)]);
@@ -320,7 +320,7 @@ fn unsafe_drain_is_replaced_by_growth_of_the_roles_below_their_desired_replicas(
 }
 
 #[test]
-fn drain_takes_from_another_sub_role_only_if_groups_above_max_surge_are_unschedulable() {
+fn retirement_takes_from_another_sub_role_only_if_groups_above_max_surge_are_unschedulable() {
     // Replacing revision 3 is a rollback, which does not keep unready old groups.
     for old_revision in [1, 3] {
         let with_target = |mut target: ChildSummary| {
@@ -329,7 +329,7 @@ fn drain_takes_from_another_sub_role_only_if_groups_above_max_surge_are_unschedu
             target.has_unschedulable_pod = true;
             plan(&rolling(surging([4]), old, target))
         };
-        // The groups that are starting may make the drain safe.
+        // The groups that are starting may make the retirement safe.
         let within_surge = with_target(sub_role_child(2, ONE_EACH).broken_ordinals(0..2));
         assert!(
             matches!(within_surge.events[..], [SliceEvent::DrainBlocked { .. }]),
@@ -341,7 +341,7 @@ fn drain_takes_from_another_sub_role_only_if_groups_above_max_surge_are_unschedu
 }
 
 #[test]
-fn postponed_drain_proceeds_only_if_the_group_above_max_surge_is_unschedulable() {
+fn postponed_retirement_proceeds_only_if_the_group_above_max_surge_is_unschedulable() {
     for is_unschedulable in [true, false] {
         let old = sub_role_child(1, TWO_EACH).broken_ordinals([0, 1, 2]);
         let mut target = sub_role_child(2, ONE_EACH).broken_ordinals([0, 1]);

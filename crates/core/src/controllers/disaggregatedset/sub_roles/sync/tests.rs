@@ -273,13 +273,13 @@ fn recorded_plan_finishes_before_a_new_request() {
 }
 
 #[test]
-fn old_child_drains_by_its_recorded_counts() {
+fn old_child_retires_by_its_recorded_counts() {
     let mut state = with_sub_roles(r#"{"a":1,"b":1}"#, "a b");
-    let drain = SyncRequest {
+    let retirement = SyncRequest {
         target: Some(counts(r#"{"a":0,"b":0}"#)),
         ..SyncRequest::default()
     };
-    state.converge_fully(&drain);
+    state.converge_fully(&retirement);
     assert_eq!((state.replicas, state.labels()), (0, String::new()));
 }
 
@@ -322,7 +322,7 @@ fn shrinking_sub_role_keeps_a_ready_group_if_no_other_revision_serves() {
 }
 
 #[test]
-fn child_without_a_stateful_set_can_be_drained() {
+fn child_without_a_stateful_set_can_be_retired() {
     let mut state = with_sub_roles(r#"{"a":1}"#, "");
     state.is_observed = false;
     let plan = written(sync(&state, &sync_request(r#"{"a":0}"#)).unwrap()).plan;

@@ -2,7 +2,7 @@
 //!
 //! [`pods_from`] parses the pod lists.
 //!
-//! The decision `admit` removes the gate, `hold` keeps it because the leader has no slot, and
+//! The decision `admit` removes the gate, `keep` keeps it because the leader has no slot, and
 //! `defer` keeps it until other groups are gone.
 
 use std::sync::Arc;
@@ -53,7 +53,7 @@ fn decisions(pods: &[Arc<Pod>], replicas: usize, policy: GroupReplacementPolicy)
         .into_iter()
         .map(|(_, decision)| match decision {
             Now => "admit",
-            Wait(Surplus) => "hold",
+            Wait(Surplus) => "keep",
             Wait(OldGroupTerminating { .. }) => "defer",
             Wait(RestartBackoff) => "backoff",
             Wait(other) => panic!("{other:?}"),
@@ -77,13 +77,13 @@ fn leaders_wait_for_a_slot_and_for_terminating_groups() {
         "3 ready, 1 gated                         | 4 | admit       | admit",
         "1 leaderless-worker, 2 gated             | 9 | admit defer | admit admit",
         "2 leaderless-worker, 2 gated             | 9 | defer defer | admit admit",
-        "3 ready, 1 exhausted, 1 gated            | 4 | hold        | hold",
-        "3 ready, 1 exhausted, 2 gated            | 5 | admit hold  | admit hold",
-        "4 ready, 1 gated                         | 4 | hold        | hold",
-        "2 ready, 1 gated-outdated                | 4 | hold        | hold",
+        "3 ready, 1 exhausted, 1 gated            | 4 | keep        | keep",
+        "3 ready, 1 exhausted, 2 gated            | 5 | admit keep  | admit keep",
+        "4 ready, 1 gated                         | 4 | keep        | keep",
+        "2 ready, 1 gated-outdated                | 4 | keep        | keep",
         "4 gated                                  | 4 | admit admit admit admit | admit admit admit admit",
         "4 ready, 1 gated-in-other-replicaset     | 4 | admit       | admit",
-        "3 ready, 1 exhausted, 1 gated, 1 gated-in-other-replicaset | 4 | hold admit  | hold admit",
+        "3 ready, 1 exhausted, 1 gated, 1 gated-in-other-replicaset | 4 | keep admit  | keep admit",
         // No other leader waits for the replacement of a rejected one.
         "1 ready, 1 rejected, 1 gated             | 4 | backoff     | backoff",
         "2 ready, 1 rejected, 2 gated             | 4 | admit backoff | admit backoff",
@@ -115,8 +115,8 @@ fn one_replica<'a>(pods: &'a [Arc<Pod>], unreplaced: &'a [String]) -> Replacemen
 
 #[test]
 fn replacement_waits_only_for_the_group_that_it_replaces() {
-    let draining = || vec![terminating("a"), hash_worker("b").terminating().shared()];
-    let scaled_down = [draining(), vec![ready("c")]].concat();
+    let leaving = || vec![terminating("a"), hash_worker("b").terminating().shared()];
+    let scaled_down = [leaving(), vec![ready("c")]].concat();
     let unreplaced = unreplaced_groups(&one_replica(&scaled_down, &[]), 1);
     assert_eq!(unreplaced, ["a", "b"]);
 
@@ -127,7 +127,7 @@ fn replacement_waits_only_for_the_group_that_it_replaces() {
         ),
         (vec![gated_leader()], Now),
     ] {
-        let pods = [draining(), rest].concat();
+        let pods = [leaving(), rest].concat();
         let input = one_replica(&pods, &unreplaced);
         assert_eq!(places(&input, |_| false)[0].1, expected);
         assert_eq!(unreplaced_groups(&input, 1), unreplaced);
@@ -171,22 +171,22 @@ fn workers_count_with_the_group_of_their_leader() {
 
 #[test]
 fn replacement_waits_for_containers_but_not_for_the_finalizers_of_other_programs() {
-    let stopped = |pod: Arc<Pod>, finalizer: &str| {
+    let exited = |pod: Arc<Pod>, finalizer: &str| {
         let mut pod = Pod::clone(&pod);
         pod.awaits_only_finalizers = true;
         pod.meta.finalizers = [finalizer].into_iter().collect();
         Arc::new(pod)
     };
     let (other, foreground) = ("example.com/job", "foregroundDeletion");
-    let leader = |finalizer| stopped(terminating("d"), finalizer);
+    let leader = |finalizer| exited(terminating("d"), finalizer);
     let worker = || hash_worker("d").terminating().shared();
     let exhausted = pods_from("1 exhausted").remove(0);
     for (mut pods, expected) in [
         (vec![leader(other)], "admit"),
-        (vec![leader(foreground), stopped(worker(), other)], "admit"),
+        (vec![leader(foreground), exited(worker(), other)], "admit"),
         (vec![leader(other), worker()], "defer"),
         (vec![leader(foreground)], "defer"),
-        (vec![stopped(exhausted, other)], "defer"),
+        (vec![exited(exhausted, other)], "defer"),
     ] {
         pods.push(gated_leader());
         assert_eq!(decisions(&pods, 4, PostTermination), expected, "{pods:?}");
@@ -217,7 +217,7 @@ fn leader_removed_from_its_replica_set_is_replaced() {
 }
 
 #[test]
-fn each_yielded_group_holds_back_one_leader() {
+fn each_yielded_group_blocks_one_leader() {
     let (live, leaving) = (admitted("yielded"), terminating("yielded"));
     let lingering = hash_leader("yielded")
         .terminating()
@@ -319,10 +319,10 @@ fn gated_leader_reports_the_number_of_terminating_groups_it_waits_for() {
 
 #[test]
 fn all_leaders_stay_gated_without_a_deployment() {
-    let hold = [("g1".to_owned(), Wait(Surplus))];
-    assert_eq!(decide_by_name(&[gated_leader()], "", 4, Immediate), hold);
+    let keep = [("g1".to_owned(), Wait(Surplus))];
+    assert_eq!(decide_by_name(&[gated_leader()], "", 4, Immediate), keep);
     let unlabeled = labeled(gated_leader(), label::REVISION, "");
-    assert_eq!(decide_by_name(&[unlabeled], "", 4, Immediate), hold);
+    assert_eq!(decide_by_name(&[unlabeled], "", 4, Immediate), keep);
 }
 
 #[test]
@@ -385,7 +385,7 @@ proptest! {
         let blocking = pods.iter().filter(|pod| !pod.is_leader() || !LeaderState::from_pod(pod).is_live()).count();
         let admitted = by_name.iter().filter(|(_, decision)| *decision == Now).count();
         if policy == PostTermination {
-            prop_assert!(admitted + blocking.min(by_name.len()) <= by_name.len(), "each blocking group holds back one leader");
+            prop_assert!(admitted + blocking.min(by_name.len()) <= by_name.len(), "each blocking group blocks one leader");
         }
     }
 }

@@ -67,7 +67,7 @@ fn conditions_follow_the_deployment_and_its_leaders() {
     let available = "Available=True Degraded=False";
     let starting = "Degraded=False Progressing=True";
     let rolling = "Degraded=False Progressing=True UpdateInProgress=True";
-    let stopped = "Available=False Degraded=True Progressing=False UpdateInProgress=False";
+    let only_degraded = "Available=False Degraded=True Progressing=False UpdateInProgress=False";
     let degraded = "Available=False Degraded=True Progressing=True UpdateInProgress=False";
     // Desired replicas, Deployment, leaders, conditions.
     let rows = [
@@ -123,7 +123,7 @@ fn conditions_follow_the_deployment_and_its_leaders() {
             2,
             deployment().current(2).ready(1).updated(2),
             with_exhausted(2),
-            stopped,
+            only_degraded,
         ),
         (
             3,

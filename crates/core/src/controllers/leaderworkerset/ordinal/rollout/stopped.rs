@@ -12,7 +12,7 @@ use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::controllers::leaderworkerset::stop::NewGroups;
 use crate::controllers::leaderworkerset::stop::cause::StopCause;
 
-/// Returns the next step of a stopped rollout. It releases no old group.
+/// Returns the next step of a stopped rollout. It exposes no old group.
 pub(crate) fn next_step(
     limits: RolloutLimits,
     current: StsState,
@@ -183,7 +183,7 @@ mod tests {
             ("OOOn", 3, [4, 4], 0, (4, 3), "unchanged"),
             ("OOO-", 3, [4, 4], 0, (4, 3), "a failed group stays new"),
             ("OOOn", 3, [4, 2], 0, (2, 2), "scale-down"),
-            ("OO", 2, [2, 2], 0, (2, 2), "a lower floor releases nothing"),
+            ("OO", 2, [2, 2], 0, (2, 2), "a lower floor exposes nothing"),
             ("OO", 2, [2, 4], 0, (4, 4), "scale-up"),
             ("OO-o", 4, [4, 4], 0, (4, 4), "added groups are starting"),
             ("OOnN", 2, [4, 5], 0, (5, 5), "both revisions serve"),
@@ -226,7 +226,7 @@ mod tests {
     fn paused_rollout_adds_new_groups_only_if_one_serves() {
         for (groups, partition, desired, expected, case) in [
             ("OONN", 2, [4, 4], (4, 2), "unchanged"),
-            ("OOON", 2, [4, 4], (4, 3), "a released group is protected"),
+            ("OOON", 2, [4, 4], (4, 3), "an exposed group is protected"),
             ("OONN", 2, [4, 6], (6, 2), "the new revision serves"),
             ("OOOO", 4, [4, 6], (6, 6), "it has no group"),
             ("OOOO", 4, [4, 4], (4, 4), "no surge group is added"),
@@ -257,7 +257,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_old_group_is_released(groups in "[OoNn-]{1,8}", partition in 0..9u32, before in 1..9u32, after in 1..9u32, max_surge in 0..3u32, is_paused: bool) {
+        fn no_old_group_is_exposed(groups in "[OoNn-]{1,8}", partition in 0..9u32, before in 1..9u32, after in 1..9u32, max_surge in 0..3u32, is_paused: bool) {
             let cause = if is_paused {
                 StopCause::Paused
             } else {

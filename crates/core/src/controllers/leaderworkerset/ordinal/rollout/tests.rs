@@ -151,14 +151,14 @@ fn replaces_two_groups_at_a_time() {
 }
 
 #[test]
-fn large_max_unavailable_releases_all_groups() {
+fn large_max_unavailable_exposes_all_groups() {
     config(4, 10, 0)
         .template_changed((4, 0), "OOOO", (4, 4))
         .step((4, 4), "OOOO", (4, 0));
 }
 
 #[test]
-fn ready_surge_group_releases_another_old_group() {
+fn ready_surge_group_exposes_another_old_group() {
     config(4, 1, 1)
         .template_changed((4, 0), "OOOO", (5, 4))
         .step((5, 4), "OOOO-", (5, 3))
@@ -238,7 +238,7 @@ fn unready_groups_are_replaced_gradually() {
 }
 
 #[test]
-fn no_ready_group_is_released_at_the_floor() {
+fn no_ready_group_is_exposed_at_the_floor() {
     config(4, 1, 0)
         .step((4, 4), "OOOo", (4, 3))
         .step((4, 4), "OOoo", (4, 3))
@@ -266,7 +266,7 @@ fn without_a_recorded_baseline_added_groups_count_as_unavailable() {
 }
 
 #[test]
-fn scaling_during_a_rollout_releases_no_further_old_group() {
+fn scaling_during_a_rollout_exposes_no_further_old_group() {
     config(6, 1, 0)
         .scaled((4, 2), "OOnN", 4, (6, 2))
         .step((6, 2), "OOnN--", (6, 2))
@@ -328,7 +328,7 @@ fn partition_of_the_spec_applies_while_scaling() {
 }
 
 #[test]
-fn surge_stays_while_the_partition_of_the_spec_holds_old_groups() {
+fn surge_stays_while_the_partition_of_the_spec_keeps_old_groups() {
     config(3, 1, 1)
         .partition(2)
         .created((3, 2))
@@ -501,7 +501,7 @@ fn next(config: &Config, partition: u32, baseline: u32, groups: &str) -> (Rollou
 
 #[test]
 fn added_groups_do_not_count_against_max_unavailable() {
-    for (case, baseline, floor, groups, released) in [
+    for (case, baseline, floor, groups, exposed) in [
         (config(2, 1, 0), 1, 0, "On", vec![0]),
         (config(8, 1, 0), 4, 3, "OOOOnnnn", vec![3]),
         (config(8, 1, 0), 4, 3, "OOOO----", vec![3]),
@@ -513,7 +513,7 @@ fn added_groups_do_not_count_against_max_unavailable() {
     ] {
         assert_eq!(case.limits().floor(Some(baseline)), floor, "{groups}");
         let (_, replaceable) = next(&case, baseline, baseline, groups);
-        assert_eq!(replaceable, released, "{groups}");
+        assert_eq!(replaceable, exposed, "{groups}");
     }
 }
 
@@ -570,7 +570,7 @@ fn groups_added_while_paused_are_not_all_replaced_at_once() {
 
 #[test]
 fn unready_old_groups_are_replaced_out_of_order() {
-    for (case, groups, on_delete, released) in [
+    for (case, groups, on_delete, exposed) in [
         (config(3, 1, 0), "oOO", true, vec![0]),
         (config(3, 1, 0), "-OO", true, vec![]),
         (config(3, 1, 0), "nOO", false, vec![]),
@@ -584,16 +584,16 @@ fn unready_old_groups_are_replaced_out_of_order() {
         (config(3, 1, 0).partition(1), "-oO", false, vec![]),
     ] {
         let (next, indexes) = next(&case, 3, 3, groups);
-        assert_eq!((next.on_delete, indexes), (on_delete, released), "{groups}");
+        assert_eq!((next.on_delete, indexes), (on_delete, exposed), "{groups}");
     }
 }
 
 #[test]
-fn unready_group_is_replaced_before_a_released_group_that_the_floor_needs() {
+fn unready_group_is_replaced_before_an_exposed_group_that_the_floor_needs() {
     for (case, partition, baseline, groups) in [
-        // The surge group of an interrupted rollout became ready after it was released.
+        // The surge group of an interrupted rollout became ready after it was exposed.
         (config(1, 0, 1), 1, 1, "oO"),
-        // Group 0 failed after group 2 was released.
+        // Group 0 failed after group 2 was exposed.
         (config(3, 1, 0), 2, 3, "oOO"),
     ] {
         let (next, indexes) = next(&case, partition, baseline, groups);
@@ -769,7 +769,7 @@ fn partition_changes_only_once_the_stateful_set_is_observed() {
 }
 
 #[test]
-fn restoring_the_replicas_of_the_stateful_set_releases_no_group() {
+fn restoring_the_replicas_of_the_stateful_set_exposes_no_group() {
     config(4, 2, 0).step((3, 3), "OOO", (4, 3));
 }
 

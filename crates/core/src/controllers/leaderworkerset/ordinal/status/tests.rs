@@ -48,7 +48,7 @@ fn counts_and_conditions_follow_the_groups() {
     let starting = "Available=False Degraded=False Progressing=True UpdateInProgress=False";
     let available = "Available=True Degraded=False Progressing=False UpdateInProgress=False";
     let rolling = "Available=False Degraded=False Progressing=True UpdateInProgress=True";
-    let stopped = "Available=False Degraded=True Progressing=False UpdateInProgress=False";
+    let only_degraded = "Available=False Degraded=True Progressing=False UpdateInProgress=False";
     let degraded = |conditions: &str| conditions.replace("Degraded=False", "Degraded=True");
     let lws = lws_with(parse_conditions(
         "Available=True Progressing=True UpdateInProgress=True",
@@ -63,10 +63,10 @@ fn counts_and_conditions_follow_the_groups() {
         ((6, 4), "OOOONN", None, (6, 2, false), available),
         ((4, 0), "OOOOnn", None, (4, 2, false), rolling),
         ((0, 0), "", None, (0, 0, true), available),
-        ((3, 0), "nNN", Some(0), (2, 3, false), stopped),
+        ((3, 0), "nNN", Some(0), (2, 3, false), only_degraded),
         ((3, 0), "nNn", Some(0), (1, 3, false), &degraded(starting)),
         ((4, 0), "oOON", Some(0), (3, 1, false), &degraded(rolling)),
-        ((2, 0), "NN", Some(0), (2, 2, true), stopped),
+        ((2, 0), "NN", Some(0), (2, 2, true), only_degraded),
         ((2, 0), "NNn", Some(2), (2, 3, true), &degraded(available)),
     ] {
         let groups = groups(codes, exhausted.as_slice());

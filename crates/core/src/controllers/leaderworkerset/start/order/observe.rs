@@ -359,5 +359,5 @@ fn leader_needs_worker_room(lws: &Lws) -> bool {
     let worker = Requests::for_pod(&template.worker_template);
     worker
         .extended()
-        .all(|(needed, _)| leader.extended().any(|(held, _)| held == needed))
+        .all(|(needed, _)| leader.extended().any(|(occupied, _)| occupied == needed))
 }

@@ -1,4 +1,4 @@
-//! Restart counts, and the retention, recovery and release of exhausted groups.
+//! Restart counts, and the retention, recovery and finalization of exhausted groups.
 //!
 //! In the [fixture](super::fixture), LeaderWorkerSet `x` has revision `r`. Its group 0 is leader
 //! `x-0` with workers `x-0-1` and `x-0-2`. Restart counts are keyed by `<revision>/<group index>`.
@@ -14,9 +14,9 @@ use crate::testing::{assert_requires_current, owner};
 
 const FOREGROUND: &str = "foregroundDeletion";
 /// The writes that remove the finalizers of group 0, from the leader last.
-const RELEASE_GROUP: [&str; 3] = ["patch Pod x-0-1", "patch Pod x-0-2", "patch Pod x-0"];
+const FINALIZE_GROUP: [&str; 3] = ["patch Pod x-0-1", "patch Pod x-0-2", "patch Pod x-0"];
 
-fn with_budget(limit: Value) -> Fixture {
+fn with_limit(limit: Value) -> Fixture {
     Fixture::running(json!({"leaderWorkerTemplate": {"maxGroupRestarts": limit}}))
 }
 
@@ -26,7 +26,7 @@ fn is_marked_exhausted(fixture: &Fixture, pod: &str) -> bool {
 
 /// Builds an exhausted group whose leader is terminating.
 fn exhausted() -> Fixture {
-    let mut fixture = with_budget(json!(0));
+    let mut fixture = with_limit(json!(0));
     fixture.restart("x-0-1");
     fixture.reconcile("x-0");
     fixture.edit_pod(
@@ -37,7 +37,7 @@ fn exhausted() -> Fixture {
 }
 
 #[test]
-fn failure_is_counted_until_the_budget_is_exhausted() {
+fn failure_is_counted_until_the_limit_is_exhausted() {
     for (policy, limit, stored, marked, count, exhausted) in [
         ("RecreateGroupOnPodRestart", Value::Null, 0, false, 0, false),
         ("RecreateGroupOnPodRestart", json!(0), 0, false, 0, true),
@@ -72,20 +72,16 @@ fn failure_is_counted_until_the_budget_is_exhausted() {
 }
 
 #[test]
-fn group_is_not_exhausted_by_a_stale_budget() {
-    let mut fixture = with_budget(json!(0));
+fn group_is_not_exhausted_by_a_stale_limit() {
+    let mut fixture = with_limit(json!(0));
     fixture.restart("x-0-1");
     let result = fixture.reconcile("x-0");
-    assert_requires_current(
-        Kind::LeaderWorkerSet,
-        result.steps(),
-        Reason::BudgetExhausted,
-    );
+    assert_requires_current(Kind::LeaderWorkerSet, result.steps(), Reason::LimitReached);
 }
 
 #[test]
 fn terminating_leader_is_neither_deleted_nor_counted() {
-    let mut fixture = with_budget(json!(1));
+    let mut fixture = with_limit(json!(1));
     fixture.restart("x-0-1");
     fixture.terminate(Kind::Pod, "x-0");
     assert_no_op(&fixture.reconcile("x-0"));
@@ -94,7 +90,7 @@ fn terminating_leader_is_neither_deleted_nor_counted() {
 
 #[test]
 fn each_group_has_its_own_count() {
-    let mut fixture = with_budget(json!(3));
+    let mut fixture = with_limit(json!(3));
     fixture.add_group(1);
     fixture.restart("x-0-1");
     fixture.restart("x-1-1");
@@ -105,7 +101,7 @@ fn each_group_has_its_own_count() {
 
 #[test]
 fn count_is_stored_with_a_precondition_before_the_deletion() {
-    let mut fixture = with_budget(json!(3));
+    let mut fixture = with_limit(json!(3));
     fixture.restart("x-0-1");
     let result = fixture.reconcile("x-0");
     assert_eq!(result.writes(), COUNT_AND_DELETE);
@@ -128,7 +124,7 @@ fn malformed_counts_block_recreation() {
             r#"reading persisted group restart count for x-0: invalid group restart count for group "r/9": must be non-negative"#,
         ),
     ] {
-        let mut fixture = with_budget(json!(1));
+        let mut fixture = with_limit(json!(1));
         fixture.set_restart_counts(stored);
         fixture.restart("x-0-1");
         let result = fixture.reconcile("x-0");
@@ -138,7 +134,7 @@ fn malformed_counts_block_recreation() {
 
 #[test]
 fn exhaustion_annotates_the_leader_and_adds_finalizers_before_the_deletion() {
-    let mut fixture = with_budget(json!(0));
+    let mut fixture = with_limit(json!(0));
     fixture.edit_pod("x-0", json!({"metadata": {"annotations": {annotation::RECOVER: "true"}, "finalizers": ["third-party/x"]}}));
     fixture.set_owners(Kind::Pod, "x-0-2", &owner("StatefulSet", "other", "other"));
     fixture.edit(Kind::StatefulSet, "x-0", json!({"spec": {"replicas": 3}}));
@@ -161,7 +157,7 @@ fn exhaustion_annotates_the_leader_and_adds_finalizers_before_the_deletion() {
             "ReplicaRestartBudgetExceeded: Restart budget exhausted; terminated group 0 and stopped automatic recovery"
         ]
     );
-    assert_eq!(result.steps()[3].reason, Reason::BudgetExhausted);
+    assert_eq!(result.steps()[3].reason, Reason::LimitReached);
     assert_eq!(
         result.steps()[3].cause.as_ref().map(|cause| &*cause.pod),
         Some("x-0-3")
@@ -183,7 +179,7 @@ fn exhaustion_annotates_the_leader_and_adds_finalizers_before_the_deletion() {
 
 #[test]
 fn pods_of_other_revisions_are_not_retained() {
-    let mut fixture = with_budget(json!(0));
+    let mut fixture = with_limit(json!(0));
     fixture.label("x-0-2", label::REVISION, "older");
     fixture.restart("x-0-1");
     fixture.reconcile("x-0");
@@ -192,7 +188,7 @@ fn pods_of_other_revisions_are_not_retained() {
 
 #[test]
 fn interrupted_exhaustion_is_resumed() {
-    let mut fixture = with_budget(json!(0));
+    let mut fixture = with_limit(json!(0));
     fixture.restart("x-0-1");
     fixture.edit_pod("x-0", json!({"metadata": {"annotations": {annotation::RESTART_BUDGET_EXHAUSTED: "true", annotation::RECOVER: "true"},
         "finalizers": [EXHAUSTED_FINALIZER]}}));
@@ -208,7 +204,7 @@ fn interrupted_exhaustion_is_resumed() {
 }
 
 #[test]
-fn budget_edits_pod_deletions_and_invalid_recovery_requests_release_no_group() {
+fn limit_edits_pod_deletions_and_invalid_recovery_requests_finalize_no_group() {
     fn edit_template(fixture: &mut Fixture, patch: Value) {
         fixture.edit_spec(json!({"leaderWorkerTemplate": patch}));
     }
@@ -234,8 +230,8 @@ fn budget_edits_pod_deletions_and_invalid_recovery_requests_release_no_group() {
 }
 
 #[test]
-fn budget_edits_apply_to_the_next_failure() {
-    let mut fixture = with_budget(json!(2));
+fn limit_edits_apply_to_the_next_failure() {
+    let mut fixture = with_limit(json!(2));
     fixture.set_restart_counts(r#"{"r/0":2}"#);
     fixture.edit_spec(json!({"leaderWorkerTemplate": {"maxGroupRestarts": 3}}));
     fixture.restart("x-0-1");
@@ -248,7 +244,7 @@ fn budget_edits_apply_to_the_next_failure() {
         (json!(r#"{"r/0":3}"#), false)
     );
 
-    let mut fixture = with_budget(json!(5));
+    let mut fixture = with_limit(json!(5));
     fixture.set_restart_counts(r#"{"r/0":4}"#);
     fixture.edit_spec(json!({"leaderWorkerTemplate": {"maxGroupRestarts": 1}}));
     assert_no_op(&fixture.reconcile("x-0"));
@@ -258,7 +254,7 @@ fn budget_edits_apply_to_the_next_failure() {
 }
 
 #[test]
-fn recovery_clears_the_count_and_releases_the_leader_last() {
+fn recovery_clears_the_count_and_finalizes_the_leader_last() {
     let mut fixture = exhausted();
     fixture.set_restart_counts(r#"{"r/0":2,"r/1":1}"#);
     fixture.annotate("x-0", annotation::RECOVER, "true");
@@ -279,13 +275,13 @@ fn recovery_clears_the_count_and_releases_the_leader_last() {
     assert!(!is_marked_exhausted(&fixture, "x-0"));
     assert_eq!(result.version_checks(), [true; 4]);
     let mut steps = result.steps().iter();
-    assert!(steps.all(|step| step.reason == Reason::GroupReleased));
+    assert!(steps.all(|step| step.reason == Reason::GroupFinalized));
     assert_no_op(&fixture.reconcile("x-0"));
 }
 
 #[test]
 fn recovery_request_is_ignored_unless_exhausted() {
-    let mut fixture = with_budget(json!(1));
+    let mut fixture = with_limit(json!(1));
     fixture.annotate("x-0", annotation::RECOVER, "true");
     assert_no_op(&fixture.reconcile("x-0"));
     fixture.terminate(Kind::Pod, "x-0");
@@ -293,8 +289,8 @@ fn recovery_request_is_ignored_unless_exhausted() {
 }
 
 #[test]
-fn scale_down_or_rollout_releases_the_group() {
-    for (replicas, partition, revision, released) in [
+fn scale_down_or_rollout_finalizes_the_group() {
+    for (replicas, partition, revision, finalized) in [
         (1, 0, "r", false),
         (0, 0, "r", true),
         (2, 0, "r2", true),
@@ -306,7 +302,7 @@ fn scale_down_or_rollout_releases_the_group() {
         fixture.set_leader_sts(replicas, revision);
         fixture.set_partition(partition);
         let result = fixture.reconcile("x-0");
-        let expected: &[&str] = if released { &RELEASE_GROUP } else { &[] };
+        let expected: &[&str] = if finalized { &FINALIZE_GROUP } else { &[] };
         assert_eq!(
             result.writes(),
             expected,
@@ -344,7 +340,7 @@ fn malformed_group_index_is_reported() {
 }
 
 #[test]
-fn release_keeps_foreign_finalizers_and_annotations() {
+fn finalize_keeps_foreign_finalizers_and_annotations() {
     let mut fixture = exhausted();
     fixture.edit_pod("x-0-1", json!({"metadata": {"finalizers": ["third-party/x", EXHAUSTED_FINALIZER], "annotations": {"third-party": "y"}}}));
     fixture.set_leader_sts(0, "r");
@@ -357,15 +353,15 @@ fn release_keeps_foreign_finalizers_and_annotations() {
 }
 
 #[test]
-fn deleting_the_lws_releases_the_group() {
+fn deleting_the_lws_finalizes_the_group() {
     let mut fixture = exhausted();
     fixture.remove(Kind::LeaderWorkerSet, "x");
-    fixture.assert_writes("x-0", RELEASE_GROUP);
+    fixture.assert_writes("x-0", FINALIZE_GROUP);
     assert_no_op(&fixture.reconcile("x-0"));
 }
 
 #[test]
-fn workers_are_released_without_lws_and_leader() {
+fn workers_are_finalized_without_lws_and_leader() {
     let mut fixture = exhausted();
     fixture.remove(Kind::LeaderWorkerSet, "x");
     fixture.remove(Kind::Pod, "x-0");
@@ -374,7 +370,7 @@ fn workers_are_released_without_lws_and_leader() {
 
 #[test]
 fn failures_are_ignored_while_the_lws_terminates() {
-    let mut fixture = with_budget(json!(1));
+    let mut fixture = with_limit(json!(1));
     fixture.set_restart_counts(r#"{"r/0":1}"#);
     fixture.terminate(Kind::LeaderWorkerSet, "x");
     fixture.restart("x-0-1");
@@ -384,7 +380,7 @@ fn failures_are_ignored_while_the_lws_terminates() {
 }
 
 #[test]
-fn recreating_the_lws_releases_its_old_groups() {
+fn recreating_the_lws_finalizes_its_old_groups() {
     let mut fixture = exhausted();
     fixture.now_seconds = 100;
     let mut recreated = fixture.object(Kind::LeaderWorkerSet, "x").unwrap().clone();
@@ -393,7 +389,7 @@ fn recreating_the_lws_releases_its_old_groups() {
     fixture.remove(Kind::LeaderWorkerSet, "x");
     fixture.remove(Kind::StatefulSet, "x");
     fixture.put(Kind::LeaderWorkerSet, recreated);
-    fixture.assert_writes("x-0", RELEASE_GROUP);
+    fixture.assert_writes("x-0", FINALIZE_GROUP);
 }
 
 #[test]
@@ -408,7 +404,7 @@ fn pods_without_an_lws_are_ignored() {
 #[test]
 fn worker_failures_and_leader_restarts_are_counted() {
     for (pod, deleted) in [("x-0-1", true), ("x-0-1", false), ("x-0", false)] {
-        let mut fixture = with_budget(json!(5));
+        let mut fixture = with_limit(json!(5));
         if deleted {
             fixture.terminate(Kind::Pod, pod);
         } else {
@@ -425,7 +421,7 @@ fn worker_failures_and_leader_restarts_are_counted() {
 
 #[test]
 fn count_survives_time_spec_edits_and_leader_deletion() {
-    let mut fixture = with_budget(json!(5));
+    let mut fixture = with_limit(json!(5));
     fixture.restart("x-0-1");
     fixture.reconcile("x-0");
     fixture.remove_group(0);
@@ -449,7 +445,7 @@ fn count_survives_time_spec_edits_and_leader_deletion() {
 
 #[test]
 fn interrupted_recreation_is_not_counted_or_delayed_again() {
-    let mut fixture = with_budget(json!(1));
+    let mut fixture = with_limit(json!(1));
     fixture.edit_spec(json!({"leaderWorkerTemplate": {"restartBackoff": {}}}));
     fixture.now_seconds = 10;
     fixture.restart("x-0-1");
@@ -461,7 +457,7 @@ fn interrupted_recreation_is_not_counted_or_delayed_again() {
 }
 
 #[test]
-fn workers_are_released_when_their_exhausted_leader_is_gone() {
+fn workers_are_finalized_when_their_exhausted_leader_is_gone() {
     for replaced in [false, true] {
         let mut fixture = exhausted();
         fixture.remove(Kind::Pod, "x-0");
@@ -474,7 +470,7 @@ fn workers_are_released_when_their_exhausted_leader_is_gone() {
 }
 
 #[test]
-fn only_foreground_deletion_of_the_leader_workload_releases_the_group() {
+fn only_foreground_deletion_of_the_leader_workload_finalizes_the_group() {
     for (finalizer, retained) in [(FOREGROUND, false), ("orphan", true)] {
         let mut fixture = exhausted();
         fixture.edit(
@@ -489,29 +485,29 @@ fn only_foreground_deletion_of_the_leader_workload_releases_the_group() {
 }
 
 #[test]
-fn exhausted_group_is_released_when_its_namespace_terminates() {
+fn exhausted_group_is_finalized_when_its_namespace_terminates() {
     let mut fixture = exhausted();
     let namespace = json!({"name": "ns", "deletionTimestamp": time(0).to_string()});
     let namespace = Meta::filtered(&serde_json::from_value(namespace).unwrap());
     fixture.cache.apply_namespaces(Change::Applied(namespace));
-    fixture.assert_writes("x-0", RELEASE_GROUP);
+    fixture.assert_writes("x-0", FINALIZE_GROUP);
 }
 
 #[test]
 fn exhausted_leader_with_another_owner_is_not_deleted() {
-    let mut fixture = with_budget(json!(0));
+    let mut fixture = with_limit(json!(0));
     fixture.annotate("x-0", annotation::RESTART_BUDGET_EXHAUSTED, "true");
     fixture.set_owners(Kind::Pod, "x-0", &owner("StatefulSet", "x", "other"));
     assert_no_op(&fixture.reconcile("x-0"));
 }
 
 #[test]
-fn exhausted_group_is_released_only_once_its_stateful_set_would_replace_it() {
+fn exhausted_group_is_finalized_only_once_its_stateful_set_would_replace_it() {
     let restarted = |observed: i64| json!({"metadata": {"generation": 2}, "status": {"observedGeneration": observed, "updateRevision": "b"}});
     let on_delete = json!({
         "metadata": {"labels": {label::REVISION: "r2"}}, "spec": {"updateStrategy": {"type": "OnDelete"}},
     });
-    for (patch, partition, is_released) in [
+    for (patch, partition, is_finalized) in [
         (restarted(2), 0, true),
         (restarted(1), 0, false),
         (on_delete.clone(), 0, true),
@@ -528,7 +524,7 @@ fn exhausted_group_is_released_only_once_its_stateful_set_would_replace_it() {
         fixture.reconcile("x-0");
         assert_eq!(
             fixture.is_retained("x-0"),
-            !is_released,
+            !is_finalized,
             "{patch} {partition}"
         );
     }

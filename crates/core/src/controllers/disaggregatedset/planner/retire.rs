@@ -14,7 +14,7 @@ use super::window::Window;
 ///
 /// For example, prefill and decode have 8 and 4 groups and `maxUnavailable: 2`, so their floors are
 /// 6 and 2. Once 2 new groups of each serve, 4 and 0 old groups would meet the floors. But prefill
-/// would then be 2/4 drained and decode 4/4, and old prefill groups cannot serve without an old
+/// would then be 2/4 retired and decode 4/4, and old prefill groups cannot serve without an old
 /// decode group. The result is 4 and 1.
 pub(super) fn next_replicas(rollout: &SliceRollout, bounds: &Bounds) -> Vec<u64> {
     let mut counts = lowest_safe(bounds);
@@ -26,7 +26,7 @@ pub(super) fn next_replicas(rollout: &SliceRollout, bounds: &Bounds) -> Vec<u64>
     // Keeping a role's last group reduces its progress, which moves the window back.
     keep_within_window(bounds, &mut counts);
     // The counts were derived per role, but whether the revision serves depends on all of them.
-    // Draining nothing is always safe.
+    // Retiring nothing is always safe.
     if is_safe(bounds, &counts) {
         counts
     } else {
@@ -89,12 +89,12 @@ fn min_replicas(active: ReplicaCounts, ready: u64, needed: u64) -> u64 {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum UnreadyOldGroups {
     Keep,
-    Drain,
+    Retire,
 }
 
 /// Decides whether unready old groups are more likely to serve again than their replacements.
 ///
-/// Draining an unready group costs nothing at that moment, but old revisions never grow again. A
+/// Retiring an unready group costs nothing at that moment, but old revisions never grow again. A
 /// stalled rollout would therefore lose a group for good with every crash, eviction or failed
 /// probe.
 fn unready_old_groups(rollout: &SliceRollout) -> UnreadyOldGroups {
@@ -102,24 +102,24 @@ fn unready_old_groups(rollout: &SliceRollout) -> UnreadyOldGroups {
     if !roles.iter().any(|role| role.is_starting()) {
         // No new group can still fail to start. This includes the first step of a rollout, so a
         // fix can replace a broken revision on a full cluster.
-        return UnreadyOldGroups::Drain;
+        return UnreadyOldGroups::Retire;
     }
     let target_serves = rollout.target_serving().iter().any(|count| *count > 0);
     let target_has_worked = target_serves || rollout.is_rollback;
     if target_has_worked && roles.iter().any(|role| role.is_unschedulable) {
         // The target is known to work, and needs their capacity.
-        return UnreadyOldGroups::Drain;
+        return UnreadyOldGroups::Retire;
     }
     if rollout.is_rollback && target_serves {
         // After a rollback, the old revision is the broken one.
-        return UnreadyOldGroups::Drain;
+        return UnreadyOldGroups::Retire;
     }
     if rollout.is_rollback
         && roles.iter().any(|role| role.target.committed > 0)
         && rollout.old.iter().flatten().all(|old| old.ready == 0)
     {
         // The restored revision does not serve yet, but only it has any ready group.
-        return UnreadyOldGroups::Drain;
+        return UnreadyOldGroups::Retire;
     }
     UnreadyOldGroups::Keep
 }
@@ -137,39 +137,39 @@ fn keep_unready(bounds: &Bounds, counts: &mut [u64]) {
         } else {
             row.target.committed
         };
-        let parked = row.old_replicas.saturating_sub(row.active.replicas);
-        let needed = row.floor.saturating_sub(parked + replacements);
+        let inactive = row.old_replicas.saturating_sub(row.active.replicas);
+        let needed = row.floor.saturating_sub(inactive + replacements);
         *count = (*count).max(needed.min(row.active.replicas));
     }
 }
 
-/// Keeps each role from draining far ahead of the others, except for its excess.
+/// Keeps each role from retiring far ahead of the others, except for its excess.
 fn keep_within_window(bounds: &Bounds, counts: &mut [u64]) {
     let window = window(bounds, counts);
     for (row, count) in zip(&bounds.rows, counts) {
-        let held = lowest_in_window(window, row, row.excess);
-        *count = (*count).max(held).min(row.active.replicas);
+        let in_window = lowest_in_window(window, row, row.excess);
+        *count = (*count).max(in_window).min(row.active.replicas);
     }
 }
 
-/// Returns the window of a drain to `counts`.
+/// Returns the window of a retirement to `counts`.
 pub(super) fn window(bounds: &Bounds, counts: &[u64]) -> Option<Window> {
-    let drained = zip(&bounds.rows, counts)
+    let retired = zip(&bounds.rows, counts)
         .map(|(row, count)| (row.baseline, row.baseline.saturating_sub(*count)));
-    Window::new(drained)
+    Window::new(retired)
 }
 
-/// Returns the lowest count that `window` allows, if `exempt` groups may be drained in any case.
+/// Returns the lowest count that `window` allows, if `exempt` groups may be retired in any case.
 pub(super) fn lowest_in_window(window: Option<Window>, row: &RoleBounds, exempt: u64) -> u64 {
-    let max_drained = window.map_or(0, |window| window.max_progress(row.baseline));
+    let max_retired = window.map_or(0, |window| window.max_progress(row.baseline));
     u64::min(
-        row.baseline.saturating_sub(max_drained),
+        row.baseline.saturating_sub(max_retired),
         row.active.replicas.saturating_sub(exempt),
     )
 }
 
 /// Keeps one group of every required role until all roles can reach 0 together. Otherwise the
-/// remaining groups would hold capacity without serving.
+/// remaining groups would occupy capacity without serving.
 fn keep_complete(bounds: &Bounds, counts: &mut [u64]) {
     if bounds.allows_outage || counts.iter().all(|count| *count == 0) {
         return;
@@ -182,7 +182,7 @@ fn keep_complete(bounds: &Bounds, counts: &mut [u64]) {
 /// Checks that a scale-down to `counts` leaves every role at its floor, or no worse off than it is.
 ///
 /// The requirement counts all ready groups, but only committed ones can meet it, so a group that
-/// the previous drain is still removing cannot justify the next drain.
+/// the previous retirement is still removing cannot justify the next retirement.
 pub(super) fn is_safe(bounds: &Bounds, counts: &[u64]) -> bool {
     if zip(&bounds.rows, counts).all(|(row, count)| row.active.lost_at(*count) == 0) {
         return true;
@@ -231,7 +231,7 @@ mod tests {
     use crate::testing::slice::{SliceModel, replicas};
 
     #[test]
-    fn drain_that_takes_the_last_ready_group_of_a_required_role_is_unsafe() {
+    fn retirement_that_takes_the_last_ready_group_of_a_required_role_is_unsafe() {
         let slice = SliceModel::desired([0, 2])
             .surge_only(1)
             .old(replicas([2, 2]).ready([1, 2]).baseline([2, 2]));

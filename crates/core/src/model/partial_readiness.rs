@@ -1,0 +1,47 @@
+//! The readiness of the containers of a pod.
+
+use std::collections::BTreeSet;
+
+use super::{CompactList, wire};
+
+/// The names of the containers of a pod in which some are ready and others are not.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PartialReadiness {
+    /// Regular containers only, because a sidecar cannot serve by itself.
+    pub(super) ready: CompactList,
+    /// Regular containers and sidecars.
+    pub(super) unready: CompactList,
+}
+
+impl PartialReadiness {
+    /// Returns `None` if all containers are ready, or no regular one is.
+    pub(super) fn new(spec: &wire::PodSpec, status: &wire::PodStatus) -> Option<Box<Self>> {
+        let sidecars: BTreeSet<&str> = spec
+            .init_containers
+            .iter()
+            .flatten()
+            .filter(|container| container.restart_policy.as_deref() == Some("Always"))
+            .filter_map(|container| container.name.as_deref())
+            .collect();
+        let (mut ready, mut unready) = (Vec::new(), Vec::new());
+        for container in status.init_container_statuses.iter().flatten() {
+            if container.ready != Some(true) && sidecars.contains(container.name.as_str()) {
+                unready.push(&container.name);
+            }
+        }
+        for container in status.container_statuses.iter().flatten() {
+            if container.ready == Some(true) {
+                ready.push(&container.name);
+            } else {
+                unready.push(&container.name);
+            }
+        }
+        if ready.is_empty() || unready.is_empty() {
+            return None;
+        }
+        Some(Box::new(Self {
+            ready: ready.into_iter().collect(),
+            unready: unready.into_iter().collect(),
+        }))
+    }
+}
