@@ -15,7 +15,7 @@ use lws_e2e::{
     DsBuilder, Kind, LwsBuilder, NamespaceState, Object, RESERVED_TAINT, TestContext, Verb,
     connect_insecure, on_new_installation, on_own_cluster, wait_for,
 };
-use lws_testenv::free_port;
+use lws_testenv::{DELETE_AFTER, free_port};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -24,8 +24,11 @@ fn policy() -> Value {
 }
 
 /// Returns a pod template that selects the nodes with the label `pool=<pool>`.
+///
+/// The pods take a second to exit. A PodDisruptionBudget tracks evicted pods by name, so if its
+/// controller misses a termination, it does not count the replacement for 2 minutes.
 fn pod_in(pool: &str) -> Value {
-    json!({"spec": {
+    json!({"metadata": {"annotations": {DELETE_AFTER: "1s"}}, "spec": {
         "containers": [{"name": "c", "image": "nginx:1.27"}],
         "nodeSelector": {"pool": pool},
         "tolerations": [{"key": RESERVED_TAINT, "operator": "Exists"}],
@@ -53,7 +56,7 @@ async fn add_nodes(ctx: &TestContext, pools: &[&str], suffix: &str) -> Result<()
 }
 
 async fn drain(ctx: &TestContext, node: &str) -> Result<String> {
-    ctx.kubectl(&["drain", node, "--timeout=120s"]).await
+    ctx.kubectl(&["drain", node, "--timeout=300s"]).await
 }
 
 /// Waits until exactly these PodDisruptionBudgets exist, each with `allowed` disruptions.
