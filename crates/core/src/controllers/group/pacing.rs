@@ -84,8 +84,8 @@ impl PacingSnapshot {
     ///
     /// A quarter of the groups are recreated in each period. The period is the unready deadline
     /// once a new group has become ready, which shows that recreating helps. Until then it is the
-    /// startup deadline, if that is longer. The wait is never unbounded, because a replacement can
-    /// also fail to start for a reason of its own.
+    /// startup deadline, if that is longer. The next group does not wait for the replacement, which
+    /// can also fail to start for a reason of its own.
     ///
     /// For example, 4 groups with deadlines of 120 s and 1800 s become unready at 0 s. The first is
     /// recreated at 120 s. If it is ready at 700 s, the others follow by 820 s, 940 s and 1060 s.

@@ -23,6 +23,14 @@ pub(crate) fn merge(known: &[RecentFailure], new: &[RecentFailure]) -> Vec<Recen
     {
         all.remove(oldest);
     }
+    // The last recreation for the unready deadline paces the next, so a crash loop must not hide it.
+    if let Some(last) = all
+        .iter()
+        .position(|it| it.reason == UNREADY_DEADLINE_EXCEEDED)
+        && last >= MAX_RECENT_FAILURES
+    {
+        all.swap(MAX_RECENT_FAILURES - 1, last);
+    }
     all.truncate(MAX_RECENT_FAILURES);
     all
 }
@@ -60,19 +68,24 @@ mod tests {
     }
 
     #[test]
-    fn evictions_do_not_push_out_a_crash() {
-        let failure = |second: i64| RecentFailure {
-            reason: match second {
-                0 => "OOMKilled".to_owned(),
-                _ => "EvictionByEvictionAPI".to_owned(),
-            },
-            time: Some(Time(jiff::Timestamp::from_second(second).unwrap())),
-            ..RecentFailure::default()
-        };
-        let all: Vec<_> = (0..13).map(failure).collect();
-        let merged = merge(&[], &all);
-        assert_eq!(merged, [12, 11, 10, 9, 8, 7, 6, 5, 4, 0].map(failure));
-        assert_eq!(merge(&merged, &all), merged);
+    fn evictions_do_not_push_out_a_crash_nor_crashes_the_last_missed_deadline() {
+        for (first, later) in [
+            ("OOMKilled", "EvictionByEvictionAPI"),
+            (UNREADY_DEADLINE_EXCEEDED, "Error"),
+        ] {
+            let failure = |second: i64| RecentFailure {
+                reason: match second {
+                    0 => first.to_owned(),
+                    _ => later.to_owned(),
+                },
+                time: Some(Time(jiff::Timestamp::from_second(second).unwrap())),
+                ..RecentFailure::default()
+            };
+            let all: Vec<_> = (0..13).map(failure).collect();
+            let merged = merge(&[], &all);
+            assert_eq!(merged, [12, 11, 10, 9, 8, 7, 6, 5, 4, 0].map(failure));
+            assert_eq!(merge(&merged, &all), merged);
+        }
     }
 
     #[test]

@@ -197,6 +197,7 @@ fn group_waits_only_for_an_earlier_one_that_the_deadline_can_recreate() {
             |it| {
                 it.edit_pod("x-0-1", json!({"spec": {"nodeName": "lost"}}));
                 set_node(it, "lost", "Unknown", 0);
+                set_node(it, "n", "True", 0);
             },
             false,
         ),
