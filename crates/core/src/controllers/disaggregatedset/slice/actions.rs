@@ -161,7 +161,7 @@ pub enum SliceEvent {
         roles: Vec<String>,
     },
     /// No step is safe.
-    DrainBlocked {
+    Blocked {
         /// A description of the groups that the rollout waits for.
         reason: String,
     },

@@ -314,7 +314,7 @@ impl<'a> RolloutWrites<'a> {
         } else {
             reason.to_owned()
         };
-        self.events.push(SliceEvent::DrainBlocked { reason });
+        self.events.push(SliceEvent::Blocked { reason });
     }
 
     /// Replaces an old child's missing or invalid baseline with its current replicas. For a child

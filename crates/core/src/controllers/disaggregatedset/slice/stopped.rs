@@ -62,7 +62,7 @@ pub(super) fn plan(
         SliceVerdict::CreatingTarget
     } else if stop == SliceStop::DeadlineExceeded {
         let reason = AWAITS_RECOVERY.to_owned();
-        events.push(SliceEvent::DrainBlocked { reason });
+        events.push(SliceEvent::Blocked { reason });
         SliceVerdict::Blocked
     } else {
         SliceVerdict::Scaling {

@@ -140,7 +140,7 @@ impl<'a> DsWrites<'a> {
             SliceEvent::AvailabilityFallback { revision, roles } => {
                 events::availability_fallback(ds, slice, revision, roles)
             }
-            SliceEvent::DrainBlocked { reason } => events::drain_blocked(ds, slice, reason),
+            SliceEvent::Blocked { reason } => events::drain_blocked(ds, slice, reason),
         }
     }
 

@@ -34,7 +34,7 @@ fn assert_blocked(slice: &Slice, reason: &str) {
     let reason = reason.to_owned();
     assert_eq!(slice_plan.verdict, SliceVerdict::Blocked);
     assert_eq!(slice_plan.actions, []);
-    assert_eq!(slice_plan.events, [SliceEvent::DrainBlocked { reason }]);
+    assert_eq!(slice_plan.events, [SliceEvent::Blocked { reason }]);
     assert!(slice_plan.verdict.needs_requeue());
 }
 

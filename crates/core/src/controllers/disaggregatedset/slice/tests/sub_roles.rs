@@ -25,12 +25,12 @@ fn rolling(model: SliceModel, old: ChildSummary, target: ChildSummary) -> Slice 
         .with_child(target.sub_role_baseline(TWO_EACH))
 }
 
-/// Returns the events other than `DrainBlocked`.
+/// Returns the events other than `Blocked`.
 fn milestones(plans: Vec<SlicePlan>) -> Vec<SliceEvent> {
     plans
         .into_iter()
         .flat_map(|plan| plan.events)
-        .filter(|event| !matches!(event, SliceEvent::DrainBlocked { .. }))
+        .filter(|event| !matches!(event, SliceEvent::Blocked { .. }))
         .collect()
 }
 
@@ -332,7 +332,7 @@ fn retirement_takes_from_another_sub_role_only_if_groups_above_max_surge_are_uns
         // The groups that are starting may make the retirement safe.
         let within_surge = with_target(sub_role_child(2, ONE_EACH).broken_ordinals(0..2));
         assert!(
-            matches!(within_surge.events[..], [SliceEvent::DrainBlocked { .. }]),
+            matches!(within_surge.events[..], [SliceEvent::Blocked { .. }]),
             "{within_surge:?}"
         );
         let above_surge = with_target(sub_role_child(2, TWO_EACH).broken_ordinals(0..4));
