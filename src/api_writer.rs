@@ -143,6 +143,7 @@ fn verb(request: &Request) -> &'static str {
         Request::Apply { .. } => "apply",
         Request::Patch { .. } | Request::MergeStatus { .. } => "patch",
         Request::Delete { .. } => "delete",
+        Request::Evict { .. } => "evict",
     }
 }
 

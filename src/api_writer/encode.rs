@@ -8,7 +8,7 @@ use lws_core::model::{Kind, Target};
 use lws_core::plan::Subresource;
 use lws_core::plan::executor::Request;
 use lws_core::resources::revision::canonical;
-use serde_json::to_vec;
+use serde_json::{json, to_vec};
 
 const JSON: &str = "application/json";
 /// Requests a metadata-only response. Errors use the plain JSON fallback.
@@ -92,6 +92,16 @@ pub(super) fn encode(request: &Request) -> Result<http::Request<Vec<u8>>, tower:
             "application/strategic-merge-patch+json",
             to_vec(body)?,
         ),
+        Request::Evict { target, uid } => {
+            let eviction = json!({
+                "apiVersion": "policy/v1",
+                "kind": "Eviction",
+                "metadata": {"name": target.key.name},
+                "deleteOptions": {"preconditions": {"uid": uid.as_str()}},
+            });
+            let path = format!("{}/eviction", object_path(target)?);
+            (Method::POST, path, JSON, to_vec(&eviction)?)
+        }
         Request::Delete {
             target,
             uid,

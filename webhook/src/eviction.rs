@@ -23,7 +23,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use k8s_openapi::api::policy::v1::Eviction;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{DeleteOptions, ObjectMeta, Preconditions};
-use kube::api::PostParams;
+use kube::api::{DeleteParams, PostParams};
 use kube::core::Status;
 use kube::{Api, Client};
 use lws_core::admission::eviction::{EvictionDecision, EvictionRequest, is_draining, is_new};
@@ -31,7 +31,7 @@ use lws_core::model::{Meta, ObjectKey, Uid};
 use parking_lot::Mutex;
 use serde::Deserialize;
 use tokio::sync::Semaphore;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::{info, warn};
 
 use self::token::{PATH, Token};
@@ -44,6 +44,8 @@ const MAX_BUFFERED_BODIES: usize = 8;
 const MAX_REQUESTS_PER_NAMESPACE: usize = 16;
 /// Shorter than the webhook's `timeoutSeconds`, after which the worker itself would be evicted.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The time within which the cache usually shows an eviction that is in flight.
+const CACHE_DELAY: Duration = Duration::from_secs(1);
 const API_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Deserialize)]
@@ -75,7 +77,7 @@ enum Outcome {
     Allowed,
     /// The leader pod with this name was evicted instead.
     Forwarded(Arc<str>),
-    /// The API server responded with 429, usually because of a PodDisruptionBudget.
+    /// A PodDisruptionBudget or the `disruptionPolicy` keeps the group.
     Blocked(String),
     /// The group is already being evicted or replaced.
     Waiting,
@@ -186,26 +188,16 @@ impl Evictions {
         let request = EvictionRequest {
             pod: ObjectKey::new(&review.namespace, &review.name),
             preconditions: options.preconditions.take().unwrap_or_default(),
-            is_node_draining: false,
+            grace_period_seconds: options.grace_period_seconds,
+            ..EvictionRequest::default()
         };
-        let outcome = match self.decide(&request).await {
-            EvictionDecision::Allow => {
-                // A forwarded eviction arrives here too, as that of the leader.
-                if !is_dry_run {
-                    self.record_if_refused(request.pod).await;
-                }
-                Outcome::Allowed
-            }
-            decision => {
-                // The task outlives the response: an eviction that is cancelled after the API
-                // server has counted it in the PodDisruptionBudget would block the next one for 2
-                // minutes.
-                let task = tokio::spawn(self.clone().execute(decision, request, options));
-                match timeout_at(deadline, task).await {
-                    Ok(Ok(Ok(outcome) | Err(outcome))) => outcome,
-                    Ok(Err(_)) | Err(_) => timed_out(),
-                }
-            }
+        let decision = self.decide(&request).await;
+        // The task outlives the response: an eviction that is cancelled after the API server has
+        // counted it in the PodDisruptionBudget would block the next one for 2 minutes.
+        let task = tokio::spawn(self.clone().execute(decision, request, options));
+        let outcome = match timeout_at(deadline, task).await {
+            Ok(Ok(Ok(outcome) | Err(outcome))) => outcome,
+            Ok(Err(_)) | Err(_) => timed_out(),
         };
         self.metrics.record_eviction((&outcome).into());
         Ok(json_response(
@@ -261,10 +253,46 @@ impl Evictions {
                 .is_some_and(|spec| is_draining(&spec, *created));
             decision = self.decide(&request).await;
         }
+        let pods = Api::<Pod>::namespaced(self.client.clone(), &request.pod.namespace);
+        if decision == EvictionDecision::ReadLabels {
+            let stored = self
+                .send(&request.pod, pods.get_metadata(&request.pod.name))
+                .await?;
+            request.labels = Some(stored.metadata.labels.unwrap_or_default());
+            decision = self.decide(&request).await;
+        }
+        if let EvictionDecision::EvictLeader { leader, uid, then } = decision {
+            let evicted = self.evict_leader(&pods, &leader, &uid, &options).await;
+            decision = match (evicted, *then) {
+                // A dry run would be retried forever, because the pod never disappears.
+                (Ok(()), _) if options.dry_run.is_some() => EvictionDecision::Allow,
+                (Ok(()), EvictionDecision::Wait) => return Ok(Outcome::Forwarded(leader.name)),
+                (Ok(()), then) => then,
+                // The request for another pod may be evicting the leader. By the client's retry, the worker
+                // could be terminating with its own grace period.
+                (Err(refusal), EvictionDecision::DeleteWorker(_)) => {
+                    sleep(CACHE_DELAY).await;
+                    match self.decide(&request).await {
+                        EvictionDecision::EvictLeader { .. } => return Err(refusal),
+                        decision => decision,
+                    }
+                }
+                (Err(refusal), _) => return Err(refusal),
+            };
+        }
+        if decision == EvictionDecision::Delay {
+            sleep(CACHE_DELAY).await;
+            request.is_delayed = true;
+            decision = self.decide(&request).await;
+        }
         let pod = &request.pod;
-        let pods = Api::<Pod>::namespaced(self.client.clone(), &pod.namespace);
         Ok(match decision {
-            EvictionDecision::Allow => Outcome::Allowed,
+            EvictionDecision::Allow => {
+                if options.dry_run.is_none() {
+                    self.record_if_refused(pod.clone()).await;
+                }
+                Outcome::Allowed
+            }
             EvictionDecision::Wait => Outcome::Waiting,
             // Clients do not retry after a 404 or 409, so neither may rest on a stale cache.
             EvictionDecision::Conflict => {
@@ -295,18 +323,35 @@ impl Evictions {
                     Some(_) => Outcome::Allowed,
                 }
             }
-            EvictionDecision::EvictLeader(leader, uid) => {
-                let (eviction, params) = (eviction(&leader, &uid, &options), PostParams::default());
-                let evict = pods.create_subresource("eviction", &leader.name, &params, &eviction);
-                let _: Status = self.send(&leader, evict).await?;
-                // A dry run would be retried forever, because the pod never disappears.
-                if options.dry_run.is_some() {
-                    return Ok(Outcome::Allowed);
-                }
-                info!(worker = %pod, %leader, "evicted the leader in place of its worker");
-                Outcome::Forwarded(leader.name)
+            EvictionDecision::Refuse(message) => Outcome::Blocked(message),
+            EvictionDecision::DeleteWorker(uid) => {
+                self.send(pod, pods.delete(&pod.name, &deletion(&uid, &options)))
+                    .await?;
+                // The API server consults no budget for a terminating pod.
+                Outcome::Allowed
             }
+            // The cache changed between two decisions, so the client's retry starts over.
+            EvictionDecision::ReadLabels
+            | EvictionDecision::Delay
+            | EvictionDecision::EvictLeader { .. } => Outcome::Waiting,
         })
+    }
+
+    /// Evicts a leader in place of its worker. That request passes through this webhook too.
+    async fn evict_leader(
+        &self,
+        pods: &Api<Pod>,
+        leader: &ObjectKey,
+        uid: &Uid,
+        options: &DeleteOptions,
+    ) -> Result<(), Outcome> {
+        let (eviction, params) = (eviction(leader, uid, options), PostParams::default());
+        let evict = pods.create_subresource("eviction", &leader.name, &params, &eviction);
+        let _: Status = self.send(leader, evict).await?;
+        if options.dry_run.is_none() {
+            info!(%leader, "evicted the leader in place of its worker");
+        }
+        Ok(())
     }
 
     /// Sends an API request on behalf of `pod`, unless one is in flight or its namespace has too
@@ -378,6 +423,21 @@ fn eviction(leader: &ObjectKey, uid: &Uid, options: &DeleteOptions) -> Eviction 
             dry_run: options.dry_run.clone(),
             grace_period_seconds: options.grace_period_seconds,
             ..Default::default()
+        }),
+    }
+}
+
+/// Builds the options for the deletion of a worker. Kubernetes reads a negative grace period as 1.
+fn deletion(uid: &Uid, options: &DeleteOptions) -> DeleteParams {
+    DeleteParams {
+        dry_run: options.dry_run.is_some(),
+        grace_period_seconds: options
+            .grace_period_seconds
+            .map(|seconds| seconds.try_into().unwrap_or(1)),
+        propagation_policy: None,
+        preconditions: Some(kube::api::Preconditions {
+            uid: Some(uid.to_string()),
+            resource_version: None,
         }),
     }
 }

@@ -15,7 +15,6 @@ pub mod lws;
 mod object;
 mod pause;
 pub mod pod;
-pub mod recreation_queue;
 pub mod template_edit;
 mod volcano;
 pub mod write_back;

@@ -2,6 +2,7 @@
 //! `disruption`, and each runs many scenarios at once.
 
 mod budgets;
+mod evictions;
 mod pause;
 mod shared_cause;
 mod slices;

@@ -91,7 +91,39 @@ impl Fixture {
 const LEADER_EVICTION: &str = "/api/v1/namespaces/ns/pods/x-0/eviction";
 
 fn evict_leader(_: &EvictionRequest) -> EvictionDecision {
-    EvictionDecision::EvictLeader(ObjectKey::new("ns", "x-0"), "leader-uid".into())
+    evict_leader_then(EvictionDecision::Wait)
+}
+
+fn evict_leader_then(then: EvictionDecision) -> EvictionDecision {
+    EvictionDecision::EvictLeader {
+        leader: ObjectKey::new("ns", "x-0"),
+        uid: "leader-uid".into(),
+        then: Box::new(then),
+    }
+}
+
+#[tokio::test]
+async fn worker_is_deleted_only_after_its_leader_was_really_evicted() {
+    let refused = json!({"status": "Failure", "code": 429, "message": "closed"});
+    for (response, is_dry_run, is_deleted) in [
+        (Value::Null, false, true),
+        (Value::Null, true, false),
+        (refused, false, false),
+    ] {
+        let fixture = Fixture::new(response, |_| {
+            evict_leader_then(EvictionDecision::DeleteWorker("worker-uid".into()))
+        });
+        let object = json!({"deleteOptions": {"gracePeriodSeconds": 5}});
+        fixture
+            .evict(TOKEN, json!({"dryRun": is_dry_run, "object": object}))
+            .await;
+        let options = json!({"gracePeriodSeconds": 5, "preconditions": {"uid": "worker-uid"}});
+        let deletion = ("/api/v1/namespaces/ns/pods/x-0-1".to_owned(), options);
+        assert_eq!(
+            fixture.requests.lock().get(1),
+            is_deleted.then_some(&deletion)
+        );
+    }
 }
 
 #[tokio::test]

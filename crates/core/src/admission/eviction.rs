@@ -3,6 +3,10 @@
 //! The API server then counts the group against its PodDisruptionBudget atomically, and the
 //! leader finishes its requests while its workers still run. See `docs/design/evictions.md`.
 
+mod budgets;
+pub(crate) mod groups;
+
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use jiff::{SignedDuration, Timestamp};
@@ -11,11 +15,12 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Preconditions;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{EXHAUSTED_FINALIZER, ds_label};
 
-use super::recreation_queue::RecreationQueue;
+use self::budgets::{Budgets, Counting};
+use self::groups::SliceLoss;
 use crate::cache::{Cache, leader_name};
 use crate::model::identity::parse_ordinal;
 use crate::model::{
-    DRAIN_TAINTS, GroupView, Kind, Lws, MemberLabels, Meta, ObjectKey, Pod, Target, Uid,
+    DRAIN_TAINTS, GroupView, Kind, Lws, MemberLabels, Members, Meta, ObjectKey, Pod, Target, Uid,
 };
 use crate::plan::events::{Action, Event, Reference};
 use crate::plan::ownership::has_foreign_workload;
@@ -31,19 +36,31 @@ pub const EVICTION_REFUSED: &str = "EvictionRefused";
 const STUCK_AFTER: SignedDuration = SignedDuration::from_secs(30);
 
 /// An eviction to admit.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct EvictionRequest {
     /// The namespace and name of the pod to evict.
     pub pod: ObjectKey,
     /// `deleteOptions.preconditions`. Without a UID, the request applies to whichever pod has the
     /// name.
     pub preconditions: Preconditions,
+    /// `deleteOptions.gracePeriodSeconds`.
+    pub grace_period_seconds: Option<i64>,
     /// Whether the pod's node is being drained. The caller starts with `false`, and looks the node
     /// up with [`is_draining`] only after a [`EvictionDecision::Replaced`].
     pub is_node_draining: bool,
+    /// All labels of the pod, after a [`EvictionDecision::ReadLabels`].
+    pub labels: Option<BTreeMap<String, String>>,
+    /// Whether the caller has followed a [`EvictionDecision::Delay`].
+    pub is_delayed: bool,
 }
 
 impl EvictionRequest {
+    /// Returns whether the garbage collector would give `pod` another grace period than requested.
+    fn overrides_grace_period(&self, pod: &Pod) -> bool {
+        self.grace_period_seconds
+            .is_some_and(|seconds| seconds != i64::from(pod.grace_period_seconds))
+    }
+
     /// Returns whether `pod` meets the preconditions.
     pub fn matches(&self, pod: &Meta) -> bool {
         let uid = self.preconditions.uid.as_deref();
@@ -78,8 +95,24 @@ pub enum EvictionDecision {
     /// Respond with 404, because only the object of the pod is left, which is
     /// [retained](Pod::is_exhausted). After any other answer, a drain would wait for its removal.
     Exited,
-    /// Evict this leader instead, and respond with 429.
-    EvictLeader(ObjectKey, Uid),
+    /// Respond with 429 and this message.
+    Refuse(String),
+    /// Read the labels of the pod from the API server, and decide again.
+    ReadLabels,
+    /// Decide again in a moment, when the cache shows the evictions that arrived with this one.
+    Delay,
+    /// Evict the leader of the pod.
+    EvictLeader {
+        /// The namespace and name of the leader.
+        leader: ObjectKey,
+        /// Its UID.
+        uid: Uid,
+        /// The decision for the pod itself, once that has succeeded.
+        then: Box<Self>,
+    },
+    /// Delete the worker with this UID with the requested grace period, and allow its eviction. Its
+    /// leader is terminating, so the budget has counted the group.
+    DeleteWorker(Uid),
 }
 
 /// Decides an eviction. It is always allowed unless the pod belongs to a LeaderWorkerSet with a
@@ -123,8 +156,8 @@ pub fn decide(request: &EvictionRequest, cache: &Cache, now: Timestamp) -> Evict
     let uid = request.preconditions.uid.as_deref();
     if pod.meta.is_terminating() {
         // Without a UID precondition, the API server could apply the eviction to the replacement
-        // pod.
-        return if uid.is_some() {
+        // pod. That is the lesser harm if the node is about to go.
+        return if uid.is_some() || request.overrides_grace_period(pod) {
             EvictionDecision::Allow
         } else {
             wait_for(pod, now)
@@ -134,11 +167,9 @@ pub fn decide(request: &EvictionRequest, cache: &Cache, now: Timestamp) -> Evict
         Ok(leader) => leader,
         Err(decision) => return decision,
     };
-    if leader.meta.is_terminating() {
-        return wait_for(leader, now);
-    }
     // A UID shows that the client means this very pod, and a drain that it must leave in any case.
     if uid.is_none()
+        && !leader.meta.is_terminating()
         && !request.is_node_draining
         && (cache.replaces_evicted_pod(lws, leader) || cache.replaces_evicted_pod(lws, pod))
         && let Some(created) = pod.meta.creation_timestamp
@@ -149,18 +180,71 @@ pub fn decide(request: &EvictionRequest, cache: &Cache, now: Timestamp) -> Evict
             created,
         };
     }
+    decide_for_group(request, lws, &cache.members(leader), pod, cache, now)
+}
+
+/// Decides the eviction of `pod`, a member of `group` that is not terminating.
+fn decide_for_group(
+    request: &EvictionRequest,
+    lws: &Lws,
+    group: &Members,
+    pod: &Pod,
+    cache: &Cache,
+    now: Timestamp,
+) -> EvictionDecision {
+    let leader = &group.leader;
+    let budgets = Budgets::of(lws, cache);
+    if !pod.is_leader() && request.labels.is_none() && budgets.need_labels() {
+        return EvictionDecision::ReadLabels;
+    }
+    let counting = budgets.counting(group, pod, request.labels.as_ref());
+    let after_leader = match counting {
+        Counting::Pod | Counting::LeaderThenPod => EvictionDecision::Allow,
+        Counting::Leader if request.overrides_grace_period(pod) => {
+            EvictionDecision::DeleteWorker(pod.meta.uid.clone())
+        }
+        Counting::Leader | Counting::Blocked(_) => wait_for(leader, now),
+    };
+    if leader.meta.is_terminating() {
+        return after_leader;
+    }
+
+    // The reasons to keep the group, apart from the budget that the API server consults.
     if has_overlapping_budgets(lws, cache)
-        || has_unhandled_replacement(lws, cache, now)
-        || RecreationQueue::holds_eviction(lws, leader, cache)
         || (leader.ready && has_unreserved_worker(lws, cache, now))
     {
         return EvictionDecision::Wait;
     }
-    if pod.is_leader() {
-        EvictionDecision::Allow
-    } else {
-        EvictionDecision::EvictLeader(leader.key().clone(), leader.meta.uid.clone())
+    if let Counting::Blocked(budget) = counting {
+        return EvictionDecision::Refuse(format!(
+            "PodDisruptionBudget {budget} protects another pod of the group"
+        ));
     }
+    if let Some(remaining) = groups::protected_startup(lws, leader, cache, now) {
+        return EvictionDecision::Refuse(format!(
+            "the group is loading, and disruptionPolicy needs it; its startup deadline is in {}s",
+            remaining.as_secs()
+        ));
+    }
+    let loss = SliceLoss::of(lws, leader, cache);
+    if loss == SliceLoss::Last {
+        let message = "no other slice has a ready group of every role yet";
+        return EvictionDecision::Refuse(message.to_owned());
+    }
+
+    if !pod.is_leader() && counting != Counting::Pod {
+        return EvictionDecision::EvictLeader {
+            leader: leader.key().clone(),
+            uid: leader.meta.uid.clone(),
+            then: Box::new(after_leader),
+        };
+    }
+    // A drain evicts all pods of a node at once, and no budget spans several roles. So one slice is
+    // decided after the others.
+    if loss == SliceLoss::Highest && !request.is_delayed {
+        return EvictionDecision::Delay;
+    }
+    EvictionDecision::Allow
 }
 
 /// Returns the LeaderWorkerSet of `pod` and an event, if a closed PodDisruptionBudget is about to
@@ -176,7 +260,7 @@ pub fn refusal(pod: &ObjectKey, cache: &Cache) -> Option<(Arc<Lws>, Event)> {
     }
     let labels = MemberLabels::of(lws);
     let pdb = cache.pdbs_in(&pod.key().namespace).find(|pdb| {
-        pdb.is_closed
+        pdb.is_closed()
             && pdb
                 .selector()
                 .is_some_and(|selector| selector.matches(|key| labels.of_pod(pod, key)))
@@ -205,7 +289,7 @@ pub fn is_new(pod: &Meta, now: Timestamp) -> bool {
 }
 
 /// Decides the eviction of a pod that an exhausted group retains, with or without a policy.
-fn decide_retained(pod: &Pod, cache: &Cache, now: Timestamp) -> Option<EvictionDecision> {
+fn decide_retained(pod: &Arc<Pod>, cache: &Cache, now: Timestamp) -> Option<EvictionDecision> {
     if !pod.meta.has_finalizer(EXHAUSTED_FINALIZER) {
         return None;
     }
@@ -223,23 +307,6 @@ fn decide_retained(pod: &Pod, cache: &Cache, now: Timestamp) -> Option<EvictionD
     None
 }
 
-/// Returns whether the budget of `lws` may count a group that is about to be recreated: a worker
-/// has just been replaced, and the leader has stayed ready because no controller was running.
-///
-/// After an outage, the pod webhook admits that worker before any replica has the Lease.
-fn has_unhandled_replacement(lws: &Lws, cache: &Cache, now: Timestamp) -> bool {
-    leaders_with_same_budget(lws, cache)
-        .filter(|leader| leader.has_group_gate && leader.ready && !leader.meta.is_terminating())
-        .any(|leader| {
-            let is_replacement = |worker: &Meta| match leader.ready_transition {
-                Some(ready) => worker.creation_timestamp > Some(ready) && is_new(worker, now),
-                None => false,
-            };
-            let workers = cache.workers_of(cache.group_view(leader));
-            workers.iter().any(|worker| is_replacement(&worker.meta))
-        })
-}
-
 /// Returns whether the budget of `lws` may allow a disruption only because it selects a new worker
 /// of a group that is still starting. The controller's next update corrects that.
 fn has_unreserved_worker(lws: &Lws, cache: &Cache, now: Timestamp) -> bool {
@@ -247,7 +314,7 @@ fn has_unreserved_worker(lws: &Lws, cache: &Cache, now: Timestamp) -> bool {
     let selectors: Vec<_> = cache
         .pdbs_controlled_by(ds.map_or(&lws.meta.uid, |ds| &ds.uid))
         .filter(|pdb| pdb.meta.key.namespace == lws.key().namespace)
-        .filter(|pdb| !pdb.is_closed && !pdb.is_unlimited())
+        .filter(|pdb| !pdb.is_closed() && !pdb.is_unlimited())
         .filter_map(|pdb| pdb.selector())
         .collect();
     leaders_with_same_budget(lws, cache)
@@ -339,10 +406,10 @@ fn has_member_name(pod: &ObjectKey, cache: &Cache) -> bool {
 /// Returns the leader whose deletion removes `pod`, or the decision for `pod` if there is no such
 /// leader.
 fn leader_of<'a>(
-    pod: &'a Pod,
+    pod: &'a Arc<Pod>,
     cache: &'a Cache,
     now: Timestamp,
-) -> Result<&'a Pod, EvictionDecision> {
+) -> Result<&'a Arc<Pod>, EvictionDecision> {
     if pod.is_leader() {
         return Ok(pod);
     }

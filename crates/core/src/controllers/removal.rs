@@ -31,8 +31,11 @@ use crate::plan::{
 #[derive(Clone, Debug)]
 pub(super) enum Removal<'a> {
     /// A pod crashed, was deleted or missed a deadline. Decided in `group::verdict`, like the next
-    /// five.
+    /// six.
     PodFailed(PodFailureCause),
+    /// A worker was replaced while no controller ran, and the group is whole again. It counts against
+    /// the `disruptionPolicy`, so it is evicted.
+    WorkerReplaced(PodFailureCause),
     /// A pod failed, and the group has no restart left. A finalizer keeps its
     /// [exhausted](Pod::is_exhausted) leader, so the group is not replaced.
     Exhausted(Option<PodFailureCause>),
@@ -104,6 +107,8 @@ enum Deletion {
     IfUnchanged,
     /// No grace period, and the propagation of the first deletion.
     Force,
+    /// An eviction, which the API server counts against the PodDisruptionBudget.
+    Eviction,
 }
 
 /// The way in which a removal appears in logs and metrics.
@@ -119,6 +124,11 @@ impl Removal<'_> {
             Self::PodFailed(cause) => Rule {
                 guards: vec![],
                 deletion: Deletion::WithWorkers,
+                record: Record::Counted(Intervention::RecreationAfterFailure(cause.kind.clone())),
+            },
+            Self::WorkerReplaced(cause) => Rule {
+                guards: vec![],
+                deletion: Deletion::Eviction,
                 record: Record::Counted(Intervention::RecreationAfterFailure(cause.kind.clone())),
             },
             // The restart count was checked before the leader was marked as exhausted.
@@ -233,7 +243,8 @@ impl Removal<'_> {
         steps
     }
 
-    /// Returns the pod failure behind the removal, if there is one.
+    /// Returns the pod failure behind the removal, if there is one. An eviction can be refused, so
+    /// it is reported only once the leader is terminating.
     pub fn cause(&self) -> Option<&PodFailureCause> {
         match self {
             Self::PodFailed(cause) | Self::LeaderExited(cause) | Self::NodeLost(cause, _) => {
@@ -252,7 +263,10 @@ impl Removal<'_> {
         match self {
             // The note says "Worker pod" even for a failed leader, as in the upstream Go
             // controller, because users match on that text.
-            Self::PodFailed(cause) | Self::LeaderExited(cause) | Self::NodeLost(cause, _) => {
+            Self::PodFailed(cause)
+            | Self::WorkerReplaced(cause)
+            | Self::LeaderExited(cause)
+            | Self::NodeLost(cause, _) => {
                 let pod = &cause.pod;
                 let note = format!(
                     "Worker pod {pod} failed, deleted leader pod {name} to recreate group {index}: \
@@ -323,8 +337,15 @@ impl Removal<'_> {
 
 impl Deletion {
     fn intent(self, pod: &Pod, seconds: Option<u32>) -> Intent {
+        let target = Target::of(Kind::Pod, &pod.meta);
         let same_pod = Precondition::same_object(&pod.meta);
         let (precondition, propagation, grace_period_seconds) = match self {
+            Self::Eviction => {
+                return Intent::Evict {
+                    target,
+                    uid: same_pod.uid,
+                };
+            }
             Self::WithWorkers => (same_pod, Propagation::Foreground, seconds),
             Self::IfUnchanged => (
                 Precondition::unchanged(&pod.meta),
@@ -337,7 +358,7 @@ impl Deletion {
             Self::Force => (same_pod, Propagation::Background, Some(0)),
         };
         Intent::Delete {
-            target: Target::of(Kind::Pod, &pod.meta),
+            target,
             precondition,
             propagation,
             grace_period_seconds,

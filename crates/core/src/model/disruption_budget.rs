@@ -21,12 +21,24 @@ pub struct Pdb {
     pub meta: Meta,
     /// The spec. An oversized selector is dropped, so it matches no pod.
     pub spec: Packed<PodDisruptionBudgetSpec>,
-    /// Whether the budget is *closed*: `status.disruptionsAllowed` is 0. A change of the status
-    /// triggers no reconcile, so only admission may read this.
-    pub is_closed: bool,
+    /// `status.disruptionsAllowed`. A change of the status triggers no reconcile, so only admission
+    /// may read this.
+    pub allowed: Option<i32>,
 }
 
 impl Pdb {
+    /// Returns whether the budget is *closed*: it allows no disruption.
+    pub fn is_closed(&self) -> bool {
+        self.allowed == Some(0)
+    }
+
+    /// Returns whether it enforces the `disruptionPolicy` of some set.
+    pub fn is_managed(&self) -> bool {
+        let is_controlled_by = |kind| self.meta.controller_of_kind(kind).is_some();
+        self.meta.key.name.ends_with("-groups")
+            && (is_controlled_by(Kind::LeaderWorkerSet) || is_controlled_by(Kind::DisaggregatedSet))
+    }
+
     /// Decodes the selector. As in `policy/v1`, an absent one matches no pod.
     pub fn selector(&self) -> Option<PodSelector> {
         self.spec.unpack().selector.map(PodSelector)
@@ -157,9 +169,9 @@ impl From<PodDisruptionBudget> for Pdb {
         Self {
             meta: Meta::filtered(&pdb.metadata),
             spec: Packed::new(&spec),
-            is_closed: pdb
+            allowed: pdb
                 .status
-                .is_some_and(|status| status.disruptions_allowed.unwrap_or_default() == 0),
+                .map(|status| status.disruptions_allowed.unwrap_or_default()),
         }
     }
 }

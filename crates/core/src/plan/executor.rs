@@ -95,6 +95,13 @@ pub enum Request {
         /// The grace period of a pod, or `None` for the one in its spec.
         grace_period_seconds: Option<u32>,
     },
+    /// POST to the `eviction` subresource.
+    Evict {
+        /// The pod.
+        target: Target,
+        /// The UID precondition.
+        uid: Uid,
+    },
 }
 
 impl Request {
@@ -109,6 +116,7 @@ impl Request {
             | Self::Apply { target, .. }
             | Self::Patch { target, .. }
             | Self::MergeStatus { target, .. }
+            | Self::Evict { target, .. }
             | Self::Delete { target, .. } => target,
         }
     }
@@ -122,7 +130,9 @@ impl Request {
             } => !upgrade_managed_fields,
             Self::Patch { .. } | Self::MergeStatus { .. } | Self::DryRun { .. } => true,
             // The response to a DELETE can be a `Status`.
-            Self::Read { .. } | Self::Apply { .. } | Self::Delete { .. } => false,
+            Self::Read { .. } | Self::Apply { .. } | Self::Delete { .. } | Self::Evict { .. } => {
+                false
+            }
             Self::ListQuotas { .. } | Self::ListDomainPods { .. } => false,
         }
     }
@@ -294,6 +304,7 @@ impl Executor {
                 precondition,
                 ..
             } => self.expect_deletion(target, &precondition.uid),
+            Intent::Evict { target, uid } => self.expect_deletion(target, uid),
             Intent::Create { .. }
             | Intent::Apply { .. }
             | Intent::Patch { .. }
@@ -352,6 +363,8 @@ impl Executor {
                     self.handle_unmet_requirement(step)
                 }
             }
+            // The budget is closed, which is no error.
+            (Intent::Evict { .. }, ErrorKind::Throttled) => self.advance(),
             (_, ErrorKind::Rejected) => self.handle_rejection(step, failure),
             (Intent::DryRun { .. }, ErrorKind::AlreadyExists) => {
                 self.handle_success(step, Value::Null)
@@ -689,6 +702,7 @@ fn request(intent: Intent, page: &str) -> Request {
                 &precondition,
             ),
         },
+        Intent::Evict { target, uid } => Request::Evict { target, uid },
         Intent::Delete {
             target,
             precondition,

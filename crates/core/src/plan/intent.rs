@@ -96,6 +96,13 @@ pub enum Intent {
         /// The grace period of a pod, or `None` for the one in its spec.
         grace_period_seconds: Option<u32>,
     },
+    /// Evicts a pod, unless a PodDisruptionBudget refuses.
+    Evict {
+        /// The pod.
+        target: Target,
+        /// The UID precondition.
+        uid: Uid,
+    },
 }
 
 impl Intent {
@@ -245,6 +252,7 @@ impl Intent {
             | Self::Apply { target, .. }
             | Self::Patch { target, .. }
             | Self::SetCondition { target, .. }
+            | Self::Evict { target, .. }
             | Self::Delete { target, .. } => target,
         }
     }

@@ -46,6 +46,7 @@ fn verb(step: &Step) -> &'static str {
         Intent::Verify { .. } => "verify",
         Intent::SetCondition { .. } => "condition",
         Intent::Delete { .. } => "delete",
+        Intent::Evict { .. } => "evict",
     }
 }
 
@@ -67,9 +68,10 @@ impl StepExt for Step {
             | Intent::Apply { body, .. } => (**body).clone(),
             Intent::Patch { body, .. } => body.clone(),
             Intent::SetCondition { condition, .. } => condition.clone(),
-            Intent::Delete { .. } | Intent::Verify { .. } | Intent::CheckQuotas { .. } => {
-                Value::Null
-            }
+            Intent::Delete { .. }
+            | Intent::Evict { .. }
+            | Intent::Verify { .. }
+            | Intent::CheckQuotas { .. } => Value::Null,
         }
     }
 }

@@ -47,6 +47,9 @@ fn dispatch(store: &mut Store, by: &'static str, request: &Request) -> Response 
             });
             Ok(Arc::new(json!({"items": Vec::from_iter(first)})))
         }
+        Request::Evict { .. } => Err(rejected(
+            "evictions need the webhook of a manager".to_owned(),
+        )),
         Request::Read { .. } => store.read(&key),
         Request::Apply { body, .. } => store.admit_apply(by, &key, body, admission),
         Request::Patch {

@@ -8,6 +8,7 @@ use lws_api::names::ds_annotation;
 use strum::VariantArray;
 
 use super::prelude::*;
+use crate::actors::eviction::EVICTION;
 
 /// The node pool of each node.
 const POOLS: [(&str, &str); 3] = [
@@ -32,6 +33,14 @@ fn random(rng: &mut Rng) -> Case {
     case.setup.max_unavailable_gate = rng.random_bool(0.5);
     if rng.random_bool(0.5) {
         case = case.faults(manager_faults(), 1_000 + rng.u64(..4_000));
+    }
+
+    if set.has_own_budget {
+        case = case
+            .with(|setup| setup.pdbs = true)
+            .check(no_group_is_evicted_past_the_own_budget);
+        case.setup.user_actions.insert(0, own_budget());
+        case = case.then([DisruptPod(0, 1, PodFault::RequestEviction)]);
     }
 
     set.image = "v2";
@@ -90,6 +99,24 @@ fn on_full_cluster(set: &Set, has_quota: bool, spare_pods: i64) -> Case {
             .insert(0, Patch(Key::new(Kind::Node, "", node), labels));
     }
     case
+}
+
+/// Creates a PodDisruptionBudget of the user's own, which lets no worker be evicted.
+fn own_budget() -> UserAction {
+    let selector = json!({"matchExpressions": [
+        {"key": labels::WORKER_INDEX, "operator": "NotIn", "values": ["0"]},
+    ]});
+    let spec = json!({"selector": selector, "minAvailable": 1000});
+    Create(key(Kind::PodDisruptionBudget, "own"), json!({"spec": spec}))
+}
+
+/// Under [`own_budget`], clients ask only for workers. The eviction of a leader would remove them.
+fn no_group_is_evicted_past_the_own_budget(world: &World) -> Result<(), String> {
+    let mut evictions = commits(world, Kind::Pod).filter(|commit| commit.by == EVICTION);
+    evictions.try_for_each(|commit| {
+        let is_protected = is_leader(&commit.object) || is_serving(&commit.object);
+        ensure(!is_protected, format!("{} was evicted", commit.key))
+    })
 }
 
 /// Returns crashes, failed requests and stale caches. Their effects end with the fault injection,
@@ -163,6 +190,9 @@ impl Incident {
             Self::NodePressure => {
                 vec![DisruptPod(group, worker, PodFault::IfRunning(Event::Evict))]
             }
+            Self::Eviction if set.has_own_budget => {
+                vec![DisruptPod(group, 1, PodFault::RequestEviction)]
+            }
             Self::Eviction => vec![DisruptPod(group, worker, PodFault::RequestEviction)],
             Self::ScaleUp => {
                 role.replicas += rng.i64(1..=2);
@@ -193,6 +223,7 @@ struct Set {
     image: &'static str,
     role_policies: Value,
     set_policies: Value,
+    has_own_budget: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -236,6 +267,7 @@ impl Set {
             image: "v1",
             role_policies: random_subset(role_policies(), probability, rng),
             set_policies: random_subset(set_policies(), probability, rng),
+            has_own_budget: rng.random_bool(0.3),
         }
     }
 

@@ -197,10 +197,12 @@ fn no_replacement_is_deleted(world: &World) -> Result<(), String> {
     Ok(())
 }
 
-/// Checks that the manager recreates groups, and that all but one are whole whenever it does.
+/// Checks that groups are recreated, and that all but one are whole each time.
 fn recreations_keep_the_budget(world: &World) -> Result<(), String> {
     let deletions: Vec<_> = commits(world, Kind::Pod)
-        .filter(|commit| is_by_manager(commit) && starts_deletion(commit))
+        .filter(|commit| {
+            (is_by_manager(commit) || commit.by == EVICTION) && starts_deletion(commit)
+        })
         .collect();
     for commit in &deletions {
         let pods = world.store.list_at(Kind::Pod, commit.version);

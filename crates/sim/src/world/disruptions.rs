@@ -111,7 +111,11 @@ impl World {
         let is_requested = stored.is_some_and(|pod| request.uid.as_deref() == Some(uid(pod)));
         let is_scheduled = stored.is_some_and(|pod| node_name(pod).is_some());
         match self.ask_webhook(request) {
-            EvictionDecision::Wait => Reply::Retry,
+            EvictionDecision::Wait | EvictionDecision::Refuse(_) => Reply::Retry,
+            // A simulated request has its labels and its delay from the start, and no grace period.
+            EvictionDecision::ReadLabels
+            | EvictionDecision::Delay
+            | EvictionDecision::DeleteWorker(_) => unreachable!(),
             EvictionDecision::Conflict if is_requested => Reply::Retry,
             EvictionDecision::Replaced { node, .. } if node.is_empty() && is_scheduled => {
                 Reply::Retry
@@ -123,7 +127,7 @@ impl World {
             EvictionDecision::Conflict
             | EvictionDecision::Replaced { .. }
             | EvictionDecision::Exited => Reply::Done,
-            EvictionDecision::EvictLeader(leader, uid) => {
+            EvictionDecision::EvictLeader { leader, uid, .. } => {
                 if !self.setup.mutation.is(Mutant::NeverEvictsLeaders) {
                     self.serve_eviction(&Eviction {
                         pod: Key::new(Kind::Pod, &leader.namespace, &leader.name),
@@ -149,13 +153,17 @@ impl World {
             return EvictionDecision::Allow;
         };
         let (cache, now) = (manager.runtime.cache(), self.manager_clock());
+        let stored = self.store.get(&eviction.pod);
+        let labels = stored.and_then(|pod| BTreeMap::deserialize(&pod["metadata"]["labels"]).ok());
         let mut request = EvictionRequest {
             pod: ObjectKey::new(&eviction.pod.namespace, &eviction.pod.name),
             preconditions: Preconditions {
                 uid: eviction.uid.clone(),
                 resource_version: None,
             },
-            is_node_draining: false,
+            labels: Some(labels.unwrap_or_default()),
+            is_delayed: true,
+            ..EvictionRequest::default()
         };
         if let EvictionDecision::Replaced { node, created } = decide(&request, cache, now) {
             request.is_node_draining = self

@@ -13,6 +13,7 @@ use serde_json::json;
 
 use super::{CrashPoint, MANAGERS, World};
 use crate::actors::Write;
+use crate::actors::eviction::{Eviction, Reply};
 use crate::actors::scheduler::is_gated;
 use crate::apiserver::{Deletion, Key, Kind, Response, api};
 use crate::invariants::{Invariant, Violation, WriteContext, check_decision};
@@ -424,6 +425,16 @@ impl World {
             return self
                 .store
                 .delete(by, &Key::from(request.target()), &deletion);
+        }
+        if let Request::Evict { target, uid } = request {
+            let eviction = Eviction {
+                pod: Key::from(target),
+                uid: Some(uid.as_str().to_owned()),
+            };
+            return match self.serve_eviction(&eviction) {
+                Reply::Done => Ok(json!({}).into()),
+                Reply::Retry => Err(failure(ErrorKind::Throttled, None)),
+            };
         }
         let tries_pod = matches!(request, Request::DryRun { .. })
             && Kind::from(request.target().kind) == Kind::Pod;

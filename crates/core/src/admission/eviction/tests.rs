@@ -1,12 +1,12 @@
 //! Eviction decisions before, during and after the replacement of a group. The group has the leader
 //! `x-0` and the worker `x-0-1`.
 
-use lws_api::names::{ds_label, label};
+use lws_api::names::{annotation, ds_label, label};
 use serde_json::{Value, json};
 
 use super::{EvictionDecision, EvictionRequest, decide, is_draining, refusal};
 use crate::cache::Cache;
-use crate::model::{Lws, Node, Pdb, Pod};
+use crate::model::{Lws, Node, Pdb, Pod, state};
 use crate::testing::{
     Builder, CacheExt, at, disaggregated_set, key, leader, leader_sts, lws, pod, worker, worker_sts,
 };
@@ -50,14 +50,22 @@ fn evict(cache: &Cache, name: &str, uid: Option<&str>, seconds: i64) -> Eviction
     let request = EvictionRequest {
         pod: key(name),
         preconditions,
-        is_node_draining: false,
+        ..EvictionRequest::default()
     };
     decide(&request, cache, at(seconds))
 }
 
 /// Returns the decision to evict the leader with this UID instead.
 fn evict_leader(uid: &str) -> EvictionDecision {
-    EvictionDecision::EvictLeader(key("x-0"), uid.into())
+    evict_leader_then(uid, EvictionDecision::Wait)
+}
+
+fn evict_leader_then(uid: &str, then: EvictionDecision) -> EvictionDecision {
+    EvictionDecision::EvictLeader {
+        leader: key("x-0"),
+        uid: uid.into(),
+        then: Box::new(then),
+    }
 }
 
 #[test]
@@ -223,7 +231,7 @@ fn leader_is_evicted_only_if_the_resource_version_of_the_worker_matches() {
         let request = EvictionRequest {
             pod: key("x-0-1"),
             preconditions: serde_json::from_value(json!({"resourceVersion": version})).unwrap(),
-            is_node_draining: false,
+            ..EvictionRequest::default()
         };
         assert_eq!(decide(&request, &running(protected()), at(0)), expected);
     }
@@ -266,8 +274,8 @@ fn replacement_on_a_draining_node_is_evicted_again() {
     ));
     let request = EvictionRequest {
         pod: key("x-0-1"),
-        preconditions: Default::default(),
         is_node_draining: true,
+        ..EvictionRequest::default()
     };
     assert_eq!(decide(&request, &cache, at(0)), evict_leader("b"));
 }
@@ -379,26 +387,6 @@ fn closed_budget_is_reported_on_the_set_that_has_the_policy() {
 }
 
 #[test]
-fn eviction_waits_while_a_ready_leader_has_a_worker_that_is_newer() {
-    let mut cache = running(protected());
-    let gates = json!({"readinessGates": [{"conditionType": lws_api::names::GROUP_READY}]});
-    cache.put(leader("x", 1).size(2).spec(gates).ready_since(at(100)));
-    cache.put(worker_sts("x", 1).controller_uid("x-1-pod"));
-    for (created, now, expected) in [
-        (100, 101, evict_leader("a")),
-        (101, 101, EvictionDecision::Wait),
-        (101, 131, evict_leader("a")),
-    ] {
-        cache.put(worker("x", 1, 1).version(created).created_at(at(created)));
-        assert_eq!(
-            evict(&cache, "x-0-1", None, now),
-            expected,
-            "{created} {now}"
-        );
-    }
-}
-
-#[test]
 fn eviction_waits_while_an_open_budget_selects_a_new_worker_of_a_starting_group() {
     let budget = |allowed| pdb("x-groups", allowed).controlled_by("LeaderWorkerSet", "x", "x-uid");
     let first_group = json!({"selector": {"matchLabels": {label::GROUP_INDEX: "0"}}});
@@ -436,5 +424,188 @@ fn retry_spares_a_group_that_was_recreated_while_a_drain_waited() {
             matches!(decision, EvictionDecision::Replaced { .. }),
             is_cordoned
         );
+    }
+}
+
+fn bound_leader() -> Builder<Pod> {
+    leader("x", 0)
+        .uid("a")
+        .size(2)
+        .on_node("n")
+        .created_at(at(0))
+}
+
+fn bound_worker() -> Builder<Pod> {
+    worker("x", 0, 1)
+        .uid("a-worker")
+        .controller_uid("a-sts")
+        .on_node("n")
+        .created_at(at(0))
+}
+
+fn serving(lws: Builder<Lws>) -> Cache {
+    let mut cache = running(lws);
+    cache.put(bound_leader().ready());
+    cache.put(bound_worker().ready());
+    cache
+}
+
+/// Builds the eviction of the worker, whose stored labels are known.
+fn of_worker(grace_period_seconds: Option<i64>) -> EvictionRequest {
+    let labels = json!({label::WORKER_INDEX: "1", "by-hand": "yes"});
+    EvictionRequest {
+        pod: key("x-0-1"),
+        grace_period_seconds,
+        labels: serde_json::from_value(labels).unwrap(),
+        ..EvictionRequest::default()
+    }
+}
+
+fn selecting(pdb: Builder<Pdb>, key: &str, value: &str) -> Builder<Pdb> {
+    pdb.spec(json!({"selector": {"matchLabels": {key: value}}}))
+}
+
+fn is_refused(decision: &EvictionDecision) -> bool {
+    matches!(decision, EvictionDecision::Refuse(_))
+}
+
+#[test]
+fn budget_of_the_user_counts_every_eviction_of_a_worker_that_it_selects() {
+    let workers = |allowed| selecting(pdb("mine", allowed), label::WORKER_INDEX, "1");
+    let in_order = evict_leader_then("a", EvictionDecision::Allow);
+    for (case, mine, is_leader_ready, expected) in [
+        ("closed", workers(0), true, EvictionDecision::Allow),
+        ("stricter", workers(1), true, EvictionDecision::Allow),
+        ("as generous", workers(2), true, in_order),
+        ("unready leader", workers(2), false, EvictionDecision::Allow),
+        (
+            "by an uncached label",
+            selecting(pdb("mine", 0), "by-hand", "yes"),
+            true,
+            EvictionDecision::Allow,
+        ),
+        ("with the leader", pdb("mine", 1), true, evict_leader("a")),
+        (
+            "with an unready leader",
+            pdb("mine", 0),
+            false,
+            EvictionDecision::Allow,
+        ),
+        (
+            "unrelated",
+            selecting(pdb("mine", 0), "app", "db"),
+            true,
+            evict_leader("a"),
+        ),
+    ] {
+        let mut cache = serving(protected());
+        cache.put(bound_leader().ready_if(is_leader_ready));
+        let managed = pdb("x-groups", 2).controlled_by("LeaderWorkerSet", "x", "x-uid");
+        cache.put(selecting(managed, label::WORKER_INDEX, "0"));
+        cache.put(mine);
+        assert_eq!(
+            evict(&cache, "x-0-1", None, 99),
+            EvictionDecision::ReadLabels
+        );
+        assert_eq!(decide(&of_worker(None), &cache, at(99)), expected, "{case}");
+    }
+}
+
+#[test]
+fn closed_budget_of_a_worker_protects_its_leader_unless_the_group_is_broken() {
+    for (allowed, is_ready, expected) in [(0, true, true), (1, true, false), (0, false, false)] {
+        let mut cache = serving(protected());
+        cache.put(bound_worker().ready_if(is_ready));
+        cache.put(selecting(pdb("mine", allowed), label::WORKER_INDEX, "1"));
+        assert_eq!(is_refused(&evict(&cache, "x-0", None, 99)), expected);
+    }
+}
+
+#[test]
+fn requested_grace_period_reaches_the_worker_once_its_leader_is_evicted() {
+    let mut cache = serving(protected());
+    let evict = |cache: &Cache, seconds| decide(&of_worker(Some(seconds)), cache, at(0));
+    let deletion = EvictionDecision::DeleteWorker("a-worker".into());
+    assert_eq!(evict(&cache, 30), evict_leader("a"), "the pod's own");
+    assert_eq!(evict(&cache, 5), evict_leader_then("a", deletion.clone()));
+    cache.put(bound_leader().terminating());
+    assert_eq!(evict(&cache, 30), EvictionDecision::Wait);
+    assert_eq!(evict(&cache, 5), deletion);
+
+    let mut guarded = cache.clone();
+    guarded.put(selecting(pdb("mine", 0), label::WORKER_INDEX, "1"));
+    assert_eq!(
+        evict(&guarded, 5),
+        EvictionDecision::Allow,
+        "no deletion past a budget"
+    );
+    cache.put(bound_worker().terminating());
+    assert_eq!(evict(&cache, 5), EvictionDecision::Allow);
+}
+
+#[test]
+fn loading_group_is_protected_until_its_startup_deadline_if_the_policy_needs_it() {
+    let (was_ready, value) = state::encode_was_ready(&bound_leader().build().meta);
+    let in_backoff = bound_leader().annotation(annotation::GROUP_RECREATE_PENDING, "now");
+    for (case, leader, max_unavailable, deadline, expected) in [
+        ("loading", bound_leader(), 0, Some(100), true),
+        ("not needed", bound_leader(), 1, Some(100), false),
+        ("overdue", bound_leader(), 0, Some(99), false),
+        ("no deadline", bound_leader(), 0, None, false),
+        ("no node", bound_leader().on_node(""), 0, Some(100), false),
+        ("failed", in_backoff, 0, Some(100), false),
+        (
+            "hangs",
+            bound_leader().annotation(was_ready, value),
+            0,
+            Some(100),
+            false,
+        ),
+    ] {
+        let mut cache = serving(lws("x").replicas(1).spec(json!({
+            "disruptionPolicy": {"maxUnavailable": max_unavailable},
+            "failurePolicy": {"startupDeadlineSeconds": deadline},
+        })));
+        cache.put(leader.unready());
+        for pod in ["x-0", "x-0-1"] {
+            assert_eq!(
+                is_refused(&evict(&cache, pod, None, 99)),
+                expected,
+                "{case}"
+            );
+        }
+    }
+}
+
+#[test]
+fn last_slice_that_answers_is_kept_while_another_is_on_its_way_back() {
+    let child = |role: &str, slice: u32| {
+        let available = json!({"type": "Available", "status": "True", "reason": "r", "message": "", "lastTransitionTime": at(0)});
+        lws(&format!("{role}{slice}"))
+            .spec(policy())
+            .replicas(1)
+            .labels(json!({ds_label::NAME: "pd", ds_label::ROLE: role}))
+            .label(ds_label::SLICE, slice)
+            .controlled_by("DisaggregatedSet", "pd", "pd-uid")
+            .status(json!({"conditions": [available]}))
+    };
+    let mut cache = Cache::default();
+    for (role, slice) in [("p", 0), ("d", 0), ("p", 1), ("d", 1)] {
+        cache.put(child(role, slice));
+        cache.put(leader(&format!("{role}{slice}"), 0).size(1).ready());
+    }
+    assert_eq!(evict(&cache, "p0-0", None, 0), EvictionDecision::Allow);
+    assert_eq!(evict(&cache, "d1-0", None, 0), EvictionDecision::Delay);
+
+    cache.put(leader("p0", 0).terminating());
+    assert!(is_refused(&evict(&cache, "d1-0", None, 0)));
+    assert_eq!(evict(&cache, "d0-0", None, 0), EvictionDecision::Allow);
+
+    let [mut second_group, mut exhausted, mut never_available] = [(); 3].map(|()| cache.clone());
+    second_group.put(leader("d1", 1).size(1).ready());
+    exhausted.put(leader("p0", 0).exhausted().terminating());
+    never_available.put(child("p", 0).status(json!({"conditions": []})));
+    for cache in [second_group, exhausted, never_available] {
+        assert_eq!(evict(&cache, "d1-0", None, 0), EvictionDecision::Allow);
     }
 }

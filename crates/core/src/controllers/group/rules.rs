@@ -4,7 +4,7 @@ use lws_api::failure::{ExitCodeOperator, ExitCodes, FailureAction, FailureRule};
 
 use super::context::GroupContext;
 use crate::model::state::{IgnoredRestarts, WorkerRecord};
-use crate::model::{Pod, Restart, VOLUNTARY_DISRUPTIONS};
+use crate::model::{Pod, Restart};
 
 /// Returns the action of the first rule that matches `restart`, or the pod's deletion if `restart`
 /// is `None`.
@@ -13,10 +13,10 @@ pub(super) fn action(
     pod: &Pod,
     restart: Option<&Restart>,
 ) -> FailureAction {
-    // The webhook moves an evicted group without a restart. The same holds if it was not asked.
+    // The cluster removed the pod, as in an eviction, a preemption or a `NoExecute` taint.
     if restart.is_none()
         && group.lws.spec.disruption_policy.is_some()
-        && VOLUNTARY_DISRUPTIONS.contains(&&*pod.reason)
+        && pod.conditions.is_disrupted()
     {
         return FailureAction::RecreateGroupAndIgnoreMaxRestarts;
     }

@@ -6,7 +6,7 @@ use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::label;
 
 use super::pacing::PacingSnapshot;
-use crate::admission::recreation_queue::RecreationQueue;
+use crate::admission::eviction::groups::is_evictable;
 use crate::cache::{Cache, LostNodes, Tombstone, WorkerStsDeletions};
 use crate::controllers::node_pool::NodePools;
 use crate::controllers::stored_revisions::by_key;
@@ -73,8 +73,8 @@ pub struct GroupSnapshot {
     pub pools: NodePools,
     /// The other groups, if this one may be recreated for its unready deadline.
     pub pacing: Option<PacingSnapshot>,
-    /// The groups that wait for room in their budget, if this is one of them.
-    pub recreation_queue: Option<RecreationQueue>,
+    /// See [`is_evictable`].
+    pub(super) is_evictable: bool,
     /// The failures that count against nodes, if `avoidNodes` is set.
     pub failure_log: Option<FailureLog>,
     /// The gang scheduling objects of this group.
@@ -156,7 +156,7 @@ fn observe_leader(leader: &Arc<Pod>, cache: &Cache, snapshot: &mut GroupSnapshot
             snapshot.pools = NodePools::observe(lws, cache);
         }
         snapshot.pacing = PacingSnapshot::observe(lws, leader, &snapshot.workers, cache);
-        snapshot.recreation_queue = RecreationQueue::containing(lws, leader, cache);
+        snapshot.is_evictable = is_evictable(lws, leader, cache);
         snapshot.gangs = GangSnapshot::observe_group(lws, leader, cache);
     }
 }

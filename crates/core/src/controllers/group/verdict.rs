@@ -24,9 +24,8 @@ use crate::plan::{PlanError, Reason, RecordedFailure};
 const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// The interval at which a group is checked again while its ownership is unclear.
 const OWNERSHIP_INTERVAL: Duration = Duration::from_secs(1);
-/// The interval at which a group checks whether its `disruptionPolicy` can spare it. Changes to the
-/// other groups do not trigger its reconcile.
-const QUEUE_INTERVAL: Duration = Duration::from_secs(3);
+/// The interval at which a refused eviction is repeated, as by `kubectl drain`.
+const EVICTION_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The action to take on a group in this reconcile.
 pub(super) enum GroupVerdict<'a> {
@@ -206,12 +205,10 @@ fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'
     //    has started, and forgives the retries of init containers until then.
     //    A group that is whole again after an eviction serves until its budget has room.
     if let Some(failure) = detection.failed {
-        if detection.is_only_evicted
-            && let Some(queue) = &group.snapshot.recreation_queue
-            && !queue.admits(group.leader)
-        {
-            timers.requeue(QUEUE_INTERVAL);
-            return GroupVerdict::Wait.handling(handled);
+        if detection.is_only_evicted && group.snapshot.is_evictable {
+            timers.requeue(EVICTION_INTERVAL);
+            let removal = Removal::WorkerReplaced(failure.cause());
+            return GroupVerdict::Recreate(group, removal).handling(handled);
         }
         return assess_failure(group, failure, handled, timers);
     }

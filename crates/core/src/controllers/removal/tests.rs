@@ -9,6 +9,7 @@ fn describe(step: &Step) -> String {
             format!("{propagation:?} if unchanged")
         }
         Intent::Delete { propagation, .. } => format!("{propagation:?}"),
+        Intent::Evict { .. } => "Eviction".to_owned(),
         check => check.target().kind.name().to_owned(),
     }
 }
@@ -34,6 +35,7 @@ fn each_removal_checks_its_guards_before_it_deletes() {
     };
     for (removal, expected) in [
         (Removal::PodFailed(cause()), "Foreground"),
+        (Removal::WorkerReplaced(cause()), "Eviction"),
         (Removal::Exhausted(None), "Foreground"),
         (Removal::LeaderExited(cause()), "Foreground"),
         (

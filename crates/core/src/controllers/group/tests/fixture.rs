@@ -438,7 +438,8 @@ impl Fixture {
                     json!({"metadata": {"deletionTimestamp": now}}),
                 )
             }
-            Intent::Verify { .. } => return,
+            // An eviction meets a closed budget.
+            Intent::Verify { .. } | Intent::Evict { .. } => return,
             other => panic!("unexpected write: {other:?}"),
         };
         assert_eq!(uid.as_str(), self.uid(kind, name), "UID precondition");

@@ -210,14 +210,17 @@ fn worker_that_is_lost_unseen_under_a_disruption_policy_is_not_counted() {
 }
 
 #[test]
-fn only_evictions_and_preemptions_are_not_counted_under_a_disruption_policy() {
-    for (reason, is_counted) in [
-        ("EvictionByEvictionAPI", false),
-        ("PreemptionByScheduler", false),
-        ("TerminationByKubelet", true),
+fn no_disruption_is_counted_under_a_disruption_policy() {
+    for (reason, status, is_counted) in [
+        ("EvictionByEvictionAPI", "True", false),
+        ("PreemptionByScheduler", "True", false),
+        ("TerminationByKubelet", "True", false),
+        ("DeletionByTaintManager", "True", false),
+        ("DeletionByPodGC", "True", false),
+        ("", "False", true),
     ] {
         let mut fixture = protected_group();
-        let condition = json!({"type": "DisruptionTarget", "status": "True", "reason": reason});
+        let condition = json!({"type": "DisruptionTarget", "status": status, "reason": reason});
         fixture.edit_pod("x-0-1", json!({"status": {"conditions": [condition]}}));
         fixture.remove(Kind::Pod, "x-0-1");
         assert_eq!(

@@ -26,9 +26,9 @@ use crate::plan::denial::START_ORDER_DENIAL;
 pub(crate) struct StartOrder {
     template: NewTemplate,
     /// The old groups that the rollout has removed so far. A scale-up adds nothing, so its groups
-/// start one after another, unless the partition is reached or `scaleUpDuringRollout` is
-/// `Immediate`.
-freed: u32,
+    /// start one after another, unless the partition is reached or `scaleUpDuringRollout` is
+    /// `Immediate`.
+    freed: u32,
     /// The Ordinal indexes below this one had a group before the rollout, and so have volumes.
     pub reused_indexes: u32,
     /// The new groups that are past the gate.

@@ -1,0 +1,165 @@
+//! Protects the groups that a PodDisruptionBudget cannot: it ignores unready pods, and knows only
+//! one role of a DisaggregatedSet.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use jiff::{SignedDuration, Timestamp};
+use lws_api::names::{ds_label, label};
+
+use crate::cache::{Cache, RoleScope};
+use crate::model::numbers::{count, unsigned};
+use crate::model::{GroupView, IgnoredContainers, Lws, Placement, Pod, state};
+use crate::plan::RecordedFailure;
+use crate::resources::disruption_budget;
+
+/// A `disruptionPolicy`, resolved for the groups of one LeaderWorkerSet or role.
+struct Limit<'a> {
+    sets: Vec<&'a Lws>,
+    desired: u32,
+    min_available: u32,
+}
+
+impl<'a> Limit<'a> {
+    /// Returns `None` without a valid policy.
+    fn of(lws: &'a Lws, cache: &'a Cache) -> Option<Self> {
+        let RoleScope { role, mut sets } = RoleScope::of(lws, cache);
+        // The budget does not count the groups of a deleted child either.
+        sets.retain(|set| !set.meta.is_terminating());
+        let mut policy = lws.spec.disruption_policy.as_ref();
+        let mut desired = None;
+        if let Some((ds, role)) = role {
+            policy = ds.disruption_policy_of(lws);
+            // During a rollout, the replicas of the children do not add up to those of the role.
+            let mut statuses = ds.status.role_statuses.iter();
+            desired = statuses
+                .find(|status| status.total.name == role)
+                .and_then(|status| status.total.desired_replicas);
+        }
+        let replicas = sets.iter().map(|set| set.spec.replicas());
+        let desired = unsigned(desired.unwrap_or_else(|| replicas.fold(0, i32::saturating_add)));
+        Some(Self {
+            min_available: disruption_budget::min_available(policy?, desired)?,
+            desired,
+            sets,
+        })
+    }
+}
+
+/// Returns whether a group is whole, and has a `disruptionPolicy` that lets such a group go sooner
+/// or later.
+pub(crate) fn is_evictable(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
+    lws.spec.disruption_policy.is_some()
+        && is_whole(lws, leader, cache)
+        && Limit::of(lws, cache).is_some_and(|limit| limit.min_available < limit.desired)
+}
+
+/// Returns whether all pods of a group are ready, and it has not failed.
+pub(super) fn is_whole(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
+    let members: Vec<&Pod> = cache
+        .pods_with_index(lws.key(), leader.meta.label(label::GROUP_INDEX))
+        .map(|pod| &**pod)
+        .filter(|pod| cache.is_member(lws, pod))
+        .collect();
+    let ignored = IgnoredContainers::of(lws.spec.failure_policy.as_ref());
+    GroupView::of_leader(leader).is_ready_by_labels(&members, &ignored) && !has_failed(leader)
+}
+
+fn has_failed(leader: &Pod) -> bool {
+    leader.is_recreate_pending() || leader.is_exhausted() || RecordedFailure::read(leader).is_some()
+}
+
+fn whole_groups<'a>(lws: &'a Lws, cache: &'a Cache) -> impl Iterator<Item = &'a Arc<Pod>> {
+    let leaders = cache.leaders_of(lws.key());
+    leaders.filter(move |leader| is_whole(lws, leader, cache))
+}
+
+/// Returns the time until the startup deadline, if the group is loading and fewer groups are whole
+/// than its policy requires. This is what `unhealthyPodEvictionPolicy: IfHealthyBudget` does for
+/// pods.
+///
+/// Without that deadline, a group that loads cannot be told from one that hangs.
+pub(super) fn protected_startup(
+    lws: &Lws,
+    leader: &Arc<Pod>,
+    cache: &Cache,
+    now: Timestamp,
+) -> Option<SignedDuration> {
+    let deadline = lws.spec.failure_policy.as_ref()?.startup_deadline_seconds?;
+    let group = cache.members(leader);
+    let placed_at = match group.placement(lws) {
+        Placement::Placed => group.placed_at()?,
+        Placement::AwaitingLeader => leader.conditions.scheduled_at()?,
+        _ => return None,
+    };
+    let remaining =
+        SignedDuration::from_secs(deadline.into()).saturating_sub(now.duration_since(placed_at));
+    // The leader becomes ready a moment after all containers have.
+    let has_relapsed =
+        state::was_ready(&leader.meta) && !group.pods().all(|pod| pod.containers_ready);
+    if !remaining.is_positive()
+        || has_relapsed
+        || has_failed(leader)
+        || is_whole(lws, leader, cache)
+    {
+        return None;
+    }
+    let limit = Limit::of(lws, cache)?;
+    let whole = count(limit.sets.iter().flat_map(|set| whole_groups(set, cache)));
+    (whole < limit.min_available).then_some(remaining)
+}
+
+/// The effect of a group's eviction on the ability of its DisaggregatedSet to answer, which takes a
+/// whole group of every role in one slice and revision.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum SliceLoss {
+    /// The set keeps answering, or waiting would not help.
+    Acceptable,
+    /// The highest slice that answers would stop, and the set would rely on a lower one.
+    Highest,
+    /// The last slice that answers would stop, while another is on its way back.
+    Last,
+}
+
+impl SliceLoss {
+    pub fn of(lws: &Lws, leader: &Pod, cache: &Cache) -> Self {
+        let mut slices: BTreeMap<_, Vec<&Lws>> = BTreeMap::new();
+        for child in cache.peers_of(lws) {
+            // A role that a rollout has retired, or has yet to start, is required all the same.
+            let is_required =
+                child.spec.replicas() > 0 || state::initial_replicas(&child.meta) > Some(0);
+            if is_required && !child.meta.is_terminating() {
+                slices
+                    .entry(slice_and_revision(child))
+                    .or_default()
+                    .push(child);
+            }
+        }
+        let answers = |roles: &[&Lws]| {
+            roles
+                .iter()
+                .all(|role| whole_groups(role, cache).next().is_some())
+        };
+        let own = slice_and_revision(lws);
+        if !slices.remove(&own).is_some_and(|roles| answers(&roles))
+            || whole_groups(lws, cache).any(|other| other.meta.uid != leader.meta.uid)
+        {
+            return Self::Acceptable;
+        }
+        let will_return = |role: &&Lws| {
+            let exhausted = cache
+                .leaders_of(role.key())
+                .filter(|leader| leader.is_exhausted());
+            role.has_been_available() && unsigned(role.spec.replicas()) > count(exhausted)
+        };
+        match slices.iter().rfind(|(_, roles)| answers(roles)) {
+            Some((other, _)) if *other < own => Self::Highest,
+            None if slices.values().any(|roles| roles.iter().all(will_return)) => Self::Last,
+            Some(_) | None => Self::Acceptable,
+        }
+    }
+}
+
+fn slice_and_revision(child: &Lws) -> [&str; 2] {
+    [ds_label::SLICE, ds_label::REVISION].map(|key| child.meta.label(key))
+}
