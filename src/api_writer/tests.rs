@@ -8,7 +8,8 @@ use lws_core::model::{Kind, ObjectKey, Target};
 use lws_core::plan::outcome::{Expectation, Outcome};
 use lws_core::plan::ownership::ExpectedController;
 use lws_core::plan::{
-    Intent, OnAlreadyExists, OnError, Precondition, Propagation, Reason, Step, Subresource,
+    Intent, OnAlreadyExists, OnError, Precondition, Propagation, Reason, Requirement, Step,
+    Subresource,
 };
 use serde_json::json;
 use tower_test::mock;
@@ -315,5 +316,26 @@ async fn deleting_a_missing_or_replaced_object_succeeds() {
         let (_, _, outcome) = exchange(delete(Propagation::Background), code, &[], response).await;
         assert!(outcome.is_complete());
         assert_eq!(outcome.written[0].expectation, Expectation::Deleted);
+    }
+}
+
+#[tokio::test]
+async fn claim_is_found_in_a_pod_that_is_too_large_to_decode() {
+    for (template, is_unused) in [("demo", false), ("other", true)] {
+        let spec = json!({
+            "tolerations": vec![json!({"key": "a"}); 200_000],
+            "resourceClaims": [{"name": "a"}, {"resourceClaimTemplateName": template}],
+        });
+        let page = json!({"metadata": {"continue": "next"}, "items": [{"spec": spec}]});
+        let request = Request::ListDomainPods {
+            target: target(Kind::ComputeDomain),
+            is_labeled: false,
+            page: String::new(),
+        };
+        let parsed = parse(&request, page.to_string().as_bytes()).unwrap();
+        let no_claim = Requirement::NoClaimFrom("demo".into());
+        assert_eq!(no_claim.is_met_by(Some(&parsed)), is_unused);
+        assert!(!Requirement::NoPodInDomain.is_met_by(Some(&parsed)));
+        assert_eq!(parsed["metadata"]["continue"], "next");
     }
 }

@@ -17,8 +17,10 @@ use lws_api::names::{
 use lws_e2e::{
     DsBuilder, GPU, Kind, LwsBuilder, NamespaceState, Object, TestContext, on_own_cluster, wait_for,
 };
+use lws_testenv::Manager;
 use serde_json::{Value, json};
 
+const GUIDE: &str = include_str!("../../../docs/concepts/compute-domains.md");
 const CRD: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
     "/testdata/nvidia-computedomain.yaml"
@@ -42,6 +44,78 @@ async fn domains_live_from_before_their_pods_start_until_they_are_gone() -> Resu
         each_slice_and_revision_has_a_domain(ctx).await?;
         domains_outlive_their_sets_and_a_manager_outage(ctx).await?;
         opting_in_is_denied_after_the_crd_is_removed(ctx).await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn documented_affinity_lets_groups_share_a_rack() -> Result<()> {
+    const CLIQUE: &str = "nvidia.com/gpu.clique";
+    let mut blocks = GUIDE
+        .split("```")
+        .filter_map(|block| block.strip_prefix("yaml"));
+    let advice = blocks.find(|block| block.contains("podAffinity"));
+    let advice: Value = serde_saphyr::from_str(advice.context("no pod affinity in the guide")?)?;
+    on_own_cluster("domain-placement", async |ctx| {
+        opting_in_requires_the_feature_gate_and_the_crd(ctx).await?;
+        // The four groups fit only if each rack takes two.
+        for rack in ["a", "b"] {
+            for node in ctx.add_gpu_nodes(rack, 4, 4).await? {
+                ctx.kubectl_line(&format!("label node {node} {CLIQUE}={rack}"))
+                    .await?;
+            }
+        }
+        for identity in ["Ordinal", "Hash"] {
+            let lws = set(identity).pod(ctx.gpu_pod(4)).pod(advice.clone());
+            let lws = ctx.create(lws.spec(json!({"replicas": 1}))).await?;
+            serving_domains(ctx, (label::NAME, lws.name()), [1, 2]).await?;
+            // Leaders that start together could take the last two nodes of one rack.
+            ctx.patch(Kind::Lws, lws.name(), json!({"spec": {"replicas": 2}}))
+                .await?;
+            serving_domains(ctx, (label::NAME, lws.name()), [2, 2]).await?;
+        }
+        let rack = |pod: &Object| {
+            let node = pod.at("/spec/nodeName").as_str()?;
+            Some(node.rsplit_once('-')?.0.to_owned())
+        };
+        for group in ctx.state().serving_groups() {
+            assert_eq!(rack(group[0]), rack(group[1]));
+        }
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+#[ignore = "suite scale: stores 40 MB"]
+async fn domains_are_deleted_beside_large_pods_in_a_bounded_amount_of_memory() -> Result<()> {
+    on_own_cluster("domain-memory", async |ctx| {
+        opting_in_requires_the_feature_gate_and_the_crd(ctx).await?;
+        let selector = (label::NAME, "ordinal");
+        ctx.create(set("Ordinal").spec(json!({"replicas": 16})))
+            .await?;
+        wait_for("each group has a domain", async || {
+            Ok(domains(ctx, selector).await?.len() == 16)
+        })
+        .await?;
+        let container = json!({"name": "c", "image": "i", "args": ["x".repeat(1_300_000)]});
+        for index in 0..30 {
+            ctx.create(json!({
+                "apiVersion": "v1", "kind": "Pod", "metadata": {"name": format!("large-{index}")},
+                "spec": {"containers": [container], "schedulingGates": [{"name": HOLD}]},
+            }))
+            .await?;
+        }
+        let manager = Manager::find(ctx.env().target(), "lws-manager")?.context("a manager")?;
+        let before = manager.resource_usage()?.peak_rss_mib;
+        ctx.delete(Kind::Lws, "ordinal").await?;
+        wait_for("no domain is left", async || {
+            Ok(domains(ctx, selector).await?.is_empty())
+        })
+        .await?;
+        let growth = manager.resource_usage()?.peak_rss_mib - before;
+        assert!(growth < 100.0, "the manager grew by {growth} MiB");
+        Ok(())
     })
     .await
 }

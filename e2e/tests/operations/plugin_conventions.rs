@@ -228,3 +228,16 @@ async fn status_watch_prints_changes_until_the_object_is_deleted() -> Result<()>
     })
     .await
 }
+
+#[tokio::test]
+async fn pause_belongs_to_the_chosen_field_manager() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.create_and_wait(LwsBuilder::new("demo", 1, 1)).await?;
+        succeeds(ctx, "rollout pause demo --field-manager on-call", "paused").await?;
+        let stored = ctx.api(Kind::Lws).get("demo").await?;
+        let mut entries = stored.metadata.managed_fields.into_iter().flatten();
+        assert!(entries.any(|entry| entry.manager.as_deref() == Some("on-call")));
+        Ok(())
+    })
+    .await
+}

@@ -1,4 +1,5 @@
 use lws_api::disaggregatedset::DisaggregatedSet;
+use lws_api::names::ds_label;
 use lws_core::cache::Change;
 use prometheus::Registry;
 use prometheus::proto::MetricFamily;
@@ -127,5 +128,33 @@ fn conditions_are_exported_only_with_their_alarming_status() {
         let value = |name| values(&scraped, name);
         assert_eq!(value("lws_set_node_lost"), [lost], "{type_}");
         assert_eq!(value("lws_set_disruption_unprotected"), [unprotected]);
+    }
+}
+
+#[test]
+fn whole_set_is_ready_only_with_all_roles_in_one_slice_and_revision() {
+    for key in [ds_label::SLICE, ds_label::REVISION] {
+        for (ready, expected) in [([1, 0, 0, 1], 0), ([1, 1, 0, 1], 1), ([1, 1, 1, 1], 2)] {
+            let mut children = Vec::new();
+            for (index, ready) in ready.into_iter().enumerate() {
+                let mut child = child(&format!("child-{index}"), 1);
+                child["metadata"]["labels"][ds_label::ROLE] = ["a", "b"][index % 2].into();
+                child["metadata"]["labels"][key] = json!((index / 2).to_string());
+                child["status"]["readyReplicas"] = json!(ready);
+                children.push(child);
+            }
+            let shared = runtime_with(children, Vec::new());
+            let ds: DisaggregatedSet = serde_json::from_value(json!({
+                "apiVersion": "disaggregatedset.x-k8s.io/v1",
+                "kind": "DisaggregatedSet",
+                "metadata": {"name": "llm", "namespace": "ns", "uid": "llm"},
+                "spec": {"roles": [{"name": "a"}, {"name": "b"}]},
+            }))
+            .unwrap();
+            let (kind, change) = (Kind::DisaggregatedSet, Change::Applied(ds.into()));
+            shared.apply(kind.into(), change, Cache::apply_disaggregated_sets);
+            let found = values(&scrape(&shared), "lws_role_ready_groups");
+            assert_eq!(found, [f64::from(expected)], "{key} {ready:?}");
+        }
     }
 }

@@ -156,3 +156,28 @@ fn only_the_update_that_opts_in_is_marked() {
     assert!(is_requested(&marked));
     assert_eq!(mark_request(&marked, &plain), None);
 }
+
+#[test]
+fn pods_that_could_share_a_node_warn_of_its_only_channel() {
+    let none = json!({});
+    for (object, has_domain) in [
+        (lws_with(ENABLED), true),
+        (lws_with(DISABLED), false),
+        (ds_with(&json!({PER_SLICE: ENABLED}), &none), true),
+        (ds_with(&none, &json!({PER_GROUP: ENABLED})), true),
+        (
+            ds_with(&json!({PER_SLICE: ENABLED}), &json!({PER_SLICE: DISABLED})),
+            false,
+        ),
+    ] {
+        for (gpus, is_small) in [("1", true), (r#""2""#, true), ("4", false)] {
+            let text = object.to_string().replace(r#""4""#, gpus);
+            let errors = validate(&serde_json::from_str(&text).unwrap(), None, Served);
+            let warns = errors
+                .warnings()
+                .iter()
+                .any(|it| it.contains("one ComputeDomain channel"));
+            assert_eq!(warns, has_domain && is_small, "{text}");
+        }
+    }
+}

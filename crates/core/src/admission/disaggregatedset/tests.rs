@@ -838,3 +838,32 @@ fn denies_a_gang_whose_subgroups_could_leave_their_slice_unless_it_is_stored() {
     assert_eq!(update(&plain, &gang), create(&gang));
     assert_warns(&ds(json!({}), 2), Some(&gang), "could leave");
 }
+
+#[test]
+fn warns_if_a_rollout_splits_or_merges_roles() {
+    let roles = |names: &str| {
+        with_roles(&Vec::from_iter(
+            names.split(' ').map(|name| role_with(name, json!({}))),
+        ))
+    };
+    let divided = |names: &str, size: i32| {
+        let list = Vec::from_iter(names.split(' ').map(|name| json!({"name": name})));
+        role(json!({"subRoles": list, "spec": {"leaderWorkerTemplate": {"size": size}}}))
+    };
+    for (old, new, expected) in [
+        (roles("a"), roles("x y"), true),
+        (roles("a b"), roles("x"), true),
+        (roles("a b"), roles("x y"), false),
+        (roles("a"), roles("a b"), false),
+        (roles("a b"), roles("a"), false),
+        (divided("a", 1), divided("x y", 2), true),
+        (divided("a", 1), divided("x y", 1), false),
+    ] {
+        let errors = validate(&new, Some(&old), &native());
+        let warns = errors
+            .warnings()
+            .iter()
+            .any(|it| it.contains("can cost capacity"));
+        assert_eq!(warns, expected, "{old} {new}");
+    }
+}
