@@ -4,6 +4,7 @@
 //! is requeued and reconciled again.
 
 mod classify;
+mod domain_pods;
 mod encode;
 
 use std::time::Duration;
@@ -23,6 +24,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::fence::{Fence, Fenced};
 use crate::limiter::Limiter;
+use crate::pages;
 
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -37,6 +39,8 @@ const LARGE_BODY_BYTES: usize = 32 << 10;
 /// A rate-limited client that writes only while this replica holds the Lease.
 pub struct ApiWriter {
     client: Client,
+    /// Lists pods, and remembers from one page to the next how many fit.
+    pod_pages: Client,
     limiter: Limiter,
     /// Rejects writes once the Lease may have expired.
     fence: Fence,
@@ -48,6 +52,7 @@ impl ApiWriter {
     /// Creates a writer whose requests wait for `limiter` and whose writes must pass `fence`.
     pub fn new(client: Client, limiter: Limiter, fence: Fence) -> Self {
         Self {
+            pod_pages: pages::limit_bytes(client.clone()),
             client,
             limiter,
             fence,
@@ -107,8 +112,13 @@ impl ApiWriter {
         request: &Request,
         encoded: http::Request<Vec<u8>>,
     ) -> Result<Bytes, Failure> {
-        let response = self
-            .client
+        let client = match request {
+            Request::ListDomainPods { .. } => self.pod_pages.clone(),
+            // Only the first page is read, so other namespaces must not shorten it.
+            Request::ListQuotas { .. } => pages::limit_bytes(self.client.clone()),
+            _ => self.client.clone(),
+        };
+        let response = client
             .send(encoded.map(Body::from))
             .await
             .map_err(unknown_outcome)?;
@@ -124,6 +134,9 @@ impl ApiWriter {
 
 /// Parses the body of a successful response.
 fn parse(request: &Request, body: &[u8]) -> Result<Value, Failure> {
+    if let Request::ListDomainPods { target, .. } = request {
+        return domain_pods::parse(body, &target.key.name).map_err(unknown_outcome);
+    }
     let max_bytes = if request.reads_metadata_only() || matches!(request, Request::Delete { .. }) {
         MAX_METADATA_BYTES
     } else {

@@ -83,8 +83,9 @@ impl SharedRuntime {
     /// nothing until this manager wins the leader election.
     pub fn new(lws: usize, group: usize, ds: usize) -> Self {
         let workers = |controller| match controller {
-            Controller::LeaderWorkerSet | Controller::Capacity => lws,
-            Controller::Group | Controller::ComputeDomain => group,
+            // Each worker for ComputeDomains can have a page of pods in memory, so there are few.
+            Controller::LeaderWorkerSet | Controller::Capacity | Controller::ComputeDomain => lws,
+            Controller::Group => group,
             Controller::DisaggregatedSet => ds,
         };
         let config = Config {

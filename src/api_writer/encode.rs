@@ -44,7 +44,8 @@ pub(super) fn encode(request: &Request) -> Result<http::Request<Vec<u8>>, tower:
             to_vec(body)?,
         ),
         Request::ListQuotas { target } => {
-            let path = format!("/api/v1/namespaces/{}/resourcequotas", target.key.namespace);
+            let namespace = &target.key.namespace;
+            let path = format!("/api/v1/namespaces/{namespace}/resourcequotas?limit=50");
             (Method::GET, path, JSON, Vec::new())
         }
         Request::ListDomainPods {
