@@ -17,7 +17,7 @@ use crate::cluster::{Connection, Kind};
 use crate::names::NameArg;
 use crate::objects;
 use crate::output;
-use crate::update::patch_params;
+use crate::update::WriteOptions;
 
 /// Arguments of `kubectl lws recover`.
 #[derive(clap::Args)]
@@ -31,11 +31,13 @@ pub struct Arguments {
     name: NameArg,
     /// Group index or key as shown by `kubectl lws status`, or the name of the leader pod.
     group: Option<String>,
+    #[command(flatten)]
+    write: WriteOptions,
 }
 
 /// Requests the recovery of the named group, or of all exhausted groups.
 pub async fn run(connection: &Connection, arguments: &Arguments) -> Result<ExitCode> {
-    let Arguments { name, group } = arguments;
+    let Arguments { name, group, write } = arguments;
     let cluster = connection.connect().await?;
     let name = name.resolve_preferring_lws(&cluster).await?;
     if name.kind == Kind::DisaggregatedSet {
@@ -63,7 +65,7 @@ pub async fn run(connection: &Connection, arguments: &Arguments) -> Result<ExitC
     }
     for leader in selected {
         let patch = Patch::Merge(recovery_patch(leader));
-        pods.patch(&leader.name_any(), &patch_params(), &patch)
+        pods.patch(&leader.name_any(), &write.patch_params(), &patch)
             .await
             .context("cannot annotate the leader pod")?;
         output::print_line(&format!(

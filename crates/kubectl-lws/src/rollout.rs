@@ -26,7 +26,7 @@ use self::pause::PauseState;
 use crate::cluster::{Cluster, Connection, Kind};
 use crate::names::{self, ObjectName, Selection};
 use crate::output::{self, Colors};
-use crate::update::{Update, update};
+use crate::update::{Update, WriteOptions, update};
 use crate::{objects, watch};
 
 /// How long the status may report more ready groups than the pods show before it counts as stale.
@@ -62,6 +62,8 @@ pub enum Command {
     Undo {
         #[command(flatten)]
         selection: Selection,
+        #[command(flatten)]
+        write: WriteOptions,
         /// Revision number from `rollout history`. The default, 0, selects the previous revision.
         #[arg(
             long, value_name = "N", default_value_t = 0, allow_negative_numbers = true,
@@ -73,6 +75,8 @@ pub enum Command {
     Restart {
         #[command(flatten)]
         selection: Selection,
+        #[command(flatten)]
+        write: WriteOptions,
     },
     /// Stop updating further groups.
     #[command(
@@ -82,6 +86,8 @@ If no rollout is in progress, the next template change replaces no group until i
     Pause {
         #[command(flatten)]
         selection: Selection,
+        #[command(flatten)]
+        write: WriteOptions,
     },
     /// Resume a paused rollout.
     #[command(after_help = "Examples:
@@ -90,6 +96,8 @@ If no rollout is in progress, the next template change replaces no group until i
     Resume {
         #[command(flatten)]
         selection: Selection,
+        #[command(flatten)]
+        write: WriteOptions,
         /// Lowest group index to update.
         #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(i32).range(0..))]
         partition: i32,
@@ -111,28 +119,30 @@ pub async fn run(connection: &Connection, command: &Command, colors: Colors) -> 
         Command::History(arguments) => history::run(cluster, arguments, colors).await?,
         Command::Undo {
             selection,
+            write,
             to_revision,
         } => {
             let plan =
                 async |name: &ObjectName| history::fetch(cluster, name).await?.undo(*to_revision);
-            update(cluster, selection, &Kind::ALL, "roll back", plan).await?;
+            update(cluster, selection, write, "roll back", plan).await?;
         }
-        Command::Restart { selection } => {
+        Command::Restart { selection, write } => {
             let plan = async |name: &ObjectName| plan_restart(cluster, name).await;
-            update(cluster, selection, &Kind::ALL, "restart", plan).await?;
+            update(cluster, selection, write, "restart", plan).await?;
         }
-        Command::Pause { selection } => {
+        Command::Pause { selection, write } => {
             let plan = async |name: &ObjectName| PauseState::fetch(cluster, name).await?.pause();
-            update(cluster, selection, &Kind::ALL, "pause", plan).await?;
+            update(cluster, selection, write, "pause", plan).await?;
         }
         Command::Resume {
             selection,
+            write,
             partition,
         } => {
             let plan = async |name: &ObjectName| {
                 PauseState::fetch(cluster, name).await?.resume(*partition)
             };
-            update(cluster, selection, &Kind::ALL, "resume", plan).await?;
+            update(cluster, selection, write, "resume", plan).await?;
         }
     }
     Ok(ExitCode::SUCCESS)

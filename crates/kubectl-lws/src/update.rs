@@ -8,8 +8,6 @@ use crate::cluster::{Cluster, Kind};
 use crate::names::{ObjectName, Selection};
 use crate::output;
 
-/// Field manager of the plugin's writes.
-const FIELD_MANAGER: &str = "kubectl-lws";
 /// Number of retries after a conflict, which the controller's status writes often cause.
 const MAX_RETRIES: u32 = 10;
 
@@ -22,11 +20,21 @@ pub struct Update {
     pub summary: String,
 }
 
-/// Returns the parameters for a patch by the plugin.
-pub fn patch_params() -> PatchParams {
-    PatchParams {
-        field_manager: Some(FIELD_MANAGER.to_owned()),
-        ..PatchParams::default()
+/// The flags of every command that writes.
+#[derive(clap::Args)]
+pub struct WriteOptions {
+    /// Name of the manager used to track field ownership.
+    #[arg(long, value_name = "NAME", default_value = "kubectl-lws")]
+    field_manager: String,
+}
+
+impl WriteOptions {
+    /// Returns the parameters for a patch by the plugin.
+    pub fn patch_params(&self) -> PatchParams {
+        PatchParams {
+            field_manager: Some(self.field_manager.clone()),
+            ..PatchParams::default()
+        }
     }
 }
 
@@ -35,24 +43,24 @@ pub fn patch_params() -> PatchParams {
 pub async fn update(
     cluster: &Cluster,
     selection: &Selection,
-    kinds: &[Kind],
+    write: &WriteOptions,
     verb: &str,
     plan: impl AsyncFn(&ObjectName) -> Result<Update>,
 ) -> Result<()> {
     let failed = |name: &ObjectName| format!("cannot {verb} {name}");
     let mut updates = Vec::new();
-    for name in selection.resolve(cluster, kinds).await? {
+    for name in selection.resolve(cluster, &Kind::ALL).await? {
         updates.push((plan(&name).await.with_context(|| failed(&name))?, name));
     }
     // The first update needs no dry run: if it is denied, nothing has been changed yet.
-    let dry_run = patch_params().dry_run();
+    let dry_run = write.patch_params().dry_run();
     for (update, name) in updates.iter().skip(1) {
         apply(cluster, name, update.clone(), &dry_run, &plan)
             .await
             .with_context(|| failed(name))?;
     }
     for (update, name) in updates {
-        let summary = apply(cluster, &name, update, &patch_params(), &plan)
+        let summary = apply(cluster, &name, update, &write.patch_params(), &plan)
             .await
             .with_context(|| failed(&name))?;
         let kind = name.kind.to_string().to_lowercase();
