@@ -24,6 +24,8 @@ use crate::resources::compute_domain::{
 
 const PER_GROUP: &str = annotation::AUTO_COMPUTE_DOMAIN;
 const PER_SLICE: &str = ds_annotation::AUTO_COMPUTE_DOMAIN;
+/// The GPUs of a node of an NVL72 rack. Admission does not see the actual nodes.
+const GPUS_PER_NODE: u64 = 4;
 
 /// Returns the operation that [marks](is_requested) a DisaggregatedSet if this update opts in.
 pub fn mark_request(new: &Value, old: &Value) -> Option<PatchOperation> {
@@ -159,13 +161,34 @@ fn check_templates(
             let detail = format!("the name {COMPUTE_DOMAIN_CLAIM} is reserved for the controller");
             errors.forbidden(format!("{at}spec.resourceClaims"), detail);
         }
-        has_channel |= has_domain && !channel_containers(template).is_empty();
+        if has_domain && !channel_containers(template).is_empty() {
+            has_channel = true;
+            warn_if_smaller_than_node(at, template, errors);
+        }
     }
     if has_domain && !has_channel {
         errors.warn(format!(
             "{at}spec.leaderWorkerTemplate: no container requests {GPU_RESOURCE}, so none joins a \
              ComputeDomain; list the containers in the annotation {} of the pod template",
             annotation::COMPUTE_DOMAIN_CONTAINERS
+        ));
+    }
+}
+
+fn warn_if_smaller_than_node(at: &str, template: &Value, errors: &mut ErrorList) {
+    let gpus = long_running_containers(template)
+        .filter_map(|container| {
+            container
+                .limit(GPU_RESOURCE)
+                .or(container.request(GPU_RESOURCE))
+        })
+        .filter_map(|amount| amount.as_u64().or_else(|| amount.as_str()?.parse().ok()))
+        .fold(0, u64::saturating_add);
+    if (1..GPUS_PER_NODE).contains(&gpus) {
+        errors.warn(format!(
+            "{at}spec: a node has one ComputeDomain channel, so it runs only one of these pods \
+             with {gpus} {GPU_RESOURCE}; give each pod all GPUs of a node, or set \
+             auto-compute-domain to {DISABLED}"
         ));
     }
 }
