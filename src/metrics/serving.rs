@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use lws_api::names::ds_label;
 use lws_core::cache::{Cache, Triggers};
 use lws_core::controllers::disruption::DISRUPTION_PROTECTED;
-use lws_core::model::{GroupView, Kind, Lws, Members, Meta, ObjectKey, Pod};
+use lws_core::model::{Ds, GroupView, Kind, Lws, Members, Meta, ObjectKey, Pod, state};
 use lws_core::status::conditions::{NODE_LOST, find_true};
 use lws_webhook::Registrar;
 use prometheus::{IntGaugeVec, Result};
@@ -54,6 +55,9 @@ fn export_ds(key: &ObjectKey, cache: &Cache, gauges: &Gauges, usage: &mut Usage)
         let desired = desired_groups(&ds.meta, entry.desired_replicas, cache);
         gauges.set_groups(&role, &ds.meta, desired, entry.ready_replicas);
     }
+    if ds.spec.roles.len() > 1 {
+        export_matched_groups(ds, cache, gauges);
+    }
     gauges.set_conditions(Kind::DisaggregatedSet, key, &ds.status.conditions);
     for role in &ds.spec.roles {
         usage.entry(Role::of_ds(key, &role.name)).or_default();
@@ -64,6 +68,28 @@ fn export_ds(key: &ObjectKey, cache: &Cache, gauges: &Gauges, usage: &mut Usage)
             usage.entry(Role::of(child)).or_default().add(child, cache);
         }
     }
+}
+
+/// Exports the series without a role. A request needs every role of one slice and revision, so each
+/// of those counts the ready groups of the role that has the fewest.
+fn export_matched_groups(ds: &Ds, cache: &Cache, gauges: &Gauges) {
+    let mut matched = BTreeMap::new();
+    for child in cache.children_of(&ds.meta.key) {
+        let (meta, ready) = (&child.meta, child.status.ready_replicas);
+        let is_required =
+            child.spec.replicas() > 0 || state::initial_replicas(meta).is_some_and(|size| size > 0);
+        if meta.is_controlled_by(&ds.meta.uid) && is_required {
+            let key = (meta.label(ds_label::SLICE), meta.label(ds_label::REVISION));
+            let fewest = matched.entry(key).or_insert(ready);
+            *fewest = ready.min(*fewest);
+        }
+    }
+    let ready = matched.into_values().fold(0, i32::saturating_add);
+    let mut roles = ds.status.entries();
+    roles.retain(|entry| ds.spec.roles.iter().any(|role| role.name == entry.name));
+    let smallest = roles.iter().filter_map(|role| role.desired_replicas).min();
+    let desired = desired_groups(&ds.meta, smallest, cache);
+    gauges.set_groups(&Role::of_ds(&ds.meta.key, ""), &ds.meta, desired, ready);
 }
 
 /// Returns 0 for a set that is going away, because it loses its groups on purpose. In a terminating
