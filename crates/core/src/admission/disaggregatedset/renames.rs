@@ -1,8 +1,9 @@
-//! Checks that an update does not lose the replica count that an autoscaler has set.
+//! Checks that an update loses neither capacity nor the replica count that an autoscaler has set.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use lws_api::disaggregatedset::{DisaggregatedSetSpec, Role};
+use lws_api::leaderworkerset::LeaderWorkerTemplate;
 
 use super::role::{RoleView, static_replicas};
 use crate::model::ErrorList;
@@ -14,6 +15,7 @@ pub(super) fn check(
     roles: &[RoleView<'_>],
     errors: &mut ErrorList,
 ) {
+    warn_of_split_or_merge(spec, old, errors);
     let (before, after) = (RoleContent::of_roles(old), RoleContent::of_roles(spec));
     let old_role = |name: &str| old.roles.iter().find(|role| role.name == name);
     let had_scaler = |name: &str| has_scaler(old, name);
@@ -49,6 +51,42 @@ pub(super) fn check(
             }
         }
     }
+}
+
+/// A rollout pairs removed names with added ones, and keeps no capacity for those left over.
+fn warn_of_split_or_merge(
+    spec: &DisaggregatedSetSpec,
+    old: &DisaggregatedSetSpec,
+    errors: &mut ErrorList,
+) {
+    let (before, after) = (leaf_names(old), leaf_names(spec));
+    let removed = before.difference(&after).count();
+    let added = after.difference(&before).count();
+    if removed > 0 && added > 0 && removed != added && templates(spec) != templates(old) {
+        errors.warn(format!(
+            "spec.roles: removing {removed} and adding {added} roles or sub-roles in one rollout \
+             can cost capacity, even with maxUnavailable 0; check the steps with kubectl lws preview"
+        ));
+    }
+}
+
+/// Returns the names of the sub-roles, and of the roles that have none.
+fn leaf_names(spec: &DisaggregatedSetSpec) -> BTreeSet<(&str, &str)> {
+    let mut names = BTreeSet::new();
+    for role in &spec.roles {
+        if !role.has_sub_roles() {
+            names.insert((&*role.name, ""));
+        }
+        names.extend(role.sub_roles().iter().map(|it| (&*role.name, &*it.name)));
+    }
+    names
+}
+
+fn templates(spec: &DisaggregatedSetSpec) -> BTreeMap<&str, &LeaderWorkerTemplate> {
+    spec.roles
+        .iter()
+        .filter_map(|role| Some((&*role.name, &role.spec.as_ref()?.leader_worker_template)))
+        .collect()
 }
 
 fn check_sub_roles(view: &RoleView<'_>, old: &Role, errors: &mut ErrorList) {
