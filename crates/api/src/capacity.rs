@@ -13,7 +13,7 @@ use crate::schema::is_zero;
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CapacityPolicy {
-    /// Seconds that a group may hold nodes while one of its pods is unschedulable. It can then be
+    /// Seconds that a group may occupy nodes while one of its pods is unschedulable. It can then be
     /// recreated, so that another such group in the namespace gets the nodes. Set it above the time
     /// to provision a node. Unlimited if unset.
     #[serde(skip_serializing_if = "Option::is_none")]

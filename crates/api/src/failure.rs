@@ -104,7 +104,7 @@ pub struct FailureRule {
 pub enum FailureAction {
     /// Leaves the group running.
     Ignore,
-    /// Recreates the group without using its restart limit.
+    /// Recreates the group without counting a restart.
     RecreateGroupAndIgnoreMaxRestarts,
     /// Recreates the group within its restart limit.
     #[default]

@@ -25,7 +25,7 @@ use crate::update::WriteOptions;
   kubectl lws recover llm        Recover all groups that exceeded maxGroupRestarts
   kubectl lws recover llm 1      Recover only group 1
 
-Recovery resets the restart limit and removes the failed pods, so inspect them first.")]
+Recovery resets the restart count and removes the failed pods, so inspect them first.")]
 pub struct Arguments {
     /// NAME or lws/NAME.
     name: NameArg,

@@ -4,7 +4,7 @@
 //! DisaggregatedSet roles embed that type and must stay mutable.
 //!
 //! Rules that read `oldSelf` compare only the presence of fields, numbers and enum values.
-//! Comparing objects, lists or unbounded strings exceeds the API server's cost limit.
+//! Comparing objects, lists or unbounded strings exceeds the API server's cost budget.
 
 use kube::core::{Reason, Rule};
 

@@ -23,7 +23,7 @@
 //! 5. `planner/retire.rs`: how far an old revision shrinks, and whether its unready groups stay.
 //! 6. `planner/scale_up.rs`: how far the new revision grows.
 //! 7. `planner/window.rs`: the proportion between the roles.
-//! 8. `planner/rename.rs`: the limits when roles are renamed.
+//! 8. `planner/rename.rs`: the pairing of removed roles with added ones.
 //!
 //! `slice/turns.rs` decides whose rollout is stopped, and `planner/stopped.rs` scales such a slice.
 //!

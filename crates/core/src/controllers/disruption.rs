@@ -176,7 +176,7 @@ impl DisruptionBudgets {
     /// Classifies the budget of `scope`, which is to have this `name`.
     ///
     /// An orphan or a leftover also selects the pods, so those come first: either would pass for a
-    /// user's budget. Users' budgets in sequence come before the owned one, which is then deleted.
+    /// user's budget. Users' budgets come before the owned one, which is then deleted.
     fn coverage<'a>(&'a self, name: &str, scope: &'a Scope) -> Coverage<'a> {
         let same_name = self.others.iter().find(|pdb| *pdb.meta.key.name == *name);
         if let Some(pdb) = same_name {

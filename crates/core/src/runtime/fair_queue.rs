@@ -78,7 +78,7 @@ impl<T: Namespaced> FairQueue<T> {
         Some(item)
     }
 
-    /// Releases the worker of an item that [`Self::pop`] returned.
+    /// Frees the worker of an item that [`Self::pop`] returned.
     pub fn done(&mut self, item: &T) {
         match self.running.get_mut(item.namespace()) {
             Some(count) if *count > 1 => *count -= 1,

@@ -85,8 +85,8 @@ impl DomainSnapshot {
             };
         };
         if domain.meta.is_terminating() {
-            // Pods without a node wait for a new domain of this name, so waiting for them in
-            // sequence would never end.
+            // Pods without a node wait for a new domain of this name, so waiting for them
+            // would never end.
             if domain.meta.has_finalizer(COMPUTE_DOMAIN_FINALIZER) && !self.has_running_pod {
                 return DomainVerdict::Finalize(domain);
             }

@@ -54,8 +54,8 @@ pub(super) fn check_with_sub_roles(
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Strictness {
     Full,
-    /// The limits that users set, but not the window or the purpose of a fallback. Holding one
-    /// sub-role back lets the others leave the window, and retiring one can free the capacity that
+    /// The limits that users set, but not the window or the purpose of a fallback. Delaying one
+    /// sub-role lets the others leave the window, and shrinking one can free the capacity that
     /// another needs. Rejecting either would stall the rollout.
     UserLimits,
 }

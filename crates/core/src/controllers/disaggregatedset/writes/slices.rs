@@ -92,7 +92,7 @@ impl<'a> DsWrites<'a> {
         }
     }
 
-    /// Deletes the children of removed slices without retiring them.
+    /// Deletes the children of removed slices without scaling them down first.
     pub fn remove_slices(&mut self) {
         let snapshot = self.snapshot;
         for child in &snapshot.children.list {

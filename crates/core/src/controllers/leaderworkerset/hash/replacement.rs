@@ -1,6 +1,6 @@
 //! Decides which gated leaders have a free place in their set, for `groupIdentity: Hash`.
 //!
-//! A ReplicaSet replaces a leader as soon as it starts terminating, while its group still holds
+//! A ReplicaSet replaces a leader as soon as it starts terminating, while its group still occupies
 //! resources. New leaders therefore start with a scheduling gate. All gated leaders are decided
 //! from one snapshot, so two never take the same [slot](LeaderCounts::occupied).
 

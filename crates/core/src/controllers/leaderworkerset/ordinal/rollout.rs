@@ -336,7 +336,7 @@ impl Rollout<'_> {
         let broken = count_except(self.groups, user_partition..partition, |group| {
             group.is_ready || group.is_updated
         });
-        // `OnDelete` would also update a missing leader that the user's partition blocks.
+        // `OnDelete` would also update a missing leader below the user's partition.
         broken > 0
             && self.kept(partition) > self.floor
             && count_except(self.groups, 0..user_partition, |_| true) == 0
