@@ -4,8 +4,8 @@
 
 use anyhow::{Result, ensure};
 use lws_api::names::label;
-use lws_e2e::{DsBuilder, GPU, LwsBuilder, Object, TestContext, on_shared_cluster};
-use lws_testenv::DELETE_AFTER;
+use lws_e2e::{DsBuilder, GPU, Kind, LwsBuilder, Object, TestContext, on_shared_cluster};
+use lws_testenv::{DELETE_AFTER, MANUAL_STATUS};
 use serde_json::{Value, json};
 
 use super::fixtures::{NEW, OLD, ensure_nodes_kept, is_new, pod, wait_for_only};
@@ -17,6 +17,9 @@ type Roles = &'static [(u32, u32, u32)];
 const ONE_ROLE: Roles = &[(4, 3, 1)];
 const EQUAL_ROLES: Roles = &[(4, 3, 1), (4, 3, 1)];
 const UNEQUAL_ROLES: Roles = &[(5, 2, 1), (3, 4, 1)];
+
+/// An image whose pods never become ready.
+const BROKEN: &str = "nginx:broken";
 
 /// What leaves no room for another pod.
 #[derive(Clone, Copy, Debug)]
@@ -70,6 +73,10 @@ impl Rollout {
         } else {
             "0s"
         };
+        let mut metadata = json!({"annotations": {DELETE_AFTER: termination}});
+        if image == BROKEN {
+            metadata["annotations"][MANUAL_STATUS] = json!("true");
+        }
         let lws = |&(groups, size, gpus): &(u32, u32, u32)| {
             LwsBuilder::new("llm", groups.into(), size.into())
                 .identity(self.identity)
@@ -77,7 +84,7 @@ impl Rollout {
                 .max_unavailable(self.unavailable)
                 .spec(json!({"startupPolicy": self.startup}))
                 .pod(pod(ctx, image, gpus))
-                .pod(json!({"metadata": {"annotations": {DELETE_AFTER: termination}}}))
+                .pod(json!({"metadata": metadata}))
                 .json()
         };
         match roles {
@@ -176,4 +183,46 @@ async fn every_rollout_finishes_on_full_nodes() -> Result<()> {
 #[ignore = "suite capacity: many rollouts"]
 async fn every_rollout_finishes_under_a_full_quota() -> Result<()> {
     all_finish(matrix(Full::GpuQuota)).await
+}
+
+async fn fix_rolls_out(ctx: &TestContext, rollout: Rollout) -> Result<()> {
+    let (roles, count) = (rollout.from, pods(rollout.from, 0));
+    ctx.add_gpu_nodes("a", 1, u32::try_from(count)?).await?;
+    ctx.apply(rollout.manifest(ctx, roles, BROKEN)).await?;
+    ctx.wait_for("the broken groups fill the node", |state| {
+        state
+            .all(Kind::Pod)
+            .filter(|pod| pod.is("PodScheduled"))
+            .count()
+            == count
+    })
+    .await?;
+
+    ctx.apply(rollout.manifest(ctx, roles, NEW)).await?;
+    if rollout.identity == "Hash" {
+        ctx.wait_for("the status names the remedy", |state| {
+            state
+                .all(Kind::Lws)
+                .filter_map(|lws| lws.condition_entry("Progressing"))
+                .any(|it| it["message"].to_string().contains("maxUnavailable"))
+        })
+        .await?;
+        let remedy = Rollout {
+            surge: 0,
+            unavailable: 1,
+            ..rollout
+        };
+        ctx.apply(remedy.manifest(ctx, roles, NEW)).await?;
+    }
+    wait_for_only(ctx, NEW, count).await
+}
+
+#[tokio::test]
+async fn fix_rolls_out_on_full_nodes_or_the_status_names_the_remedy() -> Result<()> {
+    let rollouts = vec![
+        Rollout::new(Full::Nodes, "Ordinal", &[(2, 2, 1)], (1, 0)),
+        Rollout::new(Full::Nodes, "Hash", &[(2, 2, 1)], (1, 0)),
+        Rollout::new(Full::Nodes, "Ordinal", &[(2, 2, 1); 2], (1, 0)),
+    ];
+    on_shared_cluster(async |ctx| ctx.for_every_case(3, rollouts, fix_rolls_out).await).await
 }

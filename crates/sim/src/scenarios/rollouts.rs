@@ -37,6 +37,14 @@ pub fn scenarios() -> Vec<Scenario> {
         scenario("broken_image", |case, _, _| {
             case.then([image(BROKEN), Wait(600), image("v2")])
         }),
+        Scenario::random("fix_on_a_full_cluster", SEEDS, |rng| {
+            let replicas = rng.i64(1..=4);
+            let spec = LwsSpec::new(replicas, 2).limits(rng.i64(1..=2), 0);
+            let pods = 2 * replicas as usize;
+            let mut case = start(spec.image(BROKEN), rng);
+            case.setup.capacity = rng.choose(&[Capacity::Quota(pods), Capacity::Nodes(pods)]);
+            case.then([image("v2")])
+        }),
         scenario("invalid_template", |case, _, _| {
             case.then([image(""), Wait(600), image("v2")])
         }),

@@ -112,11 +112,7 @@ fn paused_halfway(rng: &mut Rng) -> Case {
         .check(|world| {
             let serving = serving_before_edits(world);
             equal("during the pause", serving[2], (2, 2))?;
-            let (old, new) = serving[3];
-            ensure(
-                old >= 2 && old + new == 6,
-                format!("{old} + {new} after the scale-up"),
-            )?;
+            equal("after the scale-up", serving[3], (4, 2))?;
             ensure(!has_stalled(world), "the deadline ran during the pause")
         })
         .check(all_updated)

@@ -223,11 +223,12 @@ mod tests {
     }
 
     #[test]
-    fn paused_rollout_adds_new_groups_only_if_one_serves() {
+    fn paused_rollout_adds_new_groups_only_if_the_old_revision_is_down() {
         for (groups, partition, desired, expected, case) in [
             ("OONN", 2, [4, 4], (4, 2), "unchanged"),
             ("OOON", 2, [4, 4], (4, 3), "an exposed group is protected"),
-            ("OONN", 2, [4, 6], (6, 2), "the new revision serves"),
+            ("OOON", 3, [4, 8], (8, 8), "both revisions serve"),
+            ("ooNN", 2, [4, 6], (6, 2), "only the new one serves"),
             ("OOOO", 4, [4, 6], (6, 6), "it has no group"),
             ("OOOO", 4, [4, 4], (4, 4), "no surge group is added"),
             ("OOONN", 3, [4, 4], (5, 3), "or removed"),

@@ -76,6 +76,21 @@ fn scale_up_does_not_wait_for_a_rollout_that_has_reached_its_partition() {
 }
 
 #[test]
+fn hash_groups_that_are_added_with_a_new_template_start_one_at_a_time() {
+    for (groups, expected) in [
+        ("O O O O g g g", "4"),
+        ("O O O g g g g", "3"),
+        ("O O O uuu g g g", ""),
+        ("O O O bbb g g g", "4"),
+    ] {
+        let mut cache = cluster(set("a", 1, 1).replicas(6).hash_identity(), groups);
+        let workload = deployment("a").revision("new").replicas(6);
+        cache.put(workload.annotation(annotation::ROLLOUT_BASELINE, 4));
+        assert_eq!(started(&cache), expected, "{groups}");
+    }
+}
+
+#[test]
 fn group_waits_neither_for_one_in_an_exclusive_domain_nor_for_volcano() {
     for key in [
         annotation::EXCLUSIVE_TOPOLOGY,
