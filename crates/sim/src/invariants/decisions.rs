@@ -194,6 +194,15 @@ fn check_surge(snapshot: &LwsSnapshot, body: &Value) -> Result<(), Violation> {
     if is_new || scales || i64::from(current.replicas) <= replicas {
         return Ok(());
     }
+    // Surge without room gives way to replacing the groups that do not serve in place.
+    let serves = |i| group_state(snapshot, i, revision).is_some_and(|s| s.is_serving());
+    if limits.max_unavailable == 0
+        && (snapshot.lws.exceeds_quota() || !snapshot.pending.is_empty())
+        && !(0..desired).all(serves)
+        && !(desired..i64::from(current.replicas)).any(serves)
+    {
+        return Ok(());
+    }
     let pending = (0..desired)
         .filter(|i| {
             !group_state(snapshot, *i, revision).is_some_and(|s| s.is_serving() && s.updated)

@@ -98,6 +98,7 @@ pub(crate) fn sts_state(
         on_delete: sts.on_delete,
         is_unobserved: !sts.is_observed(),
         is_edited: is_edited(snapshot, revision_key),
+        surge_lacks_room: surge_lacks_room(snapshot, limits, revision_key),
         is_rollback: revisions::is_rollback(
             &snapshot.lws,
             &snapshot.revisions,
@@ -105,6 +106,23 @@ pub(crate) fn sts_state(
             revision_key,
         ),
     }
+}
+
+fn surge_lacks_room(snapshot: &LwsSnapshot, limits: RolloutLimits, revision_key: &str) -> bool {
+    let exceeds_quota = snapshot.lws.exceeds_quota();
+    let lacks_room = |leader: &Pod| {
+        let mut pending = snapshot.pending.iter();
+        let mut incomplete = snapshot.shortfall.incomplete_groups.iter();
+        pending.any(|group| group.members.leader.meta.uid == leader.meta.uid)
+            || (exceeds_quota && incomplete.any(|(it, _)| it.meta.uid == leader.meta.uid))
+    };
+    let mut surge = snapshot
+        .leaders
+        .iter()
+        .filter(|leader| leader.meta.group_index() >= Some(limits.desired_replicas))
+        .peekable();
+    (exceeds_quota || surge.peek().is_some())
+        && surge.all(|it| it.meta.label(label::REVISION) == revision_key && lacks_room(it))
 }
 
 /// Returns the lowest index that Kubernetes updates. Under `OnDelete` it updates no leader.

@@ -5,7 +5,7 @@
 //!
 //! - *Serving*: the ready groups. This preserves capacity.
 //! - *Kept*: the old groups, ready or not, plus the ready new ones. This paces the replacement of
-//!   unready groups, which may only be loading.
+//!   unready groups, which may only be loading. `Rollout::min_kept` has one exception.
 //!
 //! An old group at or above the partition is *exposed*: Kubernetes may delete it at any moment, so
 //! it is in neither count. See `docs/design/rollouts.md` for a worked example.
@@ -38,6 +38,8 @@ pub struct StsState {
     pub is_edited: bool,
     /// Its template was restored, and the old groups have later revisions.
     pub is_rollback: bool,
+    /// Every surge group is unschedulable, or lacks pods because of a ResourceQuota.
+    pub surge_lacks_room: bool,
 }
 
 /// The settings to apply to the leader StatefulSet next.
@@ -154,7 +156,7 @@ pub fn replaceable(limits: RolloutLimits, applied: RolloutStep, groups: &GroupSt
         // Missing groups are being replaced already.
         let below = limits.user_partition.min(partition)..partition;
         let missing = count_except(groups, below.clone(), |_| true);
-        let spare_kept = rollout.kept(partition).saturating_sub(rollout.floor);
+        let spare_kept = rollout.kept(partition).saturating_sub(rollout.min_kept());
         indexes.extend(old(below, false, spare_kept.saturating_sub(missing)));
     }
     indexes.extend(old(partition..replicas, true, spare_serving));
@@ -253,7 +255,11 @@ impl Rollout<'_> {
         }
         // Choose the replicas first, so that the partition does not rely on a surge group that the
         // same write removes.
-        let replicas = self.next_replicas(partition);
+        let replicas = if self.replaces_in_place(current) {
+            desired
+        } else {
+            self.next_replicas(partition)
+        };
         let next = self.limited_to(replicas);
         let partition = next.next_partition(partition.min(replicas), current.is_rollback);
         RolloutStep {
@@ -261,6 +267,36 @@ impl Rollout<'_> {
             replicas,
             on_delete: next.needs_on_delete(partition),
             baseline: None,
+        }
+    }
+
+    /// Returns whether a rollout with `maxUnavailable: 0` does without surge, to replace old groups
+    /// that do not serve in their own room.
+    ///
+    /// A surge group must not get that room: once it served, it could never give it back to the
+    /// last desired group. So the surge returns only when the desired groups are ready.
+    fn replaces_in_place(self, current: StsState) -> bool {
+        let desired = self.limits.desired_replicas;
+        let updatable = self.limits.user_partition..desired;
+        if self.floor < desired {
+            return false;
+        }
+        if self.replicas == desired {
+            return count_except(self.groups, updatable, |group| group.is_ready) > 0;
+        }
+        current.surge_lacks_room
+            && count(self.groups, desired..self.replicas, |group| group.is_ready) == 0
+            && count(self.groups, updatable, |group| {
+                group.is_old() && !group.is_ready
+            }) > 0
+    }
+
+    /// Returns the floor of the kept count. Without surge, one unready group at a time may go.
+    fn min_kept(self) -> u32 {
+        if self.replicas == self.limits.desired_replicas {
+            self.floor.min(self.replicas.saturating_sub(1))
+        } else {
+            self.floor
         }
     }
 
@@ -318,7 +354,7 @@ impl Rollout<'_> {
         let kept = if is_restored {
             0
         } else {
-            self.floor.min(self.kept(current))
+            self.min_kept().min(self.kept(current))
         };
         first_accepted(self.limits.user_partition..current, |partition| {
             self.serving(partition) >= serving && self.kept(partition) >= kept
@@ -338,7 +374,7 @@ impl Rollout<'_> {
         });
         // `OnDelete` would also update a missing leader below the user's partition.
         broken > 0
-            && self.kept(partition) > self.floor
+            && self.kept(partition) > self.min_kept()
             && count_except(self.groups, 0..user_partition, |_| true) == 0
     }
 

@@ -172,7 +172,10 @@ pub(super) fn set_conditions(
         it.type_ != QUOTA_EXCEEDED || !clock::is_implausible(it.last_transition_time.0, now)
     });
     let quota = if summary.exceeds_quota {
-        let message = "A ResourceQuota rejects a pod or another object of the set";
+        let mut message = "A ResourceQuota rejects a pod or another object of the set".to_owned();
+        if summary.conditions.contains(&UPDATING) {
+            message.push_str(". A rollout without spare quota needs maxUnavailable of at least 1");
+        }
         Some(ConditionDetail::new(QUOTA_EXCEEDED, message))
     } else {
         None

@@ -778,3 +778,29 @@ fn unready_updated_group_needs_no_on_delete() {
     let (step, deleted) = next(&config(5, 2, 0).partition(2), 5, 5, "oonOO");
     assert_eq!((step.on_delete, deleted), (false, vec![]));
 }
+
+#[test]
+fn unready_old_groups_are_replaced_in_place_if_the_surge_lacks_room() {
+    for (groups, partition, surge_lacks_room, expected) in [
+        ("oooon", 4, false, (5, vec![])),
+        ("oooon", 4, true, (4, vec![3])),
+        ("oooo-", 4, true, (4, vec![3])),
+        ("OoOOn", 4, true, (4, vec![1])),
+        ("OOOOn", 4, true, (5, vec![])),
+        // The new revision may be broken, and the old groups only loading.
+        ("ooon", 3, false, (4, vec![])),
+        ("oooN", 3, false, (4, vec![2])),
+        ("OOOn", 3, false, (4, vec![])),
+        ("OOON", 3, false, (5, vec![])),
+    ] {
+        let current = StsState {
+            replicas: u32::try_from(groups.len()).unwrap(),
+            surge_lacks_room,
+            ..four_groups(partition)
+        };
+        let (limits, states) = (config(4, 0, 1).limits(), states(groups));
+        let next = next_step(limits, Some(current), false, &states);
+        let deleted = replaceable(limits, next, &states);
+        assert_eq!((next.replicas, deleted), expected, "{groups}");
+    }
+}
