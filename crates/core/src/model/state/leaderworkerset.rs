@@ -51,6 +51,7 @@ pub fn encode_rollout_stalled() -> Annotation {
 
 /// Returns the number of groups that the ReplicaSets without a ready group had before the scale-up
 /// of a stopped rollout, until the leader Deployment has completed that scale-up.
+/// If all have a ready group, it is the number that the new one had.
 pub fn idle_limit(deployment: &Meta) -> Option<u32> {
     let value = deployment.annotation(annotation::ROLLOUT_IDLE_LIMIT);
     value.parse().ok()

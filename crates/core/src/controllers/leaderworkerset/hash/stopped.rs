@@ -14,6 +14,8 @@
 //! | 8 instead | Deployment: 8 | 6 | 2 |
 //! | | New ReplicaSet: 1 | 7 | 1 |
 //!
+//! After a scale-up, a new revision that serves is shrunk in the same way: see [`canary`].
+//!
 //! The leaders that exist only in between keep their scheduling gate.
 
 use jiff::Timestamp;
@@ -56,7 +58,7 @@ impl<'a> HashStop<'a> {
         let cause = StopCause::assess(context, new, now)?;
         let replica_sets: Vec<_> = active(snapshot)
             .into_iter()
-            .map(|replica_set| (replica_set, ReplicaSetShare::of(replica_set, snapshot)))
+            .map(|replica_set| (replica_set, ReplicaSetShare::of(replica_set, context)))
             .collect();
         // A Deployment that a policy keeps from being paused would undo every correction.
         let scaling = if overruled::last(context).is_some() {
@@ -81,7 +83,8 @@ impl<'a> HashStop<'a> {
     pub fn defers(&self, leader: &Pod) -> bool {
         self.scaling.idle_limit.is_some()
             && self.replica_sets.iter().any(|(replica_set, share)| {
-                share.is_idle() && leader.meta.is_controlled_by(&replica_set.meta.uid)
+                (share.is_idle() || share.is_new)
+                    && leader.meta.is_controlled_by(&replica_set.meta.uid)
             })
     }
 
@@ -149,17 +152,20 @@ struct ReplicaSetShare {
     /// Its `spec.replicas`.
     replicas: u32,
     ready: u32,
+    /// It has the revision that is rolled out.
+    is_new: bool,
 }
 
 impl ReplicaSetShare {
-    fn of(replica_set: &ReplicaSet, snapshot: &LwsSnapshot) -> Self {
-        let ready = snapshot.leaders.iter().filter(|leader| {
+    fn of(replica_set: &ReplicaSet, context: &LwsContext<'_>) -> Self {
+        let ready = context.snapshot.leaders.iter().filter(|leader| {
             leader.meta.is_controlled_by(&replica_set.meta.uid)
                 && GroupView::of_leader(leader).is_ready_in_deployment()
         });
         Self {
             replicas: unsigned(replica_set.replicas),
             ready: count(ready),
+            is_new: replica_set.meta.label(label::REVISION) == context.revision.key,
         }
     }
 
@@ -238,7 +244,7 @@ impl Scaling {
         }
         if desired > stored.replicas {
             let idle_limit = match idle_replicas(shares) {
-                0 => None,
+                0 => canary(shares).map(|(_, new)| stored.idle_limit.unwrap_or(new.replicas)),
                 idle => stored.idle_limit.or(Some(idle)),
             };
             return Self {
@@ -263,7 +269,9 @@ impl Scaling {
         if !stored.is_settled {
             return waiting;
         }
-        match Shrink::decide(shares, limit) {
+        match Shrink::decide(shares, limit)
+            .or_else(|| Shrink::of_canary(shares, stored.idle_limit?))
+        {
             None => Self::to(desired),
             shrink @ Some(_) => Self { shrink, ..waiting },
         }
@@ -271,6 +279,18 @@ impl Scaling {
 }
 
 impl Shrink {
+    /// Returns the [`canary`] to its size before a scale-up, unless it would get the replicas back
+    /// as the largest ReplicaSet. It keeps its ready groups.
+    fn of_canary(shares: &[ReplicaSetShare], limit: u32) -> Option<Self> {
+        let (position, new) = canary(shares)?;
+        let replicas = limit.max(new.ready);
+        let has_larger_old = shares.iter().any(|it| !it.is_new && it.replicas > replicas);
+        if replicas >= new.replicas || !has_larger_old {
+            return None;
+        }
+        Some(Self { position, replicas })
+    }
+
     /// Returns `None` if the idle ReplicaSets have at most `limit` replicas. Otherwise the oldest
     /// shrinks first, so that the revision that is rolled out keeps a group if it can.
     fn decide(shares: &[ReplicaSetShare], limit: u32) -> Option<Self> {
@@ -295,6 +315,14 @@ impl Shrink {
     }
 }
 
+/// Returns the new ReplicaSet with its position, if it serves beside old ones that all serve.
+fn canary(shares: &[ReplicaSetShare]) -> Option<(usize, &ReplicaSetShare)> {
+    if idle_replicas(shares) > 0 || shares.iter().all(|share| share.is_new) {
+        return None;
+    }
+    shares.iter().enumerate().find(|(_, share)| share.is_new)
+}
+
 fn idle_replicas(shares: &[ReplicaSetShare]) -> u32 {
     let idle = shares.iter().filter(|share| share.is_idle());
     sum(idle.map(|share| share.replicas))
@@ -313,11 +341,16 @@ mod tests {
         ReplicaSetShare {
             replicas,
             ready: replicas,
+            is_new: false,
         }
     }
 
     fn idle(replicas: u32) -> ReplicaSetShare {
-        ReplicaSetShare { replicas, ready: 0 }
+        ReplicaSetShare {
+            replicas,
+            ready: 0,
+            is_new: false,
+        }
     }
 
     fn settled(replicas: u32) -> StoredScale {
@@ -391,6 +424,31 @@ mod tests {
             limited(shrinking(8, 1, 1))
         );
         assert_eq!(decide(scaled, &[serving(7), idle(1)]), Scaling::to(8));
+    }
+
+    #[test]
+    fn scale_up_does_not_grow_a_new_revision_that_serves() {
+        let new = |replicas, ready| ReplicaSetShare {
+            replicas,
+            ready,
+            is_new: true,
+        };
+        let first = Scaling::decide(limits_for(8), settled(4), &[serving(3), new(1, 1)]);
+        assert_eq!(first.idle_limit, Some(1));
+        for (shares, limit, expected) in [
+            ([serving(6), new(2, 1)], 1, Some(1)),
+            ([serving(7), new(1, 1)], 1, None),
+            ([serving(6), new(2, 2)], 1, None),
+            // Kubernetes would give the replicas back.
+            ([serving(2), new(6, 3)], 3, None),
+        ] {
+            let stored = StoredScale {
+                idle_limit: Some(limit),
+                ..settled(8)
+            };
+            let shrink = Scaling::decide(limits_for(8), stored, &shares).shrink;
+            assert_eq!(shrink.map(|it| it.replicas), expected, "{shares:?}");
+        }
     }
 
     #[test]

@@ -36,7 +36,7 @@ pub(crate) enum Assist<'a> {
     ReplaceLeaders(&'a StatefulSet, Vec<&'a Pod>),
     /// These leaders are above the replicas.
     RemoveLeaders(&'a StatefulSet, Vec<&'a Pod>),
-    /// The ReplicaSet has no ready group, and is scaled down to this size.
+    /// The ReplicaSet is scaled down to this size, which keeps its ready groups.
     ShrinkReplicaSet(&'a ReplicaSet, u32),
 }
 

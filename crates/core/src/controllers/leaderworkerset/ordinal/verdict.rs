@@ -59,7 +59,7 @@ impl<'a> OrdinalRollout<'a> {
             _ => None,
         };
         let next = match current.zip(stop) {
-            Some((current, cause)) => stopped::next_step(limits, current, changed, &states, cause),
+            Some((current, _)) => stopped::next_step(limits, current, changed, &states),
             None => rollout::next_step(limits, current, changed, &states),
         };
         Self {

@@ -1,5 +1,5 @@
 //! Chooses the replicas and partition of the leader StatefulSet while its rollout is
-//! [stopped](StopCause).
+//! stopped.
 //!
 //! A StatefulSet creates a leader below the partition from the last revision that was completely
 //! rolled out. So a scale-up uses that revision if it raises the partition too. Updated groups that
@@ -10,7 +10,6 @@ use super::{
 };
 use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::controllers::leaderworkerset::stop::NewGroups;
-use crate::controllers::leaderworkerset::stop::cause::StopCause;
 
 /// Returns the next step of a stopped rollout. It exposes no old group.
 pub(crate) fn next_step(
@@ -18,7 +17,6 @@ pub(crate) fn next_step(
     current: StsState,
     template_changed: bool,
     groups: &GroupStates,
-    cause: StopCause,
 ) -> RolloutStep {
     // Groups that were added during the stop are capacity that the rollout must preserve later.
     let ready = count(groups, 0..u32::MAX, |group| group.is_ready);
@@ -30,11 +28,7 @@ pub(crate) fn next_step(
         floor: limits.floor(Some(baseline)),
         replicas: current.replicas.min(limits.max_replicas()),
     };
-    let stopped = StoppedRollout {
-        rollout,
-        current,
-        cause,
-    };
+    let stopped = StoppedRollout { rollout, current };
     let (replicas, partition) = if template_changed {
         let replicas = stopped.replicas(false);
         (replicas, replicas)
@@ -64,26 +58,22 @@ pub(crate) fn new_groups(current: StsState, groups: &GroupStates) -> NewGroups {
 struct StoppedRollout<'a> {
     rollout: Rollout<'a>,
     current: StsState,
-    cause: StopCause,
 }
 
 impl StoppedRollout<'_> {
-    /// Returns whether a scale-up uses the new revision. It has to serve, and after a missed
-    /// deadline it has to be the only one that does.
+    /// Returns whether a scale-up uses the new revision. It has to be the only one that serves.
     fn adds_new_groups(self) -> bool {
         let old_serves = count(
             self.rollout.groups,
             0..u32::MAX,
             GroupState::is_old_and_ready,
         ) > 0;
-        self.rollout.done() > 0 && (self.cause == StopCause::Paused || !old_serves)
+        self.rollout.done() > 0 && !old_serves
     }
 
     /// Returns the replica count, which changes only if the LeaderWorkerSet is scaled.
     fn replicas(self, adds_new: bool) -> u32 {
-        let Self {
-            rollout, current, ..
-        } = self;
+        let Self { rollout, current } = self;
         let desired = rollout.limits.desired_replicas;
         if current.desired_replicas == desired {
             return rollout.replicas.max(desired);
@@ -152,7 +142,7 @@ mod tests {
 
     impl Stopped<'_> {
         /// Returns the next `(replicas, partition)`.
-        fn step(&self, cause: StopCause, template_changed: bool) -> (u32, u32) {
+        fn step(&self, template_changed: bool) -> (u32, u32) {
             let limits = RolloutLimits {
                 max_surge: self.max_surge,
                 ..limits_for(self.desired[1])
@@ -172,7 +162,7 @@ mod tests {
                     (index, state)
                 })
                 .collect();
-            let step = next_step(limits, current, template_changed, &groups, cause);
+            let step = next_step(limits, current, template_changed, &groups);
             (step.replicas, step.partition)
         }
     }
@@ -214,11 +204,7 @@ mod tests {
                 desired,
                 max_surge,
             };
-            assert_eq!(
-                stopped.step(StopCause::DeadlineExceeded, false),
-                expected,
-                "{case}"
-            );
+            assert_eq!(stopped.step(false), expected, "{case}");
         }
     }
 
@@ -239,7 +225,7 @@ mod tests {
                 desired,
                 max_surge: 1,
             };
-            assert_eq!(stopped.step(StopCause::Paused, false), expected, "{case}");
+            assert_eq!(stopped.step(false), expected, "{case}");
         }
     }
 
@@ -252,20 +238,15 @@ mod tests {
                 desired: [4, replicas],
                 max_surge: 0,
             };
-            assert_eq!(stopped.step(StopCause::Paused, true), (replicas, replicas));
+            assert_eq!(stopped.step(true), (replicas, replicas));
         }
     }
 
     proptest! {
         #[test]
-        fn no_old_group_is_exposed(groups in "[OoNn-]{1,8}", partition in 0..9u32, before in 1..9u32, after in 1..9u32, max_surge in 0..3u32, is_paused: bool) {
-            let cause = if is_paused {
-                StopCause::Paused
-            } else {
-                StopCause::DeadlineExceeded
-            };
+        fn no_old_group_is_exposed(groups in "[OoNn-]{1,8}", partition in 0..9u32, before in 1..9u32, after in 1..9u32, max_surge in 0..3u32) {
             let stopped = Stopped { groups: &groups, partition, desired: [before, after], max_surge };
-            let (replicas, partition) = stopped.step(cause, false);
+            let (replicas, partition) = stopped.step(false);
             prop_assert!((after..=after + max_surge).contains(&replicas));
             for (index, group) in parse_groups(&groups) {
                 prop_assert!(group.is_updated || !(partition..replicas).contains(&index));
