@@ -15,19 +15,32 @@ use crate::schema::is_zero;
 pub struct CapacityPolicy {
     /// Seconds that a group may occupy nodes while one of its pods is unschedulable. It can then be
     /// recreated, so that another such group in the namespace gets the nodes. Set it above the time
-    /// to provision a node. Unlimited if unset.
+    /// to provision a node. Defaults to 300. 0 disables it.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 1))]
+    #[schemars(range(min = 0))]
     pub scheduling_deadline_seconds: Option<i32>,
-    /// Makes new pods prefer other nodes to one on which groups keep failing. Disabled if unset.
+    /// Makes new pods prefer other nodes to one on which groups keep failing. Enabled by default.
+    /// Set afterFailures to 0 to disable it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub avoid_nodes: Option<AvoidNodes>,
 }
 
 impl CapacityPolicy {
-    /// Returns `schedulingDeadlineSeconds`, or `None` if it is absent or not positive.
+    /// Returns `schedulingDeadlineSeconds`, by default 300, or `None` if it is disabled.
     pub fn scheduling_deadline(&self) -> Option<Duration> {
-        positive_seconds(self.scheduling_deadline_seconds)
+        positive_seconds(self.scheduling_deadline_seconds.or(Some(300)))
+    }
+
+    /// Returns `avoidNodes`, or `None` if it is disabled.
+    pub fn avoid_nodes(&self) -> Option<&AvoidNodes> {
+        match &self.avoid_nodes {
+            Some(avoid) if avoid.after_failures == Some(0) => None,
+            Some(avoid) => Some(avoid),
+            None => Some(&AvoidNodes {
+                after_failures: None,
+                for_seconds: None,
+            }),
+        }
     }
 }
 
@@ -35,9 +48,10 @@ impl CapacityPolicy {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct AvoidNodes {
-    /// Number of failures that must begin on a node within forSeconds. Defaults to 2.
+    /// Number of failures that must begin on a node within forSeconds. Defaults to 2. 0 disables
+    /// avoidNodes.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 1, max = MAX_AFTER_FAILURES))]
+    #[schemars(range(min = 0, max = MAX_AFTER_FAILURES))]
     pub after_failures: Option<i32>,
     /// Seconds for which a failure counts against its node. Defaults to 1800.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -5,6 +5,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::leaderworkerset::LeaderWorkerTemplate;
 use crate::packed::Packed;
 use crate::schema::{empty_as_absent, remove_description};
 
@@ -17,20 +18,22 @@ pub const MAX_RECENT_FAILURES: usize = 10;
 pub struct FailurePolicy {
     /// Termination grace period for all pods of a group that fails because a container restarted,
     /// if shorter than their own. Rollouts, scale-downs and evictions keep the full period.
+    /// Defaults to 2. 0 disables it, so that the pods keep their own period.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 1))]
-    pub termination_grace_period_seconds: Option<i32>,
+    #[schemars(range(min = 0))]
+    pub crash_grace_period_seconds: Option<i32>,
     /// Seconds that a group may take to become ready, counted from when all its pods are bound to
     /// nodes. The group is then recreated. Unlimited if unset.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub startup_deadline_seconds: Option<i32>,
     /// Seconds that a pod may be unready after its group was ready once. The group is then
-    /// recreated, in sequence with others that are unready too. Unlimited if unset.
+    /// recreated, in sequence with others that are unready too. Defaults to 120. 0 disables it.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 1))]
+    #[schemars(range(min = 0))]
     pub unready_deadline_seconds: Option<i32>,
     /// Response when a node that runs a pod of the group is lost: its Ready condition is not True.
+    /// By default, the group is recreated after 30 seconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node_lost: Option<NodeLostPolicy>,
     /// Actions for container restarts and pod deletions. Each failure gets the action of the first
@@ -44,8 +47,38 @@ pub struct FailurePolicy {
 impl FailurePolicy {
     /// Returns whether unreadiness can fail a group.
     pub fn has_deadline(&self) -> bool {
-        self.startup_deadline_seconds.is_some() || self.unready_deadline_seconds.is_some()
+        self.startup_deadline_seconds.is_some() || self.unready_deadline_seconds().is_some()
     }
+
+    /// Returns `crashGracePeriodSeconds`, by default 2, or `None` if it is disabled.
+    pub fn crash_grace_period_seconds(&self) -> Option<i32> {
+        enabled(self.crash_grace_period_seconds.unwrap_or(2))
+    }
+
+    /// Returns `unreadyDeadlineSeconds`, by default 120, or `None` if it is disabled.
+    pub fn unready_deadline_seconds(&self) -> Option<i32> {
+        enabled(self.unready_deadline_seconds.unwrap_or(120))
+    }
+
+    /// Returns `nodeLost.afterSeconds` for the groups of `template`, or `None` if it is disabled.
+    ///
+    /// The default is 30, except for groups that are meant to outlive the loss of a pod.
+    pub fn node_lost_after_seconds(&self, template: &LeaderWorkerTemplate) -> Option<i32> {
+        match self.node_lost.as_ref().and_then(|lost| lost.after_seconds) {
+            Some(seconds) => enabled(seconds),
+            None if template.recreates_groups() => Some(30),
+            None => None,
+        }
+    }
+
+    /// Returns `nodeLost.forceDeleteAfterSeconds`, which has no default.
+    pub fn force_delete_after_seconds(&self) -> Option<i32> {
+        self.node_lost.as_ref()?.force_delete_after_seconds
+    }
+}
+
+fn enabled(seconds: i32) -> Option<i32> {
+    if seconds > 0 { Some(seconds) } else { None }
 }
 
 /// Response to the loss of a node.
@@ -53,7 +86,8 @@ impl FailurePolicy {
 #[serde(rename_all = "camelCase", default)]
 pub struct NodeLostPolicy {
     /// Seconds that a node may be not Ready or deleted before the groups with a pod on it are
-    /// recreated. This does not count toward maxGroupRestarts. Disabled if unset.
+    /// recreated. This does not count toward maxGroupRestarts. Defaults to 30, or to 0 with
+    /// restartPolicy None. 0 disables it.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub after_seconds: Option<i32>,

@@ -174,16 +174,16 @@ pub struct LeaderWorkerSetSpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub placement_policy: Option<GroupPlacement>,
     /// Detection of failed groups and the response to them (extension). A change applies to running
-    /// groups without a rollout.
+    /// groups without a rollout. An empty object enables the defaults of its fields.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failure_policy: Option<FailurePolicy>,
     /// Limits how many groups evictions, such as those of a node drain, can disrupt at once
     /// (extension). The controller creates a PodDisruptionBudget for it. In a DisaggregatedSet, it
-    /// counts the role's groups in all slices.
+    /// counts the role's groups in all slices. An empty object allows one group at a time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disruption_policy: Option<DisruptionPolicy>,
     /// Placement of groups on a cluster that is full or has faulty nodes (extension). A change
-    /// applies without a rollout.
+    /// applies without a rollout. An empty object enables the defaults of its fields.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub capacity_policy: Option<CapacityPolicy>,
     /// Seconds that all pods of a group must be ready before it counts as available (extension).
@@ -255,14 +255,14 @@ impl LeaderWorkerSetSpec {
         self.min_ready_seconds.unwrap_or(0).max(0)
     }
 
-    /// Returns `capacityPolicy.schedulingDeadlineSeconds`, if it is set.
+    /// Returns `capacityPolicy.schedulingDeadlineSeconds`, if it is enabled.
     pub fn scheduling_deadline(&self) -> Option<Duration> {
         self.capacity_policy.as_ref()?.scheduling_deadline()
     }
 
-    /// Returns `capacityPolicy.avoidNodes`, if it is set.
+    /// Returns `capacityPolicy.avoidNodes`, if it is enabled.
     pub fn avoid_nodes(&self) -> Option<&AvoidNodes> {
-        self.capacity_policy.as_ref()?.avoid_nodes.as_ref()
+        self.capacity_policy.as_ref()?.avoid_nodes()
     }
 
     /// Returns `maxUnavailable` in groups or as a percentage, by default 1.
@@ -562,18 +562,30 @@ impl RestartBackoff {
     }
 }
 
-/// A disruption budget in groups. Exactly one field must be set.
+/// A disruption budget in groups. At most one field can be set.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct DisruptionPolicy {
     /// Maximum unavailable groups after an eviction: a number, or a percentage of replicas (rounded
-    /// up). Cannot be combined with minAvailable.
+    /// up). Cannot be combined with minAvailable. Defaults to 1 if neither is set. 100% allows
+    /// every eviction.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_unavailable: Option<IntOrString>,
     /// Minimum available groups after an eviction: a number, or a percentage of replicas (rounded
     /// up). Cannot be combined with maxUnavailable.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub min_available: Option<IntOrString>,
+}
+
+impl DisruptionPolicy {
+    /// Returns `maxUnavailable`, by default 1 unless `minAvailable` is set.
+    pub fn max_unavailable(&self) -> Option<&IntOrString> {
+        static DEFAULT: IntOrString = IntOrString::Int(1);
+        match (&self.max_unavailable, &self.min_available) {
+            (None, None) => Some(&DEFAULT),
+            (max, _) => max.as_ref(),
+        }
+    }
 }
 
 /// Division of a group into subgroups.
@@ -670,7 +682,7 @@ pub struct LeaderWorkerSetStatus {
     /// leader (extension).
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub node_failures: BTreeMap<String, NodeFailure>,
-    /// Revisions that have or recently had an available group, if capacityPolicy.avoidNodes is set.
+    /// Revisions that have or recently had an available group, if capacityPolicy.avoidNodes is on.
     /// Only their failures count against a node (extension).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = MAX_WORKING_REVISIONS), extend("x-kubernetes-list-type" = "atomic"))]

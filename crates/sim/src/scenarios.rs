@@ -49,6 +49,7 @@ mod node_loss;
 mod ordinal;
 mod other_writers;
 mod ownership;
+mod policy_defaults;
 mod rejections;
 mod requests;
 mod rollouts;
@@ -94,6 +95,7 @@ pub fn suite(name: &str) -> Vec<Scenario> {
         "drains" => drains::scenarios(),
         "managers" => managers::scenarios(),
         "node_loss" => node_loss::scenarios(),
+        "policy_defaults" => policy_defaults::scenarios(),
         "ds" => ds::scenarios(),
         "ds_safe_rollouts" => ds_safe_rollouts::scenarios(),
         "ds_scaling_policy" => ds_scaling_policy::scenarios(),

@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 fn policy() -> Value {
-    json!({"disruptionPolicy": {"maxUnavailable": 1}})
+    json!({"disruptionPolicy": {}})
 }
 
 /// Returns a pod template that selects the nodes with the label `pool=<pool>`.

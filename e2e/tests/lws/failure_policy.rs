@@ -58,7 +58,7 @@ async fn recreate(
 async fn crash_shortens_the_grace_period_and_eviction_is_not_counted_as_a_restart() -> Result<()> {
     on_shared_cluster(async |ctx| {
         for (name, identity) in [("ordinal", "Ordinal"), ("hash", "Hash")] {
-            let policy = json!({"terminationGracePeriodSeconds": 2, "rules": [{
+            let policy = json!({"crashGracePeriodSeconds": 2, "rules": [{
                 "action": "RecreateGroupAndIgnoreMaxRestarts",
                 "onPodConditions": [{"type": "DisruptionTarget"}],
             }]});
@@ -170,7 +170,7 @@ async fn policy_of_a_role_is_changed_without_a_rollout() -> Result<()> {
             DsBuilder::new("llm", &[("prefill", 2), ("decode", 1)])
                 .role("decode", json!({"spec": spec}))
         };
-        ctx.create_ds_and_wait(ds(&json!({"terminationGracePeriodSeconds": 2})))
+        ctx.create_ds_and_wait(ds(&json!({"crashGracePeriodSeconds": 2})))
             .await?;
         let table = ctx.kubectl(&["get", "dset", "--no-headers"]).await?;
         let row: Vec<_> = table.split_whitespace().take(5).collect();

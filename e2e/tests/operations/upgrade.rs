@@ -20,12 +20,12 @@ const LWS_NAMES: [&str; 4] = ["plain", "perreplica", "subgroups", "hash"];
 /// The name of the recorded DisaggregatedSet, short for its roles prefill and decode.
 const DS_NAME: &str = "pd";
 
-/// Returns the policies of `examples/vllm/production.yaml`.
+/// Returns all policies, with explicit values.
 fn policies() -> Value {
     json!({
         "disruptionPolicy": {"maxUnavailable": 1},
         "failurePolicy": {
-            "terminationGracePeriodSeconds": 2,
+            "crashGracePeriodSeconds": 2,
             "startupDeadlineSeconds": 3600,
             "unreadyDeadlineSeconds": 120,
             "nodeLost": {"afterSeconds": 30, "forceDeleteAfterSeconds": 30},

@@ -333,7 +333,7 @@ impl DisruptionBudgets {
 
     fn protection_of(&self, name: &str, scope: &Scope) -> (Protection, String) {
         if disruption_budget::min_available(&scope.policy, 0).is_none() {
-            let message = "disruptionPolicy needs a number or percentage in exactly one field";
+            let message = "disruptionPolicy allows a number or percentage in at most one field";
             return (Protection::InvalidPolicy, message.to_owned());
         }
         let pending = |name: &str, state: &str| {

@@ -120,5 +120,6 @@ fn pool(pod: &Value) -> &str {
 }
 
 fn has_deadline(lws: &Value) -> bool {
-    lws["spec"]["capacityPolicy"]["schedulingDeadlineSeconds"].is_number()
+    let policy = &lws["spec"]["capacityPolicy"];
+    policy.is_object() && policy["schedulingDeadlineSeconds"] != 0
 }

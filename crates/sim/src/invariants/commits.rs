@@ -395,7 +395,8 @@ fn check_pod(
         Some(Reason::LeaderTerminated) if !is_live(pod) => Ok(()),
         Some(Reason::OrphanObsolete) if controller(pod).is_none() && !is_leader(pod) => Ok(()),
         Some(Reason::GroupCrashed)
-            if policy(store, commit)["terminationGracePeriodSeconds"].is_number()
+            if policy(store, commit).is_object()
+                && policy(store, commit)["crashGracePeriodSeconds"] != 0
                 && history
                     .leader_of(pod)
                     .is_some_and(|leader| history.failures.contains_key(&leader)) =>

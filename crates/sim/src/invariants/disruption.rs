@@ -96,6 +96,7 @@ impl<'a> Groups<'a> {
         let policy = &spec["disruptionPolicy"];
         let min_available = match policy["minAvailable"].as_i64() {
             Some(groups) => groups,
+            None if policy.as_object()?.is_empty() => slices * number(spec, "/replicas") - 1,
             None => slices * number(spec, "/replicas") - policy["maxUnavailable"].as_i64()?,
         };
         let mut missing = BTreeMap::new();

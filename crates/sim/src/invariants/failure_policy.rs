@@ -22,11 +22,12 @@ pub fn has_action(store: &Store, pod: &Commit, action: &str) -> bool {
 
 /// Returns whether a pod of the leader's group is unready and older than a deadline.
 pub fn is_overdue(store: &Store, leader: &Commit) -> bool {
-    let fields = ["startupDeadlineSeconds", "unreadyDeadlineSeconds"];
-    let deadlines = fields
-        .iter()
-        .filter_map(|field| policy(store, leader)[field].as_i64());
-    let Some(seconds) = deadlines.min() else {
+    let policy = policy(store, leader);
+    let deadlines = [
+        policy["startupDeadlineSeconds"].as_i64(),
+        unready_deadline(policy),
+    ];
+    let Some(seconds) = deadlines.into_iter().flatten().min() else {
         return false;
     };
     store.list(Kind::Pod).any(|(_, pod)| {
@@ -38,6 +39,13 @@ pub fn is_overdue(store: &Store, leader: &Commit) -> bool {
     })
 }
 
+fn unready_deadline(policy: &Value) -> Option<i64> {
+    match policy.as_object()?.get("unreadyDeadlineSeconds") {
+        Some(seconds) => seconds.as_i64().filter(|seconds| *seconds > 0),
+        None => Some(120),
+    }
+}
+
 /// The time by which a write may follow the decision for it.
 const WRITE_DELAY_SECONDS: i64 = 5;
 
@@ -47,7 +55,7 @@ pub fn check_pace(store: &Store, commit: &Commit) -> Result<(), Violation> {
     if !records_unready_deadline(commit) {
         return Ok(());
     }
-    let Some(period) = policy(store, commit)["unreadyDeadlineSeconds"].as_i64() else {
+    let Some(period) = unready_deadline(policy(store, commit)) else {
         return Ok(());
     };
     let has_role =

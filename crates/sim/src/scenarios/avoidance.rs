@@ -16,7 +16,7 @@ pub fn scenarios() -> Vec<Scenario> {
         for (title, case) in scripts(identity) {
             all.push(case.named(&name(title)));
         }
-        let recorded = json!({"failurePolicy": {"terminationGracePeriodSeconds": 5}});
+        let recorded = json!({"failurePolicy": {"crashGracePeriodSeconds": 5}});
         for (title, spec) in [
             ("crashes", avoiding(identity).max_restarts(3)),
             (
@@ -134,7 +134,7 @@ fn ds(identity: &str) -> Case {
 }
 
 fn policy(seconds: i64) -> Value {
-    json!({"capacityPolicy": {"avoidNodes": {"forSeconds": seconds}}})
+    json!({"capacityPolicy": {"schedulingDeadlineSeconds": 0, "avoidNodes": {"forSeconds": seconds}}})
 }
 
 /// Returns one group of two pods, whose failures outlast the run.

@@ -135,11 +135,11 @@ fn manager_faults() -> Faults {
 /// Returns the optional fields of a LeaderWorkerSet or a role.
 fn role_policies() -> Vec<Value> {
     vec![
-        json!({"failurePolicy": {"terminationGracePeriodSeconds": 2}}),
+        json!({"failurePolicy": {"crashGracePeriodSeconds": 2}}),
         json!({"failurePolicy": {"unreadyDeadlineSeconds": 120}}),
         json!({"disruptionPolicy": {"maxUnavailable": 1}}),
         json!({"capacityPolicy": {"schedulingDeadlineSeconds": 30}}),
-        json!({"capacityPolicy": {"avoidNodes": {"forSeconds": 600}}}),
+        json!({"capacityPolicy": {"schedulingDeadlineSeconds": 30, "avoidNodes": {"forSeconds": 600}}}),
         json!({"leaderWorkerTemplate": {"restartBackoff": {"baseSeconds": 2, "capSeconds": 8}}}),
         json!({"leaderWorkerTemplate": {"maxGroupRestarts": 100}}),
         json!({"startupPolicy": "LeaderReady"}),

@@ -38,7 +38,7 @@ fn for_identity(identity: &str, spec: &LwsSpec) -> Vec<Scenario> {
     let with = |policy: Value| spec.clone().with(json!({"failurePolicy": policy}));
     let on_crash = |action: &str| {
         let rule = json!({"action": action, "containerNames": ["main"]});
-        with(json!({"terminationGracePeriodSeconds": 2, "rules": [rule]}))
+        with(json!({"crashGracePeriodSeconds": 2, "rules": [rule]}))
     };
     let crash = || DisruptPod(0, 1, PodFault::Event(Event::Restart));
     let crashed = |spec| {
@@ -129,7 +129,7 @@ fn for_identity(identity: &str, spec: &LwsSpec) -> Vec<Scenario> {
 }
 
 /// Checks the grace period of the first deletion of every bound pod.
-fn grace_periods(expected: i64) -> impl Check {
+pub(super) fn grace_periods(expected: i64) -> impl Check {
     move |world: &World| {
         commits(world, Kind::Pod)
             .filter(|commit| starts_deletion(commit))

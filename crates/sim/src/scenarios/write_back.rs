@@ -76,7 +76,7 @@ fn random_fields(rng: &mut Rng) -> Value {
     for (name, value) in [
         ("capacityPolicy", json!({"schedulingDeadlineSeconds": 60})),
         ("disruptionPolicy", json!({"maxUnavailable": 1})),
-        ("failurePolicy", json!({"terminationGracePeriodSeconds": 1})),
+        ("failurePolicy", json!({"crashGracePeriodSeconds": 1})),
         ("minReadySeconds", json!(1)),
         ("progressDeadlineSeconds", json!(600)),
         ("revisionHistoryLimit", json!(2)),

@@ -117,8 +117,9 @@ pub fn scenarios() -> Vec<Scenario> {
 fn with_deadline(spec: LwsSpec) -> LwsSpec {
     let containers =
         json!([{"name": "main", "image": "v1", "resources": {"limits": {"example.com/gpu": "1"}}}]);
+    let policy = json!({"schedulingDeadlineSeconds": 30, "avoidNodes": {"afterFailures": 0}});
     spec.template(json!({"workerTemplate": {"spec": {"containers": containers}}}))
-        .with(json!({"capacityPolicy": {"schedulingDeadlineSeconds": 30}}))
+        .with(json!({"capacityPolicy": policy}))
 }
 
 /// `capacity` is the number of pods that each of the three nodes can hold.
@@ -165,7 +166,7 @@ fn random(identity: &str, rng: &mut Rng) -> Case {
         .check(nothing_is_gated)
 }
 
-fn serving(groups: usize) -> impl Check {
+pub(super) fn serving(groups: usize) -> impl Check {
     move |world: &World| equal("serving groups", serving_groups(&world.store), groups)
 }
 

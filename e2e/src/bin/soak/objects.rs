@@ -89,7 +89,7 @@ fn group_policies(index: i64) -> Value {
         "disruptionPolicy": {"maxUnavailable": 1},
         "leaderWorkerTemplate": {"restartBackoff": {"baseSeconds": 1, "capSeconds": 8}},
         "failurePolicy": {
-            "terminationGracePeriodSeconds": CRASH_GRACE_SECONDS,
+            "crashGracePeriodSeconds": CRASH_GRACE_SECONDS,
             "startupDeadlineSeconds": 600,
             "unreadyDeadlineSeconds": 300,
             "nodeLost": {"afterSeconds": 300, "forceDeleteAfterSeconds": 30},

@@ -90,11 +90,11 @@ fn lws_fields_have_limits_and_defaults() {
         ),
         (
             "spec.capacityPolicy.schedulingDeadlineSeconds",
-            json!({"type": "integer", "format": "int32", "minimum": 1, "maximum": i32::MAX}),
+            json!({"type": "integer", "format": "int32", "minimum": 0, "maximum": i32::MAX}),
         ),
         (
             "spec.capacityPolicy.avoidNodes.afterFailures",
-            json!({"type": "integer", "format": "int32", "minimum": 1, "maximum": 10}),
+            json!({"type": "integer", "format": "int32", "minimum": 0, "maximum": 10}),
         ),
         (
             "spec.scheduling.disruptionMode.single",

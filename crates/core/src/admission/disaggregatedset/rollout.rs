@@ -6,6 +6,7 @@ use lws_api::disaggregatedset::DisaggregatedSetSpec;
 use super::role::{RoleView, static_replicas};
 use crate::admission::lws::rollout::{
     BOTH_ZERO, CONFIGURATION_PATH, blocks_rollout, check_limit, check_timing,
+    warn_of_short_progress_deadline,
 };
 use crate::model::{ErrorList, IntOrPercent};
 
@@ -49,6 +50,8 @@ pub(super) fn check_timings(
     );
     for view in roles {
         let own = view.spec;
+        let deadline = own.progress_deadline_seconds.or(shared_deadline);
+        warn_of_short_progress_deadline(&view.field_path("spec"), own, deadline, errors);
         check_timing(
             &view.field_path("spec"),
             own.min_ready_seconds

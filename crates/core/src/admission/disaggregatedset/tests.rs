@@ -247,7 +247,7 @@ fn applies_leaderworkerset_rules_to_roles() {
             vec![at("leaderWorkerTemplate.restartBackoff.baseSeconds: Invalid value")],
         ),
         (
-            spec(json!({"capacityPolicy": {"schedulingDeadlineSeconds": 0}})),
+            spec(json!({"capacityPolicy": {"schedulingDeadlineSeconds": -1}})),
             vec![at("capacityPolicy.schedulingDeadlineSeconds: Invalid value")],
         ),
         (
@@ -604,6 +604,17 @@ fn invalid_stored_object_stays_editable() {
     assert_eq!(create(&stored).len(), 1);
     let edited = merged(stored.clone(), json!({"spec": {"scalingPolicy": {}}}));
     assert!(update(&stored, &edited).is_empty());
+}
+
+#[test]
+fn progress_deadline_below_the_startup_deadline_of_a_role_warns() {
+    for (shared, own, expected) in [(59, None, 1), (59, Some(60), 0), (60, Some(59), 1)] {
+        let policy = json!({"startupDeadlineSeconds": 60});
+        let mut object =
+            role(json!({"spec": {"failurePolicy": policy, "progressDeadlineSeconds": own}}));
+        object["spec"]["progressDeadlineSeconds"] = json!(shared);
+        assert_eq!(error_list(&object).warnings().len(), expected, "{own:?}");
+    }
 }
 
 #[test]

@@ -18,13 +18,21 @@ pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
             policy.scheduling_deadline_seconds,
         ),
         ("avoidNodes.afterFailures", avoid_nodes.after_failures),
-        ("avoidNodes.forSeconds", avoid_nodes.for_seconds),
     ] {
         if let Some(value) = value
-            && value <= 0
+            && value < 0
         {
-            errors.invalid(format!("{PATH}.{field}"), value, "must be greater than 0");
+            errors.invalid(format!("{PATH}.{field}"), value, "must not be negative");
         }
+    }
+    if let Some(seconds) = avoid_nodes.for_seconds
+        && seconds <= 0
+    {
+        errors.invalid(
+            format!("{PATH}.avoidNodes.forSeconds"),
+            seconds,
+            "must be greater than 0",
+        );
     }
     if let Some(failures) = avoid_nodes.after_failures
         && failures > MAX_AFTER_FAILURES
@@ -35,7 +43,8 @@ pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
             format!("must not be greater than {MAX_AFTER_FAILURES}"),
         );
     }
-    if policy.scheduling_deadline_seconds.is_some() {
+    // A default without an effect is no mistake of the user.
+    if policy.scheduling_deadline_seconds > Some(0) {
         warn_if_never_partial(lws, errors);
     }
 }

@@ -14,10 +14,10 @@ pub(super) fn check(spec: &LeaderWorkerSetSpec, groups: Option<i32>, errors: &mu
     let Some(policy) = &spec.disruption_policy else {
         return;
     };
-    let (field, value) = match (&policy.max_unavailable, &policy.min_available) {
+    let (field, value) = match (policy.max_unavailable(), &policy.min_available) {
         (Some(value), None) => ("maxUnavailable", value),
         (None, Some(value)) => ("minAvailable", value),
-        (None, None) => return errors.required(PATH, "must set maxUnavailable or minAvailable"),
+        (None, None) => return,
         (Some(_), Some(_)) => {
             return errors.forbidden(
                 format!("{PATH}.minAvailable"),
@@ -43,13 +43,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn needs_one_valid_limit_and_warns_if_drains_are_blocked() {
+    fn allows_one_valid_limit_and_warns_if_drains_are_blocked() {
         for (policy, error, warnings) in [
             (json!({"maxUnavailable": "1%"}), None, 0),
             (json!({"minAvailable": 3}), None, 0),
             (json!({"minAvailable": "80%"}), None, 1),
             (json!({"maxUnavailable": 0}), None, 1),
-            (json!({}), Some(""), 0),
+            (json!({}), None, 0),
             (json!({"maxUnavailable": -1}), Some(".maxUnavailable"), 0),
             (json!({"minAvailable": "101%"}), Some(".minAvailable"), 0),
             (

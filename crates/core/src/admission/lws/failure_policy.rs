@@ -16,10 +16,11 @@ pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
     let Some(policy) = &lws.spec.failure_policy else {
         return;
     };
+    // These rules read what the user has set, so that no default causes an error or a warning.
     for (field, is_set) in [
         (
-            "terminationGracePeriodSeconds",
-            policy.termination_grace_period_seconds.is_some(),
+            "crashGracePeriodSeconds",
+            policy.crash_grace_period_seconds > Some(0),
         ),
         (
             "startupDeadlineSeconds",
@@ -27,7 +28,7 @@ pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
         ),
         (
             "unreadyDeadlineSeconds",
-            policy.unready_deadline_seconds.is_some(),
+            policy.unready_deadline_seconds > Some(0),
         ),
         ("rules", !policy.rules.is_empty()),
     ] {
@@ -39,7 +40,7 @@ pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
         }
     }
     if let Some(node_lost) = &policy.node_lost
-        && node_lost.after_seconds.is_some()
+        && node_lost.after_seconds > Some(0)
         && node_lost.force_delete_after_seconds.is_none()
         && lws.spec.group_identity() == GroupIdentity::Ordinal
     {

@@ -36,6 +36,7 @@ pub(super) fn check(
         new.revision_history_limit,
         errors,
     );
+    warn_of_short_progress_deadline("spec", new, new.progress_deadline_seconds, errors);
     // Scaling through the scale subresource bypasses this webhook, and can make a percentage round
     // down to 0 groups. That must not block later updates of other fields.
     let inputs = |spec: &LeaderWorkerSetSpec| {
@@ -49,6 +50,26 @@ pub(super) fn check(
         && blocks_rollout(&unavailable, &surge, new.replicas())
     {
         errors.invalid(path("maxUnavailable"), unavailable, BOTH_ZERO);
+    }
+}
+
+/// Warns if a rollout of the `spec` at `path` can time out while a group may still be starting.
+pub(in crate::admission) fn warn_of_short_progress_deadline(
+    path: &str,
+    spec: &LeaderWorkerSetSpec,
+    progress_deadline: Option<i32>,
+    errors: &mut ErrorList,
+) {
+    if let Some(policy) = &spec.failure_policy
+        && let Some(startup) = policy.startup_deadline_seconds
+        && let Some(progress) = progress_deadline
+        && progress < startup
+    {
+        errors.warn(format!(
+            "progressDeadlineSeconds ({progress}) is below \
+             {path}.failurePolicy.startupDeadlineSeconds ({startup}), so a slow start stalls a \
+             healthy rollout; raise progressDeadlineSeconds"
+        ));
     }
 }
 

@@ -11,7 +11,7 @@ use crate::testing::{Builder, CacheExt, NOW, at, disaggregated_set, key, lws, no
 const REJECTION: &str = "UnexpectedAdmissionError";
 
 fn policy() -> Value {
-    json!({"capacityPolicy": {"avoidNodes": {}}})
+    json!({"capacityPolicy": {"schedulingDeadlineSeconds": 0, "avoidNodes": {}}})
 }
 
 /// Starts the set `x`, whose revision `r` is known to work.

@@ -251,7 +251,7 @@ pub(super) fn exceeded_deadline<'a>(
     }
     let pod = GroupView::longest_unready(group.members(), &group.snapshot.ignored_containers())?;
     let (kind, seconds, start) = if state::was_ready(&group.leader.meta) {
-        let seconds = policy.unready_deadline_seconds?;
+        let seconds = policy.unready_deadline_seconds()?;
         let start = unready_since(group, timers.now)?;
         (FailureKind::UnreadyDeadline, seconds, start)
     } else {
@@ -272,7 +272,7 @@ pub(super) fn exceeded_deadline<'a>(
 /// Returns the start of the unready deadline, if that deadline is running.
 pub(super) fn unready_since(group: &GroupContext<'_>, now: Timestamp) -> Option<Timestamp> {
     let policy = group.failure_policy()?;
-    if policy.unready_deadline_seconds.is_none() || !state::was_ready(&group.leader.meta) {
+    if policy.unready_deadline_seconds().is_none() || !state::was_ready(&group.leader.meta) {
         return None;
     }
     let ignored = group.snapshot.ignored_containers();
@@ -283,10 +283,8 @@ pub(super) fn unready_since(group: &GroupContext<'_>, now: Timestamp) -> Option<
 /// nowhere to go. The deadlines do not apply in either case.
 fn awaits_node(group: &GroupContext<'_>, policy: &FailurePolicy) -> bool {
     let nodes = &group.snapshot.lost_nodes;
-    let is_handled = policy
-        .node_lost
-        .as_ref()
-        .is_some_and(|lost| lost.after_seconds.is_some());
+    let template = &group.spec.leader_worker_template;
+    let is_handled = policy.node_lost_after_seconds(template).is_some();
     let can_move = |pod: &Pod| {
         nodes.cluster_stable_since.is_some()
             && group.snapshot.pools.of(pod).usable_since().is_some()

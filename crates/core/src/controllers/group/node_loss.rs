@@ -9,7 +9,7 @@
 use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
-use lws_api::failure::NodeLostPolicy;
+use lws_api::failure::FailurePolicy;
 
 use super::context::{GroupContext, Timers};
 use super::snapshot::{GroupSnapshot, was_worker_of};
@@ -88,13 +88,12 @@ impl<'a> LostPod<'a> {
     }
 }
 
-/// Returns `failurePolicy.nodeLost`, unless the spec has settings that this version cannot
-/// interpret.
-fn policy(lws: &Lws) -> Option<&NodeLostPolicy> {
+/// Returns `failurePolicy`, unless the spec has settings that this version cannot interpret.
+fn policy(lws: &Lws) -> Option<&FailurePolicy> {
     if lws.unsupported.is_undecodable() || lws.unsupported.blocks_recreation() {
         return None;
     }
-    lws.spec.failure_policy.as_ref()?.node_lost.as_ref()
+    lws.spec.failure_policy.as_ref()
 }
 
 /// Returns the pod for which the group is recreated, because its node has been lost for
@@ -112,8 +111,9 @@ pub(super) fn lost_member<'a>(
     if snapshot.lost_nodes.is_empty() {
         return None;
     }
+    let template = &group.spec.leader_worker_template;
     let after = match (policy(group.lws), snapshot.lost_nodes.cluster_stable_since) {
-        (Some(policy), Some(_)) => policy.after_seconds.map(seconds),
+        (Some(policy), Some(_)) => policy.node_lost_after_seconds(template).map(seconds),
         (None, _) | (_, None) => None,
     };
     let mut pods: Vec<&Pod> = group.members().collect();
@@ -236,7 +236,7 @@ fn unreachable_pod<'a>(
     if !is_member || snapshot.has_foreign_controller(lws, pod) {
         return None;
     }
-    if let Some(delay) = policy.force_delete_after_seconds
+    if let Some(delay) = policy.force_delete_after_seconds()
         && lost.is_overdue(snapshot, deadline, seconds(delay), timers)
     {
         return Some(StuckPod::Unreachable(lost, lws));
@@ -244,7 +244,7 @@ fn unreachable_pod<'a>(
     // Kubernetes force-deletes the pods of a deleted node too, but only about a minute later. No
     // kubelet uses their grace period, and the replacement waits for them.
     if lost.node == NodeState::Deleted
-        && let Some(delay) = policy.after_seconds
+        && let Some(delay) = policy.node_lost_after_seconds(&lws.spec.leader_worker_template)
         && lost.is_overdue(snapshot, Timestamp::MIN, seconds(delay), timers)
     {
         return Some(StuckPod::Unreachable(lost, lws));

@@ -44,7 +44,7 @@ impl PacingSnapshot {
         cache: &Cache,
     ) -> Option<Self> {
         let policy = lws.spec.failure_policy.as_ref()?;
-        let unready_deadline = policy.unready_deadline_seconds?;
+        let unready_deadline = policy.unready_deadline_seconds()?;
         let is_ready = leader.containers_ready && workers.iter().all(|pod| pod.containers_ready);
         if is_ready || !state::was_ready(&leader.meta) {
             return None;

@@ -10,7 +10,7 @@ use crate::plan::{Intent, OnError, PodFailureKind, Propagation, Reason, Recorded
 
 /// Builds the `removal` of a group in which a pod failed.
 ///
-/// After a crash, `failurePolicy.terminationGracePeriodSeconds` shortens the grace period of the
+/// After a crash, `failurePolicy.crashGracePeriodSeconds` shortens the grace period of the
 /// pods. A second deletion does not shorten a termination that the kubelet has started, so the
 /// workers are then deleted before their leader, whose deletion starts the garbage collector.
 pub(super) fn after_failure(group: &GroupContext<'_>, removal: &Removal<'_>) -> Vec<Step> {
@@ -41,12 +41,11 @@ pub(super) fn after_failure(group: &GroupContext<'_>, removal: &Removal<'_>) -> 
 /// Returns the grace period of the failure policy, in seconds, if a container has crashed.
 fn crash_grace_period(group: &GroupContext<'_>) -> Option<u32> {
     let policy = group.lws.spec.failure_policy.as_ref()?;
-    let seconds = policy.termination_grace_period_seconds?;
+    let seconds = policy.crash_grace_period_seconds()?;
     if RecordedFailure::read(group.leader)?.cause.kind != PodFailureKind::Restarted {
         return None;
     }
-    // With 0, the pods would be removed while their containers still run.
-    Some(seconds.max(1).unsigned_abs())
+    Some(seconds.unsigned_abs())
 }
 
 /// Shortens the grace period in the worker StatefulSet's template, because it may replace deleted

@@ -4,11 +4,11 @@ use super::*;
 fn values_out_of_range_are_reported_at_their_field() {
     for (policy, field) in [
         (
-            json!({"schedulingDeadlineSeconds": 0}),
+            json!({"schedulingDeadlineSeconds": -1}),
             "schedulingDeadlineSeconds",
         ),
         (
-            json!({"avoidNodes": {"afterFailures": 0}}),
+            json!({"avoidNodes": {"afterFailures": -1}}),
             "avoidNodes.afterFailures",
         ),
         (

@@ -63,3 +63,29 @@ fn ordinal_node_loss_without_force_deletion_warns() {
         assert_eq!(result.warnings().len(), expected, "{identity} {force:?}");
     }
 }
+
+#[test]
+fn progress_deadline_below_the_startup_deadline_warns() {
+    for (progress, expected) in [(None, 0), (Some(59), 1), (Some(60), 0)] {
+        let policy = json!({"startupDeadlineSeconds": 60});
+        let object = spec(json!({"failurePolicy": policy, "progressDeadlineSeconds": progress}));
+        let result = validate(&object, None, &Capabilities::default());
+        assert_eq!(result.warnings().len(), expected, "{progress:?}");
+    }
+}
+
+#[test]
+fn empty_policies_stay_empty_and_cause_no_error_or_warning() {
+    for restart_policy in ["None", "RecreateGroupOnPodRestart"] {
+        for policy in ["failurePolicy", "disruptionPolicy", "capacityPolicy"] {
+            let template = json!({"restartPolicy": restart_policy});
+            let object = spec(json!({policy: {}, "leaderWorkerTemplate": template}));
+            assert_eq!(object["spec"][policy], json!({}));
+            let result = validate(&object, None, &Capabilities::default());
+            assert!(
+                result.is_empty() && result.warnings().is_empty(),
+                "{policy}"
+            );
+        }
+    }
+}

@@ -21,7 +21,7 @@ fn failures(entries: &[(&str, i64)]) -> Value {
 }
 
 fn policy() -> Value {
-    json!({"capacityPolicy": {"avoidNodes": {"forSeconds": 100}}})
+    json!({"capacityPolicy": {"schedulingDeadlineSeconds": 0, "avoidNodes": {"forSeconds": 100}}})
 }
 
 /// Builds the log of a set that avoids a node after 2 failures within 100 seconds.

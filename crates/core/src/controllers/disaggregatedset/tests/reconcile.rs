@@ -339,7 +339,7 @@ fn restart_and_replacement_settings_are_patched_in_place() {
 
 #[test]
 fn capacity_policy_is_patched_in_place() {
-    let policy = json!({"capacityPolicy": {"schedulingDeadlineSeconds": 60, "avoidNodes": {}}});
+    let policy = json!({"capacityPolicy": {}});
     let with = nginx(policy.clone(), json!({}));
     let without = nginx(json!({}), json!({}));
     for (ds, running, expected) in [

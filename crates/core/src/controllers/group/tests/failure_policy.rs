@@ -1,4 +1,4 @@
-//! Rules, deadlines, `failurePolicy.terminationGracePeriodSeconds` and the status entry of a
+//! Rules, deadlines, `failurePolicy.crashGracePeriodSeconds` and the status entry of a
 //! failure.
 //!
 //! In the [fixture](super::fixture), LeaderWorkerSet `x` has revision `r`. Its group 0 is leader
@@ -26,7 +26,7 @@ fn running(policy: Value) -> Fixture {
 }
 
 fn with_rules() -> Fixture {
-    let mut fixture = running(json!({"terminationGracePeriodSeconds": 2, "rules": [
+    let mut fixture = running(json!({"crashGracePeriodSeconds": 2, "rules": [
         {"action": "Ignore", "containerNames": ["log"]},
         {"action": "FailGroup", "onExitCodes": {"operator": "In", "values": [42]}},
         {"action": "Ignore", "containerNames": ["proxy"], "onExitCodes": {"operator": "NotIn", "values": [1]}},
@@ -317,8 +317,11 @@ fn deadlines_do_not_apply_if_the_restart_policy_never_recreates_groups() {
 #[test]
 fn deadline_waits_for_a_lost_node_only_if_the_policy_recreates_its_groups() {
     for (node_lost, expected) in [
-        (Value::Null, Some(RecreateGroup)),
-        (json!({"forceDeleteAfterSeconds": 20}), Some(RecreateGroup)),
+        (json!({"afterSeconds": 0}), Some(RecreateGroup)),
+        (
+            json!({"afterSeconds": 0, "forceDeleteAfterSeconds": 20}),
+            Some(RecreateGroup),
+        ),
         (json!({"afterSeconds": 9000}), None),
     ] {
         let policy = json!({"startupDeadlineSeconds": 100, "nodeLost": node_lost});
@@ -434,7 +437,8 @@ fn grace_period_after_a_crash_does_not_apply_to_force_deletions() {
         // The first deletion is that of the worker StatefulSet.
         ("x-0", vec![("x-0", None), ("x-0", Some(0))]),
     ] {
-        let policy = json!({"terminationGracePeriodSeconds": 2, "nodeLost": {"forceDeleteAfterSeconds": 20}});
+        let policy =
+            json!({"crashGracePeriodSeconds": 2, "nodeLost": {"forceDeleteAfterSeconds": 20}});
         let mut fixture = one_pod_per_node(json!({"failurePolicy": policy}));
         fixture.restart("x-0");
         decide(&mut fixture);

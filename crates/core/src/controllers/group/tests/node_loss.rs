@@ -356,3 +356,26 @@ fn recreation_for_a_lost_node_is_reported_as_a_recent_failure() {
     let failure = fixture.reconcile("x-0").plan.failure.unwrap();
     assert_eq!((&*failure.pod, &*failure.reason), ("x-0-1", "NodeLost"));
 }
+
+#[test]
+fn default_applies_unless_the_group_tolerates_failures() {
+    for policy in [
+        json!({}),
+        json!({"nodeLost": {"forceDeleteAfterSeconds": 20}}),
+    ] {
+        let with_lost_node = |restart_policy: &str| {
+            let template = json!({"restartPolicy": restart_policy});
+            let mut fixture = one_pod_per_node(
+                json!({"failurePolicy": policy, "leaderWorkerTemplate": template}),
+            );
+            set_node(&mut fixture, "x-0-1", "Unknown", 0);
+            fixture
+        };
+        let mut fixture = with_lost_node("RecreateGroupOnPodRestart");
+        assert_eq!(due_at(&mut fixture, 30), recreation("x-0-1"));
+
+        let mut fixture = with_lost_node("None");
+        fixture.now_seconds = 1000;
+        assert_no_op(&fixture.reconcile("x-0"));
+    }
+}

@@ -341,7 +341,9 @@ fn eviction_by_kubernetes_ends_the_wait_for_a_lost_pool() {
 #[test]
 fn deadline_waits_for_a_lost_pool() {
     let mut fixture = with_lost_pool();
-    fixture.edit_spec(json!({"failurePolicy": {"nodeLost": null, "startupDeadlineSeconds": 10}}));
+    fixture.edit_spec(
+        json!({"failurePolicy": {"nodeLost": {"afterSeconds": 0}, "startupDeadlineSeconds": 10}}),
+    );
     fixture.reconcile("x-0");
     assert_eq!(recorded_action(&fixture, "x-0"), None);
 }
@@ -390,10 +392,14 @@ fn node_that_registers_again_keeps_its_group_and_gets_a_new_delay() {
 #[test]
 fn pod_on_a_deleted_node_is_force_deleted_only_under_a_policy_and_after_its_delay() {
     for (policy, due) in [
-        (Value::Null, None),
+        (Value::Null, Some(30)),
+        (json!({"afterSeconds": 0}), None),
         (json!({"afterSeconds": 10}), Some(10)),
         // The grace period ends at second 30.
-        (json!({"forceDeleteAfterSeconds": 20}), Some(50)),
+        (
+            json!({"afterSeconds": 0, "forceDeleteAfterSeconds": 20}),
+            Some(50),
+        ),
     ] {
         let mut fixture = one_pod_per_node(json!({"failurePolicy": {"nodeLost": policy}}));
         fixture.cache.delete(node("x-0"));

@@ -124,13 +124,10 @@ impl NodeLoss {
             }
             PoolState::Usable(_) => {}
         }
-        let policy = lws
-            .spec
-            .failure_policy
-            .as_ref()
-            .and_then(|policy| policy.node_lost.as_ref());
-        let is_automatic = policy.is_some_and(|policy| {
-            policy.after_seconds.is_some() && policy.force_delete_after_seconds.is_some()
+        let template = &lws.spec.leader_worker_template;
+        let is_automatic = lws.spec.failure_policy.as_ref().is_some_and(|policy| {
+            policy.node_lost_after_seconds(template).is_some()
+                && policy.force_delete_after_seconds().is_some()
         });
         let hint = if is_automatic {
             ""
