@@ -11,12 +11,10 @@ spec:
   - name: prefill
     spec:
       replicas: 2
-      disruptionPolicy: {maxUnavailable: 1}
+      disruptionPolicy: {}
       failurePolicy:
-        terminationGracePeriodSeconds: 2
         startupDeadlineSeconds: 3600
-        unreadyDeadlineSeconds: 120
-        nodeLost: {afterSeconds: 30, forceDeleteAfterSeconds: 30}
+        nodeLost: {forceDeleteAfterSeconds: 30}
       leaderWorkerTemplate:
         size: 1
         workerTemplate:
@@ -58,12 +56,10 @@ spec:
   - name: decode
     spec:
       replicas: 2
-      disruptionPolicy: {maxUnavailable: 1}
+      disruptionPolicy: {}
       failurePolicy:
-        terminationGracePeriodSeconds: 2
         startupDeadlineSeconds: 3600
-        unreadyDeadlineSeconds: 120
-        nodeLost: {afterSeconds: 30, forceDeleteAfterSeconds: 30}
+        nodeLost: {forceDeleteAfterSeconds: 30}
       leaderWorkerTemplate:
         size: 1
         workerTemplate:

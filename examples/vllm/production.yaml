@@ -8,24 +8,20 @@ metadata:
   name: vllm
 spec:
   replicas: 2
-  rolloutStrategy:
-    type: RollingUpdate
-    # Needs no spare GPUs. If you have some, maxUnavailable: 0 and maxSurge: 1 keep full capacity.
-    rollingUpdateConfiguration: {maxUnavailable: 1, maxSurge: 0}
-  disruptionPolicy:
-    maxUnavailable: 1                    # a node drain evicts one group at a time
+  # `kubectl explain lws.spec.failurePolicy` shows the defaults of a policy.
   failurePolicy:
-    terminationGracePeriodSeconds: 2     # a crashed group cannot finish its requests
     startupDeadlineSeconds: 3600         # includes pulling the image and downloading the model
-    unreadyDeadlineSeconds: 120
     # A force-deleted pod may still be running if its node is only cut off from the control plane.
-    nodeLost: {afterSeconds: 30, forceDeleteAfterSeconds: 30}
-  capacityPolicy:
-    schedulingDeadlineSeconds: 300       # more than it takes to provision a node
-    avoidNodes: {afterFailures: 2, forSeconds: 1800}
+    nodeLost: {forceDeleteAfterSeconds: 30}
+  disruptionPolicy: {}                   # a node drain evicts one group at a time
+  capacityPolicy: {}                     # groups do not block each other, and avoid faulty nodes
+  # A rollout replaces one group at a time, and stops at a revision that does not stay ready.
+  minReadySeconds: 10
+  progressDeadlineSeconds: 4200          # more than startupDeadlineSeconds
+  revisionHistoryLimit: 5                # for `kubectl lws rollout undo`
   leaderWorkerTemplate:
     size: 2
-    restartPolicy: RecreateGroupOnPodRestart     # a failed process blocks all others
+    restartBackoff: {}                   # slows a crash loop down
     leaderTemplate:
       metadata:
         labels: {role: leader}
@@ -48,6 +44,7 @@ spec:
           - --node-rank=$(LWS_WORKER_INDEX)
           - --master-addr=$(LWS_LEADER_ADDRESS)
           env:
+          - {name: HF_HOME, value: /weights}
           - name: HF_TOKEN
             valueFrom: {secretKeyRef: {name: hf-token, key: token}}
           ports:
@@ -67,47 +64,24 @@ spec:
           # /health succeeds while a worker is frozen, so generate a token. An overloaded group may
           # queue that request, and is healthy as long as it makes progress on other requests.
           livenessProbe:
-            exec:
-              command:
-              - python3
-              - -c
-              - |
-                import os, re
-                from http.client import HTTPConnection
-
-                def call(method, path, body=None):
-                    server = HTTPConnection("127.0.0.1", 8080, timeout=20)
-                    key = "Bearer " + os.environ.get("VLLM_API_KEY", "none")
-                    headers = {"Content-Type": "application/json", "Authorization": key}
-                    server.request(method, path, body, headers)
-                    return server.getresponse()
-
-                def progress():
-                    metrics = call("GET", "/metrics").read().decode()
-                    return re.findall("vllm:(?:generation_tokens_total|kv_cache_usage).*", metrics)
-
-                before = progress()
-                try:
-                    call("POST", "/v1/completions", '{"prompt": "Hi", "max_tokens": 1}')
-                    stalled = False
-                except TimeoutError:
-                    stalled = progress() == before
-                with open("/dev/termination-log", "w") as log:  # shown in status.recentFailures
-                    log.write("vLLM stopped generating tokens" if stalled else "")
-                raise SystemExit(stalled)
+            exec: {command: [python3, /scripts/check_progress.py]}
             periodSeconds: 20
             timeoutSeconds: 45
             failureThreshold: 3
             terminationGracePeriodSeconds: 2
           terminationMessagePolicy: FallbackToLogsOnError
           resources:
-            limits: {nvidia.com/gpu: "8", memory: 1124Gi, ephemeral-storage: 800Gi}
-            requests: {cpu: "125", ephemeral-storage: 800Gi}
+            limits: {nvidia.com/gpu: "8", memory: 1124Gi}
+            requests: {cpu: "125"}
           volumeMounts:
           - {name: dshm, mountPath: /dev/shm}
+          - {name: weights, mountPath: /weights}
+          - {name: scripts, mountPath: /scripts}
         volumes:
         - name: dshm
           emptyDir: {medium: Memory, sizeLimit: 15Gi}
+        - {name: weights, persistentVolumeClaim: {claimName: vllm-weights}}
+        - {name: scripts, configMap: {name: vllm-scripts}}
     workerTemplate:
       spec:
         priorityClassName: model-serving
@@ -125,32 +99,76 @@ spec:
           - --node-rank=$(LWS_WORKER_INDEX)
           - --master-addr=$(LWS_LEADER_ADDRESS)
           env:
+          - {name: HF_HOME, value: /weights}
           - name: HF_TOKEN
             valueFrom: {secretKeyRef: {name: hf-token, key: token}}
           lifecycle:
             # The leader needs every worker to finish its requests, so wait until its port closes.
             preStop:
-              exec:
-                command:
-                - python3
-                - -c
-                - |
-                  import contextlib, os, socket, time
-
-                  leader = (os.environ["LWS_LEADER_ADDRESS"], 8080)
-                  with contextlib.suppress(OSError):
-                      while True:
-                          socket.create_connection(leader, timeout=2).close()
-                          time.sleep(1)
+              exec: {command: [python3, /scripts/wait_for_leader.py]}
           terminationMessagePolicy: FallbackToLogsOnError
           resources:
-            limits: {nvidia.com/gpu: "8", memory: 1124Gi, ephemeral-storage: 800Gi}
-            requests: {cpu: "125", ephemeral-storage: 800Gi}
+            limits: {nvidia.com/gpu: "8", memory: 1124Gi}
+            requests: {cpu: "125"}
           volumeMounts:
           - {name: dshm, mountPath: /dev/shm}
+          - {name: weights, mountPath: /weights}
+          - {name: scripts, mountPath: /scripts}
         volumes:
         - name: dshm
           emptyDir: {medium: Memory, sizeLimit: 15Gi}
+        - {name: weights, persistentVolumeClaim: {claimName: vllm-weights}}
+        - {name: scripts, configMap: {name: vllm-scripts}}
+---
+# Keeps the model, so that a new group does not download it again. If your default StorageClass
+# does not support ReadWriteMany, set storageClassName.
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: vllm-weights
+spec:
+  accessModes: [ReadWriteMany]
+  resources:
+    requests: {storage: 1Ti}
+---
+# An edit reaches all running pods. To roll a change out group by group, use a new name.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: vllm-scripts
+data:
+  check_progress.py: |
+    import os, re
+    from http.client import HTTPConnection
+
+    def call(method, path, body=None):
+        server = HTTPConnection("127.0.0.1", 8080, timeout=20)
+        key = "Bearer " + os.environ.get("VLLM_API_KEY", "none")
+        headers = {"Content-Type": "application/json", "Authorization": key}
+        server.request(method, path, body, headers)
+        return server.getresponse()
+
+    def progress():
+        metrics = call("GET", "/metrics").read().decode()
+        return re.findall("vllm:(?:generation_tokens_total|kv_cache_usage).*", metrics)
+
+    before = progress()
+    try:
+        call("POST", "/v1/completions", '{"prompt": "Hi", "max_tokens": 1}')
+        stalled = False
+    except TimeoutError:
+        stalled = progress() == before
+    with open("/dev/termination-log", "w") as log:  # shown in status.recentFailures
+        log.write("vLLM stopped generating tokens" if stalled else "")
+    raise SystemExit(stalled)
+  wait_for_leader.py: |
+    import contextlib, os, socket, time
+
+    leader = (os.environ["LWS_LEADER_ADDRESS"], 8080)
+    with contextlib.suppress(OSError):
+        while True:
+            socket.create_connection(leader, timeout=2).close()
+            time.sleep(1)
 ---
 # Requests go to leaders only.
 apiVersion: v1

@@ -7,8 +7,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
+use k8s_openapi::api::core::v1::PersistentVolume;
+use kube::api::{Api, PostParams};
 use lws_api::names::{ds_label, label};
 use lws_e2e::{Kind, NamespaceState, Object, TestContext, on_shared_cluster};
+use serde_json::json;
 
 /// Inference servers, whose launch commands are checked. All lists have a file and an object name.
 const SERVERS: [(&str, &str); 5] = [
@@ -257,6 +260,25 @@ async fn inference_servers_receive_size_rank_and_leader_address() -> Result<()> 
     .await
 }
 
+/// Creates a volume for the claim of `vllm/production.yaml`, named after the test's namespace.
+async fn provision_weights(ctx: &TestContext) -> Result<()> {
+    let volume = json!({
+        "apiVersion": "v1",
+        "kind": "PersistentVolume",
+        "metadata": {"name": ctx.namespace()},
+        "spec": {
+            "accessModes": ["ReadWriteMany"],
+            "capacity": {"storage": "1Ti"},
+            "claimRef": {"namespace": ctx.namespace(), "name": "vllm-weights"},
+            "hostPath": {"path": "/weights"},
+        },
+    });
+    let api: Api<PersistentVolume> = Api::all(ctx.client());
+    api.create(&PostParams::default(), &serde_json::from_value(volume)?)
+        .await?;
+    Ok(())
+}
+
 #[tokio::test]
 async fn lws_examples_become_available() -> Result<()> {
     on_shared_cluster(async |ctx| {
@@ -269,11 +291,13 @@ async fn lws_examples_become_available() -> Result<()> {
         for (file, set) in CONCURRENT {
             delete(ctx, file, set).await?;
         }
+        provision_weights(ctx).await?;
         for (file, set) in SEQUENTIAL {
             apply(ctx, file).await?;
             ctx.wait_for_available(set).await?;
             delete(ctx, file, set).await?;
         }
+        ctx.kubectl(&["delete", "pv", ctx.namespace()]).await?;
         Ok(())
     })
     .await

@@ -33,6 +33,12 @@ const ENV: [(&str, &str); 7] = [
 pub(super) fn apply(lws: &mut Value, installation: &Path) -> Result<()> {
     for template in ["leaderTemplate", "workerTemplate"] {
         let pod = field(lws, &format!("/spec/leaderWorkerTemplate/{template}/spec"))?;
+        // The node has no storage provisioner, and the model is part of the installation.
+        for volume in list(pod, "/volumes")? {
+            if volume.get("persistentVolumeClaim").is_some() {
+                *volume = json!({"name": volume["name"], "emptyDir": {}});
+            }
+        }
         list(pod, "/volumes")?.push(json!({"name": "vllm", "hostPath": {"path": installation}}));
 
         let container = field(pod, "/containers/0")?;
