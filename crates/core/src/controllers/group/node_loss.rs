@@ -242,8 +242,10 @@ fn unreachable_pod<'a>(
         return Some(StuckPod::Unreachable(lost, lws));
     }
     // Kubernetes force-deletes the pods of a deleted node too, but only about a minute later. No
-    // kubelet uses their grace period, and the replacement waits for them.
+    // kubelet uses their grace period, and the replacement waits for them. Like any force deletion,
+    // this is not a default.
     if lost.node == NodeState::Deleted
+        && policy.node_lost.is_some()
         && let Some(delay) = policy.node_lost_after_seconds(&lws.spec.leader_worker_template)
         && lost.is_overdue(snapshot, Timestamp::MIN, seconds(delay), timers)
     {

@@ -73,8 +73,8 @@ pub struct GroupSnapshot {
     pub pools: NodePools,
     /// The other groups, if this one may be recreated for its unready deadline.
     pub pacing: Option<PacingSnapshot>,
-    /// See [`is_evictable`].
-    pub(super) is_evictable: bool,
+    /// Whether the group is whole, and its `disruptionPolicy` lets it be evicted sooner or later.
+    pub is_evictable: bool,
     /// The failures that count against nodes, if `avoidNodes` is set.
     pub failure_log: Option<FailureLog>,
     /// The gang scheduling objects of this group.

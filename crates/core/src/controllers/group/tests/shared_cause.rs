@@ -392,7 +392,7 @@ fn node_that_registers_again_keeps_its_group_and_gets_a_new_delay() {
 #[test]
 fn pod_on_a_deleted_node_is_force_deleted_only_under_a_policy_and_after_its_delay() {
     for (policy, due) in [
-        (Value::Null, Some(30)),
+        (Value::Null, None),
         (json!({"afterSeconds": 0}), None),
         (json!({"afterSeconds": 10}), Some(10)),
         // The grace period ends at second 30.

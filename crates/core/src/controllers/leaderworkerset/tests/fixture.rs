@@ -330,7 +330,10 @@ fn stub_response(snapshot: &LwsSnapshot, request: &Request) -> Value {
         Request::Apply { body, .. }
         | Request::Patch { body, .. }
         | Request::MergeStatus { body, .. } => body.clone(),
-        Request::Read { .. } | Request::DryRun { .. } | Request::Delete { .. } => json!({}),
+        Request::Read { .. }
+        | Request::DryRun { .. }
+        | Request::Delete { .. }
+        | Request::Evict { .. } => json!({}),
         Request::ListQuotas { .. } | Request::ListDomainPods { .. } => json!({"items": []}),
     };
     let identity = json!({"metadata": {"name": &*request.target().key.name, "namespace": "ns", "resourceVersion": "99"}});
