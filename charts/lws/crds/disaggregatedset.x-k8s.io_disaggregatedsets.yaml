@@ -176,18 +176,21 @@ spec:
                         capacityPolicy:
                           description: >-
                             Placement of groups on a cluster that is full or has faulty nodes (extension).
-                            A change applies without a rollout.
+                            A change applies without a rollout. An empty object enables the defaults of its
+                            fields.
                           properties:
                             avoidNodes:
                               description: >-
-                                Makes new pods prefer other nodes to one on which groups keep failing. Disabled
-                                if unset.
+                                Makes new pods prefer other nodes to one on which groups keep failing. Enabled
+                                by default. Set afterFailures to 0 to disable it.
                               properties:
                                 afterFailures:
-                                  description: Number of failures that must begin on a node within forSeconds. Defaults to 2.
+                                  description: >-
+                                    Number of failures that must begin on a node within forSeconds. Defaults to 2.
+                                    0 disables avoidNodes.
                                   format: int32
                                   maximum: 10
-                                  minimum: 1
+                                  minimum: 0
                                   type: integer
                                 forSeconds:
                                   description: Seconds for which a failure counts against its node. Defaults to 1800.
@@ -198,25 +201,26 @@ spec:
                               type: object
                             schedulingDeadlineSeconds:
                               description: >-
-                                Seconds that a group may hold nodes while one of its pods is unschedulable. It
-                                can then be recreated, so that another such group in the namespace gets the
-                                nodes. Set it above the time to provision a node. Unlimited if unset.
+                                Seconds that a group may occupy nodes while one of its pods is unschedulable.
+                                It can then be recreated, so that another such group in the namespace gets the
+                                nodes. Set it above the time to provision a node. Defaults to 300. 0 disables it.
                               format: int32
                               maximum: 2147483647
-                              minimum: 1
+                              minimum: 0
                               type: integer
                           type: object
                         disruptionPolicy:
                           description: >-
                             Limits how many groups evictions, such as those of a node drain, can disrupt at
                             once (extension). The controller creates a PodDisruptionBudget for it. In a
-                            DisaggregatedSet, it counts the role's groups in all slices.
+                            DisaggregatedSet, it counts the role's groups in all slices. An empty object allows
+                            one group at a time.
                           properties:
                             maxUnavailable:
                               anyOf:
                               - type: integer
                               - type: string
-                              description: "Maximum unavailable groups after an eviction: a number, or a percentage of replicas (rounded up). Cannot be combined with minAvailable."
+                              description: "Maximum unavailable groups after an eviction: a number, or a percentage of replicas (rounded up). Cannot be combined with minAvailable. Defaults to 1 if neither is set. 100% allows every eviction."
                               x-kubernetes-int-or-string: true
                             minAvailable:
                               anyOf:
@@ -228,15 +232,27 @@ spec:
                         failurePolicy:
                           description: >-
                             Detection of failed groups and the response to them (extension). A change
-                            applies to running groups without a rollout.
+                            applies to running groups without a rollout. An empty object enables the defaults of
+                            its fields.
                           properties:
+                            crashGracePeriodSeconds:
+                              description: >-
+                                Termination grace period for all pods of a group that fails because a container
+                                restarted, if shorter than their own. Rollouts, scale-downs and evictions keep
+                                the full period. Defaults to 2. 0 disables it, so that the pods keep their own
+                                period.
+                              format: int32
+                              maximum: 2147483647
+                              minimum: 0
+                              type: integer
                             nodeLost:
-                              description: "Response when a node that runs a pod of the group is lost: its Ready condition is not True."
+                              description: "Response when a node that runs a pod of the group is lost: its Ready condition is not True. By default, the group is recreated after 30 seconds."
                               properties:
                                 afterSeconds:
                                   description: >-
                                     Seconds that a node may be not Ready or deleted before the groups with a pod on
-                                    it are recreated. This does not count toward maxGroupRestarts. Disabled if unset.
+                                    it are recreated. This does not count toward maxGroupRestarts. Defaults to 30,
+                                    or to 0 with restartPolicy None. 0 disables it.
                                   format: int32
                                   maximum: 2147483647
                                   minimum: 0
@@ -339,22 +355,14 @@ spec:
                               maximum: 2147483647
                               minimum: 1
                               type: integer
-                            terminationGracePeriodSeconds:
-                              description: >-
-                                Termination grace period for all pods of a group that fails because a container
-                                restarted, if shorter than their own. Rollouts, scale-downs and evictions keep
-                                the full period.
-                              format: int32
-                              maximum: 2147483647
-                              minimum: 1
-                              type: integer
                             unreadyDeadlineSeconds:
                               description: >-
                                 Seconds that a pod may be unready after its group was ready once. The group is
-                                then recreated, in turn with others that are unready too. Unlimited if unset.
+                                then recreated, in sequence with others that are unready too. Defaults to 120. 0
+                                disables it.
                               format: int32
                               maximum: 2147483647
-                              minimum: 1
+                              minimum: 0
                               type: integer
                           type: object
                         groupIdentity:
