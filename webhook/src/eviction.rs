@@ -192,12 +192,17 @@ impl Evictions {
             ..EvictionRequest::default()
         };
         let decision = self.decide(&request).await;
-        // The task outlives the response: an eviction that is cancelled after the API server has
-        // counted it in the PodDisruptionBudget would block the next one for 2 minutes.
-        let task = tokio::spawn(self.clone().execute(decision, request, options));
-        let outcome = match timeout_at(deadline, task).await {
-            Ok(Ok(Ok(outcome) | Err(outcome))) => outcome,
-            Ok(Err(_)) | Err(_) => timed_out(),
+        let outcome = if decision == EvictionDecision::Allow {
+            // No deadline applies, or a slow cache could deny the eviction of an unrelated pod.
+            self.allow(request.pod, &options).await
+        } else {
+            // The task outlives the response: an eviction that is cancelled after the API server
+            // has counted it in the PodDisruptionBudget would block the next one for 2 minutes.
+            let task = tokio::spawn(self.clone().execute(decision, request, options));
+            match timeout_at(deadline, task).await {
+                Ok(Ok(Ok(outcome) | Err(outcome))) => outcome,
+                Ok(Err(_)) | Err(_) => timed_out(),
+            }
         };
         self.metrics.record_eviction((&outcome).into());
         Ok(json_response(
@@ -223,14 +228,18 @@ impl Evictions {
         }
     }
 
-    /// Reports the eviction of `pod` if a budget is going to refuse it. This precedes the response,
-    /// because afterwards the eviction itself may close the budget.
-    async fn record_if_refused(self: &Arc<Self>, pod: ObjectKey) {
+    /// Allows the eviction of `pod`, and reports it if a budget is going to refuse it. That
+    /// precedes the response, because afterwards the eviction itself may close the budget.
+    async fn allow(self: &Arc<Self>, pod: ObjectKey, options: &DeleteOptions) -> Outcome {
+        if options.dry_run.is_some() {
+            return Outcome::Allowed;
+        }
         let this = self.clone();
         let report = tokio::task::spawn_blocking(move || (this.report_refusal)(&pod));
         if report.await.is_err() {
             self.metrics.record_panic();
         }
+        Outcome::Allowed
     }
 
     /// Sends the API requests that `decision` needs. `Err` is the outcome of one that did not
@@ -287,12 +296,7 @@ impl Evictions {
         }
         let pod = &request.pod;
         Ok(match decision {
-            EvictionDecision::Allow => {
-                if options.dry_run.is_none() {
-                    self.record_if_refused(pod.clone()).await;
-                }
-                Outcome::Allowed
-            }
+            EvictionDecision::Allow => self.allow(pod.clone(), &options).await,
             EvictionDecision::Wait => Outcome::Waiting,
             // Clients do not retry after a 404 or 409, so neither may rest on a stale cache.
             EvictionDecision::Conflict => {

@@ -246,6 +246,16 @@ async fn time_to_read_the_request_counts_against_the_response_timeout() {
     assert_eq!(started.elapsed().as_secs(), RESPONSE_TIMEOUT.as_secs());
 }
 
+#[tokio::test(start_paused = true)]
+async fn unrelated_pod_is_allowed_even_if_the_cache_is_slow() {
+    let fixture = Fixture::new(Value::Null, |_| {
+        tokio::runtime::Handle::current().block_on(tokio::time::advance(RESPONSE_TIMEOUT * 2));
+        EvictionDecision::Allow
+    });
+    assert_eq!(fixture.evict(TOKEN, json!({})).await, "allowed");
+    assert_eq!(fixture.refusals.lock().len(), 1);
+}
+
 #[tokio::test]
 async fn exited_pod_is_reported_as_gone() {
     let fixture = Fixture::new(Value::Null, |_| EvictionDecision::Exited);
