@@ -280,11 +280,7 @@ impl Evictions {
                 // The request for another pod may be evicting the leader. By the client's retry, the worker
                 // could be terminating with its own grace period.
                 (Err(refusal), EvictionDecision::DeleteWorker(_)) => {
-                    sleep(CACHE_DELAY).await;
-                    match self.decide(&request).await {
-                        EvictionDecision::EvictLeader { .. } => return Err(refusal),
-                        decision => decision,
-                    }
+                    self.await_leader_eviction(&request).await.ok_or(refusal)?
                 }
                 (Err(refusal), _) => return Err(refusal),
             };
@@ -339,6 +335,23 @@ impl Evictions {
             | EvictionDecision::Delay
             | EvictionDecision::EvictLeader { .. } => Outcome::Waiting,
         })
+    }
+
+    /// Returns the next decision once the cache shows that another request has evicted the leader.
+    /// That takes up to twice [`CACHE_DELAY`], because that eviction may itself be delayed.
+    async fn await_leader_eviction(
+        self: &Arc<Self>,
+        request: &EvictionRequest,
+    ) -> Option<EvictionDecision> {
+        let deadline = Instant::now() + CACHE_DELAY * 2;
+        while Instant::now() < deadline {
+            sleep(CACHE_DELAY / 4).await;
+            let decision = self.decide(request).await;
+            if !matches!(decision, EvictionDecision::EvictLeader { .. }) {
+                return Some(decision);
+            }
+        }
+        None
     }
 
     /// Evicts a leader in place of its worker. That request passes through this webhook too.

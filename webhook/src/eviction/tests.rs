@@ -102,7 +102,7 @@ fn evict_leader_then(then: EvictionDecision) -> EvictionDecision {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn worker_is_deleted_only_after_its_leader_was_really_evicted() {
     let refused = json!({"status": "Failure", "code": 429, "message": "closed"});
     for (response, is_dry_run, is_deleted) in [
@@ -124,6 +124,22 @@ async fn worker_is_deleted_only_after_its_leader_was_really_evicted() {
             is_deleted.then_some(&deletion)
         );
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn worker_is_deleted_after_a_delayed_eviction_of_its_leader_by_another_request() {
+    let evicted = Instant::now() + CACHE_DELAY * 3 / 2;
+    let fixture = Fixture::new(Value::Null, move |_| {
+        let deletion = EvictionDecision::DeleteWorker("worker-uid".into());
+        if Instant::now() < evicted {
+            evict_leader_then(deletion)
+        } else {
+            deletion
+        }
+    });
+    *fixture.evictions.in_flight.lock() = BTreeSet::from([ObjectKey::new("ns", "x-0")]);
+    fixture.evict(TOKEN, json!({})).await;
+    assert_eq!(fixture.paths(), ["/api/v1/namespaces/ns/pods/x-0-1"]);
 }
 
 #[tokio::test]
