@@ -20,14 +20,14 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::{Node, Pod};
 use k8s_openapi::api::policy::v1::Eviction;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{DeleteOptions, ObjectMeta, Preconditions};
 use kube::api::{DeleteParams, PostParams};
 use kube::core::Status;
 use kube::{Api, Client};
 use lws_core::admission::eviction::{EvictionDecision, EvictionRequest, is_draining, is_new};
-use lws_core::model::{Meta, ObjectKey, Uid};
+use lws_core::model::wire::{WireNode, WirePod};
+use lws_core::model::{Meta, ObjectKey, Pod, Uid};
 use parking_lot::Mutex;
 use serde::Deserialize;
 use tokio::sync::Semaphore;
@@ -255,14 +255,14 @@ impl Evictions {
         {
             // The pod has just replaced an evicted one, so it is evicted only if its node is being
             // drained. Read the Node directly, because the cache may not show the cordon yet.
-            let nodes = Api::<Node>::all(self.client.clone());
+            let nodes = Api::<WireNode>::all(self.client.clone());
             let node = self.send(&request.pod, nodes.get_opt(node)).await?;
             request.is_node_draining = node
                 .and_then(|node| node.spec)
                 .is_some_and(|spec| is_draining(&spec, *created));
             decision = self.decide(&request).await;
         }
-        let pods = Api::<Pod>::namespaced(self.client.clone(), &request.pod.namespace);
+        let pods = Api::<WirePod>::namespaced(self.client.clone(), &request.pod.namespace);
         if decision == EvictionDecision::ReadLabels {
             let stored = self
                 .send(&request.pod, pods.get_metadata(&request.pod.name))
@@ -306,9 +306,10 @@ impl Evictions {
             }
             EvictionDecision::Replaced { node, .. } if node.is_empty() => {
                 let stored = self.send(pod, pods.get_opt(&pod.name)).await?;
-                match stored.and_then(|stored| stored.spec?.node_name) {
-                    Some(_) => Outcome::Waiting,
-                    None => Outcome::NotFound,
+                if stored.is_some_and(|stored| Pod::from(stored).is_bound()) {
+                    Outcome::Waiting
+                } else {
+                    Outcome::NotFound
                 }
             }
             EvictionDecision::Replaced { .. } => Outcome::NotFound,
@@ -357,7 +358,7 @@ impl Evictions {
     /// Evicts a leader in place of its worker. That request passes through this webhook too.
     async fn evict_leader(
         &self,
-        pods: &Api<Pod>,
+        pods: &Api<WirePod>,
         leader: &ObjectKey,
         uid: &Uid,
         options: &DeleteOptions,

@@ -177,7 +177,8 @@ async fn replacement_is_evicted_only_from_a_node_that_is_being_drained() {
         ("n", true, vec![read, LEADER_EVICTION], "429"),
         ("n", false, vec![read], "404"),
     ] {
-        let object = json!({"metadata": {}, "spec": {"unschedulable": is_cordoned}});
+        let object =
+            json!({"spec": {"unschedulable": is_cordoned}, "status": {"images": "not decoded"}});
         let fixture = Fixture::new(object, move |request| {
             if request.is_node_draining {
                 return evict_leader(request);
@@ -209,7 +210,8 @@ async fn client_is_told_to_retry_if_the_cache_is_behind() {
         (unscheduled.clone(), "new", Some("n"), "429"),
         (unscheduled, "new", None, "404"),
     ] {
-        let stored = json!({"metadata": {"uid": uid}, "spec": {"nodeName": node}});
+        let spec = json!({"nodeName": node, "tolerations": "not decoded"});
+        let stored = json!({"metadata": {"uid": uid}, "spec": spec});
         let fixture = Fixture::new(stored, move |_| decision.clone());
         let response = fixture.evict(TOKEN, for_new.clone()).await;
         assert_eq!(response, expected, "{uid} {node:?}");
