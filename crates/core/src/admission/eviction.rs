@@ -228,7 +228,8 @@ fn decide_for_group(
     }
     let loss = SliceLoss::of(lws, leader, cache);
     if loss == SliceLoss::Last {
-        let message = "no other slice has a ready group of every role yet";
+        let message = "no other slice has a ready group of every role yet; to evict anyway, \
+                       set disruptionPolicy.maxUnavailable of this role to 100%";
         return EvictionDecision::Refuse(message.to_owned());
     }
 

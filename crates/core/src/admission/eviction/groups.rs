@@ -113,7 +113,7 @@ pub(super) fn protected_startup(
 /// whole group of every role in one slice and revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SliceLoss {
-    /// The set keeps answering, or waiting would not help.
+    /// The set keeps answering, the policy lets all groups go, or waiting would not help.
     Acceptable,
     /// The highest slice that answers would stop, and the set would rely on a lower one.
     Highest,
@@ -143,6 +143,7 @@ impl SliceLoss {
         let own = slice_and_revision(lws);
         if !slices.remove(&own).is_some_and(|roles| answers(&roles))
             || whole_groups(lws, cache).any(|other| other.meta.uid != leader.meta.uid)
+            || Limit::of(lws, cache).is_some_and(|limit| limit.min_available == 0)
         {
             return Self::Acceptable;
         }

@@ -589,7 +589,14 @@ fn last_slice_that_answers_is_kept_while_another_is_on_its_way_back() {
             .controlled_by("DisaggregatedSet", "pd", "pd-uid")
             .status(json!({"conditions": [available]}))
     };
+    let ds = |spec: Value| {
+        let roles = ["p", "d"].map(|name| json!({"name": name, "spec": spec}));
+        disaggregated_set("pd")
+            .spec(json!({"slices": 2, "roles": roles}))
+            .build()
+    };
     let mut cache = Cache::default();
+    cache.put(ds(policy()));
     for (role, slice) in [("p", 0), ("d", 0), ("p", 1), ("d", 1)] {
         cache.put(child(role, slice));
         cache.put(leader(&format!("{role}{slice}"), 0).size(1).ready());
@@ -605,7 +612,9 @@ fn last_slice_that_answers_is_kept_while_another_is_on_its_way_back() {
     second_group.put(leader("d1", 1).size(1).ready());
     exhausted.put(leader("p0", 0).exhausted().terminating());
     never_available.put(child("p", 0).status(json!({"conditions": []})));
-    for cache in [second_group, exhausted, never_available] {
+    let mut unlimited = cache;
+    unlimited.put(ds(json!({"disruptionPolicy": {"maxUnavailable": "100%"}})));
+    for cache in [second_group, exhausted, never_available, unlimited] {
         assert_eq!(evict(&cache, "d1-0", None, 0), EvictionDecision::Allow);
     }
 }
