@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use lws_api::names::label;
+use lws_api::names::{ds_label, label};
 
 use crate::cache::Cache;
-use crate::model::{Lws, MemberLabels, Members, Pdb, Pod, PodSelector};
+use crate::model::{Kind, Lws, MemberLabels, Members, Pdb, Pod, PodSelector};
 use crate::resources::string_map;
 
 /// The way in which the eviction of a pod is counted.
@@ -26,24 +26,20 @@ pub(super) enum Counting<'a> {
 pub(super) struct Budgets<'a> {
     lws: &'a Lws,
     candidates: Vec<(&'a Pdb, PodSelector)>,
-    /// The number of groups that all policies of the namespace let go at once.
-    evictable_groups: i32,
+    cache: &'a Cache,
 }
 
 impl<'a> Budgets<'a> {
     pub fn of(lws: &'a Lws, cache: &'a Cache) -> Self {
-        let pdbs = || cache.pdbs_in(&lws.key().namespace);
         let name = string_map([(label::NAME, &lws.key().name)]);
         Self {
             lws,
-            candidates: pdbs()
+            candidates: cache
+                .pdbs_in(&lws.key().namespace)
                 .filter_map(|pdb| Some((&**pdb, pdb.selector()?)))
                 .filter(|(_, selector)| !selector.rules_out(&name))
                 .collect(),
-            evictable_groups: pdbs()
-                .filter(|pdb| pdb.is_managed())
-                .filter_map(|pdb| pdb.allowed)
-                .fold(0, i32::saturating_add),
+            cache,
         }
     }
 
@@ -87,12 +83,45 @@ impl<'a> Budgets<'a> {
         match of_pod.as_slice() {
             [] => Counting::Leader,
             [(pdb, selector)] if pdb.is_managed() || counts_leader(selector) => Counting::Leader,
-            [(pdb, _)]
-                if is_leader_limited && pdb.allowed >= Some(self.evictable_groups.max(1)) =>
+            [(pdb, selector)]
+                if is_leader_limited
+                    && pdb.allowed >= Some(self.evictable_groups(selector, pod).max(1)) =>
             {
                 Counting::LeaderThenPod
             }
             _ => Counting::Pod,
         }
+    }
+
+    /// Returns the number of groups that may go at once under the policies of the sets in which
+    /// `selector` can match a pod. It is known to match `pod`.
+    fn evictable_groups(&self, selector: &PodSelector, pod: &Pod) -> i32 {
+        let (cache, namespace) = (self.cache, &*self.lws.key().namespace);
+        let labels = MemberLabels::of(self.lws);
+        // Any pod may have a label that the cache drops.
+        let needs_uncached_label = !selector.matches(|key| labels.of_pod(pod, key));
+        let mut sets: Vec<_> = cache.leader_worker_sets_in(namespace).collect();
+        if !needs_uncached_label {
+            sets.retain(|set| {
+                let labels = MemberLabels::of(set);
+                let mut pods = cache.pods_of(set.key());
+                pods.any(|pod| selector.matches(|key| labels.of_pod(pod, key)))
+            });
+        }
+        cache
+            .pdbs_in(namespace)
+            .filter(|pdb| pdb.is_managed() && sets.iter().any(|set| is_budget_of(pdb, set)))
+            .filter_map(|pdb| pdb.allowed)
+            .fold(0, i32::saturating_add)
+    }
+}
+
+fn is_budget_of(pdb: &Pdb, lws: &Lws) -> bool {
+    match lws.meta.controller_of_kind(Kind::DisaggregatedSet) {
+        Some(ds) => {
+            pdb.meta.is_controlled_by(&ds.uid)
+                && pdb.meta.label(ds_label::ROLE) == lws.meta.label(ds_label::ROLE)
+        }
+        None => pdb.meta.is_controlled_by(&lws.meta.uid),
     }
 }

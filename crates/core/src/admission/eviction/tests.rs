@@ -512,6 +512,28 @@ fn budget_of_the_user_counts_every_eviction_of_a_worker_that_it_selects() {
 }
 
 #[test]
+fn budget_of_the_user_is_compared_only_with_the_policies_of_sets_that_it_can_select() {
+    let in_order = evict_leader_then("a", EvictionDecision::Allow);
+    for ((key, value), other_worker, expected) in [
+        ((label::WORKER_INDEX, "1"), 2, in_order),
+        ((label::WORKER_INDEX, "1"), 1, EvictionDecision::Allow),
+        (("by-hand", "yes"), 2, EvictionDecision::Allow),
+    ] {
+        let mut cache = serving(protected());
+        cache.put(lws("y").spec(policy()));
+        cache.put(worker("y", 0, other_worker));
+        for set in ["x", "y"] {
+            let (name, uid) = (format!("{set}-groups"), format!("{set}-uid"));
+            let managed = pdb(&name, 1).controlled_by("LeaderWorkerSet", set, &uid);
+            let of_set = selecting(managed, label::NAME, set);
+            cache.put(selecting(of_set, label::WORKER_INDEX, "0"));
+        }
+        cache.put(selecting(pdb("mine", 1), key, value));
+        assert_eq!(decide(&of_worker(None), &cache, at(99)), expected, "{key}");
+    }
+}
+
+#[test]
 fn closed_budget_of_a_worker_protects_its_leader_unless_the_group_is_broken() {
     for (allowed, is_ready, expected) in [(0, true, true), (1, true, false), (0, false, false)] {
         let mut cache = serving(protected());
