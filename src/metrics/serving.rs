@@ -7,7 +7,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::names::ds_label;
 use lws_core::cache::{Cache, Triggers};
 use lws_core::controllers::disruption::DISRUPTION_PROTECTED;
-use lws_core::model::{Ds, GroupView, Kind, Lws, Members, Meta, ObjectKey, Pod, state};
+use lws_core::model::{Ds, GroupView, Kind, Lws, Members, Meta, ObjectKey, Pod};
 use lws_core::status::conditions::{NODE_LOST, find_true};
 use lws_webhook::Registrar;
 use prometheus::{IntGaugeVec, Result};
@@ -76,9 +76,7 @@ fn export_matched_groups(ds: &Ds, cache: &Cache, gauges: &Gauges) {
     let mut matched = BTreeMap::new();
     for child in cache.children_of(&ds.meta.key) {
         let (meta, ready) = (&child.meta, child.status.ready_replicas);
-        let is_required =
-            child.spec.replicas() > 0 || state::initial_replicas(meta).is_some_and(|size| size > 0);
-        if meta.is_controlled_by(&ds.meta.uid) && is_required {
+        if meta.is_controlled_by(&ds.meta.uid) && child.full_size() > 0 {
             let key = (meta.label(ds_label::SLICE), meta.label(ds_label::REVISION));
             let fewest = matched.entry(key).or_insert(ready);
             *fewest = ready.min(*fewest);

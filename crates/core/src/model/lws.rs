@@ -2,7 +2,8 @@
 
 use lws_api::leaderworkerset::{LeaderWorkerSet, LeaderWorkerSetSpec, LeaderWorkerSetStatus};
 
-use super::{Meta, ObjectKey};
+use super::numbers::unsigned;
+use super::{Meta, ObjectKey, state};
 use crate::model::unsupported::Unsupported;
 
 /// A cached LeaderWorkerSet.
@@ -23,6 +24,12 @@ impl Lws {
     /// Returns the namespace and name.
     pub fn key(&self) -> &ObjectKey {
         &self.meta.key
+    }
+
+    /// Returns the groups outside a DisaggregatedSet rollout: `initial-replicas`, or else
+    /// `spec.replicas`.
+    pub fn full_size(&self) -> u32 {
+        state::initial_replicas(&self.meta).unwrap_or(unsigned(self.spec.replicas()))
     }
 
     /// Returns whether the set has ever been available. It gets the condition at that moment, and

@@ -126,9 +126,7 @@ impl SliceLoss {
         let mut slices: BTreeMap<_, Vec<&Lws>> = BTreeMap::new();
         for child in cache.peers_of(lws) {
             // A role that a rollout has retired, or has yet to start, is required all the same.
-            let is_required =
-                child.spec.replicas() > 0 || state::initial_replicas(&child.meta) > Some(0);
-            if is_required && !child.meta.is_terminating() {
+            if child.full_size() > 0 && !child.meta.is_terminating() {
                 slices
                     .entry(slice_and_revision(child))
                     .or_default()

@@ -90,7 +90,7 @@ impl DsChild {
 
     /// Returns the size outside a rollout: `initial-replicas`, or else `spec.replicas`.
     pub(super) fn full_size(&self) -> u32 {
-        self.initial_replicas().unwrap_or(self.replicas())
+        self.lws.full_size()
     }
 
     /// Checks whether any sub-role annotation is present.

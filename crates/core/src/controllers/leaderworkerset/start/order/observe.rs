@@ -124,13 +124,13 @@ impl Scope {
             return None;
         }
         let replaced = || old.iter().filter(|peer| shares(ds_label::ROLE, peer));
-        let old_size = replaced().map(|peer| full_size(peer)).max().unwrap_or(0);
+        let old_size = replaced().map(|peer| peer.full_size()).max().unwrap_or(0);
         let remaining = replaced()
             .map(|peer| unsigned(peer.spec.replicas()))
             .fold(0, u32::saturating_add);
         let size = match parent(child, cache).map(|ds| ds.spec.scale_up_policy()) {
-            Some(ScaleUpPolicy::Immediate) => full_size(child),
-            Some(ScaleUpPolicy::Deferred) | None => old_size.min(full_size(child)),
+            Some(ScaleUpPolicy::Immediate) => child.full_size(),
+            Some(ScaleUpPolicy::Deferred) | None => old_size.min(child.full_size()),
         };
         let other_roles = new.iter().filter(|peer| !shares(ds_label::ROLE, peer));
         Some(Self {
@@ -160,11 +160,6 @@ fn has_target_revision(child: &Lws, cache: &Cache) -> bool {
         .is_some_and(|latest| state::content_hash(&latest.meta) == Some(hash))
 }
 
-/// Returns the groups of a child's role when its revision is complete.
-fn full_size(child: &Lws) -> u32 {
-    state::initial_replicas(&child.meta).unwrap_or(unsigned(child.spec.replicas()))
-}
-
 /// Returns how many groups of `child` may be past the gate beside the `other` role of its revision.
 ///
 /// A pending group takes whichever room is freed next. That does no harm if its own role can free
@@ -185,7 +180,8 @@ fn limit_beside(child: &Lws, other: &Lws, cache: &Cache) -> Option<u32> {
     }
     let step = RolloutLimits::from_spec(&other.spec).ok()?.max_unavailable;
     let freed_next = u64::from(placed.saturating_add(step.max(1)));
-    let limit = (freed_next * u64::from(full_size(child))).checked_div(full_size(other).into())?;
+    let limit =
+        (freed_next * u64::from(child.full_size())).checked_div(other.full_size().into())?;
     u32::try_from(limit.max(1)).ok()
 }
 
