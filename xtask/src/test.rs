@@ -256,6 +256,7 @@ impl Suite {
                     let mut tests = e2e(&["shared_cluster", "own_cluster"])?;
                     tests.args([
                         "--ignored",
+                        "lws::compute_domains::",
                         "lws::large_rollout::",
                         "operations::tenant_isolation::",
                         SCALE_TESTS_ON_SHARED_CLUSTER,
