@@ -22,9 +22,10 @@ use axum::routing::post;
 use jiff::Timestamp;
 use k8s_openapi::api::policy::v1::Eviction;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{DeleteOptions, ObjectMeta, Preconditions};
-use kube::api::{DeleteParams, PostParams};
+use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
 use kube::core::Status;
 use kube::{Api, Client};
+use lws_api::names::FIELD_MANAGER;
 use lws_core::admission::eviction::{EvictionDecision, EvictionRequest, is_draining, is_new};
 use lws_core::model::wire::{WireNode, WirePod};
 use lws_core::model::{Meta, ObjectKey, Pod, Uid};
@@ -189,6 +190,7 @@ impl Evictions {
             pod: ObjectKey::new(&review.namespace, &review.name),
             preconditions: options.preconditions.take().unwrap_or_default(),
             grace_period_seconds: options.grace_period_seconds,
+            skips_move: is_dry_run,
             ..EvictionRequest::default()
         };
         let decision = self.decide(&request).await;
@@ -270,6 +272,28 @@ impl Evictions {
             request.labels = Some(stored.metadata.labels.unwrap_or_default());
             decision = self.decide(&request).await;
         }
+        if let EvictionDecision::MarkLeader {
+            leader,
+            patch,
+            message,
+        } = decision
+        {
+            let params = PatchParams {
+                field_manager: Some(FIELD_MANAGER.to_owned()),
+                ..PatchParams::default()
+            };
+            let patch = Patch::Merge(patch);
+            let mark = pods.patch_metadata(&leader.name, &params, &patch);
+            match self.send(&leader, mark).await {
+                // After a conflict, the mark is that of another request, or the retry writes it.
+                Ok(_) | Err(Outcome::Waiting | Outcome::Blocked(_)) => {
+                    return Ok(Outcome::Blocked(message));
+                }
+                // Without a mark, the wait would never end.
+                Err(_) => request.skips_move = true,
+            }
+            decision = self.decide(&request).await;
+        }
         if let EvictionDecision::EvictLeader { leader, uid, then } = decision {
             let evicted = self.evict_leader(&pods, &leader, &uid, &options).await;
             decision = match (evicted, *then) {
@@ -334,6 +358,7 @@ impl Evictions {
             // The cache changed between two decisions, so the client's retry starts over.
             EvictionDecision::ReadLabels
             | EvictionDecision::Delay
+            | EvictionDecision::MarkLeader { .. }
             | EvictionDecision::EvictLeader { .. } => Outcome::Waiting,
         })
     }

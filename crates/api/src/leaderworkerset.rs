@@ -562,7 +562,7 @@ impl RestartBackoff {
     }
 }
 
-/// A disruption budget in groups. At most one field can be set.
+/// A disruption budget in groups, and the time for which an eviction waits for a replacement.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct DisruptionPolicy {
@@ -575,6 +575,12 @@ pub struct DisruptionPolicy {
     /// up). Cannot be combined with maxUnavailable.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub min_available: Option<IntOrString>,
+    /// Maximum seconds for which the eviction of a ready group is refused while a spare group
+    /// starts in its place. Set it above the time to provision nodes and load the model, and below
+    /// the timeout of the drain. By default, a group is replaced only after its eviction.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1))]
+    pub wait_for_replacement_seconds: Option<i32>,
 }
 
 impl DisruptionPolicy {

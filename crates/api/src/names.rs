@@ -80,6 +80,9 @@ pub mod annotation {
     /// On the leader Deployment while a stopped rollout is scaled up: the number of groups that the
     /// ReplicaSets without a ready group may keep. An extension.
     pub const ROLLOUT_IDLE_LIMIT: &str = "leaderworkerset.sigs.k8s.io/rollout-idle-limit";
+    /// On the leader workload: the number of groups that were added so that others can be evicted.
+    /// An extension.
+    pub const SPARE_REPLICAS: &str = "leaderworkerset.sigs.k8s.io/spare-replicas";
     /// On the leader workload: changes whenever the controller submits the pod template again
     /// without a new revision.
     pub const TEMPLATE_RESTORED: &str = "leaderworkerset.sigs.k8s.io/template-restored";
@@ -134,6 +137,9 @@ pub mod annotation {
     /// On a leader: since when its group is unready, and whether its recreation is delayed. An
     /// extension.
     pub const GROUP_UNREADY: &str = "leaderworkerset.sigs.k8s.io/group-unready";
+    /// On a leader: the time since which an eviction waits for a replacement of its group. An
+    /// extension.
+    pub const EVICTION_REQUESTED: &str = "leaderworkerset.sigs.k8s.io/eviction-requested";
     /// On a pod: the container restarts that matched an `Ignore` rule of the `failurePolicy`. An
     /// extension.
     pub const IGNORED_RESTARTS: &str = "leaderworkerset.sigs.k8s.io/ignored-restarts";

@@ -5,6 +5,7 @@
 
 mod budgets;
 pub(crate) mod groups;
+pub mod moves;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,13 +15,16 @@ use k8s_openapi::api::core::v1::NodeSpec;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Preconditions;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{EXHAUSTED_FINALIZER, ds_label};
+use serde_json::{Value, json};
 
 use self::budgets::{Budgets, Counting};
 use self::groups::SliceLoss;
+use self::moves::{MoveStage, Moves};
 use crate::cache::{Cache, leader_name};
 use crate::model::identity::parse_ordinal;
 use crate::model::{
     DRAIN_TAINTS, GroupView, Kind, Lws, MemberLabels, Members, Meta, ObjectKey, Pod, Target, Uid,
+    state,
 };
 use crate::plan::events::{Action, Event, Reference};
 use crate::plan::ownership::has_foreign_workload;
@@ -52,6 +56,9 @@ pub struct EvictionRequest {
     pub labels: Option<BTreeMap<String, String>>,
     /// Whether the caller has followed a [`EvictionDecision::Delay`].
     pub is_delayed: bool,
+    /// Whether the eviction does not wait for a replacement, because it is a dry run or because
+    /// [`EvictionDecision::MarkLeader`] has failed.
+    pub skips_move: bool,
 }
 
 impl EvictionRequest {
@@ -59,6 +66,13 @@ impl EvictionRequest {
     fn overrides_grace_period(&self, pod: &Pod) -> bool {
         self.grace_period_seconds
             .is_some_and(|seconds| seconds != i64::from(pod.grace_period_seconds))
+    }
+
+    /// Returns whether the request gives `pod` less than its grace period, which suggests that its
+    /// node is about to go.
+    fn is_urgent(&self, pod: &Pod) -> bool {
+        self.grace_period_seconds
+            .is_some_and(|seconds| seconds < i64::from(pod.grace_period_seconds))
     }
 
     /// Returns whether `pod` meets the preconditions.
@@ -101,6 +115,15 @@ pub enum EvictionDecision {
     ReadLabels,
     /// Decide again in a moment, when the cache shows the evictions that arrived with this one.
     Delay,
+    /// Start a [move](moves), and respond with 429.
+    MarkLeader {
+        /// The namespace and name of the leader.
+        leader: ObjectKey,
+        /// The merge patch. It conflicts if the cache is stale, so it never overwrites a mark.
+        patch: Value,
+        /// The message of the response.
+        message: String,
+    },
     /// Evict the leader of the pod.
     EvictLeader {
         /// The namespace and name of the leader.
@@ -209,7 +232,15 @@ fn decide_for_group(
         return after_leader;
     }
 
-    // The reasons to keep the group, apart from the budget that the API server consults.
+    // A move comes first, because its spare group also opens a closed budget.
+    if !request.skips_move
+        && !request.is_urgent(pod)
+        && let Some(decision) = await_replacement(lws, leader, cache, now)
+    {
+        return decision;
+    }
+
+    // The other reasons to keep the group, apart from the budget that the API server consults.
     if has_overlapping_budgets(lws, cache)
         || (leader.ready && has_unreserved_worker(lws, cache, now))
     {
@@ -246,6 +277,38 @@ fn decide_for_group(
         return EvictionDecision::Delay;
     }
     EvictionDecision::Allow
+}
+
+/// Starts or continues the move of a group. Returns `None` if its eviction need not wait.
+fn await_replacement(
+    lws: &Lws,
+    leader: &Pod,
+    cache: &Cache,
+    now: Timestamp,
+) -> Option<EvictionDecision> {
+    let moves = Moves::observe(lws, cache);
+    let message = |left: SignedDuration| {
+        format!(
+            "waiting at most {}s for a replacement of group {} to become available",
+            left.as_secs_f64().ceil(),
+            leader.key().name
+        )
+    };
+    match moves.stage(leader, now)? {
+        MoveStage::Unmarked => {
+            let (key, value) = state::encode_eviction_request(now);
+            Some(EvictionDecision::MarkLeader {
+                leader: leader.key().clone(),
+                patch: json!({"metadata": {
+                    "resourceVersion": &*leader.meta.resource_version,
+                    "annotations": {key: value},
+                }}),
+                message: message(moves.wait),
+            })
+        }
+        MoveStage::Waiting(left) => Some(EvictionDecision::Refuse(message(left))),
+        MoveStage::Replaced | MoveStage::TimedOut => None,
+    }
 }
 
 /// Returns the LeaderWorkerSet of `pod` and an event, if a closed PodDisruptionBudget is about to

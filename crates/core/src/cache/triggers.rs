@@ -11,6 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use jiff::Timestamp;
 use lws_api::names::{DS_GROUP, GROUP, annotation, ds_label, label};
 
 use super::Cache;
@@ -329,7 +330,8 @@ impl Cache {
     }
 
     /// Triggers a LeaderWorkerSet that lists terminating groups in its status, and those of its
-    /// [peers](Self::peers_of) that have gated leaders.
+    /// [peers](Self::peers_of) that have gated leaders, or may wait for the end of a rollout to
+    /// add a spare group.
     fn trigger_gated(&self, lws_key: &ObjectKey, triggers: &mut Triggers) {
         let Some(lws) = self.lws(lws_key) else {
             return;
@@ -338,7 +340,7 @@ impl Cache {
             triggers.lws.insert(lws_key.clone());
         }
         for peer in self.peers_of(lws) {
-            if self.pods.gated.get(peer.key()).next().is_some() {
+            if self.pods.gated.get(peer.key()).next().is_some() || peer.is_moving() {
                 triggers.lws.insert(peer.key().clone());
             }
         }
@@ -446,6 +448,7 @@ struct LeaderView<'a> {
     size: &'a str,
     exhausted: &'a str,
     recreation_delayed: bool,
+    eviction_requested_at: Option<Timestamp>,
     ready: bool,
     gated: bool,
     unschedulable: bool,
@@ -466,6 +469,7 @@ fn leader_view(pod: &Pod) -> Option<LeaderView<'_>> {
         size: state::raw_group_size(&pod.meta).unwrap_or_default(),
         exhausted: state::raw_exhausted(&pod.meta).unwrap_or_default(),
         recreation_delayed: state::UnreadyRecord::read(&pod.meta).is_some_and(|it| it.is_delayed),
+        eviction_requested_at: state::eviction_requested_at(&pod.meta),
         ready: pod.is_running_and_ready(),
         gated: pod.is_gated(),
         unschedulable: pod.is_unschedulable(),

@@ -13,7 +13,8 @@
 //! 2. `snapshot` is the input. `context` adds what all decisions derive from it: the [`limits`],
 //!    and the current revision, which [`template`] selects.
 //! 3. [`ordinal`] and `hash` decide how far a rollout advances, one for each `groupIdentity`.
-//!    `stop` tells both whether it is paused or has missed its deadline.
+//!    `stop` tells both whether it is paused or has missed its deadline, and `spares` how many
+//!    groups to add for evictions.
 //! 4. Both identities share `leader_workload`, `ownership`, `scheduling`, `restart_counts` and the
 //!    writes in `children`.
 //! 5. `start` decides which gated leaders may start.
@@ -32,6 +33,7 @@ mod reconcile;
 mod restart_counts;
 mod scheduling;
 mod snapshot;
+mod spares;
 mod start;
 mod status;
 mod steps;

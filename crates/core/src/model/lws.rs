@@ -47,6 +47,12 @@ impl Lws {
         conditions.any(|it| it.type_ == "QuotaExceeded" && it.status == "True")
     }
 
+    /// Returns whether the status reports that a spare group stands in for an evicted one.
+    pub(crate) fn is_moving(&self) -> bool {
+        let mut conditions = self.status.conditions.iter();
+        conditions.any(|it| it.type_ == "Moving")
+    }
+
     /// Estimates the memory of the templates, labels and annotations as JSON trees, in bytes.
     pub fn unpacked_bytes(&self) -> usize {
         self.spec.leader_worker_template.unpacked_bytes()

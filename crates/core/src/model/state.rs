@@ -37,11 +37,13 @@
 //! | Leader | `group-failure` | `plan::RecordedFailure` | group | group, webhook | The failure is detected again |
 //! | Leader | `group-recreate-pending` | [`is_recreate_pending`] | group | group, plugin | No backoff is running |
 //! | Leader | `group-restart-budget-exhausted` | [`is_exhausted`] | group | all, plugin | The group is not exhausted |
+//! | Leader | `eviction-requested` | [`eviction_requested_at`] | webhook | LWS, webhook | The next eviction starts to wait |
 //! | Leader | `recover` | [`is_recovery_requested`] | user, plugin | group | The group stays exhausted |
-//! | Leader | `pod-deletion-cost` | `plan::scheduling_gate` | webhook, DS | LWS, DS | There is no cost to remove |
+//! | Leader | `pod-deletion-cost` | `plan::scheduling_gate` | webhook, LWS, DS | LWS, DS | There is no cost to remove |
 //! | Leader | `original-deletion-cost` | `disaggregatedset::sub_roles::saved_cost` | DS | DS | There is no cost to restore |
 //! | Leader workload | `replicas` | [`applied_replicas`] | LWS | LWS | The previous count is unknown |
 //! | Leader workload | `rollout-baseline-replicas` | [`rollout_baseline`] | LWS | LWS | No rollout has recorded one |
+//! | Leader workload | `spare-replicas` | [`spare_replicas`] | LWS | LWS, DS, webhook | The set has no spare group |
 //! | Leader workload | `rollout-stalled` | [`is_rollout_stalled`] | LWS | LWS | Only an unavailable new group stops a rollout after its deadline |
 //! | Leader Deployment | `rollout-idle-limit` | [`idle_limit`] | LWS | LWS | The ReplicaSets keep their sizes |
 //! | Leader workload | `template-restored` | [`restored_generation`] | LWS | LWS, webhook | The template was never restored |
@@ -95,17 +97,17 @@ pub use self::disaggregatedset::{
     initial_replicas, is_ds_paused, max_unavailable, original_created,
 };
 pub use self::group::{
-    encode_exhausted, encode_recovery_request, encode_recreate_pending, encode_was_ready,
-    is_exhausted, is_recovery_requested, is_recreate_pending, raw_exhausted,
-    recreate_pending_since, was_ready,
+    encode_eviction_request, encode_exhausted, encode_recovery_request, encode_recreate_pending,
+    encode_was_ready, eviction_requested_at, is_exhausted, is_recovery_requested,
+    is_recreate_pending, raw_exhausted, recreate_pending_since, was_ready,
 };
 pub use self::ignored_restarts::IgnoredRestarts;
 pub use self::leaderworkerset::{
     applied_replicas, copy_restoration, encode_applied_replicas, encode_create_retry,
     encode_deleted_when_scaled, encode_idle_limit, encode_lws_paused, encode_records_placement,
-    encode_restoration, encode_rollout_baseline, encode_rollout_stalled, encode_template_labeled,
-    idle_limit, is_deleted_when_scaled, is_lws_paused, is_rollout_stalled, is_template_labeled,
-    records_placement, restored_generation, rollout_baseline,
+    encode_restoration, encode_rollout_baseline, encode_rollout_stalled, encode_spare_replicas,
+    encode_template_labeled, idle_limit, is_deleted_when_scaled, is_lws_paused, is_rollout_stalled,
+    is_template_labeled, records_placement, restored_generation, rollout_baseline, spare_replicas,
 };
 pub use self::pod_template::{
     encode_exclusive_topology, encode_group_size, encode_hash_identity, encode_leader_address,

@@ -40,6 +40,8 @@ pub enum Reason {
     PdbDiffers,
     /// A PodDisruptionBudget is not needed, or users' budgets select all its pods.
     PdbObsolete,
+    /// A spare group is about to be scaled down, because no eviction waits for it any more.
+    SpareUnneeded,
     /// A group has no worker StatefulSet.
     WorkerStsMissing,
     /// All workers of a group exist, and their UIDs are recorded on the leader.

@@ -21,6 +21,8 @@ const DEFAULT_DEADLINE_SECONDS: i32 = 600;
 pub struct DeploymentParameters {
     /// The number of groups.
     pub replicas: u32,
+    /// The groups that are added to those, so that others can be evicted.
+    pub spares: u32,
     /// `maxUnavailable` in groups, or `None` for the value of the spec, which may be a percentage.
     pub max_unavailable: Option<u32>,
     /// The seconds for which a leader must be ready before it counts as available.
@@ -47,7 +49,7 @@ pub fn leader_deployment(leaders: &LeaderTemplate<'_>, parameters: DeploymentPar
         annotations.retain(|key, _| !key.starts_with(DEPLOYMENT_PREFIX));
     }
     let mut spec = DeploymentSpec {
-        replicas: Some(int32(parameters.replicas)),
+        replicas: Some(int32(parameters.replicas.saturating_add(parameters.spares))),
         selector: match_labels(leader_selector(lws.key())),
         strategy: Some(strategy(lws, parameters.max_unavailable)),
         ..Default::default()

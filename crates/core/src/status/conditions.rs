@@ -15,6 +15,8 @@ use crate::plan::events::correlator::truncate;
 pub const AVAILABLE: &str = "Available";
 /// Groups are being created, updated or removed.
 pub const PROGRESSING: &str = "Progressing";
+/// A LeaderWorkerSet has groups that its rollout has yet to replace.
+pub const UPDATE_IN_PROGRESS: &str = "UpdateInProgress";
 /// The desired state is not reached yet. Absent while [`STALLED`] is present, because kstatus
 /// reads only the first of the two.
 pub const RECONCILING: &str = "Reconciling";
@@ -36,6 +38,8 @@ pub const QUOTA_EXCEEDED: &str = "QuotaExceeded";
 pub const NODE_LOST: &str = "NodeLost";
 /// Groups have exceeded `unreadyDeadlineSeconds`, and wait in a queue to be recreated.
 pub const RECREATION_DELAYED: &str = "RecreationDelayed";
+/// An eviction waits for a spare group, or the set has yet to return to its size afterwards.
+pub const MOVING: &str = "Moving";
 /// The reason of [`PROGRESSING`] while the scheduler cannot place a pod.
 pub const UNSCHEDULABLE: &str = "GroupUnschedulable";
 

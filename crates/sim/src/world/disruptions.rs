@@ -112,6 +112,11 @@ impl World {
         let is_scheduled = stored.is_some_and(|pod| node_name(pod).is_some());
         match self.ask_webhook(request) {
             EvictionDecision::Wait | EvictionDecision::Refuse(_) => Reply::Retry,
+            EvictionDecision::MarkLeader { leader, patch, .. } => {
+                let key = Key::new(Kind::Pod, &leader.namespace, &leader.name);
+                self.write("eviction-webhook", Write::Patch(key, patch));
+                Reply::Retry
+            }
             // A simulated request has its labels and its delay from the start, and no grace period.
             EvictionDecision::ReadLabels
             | EvictionDecision::Delay

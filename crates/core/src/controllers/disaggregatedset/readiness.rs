@@ -27,6 +27,8 @@ pub struct Observation {
     pub is_observed: bool,
     /// The child's `spec.replicas`.
     pub replicas: u32,
+    /// The groups that the child has added so that others can be evicted.
+    pub spares: u32,
     /// The cache shows fewer ready groups than the child's status guarantees.
     pub is_stale: bool,
     /// The earliest time at which a pod became unschedulable or was rejected by a quota.
@@ -89,7 +91,8 @@ impl Observation {
                 .iter()
                 .filter(|group| group.is_ready)
                 .filter_map(|group| group.ordinal)
-                .filter(|ordinal| *ordinal < self.replicas)
+                // A spare that serves is removed with the index that it stands in for.
+                .filter(|ordinal| *ordinal < self.replicas.saturating_add(self.spares))
                 .max()
                 .map_or(0, |highest| highest + 1),
             GroupIdentity::Hash => count(
@@ -153,6 +156,7 @@ pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
             .max(),
         groups,
         replicas,
+        spares: workload.spares(),
         is_stale: false,
     };
     observation.is_stale = observation.ready() < min_ready_from_status(child);

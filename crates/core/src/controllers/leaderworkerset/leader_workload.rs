@@ -181,6 +181,15 @@ pub(super) fn record_baseline(workload: &mut Value, baseline: Option<u32>) {
     json_patch::merge(workload, &patch.body());
 }
 
+/// Records the number of spare groups in the desired leader workload.
+pub(super) fn record_spares(workload: &mut Value, spares: u32) {
+    let patch = match spares {
+        0 => MetadataPatch::annotation(annotation::SPARE_REPLICAS, None),
+        groups => MetadataPatch::annotations([state::encode_spare_replicas(groups)]),
+    };
+    json_patch::merge(workload, &patch.body());
+}
+
 /// Returns whether `stored` contains all of `written`. Server defaults may have added fields.
 pub(super) fn includes(stored: &Value, written: &Value) -> bool {
     match (stored, written) {

@@ -14,7 +14,7 @@ use super::leader_workload::overruled;
 use super::output::{GroupStatusInput, LwsPlan, LwsStatusInput};
 use super::restart_counts::CountsChange;
 use super::snapshot::LwsSnapshot;
-use super::steps::{LEFTOVER_REQUEUE_DELAY, write_restart_counts};
+use super::steps::{LEFTOVER_REQUEUE_DELAY, lower_deletion_cost, write_restart_counts};
 use super::stop::parking::Parking;
 use super::template::template_check::TemplateVerdict;
 use super::template::{revisions, template_check};
@@ -160,6 +160,9 @@ fn emit(context: &LwsContext<'_>, verdict: LwsVerdict<'_>, plan: &mut Plan, now:
         for assist in &workload.assists {
             assists.extend(children::assist_steps(context.lws, assist));
         }
+        for leader in &workload.unneeded_spares {
+            plan.steps.extend(lower_deletion_cost(leader));
+        }
         children::write_workload(context, plan, workload);
     }
     children::write_pdbs(context, plan, verdict.pdbs);
@@ -222,13 +225,14 @@ fn wait(blocked: Blocked) -> Plan {
     }
 }
 
-/// Returns the delay until a group becomes available or the progress deadline passes.
+/// Returns the delay until a group becomes available, or the deadline of a move or rollout passes.
 ///
 /// The stored deadline is enough, because writing a new one triggers another reconcile.
 fn next_timer(snapshot: &LwsSnapshot, now: Timestamp) -> Option<Duration> {
     let (spec, status) = (&snapshot.lws.spec, &snapshot.lws.status);
     let delays = [
         snapshot.availability.requeue_after(now),
+        snapshot.moves.requeue_after(now),
         time_left(
             status.rollout_progress.as_ref(),
             spec.progress_deadline_seconds,

@@ -19,6 +19,7 @@ use self::node_loss::NodeLoss;
 use self::retention::Retention;
 use self::shortfall::Shortfall;
 use super::leader_workload::{Applied, LeaderWorkload, TemplateHashes, WorkloadOwnership};
+use crate::admission::eviction::moves::Moves;
 use crate::cache::Cache;
 use crate::controllers::awaited_domain::AwaitedDomain;
 use crate::controllers::disruption::DisruptionBudgets;
@@ -65,6 +66,8 @@ pub struct LwsSnapshot {
     pub orphans: LwsOrphans,
     /// The state of `disruptionPolicy`, if the LWS has or needs a PodDisruptionBudget.
     pub pdbs: Option<DisruptionBudgets>,
+    /// The groups whose eviction waits for a replacement.
+    pub moves: Moves,
     /// Leader pods, by name.
     pub leaders: Vec<Arc<Pod>>,
     /// The effect of `minReadySeconds` on the groups.
@@ -149,6 +152,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<LwsSnapshot> {
         claims: cache.claims_of(key).cloned().collect(),
         retention: Retention::observe(&lws, cache),
         pdbs: DisruptionBudgets::for_lws(&lws, cache),
+        moves: Moves::observe(&lws, cache),
         orphans: LwsOrphans::observe(key, cache),
         availability: Availability::observe(&lws, &leaders, cache),
         shortfall: Shortfall::observe(&lws, cache),

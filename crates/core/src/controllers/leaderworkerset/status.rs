@@ -5,6 +5,7 @@
 
 mod delayed_recreation;
 pub(super) mod health;
+mod moves;
 mod results;
 pub(super) mod summary;
 mod unschedulable;
@@ -66,7 +67,8 @@ pub fn plan_status(
     let response = results.workload.response();
 
     // Summarize the groups, then add the reasons why they do not match the spec.
-    let mut summary = summarize(snapshot, status_input, response, now);
+    let counted = summarize(snapshot, status_input, response, now);
+    let mut summary = moves::summarize(counted, snapshot, key, now);
     summary.is_paused = is_lws_paused(&lws.meta);
     summary.is_update_done &= plan.rejection.is_none() && !status_input.is_parked;
     let dry_run = results
@@ -204,14 +206,16 @@ fn desired_status(
     let ignored_policy = disruption::update_condition(snapshot.pdbs.as_ref(), conditions, now);
     let node_lost = snapshot.node_loss.report(lws, conditions, now);
     let delayed = delayed_recreation::report(lws, &snapshot.leaders, conditions, now);
+    let moving = moves::report(lws, summary, conditions, now);
     let unsupported = lws
         .unsupported
         .report(lws, lws.meta.generation, conditions, now);
-    update.warnings.extend(scheduling_event);
-    update.warnings.extend(unsupported);
-    update.warnings.extend(ignored_policy);
-    update.warnings.extend(node_lost);
-    update.warnings.extend(delayed);
+    update.other_events.extend(scheduling_event);
+    update.other_events.extend(unsupported);
+    update.other_events.extend(ignored_policy);
+    update.other_events.extend(node_lost);
+    update.other_events.extend(delayed);
+    update.other_events.extend(moving);
     update
 }
 
@@ -230,7 +234,7 @@ fn write_status(snapshot: &LwsSnapshot, version: Option<&str>, update: StatusUpd
         .map(|(reason, message)| Event::normal(lws, reason, Action::Update, message));
     Step::new(Reason::StatusDiffers, intent)
         .events_on_success(transition)
-        .events_on_success(update.warnings)
+        .events_on_success(update.other_events)
         .events_on_success(health::pod_failure_event(snapshot))
 }
 

@@ -2,10 +2,15 @@
 
 use std::time::Duration;
 
+use lws_api::names::annotation;
+
 use crate::model::state::RestartCounts;
-use crate::model::{Kind, Meta};
+use crate::model::{Kind, Meta, Pod, Target, state};
 use crate::plan::events::Event;
-use crate::plan::{FailedWrite, Intent, Plan, PlanError, Reason, Step, WriteId};
+use crate::plan::metadata_patch::MetadataPatch;
+use crate::plan::{
+    FailedWrite, Intent, OnError, Plan, PlanError, Precondition, Reason, Step, WriteId,
+};
 
 /// Requeue delay while an object with a needed name is terminating or awaits garbage collection.
 pub(super) const LEFTOVER_REQUEUE_DELAY: Duration = Duration::from_secs(5);
@@ -31,4 +36,19 @@ pub(super) fn report_blocked(plan: &mut Plan, id: WriteId, event: Event, error: 
 pub(super) fn write_restart_counts(lws: &Meta, counts: &RestartCounts, reason: Reason) -> Step {
     let intent = Intent::patch_unchanged(Kind::LeaderWorkerSet, lws, counts.patch());
     Step::new(reason, intent)
+}
+
+/// Makes a ReplicaSet remove `leader` before other ready leaders, but after gated ones. Returns
+/// `None` if the leader already has that cost.
+pub(super) fn lower_deletion_cost(leader: &Pod) -> Option<Step> {
+    let cost = (annotation::POD_DELETION_COST, "-1".to_owned());
+    if state::is_stored(&leader.meta, &cost) {
+        return None;
+    }
+    let intent = Intent::patch(
+        Target::of(Kind::Pod, &leader.meta),
+        Precondition::same_object(&leader.meta),
+        MetadataPatch::annotations([cost]).body(),
+    );
+    Some(Step::new(Reason::SpareUnneeded, intent).on_error(OnError::Continue))
 }

@@ -61,3 +61,14 @@ pub fn is_recovery_requested(leader: &Meta) -> bool {
 pub fn encode_recovery_request() -> Annotation {
     (annotation::RECOVER, "true".to_owned())
 }
+
+/// Returns the time since which an eviction waits for a replacement of the leader's group.
+pub fn eviction_requested_at(leader: &Meta) -> Option<Timestamp> {
+    let text = leader.annotations.get(annotation::EVICTION_REQUESTED)?;
+    text.parse().ok()
+}
+
+/// Encodes [`eviction_requested_at`] in RFC 3339. The milliseconds order concurrent evictions.
+pub fn encode_eviction_request(now: Timestamp) -> Annotation {
+    (annotation::EVICTION_REQUESTED, format!("{now:.3}"))
+}

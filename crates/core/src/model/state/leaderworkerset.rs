@@ -28,6 +28,18 @@ pub fn encode_rollout_baseline(groups: u32) -> Annotation {
     (annotation::ROLLOUT_BASELINE, groups.to_string())
 }
 
+/// Returns the number of groups that a leader workload has added so that others can be evicted.
+/// Its replicas cannot tell, because they also include the surge at the end of a rollout.
+pub fn spare_replicas(workload: &Meta) -> u32 {
+    let value = workload.annotation(annotation::SPARE_REPLICAS);
+    value.parse().unwrap_or(0)
+}
+
+/// Encodes [`spare_replicas`].
+pub fn encode_spare_replicas(groups: u32) -> Annotation {
+    (annotation::SPARE_REPLICAS, groups.to_string())
+}
+
 /// Returns whether the user has paused the rollouts of a LeaderWorkerSet.
 pub fn is_lws_paused(lws: &Meta) -> bool {
     lws.annotation(annotation::PAUSED) == "true"

@@ -6,7 +6,7 @@ use lws_api::leaderworkerset::GroupIdentity;
 
 use super::group::ChildGroup;
 use crate::cache::Cache;
-use crate::model::{Deployment, Lws, Pod, ReplicaSet, StatefulSet};
+use crate::model::{Deployment, Lws, Pod, ReplicaSet, StatefulSet, state};
 
 /// The StatefulSet or Deployment that creates the leader pods of a child.
 pub(super) enum ChildWorkload<'a> {
@@ -50,12 +50,19 @@ impl<'a> ChildWorkload<'a> {
         }
     }
 
+    /// Returns the number of its [spare groups](state::spare_replicas).
+    pub fn spares(&self) -> u32 {
+        match self {
+            Self::Ordinal(owner) => state::spare_replicas(&owner.meta),
+            Self::Hash(deployment, _) => state::spare_replicas(&deployment.meta),
+        }
+    }
+
     /// Checks whether the workload's controller has observed `replicas`.
     ///
     /// A StatefulSet may have more replicas for as long as the child surges. Surge groups have the
     /// highest ordinals and are removed first, so the other groups can still be relied on.
     pub fn has_observed_replicas(&self, replicas: u32) -> bool {
-        let is_desired = |number: i64| number == i64::from(replicas);
         match self {
             Self::Ordinal(owner) => {
                 !owner.meta.is_terminating()
@@ -63,6 +70,8 @@ impl<'a> ChildWorkload<'a> {
                     && owner.is_observed()
             }
             Self::Hash(deployment, replica_sets) => {
+                let with_spares = replicas.saturating_add(self.spares());
+                let is_desired = |number: i64| number == i64::from(with_spares);
                 let has_observed =
                     |owner: &&Arc<ReplicaSet>| owner.observed_generation >= owner.meta.generation;
                 let sum = replica_sets

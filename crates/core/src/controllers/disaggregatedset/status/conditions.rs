@@ -15,7 +15,7 @@ use crate::controllers::disaggregatedset::timing;
 use crate::model::state;
 use crate::plan::batch::truncate_messages;
 use crate::status::conditions::{
-    self, AVAILABLE, ConditionDetail, NODE_LOST, PAUSED, PROGRESSING, RECONCILING,
+    self, AVAILABLE, ConditionDetail, MOVING, NODE_LOST, PAUSED, PROGRESSING, RECONCILING,
     RECREATION_DELAYED, REPLICA_FAILURE, ROLLOUT_PAUSED, STALLED, UNSCHEDULABLE, find_true,
     waiting_for,
 };
@@ -120,6 +120,7 @@ pub(super) fn conditions(
     // The groups of old revisions may still be serving, so all children count.
     let node_lost = first_condition(snapshot.children.list.iter(), NODE_LOST);
     let delayed = first_condition(snapshot.children.list.iter(), RECREATION_DELAYED);
+    let moving = first_condition(snapshot.children.list.iter(), MOVING);
     let mut conditions = stored.clone();
     for (kind, desired) in [
         (PROGRESSING, health.progressing(stored)),
@@ -131,6 +132,7 @@ pub(super) fn conditions(
         (REPLICA_FAILURE, while_true(health.failure.as_ref())),
         (NODE_LOST, while_true(node_lost.as_ref())),
         (RECREATION_DELAYED, while_true(delayed.as_ref())),
+        (MOVING, while_true(moving.as_ref())),
         (PAUSED, paused(snapshot)),
     ] {
         match desired {
@@ -306,7 +308,11 @@ fn child_condition(snapshot: &DsSnapshot, kind: &str) -> Option<ConditionDetail>
     let current = snapshot.target_children().filter(|child| {
         !child.is_terminating() && child.lws.status.observed_generation >= child.lws.meta.generation
     });
-    first_condition(current, kind)
+    // A spare group that a quota rejects takes nothing from the set.
+    let has_healthy_move = |child: &DsChild| {
+        child.lws.is_moving() && find_true(&child.lws.status.conditions, AVAILABLE).is_some()
+    };
+    first_condition(current.filter(|child| !has_healthy_move(child)), kind)
 }
 
 fn first_condition<'a>(

@@ -21,9 +21,9 @@ pub(super) struct ReplacementInput<'a> {
     pub pods: &'a [Arc<Pod>],
     /// Revision of the Deployment; empty if the LeaderWorkerSet controls none.
     pub revision: &'a str,
-    /// Desired number of groups.
+    /// Desired number of groups, and the spares that may start.
     pub replicas: usize,
-    /// Desired groups plus `maxSurge`.
+    /// Desired groups plus `maxSurge`, or plus the spares if there are more of them.
     pub max_groups: usize,
     /// Number of groups that the Deployment keeps ready during a rollout.
     pub min_ready: usize,

@@ -10,10 +10,11 @@ use super::status::HashStatusInput;
 use super::stopped::{HashStop, has_old_replicas};
 use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::controllers::leaderworkerset::leader_workload::create_retry::CreateRetry;
-use crate::controllers::leaderworkerset::leader_workload::record_baseline;
 use crate::controllers::leaderworkerset::leader_workload::verdict::{
     WorkloadVerdict, assess_workload,
 };
+use crate::controllers::leaderworkerset::leader_workload::{record_baseline, record_spares};
+use crate::controllers::leaderworkerset::spares::{self, HashSpares};
 use crate::controllers::leaderworkerset::start::Starts;
 use crate::controllers::leaderworkerset::template::stored_template::TemplateWrite;
 use crate::model::state::yields;
@@ -29,6 +30,7 @@ pub(crate) struct HashRollout<'a> {
     /// See [`min_ready::unconfirmed`].
     unconfirmed: Vec<&'a Pod>,
     stop: Option<HashStop<'a>>,
+    spares: HashSpares<'a>,
 }
 
 impl<'a> HashRollout<'a> {
@@ -41,11 +43,18 @@ impl<'a> HashRollout<'a> {
             Some(restored) => limits.floor(baseline).min(restored),
             None => limits.floor(baseline),
         };
+        let stop = HashStop::decide(context, now);
+        let spares = if baseline.is_some() || stop.is_some() {
+            HashSpares::default()
+        } else {
+            spares::for_hash(&snapshot.moves, limits, now)
+        };
         Self {
             baseline,
             floor,
             unconfirmed,
-            stop: HashStop::decide(context, now),
+            stop,
+            spares,
         }
     }
 
@@ -98,6 +107,7 @@ impl<'a> HashRollout<'a> {
         };
         DeploymentParameters {
             replicas: stop.map_or(limits.desired_replicas, HashStop::replicas),
+            spares: self.spares.replicas,
             max_unavailable,
             min_ready_seconds: min_ready::seconds(context.snapshot, unconfirmed, now),
             is_paused: stop.is_some(),
@@ -116,6 +126,7 @@ impl<'a> HashRollout<'a> {
         let template = TemplateWrite::decide(context, &leader_deployment::template(&leaders), now);
         let mut desired = leader_deployment(&leaders, self.parameters(context, now));
         record_baseline(&mut desired, self.baseline);
+        record_spares(&mut desired, self.spares.replicas);
         if let Some(stop) = &self.stop {
             stop.record(&mut desired);
         }
@@ -129,6 +140,7 @@ impl<'a> HashRollout<'a> {
         WorkloadVerdict {
             // During a rollout, the limits decide how many old groups the Deployment removes.
             removes_groups: scales_down || was_paused || self.baseline.is_some(),
+            unneeded_spares: self.spares.unneeded.clone(),
             assists: Vec::from_iter(self.stop.as_ref().and_then(HashStop::shrink)),
             ..assess_workload(context, desired, template, now)
         }
@@ -150,11 +162,13 @@ impl<'a> HashRollout<'a> {
             // keeps one more old group for each.
             groups(self.floor).saturating_add(self.unconfirmed.len())
         };
+        let (limits, spares) = (context.limits, &self.spares);
+        let with_spares = limits.desired_replicas.saturating_add(spares.replicas);
         ReplacementInput {
             pods: &context.snapshot.pods,
             revision: deployment.map_or("", |found| found.meta.label(label::REVISION)),
-            replicas: groups(context.limits.desired_replicas),
-            max_groups: groups(context.limits.max_replicas()),
+            replicas: groups(limits.desired_replicas.saturating_add(spares.slots)),
+            max_groups: groups(limits.max_replicas().max(with_spares)),
             min_ready,
             policy: context.lws.spec.group_replacement_policy(),
             yielded: yields::in_round(context.lws, now)

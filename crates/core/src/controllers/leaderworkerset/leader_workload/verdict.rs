@@ -24,6 +24,8 @@ pub(crate) struct WorkloadVerdict<'a> {
     pub on_update: Vec<Event>,
     /// An apply lets Kubernetes delete groups, even if the template is unchanged.
     pub removes_groups: bool,
+    /// The Hash leaders that get a low deletion cost before the write scales them down.
+    pub unneeded_spares: Vec<&'a Pod>,
     pub assists: Vec<Assist<'a>>,
 }
 
@@ -132,6 +134,7 @@ pub(crate) fn assess_workload<'a>(
         desired,
         on_update: Vec::new(),
         removes_groups: false,
+        unneeded_spares: Vec::new(),
         assists: Vec::new(),
     }
 }

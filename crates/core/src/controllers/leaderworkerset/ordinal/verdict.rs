@@ -14,8 +14,11 @@ use crate::controllers::leaderworkerset::leader_workload::overruled::{self, UPDA
 use crate::controllers::leaderworkerset::leader_workload::verdict::{
     Assist, WorkloadChange, WorkloadVerdict, assess_workload,
 };
-use crate::controllers::leaderworkerset::leader_workload::{WorkloadOwnership, record_baseline};
+use crate::controllers::leaderworkerset::leader_workload::{
+    WorkloadOwnership, record_baseline, record_spares,
+};
 use crate::controllers::leaderworkerset::ownership::claims;
+use crate::controllers::leaderworkerset::spares;
 use crate::controllers::leaderworkerset::stop::cause::StopCause;
 use crate::controllers::leaderworkerset::template::stored_template::TemplateWrite;
 use crate::model::{Pod, PodGroupRef, StatefulSet};
@@ -31,6 +34,8 @@ pub(crate) struct OrdinalRollout<'a> {
     /// The step that `sts` is in.
     current: Option<StsState>,
     stop: Option<StopCause>,
+    /// The [`spares`] among the replicas of `next`.
+    spares: u32,
     pub next: RolloutStep,
 }
 
@@ -58,11 +63,21 @@ impl<'a> OrdinalRollout<'a> {
             }
             _ => None,
         };
-        let next = match current.zip(stop) {
+        let step = match current.zip(stop) {
             Some((current, _)) => stopped::next_step(limits, current, changed, &states),
             None => rollout::next_step(limits, current, changed, &states),
         };
+        // The surge of a rollout outlasts its old groups, and only the rollout may remove it.
+        let has_surge = step.replicas > limits.desired_replicas && snapshot.moves.spares == 0;
+        let (next, spares) = if changed || stop.is_some() || step.baseline.is_some() || has_surge {
+            (step, 0)
+        } else {
+            let spares = spares::for_ordinal(&snapshot.moves, limits, now);
+            let replicas = limits.desired_replicas.saturating_add(spares);
+            (RolloutStep { replicas, ..step }, spares)
+        };
         Self {
+            spares,
             sts,
             groups,
             states,
@@ -110,6 +125,7 @@ impl<'a> OrdinalRollout<'a> {
             on_update.extend(claims::keep_templates(context.lws, sts, &mut desired));
         }
         record_baseline(&mut desired, next.baseline.or(context.pending_baseline()));
+        record_spares(&mut desired, self.spares);
         if let Some(cause) = self.stop {
             cause.record(&mut desired);
         }

@@ -39,6 +39,8 @@ pub(crate) struct StatusSummary {
     pub exceeds_quota: bool,
     /// The leaders of the updated groups that are not ready, while old groups wait for them.
     pub awaited: Vec<Arc<str>>,
+    /// The reason and message of the `Moving` condition.
+    pub moving: Option<(&'static str, String)>,
     /// The next `status.dryRunFailure`.
     pub dry_run_failure: Option<DryRunFailure>,
     /// The reason that the desired state cannot be reached without user action.
@@ -84,7 +86,7 @@ pub(crate) const PROGRESSING: DesiredCondition = DesiredCondition {
     message: "Replicas are progressing",
 };
 pub(crate) const UPDATING: DesiredCondition = DesiredCondition {
-    kind: "UpdateInProgress",
+    kind: conditions::UPDATE_IN_PROGRESS,
     is_true: true,
     reason: "GroupsUpdating",
     message: "Rolling Upgrade is in progress",
@@ -114,7 +116,7 @@ pub(crate) const NOT_PROGRESSING: DesiredCondition = DesiredCondition {
     message: RECOVERY_STOPPED,
 };
 pub(crate) const NOT_UPDATING: DesiredCondition = DesiredCondition {
-    kind: "UpdateInProgress",
+    kind: conditions::UPDATE_IN_PROGRESS,
     is_true: false,
     reason: EXHAUSTED,
     message: "No rolling update is in progress",

@@ -19,8 +19,8 @@ pub(crate) struct StatusUpdate {
     pub status: LeaderWorkerSetStatus,
     /// Reason and message of the event about changed conditions.
     pub event: Option<(&'static str, String)>,
-    /// Events about new problems, such as a missed deadline or unschedulable groups.
-    pub warnings: Vec<Event>,
+    /// Events about other news, such as a missed deadline or unschedulable groups.
+    pub other_events: Vec<Event>,
 }
 
 /// Merges `summary` into the stored status. `observedGeneration` advances only if `is_observed`, so
@@ -34,13 +34,13 @@ pub(crate) fn build_status(
     let generation = lws.meta.generation;
     let mut conditions = lws.status.conditions.clone();
     let mut changed = false;
-    let mut warnings = Vec::new();
+    let mut other_events = Vec::new();
     for condition in &summary.conditions {
         if condition.kind == PROGRESSING.kind
             && let Some(detail) = summary.missed_deadline(lws, now)
         {
             if set_not_progressing(&mut conditions, &detail, generation, now) {
-                warnings.push(Event::warning(
+                other_events.push(Event::warning(
                     lws,
                     DEADLINE_EXCEEDED,
                     Action::Update,
@@ -50,7 +50,7 @@ pub(crate) fn build_status(
         } else if *condition == PROGRESSING
             && let Some(message) = &summary.unschedulable
         {
-            warnings.extend(set_unschedulable(&mut conditions, lws, message, now));
+            other_events.extend(set_unschedulable(&mut conditions, lws, message, now));
         } else {
             changed |= set_condition(&mut conditions, *condition, generation, now);
         }
@@ -84,7 +84,7 @@ pub(crate) fn build_status(
     StatusUpdate {
         status,
         event,
-        warnings,
+        other_events,
     }
 }
 

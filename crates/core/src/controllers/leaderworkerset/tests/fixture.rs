@@ -56,6 +56,7 @@ pub(crate) fn without_children(lws: Lws) -> LwsSnapshot {
         claims: Vec::new(),
         retention: None,
         pdbs: None,
+        moves: Default::default(),
         orphans: Default::default(),
         leaders: Vec::new(),
         availability: Default::default(),

@@ -1,0 +1,202 @@
+//! Starts the replacement of a group before its eviction, under `waitForReplacementSeconds`.
+//!
+//! A *move* has these steps. See `docs/design/evictions.md`.
+//!
+//! 1. The webhook refuses the first eviction, and *marks* the leader with the time.
+//! 2. The LeaderWorkerSet controller adds a *spare* group: see its module `spares`.
+//! 3. The client's retry passes once the spare is available, or the wait is over.
+//!
+//! Nothing tells lws that a drain was cancelled, so a mark expires after twice the wait.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use jiff::{SignedDuration, Timestamp};
+use lws_api::leaderworkerset::GroupIdentity;
+use lws_api::names::ds_label;
+
+use super::groups::is_whole;
+use crate::cache::{Cache, RoleScope};
+use crate::model::availability::until_next;
+use crate::model::numbers::{count, unsigned};
+use crate::model::{IgnoredContainers, Lws, Meta, Placement, Pod, clock, state};
+use crate::status::conditions::{STALLED, UPDATE_IN_PROGRESS, find_true};
+
+/// The state of the moves of one LeaderWorkerSet. It has no groups unless the set uses moves.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Moves {
+    /// `waitForReplacementSeconds`, or zero if no eviction waits.
+    pub(crate) wait: SignedDuration,
+    /// The set or its DisaggregatedSet has a rollout, whose limits leave no room for a spare.
+    pub(crate) is_rolling: bool,
+    /// `spec.replicas`.
+    pub(crate) desired: u32,
+    /// The spare groups that the leader workload asks for.
+    pub(crate) spares: u32,
+    /// The groups by the time of their mark, without the indexes that a scale-down removes.
+    pub(crate) groups: Vec<MovableGroup>,
+}
+
+/// One group of [`Moves`].
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct MovableGroup {
+    pub leader: Arc<Pod>,
+    /// The index, with `groupIdentity: Ordinal`.
+    pub index: Option<u32>,
+    /// The time in its mark, which may have expired.
+    pub marked_at: Option<Timestamp>,
+    /// The time from which it is available, or `None` unless it is whole.
+    pub available_at: Option<Timestamp>,
+    /// It has all the nodes that it needs for now.
+    pub is_placed: bool,
+}
+
+impl MovableGroup {
+    pub fn is_available(&self, now: Timestamp) -> bool {
+        self.available_at.is_some_and(|time| time <= now)
+    }
+}
+
+/// The point that the move of a whole group has reached.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum MoveStage {
+    /// No eviction waits for the group.
+    Unmarked,
+    /// The eviction is refused for at most this long.
+    Waiting(SignedDuration),
+    /// A spare is available for this group, so its eviction costs nothing.
+    Replaced,
+    /// The wait is over, so only the budget protects the group.
+    TimedOut,
+}
+
+impl Moves {
+    pub(crate) fn observe(lws: &Lws, cache: &Cache) -> Self {
+        let identity = lws.spec.group_identity();
+        let workload = match identity {
+            GroupIdentity::Ordinal => cache.stateful_set(lws.key()).map(|it| &it.meta),
+            GroupIdentity::Hash => cache.deployment(lws.key()).map(|it| &it.meta),
+        };
+        let spares = workload.map_or(0, state::spare_replicas);
+        let policy = lws.spec.disruption_policy.as_ref();
+        let seconds = policy.and_then(|policy| policy.wait_for_replacement_seconds);
+        if seconds.is_none() && spares == 0 {
+            return Self::default();
+        }
+        let desired = unsigned(lws.spec.replicas());
+        let ignored = IgnoredContainers::of(lws.spec.failure_policy.as_ref());
+        let mut groups = Vec::new();
+        for leader in cache.leaders_of(lws.key()) {
+            let index = match identity {
+                GroupIdentity::Ordinal => leader.meta.group_index(),
+                GroupIdentity::Hash => None,
+            };
+            if !cache.is_member(lws, leader) || index >= Some(desired.saturating_add(spares)) {
+                continue;
+            }
+            let members = cache.members(leader);
+            let available_at = if is_whole(lws, leader, cache) {
+                let view = cache.group_view(leader);
+                view.available_at(&members.workers, &ignored, lws.spec.min_ready_seconds)
+            } else {
+                None
+            };
+            groups.push(MovableGroup {
+                leader: leader.clone(),
+                index,
+                marked_at: state::eviction_requested_at(&leader.meta),
+                available_at,
+                is_placed: matches!(
+                    members.placement(lws),
+                    Placement::Placed | Placement::AwaitingLeader
+                ),
+            });
+        }
+        groups.sort_by_key(|group| group.marked_at);
+        let is_rolling = is_rolling(lws, workload, cache);
+        let wait = match seconds {
+            Some(seconds) if !needs_user(lws, is_rolling, cache) => seconds.max(0),
+            Some(_) | None => 0,
+        };
+        Self {
+            wait: SignedDuration::from_secs(wait.into()),
+            is_rolling,
+            desired,
+            spares,
+            groups,
+        }
+    }
+
+    /// Returns the time that the eviction of `group` has yet to wait, which is negative once the
+    /// wait is over. Returns `None` if the group has no valid mark.
+    pub(crate) fn time_left(&self, group: &MovableGroup, now: Timestamp) -> Option<SignedDuration> {
+        let marked_at = group.marked_at?;
+        let left = self.wait - now.duration_since(marked_at);
+        if self.wait.is_zero() || left <= -self.wait || clock::is_implausible(marked_at, now) {
+            return None;
+        }
+        Some(left)
+    }
+
+    /// Returns the groups with a valid mark, oldest first. That includes terminating ones.
+    pub(crate) fn marked(&self, now: Timestamp) -> impl Iterator<Item = &MovableGroup> {
+        let groups = self.groups.iter();
+        groups.filter(move |group| self.time_left(group, now).is_some())
+    }
+
+    /// Returns the available groups, spares included.
+    pub(crate) fn available(&self, now: Timestamp) -> impl Iterator<Item = &MovableGroup> {
+        self.groups.iter().filter(move |it| it.is_available(now))
+    }
+
+    /// Returns the stage of the group of `leader`, or `None` if its eviction never waits.
+    pub(crate) fn stage(&self, leader: &Pod, now: Timestamp) -> Option<MoveStage> {
+        let is_requested = |group: &MovableGroup| group.leader.meta.uid == leader.meta.uid;
+        let group = self.groups.iter().find(|group| is_requested(group))?;
+        if self.wait.is_zero() || group.available_at.is_none() {
+            return None;
+        }
+        let Some(left) = self.time_left(group, now) else {
+            return Some(MoveStage::Unmarked);
+        };
+        // Any other group above the replicas belongs to a rollout, or is being scaled down.
+        let above_replicas = count(self.available(now)).saturating_sub(self.desired);
+        let available_spares = above_replicas.min(self.spares);
+        // Each spare is reserved for one mark, so that concurrent evictions cannot share it.
+        let older = self.marked(now).take_while(|other| !is_requested(other));
+        let reserved = count(older.filter(|other| other.available_at.is_some()));
+        Some(if reserved < available_spares {
+            MoveStage::Replaced
+        } else if left.is_positive() {
+            MoveStage::Waiting(left)
+        } else {
+            MoveStage::TimedOut
+        })
+    }
+
+    /// Returns the delay until a wait ends or a mark expires.
+    pub(crate) fn requeue_after(&self, now: Timestamp) -> Option<Duration> {
+        let marks = self.marked(now).filter_map(|group| group.marked_at);
+        let ends = marks.flat_map(|time| [1, 2].map(|waits| time.checked_add(self.wait * waits)));
+        until_next(ends.flatten(), now)
+    }
+}
+
+fn is_rolling(lws: &Lws, workload: Option<&Meta>, cache: &Cache) -> bool {
+    let revision = lws.meta.label(ds_label::REVISION);
+    let runs_other_revision =
+        |peer: &Lws| peer.spec.replicas() > 0 && peer.meta.label(ds_label::REVISION) != revision;
+    workload.and_then(state::rollout_baseline).is_some()
+        || find_true(&lws.status.conditions, UPDATE_IN_PROGRESS).is_some()
+        || cache.peers_of(lws).any(runs_other_revision)
+}
+
+/// Returns whether no replacement is expected until the user acts, so that waiting would not help.
+fn needs_user(lws: &Lws, is_rolling: bool, cache: &Cache) -> bool {
+    let ds = RoleScope::of(lws, cache).role.map(|(ds, _)| ds);
+    let is_ds_stopped = ds.is_some_and(|ds| {
+        state::is_ds_paused(&ds.meta) || find_true(&ds.status.conditions, STALLED).is_some()
+    });
+    let is_stopped = is_ds_stopped || state::is_lws_paused(&lws.meta) || lws.spec.partition() > 0;
+    (is_rolling && is_stopped) || find_true(&lws.status.conditions, STALLED).is_some()
+}

@@ -1,0 +1,88 @@
+//! Decides how many spare groups a set runs for its [moves](crate::admission::eviction::moves).
+//!
+//! The spares are added to the replicas of the leader workload, like the surge of a rollout. With
+//! Hash identity, a spare stays and takes the place of the evicted group. With Ordinal identity,
+//! the evicted index returns, and the spare serves until then.
+
+use jiff::Timestamp;
+
+use super::limits::RolloutLimits;
+use crate::admission::eviction::moves::{MovableGroup, Moves};
+use crate::controllers::hash_leaders::{LeaderState, age};
+use crate::model::Pod;
+use crate::model::numbers::count;
+
+/// The spare groups of a set with `groupIdentity: Hash`.
+#[derive(Debug, Default)]
+pub(super) struct HashSpares<'a> {
+    /// The replicas that are added to the Deployment.
+    pub replicas: u32,
+    /// How many of those may start. The others only replace an evicted leader in its ReplicaSet.
+    pub slots: u32,
+    /// The spares of cancelled drains, which the ReplicaSet should remove before any older group.
+    pub unneeded: Vec<&'a Pod>,
+}
+
+/// Decides on the spares of a Deployment without a rollout.
+pub(super) fn for_hash(moves: &Moves, limits: RolloutLimits, now: Timestamp) -> HashSpares<'_> {
+    let slots = requested(moves, limits, now);
+    // The replicas stay until the evicted leader is gone. By then, the ReplicaSet has replaced it
+    // with a gated leader, which it removes first.
+    let replicas = slots.max(
+        count(moves.marked(now))
+            .min(moves.spares)
+            .min(moves.desired),
+    );
+
+    let leaders = moves.groups.iter().map(|group| &*group.leader);
+    let mut started: Vec<&Pod> = leaders
+        .filter(|leader| LeaderState::from_pod(leader) == LeaderState::Admitted)
+        .collect();
+    started.sort_by_cached_key(|leader| age(leader));
+    let surplus = count(started.iter()).saturating_sub(moves.desired.saturating_add(replicas));
+    let removed = moves.spares.saturating_sub(replicas).min(surplus);
+    HashSpares {
+        replicas,
+        slots,
+        unneeded: (0..removed).filter_map(|_| started.pop()).collect(),
+    }
+}
+
+/// Returns the indexes to add to a StatefulSet without a rollout.
+///
+/// A spare that has no nodes does not stay for an evicted index, whose room it could take.
+pub(super) fn for_ordinal(moves: &Moves, limits: RolloutLimits, now: Timestamp) -> u32 {
+    let is_desired = |group: &&MovableGroup| group.index < Some(moves.desired);
+    let unavailable = moves
+        .desired
+        .saturating_sub(count(moves.available(now).filter(is_desired)));
+    let requested = requested(moves, limits, now);
+    let needed = usize::try_from(unavailable.saturating_add(requested)).unwrap_or(usize::MAX);
+    // A StatefulSet removes its highest indexes, so keeping a spare keeps those below it.
+    let keeping = |is_useful: &dyn Fn(&MovableGroup) -> bool| {
+        let useful = moves.groups.iter().filter(|group| is_useful(group));
+        let mut offsets: Vec<u32> = useful
+            .filter_map(|group| group.index?.checked_sub(moves.desired))
+            .collect();
+        offsets.sort_unstable();
+        offsets.truncate(needed);
+        offsets.last().map_or(0, |highest| highest + 1)
+    };
+    requested
+        .max(keeping(&|group| group.is_placed))
+        .max(keeping(&|group| group.is_available(now)))
+}
+
+/// Counts the spares for the groups that have yet to be evicted. An Ordinal spare gets none,
+/// because the index that it stands in for replaces it.
+fn requested(moves: &Moves, limits: RolloutLimits, now: Timestamp) -> u32 {
+    if moves.is_rolling {
+        return 0;
+    }
+    let waiting = moves
+        .marked(now)
+        .filter(|group| !group.leader.meta.is_terminating() && group.index < Some(moves.desired));
+    count(waiting)
+        .min(limits.max_surge.max(1))
+        .min(moves.desired)
+}

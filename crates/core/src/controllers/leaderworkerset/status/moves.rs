@@ -1,0 +1,117 @@
+//! Reports the [moves](crate::admission::eviction::moves) of a LeaderWorkerSet.
+
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use lws_api::names::label;
+
+use super::summary::{AVAILABLE, NOT_DEGRADED, StatusSummary, UPDATING};
+use super::unschedulable;
+use crate::admission::eviction::moves::{MovableGroup, MoveStage, Moves};
+use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
+use crate::model::Lws;
+use crate::model::numbers::count;
+use crate::plan::events::{Action, Event};
+use crate::resources::int32;
+use crate::status::conditions::{ConditionDetail, MOVING, announce, set_or_remove};
+
+const TIMED_OUT: &str = "ReplacementTimedOut";
+
+/// Adds the moves to `summary`.
+///
+/// A move is healthy. While enough groups are available, the set therefore has exactly its desired
+/// counts, which deployment tools, autoscalers and a DisaggregatedSet compare with the spec.
+pub(super) fn summarize(
+    summary: StatusSummary,
+    snapshot: &LwsSnapshot,
+    revision_key: &str,
+    now: Timestamp,
+) -> StatusSummary {
+    let moves = &snapshot.moves;
+    let desired = int32(summary.desired);
+    let updated = moves
+        .available(now)
+        .filter(|group| group.leader.meta.label(label::REVISION) == revision_key);
+    let is_healthy = count(updated) >= summary.desired.max(1)
+        && !summary.is_degraded
+        && !summary.conditions.contains(&UPDATING);
+    // The counts still include a spare for a while after the workload was scaled down.
+    let is_settled = summary.conditions.contains(&AVAILABLE)
+        && [summary.replicas, summary.ready, summary.updated] == [desired; 3];
+    let is_finishing = moves.spares > 0 || (snapshot.lws.is_moving() && is_healthy && !is_settled);
+    let oldest = moves.marked(now).find_map(|it| describe(moves, it, now));
+    let (reason, mut message) = match oldest {
+        Some(described) => described,
+        None if is_finishing => {
+            let message = "The set is returning to its desired replicas after a move";
+            ("FinishingMove", message.to_owned())
+        }
+        None => return summary,
+    };
+    if let Some(pending) = unschedulable::describe(snapshot) {
+        message = format!("{message}. {pending}");
+    }
+    let moving = Some((reason, message));
+    if !is_healthy {
+        return StatusSummary { moving, ..summary };
+    }
+    StatusSummary {
+        replicas: desired,
+        ready: desired,
+        available: desired,
+        updated: desired,
+        conditions: vec![AVAILABLE, NOT_DEGRADED],
+        moving,
+        ..summary
+    }
+}
+
+/// Returns the reason and message for a marked group, or `None` if it has left as planned.
+fn describe(moves: &Moves, group: &MovableGroup, now: Timestamp) -> Option<(&'static str, String)> {
+    let (name, wait) = (&group.leader.key().name, moves.wait.as_secs());
+    let is_waiting = moves.time_left(group, now)?.is_positive();
+    // An eviction can follow the end of the wait before a reconcile has reported that.
+    if group.leader.meta.is_terminating()
+        && (is_waiting || count(moves.available(now)) >= moves.desired)
+    {
+        return None;
+    }
+    Some(
+        if moves.stage(&group.leader, now) == Some(MoveStage::Replaced) {
+            let message = format!("A replacement of group {name} is available");
+            ("ReplacementReady", message)
+        } else if is_waiting {
+            let message =
+                format!("The eviction of group {name} waits up to {wait}s for a replacement");
+            ("WaitingForReplacement", message)
+        } else {
+            let message = format!(
+                "No replacement of group {name} became available within {wait}s, so only the \
+             disruption budget protects the group"
+            );
+            (TIMED_OUT, message)
+        },
+    )
+}
+
+/// Sets or removes the `Moving` condition. Returns an event if it has changed.
+pub(super) fn report(
+    lws: &Lws,
+    summary: &StatusSummary,
+    conditions: &mut Vec<Condition>,
+    now: Timestamp,
+) -> Option<Event> {
+    let generation = lws.meta.generation;
+    let Some((reason, message)) = &summary.moving else {
+        set_or_remove(conditions, MOVING, None, generation, now);
+        return None;
+    };
+    let detail = ConditionDetail::new(reason, message);
+    if !announce(conditions, MOVING, true, &detail, generation, now) {
+        return None;
+    }
+    Some(if *reason == TIMED_OUT {
+        Event::warning(lws, reason, Action::Wait, detail.message)
+    } else {
+        Event::normal(lws, reason, Action::Wait, detail.message)
+    })
+}
