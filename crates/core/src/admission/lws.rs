@@ -31,7 +31,7 @@ pub(super) use metadata::{DNS_LABEL, check_annotations, check_labels};
 pub(super) use placement::{GROUP_PLACEMENT_PATH, SUBGROUP_PLACEMENT_PATH, check_topology_key};
 pub(super) use replicas::{MAX_PODS, MAX_REPLICAS};
 use serde_json::Value;
-pub(super) use view::{LwsView, TEMPLATE_PATH};
+pub(super) use view::{KUEUE_PARENT, KUEUE_QUEUE, LwsView, TEMPLATE_PATH};
 
 use super::compute_domain;
 use super::object::{SubmittedMetadata, decode, decode_stored, is_terminating, raw};
@@ -136,7 +136,7 @@ fn check_spec(
         errors,
     );
     claims::check(new, old, errors);
-    disruption::check(&new.spec, Some(new.spec.replicas()), errors);
+    disruption::check(new, Some(new.spec.replicas()), errors);
     failure_policy::check(new, errors);
     capacity_policy::check(new, errors);
     subgroups::check(new, errors);
@@ -204,7 +204,7 @@ pub(super) fn validate_role(lws: &LwsView<'_>, context: RoleContext<'_>) -> Erro
         groups = lws.spec.replicas().checked_mul(context.slices);
     }
     replicas::check_size(&lws.spec, &mut errors);
-    disruption::check(&lws.spec, groups, &mut errors);
+    disruption::check(lws, groups, &mut errors);
     subgroups::check(lws, &mut errors);
     failure_policy::check(lws, &mut errors);
     capacity_policy::check(lws, &mut errors);

@@ -5,14 +5,13 @@ use lws_api::disaggregatedset::{DisaggregatedSetSpec, Role};
 use serde_json::Value;
 
 use super::MAX_ROLES;
+use crate::admission::lws::{KUEUE_PARENT, KUEUE_QUEUE};
 use crate::admission::object::{SubmittedMetadata, decode_stored};
 use crate::admission::volcano::{self, AnnotatedGroup};
 use crate::model::{Capabilities, ErrorList, SchedulerProvider};
 
 /// The labels that Kueue reads from the object that it manages.
-const KUEUE_LABELS: [&str; 2] = ["kueue.x-k8s.io/queue-name", "kueue.x-k8s.io/priority-class"];
-/// The annotation that Kueue's mutating webhook adds to the pod templates of such an object.
-const KUEUE_PARENT: &str = "kueue.x-k8s.io/pod-suspending-parent";
+const KUEUE_LABELS: [&str; 2] = [KUEUE_QUEUE, "kueue.x-k8s.io/priority-class"];
 
 pub(super) fn check(
     new: &Value,

@@ -1,4 +1,4 @@
-//! Validates the scaling of a role that has sub-roles.
+//! Validates a role that has sub-roles.
 
 use super::role::{RoleView, static_replicas};
 use crate::admission::lws::{MAX_PODS, MAX_REPLICAS};
@@ -8,6 +8,15 @@ pub(super) fn check(view: &RoleView<'_>, errors: &mut ErrorList) {
     if view.role.has_sub_roles() && view.role.scaling.is_some() {
         errors.forbidden(
             view.field_path("scaling"),
+            "must not be set together with subRoles",
+        );
+    }
+    if view.role.has_sub_roles()
+        && let Some(policy) = &view.spec.disruption_policy
+        && policy.wait_for_replacement_seconds.is_some()
+    {
+        errors.forbidden(
+            view.field_path("spec.disruptionPolicy.waitForReplacementSeconds"),
             "must not be set together with subRoles",
         );
     }

@@ -323,6 +323,17 @@ fn denies_scaling_on_a_role_with_sub_roles() {
 }
 
 #[test]
+fn denies_the_wait_for_a_replacement_with_sub_roles() {
+    let mut patch = json!({"spec": {"disruptionPolicy": {"waitForReplacementSeconds": 600}}});
+    assert!(create(&role(patch.clone())).is_empty());
+    patch["subRoles"] = json!([{"name": "a"}]);
+    assert_eq!(
+        create(&role(patch)),
+        ["spec.roles[0].spec.disruptionPolicy.waitForReplacementSeconds: Forbidden"]
+    );
+}
+
+#[test]
 fn limits_the_total_replicas_of_sub_roles() {
     let with_replicas = |replicas: i64| {
         role(sub_roles(

@@ -1,8 +1,7 @@
 //! Validates the disruption policy.
 
-use lws_api::leaderworkerset::LeaderWorkerSetSpec;
-
 use super::rollout::check_limit;
+use super::view::LwsView;
 use crate::model::ErrorList;
 use crate::resources::disruption_budget::min_available;
 
@@ -10,9 +9,13 @@ const PATH: &str = "spec.disruptionPolicy";
 
 /// Validates the policy. `groups` is the number of groups that it counts, which is unknown for a
 /// DisaggregatedSet role that is autoscaled or has sub-roles.
-pub(super) fn check(spec: &LeaderWorkerSetSpec, groups: Option<i32>, errors: &mut ErrorList) {
-    let Some(policy) = &spec.disruption_policy else {
+pub(super) fn check(lws: &LwsView<'_>, groups: Option<i32>, errors: &mut ErrorList) {
+    let Some(policy) = &lws.spec.disruption_policy else {
         return;
+    };
+    let starts_spares = match policy.wait_for_replacement_seconds {
+        Some(seconds) => check_wait(lws, seconds, errors),
+        None => false,
     };
     let (field, value) = match (policy.max_unavailable(), &policy.min_available) {
         (Some(value), None) => ("maxUnavailable", value),
@@ -29,18 +32,89 @@ pub(super) fn check(spec: &LeaderWorkerSetSpec, groups: Option<i32>, errors: &mu
         return;
     }
     let replicas = u32::try_from(groups.unwrap_or_default()).unwrap_or_default();
-    if replicas > 0 && min_available(policy, replicas) >= Some(replicas) {
+    let required = min_available(policy, replicas);
+    if replicas == 0 || required < Some(replicas) {
+        return;
+    }
+    if starts_spares && required == Some(replicas) {
+        errors.warn(format!(
+            "{PATH}.{field} allows an eviction only while a spare group is ready, so a drain waits \
+             for one without a time limit, and node autoscalers never request the eviction"
+        ));
+    } else {
         errors.warn(format!(
             "{PATH}.{field} allows no eviction of a ready group, which blocks node drains"
         ));
     }
 }
 
+/// Validates `waitForReplacementSeconds`, and returns whether it can start a spare group.
+fn check_wait(lws: &LwsView<'_>, seconds: i32, errors: &mut ErrorList) -> bool {
+    let path = format!("{PATH}.waitForReplacementSeconds");
+    if seconds < 1 {
+        errors.invalid(path, seconds, "must be at least 1");
+        return false;
+    }
+    if !lws.template().recreates_groups() {
+        errors.warn(format!("{path} has no effect with restartPolicy None"));
+        return false;
+    }
+    if lws.uses_kueue() {
+        errors.warn(format!(
+            "{path} only delays evictions, because Kueue does not admit the spare group"
+        ));
+        return false;
+    }
+    true
+}
+
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
+    use crate::admission::lws::{KUEUE_PARENT, KUEUE_QUEUE};
+    use crate::admission::object::SubmittedMetadata;
+    use crate::testing::merged;
+
+    /// Checks a set of 4 groups with `policy`, changed by a merge patch.
+    fn checked(policy: &Value, patch: Value) -> ErrorList {
+        let spec = json!({"replicas": 4, "disruptionPolicy": policy, "leaderWorkerTemplate": {"workerTemplate": {}}});
+        let object = merged(json!({"metadata": {}, "spec": spec}), patch);
+        let metadata: SubmittedMetadata =
+            serde_json::from_value(object["metadata"].clone()).unwrap();
+        let lws = LwsView {
+            metadata: &metadata,
+            spec: serde_json::from_value(object["spec"].clone()).unwrap(),
+            raw_spec: &object["spec"],
+        };
+        let mut errors = ErrorList::default();
+        check(&lws, Some(4), &mut errors);
+        errors
+    }
+
+    #[test]
+    fn warns_if_the_wait_for_a_replacement_is_useless_or_unlimited() {
+        let template = |patch: Value| json!({"spec": {"leaderWorkerTemplate": patch}});
+        let queued = json!({"metadata": {"labels": {KUEUE_QUEUE: "q"}}});
+        let managed = json!({"workerTemplate": {"metadata": {"annotations": {KUEUE_PARENT: "p"}}}});
+        let no_restarts = json!({"restartPolicy": "None"});
+        for (max_unavailable, patch, expected) in [
+            (1, json!({}), vec![]),
+            (0, json!({}), vec!["without a time limit"]),
+            (0, queued, vec!["Kueue", "blocks node drains"]),
+            (1, template(managed), vec!["Kueue"]),
+            (1, template(no_restarts), vec!["has no effect"]),
+        ] {
+            let policy = json!({"maxUnavailable": max_unavailable, "waitForReplacementSeconds": 1});
+            let errors = checked(&policy, patch);
+            assert!(errors.is_empty(), "{errors}");
+            assert_eq!(errors.warnings().len(), expected.len(), "{expected:?}");
+            for (warning, part) in errors.warnings().iter().zip(expected) {
+                assert!(warning.contains(part), "{warning}");
+            }
+        }
+    }
 
     #[test]
     fn allows_one_valid_limit_and_warns_if_drains_are_blocked() {
@@ -50,6 +124,11 @@ mod tests {
             (json!({"minAvailable": "80%"}), None, 1),
             (json!({"maxUnavailable": 0}), None, 1),
             (json!({}), None, 0),
+            (
+                json!({"waitForReplacementSeconds": 0}),
+                Some(".waitForReplacementSeconds"),
+                0,
+            ),
             (json!({"maxUnavailable": -1}), Some(".maxUnavailable"), 0),
             (json!({"minAvailable": "101%"}), Some(".minAvailable"), 0),
             (
@@ -58,9 +137,7 @@ mod tests {
                 0,
             ),
         ] {
-            let spec = json!({"replicas": 4, "disruptionPolicy": policy, "leaderWorkerTemplate": {"workerTemplate": {}}});
-            let mut errors = ErrorList::default();
-            check(&serde_json::from_value(spec).unwrap(), Some(4), &mut errors);
+            let errors = checked(&policy, json!({}));
             let actual = errors
                 .iter()
                 .find_map(|error| error.path.strip_prefix(PATH));

@@ -8,6 +8,10 @@ use crate::admission::object::SubmittedMetadata;
 
 /// The field path of the group template.
 pub(in crate::admission) const TEMPLATE_PATH: &str = "spec.leaderWorkerTemplate";
+/// The label that assigns an object to a queue of Kueue.
+pub(in crate::admission) const KUEUE_QUEUE: &str = "kueue.x-k8s.io/queue-name";
+/// The annotation that Kueue's mutating webhook adds to the pod templates of an object it manages.
+pub(in crate::admission) const KUEUE_PARENT: &str = "kueue.x-k8s.io/pod-suspending-parent";
 
 /// A decoded LeaderWorkerSet, or the one that a DisaggregatedSet role would create.
 #[derive(Debug)]
@@ -21,6 +25,11 @@ pub(in crate::admission) struct LwsView<'a> {
 impl LwsView<'_> {
     pub fn is_hash(&self) -> bool {
         self.spec.group_identity() == GroupIdentity::Hash
+    }
+
+    pub fn uses_kueue(&self) -> bool {
+        let on_workers = self.template().worker_template.annotations();
+        self.metadata.labels.contains_key(KUEUE_QUEUE) || on_workers.contains_key(KUEUE_PARENT)
     }
 
     pub fn template(&self) -> &LeaderWorkerTemplate {
