@@ -14,7 +14,7 @@ use lws_core::controllers::disaggregatedset::revision::upstream_hash;
 use lws_core::model::state::compute_domain::{is_per_group, is_per_slice};
 use lws_core::model::{Ds, Meta, state};
 use lws_core::status::conditions::{
-    NODE_LOST, QUOTA_EXCEEDED, RECONCILING, RECREATION_DELAYED, REPLICA_FAILURE, STALLED,
+    MOVING, NODE_LOST, QUOTA_EXCEEDED, RECONCILING, RECREATION_DELAYED, REPLICA_FAILURE, STALLED,
 };
 use serde_json::{Value, json};
 
@@ -24,13 +24,14 @@ use crate::cluster::Cluster;
 
 const AREA: &str = "switch back";
 /// The conditions that upstream never removes, and that tools such as Helm would wait for.
-const TRANSIENT_CONDITIONS: [&str; 6] = [
+const TRANSIENT_CONDITIONS: [&str; 7] = [
     RECONCILING,
     STALLED,
     REPLICA_FAILURE,
     QUOTA_EXCEEDED,
     NODE_LOST,
     RECREATION_DELAYED,
+    MOVING,
 ];
 /// The parts of a claim template that upstream copies to a StatefulSet.
 const UPSTREAM_CLAIM_FIELDS: [(&str, &[&str]); 2] = [
@@ -286,6 +287,7 @@ mod tests {
         for (set, expected) in [
             (condition("Available"), vec![]),
             (condition(RECONCILING), vec!["Reconciling is True"]),
+            (condition(MOVING), vec!["Moving is True"]),
             (
                 json!({"spec": {"placementPolicy": {}}}),
                 vec!["upstream lacks spec.placementPolicy"],

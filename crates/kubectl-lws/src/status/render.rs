@@ -66,6 +66,10 @@ pub fn tree(report: &Report, wide: bool, colors: Colors) -> String {
         text.push_str(&format!(", partition {partition}"));
     }
     let mut text = one_line(&text) + "\n";
+    if let Some(moving) = &report.moving {
+        text.push_str(&one_line(moving));
+        text.push('\n');
+    }
     for reason in &report.reasons {
         text.push_str(&colors.paint(Style::Error, &format!("! {reason}")));
         text.push('\n');

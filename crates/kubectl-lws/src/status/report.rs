@@ -10,6 +10,7 @@ use lws_api::names::label;
 use lws_core::controllers::group::remaining_backoff;
 use lws_core::model::state::RestartCounts;
 use lws_core::model::{Meta, state};
+use lws_core::status::conditions::{MOVING, find_true};
 use serde::Serialize;
 
 use super::reasons;
@@ -47,6 +48,9 @@ pub struct Report {
     /// The current partition of the leader StatefulSet.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub partition: Option<i32>,
+    /// The reason and message of the condition `Moving`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub moving: Option<String>,
     /// Problems that affect the whole LeaderWorkerSet.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub reasons: Vec<String>,
@@ -156,6 +160,8 @@ pub fn report(snapshot: &Snapshot) -> Report {
             let strategy = sts.spec.update_strategy.as_ref()?;
             strategy.rolling_update.as_ref()?.partition
         }),
+        moving: find_true(snapshot.conditions(), MOVING)
+            .map(|condition| format!("{}: {}", condition.reason, condition.message)),
         reasons: reasons::lws(snapshot),
         groups,
         omitted_groups: if omitted > 0 { Some(omitted) } else { None },

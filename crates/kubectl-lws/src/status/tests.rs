@@ -528,6 +528,26 @@ fn explains_avoided_nodes_of_both_kinds_of_set() {
 }
 
 #[test]
+fn shows_a_move_in_both_kinds_of_set_but_not_as_a_problem() {
+    let detail = json!({"reason": "WaitingForReplacement", "message": "group llm-0"});
+    let moving = merged(condition("Moving", "True"), detail);
+    let mut snapshot = healthy();
+    snapshot.lws.status = from_json(json!({"conditions": [moving]}));
+    let report = report(&snapshot);
+    assert_eq!(reasons(&report), "");
+
+    let ds: DisaggregatedSet =
+        from_json(json!({"metadata": {"name": "llm"}, "spec": {"roles": []}}));
+    for text in [
+        render::tree(&report, false, Colors::default()),
+        DsReport::new(&ds, &[], vec![report], snapshot.now).render(false, Colors::default()),
+    ] {
+        let expected = "(Moving)\nWaitingForReplacement: group llm-0\n";
+        assert!(text.contains(expected), "{text}");
+    }
+}
+
+#[test]
 fn groups_without_pods_are_summarized() {
     let mut snapshot = healthy();
     snapshot.lws.spec.replicas = Some(1_000_000);
