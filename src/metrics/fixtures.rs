@@ -37,6 +37,18 @@ pub(super) fn child(name: &str, replicas: i32) -> Value {
     child
 }
 
+/// Gives `set` one condition.
+pub(super) fn with_condition(mut set: Value, type_: &str, status: &str) -> Value {
+    set["status"]["conditions"] = json!([{
+        "type": type_,
+        "status": status,
+        "reason": "Test",
+        "message": "",
+        "lastTransitionTime": at(1).to_string(),
+    }]);
+    set
+}
+
 /// Returns an unscheduled pod with 8 GPUs of an Ordinal group, as JSON. `worker` is 0 for a leader.
 pub(super) fn pod(lws: &str, group: u32, worker: u32, size: u32) -> Value {
     let name = match worker {

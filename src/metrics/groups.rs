@@ -404,8 +404,8 @@ impl State {
         }
         group.has_failed = true;
         let replicas = lws.spec.replicas();
-        // During a surge or a scale-down, the group may never get a replacement.
-        if lws.status.replicas > replicas {
+        // During a surge, a move or a scale-down, the group may never get a replacement.
+        if lws.status.replicas > replicas || lws.is_moving() {
             return;
         }
         let outage = Outage {

@@ -8,7 +8,7 @@ use lws_api::names::ds_label;
 use lws_core::cache::{Cache, Triggers};
 use lws_core::controllers::disruption::DISRUPTION_PROTECTED;
 use lws_core::model::{Ds, GroupView, Kind, Lws, Members, Meta, ObjectKey, Pod};
-use lws_core::status::conditions::{NODE_LOST, find_true};
+use lws_core::status::conditions::{MOVING, NODE_LOST, find_true};
 use lws_webhook::Registrar;
 use prometheus::{IntGaugeVec, Result};
 
@@ -154,6 +154,7 @@ struct Gauges {
     ready: IntGaugeVec,
     partial: IntGaugeVec,
     idle_accelerators: IntGaugeVec,
+    moving: IntGaugeVec,
     node_lost: IntGaugeVec,
     unprotected: IntGaugeVec,
 }
@@ -183,6 +184,11 @@ impl Gauges {
                 "lws_role_idle_accelerators",
                 "Accelerators held by groups that are not ready or are terminating",
                 &Role::LABELS,
+            )?,
+            moving: register.gauges(
+                "lws_set_moving",
+                "Whether the condition Moving is True",
+                &set_labels,
             )?,
             node_lost: register.gauges(
                 "lws_set_node_lost",
@@ -218,6 +224,8 @@ impl Gauges {
 
     fn set_conditions(&self, kind: Kind, set: &ObjectKey, conditions: &[Condition]) {
         let labels = [kind.name(), &*set.namespace, &*set.name];
+        let is_moving = find_true(conditions, MOVING).is_some();
+        self.moving.with_label_values(&labels).set(is_moving.into());
         let has_lost_node = find_true(conditions, NODE_LOST).is_some();
         self.node_lost
             .with_label_values(&labels)

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::metrics::fixtures::{
-    at, child, decode_lws, decode_pod, lws, pod, running, samples, values,
+    at, child, decode_lws, decode_pod, lws, pod, running, samples, values, with_condition,
 };
 
 /// A manager that was elected at second 100, and the set whose groups it reconciles.
@@ -233,15 +233,17 @@ fn scale_up_is_no_recovery_from_a_failure_before_a_scale_down() {
 }
 
 #[test]
-fn later_rollout_is_no_recovery_from_the_failure_of_a_surge_group() {
+fn later_rollout_is_no_recovery_from_the_failure_of_a_surge_or_spare_group() {
     for leader in IDENTITIES {
         let mut surging = lws("demo", 1);
         surging["status"]["replicas"] = json!(2);
-        let manager = Manager::new(surging);
-        manager.see_ready(&leader(1, 50), 100);
-        manager.see_failure(&leader(1, 50), "Error", 200);
-        manager.see_ready(&leader(1, 900), 950);
-        assert_eq!(manager.timed("recovery"), (0.0, 0.0));
+        for set in [surging, with_condition(lws("demo", 1), "Moving", "True")] {
+            let manager = Manager::new(set);
+            manager.see_ready(&leader(1, 50), 100);
+            manager.see_failure(&leader(1, 50), "Error", 200);
+            manager.see_ready(&leader(1, 900), 950);
+            assert_eq!(manager.timed("recovery"), (0.0, 0.0));
+        }
     }
 }
 

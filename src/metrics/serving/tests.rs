@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::metrics::fixtures::{
-    at, child, decode_lws, decode_pod, lws, pod, running, samples, values,
+    at, child, decode_lws, decode_pod, lws, pod, running, samples, values, with_condition,
 };
 
 fn runtime_with(sets: Vec<Value>, pods: Vec<Value>) -> SharedRuntime {
@@ -111,23 +111,18 @@ fn terminating_set_desires_no_groups() {
 
 #[test]
 fn conditions_are_exported_only_with_their_alarming_status() {
-    for (type_, status, lost, unprotected) in [
-        (NODE_LOST, "True", 1.0, 0.0),
-        (DISRUPTION_PROTECTED, "True", 0.0, 0.0),
-        (DISRUPTION_PROTECTED, "False", 0.0, 1.0),
+    for (type_, status, lost, unprotected, moving) in [
+        (MOVING, "True", 0.0, 0.0, 1.0),
+        (NODE_LOST, "True", 1.0, 0.0, 0.0),
+        (DISRUPTION_PROTECTED, "True", 0.0, 0.0, 0.0),
+        (DISRUPTION_PROTECTED, "False", 0.0, 1.0, 0.0),
     ] {
-        let mut set = lws("demo", 1);
-        set["status"]["conditions"] = json!([{
-            "type": type_,
-            "status": status,
-            "reason": "Test",
-            "message": "",
-            "lastTransitionTime": at(1).to_string(),
-        }]);
+        let set = with_condition(lws("demo", 1), type_, status);
         let scraped = scrape(&runtime_with(vec![set], Vec::new()));
         let value = |name| values(&scraped, name);
         assert_eq!(value("lws_set_node_lost"), [lost], "{type_}");
         assert_eq!(value("lws_set_disruption_unprotected"), [unprotected]);
+        assert_eq!(value("lws_set_moving"), [moving], "{type_}");
     }
 }
 

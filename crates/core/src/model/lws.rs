@@ -48,7 +48,7 @@ impl Lws {
     }
 
     /// Returns whether the status reports that a spare group stands in for an evicted one.
-    pub(crate) fn is_moving(&self) -> bool {
+    pub fn is_moving(&self) -> bool {
         let mut conditions = self.status.conditions.iter();
         conditions.any(|it| it.type_ == "Moving")
     }
