@@ -7,6 +7,9 @@ use serde_json::{Value, json};
 
 /// A pod or node annotation (any value) that stops KWOK from writing the object's status.
 pub const MANUAL_STATUS: &str = "e2e.lws/manual-status";
+/// A pod annotation that keeps a scheduled pod Pending for a duration (`"3s"`). The delay restarts
+/// whenever the pod changes.
+pub const START_AFTER: &str = "e2e.lws/start-after";
 /// A pod annotation that delays termination by a duration (`"3s"`) or by the grace period
 /// (`"grace"`). The delay restarts whenever the terminating pod changes.
 pub const DELETE_AFTER: &str = "e2e.lws/delete-after";
@@ -152,6 +155,7 @@ mod tests {
             let selector = stage(name)["spec"]["selector"].to_string();
             assert!(selector.contains(MANUAL_STATUS), "{name}");
         }
+        assert!(stage("pod-run")["spec"].to_string().contains(START_AFTER));
         let delete = stage("pod-delete")["spec"].to_string();
         assert!(delete.contains(BLOCK_DELETION));
         assert!(delete.contains(DELETE_AFTER));

@@ -67,6 +67,11 @@ spec:
     - jq: {key: '.metadata.deletionTimestamp', operator: DoesNotExist}
     - jq: {key: '.status.phase', operator: In, values: [Pending]}
     - jq: {key: '.status.startTime', operator: DoesNotExist}
+  delay:
+    durationMilliseconds: 0
+    durationFrom:
+      jq:
+        expression: '.metadata.annotations["e2e.lws/start-after"]'
   steps:
   - patch:
       subresource: status

@@ -58,7 +58,7 @@ pub use image_tools::ImageTools;
 pub use installation::{Certificates, Installation, InstallationOptions, MANAGER_USER};
 pub use interrupt::Interrupt;
 pub use kubernetes::Kubernetes;
-pub use kwok::{BLOCK_DELETION, DELETE_AFTER, MANUAL_STATUS};
+pub use kwok::{BLOCK_DELETION, DELETE_AFTER, MANUAL_STATUS, START_AFTER};
 pub use manager::{Manager, ManagerOptions};
 pub use network::in_network_namespace;
 pub use node::{Image, Packages, Wheels, can_run_containers, prepare_real_node};

@@ -143,6 +143,21 @@ impl Target {
             .map(drop)
     }
 
+    /// Requests the eviction of a pod. Returns the message of a 429, after which clients retry.
+    pub fn try_evict(&self, pod: &str) -> Result<Option<String>> {
+        let namespace = self.kubectl(&["get", "pod", pod, "-ojsonpath={.metadata.namespace}"])?;
+        let path = format!("--raw=/api/v1/namespaces/{namespace}/pods/{pod}/eviction");
+        let body =
+            json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}});
+        let Err(error) = self.kubectl_with(&["create", &path, "-f", "-"], &body.to_string()) else {
+            return Ok(None);
+        };
+        match error.to_string().split_once("(TooManyRequests): ") {
+            Some((_, message)) => Ok(Some(message.to_owned())),
+            None => Err(error),
+        }
+    }
+
     /// Returns a kubectl command for the cluster.
     pub fn command<S: AsRef<OsStr>>(&self, arguments: &[S]) -> Command {
         let mut command = Command::new(&self.kubectl);
