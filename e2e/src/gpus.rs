@@ -1,12 +1,14 @@
 //! Nodes with GPUs for one test, and sets that run on them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
 use lws_api::names::{annotation, label};
 use serde_json::{Value, json};
 
-use crate::{DsBuilder, Kind, LwsBuilder, NamespaceState, Object, RESERVED_TAINT, TestContext};
+use crate::{
+    DsBuilder, Kind, LwsBuilder, NamespaceState, Object, RESERVED_TAINT, TestContext, Verb,
+};
 
 /// The extended resource of the nodes that [`TestContext::add_gpu_nodes`] adds.
 pub const GPU: &str = "nvidia.com/gpu";
@@ -124,5 +126,32 @@ impl NamespaceState {
             pods[0].annotation(annotation::SIZE) == Some(pods.len().to_string().as_str())
         };
         groups.into_values().filter(is_whole).collect()
+    }
+
+    /// Returns the lowest number of groups all of whose pods were ready, from the history position
+    /// `since`. Only the pods that `selects` accepts are counted.
+    pub fn fewest_whole_groups(&self, since: usize, selects: impl Fn(&Object) -> bool) -> usize {
+        let mut ready: BTreeMap<_, BTreeSet<&str>> = BTreeMap::new();
+        let mut whole = BTreeSet::new();
+        let mut counts = vec![0];
+        for change in self.history() {
+            let pod = &change.object;
+            if change.kind == Kind::Pod && selects(pod) {
+                let group = (pod.label(label::NAME), pod.label(label::GROUP_INDEX));
+                let pods = ready.entry(group).or_default();
+                if change.verb != Verb::Deleted && pod.is_ready() && !pod.is_terminating() {
+                    pods.insert(pod.name());
+                } else {
+                    pods.remove(pod.name());
+                }
+                if pod.annotation(annotation::SIZE) == Some(pods.len().to_string().as_str()) {
+                    whole.insert(group);
+                } else {
+                    whole.remove(&group);
+                }
+            }
+            counts.push(whole.len());
+        }
+        counts.into_iter().skip(since).min().unwrap_or_default()
     }
 }

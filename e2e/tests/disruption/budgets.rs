@@ -3,7 +3,7 @@
 //! Each set has 4 groups and `maxUnavailable: 1`. With `maxGroupRestarts: 0`, a group would stop
 //! for good if a disruption counted as a restart. Fixtures and terms are defined in [`lws_e2e`].
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -12,7 +12,7 @@ use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::Api;
 use lws_api::names::{ds_label, label};
 use lws_e2e::{
-    DsBuilder, Kind, LwsBuilder, NamespaceState, Object, Shape, TestContext, Verb, on_own_cluster,
+    DsBuilder, Kind, LwsBuilder, NamespaceState, Object, Shape, TestContext, on_own_cluster,
     on_shared_cluster, standalone_pod, wait_for,
 };
 use serde_json::{Value, json};
@@ -96,26 +96,6 @@ impl Set {
         pod.label(SET) == Some(self.name().as_str())
     }
 
-    /// Returns the lowest number of whole groups after the history position `since`.
-    fn fewest_whole_groups(self, state: &NamespaceState, since: usize) -> usize {
-        let mut healthy: BTreeMap<_, BTreeSet<&str>> = BTreeMap::new();
-        let mut counts = Vec::new();
-        for change in state.history() {
-            let pod = &change.object;
-            if change.kind == Kind::Pod && self.has(pod) {
-                let group = healthy.entry(pod.label(label::GROUP_KEY)).or_default();
-                if change.verb != Verb::Deleted && pod.is_ready() && !pod.is_terminating() {
-                    group.insert(pod.name());
-                } else {
-                    group.remove(pod.name());
-                }
-            }
-            let is_whole = |pods: &&BTreeSet<&str>| pods.len() == self.size as usize;
-            counts.push(healthy.values().filter(is_whole).count());
-        }
-        counts.into_iter().skip(since - 1).min().unwrap_or_default()
-    }
-
     /// Returns the number of groups of which the scheduler has preempted a pod.
     fn preempted_groups(self, state: &NamespaceState) -> usize {
         let groups: BTreeSet<_> = state
@@ -141,7 +121,8 @@ impl Set {
             .filter(|pod| self.has(pod) && pod.is_leader())
             .map(Object::uid)
             .collect();
-        Ok((self.fewest_whole_groups(&state, since), leaders.len() - 4))
+        let fewest = state.fewest_whole_groups(since, |pod| self.has(pod));
+        Ok((fewest, leaders.len() - 4))
     }
 
     /// Waits until the set has recovered. Asserts that 3 groups were whole at all times after

@@ -3,6 +3,7 @@
 
 mod budgets;
 mod evictions;
+mod moves;
 mod pause;
 mod shared_cause;
 mod slices;
