@@ -1,20 +1,21 @@
 //! `disruptionPolicy` with a real Karpenter that replaces and consolidates fake nodes.
 //!
-//! Every scenario runs a set of 4 groups in its own namespace and NodePool. A DisaggregatedSet has
-//! one group in each of 4 slices. Most of the time passes in Karpenter's fixed waits, so all
-//! scenarios run at once.
+//! Every scenario runs a set in its own namespace and NodePool. It has 4 groups, or one that waits
+//! for its replacement. A DisaggregatedSet has one group in each of 4 slices. Most of the time
+//! passes in Karpenter's fixed waits, so all scenarios of a test run at once.
 //!
 //! Fixtures and terms are defined in [`lws_e2e`].
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, ensure};
 use futures::future::join_all;
 use lws_api::names::{annotation, label};
 use lws_e2e::{
     GPUS_PER_NODE, Karpenter, Kind, LwsBuilder, NODE_PURPOSE, NamespaceState, NodePool, Object,
-    Shape, TestContext, Verb, on_own_cluster, standalone_pod, unrelated_workload,
+    Shape, TestContext, on_own_cluster, standalone_pod, unrelated_workload,
 };
+use lws_testenv::START_AFTER;
 use serde_json::{Value, json};
 
 const GROUPS: usize = 4;
@@ -22,11 +23,14 @@ const GROUPS: usize = 4;
 const GPUS_PER_SET: u32 = 16;
 /// The taint of a node that Karpenter has started to remove.
 const DISRUPTED_TAINT: &str = "karpenter.sh/disrupted";
+const EVICTION_REQUESTED: &str = "leaderworkerset.sigs.k8s.io/eviction-requested";
 
 #[derive(Clone, Copy, Debug)]
 enum Disruption {
     Drift,
     Consolidation,
+    DriftOfOneGroup,
+    ConsolidationOfOneGroup,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -40,20 +44,39 @@ struct Scenario {
 #[tokio::test]
 #[ignore = "suite karpenter: takes minutes, and needs a network namespace"]
 async fn karpenter_removes_nodes_within_the_budget() -> Result<()> {
-    on_own_cluster("karpenter", async |ctx| {
+    let mut scenarios = vec![
+        (Disruption::DriftOfOneGroup, Shape::Ordinal, 2),
+        (Disruption::DriftOfOneGroup, Shape::Hash, 2),
+        (Disruption::ConsolidationOfOneGroup, Shape::Hash, 2),
+    ];
+    for disruption in [Disruption::Drift, Disruption::Consolidation] {
+        for shape in Shape::ALL {
+            scenarios.extend([2, 4].map(|size| (disruption, shape, size)));
+        }
+    }
+    run_all("karpenter", &scenarios).await
+}
+
+/// The spare group takes the room that Karpenter meant for the evicted one, and frees it when that
+/// has returned on a new node. This must not start the same consolidation again.
+#[tokio::test]
+#[ignore = "suite karpenter: takes minutes, and needs a network namespace"]
+async fn consolidation_of_one_ordinal_group_comes_to_rest() -> Result<()> {
+    let scenario = (Disruption::ConsolidationOfOneGroup, Shape::Ordinal, 2);
+    run_all("karpenter-ordinal", &[scenario]).await
+}
+
+async fn run_all(cluster: &'static str, scenarios: &[(Disruption, Shape, u32)]) -> Result<()> {
+    on_own_cluster(cluster, async |ctx| {
         let _karpenter = Karpenter::start(ctx).await?;
         let mut runs = Vec::new();
-        for disruption in [Disruption::Drift, Disruption::Consolidation] {
-            for shape in Shape::ALL {
-                for size in [2, 4] {
-                    let scenario = Scenario {
-                        disruption,
-                        shape,
-                        size,
-                    };
-                    runs.push(ctx.in_new_namespace(async move |ctx| scenario.run(ctx).await));
-                }
-            }
+        for &(disruption, shape, size) in scenarios {
+            let scenario = Scenario {
+                disruption,
+                shape,
+                size,
+            };
+            runs.push(ctx.in_new_namespace(async move |ctx| scenario.run(ctx).await));
         }
         // A failure does not cancel the other scenarios, whose results help to explain it.
         let failures: Vec<String> = join_all(runs)
@@ -76,6 +99,8 @@ impl Scenario {
         let outcome = match self.disruption {
             Disruption::Drift => self.drift_waits_for_the_budget(ctx, &mut pool).await,
             Disruption::Consolidation => self.consolidation_finishes(ctx, &mut pool).await,
+            Disruption::DriftOfOneGroup => self.drift_leaves_no_gap(ctx, &mut pool).await,
+            Disruption::ConsolidationOfOneGroup => self.consolidation_rests(ctx, &mut pool).await,
         };
         if outcome.is_err() {
             let description = pool.describe().await;
@@ -124,7 +149,7 @@ impl Scenario {
                 "{name} was disrupted despite the closed budget"
             );
         }
-        let fewest = fewest_whole_groups(&ctx.state(), since);
+        let fewest = ctx.state().fewest_whole_groups(since, |_| true);
         ensure!(fewest == GROUPS, "the closed budget kept {fewest} groups");
 
         ctx.apply(self.set(&templates, 1)).await?;
@@ -162,6 +187,63 @@ impl Scenario {
         self.check_moved_one_group_at_a_time(ctx, since).await
     }
 
+    async fn drift_leaves_no_gap(self, ctx: &TestContext, pool: &mut NodePool<'_>) -> Result<()> {
+        let since = self.start_one_group(ctx, GPUS_PER_NODE).await?;
+        let old = occupied_nodes(&ctx.state());
+        pool.drift().await?;
+        pool.wait_for_nodes("the nodes of the group are replaced", |nodes| {
+            are_gone(&old, nodes) && self.is_at_rest(&ctx.state())
+        })
+        .await?;
+        check_moved_once_without_a_gap(ctx, since)
+    }
+
+    /// The group has a node to itself, and just fits beside a pod that cannot move.
+    async fn consolidation_rests(self, ctx: &TestContext, pool: &mut NodePool<'_>) -> Result<()> {
+        for (name, gpus) in [
+            ("pinned", GPUS_PER_NODE - GPUS_PER_SET),
+            ("ballast", GPUS_PER_SET),
+        ] {
+            let annotations = json!({"karpenter.sh/do-not-disrupt": "true"});
+            let mut pod = standalone_pod(json!({"name": name, "annotations": annotations}));
+            pod["spec"] = ctx.gpu_pod(gpus)["spec"].take();
+            ctx.create(pod).await?;
+            ctx.wait_for("the pod runs", |state| state.pod(name).is_ready())
+                .await?;
+        }
+        let since = self.start_one_group(ctx, GPUS_PER_SET / self.size).await?;
+        ctx.kubectl_line("delete pod ballast").await?;
+
+        pool.consolidate().await?;
+        pool.wait_for_nodes("one node is left, or the group moves again", |nodes| {
+            let state = ctx.state();
+            (nodes.len() == 1 && self.is_at_rest(&state)) || moves(&state) > 1
+        })
+        .await?;
+        check_moved_once_without_a_gap(ctx, since)
+    }
+
+    /// Starts a group that waits for its replacement, and returns the history position after that.
+    async fn start_one_group(self, ctx: &TestContext, gpus_per_pod: u32) -> Result<usize> {
+        let lws = LwsBuilder::new("llm", 1, self.size.into())
+            .spec(json!({"disruptionPolicy": {"waitForReplacementSeconds": 240}}))
+            .pod(ctx.gpu_pod(gpus_per_pod))
+            .pod(json!({"metadata": {"annotations": {START_AFTER: "5s"}}}));
+        ctx.create(self.shape.build(lws)).await?;
+        ctx.wait_for("the group is whole and protected", |state| {
+            self.is_at_rest(state) && state.lws("llm").is("DisruptionProtected")
+        })
+        .await?;
+        Ok(ctx.history_position())
+    }
+
+    /// Returns whether the only group serves, and no move is in progress.
+    fn is_at_rest(self, state: &NamespaceState) -> bool {
+        state.serving_groups().len() == 1
+            && state.pods_of("llm").count() == self.size as usize
+            && !state.lws("llm").is("Moving")
+    }
+
     /// Builds the set. A group would stop for good if its eviction counted as a restart.
     fn set(self, templates: &Value, max_unavailable: u32) -> Value {
         let lws = |replicas: usize| {
@@ -197,7 +279,7 @@ impl Scenario {
     async fn check_moved_one_group_at_a_time(self, ctx: &TestContext, since: usize) -> Result<()> {
         self.wait_until_protected(ctx).await?;
         let state = ctx.state();
-        let fewest = fewest_whole_groups(&state, since);
+        let fewest = state.fewest_whole_groups(since, |_| true);
         ensure!(
             fewest == GROUPS - 1,
             "the fewest whole groups were {fewest}"
@@ -208,6 +290,22 @@ impl Scenario {
         }
         Ok(())
     }
+}
+
+fn check_moved_once_without_a_gap(ctx: &TestContext, since: usize) -> Result<()> {
+    let state = ctx.state();
+    let fewest = state.fewest_whole_groups(since, |_| true);
+    ensure!(fewest == 1, "no group served for a while");
+    ensure!(moves(&state) == 1, "{} moves were requested", moves(&state));
+    Ok(())
+}
+
+/// Counts the groups whose eviction has waited for a replacement.
+fn moves(state: &NamespaceState) -> usize {
+    let leaders = state
+        .versions(Kind::Pod)
+        .filter(|pod| pod.annotation(EVICTION_REQUESTED).is_some());
+    BTreeSet::from_iter(leaders.map(Object::uid)).len()
 }
 
 /// Returns a pod template that selects the nodes with a [`NODE_PURPOSE`].
@@ -233,29 +331,4 @@ fn are_gone(names: &BTreeSet<String>, nodes: &[Object]) -> bool {
 fn is_disrupted(node: &Object) -> bool {
     let mut taints = node.at("/spec/taints").as_array().into_iter().flatten();
     node.is_terminating() || taints.any(|taint| taint["key"] == DISRUPTED_TAINT)
-}
-
-/// Returns the lowest number of groups all of whose pods served, from the history position `since`.
-fn fewest_whole_groups(state: &NamespaceState, since: usize) -> usize {
-    let mut serving: BTreeMap<_, BTreeSet<&str>> = BTreeMap::new();
-    let mut fewest = GROUPS;
-    for (position, change) in state.history().iter().enumerate() {
-        let pod = &change.object;
-        let size = pod.annotation(annotation::SIZE);
-        let (Kind::Pod, Some(size)) = (change.kind, size) else {
-            continue;
-        };
-        let group = (pod.label(label::NAME), pod.label(label::GROUP_INDEX));
-        let pods = serving.entry(group).or_default();
-        if change.verb != Verb::Deleted && pod.is_ready() && !pod.is_terminating() {
-            pods.insert(pod.uid());
-        } else {
-            pods.remove(pod.uid());
-        }
-        if position >= since {
-            let is_whole = |pods: &&BTreeSet<&str>| size.parse() == Ok(pods.len());
-            fewest = fewest.min(serving.values().filter(is_whole).count());
-        }
-    }
-    fewest
 }
