@@ -129,6 +129,18 @@ struct Expected {
     kept: usize,
 }
 
+/// Evicts group 0 without a cordon, and waits until it has returned and the spare group is gone.
+fn move_only_group(vllm: &Vllm) -> Result<()> {
+    vllm.wait_until("the eviction is allowed", || {
+        thread::sleep(REQUEST_INTERVAL);
+        Ok(vllm.env().target().try_evict("vllm-0")?.is_none())
+    })?;
+    vllm.wait_until("the spare group is gone", || {
+        thread::sleep(REQUEST_INTERVAL);
+        Ok(!kubectl(vllm, "get pods -oname")?.contains("vllm-1"))
+    })
+}
+
 /// Signals a rank, waits for the recovery, and checks that the status records the cause.
 fn recover_from(vllm: &Vllm, signal: &str, is_cause: fn(&Value) -> bool) -> Result<()> {
     let earlier = recent_failures(vllm)?;
@@ -163,6 +175,8 @@ async fn production_example_serves_through_disruptions_and_recovers_from_failure
         let target = vllm.env().target();
         let mut objects = vllm.example("production.yaml", 2)?;
         extend_shutdown_timeout(&mut objects[0]);
+        // The drain below cordons the only node, so no replacement could start before it ends.
+        let policy = std::mem::replace(&mut objects[0]["spec"]["disruptionPolicy"], json!({}));
         target.apply(&objects)?;
         vllm.wait_until("both groups serve", || Ok(vllm.endpoints()?.len() == 2))?;
 
@@ -183,6 +197,11 @@ async fn production_example_serves_through_disruptions_and_recovers_from_failure
 
         let scale = || kubectl(vllm, "scale lws/vllm --replicas=1").map(drop);
         check_serving_during(vllm, Expected { groups: 1, kept: 1 }, scale).context("scale-down")?;
+
+        let patch = json!({"spec": {"disruptionPolicy": policy}});
+        kubectl(vllm, &format!("patch lws/vllm --type=merge -p={patch}"))?;
+        let evict = || move_only_group(vllm);
+        check_serving_during(vllm, Expected { groups: 1, kept: 0 }, evict).context("move")?;
 
         // Both containers exit when a rank dies, and the kubelet may report either one first.
         recover_from(vllm, "SIGKILL", |failure| {
