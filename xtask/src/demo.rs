@@ -1,4 +1,4 @@
-//! `cargo xtask demo`: shows group recreation and a DisaggregatedSet rollout on a cluster.
+//! `cargo xtask demo`: shows group recreation, a DisaggregatedSet rollout and an eviction.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -16,6 +16,7 @@ use lws_testenv::{
 use crate::demo::uids::Uids;
 use crate::repository;
 
+mod eviction;
 mod rollout;
 mod uids;
 mod vllm;
@@ -33,7 +34,7 @@ it: see --webhook-host.";
 
 /// Name of the local cluster.
 const CLUSTER: &str = "demo";
-const STEPS: usize = 5;
+const STEPS: usize = 6;
 const EXAMPLE: &str = "examples/nginx/lws.yaml";
 const LWS_NAME: &str = "leaderworkerset-sample";
 const DELETED_WORKER: &str = "leaderworkerset-sample-0-1";
@@ -200,6 +201,9 @@ fn run_steps(
     );
     rollout::show(target, &plugin, &manager, interrupt)?;
 
+    step(6, "The only group is evicted: its replacement starts first");
+    eviction::show(target, &manager, interrupt)?;
+
     if !arguments.exit {
         let scale = format!("kubectl scale lws {LWS_NAME} --replicas=4");
         let delete = format!("kubectl delete pod {DELETED_WORKER} --force --grace-period=0");
@@ -210,6 +214,7 @@ fn run_steps(
             "delete",
             &format!("lws/{LWS_NAME}"),
             rollout::RESOURCE,
+            eviction::RESOURCE,
             "--cascade=foreground",
             "--timeout=120s",
         ])?;

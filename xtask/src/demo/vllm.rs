@@ -37,13 +37,15 @@ pub fn run(arguments: &Arguments, interrupt: &Interrupt) -> Result<()> {
     println!("Each of the two pods loads half of the model. This takes about a minute.");
     vllm.wait_for_endpoint()?;
     show(target, "lws,pods")?;
+
+    step(4, "The model answers");
     ask(&vllm, "What is the capital of France?")?;
 
-    let progress = step(4, "The worker's rank is killed during a request");
+    let progress = step(5, "The worker's rank is killed during a request");
     vllm.fail_rank("SIGKILL", progress)?;
     ask(&vllm, "What is the capital of Italy?")?;
 
-    step(5, "The status names the cause");
+    step(6, "The status names the cause");
     show_status(target, &binary.with_file_name("kubectl-lws"), "vllm")?;
     if !arguments.exit {
         vllm.env()
