@@ -14,7 +14,7 @@ use crate::lag::status_lags;
 use crate::objects::{FIRST_LWS, NAMESPACE, PodMetadata, Shape};
 use crate::recorder::{ADMIN, Recorder, Recording, is_counted};
 use crate::report::{Limit, Measurement, Unit, median, table};
-use crate::{full_cluster, recovery};
+use crate::{full_cluster, node_upgrade, recovery};
 
 /// The number of workers that the `recreate` case deletes to measure the median latency.
 const DELETIONS: u32 = 11;
@@ -55,6 +55,8 @@ pub enum Case {
     ColdStart,
     /// Start groups on a full cluster, with and without capacityPolicy.
     FullCluster,
+    /// Drain the nodes of all groups, with and without waitForReplacementSeconds.
+    NodeUpgrade,
     /// Kill a real vLLM worker, with and without failurePolicy. Needs root; runs only if named.
     VllmRecovery,
 }
@@ -74,6 +76,7 @@ impl Case {
             Self::Groups500 => (1, 500, 8),
             Self::Groups1000 | Self::ColdStart => (1, 1000, 8),
             Self::FullCluster => (1, 4, 3),
+            Self::NodeUpgrade => (1, 3, 3),
             Self::VllmRecovery => (1, 1, 2),
         }
     }
@@ -127,6 +130,11 @@ impl Benchmark {
             if let [case @ Case::FullCluster] = cases {
                 let measurements = full_cluster::measure(&self.start()?, self.cluster.progress)?;
                 results.extend(case.label(measurements, full_cluster::WORKLOAD));
+                continue;
+            }
+            if let [case @ Case::NodeUpgrade] = cases {
+                let measurements = node_upgrade::measure(&self.start()?, self.cluster.progress)?;
+                results.extend(case.label(measurements, node_upgrade::WORKLOAD));
                 continue;
             }
             let fixture = self.set_up(cases)?;
@@ -211,7 +219,7 @@ impl Fixture {
             Case::Sets50 => self.creation(40.0)?,
             Case::Groups500 => self.creation(60.0)?,
             Case::Groups1000 => self.creation(80.0)?,
-            Case::FullCluster | Case::VllmRecovery => {
+            Case::FullCluster | Case::NodeUpgrade | Case::VllmRecovery => {
                 unreachable!("this case starts its own cluster")
             }
             Case::SteadyState => vec![self.steady_state()?],

@@ -15,21 +15,24 @@ use crate::report::{Limit, Measurement, Unit};
 
 pub const WORKLOAD: &str = "groups of 3, 6 nodes";
 const NODES: usize = 6;
-const GROUP_SIZE: usize = 3;
+pub const GROUP_SIZE: usize = 3;
 const GROUPS_THAT_FIT: usize = NODES / GROUP_SIZE;
 /// Each pod of a group needs all GPUs of a node.
 const GPUS_PER_NODE: usize = 8;
 
 const START_PERIOD: Duration = Duration::from_secs(30);
-const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
+pub const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Starts twice as many groups as fit, with and without the policy.
 pub fn measure(env: &TestEnv, progress: Progress) -> Result<Vec<Measurement>> {
     let start = |name: &'static str, policy: Value| {
         progress.report(&format!("full cluster: {name}"));
-        let pool = Pool::create(env, name)?;
-        pool.create_groups(2 * GROUPS_THAT_FIT, &policy)?;
+        let pool = Pool::create(env, name, NODES)?;
+        let lws = pool
+            .set(2 * GROUPS_THAT_FIT)
+            .spec(json!({"capacityPolicy": policy}));
+        env.target().create(&[lws.json()])?;
         pool.observe(START_PERIOD)
     };
     let without = start("without-policy", Value::Null)?;
@@ -58,19 +61,19 @@ fn idle_gpus(pods: &NamespaceState) -> usize {
 }
 
 /// A namespace, and the nodes whose label `pool` has its name.
-struct Pool<'a> {
+pub struct Pool<'a> {
     env: &'a TestEnv,
     name: &'static str,
 }
 
 impl<'a> Pool<'a> {
     /// Creates the namespace and the nodes, and waits until pods can use them.
-    fn create(env: &'a TestEnv, name: &'static str) -> Result<Self> {
+    pub fn create(env: &'a TestEnv, name: &'static str, nodes: usize) -> Result<Self> {
         let resources =
             json!({"cpu": "64", "memory": "1Ti", "pods": "110", GPU: GPUS_PER_NODE.to_string()});
         let mut objects =
             vec![json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}})];
-        for index in 0..NODES {
+        for index in 0..nodes {
             let node = format!("{name}-{index}");
             let labels = json!({"type": "kwok", "kubernetes.io/hostname": node, "pool": name});
             objects.push(json!({
@@ -97,14 +100,12 @@ impl<'a> Pool<'a> {
         Ok(pool)
     }
 
-    /// Creates the LeaderWorkerSet `llm`, whose pods take a second to terminate.
-    fn create_groups(&self, groups: usize, policy: &Value) -> Result<()> {
+    /// Builds the LeaderWorkerSet `llm`, whose pods take a second to terminate.
+    pub fn set(&self, groups: usize) -> LwsBuilder {
         let metadata = json!({"annotations": {DELETE_AFTER: "1s"}});
-        let lws = LwsBuilder::new("llm", groups as i64, GROUP_SIZE as i64)
+        LwsBuilder::new("llm", groups as i64, GROUP_SIZE as i64)
             .metadata(json!({"namespace": self.name}))
-            .spec(json!({"capacityPolicy": policy}))
-            .pod(json!({"metadata": metadata, "spec": self.pod_spec()}));
-        self.env.target().create(&[lws.json()])
+            .pod(json!({"metadata": metadata, "spec": self.pod_spec()}))
     }
 
     fn pod_spec(&self) -> Value {
@@ -135,7 +136,7 @@ impl<'a> Pool<'a> {
         }
     }
 
-    fn pods(&self) -> Result<NamespaceState> {
+    pub fn pods(&self) -> Result<NamespaceState> {
         let list: Value = serde_json::from_str(&self.kubectl(&["get", "pods", "-ojson"])?)?;
         let mut state = NamespaceState::default();
         for pod in list["items"].as_array().into_iter().flatten() {
@@ -144,12 +145,16 @@ impl<'a> Pool<'a> {
         Ok(state)
     }
 
-    fn kubectl(&self, arguments: &[&str]) -> Result<String> {
+    pub fn kubectl(&self, arguments: &[&str]) -> Result<String> {
         let arguments = [arguments, &["-n", self.name]].concat();
         self.env.target().kubectl(&arguments)
     }
 
-    fn wait_until(&self, description: &str, condition: impl FnMut() -> Result<bool>) -> Result<()> {
+    pub fn wait_until(
+        &self,
+        description: &str,
+        condition: impl FnMut() -> Result<bool>,
+    ) -> Result<()> {
         let interrupt = self.env.cluster().interrupt();
         interrupt.wait_until(description, TIMEOUT, condition)
     }

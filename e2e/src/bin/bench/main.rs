@@ -5,6 +5,7 @@
 mod cases;
 mod full_cluster;
 mod lag;
+mod node_upgrade;
 mod objects;
 mod recorder;
 mod recovery;

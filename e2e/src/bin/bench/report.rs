@@ -21,6 +21,8 @@ pub enum Unit {
     Milliseconds,
     MiB,
     GpuSeconds,
+    /// Multiples of the time that a group takes to load its model.
+    Loads,
     #[default]
     Count,
 }
@@ -31,6 +33,7 @@ impl Unit {
             Self::Seconds => format!("{value:.2} s"),
             Self::Milliseconds => format!("{value:.1} ms"),
             Self::MiB => format!("{value:.1} MiB"),
+            Self::Loads => format!("{value:.2} loads"),
             Self::GpuSeconds | Self::Count => format!("{value:.0}"),
         }
     }
