@@ -649,7 +649,7 @@ pub const MAX_UNREPLACED_GROUPS: usize = 256;
 #[serde(rename_all = "camelCase", default)]
 pub struct LeaderWorkerSetStatus {
     /// Conditions of type Available, Progressing, UpdateInProgress, Degraded, Reconciling, Stalled,
-    /// Paused, ReplicaFailure, QuotaExceeded, DisruptionProtected, NodeLost,
+    /// Paused, ReplicaFailure, QuotaExceeded, DisruptionProtected, Moving, NodeLost,
     /// WorkloadSchedulingCreated and UnsupportedFields.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "conditions")]
