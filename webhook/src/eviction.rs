@@ -275,7 +275,7 @@ impl Evictions {
         if let EvictionDecision::MarkLeader {
             leader,
             patch,
-            message,
+            refusal,
         } = decision
         {
             let params = PatchParams {
@@ -284,14 +284,15 @@ impl Evictions {
             };
             let patch = Patch::Merge(patch);
             let mark = pods.patch_metadata(&leader.name, &params, &patch);
-            match self.send(&leader, mark).await {
-                // After a conflict, the mark is that of another request, or the retry writes it.
-                Ok(_) | Err(Outcome::Waiting | Outcome::Blocked(_)) => {
-                    return Ok(Outcome::Blocked(message));
-                }
-                // Without a mark, the wait would never end.
-                Err(_) => request.skips_move = true,
+            // After a conflict, the mark is that of another request, or the retry writes it. After
+            // a denial or an error, the wait might never end.
+            let sent = self.send(&leader, mark).await;
+            if let Some(message) = refusal
+                && matches!(sent, Ok(_) | Err(Outcome::Waiting | Outcome::Blocked(_)))
+            {
+                return Ok(Outcome::Blocked(message));
             }
+            request.skips_move = true;
             decision = self.decide(&request).await;
         }
         if let EvictionDecision::EvictLeader { leader, uid, then } = decision {

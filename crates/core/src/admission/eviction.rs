@@ -56,8 +56,8 @@ pub struct EvictionRequest {
     pub labels: Option<BTreeMap<String, String>>,
     /// Whether the caller has followed a [`EvictionDecision::Delay`].
     pub is_delayed: bool,
-    /// Whether the eviction does not wait for a replacement, because it is a dry run or because
-    /// [`EvictionDecision::MarkLeader`] has failed.
+    /// Whether the eviction does not wait for a replacement, because it is a dry run, or follows a
+    /// [`EvictionDecision::MarkLeader`] that has failed or has no refusal.
     pub skips_move: bool,
 }
 
@@ -115,14 +115,14 @@ pub enum EvictionDecision {
     ReadLabels,
     /// Decide again in a moment, when the cache shows the evictions that arrived with this one.
     Delay,
-    /// Start a [move](moves), and respond with 429.
+    /// Start a [move](moves), or keep it from expiring.
     MarkLeader {
         /// The namespace and name of the leader.
         leader: ObjectKey,
         /// The merge patch. It conflicts if the cache is stale, so it never overwrites a mark.
         patch: Value,
-        /// The message of the response.
-        message: String,
+        /// The message for a 429. With `None`, the wait is over, so decide again without the move.
+        refusal: Option<String>,
     },
     /// Evict the leader of the pod.
     EvictLeader {
@@ -294,21 +294,20 @@ fn await_replacement(
             leader.key().name
         )
     };
-    match moves.stage(leader, now)? {
-        MoveStage::Unmarked => {
-            let (key, value) = state::encode_eviction_request(now);
-            Some(EvictionDecision::MarkLeader {
-                leader: leader.key().clone(),
-                patch: json!({"metadata": {
-                    "resourceVersion": &*leader.meta.resource_version,
-                    "annotations": {key: value},
-                }}),
-                message: message(moves.wait),
-            })
-        }
-        MoveStage::Waiting(left) => Some(EvictionDecision::Refuse(message(left))),
-        MoveStage::Replaced | MoveStage::TimedOut => None,
-    }
+    let (time, refusal) = match moves.stage(leader, now)? {
+        MoveStage::Waiting(left) => return Some(EvictionDecision::Refuse(message(left))),
+        MoveStage::Unmarked => (now, Some(message(moves.wait))),
+        MoveStage::Replaced | MoveStage::TimedOut => (moves.renewal(leader, now)?, None),
+    };
+    let (key, value) = state::encode_eviction_request(time);
+    Some(EvictionDecision::MarkLeader {
+        leader: leader.key().clone(),
+        patch: json!({"metadata": {
+            "resourceVersion": &*leader.meta.resource_version,
+            "annotations": {key: value},
+        }}),
+        refusal,
+    })
 }
 
 /// Returns the LeaderWorkerSet of `pod` and an event, if a closed PodDisruptionBudget is about to

@@ -6,7 +6,8 @@
 //! 2. The LeaderWorkerSet controller adds a *spare* group: see its module `spares`.
 //! 3. The client's retry passes once the spare is available, or the wait is over.
 //!
-//! Nothing tells lws that a drain was cancelled, so a mark expires after twice the wait.
+//! Nothing tells lws that a drain was cancelled, so a mark expires after twice the wait, unless
+//! the client keeps retrying.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,6 +22,10 @@ use crate::model::availability::until_next;
 use crate::model::numbers::{count, unsigned};
 use crate::model::{IgnoredContainers, Lws, Meta, Placement, Pod, clock, state};
 use crate::status::conditions::{STALLED, UPDATE_IN_PROGRESS, find_true};
+
+/// A mark outlasts the wait by at least this time, so that a retry finds the wait over. Clients
+/// retry within 10 s.
+const MIN_EXPIRY_DELAY: SignedDuration = SignedDuration::from_secs(15);
 
 /// The state of the moves of one LeaderWorkerSet. It has no groups unless the set uses moves.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -132,10 +137,26 @@ impl Moves {
     pub(crate) fn time_left(&self, group: &MovableGroup, now: Timestamp) -> Option<SignedDuration> {
         let marked_at = group.marked_at?;
         let left = self.wait - now.duration_since(marked_at);
-        if self.wait.is_zero() || left <= -self.wait || clock::is_implausible(marked_at, now) {
+        if self.wait.is_zero()
+            || -left >= self.expiry_delay()
+            || clock::is_implausible(marked_at, now)
+        {
             return None;
         }
         Some(left)
+    }
+
+    /// Returns the time from the end of the wait to the expiry of the mark.
+    fn expiry_delay(&self) -> SignedDuration {
+        self.wait.max(MIN_EXPIRY_DELAY)
+    }
+
+    /// Returns the time for a new mark whose wait is just over, if that of `leader` nears its
+    /// expiry. A drain that a budget blocks would otherwise lose its spare, and wait anew.
+    pub(crate) fn renewal(&self, leader: &Pod, now: Timestamp) -> Option<Timestamp> {
+        let renewed = now.checked_sub(self.wait).ok()?;
+        let overdue = renewed.duration_since(state::eviction_requested_at(&leader.meta)?);
+        (overdue > self.expiry_delay() / 3).then_some(renewed)
     }
 
     /// Returns the groups with a valid mark, oldest first. That includes terminating ones.
@@ -177,7 +198,8 @@ impl Moves {
     /// Returns the delay until a wait ends or a mark expires.
     pub(crate) fn requeue_after(&self, now: Timestamp) -> Option<Duration> {
         let marks = self.marked(now).filter_map(|group| group.marked_at);
-        let ends = marks.flat_map(|time| [1, 2].map(|waits| time.checked_add(self.wait * waits)));
+        let ages = [self.wait, self.wait + self.expiry_delay()];
+        let ends = marks.flat_map(|time| ages.map(|age| time.checked_add(age)));
         until_next(ends.flatten(), now)
     }
 }
