@@ -245,6 +245,32 @@ async fn worker_is_left_to_the_api_server_if_its_leader_can_never_be_evicted() {
     }
 }
 
+#[tokio::test]
+async fn eviction_waits_for_a_move_unless_it_is_a_dry_run_or_the_mark_is_denied() {
+    let failure = |code: u16| json!({"status": "Failure", "code": code, "message": "m"});
+    for (response, is_dry_run, expected) in [
+        (json!({"code": 200, "metadata": {}}), false, "429"),
+        (failure(409), false, "429"),
+        (failure(403), false, "allowed"),
+        (Value::Null, true, "allowed"),
+    ] {
+        let fixture = Fixture::new(response.clone(), |request| {
+            if request.skips_move {
+                return EvictionDecision::Allow;
+            }
+            EvictionDecision::MarkLeader {
+                leader: ObjectKey::new("ns", "x-0"),
+                patch: json!({"metadata": {}}),
+                message: "waiting".to_owned(),
+            }
+        });
+        let actual = fixture.evict(TOKEN, json!({"dryRun": is_dry_run})).await;
+        assert_eq!(actual, expected, "{response}");
+        let mark = (!is_dry_run).then_some("/api/v1/namespaces/ns/pods/x-0");
+        assert_eq!(fixture.paths(), Vec::from_iter(mark));
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn time_to_read_the_request_counts_against_the_response_timeout() {
     let stalled = tower::service_fn(|_: axum::http::Request<kube::client::Body>| {

@@ -222,3 +222,6 @@ fn needs_user(lws: &Lws, is_rolling: bool, cache: &Cache) -> bool {
     let is_stopped = is_ds_stopped || state::is_lws_paused(&lws.meta) || lws.spec.partition() > 0;
     (is_rolling && is_stopped) || find_true(&lws.status.conditions, STALLED).is_some()
 }
+
+#[cfg(test)]
+pub(crate) mod tests;

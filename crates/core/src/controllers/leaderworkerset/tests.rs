@@ -7,6 +7,7 @@ mod full_cluster;
 mod history;
 mod malformed_objects;
 mod missing_revision;
+mod moves;
 mod other_writers;
 mod ownership;
 mod progress;

@@ -154,6 +154,16 @@ fn unready_groups_that_a_scale_down_removes_first_depend_on_the_identity() {
 }
 
 #[test]
+fn evicted_index_is_not_in_the_unready_tail_while_its_spare_serves() {
+    for (leaders, expected) in [("1 unready, 1 ready", 0), ("2 unready", 1)] {
+        let spare = annotated(annotation::SPARE_REPLICAS, "1");
+        let fixture = Fixture::with(1, 2, json!({}), spare).leaders(leaders);
+        let tail = fixture.observed().unready_tail(GroupIdentity::Ordinal);
+        assert_eq!(tail, expected, "{leaders}");
+    }
+}
+
+#[test]
 fn lack_of_capacity_is_timed_from_the_exceeded_quota() {
     let condition = |kind: &str, message: &str, second: i64| {
         json!({

@@ -1,0 +1,182 @@
+//! When an eviction waits for a replacement, and for how long.
+
+use lws_api::names::{annotation, ds_annotation};
+use serde_json::{Value, json};
+
+use super::MoveStage::{Replaced, TimedOut, Unmarked, Waiting};
+use super::*;
+use crate::admission::eviction::{EvictionDecision, EvictionRequest, decide};
+use crate::controllers::leaderworkerset::tests::fixture::key_of;
+use crate::testing::{
+    Builder, CacheExt, NOW, annotated, at, demo, deployment, disaggregated_set, key, leader,
+    leader_sts, lws, parse_conditions, worker, worker_sts,
+};
+
+/// Starts a set with groups of one pod, whose evictions wait for 100 seconds.
+pub(crate) fn movable(replicas: u32) -> Builder<Lws> {
+    let policy = json!({"disruptionPolicy": {"waitForReplacementSeconds": 100}});
+    demo().size(1).replicas(replicas).spec(policy)
+}
+
+/// Caches `set` with a leader for each word of `groups`, oldest first. A word is a state, which may
+/// be followed by the second of a mark: `ready@-30` was marked 30 seconds ago.
+pub(crate) fn cluster(set: &Lws, spares: u32, groups: &str) -> Cache {
+    let mut cache = Cache::default();
+    cache.put(set.clone());
+    let spares = annotated(annotation::SPARE_REPLICAS, &spares.to_string());
+    match set.spec.group_identity() {
+        GroupIdentity::Ordinal => cache.put(leader_sts("demo").patch(spares)),
+        GroupIdentity::Hash => cache.put(deployment("demo").patch(spares)),
+    };
+    for (index, word) in (0_i64..).zip(groups.split_whitespace()) {
+        let (state, mark) = word.split_once('@').unwrap_or((word, ""));
+        let mut pod = leader("demo", index).size(1).created_at(at(index - 900));
+        if let Ok(second) = mark.parse() {
+            pod = pod.annotation(annotation::EVICTION_REQUESTED, at(second));
+        }
+        let pod = match state {
+            "pending" => pod,
+            "gated" => pod.gated(),
+            "ready" => pod.on_node("n").ready_since(at(-600)),
+            "just-ready" => pod.on_node("n").ready_since(NOW),
+            "evicted" => pod.on_node("n").ready_since(at(-600)).terminating(),
+            state => pod.on_node("n").in_state(state),
+        };
+        cache.put(pod.revision(&key_of(set)));
+    }
+    cache
+}
+
+/// Returns the merge patch that gives an object a condition that is True.
+pub(crate) fn reporting(kind: &str) -> Value {
+    json!({"status": {"conditions": parse_conditions(&format!("{kind}=True"))}})
+}
+
+fn stage_of_first(set: &Lws, cache: &Cache) -> Option<MoveStage> {
+    Moves::observe(set, cache).stage(cache.pod(&key("demo-0")).unwrap(), NOW)
+}
+
+#[test]
+fn group_waits_until_it_has_a_spare_of_its_own_or_the_wait_is_over() {
+    let waiting = |seconds| Some(Waiting(SignedDuration::from_secs(seconds)));
+    for (spares, groups, expected) in [
+        (0, "ready ready", Some(Unmarked)),
+        (0, "unready@0 ready", None),
+        (0, "ready@-99 ready", waiting(1)),
+        (0, "ready@-100 ready", Some(TimedOut)),
+        (0, "ready@-199 ready", Some(TimedOut)),
+        (0, "ready@-200 ready", Some(Unmarked)),
+        // Clock skew explains only the first of these marks.
+        (0, "ready@5 ready", waiting(105)),
+        (0, "ready@3600 ready", Some(Unmarked)),
+        (1, "ready@0 ready unready", waiting(100)),
+        (1, "ready@0 ready just-ready", waiting(100)),
+        (1, "ready@0 ready ready", Some(Replaced)),
+        (1, "ready@-100 ready ready", Some(Replaced)),
+        // The last group is being scaled down.
+        (0, "ready@0 ready ready", waiting(100)),
+        // The oldest valid mark of a whole group has the spare.
+        (1, "ready@-1 ready@0 ready", Some(Replaced)),
+        (1, "ready@0 ready@-1 ready", waiting(100)),
+        (1, "ready@0 evicted@-1 ready", waiting(100)),
+        (1, "ready@0 ready@-200 ready", Some(Replaced)),
+        (2, "ready@0 ready@-1 ready ready", Some(Replaced)),
+        (2, "ready@0 evicted@-1 ready ready", Some(Replaced)),
+    ] {
+        for identity in ["Ordinal", "Hash"] {
+            let spec = json!({"groupIdentity": identity, "minReadySeconds": 10});
+            let set = movable(2).spec(spec).build();
+            let stage = stage_of_first(&set, &cluster(&set, spares, groups));
+            assert_eq!(stage, expected, "{identity} {spares}: {groups}");
+        }
+    }
+}
+
+#[test]
+fn no_group_waits_without_the_field_or_in_a_set_that_needs_its_user() {
+    let rolling = || movable(1).patch(reporting(UPDATE_IN_PROGRESS));
+    for (set, waits) in [
+        (demo().spec(json!({"disruptionPolicy": {}})), false),
+        (movable(1).annotation(annotation::PAUSED, true), true),
+        (movable(1).partition(1), true),
+        (movable(1).patch(reporting(STALLED)), false),
+        (rolling(), true),
+        (rolling().annotation(annotation::PAUSED, true), false),
+        (rolling().partition(1), false),
+    ] {
+        let built = set.clone().build();
+        let stage = stage_of_first(&built, &cluster(&built, 0, "ready"));
+        assert_eq!(stage.is_some(), waits, "{set:?}");
+    }
+    // The workload shows a rollout before the status does.
+    let set = movable(1).partition(1).build();
+    let mut cache = cluster(&set, 0, "ready");
+    cache.put(leader_sts("demo").annotation(annotation::ROLLOUT_BASELINE, 1));
+    assert_eq!(stage_of_first(&set, &cache), None);
+}
+
+#[test]
+fn no_group_waits_in_a_stopped_rollout_of_its_disaggregated_set() {
+    let child = |set: Builder<Lws>, revision: &str| {
+        set.labels(json!({ds_label::NAME: "ds", ds_label::REVISION: revision}))
+            .controlled_by("DisaggregatedSet", "ds", "ds-uid")
+    };
+    let paused = || annotated(ds_annotation::PAUSED, "true");
+    for (ds, revision, replicas, waits) in [
+        (json!({}), "b", 1, true),
+        (reporting(STALLED), "b", 1, false),
+        (paused(), "b", 1, false),
+        (paused(), "b", 0, true),
+        (paused(), "a", 1, true),
+    ] {
+        let set = child(movable(1), "a").build();
+        let mut cache = cluster(&set, 0, "ready");
+        cache.put(disaggregated_set("ds").patch(ds.clone()));
+        cache.put(child(lws("peer").replicas(replicas), revision));
+        let stage = stage_of_first(&set, &cache);
+        assert_eq!(stage.is_some(), waits, "{ds} {revision} {replicas}");
+    }
+}
+
+#[test]
+fn eviction_of_a_worker_marks_the_leader_and_waits_unless_it_is_urgent_or_a_dry_run() {
+    let message = |seconds: u32| {
+        format!("waiting at most {seconds}s for a replacement of group demo-0 to become available")
+    };
+    let marks = EvictionDecision::MarkLeader {
+        leader: key("demo-0"),
+        patch: json!({"metadata": {
+            "resourceVersion": "1",
+            "annotations": {annotation::EVICTION_REQUESTED: "1970-01-01T00:00:00.000Z"},
+        }}),
+        message: message(100),
+    };
+    let refuses = EvictionDecision::Refuse(message(70));
+    for (mark, skips_move, grace_period_seconds, expected) in [
+        ("", false, None, Some(&marks)),
+        ("soon", false, None, Some(&marks)),
+        ("9999-01-01T00:00:00Z", false, None, Some(&marks)),
+        ("", true, None, None),
+        ("", false, Some(29), None),
+        ("", false, Some(30), Some(&marks)),
+        ("1969-12-31T23:59:30Z", false, None, Some(&refuses)),
+        ("1969-12-31T23:58:00Z", false, None, None),
+    ] {
+        let mut cache = cluster(&movable(1).size(2).build(), 0, "");
+        let pod = leader("demo", 0).size(2).ready();
+        cache.put(pod.annotation(annotation::EVICTION_REQUESTED, mark));
+        cache.put(worker_sts("demo", 0));
+        cache.put(worker("demo", 0, 1).ready());
+        let request = EvictionRequest {
+            pod: key("demo-0-1"),
+            skips_move,
+            grace_period_seconds,
+            ..EvictionRequest::default()
+        };
+        let refusal = match decide(&request, &cache, NOW) {
+            EvictionDecision::EvictLeader { .. } => None,
+            decision => Some(decision),
+        };
+        assert_eq!(refusal.as_ref(), expected, "{mark} {request:?}");
+    }
+}

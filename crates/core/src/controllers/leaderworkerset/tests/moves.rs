@@ -1,0 +1,169 @@
+//! The spare groups and the status of a set with `waitForReplacementSeconds`. See [`cluster`] for
+//! the notation of groups.
+
+use lws_api::leaderworkerset::GroupIdentity;
+use lws_api::names::annotation;
+use serde_json::json;
+
+use super::fixture::{Reconciled, as_stored, key_of, reconcile, running};
+use crate::admission::eviction::moves::Moves;
+use crate::admission::eviction::moves::tests::{cluster, movable, reporting};
+use crate::controllers::leaderworkerset::limits::RolloutLimits;
+use crate::controllers::leaderworkerset::spares::{for_hash, for_ordinal};
+use crate::model::Lws;
+use crate::model::numbers::unsigned;
+use crate::plan::Reason;
+use crate::resources::leader_deployment::{DeploymentParameters, leader_deployment};
+use crate::resources::leader_template::LeaderTemplate;
+use crate::status::conditions::{AVAILABLE, MOVING, UPDATE_IN_PROGRESS};
+use crate::testing::{Builder, NOW, secs, step_reasons};
+
+fn observed(set: Builder<Lws>, spares: u32, groups: &str) -> (Moves, RolloutLimits) {
+    let set = set.build();
+    let moves = Moves::observe(&set, &cluster(&set, spares, groups));
+    (moves, RolloutLimits::from_spec(&set.spec).unwrap())
+}
+
+fn reconciled(set: Builder<Lws>, spares: u32, groups: &str) -> Reconciled {
+    let set = set.build();
+    let cache = cluster(&set, spares, groups);
+    let desired = unsigned(set.spec.replicas());
+    let replicas = desired + spares;
+    let mut snapshot = running(set.clone(), (replicas, 0), "");
+    snapshot.leaders = cache.leaders_of(set.key()).cloned().collect();
+    snapshot.moves = Moves::observe(&set, &cache);
+    if set.spec.group_identity() == GroupIdentity::Hash {
+        let parameters = DeploymentParameters::new(desired);
+        let object = leader_deployment(&LeaderTemplate::new(&set, &key_of(&set)), parameters);
+        let status = json!({"replicas": replicas, "updatedReplicas": replicas});
+        let stored = Builder::from_json(as_stored(object)).replicas(replicas);
+        snapshot.deployment = Some(stored.status(status).observed_generation(1).shared());
+        snapshot.leader_sts = None;
+    }
+    reconcile(&snapshot)
+}
+
+#[test]
+fn each_mark_gets_a_spare_within_max_surge_and_none_during_a_rollout() {
+    for (set, groups, expected) in [
+        (movable(2), "ready ready", 0),
+        (movable(2), "ready@0 ready@0", 1),
+        (movable(2).max_surge(2), "ready@0 ready", 1),
+        (movable(2).max_surge(2), "ready@0 ready@0", 2),
+        (movable(0), "ready@0", 0),
+        (
+            movable(1).patch(reporting(UPDATE_IN_PROGRESS)),
+            "ready@0",
+            0,
+        ),
+    ] {
+        let (moves, limits) = observed(set.clone(), 0, groups);
+        assert_eq!(for_ordinal(&moves, limits, NOW), expected, "{groups}");
+        let (moves, limits) = observed(set.hash_identity(), 0, groups);
+        assert_eq!(for_hash(&moves, limits, NOW).replicas, expected, "{groups}");
+    }
+}
+
+#[test]
+fn hash_replicas_stay_until_the_evicted_leader_is_gone() {
+    for (desired, spares, groups, expected) in [
+        (1, 1, "ready@-100 pending", (1, 1, "")),
+        (1, 1, "evicted@0 ready gated", (1, 0, "")),
+        (1, 1, "ready gated", (0, 0, "")),
+        (1, 0, "evicted@0 gated", (0, 0, "")),
+        (0, 1, "evicted@0 gated", (0, 0, "")),
+        // The gated leader becomes the spare of the next group.
+        (2, 1, "evicted@-1 ready@0 ready gated", (1, 1, "")),
+        // Only a cancelled drain, and no scale-down, chooses the group to remove.
+        (1, 1, "ready@-200 ready", (0, 0, "demo-1")),
+        (1, 0, "ready ready", (0, 0, "")),
+    ] {
+        let (moves, limits) = observed(movable(desired).hash_identity(), spares, groups);
+        let next = for_hash(&moves, limits, NOW);
+        let unneeded: String = next.unneeded.iter().map(|pod| &*pod.key().name).collect();
+        let actual = (next.replicas, next.slots, unneeded.as_str());
+        assert_eq!(actual, expected, "{desired}+{spares}: {groups}");
+    }
+}
+
+#[test]
+fn ordinal_spare_with_nodes_stays_until_the_evicted_index_is_available() {
+    for (desired, spares, groups, expected) in [
+        (1, 1, "ready@-100 pending", 1),
+        (1, 1, "evicted@0 ready", 1),
+        (1, 1, "pending unready", 1),
+        (1, 1, "just-ready ready", 1),
+        (1, 1, "evicted@-100 pending", 0),
+        (1, 1, "ready ready", 0),
+        (1, 1, "ready ready@0", 0),
+        (1, 1, "ready@-200 ready", 0),
+        // A scale-down removes the last group.
+        (1, 0, "unready ready", 0),
+        (0, 1, "ready", 0),
+        (2, 2, "unready ready ready ready", 1),
+        (2, 2, "unready ready unready ready", 2),
+        (2, 2, "unready ready@0 ready ready", 2),
+    ] {
+        let set = movable(desired).spec(json!({"minReadySeconds": 10}));
+        let (moves, limits) = observed(set, spares, groups);
+        let actual = for_ordinal(&moves, limits, NOW);
+        assert_eq!(actual, expected, "{desired}+{spares}: {groups}");
+    }
+}
+
+#[test]
+fn workload_records_its_spare_and_is_reconciled_when_the_wait_ends_or_the_mark_expires() {
+    for (set, kind, groups) in [
+        (movable(1), "StatefulSet", "ready@-99"),
+        (movable(1).hash_identity(), "Deployment", "ready@-199"),
+    ] {
+        let result = reconciled(set, 0, groups);
+        let body = result.body(kind);
+        assert_eq!(body["spec"]["replicas"], 2, "{kind}");
+        let annotations = &body["metadata"]["annotations"];
+        assert_eq!(annotations[annotation::SPARE_REPLICAS], "1", "{kind}");
+        assert_eq!(result.plan.plan.requeue_after, Some(secs(1)), "{kind}");
+    }
+}
+
+#[test]
+fn unneeded_spare_gets_its_deletion_cost_before_the_scale_down() {
+    let result = reconciled(movable(1).hash_identity(), 1, "ready@-200 ready");
+    let expected = [Reason::SpareUnneeded, Reason::LeaderWorkloadDiffers];
+    let mut reasons = step_reasons(&result.plan.plan.steps);
+    reasons.retain(|reason| expected.contains(reason));
+    assert_eq!(reasons, expected);
+    let annotations = &result.body("Pod")["metadata"]["annotations"];
+    assert_eq!(annotations[annotation::POD_DELETION_COST], "-1");
+    assert_eq!(result.body("Deployment")["spec"]["replicas"], 1);
+}
+
+#[test]
+fn move_is_reported_and_the_set_stays_available_while_enough_groups_are() {
+    for (groups, type_, reason, is_available) in [
+        ("ready@0 unready", "Normal", "WaitingForReplacement", true),
+        ("ready@0 ready", "Normal", "ReplacementReady", true),
+        ("ready@-100 pending", "Warning", "ReplacementTimedOut", true),
+        ("unready ready", "Normal", "FinishingMove", true),
+        ("unready unready", "Normal", "FinishingMove", false),
+    ] {
+        for set in [movable(1), movable(1).hash_identity()] {
+            let result = reconciled(set, 1, groups);
+            assert_eq!(result.condition(MOVING), Some(format!("True {reason}")));
+            let events = &result.status_plan.steps[0].on_success;
+            let event = events.iter().find(|event| event.reason == reason).unwrap();
+            assert_eq!(event.type_.as_str(), type_, "{groups}");
+            let available = result.condition(AVAILABLE).unwrap_or_default();
+            assert_eq!(available.starts_with("True"), is_available, "{groups}");
+            for count in [
+                "replicas",
+                "readyReplicas",
+                "availableReplicas",
+                "updatedReplicas",
+            ] {
+                let is_desired = result.status()[count] == 1;
+                assert_eq!(is_desired, is_available, "{groups}: {count}");
+            }
+        }
+    }
+}
