@@ -284,9 +284,11 @@ impl Evictions {
             };
             let patch = Patch::Merge(patch);
             let mark = pods.patch_metadata(&leader.name, &params, &patch);
+            // This review can be part of an eviction that is in flight under the leader's own key.
+            let key = leader.sibling(&format!("{}/mark", leader.name));
+            let sent = self.send(&key, mark).await;
             // After a conflict, the mark is that of another request, or the retry writes it. After
             // a denial or an error, the wait might never end.
-            let sent = self.send(&leader, mark).await;
             if let Some(message) = refusal
                 && matches!(sent, Ok(_) | Err(Outcome::Waiting | Outcome::Blocked(_)))
             {

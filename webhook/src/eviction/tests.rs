@@ -261,9 +261,11 @@ async fn eviction_waits_for_a_move_unless_it_is_a_dry_run_or_the_mark_is_denied(
             EvictionDecision::MarkLeader {
                 leader: ObjectKey::new("ns", "x-0"),
                 patch: json!({"metadata": {}}),
-                message: "waiting".to_owned(),
+                refusal: Some("waiting".to_owned()),
             }
         });
+        // The request for a worker may be evicting the leader.
+        *fixture.evictions.in_flight.lock() = BTreeSet::from([ObjectKey::new("ns", "x-0")]);
         let actual = fixture.evict(TOKEN, json!({"dryRun": is_dry_run})).await;
         assert_eq!(actual, expected, "{response}");
         let mark = (!is_dry_run).then_some("/api/v1/namespaces/ns/pods/x-0");

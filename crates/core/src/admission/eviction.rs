@@ -68,11 +68,11 @@ impl EvictionRequest {
             .is_some_and(|seconds| seconds != i64::from(pod.grace_period_seconds))
     }
 
-    /// Returns whether the request gives `pod` less than its grace period, which suggests that its
-    /// node is about to go.
-    fn is_urgent(&self, pod: &Pod) -> bool {
-        self.grace_period_seconds
-            .is_some_and(|seconds| seconds < i64::from(pod.grace_period_seconds))
+    /// Returns whether the request for `pod` shortens a grace period of its `group`, which suggests
+    /// that the node is about to go. Cluster Autoscaler only repeats the pod's own grace period.
+    fn is_urgent(&self, pod: &Pod, group: &Members) -> bool {
+        let longest = group.pods().map(|it| it.grace_period_seconds).max();
+        self.overrides_grace_period(pod) && self.grace_period_seconds < longest.map(i64::from)
     }
 
     /// Returns whether `pod` meets the preconditions.
@@ -234,7 +234,7 @@ fn decide_for_group(
 
     // A move comes first, because its spare group also opens a closed budget.
     if !request.skips_move
-        && !request.is_urgent(pod)
+        && !request.is_urgent(pod, group)
         && let Some(decision) = await_replacement(lws, leader, cache, now)
     {
         return decision;

@@ -93,6 +93,14 @@ fn group_waits_until_it_has_a_spare_of_its_own_or_the_wait_is_over() {
 }
 
 #[test]
+fn mark_of_a_short_wait_lasts_until_the_next_retry() {
+    let policy = json!({"disruptionPolicy": {"waitForReplacementSeconds": 1}});
+    let set = movable(1).spec(policy).build();
+    let stage = stage_of_first(&set, &cluster(&set, 1, "ready@-10"));
+    assert_eq!(stage, Some(TimedOut));
+}
+
+#[test]
 fn no_group_waits_without_the_field_or_in_a_set_that_needs_its_user() {
     let rolling = || movable(1).patch(reporting(UPDATE_IN_PROGRESS));
     for (set, waits) in [
@@ -143,14 +151,16 @@ fn eviction_of_a_worker_marks_the_leader_and_waits_unless_it_is_urgent_or_a_dry_
     let message = |seconds: u32| {
         format!("waiting at most {seconds}s for a replacement of group demo-0 to become available")
     };
-    let marks = EvictionDecision::MarkLeader {
+    let marking = |time: &str, refusal| EvictionDecision::MarkLeader {
         leader: key("demo-0"),
         patch: json!({"metadata": {
             "resourceVersion": "1",
-            "annotations": {annotation::EVICTION_REQUESTED: "1970-01-01T00:00:00.000Z"},
+            "annotations": {annotation::EVICTION_REQUESTED: time},
         }}),
-        message: message(100),
+        refusal,
     };
+    let marks = marking("1970-01-01T00:00:00.000Z", Some(message(100)));
+    let renews = marking("1969-12-31T23:58:20.000Z", None);
     let refuses = EvictionDecision::Refuse(message(70));
     for (mark, skips_move, grace_period_seconds, expected) in [
         ("", false, None, Some(&marks)),
@@ -161,6 +171,7 @@ fn eviction_of_a_worker_marks_the_leader_and_waits_unless_it_is_urgent_or_a_dry_
         ("", false, Some(30), Some(&marks)),
         ("1969-12-31T23:59:30Z", false, None, Some(&refuses)),
         ("1969-12-31T23:58:00Z", false, None, None),
+        ("1969-12-31T23:57:00Z", false, None, Some(&renews)),
     ] {
         let mut cache = cluster(&movable(1).size(2).build(), 0, "");
         let pod = leader("demo", 0).size(2).ready();
