@@ -13,9 +13,8 @@ spec:
     startupDeadlineSeconds: 3600         # includes pulling the image and downloading the model
     # A force-deleted pod may still be running if its node is only cut off from the control plane.
     nodeLost: {forceDeleteAfterSeconds: 30}
-  disruptionPolicy:                      # a node drain evicts one group at a time
-    # Start a replacement first. Allow for a new node and one load, within the drain's timeout.
-    waitForReplacementSeconds: 1800
+  # With room for one more group, add waitForReplacementSeconds: a drain then costs no serving time.
+  disruptionPolicy: {}                   # a node drain evicts one group at a time
   capacityPolicy: {}                     # groups do not block each other, and avoid faulty nodes
   # A rollout replaces one group at a time, and stops at a revision that does not stay ready.
   minReadySeconds: 10

@@ -290,8 +290,6 @@ impl Suite {
                 Tools::source_dir(Tool::Karpenter)?;
                 let mut tests = e2e(&["own_cluster"])?;
                 tests.args(["--ignored", "karpenter::", "--show-output"]);
-                // Two Karpenters would listen on the same ports.
-                tests.arg("--test-threads=1");
                 tests.env(VERSION_VARIABLE, version.name());
                 report.tests(&mut in_network_namespace(&tests)?)
             }),

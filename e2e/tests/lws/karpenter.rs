@@ -2,7 +2,7 @@
 //!
 //! Every scenario runs a set in its own namespace and NodePool. It has 4 groups, or one that waits
 //! for its replacement. A DisaggregatedSet has one group in each of 4 slices. Most of the time
-//! passes in Karpenter's fixed waits, so all scenarios of a test run at once.
+//! passes in Karpenter's fixed waits, so all scenarios run at once.
 //!
 //! Fixtures and terms are defined in [`lws_e2e`].
 
@@ -23,7 +23,6 @@ const GROUPS: usize = 4;
 const GPUS_PER_SET: u32 = 16;
 /// The taint of a node that Karpenter has started to remove.
 const DISRUPTED_TAINT: &str = "karpenter.sh/disrupted";
-const EVICTION_REQUESTED: &str = "leaderworkerset.sigs.k8s.io/eviction-requested";
 
 #[derive(Clone, Copy, Debug)]
 enum Disruption {
@@ -47,6 +46,7 @@ async fn karpenter_removes_nodes_within_the_budget() -> Result<()> {
     let mut scenarios = vec![
         (Disruption::DriftOfOneGroup, Shape::Ordinal, 2),
         (Disruption::DriftOfOneGroup, Shape::Hash, 2),
+        (Disruption::ConsolidationOfOneGroup, Shape::Ordinal, 2),
         (Disruption::ConsolidationOfOneGroup, Shape::Hash, 2),
     ];
     for disruption in [Disruption::Drift, Disruption::Consolidation] {
@@ -54,23 +54,10 @@ async fn karpenter_removes_nodes_within_the_budget() -> Result<()> {
             scenarios.extend([2, 4].map(|size| (disruption, shape, size)));
         }
     }
-    run_all("karpenter", &scenarios).await
-}
-
-/// The spare group takes the room that Karpenter meant for the evicted one, and frees it when that
-/// has returned on a new node. This must not start the same consolidation again.
-#[tokio::test]
-#[ignore = "suite karpenter: takes minutes, and needs a network namespace"]
-async fn consolidation_of_one_ordinal_group_comes_to_rest() -> Result<()> {
-    let scenario = (Disruption::ConsolidationOfOneGroup, Shape::Ordinal, 2);
-    run_all("karpenter-ordinal", &[scenario]).await
-}
-
-async fn run_all(cluster: &'static str, scenarios: &[(Disruption, Shape, u32)]) -> Result<()> {
-    on_own_cluster(cluster, async |ctx| {
+    on_own_cluster("karpenter", async |ctx| {
         let _karpenter = Karpenter::start(ctx).await?;
         let mut runs = Vec::new();
-        for &(disruption, shape, size) in scenarios {
+        for &(disruption, shape, size) in &scenarios {
             let scenario = Scenario {
                 disruption,
                 shape,
@@ -100,7 +87,9 @@ impl Scenario {
             Disruption::Drift => self.drift_waits_for_the_budget(ctx, &mut pool).await,
             Disruption::Consolidation => self.consolidation_finishes(ctx, &mut pool).await,
             Disruption::DriftOfOneGroup => self.drift_leaves_no_gap(ctx, &mut pool).await,
-            Disruption::ConsolidationOfOneGroup => self.consolidation_rests(ctx, &mut pool).await,
+            Disruption::ConsolidationOfOneGroup => {
+                self.consolidation_leaves_no_gap(ctx, &mut pool).await
+            }
         };
         if outcome.is_err() {
             let description = pool.describe().await;
@@ -195,11 +184,15 @@ impl Scenario {
             are_gone(&old, nodes) && self.is_at_rest(&ctx.state())
         })
         .await?;
-        check_moved_once_without_a_gap(ctx, since)
+        check_moved_without_a_gap(ctx, since, 1)
     }
 
     /// The group has a node to itself, and just fits beside a pod that cannot move.
-    async fn consolidation_rests(self, ctx: &TestContext, pool: &mut NodePool<'_>) -> Result<()> {
+    async fn consolidation_leaves_no_gap(
+        self,
+        ctx: &TestContext,
+        pool: &mut NodePool<'_>,
+    ) -> Result<()> {
         for (name, gpus) in [
             ("pinned", GPUS_PER_NODE - GPUS_PER_SET),
             ("ballast", GPUS_PER_SET),
@@ -220,7 +213,13 @@ impl Scenario {
             (nodes.len() == 1 && self.is_at_rest(&state)) || moves(&state) > 1
         })
         .await?;
-        check_moved_once_without_a_gap(ctx, since)
+        // An Ordinal spare takes the room that Karpenter meant for the group, and frees it once
+        // that has returned on a new node. So the consolidation repeats, as admission warns.
+        let expected = match self.shape {
+            Shape::Ordinal => 2,
+            Shape::Hash | Shape::Disaggregated => 1,
+        };
+        check_moved_without_a_gap(ctx, since, expected)
     }
 
     /// Starts a group that waits for its replacement, and returns the history position after that.
@@ -292,11 +291,15 @@ impl Scenario {
     }
 }
 
-fn check_moved_once_without_a_gap(ctx: &TestContext, since: usize) -> Result<()> {
+fn check_moved_without_a_gap(ctx: &TestContext, since: usize, expected: usize) -> Result<()> {
     let state = ctx.state();
     let fewest = state.fewest_whole_groups(since, |_| true);
     ensure!(fewest == 1, "no group served for a while");
-    ensure!(moves(&state) == 1, "{} moves were requested", moves(&state));
+    ensure!(
+        moves(&state) == expected,
+        "{} moves were requested",
+        moves(&state)
+    );
     Ok(())
 }
 
@@ -304,7 +307,7 @@ fn check_moved_once_without_a_gap(ctx: &TestContext, since: usize) -> Result<()>
 fn moves(state: &NamespaceState) -> usize {
     let leaders = state
         .versions(Kind::Pod)
-        .filter(|pod| pod.annotation(EVICTION_REQUESTED).is_some());
+        .filter(|pod| pod.annotation(annotation::EVICTION_REQUESTED).is_some());
     BTreeSet::from_iter(leaders.map(Object::uid)).len()
 }
 

@@ -175,8 +175,6 @@ async fn production_example_serves_through_disruptions_and_recovers_from_failure
         let target = vllm.env().target();
         let mut objects = vllm.example("production.yaml", 2)?;
         extend_shutdown_timeout(&mut objects[0]);
-        // The drain below cordons the only node, so no replacement could start before it ends.
-        let policy = std::mem::replace(&mut objects[0]["spec"]["disruptionPolicy"], json!({}));
         target.apply(&objects)?;
         vllm.wait_until("both groups serve", || Ok(vllm.endpoints()?.len() == 2))?;
 
@@ -198,7 +196,7 @@ async fn production_example_serves_through_disruptions_and_recovers_from_failure
         let scale = || kubectl(vllm, "scale lws/vllm --replicas=1").map(drop);
         check_serving_during(vllm, Expected { groups: 1, kept: 1 }, scale).context("scale-down")?;
 
-        let patch = json!({"spec": {"disruptionPolicy": policy}});
+        let patch = json!({"spec": {"disruptionPolicy": {"waitForReplacementSeconds": 1800}}});
         kubectl(vllm, &format!("patch lws/vllm --type=merge -p={patch}"))?;
         let evict = || move_only_group(vllm);
         check_serving_during(vllm, Expected { groups: 1, kept: 0 }, evict).context("move")?;

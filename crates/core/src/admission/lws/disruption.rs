@@ -65,6 +65,13 @@ fn check_wait(lws: &LwsView<'_>, seconds: i32, errors: &mut ErrorList) -> bool {
         ));
         return false;
     }
+    // The spare takes the room that the autoscaler meant for the group, and frees it again.
+    if !lws.is_hash() {
+        errors.warn(format!(
+            "{path} with groupIdentity Ordinal lets a node autoscaler that consolidates nodes move \
+             a group again and again; use groupIdentity Hash with such an autoscaler"
+        ));
+    }
     true
 }
 
@@ -79,7 +86,7 @@ mod tests {
 
     /// Checks a set of 4 groups with `policy`, changed by a merge patch.
     fn checked(policy: &Value, patch: Value) -> ErrorList {
-        let spec = json!({"replicas": 4, "disruptionPolicy": policy, "leaderWorkerTemplate": {"workerTemplate": {}}});
+        let spec = json!({"replicas": 4, "groupIdentity": "Hash", "disruptionPolicy": policy, "leaderWorkerTemplate": {"workerTemplate": {}}});
         let object = merged(json!({"metadata": {}, "spec": spec}), patch);
         let metadata: SubmittedMetadata =
             serde_json::from_value(object["metadata"].clone()).unwrap();
@@ -101,6 +108,11 @@ mod tests {
         let no_restarts = json!({"restartPolicy": "None"});
         for (max_unavailable, patch, expected) in [
             (1, json!({}), vec![]),
+            (
+                1,
+                json!({"spec": {"groupIdentity": null}}),
+                vec!["consolidates"],
+            ),
             (0, json!({}), vec!["without a time limit"]),
             (0, queued, vec!["Kueue", "blocks node drains"]),
             (1, template(managed), vec!["Kueue"]),
