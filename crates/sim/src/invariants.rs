@@ -89,7 +89,8 @@ pub enum Invariant {
     PartitionNeverRises,
     /// A rollout keeps the ready groups that `maxUnavailable` requires, and all while it is paused.
     MaxUnavailable,
-    /// A rollout stays within `maxSurge` and keeps surge groups while it needs them.
+    /// A rollout stays within `maxSurge` and keeps surge groups while it needs them. A move
+    /// has the same limit, or one spare group without surge.
     MaxSurge,
     /// Every group at or above the user's partition is eventually updated.
     RolloutCompletes,

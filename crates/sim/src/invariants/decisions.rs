@@ -7,11 +7,11 @@ use lws_api::names::{annotation, label};
 use lws_core::controllers::group::GroupSnapshot;
 use lws_core::controllers::leaderworkerset::LwsSnapshot;
 use lws_core::controllers::leaderworkerset::limits::RolloutLimits;
-use lws_core::model::{Phase, Pod};
+use lws_core::model::{Phase, Pod, state};
 use lws_core::plan::{Intent, Reason, Step};
 use serde_json::Value;
 
-use super::objects::controller_uid;
+use super::objects::{controller_uid, spares};
 use super::{Invariant, Violation, ds};
 use crate::actors::kubelet::is_condition_true;
 use crate::actors::number;
@@ -30,6 +30,9 @@ pub fn check_decision(
         Decision::Lws(snapshot, steps, now) => {
             let is_terminating = snapshot.lws.meta.is_terminating();
             check_creates(steps, snapshot.lws.meta.uid.as_str(), is_terminating)?;
+            for body in steps.iter().filter_map(leader_workload) {
+                check_spares(snapshot, body)?;
+            }
             if snapshot.lws.spec.group_identity() == GroupIdentity::Hash {
                 return hash::check_lws_plan(snapshot, steps, *now);
             }
@@ -43,9 +46,9 @@ pub fn check_decision(
         }
         Decision::LwsStatus(snapshot, steps) => steps
             .iter()
-            .filter(|step| step.reason == Reason::StatusDiffers && is_available(step))
-            .try_for_each(|_| match snapshot.lws.spec.group_identity() {
-                GroupIdentity::Ordinal => check_available(snapshot),
+            .filter(|step| step.reason == Reason::StatusDiffers && sets_true(step, "Available"))
+            .try_for_each(|step| match snapshot.lws.spec.group_identity() {
+                GroupIdentity::Ordinal => check_available(snapshot, step),
                 GroupIdentity::Hash => hash::check_available(snapshot),
             }),
         Decision::Group(snapshot, steps) => {
@@ -172,6 +175,39 @@ fn group_state(snapshot: &LwsSnapshot, index: i64, revision: &str) -> Option<Gro
     })
 }
 
+/// Returns the spare groups that a set may start: one per marked leader, up to `maxSurge` or 1.
+fn allowed_spares(snapshot: &LwsSnapshot) -> i32 {
+    if !uses_moves(snapshot) {
+        return 0;
+    }
+    let max_surge = RolloutLimits::from_spec(&snapshot.lws.spec).map_or(0, |it| it.max_surge);
+    let marked = snapshot.leaders.iter().filter(|leader| {
+        let mark = leader.meta.annotation(annotation::EVICTION_REQUESTED);
+        !mark.is_empty() && !leader.meta.is_terminating()
+    });
+    (marked.count() as i32).min(max_surge.max(1) as i32)
+}
+
+fn uses_moves(snapshot: &LwsSnapshot) -> bool {
+    let policy = snapshot.lws.spec.disruption_policy.as_ref();
+    policy.is_some_and(|policy| policy.wait_for_replacement_seconds.is_some())
+}
+
+fn stored_spares(snapshot: &LwsSnapshot) -> i64 {
+    let sts = snapshot.leader_sts.as_ref().map(|it| &it.meta);
+    let workload = sts.or(snapshot.deployment.as_ref().map(|it| &it.meta));
+    workload.map_or(0, state::spare_replicas).into()
+}
+
+/// Checks that spares are added only as [allowed](allowed_spares). They may outlast their marks.
+fn check_spares(snapshot: &LwsSnapshot, body: &Value) -> Result<(), Violation> {
+    let (planned, allowed) = (spares(body), i64::from(allowed_spares(snapshot)));
+    if planned > allowed.max(stored_spares(snapshot)) {
+        return Invariant::MaxSurge.fail(format!("{planned} spares, {allowed} allowed"));
+    }
+    Ok(())
+}
+
 /// Checks that replicas stay within `maxSurge` and that surge groups are not removed early.
 fn check_surge(snapshot: &LwsSnapshot, body: &Value) -> Result<(), Violation> {
     let Ok(limits) = RolloutLimits::from_spec(&snapshot.lws.spec) else {
@@ -179,7 +215,7 @@ fn check_surge(snapshot: &LwsSnapshot, body: &Value) -> Result<(), Violation> {
     };
     let desired = i64::from(limits.desired_replicas);
     let replicas = number(body, "/spec/replicas");
-    if replicas > desired + i64::from(limits.max_surge) {
+    if replicas > desired + i64::from(limits.max_surge).max(spares(body)) {
         return Invariant::MaxSurge.fail(format!("{replicas} groups, {desired} desired"));
     }
     if replicas < desired {
@@ -191,7 +227,8 @@ fn check_surge(snapshot: &LwsSnapshot, body: &Value) -> Result<(), Violation> {
     let revision = crate::actors::label(body, label::REVISION);
     let is_new = current.meta.label(label::REVISION) != revision;
     let scales = current.meta.annotation(annotation::REPLICAS) != desired.to_string();
-    if is_new || scales || i64::from(current.replicas) <= replicas {
+    let is_move = stored_spares(snapshot) > 0;
+    if is_new || scales || is_move || i64::from(current.replicas) <= replicas {
         return Ok(());
     }
     // Surge without room gives way to replacing the groups that do not serve in place.
@@ -225,6 +262,11 @@ fn check_max_unavailable(snapshot: &LwsSnapshot, body: &Value) -> Result<(), Vio
         return Ok(());
     };
     let revision = crate::actors::label(body, label::REVISION);
+    // A spare goes once the pods of its index are ready, which the status of their StatefulSet may
+    // not show yet. The suite `moves` checks that against the stored pods.
+    if stored_spares(snapshot) > 0 && current.meta.label(label::REVISION) == revision {
+        return Ok(());
+    }
     let serving = |replicas: i64, partition: i64| {
         let stays = |index: &i64| {
             group_state(snapshot, *index, revision)
@@ -278,18 +320,24 @@ fn check_paused(snapshot: &LwsSnapshot, body: &Value) -> Result<(), Violation> {
     }
 }
 
-/// Returns whether a step sets Available to True.
-fn is_available(step: &Step) -> bool {
-    matches!(&step.intent, Intent::Patch { body, .. } if is_condition_true(body, "Available"))
+/// Returns whether a step sets a condition to True.
+fn sets_true(step: &Step, condition: &str) -> bool {
+    matches!(&step.intent, Intent::Patch { body, .. } if is_condition_true(body, condition))
 }
 
 /// Checks that all groups are ready in the snapshot.
-fn check_available(snapshot: &LwsSnapshot) -> Result<(), Violation> {
+fn check_available(snapshot: &LwsSnapshot, step: &Step) -> Result<(), Violation> {
     let desired = i64::from(snapshot.lws.spec.replicas());
-    let ready = (0..desired)
-        .filter(|i| group_state(snapshot, *i, "").is_some_and(|s| s.ready))
-        .count();
-    if i64::try_from(ready) != Ok(desired) {
+    let ready = if uses_moves(snapshot) && sets_true(step, "Moving") {
+        // A spare counts too. The readiness gate makes a leader stand for its group.
+        let leaders = snapshot.leaders.iter();
+        leaders.filter(|pod| pod.is_running_and_ready()).count()
+    } else {
+        (0..desired)
+            .filter(|i| group_state(snapshot, *i, "").is_some_and(|s| s.ready))
+            .count()
+    };
+    if (ready as i64) < desired {
         return Invariant::AccurateStatus
             .fail(format!("Available with {ready} ready groups of {desired}"));
     }

@@ -8,9 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use lws_api::names::{ds_label, label as labels};
 use serde_json::Value;
 
+use super::capacity::lacks_room;
 use super::objects::{elements, group_of, group_size, is_serving, starts_deletion};
 use super::{Invariant, Violation};
 use crate::actors::eviction::EVICTION;
+use crate::actors::kubelet::is_condition_true;
 use crate::actors::node_autoscaler::{is_disrupted, is_drifted};
 use crate::actors::preemption::PREEMPTION;
 use crate::actors::scheduler::pods_on;
@@ -41,8 +43,16 @@ pub fn check_commit(store: &Store, commit: &Commit) -> Result<(), Violation> {
 }
 
 /// Checks that only a policy that can spare no group keeps a drain from ending. `drained` holds the
-/// nodes on which `kubectl drain` was started.
+/// nodes on which `kubectl drain` was started. Only a lack of room keeps a move from ending.
 pub fn check_converged(store: &Store, drained: &BTreeSet<&str>) -> Result<(), Violation> {
+    for (key, set) in store
+        .list(Kind::LeaderWorkerSet)
+        .chain(store.list(Kind::DisaggregatedSet))
+    {
+        if is_condition_true(set, "Moving") && !lacks_room(store) {
+            return Invariant::DrainsEnd.fail(format!("{key} is still moving a group"));
+        }
+    }
     for (key, node) in store.list(Kind::Node) {
         let pods = || pods_on(store, &key.name);
         if drained.contains(&*key.name)
@@ -96,7 +106,9 @@ impl<'a> Groups<'a> {
         let policy = &spec["disruptionPolicy"];
         let min_available = match policy["minAvailable"].as_i64() {
             Some(groups) => groups,
-            None if policy.as_object()?.is_empty() => slices * number(spec, "/replicas") - 1,
+            None if !policy.as_object()?.contains_key("maxUnavailable") => {
+                slices * number(spec, "/replicas") - 1
+            }
             None => slices * number(spec, "/replicas") - policy["maxUnavailable"].as_i64()?,
         };
         let mut missing = BTreeMap::new();

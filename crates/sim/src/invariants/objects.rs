@@ -54,6 +54,13 @@ pub fn group_of(pod: &Value) -> (&str, &str) {
     (label(pod, labels::NAME), label(pod, labels::GROUP_INDEX))
 }
 
+/// Returns the number of spare groups that is recorded on a leader StatefulSet or Deployment.
+pub fn spares(workload: &Value) -> i64 {
+    annotation(workload, annotations::SPARE_REPLICAS)
+        .parse()
+        .unwrap_or(0)
+}
+
 /// Returns the number of pods per group that is recorded on a pod.
 pub fn group_size(pod: &Value) -> i64 {
     annotation(pod, annotations::SIZE).parse().unwrap_or(1)

@@ -11,7 +11,7 @@ use lws_core::plan::Reason;
 use serde_json::Value;
 
 use super::objects::{
-    controller_uid, elements, group_size, has_replacement_gate, is_by_manager, is_serving,
+    controller_uid, elements, group_size, has_replacement_gate, is_by_manager, is_serving, spares,
     starts_deletion,
 };
 use super::updated::IMAGE;
@@ -165,7 +165,8 @@ impl History {
             }
         }
         let is_recovery = |key: &Key, leader: &Value| {
-            !is_updated(store, leader) || self.recovering.contains(&slot(store, key, leader))
+            (!is_updated(store, leader) || self.recovering.contains(&slot(store, key, leader)))
+                && !is_hash_spare(store, leader)
         };
         if let Some((key, _)) = denied.iter().find(|(key, leader)| is_recovery(key, leader)) {
             return Invariant::RecoveryFirst.fail(format!("the pod webhook denies {key}"));
@@ -201,6 +202,18 @@ fn slot(store: &Store, key: &Key, leader: &Value) -> String {
         &key.name
     };
     format!("{name}/{}", label(leader, labels::REVISION))
+}
+
+/// Returns whether a waiting leader is only a spare, because all desired groups have started.
+fn is_hash_spare(store: &Store, leader: &Value) -> bool {
+    let set = label(leader, labels::NAME);
+    let Some(deployment) = store.get(&user::key(Kind::Deployment, set)) else {
+        return false;
+    };
+    let started =
+        leaders(store).filter(|it| label(it, labels::NAME) == set && !has_replacement_gate(it));
+    let spares = spares(deployment);
+    spares > 0 && started.count() as i64 + spares >= number(deployment, "/spec/replicas")
 }
 
 /// Returns whether a leader may be waiting for the pods of its predecessor or for a yield.

@@ -77,6 +77,10 @@ impl Converged<'_> {
             // The limits of a stalled rollout were checked at each step.
             return Ok(());
         }
+        if may_stall && is_condition_true(self.ds, "Moving") {
+            // A spare keeps the set available while the evicted index lacks room.
+            return Ok(());
+        }
         for slice in self.slices() {
             for role in self.roles() {
                 self.role_has_its_desired_groups(&slice, role)?;
