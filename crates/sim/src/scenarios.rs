@@ -45,6 +45,7 @@ mod hash;
 mod limits;
 mod managers;
 mod min_ready;
+mod moves;
 mod node_loss;
 mod ordinal;
 mod other_writers;
@@ -93,6 +94,7 @@ pub fn suite(name: &str) -> Vec<Scenario> {
         "gang" => gang::scenarios(),
         "disruption" => disruption::scenarios(),
         "drains" => drains::scenarios(),
+        "moves" => moves::scenarios(),
         "managers" => managers::scenarios(),
         "node_loss" => node_loss::scenarios(),
         "policy_defaults" => policy_defaults::scenarios(),

@@ -21,13 +21,20 @@ const LIMITS: [(i64, i64); 7] = [(0, 1), (1, 1), (1, 1), (2, 1), (3, 1), (2, 2),
 const AMPLE: NodeCapacity = [50; 3];
 
 pub fn scenarios() -> Vec<Scenario> {
-    vec![Scenario::random("random", [60, 3_000], random)]
+    vec![
+        Scenario::random("random", [60, 3_000], |rng| random(rng, false)),
+        Scenario::random("moves", [20, 1_000], |rng| random(rng, true)),
+    ]
 }
 
-fn random(rng: &mut Rng) -> Case {
+fn random(rng: &mut Rng, has_moves: bool) -> Case {
     let mut set = Set::random(rng);
     let has_quota = rng.random_bool(0.3);
-    let spare_pods = rng.choose(&[0, 0, 1]);
+    let mut spare_pods = rng.choose(&[0, 0, 1]);
+    if has_moves {
+        set.role_policies["disruptionPolicy"] = json!({"waitForReplacementSeconds": 40});
+        spare_pods += rng.choose(&[0, 3, 6]);
+    }
     let termination = rng.choose(&[0, 2, 20]);
     let mut case = on_full_cluster(&set, has_quota, spare_pods).termination_seconds(termination);
     case.setup.max_unavailable_gate = rng.random_bool(0.5);
@@ -43,9 +50,22 @@ fn random(rng: &mut Rng) -> Case {
         case = case.then([DisruptPod(0, 1, PodFault::RequestEviction)]);
     }
 
-    set.image = "v2";
-    case = case.then([Wait(30), set.update()]);
+    case = case.then([Wait(30)]);
     let mut incidents = Vec::new();
+    if has_moves {
+        case = case.then(start_moves(&mut set, rng));
+        incidents.push(Incident::Eviction);
+        if rng.random_bool(0.4) {
+            let scaling = rng.choose(&[Incident::ScaleUp, Incident::ScaleDown]);
+            case = case.then(scaling.script(&mut set, rng)).then([Wait(5)]);
+            // Those promises would mistake the added groups of the old revision for recoveries.
+            case.setup.checks_starts = scaling != Incident::ScaleUp;
+            incidents.push(scaling);
+        }
+    }
+
+    set.image = "v2";
+    case = case.then([set.update()]);
     for _ in 0..rng.choose(&[0, 0, 1, 2, 3]) {
         let incident = rng.choose(Incident::VARIANTS);
         // A PodDisruptionBudget follows `replicas` only once the manager has seen the change.
@@ -75,6 +95,20 @@ fn random(rng: &mut Rng) -> Case {
     }
     let pods = set.pods_in("first") + set.pods_in("second");
     case.check(all_updated).check(serving_pods(pods as usize))
+}
+
+/// Asks for two evictions, and repeats them once: before or after their wait is over.
+fn start_moves(set: &mut Set, rng: &mut Rng) -> Vec<UserAction> {
+    let mut requests = Incident::Eviction.script(set, rng);
+    requests.extend(Incident::Eviction.script(set, rng));
+    let mut script = requests.clone();
+    // Random faults may have ended by now.
+    let kind = rng.choose(&[Kind::Pod, Kind::StatefulSet, Kind::Deployment]);
+    script.push(rng.choose(&[Wait(0), CrashManager, StallWatch(kind, 5)]));
+    script.push(Wait(rng.choose(&[3, 20, 45])));
+    script.extend(requests);
+    script.push(Wait(rng.choose(&[0, 1, 5, 25])));
+    script
 }
 
 /// Creates the set on nodes, or under a quota, with room for its replicas and `spare_pods` more.

@@ -28,7 +28,7 @@ mod suites {
 
     suite_tests! {
         ordinal, hash, disruption, drains, failure_policy, rejections, gang, managers, node_loss,
-        policy_defaults,
+        policy_defaults, moves,
         ds, ds_safe_rollouts, ds_scaling_policy, ds_steps, rollouts, min_ready, stopped, limits,
         full_cluster, ownership, other_writers, write_back, yields, avoidance, combined,
         compute_domains, requests, crashes
