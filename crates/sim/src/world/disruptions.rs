@@ -113,6 +113,7 @@ impl World {
         match self.ask_webhook(request) {
             EvictionDecision::Wait | EvictionDecision::Refuse(_) => Reply::Retry,
             EvictionDecision::MarkLeader { leader, patch, .. } => {
+                // The simulated client also retries after a renewal.
                 let key = Key::new(Kind::Pod, &leader.namespace, &leader.name);
                 self.write("eviction-webhook", Write::Patch(key, patch));
                 Reply::Retry

@@ -28,11 +28,13 @@ pub(super) fn for_hash(moves: &Moves, limits: RolloutLimits, now: Timestamp) -> 
     let slots = requested(moves, limits, now);
     // The replicas stay until the evicted leader is gone. By then, the ReplicaSet has replaced it
     // with a gated leader, which it removes first.
-    let replicas = slots.max(
-        count(moves.marked(now))
-            .min(moves.spares)
-            .min(moves.desired),
+    let evicted = count(
+        moves
+            .marked(now)
+            .filter(|it| it.leader.meta.is_terminating()),
     );
+    let kept = slots.saturating_add(evicted).min(moves.spares);
+    let replicas = slots.max(kept).min(moves.desired);
 
     let leaders = moves.groups.iter().map(|group| &*group.leader);
     let mut started: Vec<&Pod> = leaders

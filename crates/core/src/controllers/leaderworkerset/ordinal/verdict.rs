@@ -21,6 +21,7 @@ use crate::controllers::leaderworkerset::ownership::claims;
 use crate::controllers::leaderworkerset::spares;
 use crate::controllers::leaderworkerset::stop::cause::StopCause;
 use crate::controllers::leaderworkerset::template::stored_template::TemplateWrite;
+use crate::model::numbers::{count, unsigned};
 use crate::model::{Pod, PodGroupRef, StatefulSet};
 use crate::plan::events::Event;
 use crate::resources::leader_sts::{self, LeaderSts, leader_sts, on_delete_patch};
@@ -72,7 +73,11 @@ impl<'a> OrdinalRollout<'a> {
         let (next, spares) = if changed || stop.is_some() || step.baseline.is_some() || has_surge {
             (step, 0)
         } else {
-            let spares = spares::for_ordinal(&snapshot.moves, limits, now);
+            let mut spares = spares::for_ordinal(&snapshot.moves, limits, now);
+            // A spare that the pod cache has yet to show may be the only group that serves.
+            if sts.is_some_and(|sts| unsigned(sts.status.replicas) > count(groups.iter())) {
+                spares = spares.max(snapshot.moves.spares);
+            }
             let replicas = limits.desired_replicas.saturating_add(spares);
             (RolloutStep { replicas, ..step }, spares)
         };

@@ -127,6 +127,14 @@ fn workload_records_its_spare_and_is_reconciled_when_the_wait_ends_or_the_mark_e
 }
 
 #[test]
+fn ordinal_spare_stays_while_the_pod_cache_lacks_it() {
+    for (groups, expected) in [("ready", 2), ("ready ready", 1)] {
+        let result = reconciled(movable(1), 1, groups);
+        assert_eq!(result.body("StatefulSet")["spec"]["replicas"], expected);
+    }
+}
+
+#[test]
 fn unneeded_spare_gets_its_deletion_cost_before_the_scale_down() {
     let result = reconciled(movable(1).hash_identity(), 1, "ready@-200 ready");
     let expected = [Reason::SpareUnneeded, Reason::LeaderWorkloadDiffers];
