@@ -1,7 +1,16 @@
-//! The namespace, host name and leader election identity of this process.
+//! The namespace, user, host name and leader election identity of this process.
+
+use std::time::Duration;
+
+use k8s_openapi::api::authentication::v1::SelfSubjectReview;
+use kube::api::PostParams;
+use kube::{Api, Client};
+use tokio::time::{sleep, timeout};
 
 const NAMESPACE_FILE: &str = "/var/run/secrets/kubernetes.io/serviceaccount/namespace";
 const DEFAULT_NAMESPACE: &str = "lws-system";
+const REVIEW_TIMEOUT: Duration = Duration::from_secs(10);
+const REVIEW_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Returns the namespace of the manager's pod, or `lws-system` outside a cluster.
 pub fn operator_namespace() -> String {
@@ -11,6 +20,23 @@ pub fn operator_namespace() -> String {
         DEFAULT_NAMESPACE.to_owned()
     } else {
         namespace.to_owned()
+    }
+}
+
+/// Asks the API server for the user of `client`, until it answers.
+pub async fn user_name(client: &Client) -> String {
+    let api = Api::<SelfSubjectReview>::all(client.clone());
+    let (params, request) = (PostParams::default(), SelfSubjectReview::default());
+    loop {
+        match timeout(REVIEW_TIMEOUT, api.create(&params, &request)).await {
+            Ok(Ok(review)) => {
+                let name = review.status.and_then(|status| status.user_info?.username);
+                return name.unwrap_or_default();
+            }
+            Ok(Err(error)) => tracing::warn!(%error, "looking up the manager's user failed"),
+            Err(_) => tracing::warn!("looking up the manager's user timed out"),
+        }
+        sleep(REVIEW_RETRY_DELAY).await;
     }
 }
 

@@ -107,7 +107,9 @@ impl Webhooks {
 
         let certificates = Arc::new(CertStore::new(&metrics.certificates));
         let runtime = self.runtime.clone();
-        let admission = Admission::new(self.capabilities, metrics.admission.clone(), move |key| {
+        let user = identity::user_name(client).await;
+        let counters = metrics.admission.clone();
+        let admission = Admission::new(&user, self.capabilities, counters, move |key| {
             runtime.read(|runtime| {
                 let cache = runtime.cache();
                 let Some(lws) = cache.lws(key) else {

@@ -12,6 +12,9 @@ labels:
     app.kubernetes.io/name: lws
     app.kubernetes.io/instance: lws
 
+transformers:
+- manager_user.yaml
+
 resources:
 - ../../crds
 - ../rbac

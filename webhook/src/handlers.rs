@@ -9,7 +9,7 @@ use kube::core::admission::{
 use kube::core::{DynamicObject, Status};
 use lws_api::json_size::JsonSize;
 use lws_core::admission::template_edit::ObjectUpdate;
-use lws_core::admission::{compute_domain, disaggregatedset, lws, pod, write_back};
+use lws_core::admission::{compute_domain, disaggregatedset, lws, pod, requester, write_back};
 use lws_core::controllers::leaderworkerset::LeaderDenial;
 use lws_core::model::{Capabilities, Node, ObjectKey, decode};
 use serde::Deserialize;
@@ -85,6 +85,7 @@ impl Webhook {
     pub(crate) fn handle(
         self,
         body: &[u8],
+        manager_user: &str,
         capabilities: &Capabilities,
         policy_of: &PolicyLookup,
         metrics: &Metrics,
@@ -122,7 +123,14 @@ impl Webhook {
                 "expected an AdmissionReview of admission.k8s.io/v1",
             ));
         }
-        let response = self.admit(&request, &object, &old, capabilities, policy_of, metrics)?;
+        let response = self.admit(
+            &request,
+            [&object, &old],
+            manager_user,
+            capabilities,
+            policy_of,
+            metrics,
+        )?;
         self.log(&request, &response);
         Ok(encode(response))
     }
@@ -130,8 +138,8 @@ impl Webhook {
     fn admit(
         self,
         request: &AdmissionRequest<DynamicObject>,
-        object: &Value,
-        old: &Value,
+        [object, old]: [&Value; 2],
+        manager_user: &str,
         capabilities: &Capabilities,
         policy_of: &PolicyLookup,
         metrics: &Metrics,
@@ -152,17 +160,19 @@ impl Webhook {
             response.result = *failure(403, "Forbidden", &message);
             response
         };
+        let user = request.user_info.username.as_deref().unwrap_or_default();
+        let field_manager = requester::field_manager(named_manager(request), user, manager_user);
         let update = old.map(|old| ObjectUpdate {
             new: object,
             old,
-            field_manager: field_manager(request),
+            field_manager,
         });
         let patch = match self {
             Self::MutateLws | Self::MutateDs => {
                 // The stored state, the templates and the defaults are in different fields, so
                 // their patches are independent.
                 let restored = match old {
-                    Some(old) => write_back::restore_state(object, old, field_manager(request)),
+                    Some(old) => write_back::restore_state(object, old, field_manager),
                     None => write_back::RestoredState::default(),
                 };
                 response.warnings = restored.warning.map(|warning| vec![warning]);
@@ -253,7 +263,7 @@ impl Webhook {
 }
 
 /// Returns the field manager that the client named in its request, or an empty string.
-fn field_manager(request: &AdmissionRequest<DynamicObject>) -> &str {
+fn named_manager(request: &AdmissionRequest<DynamicObject>) -> &str {
     request
         .options
         .as_ref()

@@ -38,6 +38,7 @@ const MIN_REQUEST_BYTES: usize = BUFFER_BYTES / (Admission::MAX_CONNECTIONS * 3 
 
 /// The admission endpoints and the resources that they share.
 pub struct Admission {
+    manager_user: Arc<str>,
     capabilities: watch::Receiver<Capabilities>,
     policy_of: Arc<PolicyLookup>,
     metrics: Metrics,
@@ -51,12 +52,15 @@ impl Admission {
 
     /// Creates the endpoints. Each request uses the latest value of `capabilities`.
     /// `policy_of` looks a LeaderWorkerSet up in the cache, on a blocking thread.
+    /// `manager_user` is the user as which the controllers write.
     pub fn new(
+        manager_user: &str,
         capabilities: watch::Receiver<Capabilities>,
         metrics: Metrics,
         policy_of: impl Fn(&ObjectKey) -> PodPolicy + Send + Sync + 'static,
     ) -> Self {
         Self {
+            manager_user: manager_user.into(),
             capabilities,
             policy_of: Arc::new(policy_of),
             metrics,
@@ -155,10 +159,10 @@ impl Admission {
 
         // The thread owns the permit, because it keeps running if the client disconnects.
         let (capabilities, metrics) = (*self.capabilities.borrow(), self.metrics.clone());
-        let lookup = self.policy_of.clone();
+        let (user, lookup) = (self.manager_user.clone(), self.policy_of.clone());
         let handler = move || {
             (
-                webhook.handle(&body, &capabilities, &*lookup, &metrics),
+                webhook.handle(&body, &user, &capabilities, &*lookup, &metrics),
                 permit,
             )
         };

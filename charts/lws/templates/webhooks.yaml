@@ -134,6 +134,7 @@ webhooks:
   # A controller's new revision is exempt, unless its strategy would replace groups at once.
   - name: not-a-paced-rollout
     expression: >-
+      !request.userInfo.username.startsWith('system:serviceaccount:{{ .Release.Namespace }}:') ||
       request.options.?fieldManager.orValue('') != 'lws' ||
       object.metadata.?labels[?'leaderworkerset.sigs.k8s.io/template-revision-hash'] ==
       oldObject.metadata.?labels[?'leaderworkerset.sigs.k8s.io/template-revision-hash'] ||

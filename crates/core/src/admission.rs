@@ -15,6 +15,7 @@ pub mod lws;
 mod object;
 mod pause;
 pub mod pod;
+pub mod requester;
 pub mod template_edit;
 mod volcano;
 pub mod write_back;

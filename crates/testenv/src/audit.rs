@@ -47,9 +47,10 @@ impl Request {
         self.agent.starts_with(MANAGER_AGENT)
     }
 
-    /// Returns whether the verb modifies objects.
+    /// Returns whether the request modifies objects.
     pub fn is_write(&self) -> bool {
         !matches!(self.verb.as_str(), "get" | "list" | "watch")
+            && self.resource != "selfsubjectreviews"
     }
 
     /// Returns whether this is a write that the API server accepted.

@@ -89,7 +89,8 @@ impl TestServer {
             .set_pem(pem.chain.as_bytes(), pem.key.as_bytes())
             .unwrap();
         let (_, capabilities) = tokio::sync::watch::channel(Capabilities::default());
-        let admission = Admission::new(capabilities, Metrics::register(&registry).unwrap(), |_| {
+        let metrics = Metrics::register(&registry).unwrap();
+        let admission = Admission::new("manager", capabilities, metrics, |_| {
             lws_webhook::PodPolicy::default()
         });
         let loopback = SocketAddr::from(([127, 0, 0, 1], 0));

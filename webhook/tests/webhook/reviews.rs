@@ -228,3 +228,19 @@ async fn tolerates_metadata_that_kube_cannot_decode() {
         assert_eq!(response["allowed"], true, "{path}: {response}");
     }
 }
+
+#[tokio::test]
+async fn controller_is_recognized_by_its_user() {
+    let server = TestServer::start().await;
+    let old = lws(json!({}));
+    let template = json!({"metadata": {"labels": {"injected": "true"}}});
+    let new = lws(json!({"leaderWorkerTemplate": {"workerTemplate": template}}));
+    // The controller never means to change a template, so its change is undone.
+    for (user, expected) in [("manager", &old), ("tenant", &new)] {
+        let sender = format!(r#"{{"username":"{user}"}},"options":{{"fieldManager":"lws"}}"#);
+        let request = review("UPDATE", &new, &old).replace(r#"{"uid":"user"}"#, &sender);
+        let stored = patched(&admit(&server, MUTATE_LWS, &request).await, &new);
+        let path = "/spec/leaderWorkerTemplate/workerTemplate/metadata";
+        assert_eq!(stored.pointer(path), expected.pointer(path), "{user}");
+    }
+}

@@ -51,8 +51,8 @@ pub struct ObjectUpdate<'a> {
     pub new: &'a Value,
     /// The stored object.
     pub old: &'a Value,
-    /// The field manager of the request, which is empty if it names none. Any client can claim
-    /// that of the controllers, so these rules prevent accidents and are no security boundary.
+    /// The [verified](super::requester::field_manager) field manager of the request, which is empty
+    /// if it names none.
     pub field_manager: &'a str,
 }
 

@@ -1,0 +1,58 @@
+//! Tells the requests of the controllers from those of other clients.
+
+use lws_api::names::{FIELD_MANAGER, PATCH_FIELD_MANAGER};
+
+/// Replaces a field manager of the controllers in the request of another user.
+const OTHER_CLIENT: &str = "other-client";
+
+/// Returns the field manager that `user` has `named`, unless that would pose as a controller.
+///
+/// The user alone is not enough, because a manager outside the cluster can share its credentials
+/// with kubectl.
+pub fn field_manager<'a>(named: &'a str, user: &str, manager_user: &str) -> &'a str {
+    if [FIELD_MANAGER, PATCH_FIELD_MANAGER].contains(&named) && !is_manager(user, manager_user) {
+        return OTHER_CLIENT;
+    }
+    named
+}
+
+/// Accepts every ServiceAccount of the manager's namespace, because the old replicas can have
+/// another one during an upgrade.
+fn is_manager(user: &str, manager_user: &str) -> bool {
+    match service_account_namespace(manager_user) {
+        Some(namespace) => service_account_namespace(user) == Some(namespace),
+        None => user == manager_user,
+    }
+}
+
+fn service_account_namespace(user: &str) -> Option<&str> {
+    user.strip_prefix("system:serviceaccount:")?
+        .split(':')
+        .next()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_manager_can_name_the_field_managers_of_the_controllers() {
+        let in_cluster = "system:serviceaccount:lws-system:manager";
+        for (user, manager, is_accepted) in [
+            (in_cluster, in_cluster, true),
+            ("system:serviceaccount:lws-system:old", in_cluster, true),
+            ("system:serviceaccount:tenant:manager", in_cluster, false),
+            ("jo", in_cluster, false),
+            ("jo", "jo", true),
+            ("kim", "jo", false),
+        ] {
+            for named in [FIELD_MANAGER, PATCH_FIELD_MANAGER] {
+                let expected = if is_accepted { named } else { OTHER_CLIENT };
+                assert_eq!(field_manager(named, user, manager), expected, "{user}");
+            }
+            for named in ["", "kubectl-edit"] {
+                assert_eq!(field_manager(named, user, manager), named);
+            }
+        }
+    }
+}
