@@ -68,9 +68,9 @@ pub struct Overrides {
     /// Name of the Lease (deprecated) [default: b8b2488c.x-k8s.io]
     #[arg(long, value_name = "NAME")]
     leader_elect_resource_name: Option<String>,
-    /// Feature gates, such as A=true,B=false; these override the configuration file
+    /// Feature gates, such as A=true,B=false; can be repeated, and overrides the configuration file
     #[arg(long, value_name = "GATES", value_parser = parse_feature_gates)]
-    feature_gates: Option<BTreeMap<String, bool>>,
+    feature_gates: Vec<BTreeMap<String, bool>>,
 }
 
 /// The maximum number of concurrent reconciles of each controller.
@@ -195,7 +195,7 @@ impl Overrides {
         set(&mut lease.retry_period, self.leader_elect_retry_period);
         set(&mut lease.resource_lock, self.leader_elect_resource_lock);
         set(&mut lease.resource_name, self.leader_elect_resource_name);
-        feature_gates.extend(self.feature_gates.unwrap_or_default());
+        feature_gates.extend(self.feature_gates.into_iter().flatten());
         config::check(configuration)
     }
 }
@@ -328,6 +328,16 @@ mod tests {
             gates,
             [("AllAlpha".to_owned(), true), ("AllBeta".to_owned(), true)].into()
         );
+    }
+
+    #[test]
+    fn repeated_feature_gates_add_up() {
+        let flags = [
+            "--feature-gates=ClaimDeletion=false",
+            "--feature-gates=DisruptionPolicy=false",
+        ];
+        let disabled = crate::scheduling::configured(&with_overrides("", &flags)).disabled;
+        assert!(disabled.claim_deletion && disabled.disruption_policy);
     }
 
     #[test]

@@ -257,9 +257,10 @@ impl Metrics {
             "Whether a feature gate is enabled",
             &["name", "stage"],
         )?;
-        for (name, _) in GATES {
+        for (name, is_default) in GATES {
+            let stage = if *is_default { "GA" } else { "ALPHA" };
             gauges
-                .with_label_values(&[*name, "ALPHA"])
+                .with_label_values(&[*name, stage])
                 .set(i64::from(gates.is_enabled(name)));
         }
         Ok(())

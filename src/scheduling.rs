@@ -7,7 +7,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use lws_core::model::{Capabilities, DomainSupport, Kind, SchedulerProvider, ServedKinds};
+use lws_core::model::{
+    Capabilities, DisabledFeatures, DomainSupport, Kind, SchedulerProvider, ServedKinds,
+};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -43,6 +45,10 @@ pub fn configured(configuration: &Configuration) -> Capabilities {
             DomainSupport::Unserved
         } else {
             DomainSupport::Disabled
+        },
+        disabled: DisabledFeatures {
+            claim_deletion: !gates.is_enabled("ClaimDeletion"),
+            disruption_policy: !gates.is_enabled("DisruptionPolicy"),
         },
     }
 }

@@ -4,9 +4,12 @@ use std::collections::BTreeMap;
 
 use lws_core::model::{FieldError, FieldErrorType};
 
-/// Names of all gates, with their defaults, sorted. All are alpha.
+/// Names of all gates, with their defaults, sorted. Those that are off by default are alpha. The
+/// others are stable, and exist so that an installation can go without their permissions.
 pub const GATES: &[(&str, bool)] = &[
     ("AutoComputeDomain", false),
+    ("ClaimDeletion", true),
+    ("DisruptionPolicy", true),
     ("WorkloadAwareScheduling", false),
 ];
 
@@ -23,14 +26,14 @@ pub struct FeatureGates(BTreeMap<&'static str, bool>);
 pub struct InvalidGates(String);
 
 impl FeatureGates {
-    /// Resolves each gate from its explicit value, then `AllAlpha`, then its default.
+    /// Resolves each gate from its explicit value, or else from its default and `AllAlpha`.
     pub fn effective(given: &BTreeMap<String, bool>) -> Self {
-        let all = given.get(ALL_ALPHA).copied();
+        let all = given.get(ALL_ALPHA) == Some(&true);
         Self(
             GATES
                 .iter()
                 .map(|(name, default)| {
-                    (*name, given.get(*name).copied().or(all).unwrap_or(*default))
+                    (*name, given.get(*name).copied().unwrap_or(*default || all))
                 })
                 .collect(),
         )
@@ -98,10 +101,14 @@ mod tests {
         for (given, domains, gangs) in [
             ("", false, false),
             ("AllAlpha=true", true, true),
+            ("AllAlpha=false", false, false),
             ("AllBeta=true", false, false),
             ("AllAlpha=true,WorkloadAwareScheduling=false", true, false),
         ] {
-            let expected = format!("AutoComputeDomain={domains},WorkloadAwareScheduling={gangs}");
+            let expected = format!(
+                "AutoComputeDomain={domains},ClaimDeletion=true,DisruptionPolicy=true,\
+                 WorkloadAwareScheduling={gangs}"
+            );
             assert_eq!(effective(given), expected);
         }
     }

@@ -188,7 +188,7 @@ fn reports_all_invalid_values() {
         (
             "featureGates: {Nope: true}",
             vec![
-                "featureGates[Nope]: Unsupported value: \"Nope\": supported values: AllAlpha, AllBeta, AutoComputeDomain, WorkloadAwareScheduling",
+                "featureGates[Nope]: Unsupported value: \"Nope\": supported values: AllAlpha, AllBeta, AutoComputeDomain, ClaimDeletion, DisruptionPolicy, WorkloadAwareScheduling",
             ],
         ),
         (

@@ -6,6 +6,7 @@
 //! JSON, so that fields of a newer API version are preserved.
 
 pub mod compute_domain;
+pub mod disabled;
 pub mod disaggregatedset;
 pub mod eviction;
 #[cfg(test)]

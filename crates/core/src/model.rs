@@ -43,7 +43,9 @@ mod volume_claim;
 pub mod wire;
 mod workload_fields;
 
-pub use capabilities::{Capabilities, DomainSupport, SchedulerProvider, ServedKinds};
+pub use capabilities::{
+    Capabilities, DisabledFeatures, DomainSupport, SchedulerProvider, ServedKinds,
+};
 pub use compact::{CompactList, CompactMap};
 pub use compute_domain::ComputeDomain;
 pub use deployment::{Deployment, DeploymentStatus, ReplicaSet};

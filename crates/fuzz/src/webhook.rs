@@ -23,6 +23,7 @@ pub(crate) fn capability_sets() -> [Capabilities; 3] {
             pod_group: true,
         },
         compute_domains: DomainSupport::Served,
+        ..Capabilities::default()
     };
     [
         Capabilities::default(),

@@ -68,6 +68,7 @@ impl AssumedConfig {
             },
             // A manifest that opts in is meant for a cluster that has them.
             compute_domains: DomainSupport::Served,
+            ..Capabilities::default()
         }
     }
 }

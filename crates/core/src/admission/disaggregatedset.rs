@@ -25,7 +25,7 @@ use super::lws::{LwsView, RoleContext};
 use super::object::{SubmittedMetadata, decode, decode_stored, is_terminating, raw};
 use super::pause;
 use super::write_back::warn_of_removed_fields;
-use super::{compute_domain, lws};
+use super::{compute_domain, disabled, lws};
 use crate::model::{Capabilities, ErrorList};
 
 const MAX_ROLES: usize = 10;
@@ -60,6 +60,7 @@ pub fn validate(new: &Value, old: Option<&Value>, capabilities: &Capabilities) -
     if !errors.is_empty() {
         return errors;
     }
+    disabled::check(new, old, capabilities.disabled, &mut errors);
     if old.is_none() {
         names::check_ds_name(&name, &mut errors);
     }

@@ -34,6 +34,7 @@ use serde_json::Value;
 pub(super) use view::{KUEUE_PARENT, KUEUE_QUEUE, LwsView, TEMPLATE_PATH};
 
 use super::compute_domain;
+use super::disabled;
 use super::object::{SubmittedMetadata, decode, decode_stored, is_terminating, raw};
 use super::pause;
 use super::write_back::warn_of_removed_fields;
@@ -85,6 +86,7 @@ pub fn validate(new: &Value, old: Option<&Value>, capabilities: &Capabilities) -
         Err(error) => return error.into(),
     };
     metadata::check(metadata, &mut errors);
+    disabled::check(new, old, capabilities.disabled, &mut errors);
     compute_domain::check_lws(new, old, capabilities.compute_domains, &mut errors);
 
     let old_metadata: SubmittedMetadata = old

@@ -11,6 +11,17 @@ pub struct Capabilities {
     pub served: ServedKinds,
     /// Whether sets can request ComputeDomains.
     pub compute_domains: DomainSupport,
+    /// The default features that the installation has switched off.
+    pub disabled: DisabledFeatures,
+}
+
+/// The features that an installation switches off in order to grant fewer permissions.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct DisabledFeatures {
+    /// Whether the feature gate `ClaimDeletion` is off.
+    pub claim_deletion: bool,
+    /// Whether the feature gate `DisruptionPolicy` is off.
+    pub disruption_policy: bool,
 }
 
 /// The support for [ComputeDomains](super::ComputeDomain).
