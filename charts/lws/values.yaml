@@ -76,6 +76,16 @@ service:
 webhook:
   # Does not apply to the eviction webhook, whose timeout is 5 seconds.
   timeoutSeconds: 10
+  # Limits all webhooks to these namespaces. No set or group pod can be created in any other.
+  namespaces: []
+  # Sends the evictions of kube-system to the eviction webhook too. Ignored if namespaces is set.
+  evictionsInKubeSystem: false
+
+rbac:
+  # Lets users with the built-in ClusterRole edit manage sets.
+  aggregateToEdit: true
+  # Grants the permissions for Workloads and PodGroups even if schedulerProvider is not kubernetes.
+  gangScheduling: true
 
 # Restricts ingress to the manager. Both lists contain NetworkPolicy peers.
 networkPolicy:
@@ -110,7 +120,9 @@ computeDomainManagement:
   # Grants the permissions for NVIDIA ComputeDomains, as AutoComputeDomain in featureGates also
   # does. It does not enable that feature gate.
   enabled: false
-# For example, WorkloadAwareScheduling: true.
+# For example, WorkloadAwareScheduling: true. Two gates are on by default:
+# - DisruptionPolicy: false removes the eviction webhook and the permissions of disruptionPolicy.
+# - ClaimDeletion: false removes the permission to delete PersistentVolumeClaims.
 featureGates: {}
 # Merged into the generated configuration file. Fields set here take precedence.
 config: {}

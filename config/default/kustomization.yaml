@@ -27,6 +27,7 @@ resources:
 # - ../prometheus
 
 # Optional: gang scheduling with Volcano, ComputeDomains, a priority class, and a NetworkPolicy.
+# ../minimal lists the components that switch features off.
 # components:
 # - ../components/volcano
 # - ../components/computedomain

@@ -13,6 +13,3 @@ rules:
   resources: [leases]
   resourceNames: [b8b2488c.x-k8s.io]
   verbs: [get, list, update, watch]
-- apiGroups: ["", events.k8s.io]
-  resources: [events]
-  verbs: [create, patch]

@@ -131,7 +131,7 @@ webhooks:
   - {apiGroups: [apps], apiVersions: [v1], operations: [UPDATE], resources: [statefulsets, deployments], scope: '*'}
   sideEffects: None
 # Evicts the leader in place of a worker if spec.disruptionPolicy is set. It receives all
-# evictions of the cluster, so it fails open. Do not set a path: the manager adds a secret one.
+# evictions of its namespaces, so it fails open. Do not set a path: the manager adds a secret one.
 - name: veviction.kb.io
   admissionReviewVersions: [v1]
   clientConfig:
@@ -143,3 +143,6 @@ webhooks:
   - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods/eviction], scope: '*'}
   sideEffects: NoneOnDryRun
   timeoutSeconds: 5
+  namespaceSelector:
+    matchExpressions:
+    - {key: kubernetes.io/metadata.name, operator: NotIn, values: [kube-system]}

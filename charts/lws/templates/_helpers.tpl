@@ -52,6 +52,14 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- toYaml (mergeOverwrite $config (deepCopy .Values.config)) }}
 {{- end }}
 
+{{- define "lws.namespaceSelector" -}}
+{{- with .Values.webhook.namespaces }}
+  namespaceSelector:
+    matchExpressions:
+    - {key: kubernetes.io/metadata.name, operator: In, values: {{ toStrings . | toJson }}}
+{{- end }}
+{{- end }}
+
 {{- define "lws.image" -}}
 {{- $image := .Values.image.manager }}
 {{- if $image.digest }}

@@ -1,6 +1,34 @@
 {{- /* Generated from config/ by `cargo xtask manifests`. Do not edit. */}}
 
+{{- define "lws.rules.claimDeletion" -}}
+# Enforces the value Delete in persistentVolumeClaimRetentionPolicy.
+- apiGroups: [""]
+  resources: [persistentvolumeclaims]
+  verbs: [delete]
+{{- end }}
+
+{{- define "lws.rules.disruptionPolicy" -}}
+# Enforces disruptionPolicy: evicts a worker's leader instead, subject to a PodDisruptionBudget.
+- apiGroups: [policy]
+  resources: [poddisruptionbudgets]
+  verbs: [create, delete, get, patch]
+- apiGroups: [""]
+  resources: [pods/eviction]
+  verbs: [create]
+{{- end }}
+
+{{- define "lws.rules.gangs" -}}
+# Gang scheduling with kube-scheduler. The rule has no effect if the API is not served.
+- apiGroups: [scheduling.k8s.io]
+  resources: [workloads, podgroups]
+  verbs: [create, delete, get, list, patch, watch]
+{{- end }}
+
 {{- define "lws.rules.manager" -}}
+# Looks up the manager's own user, by which admission recognizes the controllers.
+- apiGroups: [authentication.k8s.io]
+  resources: [selfsubjectreviews]
+  verbs: [create]
 # Detects terminating namespaces, to remove the finalizer that keeps failed pods for debugging.
 - apiGroups: [""]
   resources: [namespaces]
@@ -12,36 +40,37 @@
 # Pods are created only as dry runs, to check a new template.
 - apiGroups: [""]
   resources: [pods]
-  verbs: [create, delete, get, list, patch, update, watch]
+  verbs: [create, delete, get, list, patch, watch]
 # Sets the condition for the group-ready readiness gate.
 - apiGroups: [""]
   resources: [pods/status]
-  verbs: [get, patch, update]
-# A leader owns its worker StatefulSet with blockOwnerDeletion.
+  verbs: [patch]
+# Never sent. OwnerReferencesPermissionEnforcement requires it of an owner with blockOwnerDeletion.
 - apiGroups: [""]
   resources: [pods/finalizers]
   verbs: [update]
 - apiGroups: [""]
   resources: [services]
-  verbs: [create, delete, get, list, patch, update, watch]
-# Enforces disruptionPolicy: evicts a worker's leader instead, subject to a PodDisruptionBudget.
+  verbs: [create, delete, get, list, patch, watch]
+# The cache holds PodDisruptionBudgets even if disruptionPolicy is switched off.
 - apiGroups: [policy]
   resources: [poddisruptionbudgets]
-  verbs: [create, delete, get, list, patch, watch]
-- apiGroups: [""]
-  resources: [pods/eviction]
-  verbs: [create]
-# Enforces persistentVolumeClaimRetentionPolicy, and checks access modes before a force deletion.
+  verbs: [list, watch]
+# Sets the labels and owners of claims, and checks access modes before a force deletion.
 - apiGroups: [""]
   resources: [persistentvolumeclaims]
-  verbs: [delete, get, list, patch, watch]
+  verbs: [get, list, patch, watch]
 # Before a rollout, checks that one group of the new template can fit into the quotas at all.
 - apiGroups: [""]
   resources: [resourcequotas]
   verbs: [list]
-- apiGroups: ["", events.k8s.io]
+# Reads the FailedCreate events that explain a missing pod.
+- apiGroups: [""]
   resources: [events]
-  verbs: [create, get, list, patch, update, watch]
+  verbs: [list]
+- apiGroups: [events.k8s.io]
+  resources: [events]
+  verbs: [create, patch]
 # Injects the CA into caBundle. List and watch requests select the object by name.
 - apiGroups: [admissionregistration.k8s.io]
   resources: [mutatingwebhookconfigurations]
@@ -53,11 +82,11 @@
   verbs: [get, list, update, watch]
 - apiGroups: [apps]
   resources: [statefulsets, controllerrevisions]
-  verbs: [create, delete, get, list, patch, update, watch]
+  verbs: [create, delete, get, list, patch, watch]
 # With `groupIdentity: Hash`, a Deployment runs the leaders.
 - apiGroups: [apps]
   resources: [deployments]
-  verbs: [create, delete, get, list, patch, update, watch]
+  verbs: [create, delete, get, list, patch, watch]
 # A stopped rollout shrinks the ReplicaSets that have no ready group when the set is scaled.
 - apiGroups: [apps]
   resources: [replicasets]
@@ -66,35 +95,30 @@
 - apiGroups: [apps]
   resources: [statefulsets/status]
   verbs: [patch]
-- apiGroups: [apps]
-  resources: [statefulsets/finalizers, controllerrevisions/finalizers]
-  verbs: [update]
 # DisaggregatedSets create and delete LeaderWorkerSets.
 - apiGroups: [leaderworkerset.x-k8s.io]
   resources: [leaderworkersets]
-  verbs: [create, delete, get, list, patch, update, watch]
+  verbs: [create, delete, get, list, patch, watch]
 - apiGroups: [leaderworkerset.x-k8s.io]
   resources: [leaderworkersets/status]
-  verbs: [get, patch, update]
+  verbs: [patch]
+# Never sent, and required like pods/finalizers.
 - apiGroups: [leaderworkerset.x-k8s.io]
   resources: [leaderworkersets/finalizers]
   verbs: [update]
 - apiGroups: [disaggregatedset.x-k8s.io]
-  resources: [disaggregatedsets, disaggregatedsetrolescalers]
-  verbs: [create, delete, get, list, patch, update, watch]
+  resources: [disaggregatedsets]
+  verbs: [get, list, patch, watch]
+- apiGroups: [disaggregatedset.x-k8s.io]
+  resources: [disaggregatedsetrolescalers]
+  verbs: [create, delete, get, list, patch, watch]
 - apiGroups: [disaggregatedset.x-k8s.io]
   resources: [disaggregatedsets/status, disaggregatedsetrolescalers/status]
-  verbs: [get, patch, update]
+  verbs: [patch]
+# Never sent, and required like pods/finalizers.
 - apiGroups: [disaggregatedset.x-k8s.io]
   resources: [disaggregatedsets/finalizers]
   verbs: [update]
-# Gang scheduling with kube-scheduler. The rule has no effect if the API is not served.
-- apiGroups: [scheduling.k8s.io]
-  resources: [workloads, podgroups]
-  verbs: [create, delete, get, list, patch, update, watch]
-- apiGroups: [scheduling.k8s.io]
-  resources: [compositepodgroups]
-  verbs: [get, list, watch]
 {{- end }}
 
 {{- define "lws.rules.proxy" -}}
@@ -121,9 +145,6 @@
   resources: [leases]
   resourceNames: [{{ include "lws.leaseName" . | quote }}]
   verbs: [get, list, update, watch]
-- apiGroups: ["", events.k8s.io]
-  resources: [events]
-  verbs: [create, patch]
 {{- end }}
 
 {{- define "lws.rules.certificates" -}}

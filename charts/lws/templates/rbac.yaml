@@ -22,13 +22,22 @@ metadata:
   labels:
     {{- include "lws.labels" . | nindent 4 }}
 rules:
-{{ include "lws.rules.manager" . }}
+{{- $gates := (include "lws.config" . | fromYaml).featureGates | default dict }}
 {{- $gang := (include "lws.config" . | fromYaml).gangSchedulingManagement | default dict }}
+{{- if dig "ClaimDeletion" true $gates }}
+{{ include "lws.rules.claimDeletion" . }}
+{{- end }}
+{{- if dig "DisruptionPolicy" true $gates }}
+{{ include "lws.rules.disruptionPolicy" . }}
+{{- end }}
+{{- if or (dig "gangScheduling" true (.Values.rbac | default dict)) (eq ($gang.schedulerProvider | default "") "kubernetes") }}
+{{ include "lws.rules.gangs" . }}
+{{- end }}
+{{ include "lws.rules.manager" . }}
 {{- if eq ($gang.schedulerProvider | default "") "volcano" }}
 # Gang scheduling with Volcano.
 {{ include "lws.rules.volcano" . }}
 {{- end }}
-{{- $gates := (include "lws.config" . | fromYaml).featureGates | default dict }}
 {{- $domains := .Values.computeDomainManagement | default dict }}
 {{- if or $domains.enabled (dig "AutoComputeDomain" (dig "AllAlpha" false $gates) $gates) }}
 # NVIDIA ComputeDomains.

@@ -22,6 +22,7 @@ webhooks:
   - {apiGroups: [leaderworkerset.x-k8s.io], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [leaderworkersets], scope: '*'}
   sideEffects: None
   timeoutSeconds: {{ .Values.webhook.timeoutSeconds }}
+  {{- include "lws.namespaceSelector" . }}
 # Puts back the controller's annotations if an update omits them. It fails open, because replicas of
 # an earlier version do not serve it during an upgrade.
 - name: mdisaggregatedset.kb.io
@@ -37,6 +38,7 @@ webhooks:
   - {apiGroups: [disaggregatedset.x-k8s.io], apiVersions: [v1], operations: [UPDATE], resources: [disaggregatedsets], scope: '*'}
   sideEffects: None
   timeoutSeconds: {{ .Values.webhook.timeoutSeconds }}
+  {{- include "lws.namespaceSelector" . }}
 - name: mpod.kb.io
   admissionReviewVersions: [v1]
   clientConfig:
@@ -52,6 +54,7 @@ webhooks:
   - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods], scope: '*'}
   sideEffects: None
   timeoutSeconds: {{ .Values.webhook.timeoutSeconds }}
+  {{- include "lws.namespaceSelector" . }}
 # Raises the partition when a client edits the pod template of a leader StatefulSet, and keeps other
 # webhooks from changing a pod template when the controller scales. It must also match updates that
 # leave the template unchanged so far, to undo edits of the update strategy and to be reinvoked
@@ -74,6 +77,7 @@ webhooks:
   - {apiGroups: [apps], apiVersions: [v1], operations: [UPDATE], resources: [statefulsets, deployments], scope: '*'}
   sideEffects: None
   timeoutSeconds: {{ .Values.webhook.timeoutSeconds }}
+  {{- include "lws.namespaceSelector" . }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingWebhookConfiguration
@@ -98,6 +102,7 @@ webhooks:
   - {apiGroups: [leaderworkerset.x-k8s.io], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [leaderworkersets], scope: '*'}
   sideEffects: None
   timeoutSeconds: {{ .Values.webhook.timeoutSeconds }}
+  {{- include "lws.namespaceSelector" . }}
 - name: vdisaggregatedset.kb.io
   admissionReviewVersions: [v1]
   clientConfig:
@@ -110,6 +115,7 @@ webhooks:
   - {apiGroups: [disaggregatedset.x-k8s.io], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [disaggregatedsets], scope: '*'}
   sideEffects: None
   timeoutSeconds: {{ .Values.webhook.timeoutSeconds }}
+  {{- include "lws.namespaceSelector" . }}
 # Denies changes to pod templates that would replace groups outside the rollout limits. It fails
 # closed, because no pod of a group can be created while the manager is down.
 - name: vworkload.kb.io
@@ -147,8 +153,10 @@ webhooks:
   - {apiGroups: [apps], apiVersions: [v1], operations: [UPDATE], resources: [statefulsets, deployments], scope: '*'}
   sideEffects: None
   timeoutSeconds: {{ .Values.webhook.timeoutSeconds }}
+  {{- include "lws.namespaceSelector" . }}
+{{- if include "lws.config" . | fromYaml | dig "featureGates" dict | default dict | dig "DisruptionPolicy" true }}
 # Evicts the leader in place of a worker if spec.disruptionPolicy is set. It receives all
-# evictions of the cluster, so it fails open. Do not set a path: the manager adds a secret one.
+# evictions of its namespaces, so it fails open. Do not set a path: the manager adds a secret one.
 - name: veviction.kb.io
   admissionReviewVersions: [v1]
   clientConfig:
@@ -160,6 +168,14 @@ webhooks:
   - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods/eviction], scope: '*'}
   sideEffects: NoneOnDryRun
   timeoutSeconds: 5
+  {{- if or .Values.webhook.namespaces .Values.webhook.evictionsInKubeSystem }}
+  {{- include "lws.namespaceSelector" . }}
+  {{- else }}
+  namespaceSelector:
+    matchExpressions:
+    - {key: kubernetes.io/metadata.name, operator: NotIn, values: [kube-system]}
+  {{- end }}
+{{- end }}
 ---
 apiVersion: v1
 kind: Service

@@ -8,7 +8,7 @@ use std::sync::OnceLock;
 use lws_testenv::workspace_root;
 use serde_json::{Value, json};
 
-use crate::documents::{Documents, kustomize, run};
+use crate::documents::{Documents, chart_with, kustomize, run, template};
 
 /// Returns the unmodified `config/default`.
 fn default_overlay() -> &'static Documents {
@@ -223,32 +223,32 @@ fn permissions(role: &Value) -> BTreeSet<String> {
 const MANAGER: &str = "
 core | namespaces | list watch
 core | nodes | get list watch
-core | pods | create delete get list patch update watch
-core | pods/status | get patch update
+core | pods | create delete get list patch watch
+core | pods/status | patch
 core | pods/finalizers | update
-core | services | create delete get list patch update watch
+core | services | create delete get list patch watch
 core | pods/eviction | create
 core | resourcequotas | list
 policy | poddisruptionbudgets | create delete get list patch watch
 core | persistentvolumeclaims | delete get list patch watch
-core events.k8s.io | events | create get list patch update watch
+core | events | list
+events.k8s.io | events | create patch
+authentication.k8s.io | selfsubjectreviews | create
 admissionregistration.k8s.io | mutatingwebhookconfigurations | get list update watch
 admissionregistration.k8s.io | validatingwebhookconfigurations | get list update watch
-apps | statefulsets controllerrevisions | create delete get list patch update watch
-apps | deployments | create delete get list patch update watch
+apps | statefulsets controllerrevisions | create delete get list patch watch
+apps | deployments | create delete get list patch watch
 apps | replicasets | get list patch watch
 apps | statefulsets/status | patch
-apps | statefulsets/finalizers controllerrevisions/finalizers | update
-leaderworkerset.x-k8s.io | leaderworkersets | create delete get list patch update watch
-leaderworkerset.x-k8s.io | leaderworkersets/status | get patch update
+leaderworkerset.x-k8s.io | leaderworkersets | create delete get list patch watch
+leaderworkerset.x-k8s.io | leaderworkersets/status | patch
 leaderworkerset.x-k8s.io | leaderworkersets/finalizers | update
-disaggregatedset.x-k8s.io | disaggregatedsets | create delete get list patch update watch
-disaggregatedset.x-k8s.io | disaggregatedsetrolescalers | create delete get list patch update watch
-disaggregatedset.x-k8s.io | disaggregatedsets/status | get patch update
-disaggregatedset.x-k8s.io | disaggregatedsetrolescalers/status | get patch update
+disaggregatedset.x-k8s.io | disaggregatedsets | get list patch watch
+disaggregatedset.x-k8s.io | disaggregatedsetrolescalers | create delete get list patch watch
+disaggregatedset.x-k8s.io | disaggregatedsets/status | patch
+disaggregatedset.x-k8s.io | disaggregatedsetrolescalers/status | patch
 disaggregatedset.x-k8s.io | disaggregatedsets/finalizers | update
-scheduling.k8s.io | workloads podgroups | create delete get list patch update watch
-scheduling.k8s.io | compositepodgroups | get list watch";
+scheduling.k8s.io | workloads podgroups | create delete get list patch watch";
 
 #[test]
 fn manager_has_exactly_the_expected_permissions() {
@@ -279,9 +279,7 @@ fn rbac_roles_for_metrics_and_leader_election_are_bound_to_the_manager() {
         metrics,
         &json!([{"nonResourceURLs": ["/metrics"], "verbs": ["get"]}])
     );
-    let election = "
-        coordination.k8s.io | leases | create get list update watch
-        core events.k8s.io | events | create patch";
+    let election = "coordination.k8s.io | leases | create get list update watch";
     assert_eq!(
         permissions(default_overlay().get("Role", "lws-leader-election-role")),
         granted(election)
@@ -423,6 +421,8 @@ fn webhooks_point_to_the_service() {
     let service = json!({"name": "lws-webhook-service", "namespace": "lws-system"});
     assert_eq!(eviction[0]["clientConfig"], json!({"service": service}));
     assert_eq!(eviction[0]["failurePolicy"], "Ignore");
+    let selector = namespace_selector("NotIn", "kube-system");
+    assert_eq!(eviction[0]["namespaceSelector"], selector);
 }
 
 #[test]
@@ -580,7 +580,7 @@ fn optional_components_add_a_priority_class_and_a_network_policy() {
     let documents = render_edited(|text| uncomment(text, "# components:"));
     let pod = documents.pod();
     assert_eq!(pod["spec"]["priorityClassName"], "system-cluster-critical");
-    let chart = crate::documents::chart_with(
+    let chart = chart_with(
         r#"networkPolicy={"enabled":true,"webhookFrom":[{"ipBlock":{"cidr":"API_SERVER_CIDR"}}]}"#,
     );
     let [policy, from_chart] =
@@ -589,5 +589,59 @@ fn optional_components_add_a_priority_class_and_a_network_policy() {
         policy["podSelector"]["matchLabels"],
         pod["metadata"]["labels"]
     );
+    assert_eq!(policy, from_chart);
+}
+
+#[test]
+fn optional_features_can_be_switched_off() {
+    let minimal = kustomize(&workspace_root().join("config/minimal"));
+    let values = [
+        "--set=featureGates.DisruptionPolicy=false,featureGates.ClaimDeletion=false",
+        "--set=rbac.gangScheduling=false,rbac.aggregateToEdit=false",
+    ];
+    let chart = template("lws", &values);
+    let optional = "
+        core | persistentvolumeclaims | delete
+        core | pods/eviction | create
+        policy | poddisruptionbudgets | create delete get patch
+        scheduling.k8s.io | workloads podgroups | create delete get list patch watch";
+    for documents in [&minimal, &chart] {
+        let role = documents.get("ClusterRole", "lws-manager-role");
+        assert_eq!(permissions(role), &granted(MANAGER) - &granted(optional));
+        let text = json!(documents.0).to_string();
+        assert!(!text.contains("veviction.kb.io") && text.contains("vworkload.kb.io"));
+        assert!(!text.contains(r#"aggregate-to-edit":"true""#));
+    }
+    let arguments = minimal.container()["args"].to_string();
+    for gate in ["DisruptionPolicy", "ClaimDeletion"] {
+        assert!(arguments.contains(&format!("--feature-gates={gate}=false")));
+        assert_eq!(chart.config()["featureGates"][gate], false);
+    }
+}
+
+fn namespace_selector(operator: &str, name: &str) -> Value {
+    let key = "kubernetes.io/metadata.name";
+    json!({"matchExpressions": [{"key": key, "operator": operator, "values": [name]}]})
+}
+
+#[test]
+fn policy_covers_exactly_the_namespaces_that_the_webhooks_skip() {
+    let kustomized = render_edited(|text| text + "components: [../components/namespaces]\n");
+    let chart = chart_with(r#"webhook.namespaces=["default"]"#);
+    let [policy, from_chart] = [&kustomized, &chart].map(|documents| {
+        for hook in documents.webhooks() {
+            assert_eq!(
+                hook["namespaceSelector"],
+                namespace_selector("In", "default")
+            );
+        }
+        let name = documents
+            .0
+            .iter()
+            .find_map(|binding| binding["spec"]["policyName"].as_str());
+        &documents.get("ValidatingAdmissionPolicy", name.unwrap())["spec"]
+    });
+    let others = namespace_selector("NotIn", "default");
+    assert_eq!(policy["matchConstraints"]["namespaceSelector"], others);
     assert_eq!(policy, from_chart);
 }

@@ -8,9 +8,10 @@ use crate::repository;
 pub const FILE: &str = "charts/lws/templates/_rbac_rules.tpl";
 const HEADER: &str =
     "{{- /* Generated from config/ by `cargo xtask manifests`. Do not edit. */}}\n";
-/// The name of each template, and the role in `config/rbac` that has its rules.
-const ROLES: [(&str, &str); 5] = [
-    ("manager", "role.yaml"),
+/// The template for each paragraph of the rules in `config/rbac/role.yaml`.
+const PARAGRAPHS: [&str; 4] = ["claimDeletion", "disruptionPolicy", "gangs", "manager"];
+/// The name of each other template, and the role in `config/rbac` that has its rules.
+const ROLES: [(&str, &str); 4] = [
     ("proxy", "proxy_role.yaml"),
     ("metricsReader", "metrics_reader.yaml"),
     ("leaderElection", "leader_election_role.yaml"),
@@ -33,6 +34,11 @@ const RESOURCE_NAMES: [(&str, &str); 2] = [
 /// Returns the content of [`FILE`].
 pub fn render() -> Result<String> {
     let mut file = HEADER.to_owned();
+    let rules = text_after("config/rbac/role.yaml", "\nrules:\n")?;
+    let paragraphs = rules.trim_end().splitn(PARAGRAPHS.len(), "\n\n");
+    for (name, paragraph) in PARAGRAPHS.into_iter().zip(paragraphs) {
+        file.push_str(&define(name, &format!("{paragraph}\n")));
+    }
     for (name, role) in ROLES {
         let rules = text_after(&format!("config/rbac/{role}"), "\nrules:\n")?;
         file.push_str(&define(name, &rules));
