@@ -1,11 +1,13 @@
 //! `kubectl lws doctor`: checks the installation.
 //!
 //! [`installation`] inspects the cluster with reads and dry runs, and [`checks`] evaluates the
-//! results. [`watches`], [`stored`] and [`switch_back`] read and evaluate their own objects.
+//! results. [`watches`], [`stored`], [`disabled`] and [`switch_back`] read and evaluate their own
+//! objects.
 
 mod checks;
 mod compute_domains;
 mod configuration;
+mod disabled;
 mod gang;
 mod installation;
 mod outcome;
@@ -60,6 +62,7 @@ pub async fn run(
     let mut checks = checks::checks(&installation);
     checks.extend(watches::checks(&cluster, &arguments.system_namespace).await);
     checks.extend(stored::checks(&cluster).await);
+    checks.extend(disabled::checks(&cluster, &installation).await);
     if arguments.switch_back {
         checks.extend(switch_back::checks(&cluster).await);
     }

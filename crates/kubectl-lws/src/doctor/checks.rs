@@ -353,6 +353,8 @@ fn permissions(installation: &Installation) -> Check {
         return Check::good(area, "the manager has the required permissions");
     }
     let missing: Vec<String> = missing.iter().map(Permission::to_string).collect();
-    Check::broken(area, format!("the manager cannot {}", missing.join(", ")))
-        .advise("reapply the ClusterRoles of this release")
+    Check::broken(area, format!("the manager cannot {}", missing.join(", "))).advise(
+        "reapply the ClusterRoles of this release; for workloads and podgroups, omit the kustomize \
+         component no-gang-scheduling",
+    )
 }

@@ -15,7 +15,7 @@ use kube::Client;
 use kube::api::{Api, ListParams, PostParams};
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::{env, label};
-use lws_core::model::Kind;
+use lws_core::model::{DisabledFeatures, Kind};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -40,7 +40,7 @@ pub const MUTATING: &str = "lws-mutating-webhook-configuration";
 pub const VALIDATING: &str = "lws-validating-webhook-configuration";
 /// Name of the objects that are created as dry runs.
 const DRY_RUN_NAME: &str = "kubectl-lws-doctor";
-/// The number of SubjectAccessReviews in flight. The manager has well over 100 permissions.
+/// The number of SubjectAccessReviews in flight. The manager has about 100 permissions.
 const CONCURRENT_REVIEWS: usize = 16;
 
 /// The result of a GET: the object, `None` if it does not exist, or an error message.
@@ -89,6 +89,14 @@ pub struct Installation {
     pub now: Timestamp,
 }
 
+impl Installation {
+    /// Returns the default features that the configuration or the flags switch off.
+    pub fn disabled_features(&self) -> DisabledFeatures {
+        let settings = configuration::with_flags(&self.configuration, &self.manager);
+        configuration::disabled_features(&settings)
+    }
+}
+
 /// Inspects the installation in `namespace`.
 pub async fn gather(cluster: &Cluster, namespace: &str) -> Installation {
     let client = &cluster.client;
@@ -100,7 +108,7 @@ pub async fn gather(cluster: &Cluster, namespace: &str) -> Installation {
         get(&Api::namespaced(client.clone(), namespace), DEPLOYMENT).await;
     let configuration: Lookup<ConfigMap> =
         get(&Api::namespaced(client.clone(), namespace), CONFIG_MAP).await;
-    let settings = configuration::or_default(&configuration);
+    let settings = configuration::with_flags(&configuration, &manager);
     let missing_permissions = match &manager {
         Ok(Some(manager)) => missing_permissions(cluster, namespace, manager, &settings)
             .await

@@ -7,7 +7,7 @@ use k8s_openapi::api::rbac::v1::{ClusterRole, PolicyRule};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::configuration::{scheduler_provider, uses_compute_domains};
+use super::configuration::{disabled_features, scheduler_provider, uses_compute_domains};
 
 const CLUSTER_ROLES: [&str; 2] = [
     include_str!("../../../../config/rbac/role.yaml"),
@@ -16,11 +16,17 @@ const CLUSTER_ROLES: [&str; 2] = [
 const VOLCANO_PATCH: &str = include_str!("../../../../config/components/volcano/role_patch.yaml");
 const DOMAIN_PATCH: &str =
     include_str!("../../../../config/components/computedomain/role_patch.yaml");
+const NO_GANGS: &str =
+    include_str!("../../../../config/components/no-gang-scheduling/role_patch.yaml");
+const NO_DISRUPTION_POLICY: &str =
+    include_str!("../../../../config/components/no-disruption-policy/role_patch.yaml");
+const NO_CLAIM_DELETION: &str =
+    include_str!("../../../../config/components/no-claim-deletion/role_patch.yaml");
 
-/// A JSON Patch operation that adds a rule to a role.
+/// A JSON Patch operation. Its value is a rule to add, or one to test for before its removal.
 #[derive(Deserialize)]
-struct AddRule {
-    value: PolicyRule,
+struct Operation {
+    value: Option<PolicyRule>,
 }
 
 /// One verb on one resource.
@@ -76,11 +82,32 @@ pub fn required(configuration: &Value) -> Result<Vec<Permission>, serde_saphyr::
     let uses_domains = uses_compute_domains(configuration);
     for (is_used, patch) in [(uses_volcano, VOLCANO_PATCH), (uses_domains, DOMAIN_PATCH)] {
         if is_used {
-            let patch: Vec<AddRule> = serde_saphyr::from_str(patch)?;
-            rules.extend(patch.into_iter().map(|operation| operation.value));
+            rules.extend(rules_in(patch)?);
+        }
+    }
+    let disabled = disabled_features(configuration);
+    for (is_unused, patch) in [
+        (
+            scheduler_provider(configuration) != Some("kubernetes"),
+            NO_GANGS,
+        ),
+        (disabled.disruption_policy, NO_DISRUPTION_POLICY),
+        (disabled.claim_deletion, NO_CLAIM_DELETION),
+    ] {
+        if is_unused {
+            let unused = rules_in(patch)?;
+            rules.retain(|rule| !unused.contains(rule));
         }
     }
     Ok(rules.iter().flat_map(granted_by).collect())
+}
+
+fn rules_in(patch: &str) -> Result<Vec<PolicyRule>, serde_saphyr::Error> {
+    let patch: Vec<Operation> = serde_saphyr::from_str(patch)?;
+    Ok(patch
+        .into_iter()
+        .filter_map(|operation| operation.value)
+        .collect())
 }
 
 fn granted_by(rule: &PolicyRule) -> Vec<Permission> {

@@ -9,7 +9,7 @@ use super::checks::checks;
 use super::installation::{CRDS, DryRunResult, Installation, Lookup};
 use super::outcome::{Check, CheckStatus};
 use super::permissions::{Permission, required};
-use super::{render, webhook_rules};
+use super::{disabled, render, webhook_rules};
 use crate::fixtures::from_json;
 use crate::output::Colors;
 
@@ -332,4 +332,54 @@ fn forbidden_reads_are_inconclusive() {
             .iter()
             .all(|check| check.status == CheckStatus::Unknown && check.found.contains("forbidden"))
     );
+}
+
+#[test]
+fn permissions_of_unused_features_are_not_required() {
+    let all = json!({"gangSchedulingManagement": {"schedulerProvider": "kubernetes"}});
+    let minimal = json!({"featureGates": {"ClaimDeletion": false, "DisruptionPolicy": false}});
+    for (configuration, is_required) in [(all, true), (minimal, false)] {
+        let permissions = required(&configuration).unwrap();
+        let has = |text: &str| permissions.iter().any(|found| found.to_string() == text);
+        assert_eq!(has("create pods/eviction"), is_required);
+        assert_eq!(has("delete persistentvolumeclaims"), is_required);
+        assert_eq!(has("list workloads in scheduling.k8s.io"), is_required);
+        assert!(has("list poddisruptionbudgets in policy"));
+    }
+}
+
+#[test]
+fn names_what_is_switched_off_and_the_sets_that_need_it() {
+    let mut state = healthy();
+    assert_eq!(disabled::settings(&state), []);
+
+    state.configuration = configured("featureGates: {ClaimDeletion: false}");
+    let container = json!({"name": "manager", "args": ["--feature-gates=DisruptionPolicy=false"]});
+    let spec = json!({"selector": {}, "template": {"spec": {"containers": [container]}}});
+    state.manager = existing(json!({"metadata": {}, "spec": spec}));
+    let mut mutating = shipped_hooks("MutatingWebhookConfiguration");
+    let term = json!({"key": "kubernetes.io/metadata.name", "operator": "In", "values": ["a"]});
+    for hook in mutating["webhooks"].as_array_mut().unwrap() {
+        hook["namespaceSelector"] = json!({"matchExpressions": [term]});
+    }
+    state.mutating = existing(mutating);
+    let mut validating = shipped_hooks("ValidatingWebhookConfiguration");
+    let webhooks = validating["webhooks"].as_array_mut().unwrap();
+    webhooks.retain(|hook| hook["name"] != "veviction.kb.io");
+    state.validating = existing(validating);
+
+    assert_eq!(webhook_rules::check(&state).status, CheckStatus::Good);
+    let text = render(&disabled::settings(&state), Colors::default());
+    for setting in ["DisruptionPolicy", "ClaimDeletion", "webhook.namespaces"] {
+        assert!(text.contains(setting), "{text}");
+    }
+    for (namespace, spec, expected) in [
+        ("a", json!({}), 0),
+        ("b", json!({}), 1),
+        ("a", json!({"disruptionPolicy": {}}), 1),
+    ] {
+        let set = from_json(json!({"metadata": {"namespace": namespace}, "spec": spec}));
+        let found = disabled::check_set("LeaderWorkerSet", &set, &state);
+        assert_eq!(found.len(), expected, "{found:?}");
+    }
 }

@@ -24,7 +24,9 @@ pub fn check(installation: &Installation) -> Check {
         Err(error) => return Check::unreadable(AREA, &error.to_string()),
     };
     let installed = [json!(mutating), json!(validating)];
+    let needs_evictions = !installation.disabled_features().disruption_policy;
     let problems: Vec<String> = webhooks(&shipped)
+        .filter(|hook| needs_evictions || hook.get("name") != Some(&json!("veviction.kb.io")))
         .filter_map(|expected| problem(expected, &installed))
         .collect();
     if problems.is_empty() {

@@ -1,0 +1,96 @@
+//! Names the settings that switch something off, and the sets that need it.
+
+use kube::ResourceExt;
+use kube::api::{ApiResource, DynamicObject, ListParams};
+use lws_api::disaggregatedset::DisaggregatedSet;
+use lws_api::leaderworkerset::LeaderWorkerSet;
+use lws_core::admission::disabled::fields;
+use serde_json::Value;
+
+use super::installation::Installation;
+use super::outcome::Check;
+use super::stored;
+use crate::cluster::Cluster;
+
+const AREA: &str = "switched off";
+
+/// Returns no check for an installation that switches nothing off.
+pub async fn checks(cluster: &Cluster, installation: &Installation) -> Vec<Check> {
+    let mut checks = settings(installation);
+    if checks.is_empty() {
+        return checks;
+    }
+    for resource in [
+        ApiResource::erase::<LeaderWorkerSet>(&()),
+        ApiResource::erase::<DisaggregatedSet>(&()),
+    ] {
+        match stored::list(cluster, &resource, &ListParams::default()).await {
+            Ok(sets) => {
+                for set in sets {
+                    checks.extend(check_set(&resource.kind, &set.object, installation));
+                }
+            }
+            Err(error) => checks.push(Check::unreadable(AREA, &error.to_string())),
+        }
+    }
+    checks
+}
+
+/// Returns one passing check for each setting that switches something off.
+pub fn settings(installation: &Installation) -> Vec<Check> {
+    let mut checks = Vec::new();
+    let mut add = |what: &str, value: &str, component: &str| {
+        let found = format!("{what} (Helm value {value}, kustomize component {component})");
+        checks.push(Check::good(AREA, found));
+    };
+    let disabled = installation.disabled_features();
+    if disabled.disruption_policy {
+        add(
+            "disruptionPolicy",
+            "featureGates.DisruptionPolicy",
+            "no-disruption-policy",
+        );
+    }
+    if disabled.claim_deletion {
+        add(
+            "deletion of claims",
+            "featureGates.ClaimDeletion",
+            "no-claim-deletion",
+        );
+    }
+    if let Some(names) = namespaces(installation) {
+        let others = format!("all namespaces but {}", names.join(", "));
+        add(&others, "webhook.namespaces", "namespaces");
+    }
+    checks
+}
+
+/// Reports what a stored set needs of the features and namespaces that are switched off.
+pub fn check_set(kind: &str, set: &DynamicObject, installation: &Installation) -> Vec<Check> {
+    let namespace = set.namespace().unwrap_or_default();
+    let name = format!("{kind} {namespace}/{}", set.name_any());
+    let mut checks = Vec::new();
+    if namespaces(installation).is_some_and(|names| !names.contains(&namespace)) {
+        let found = format!("{name} cannot create pods, because the webhooks skip its namespace");
+        checks.push(Check::broken(AREA, found).advise("add the namespace to the setting above"));
+    }
+    let spec = set.data.get("spec").unwrap_or(&Value::Null);
+    for (path, gate) in fields(spec, installation.disabled_features()) {
+        let found = format!("{name}: {path} needs the feature gate {gate}");
+        let advice = "switch the feature on, at least until you have removed the field";
+        checks.push(Check::broken(AREA, found).advise(advice));
+    }
+    checks
+}
+
+/// Returns the namespaces to which the pod webhook is limited, if it is.
+fn namespaces(installation: &Installation) -> Option<&[String]> {
+    let configuration = installation.mutating.as_ref().ok()?.as_ref()?;
+    let mut hooks = configuration.webhooks.iter().flatten();
+    let hook = hooks.find(|hook| hook.name == "mpod.kb.io")?;
+    let selector = hook.namespace_selector.as_ref()?;
+    let mut terms = selector.match_expressions.iter().flatten();
+    let term =
+        terms.find(|term| term.key == "kubernetes.io/metadata.name" && term.operator == "In")?;
+    term.values.as_deref()
+}
