@@ -8,8 +8,8 @@ use anyhow::{Context, Result, anyhow, ensure};
 use kube::Config;
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use lws_testenv::{
-    Certificates, Component, Kubernetes, ManagerOptions, Options, Target, TestEnv, Tools,
-    name_in_checkout,
+    Certificates, Component, Kubernetes, MINIMAL_VARIABLE, ManagerOptions, Options, Target,
+    TestEnv, Tools, name_in_checkout,
 };
 use serde_json::{Value, json};
 
@@ -77,6 +77,11 @@ fn cluster_options(name: &str) -> Options {
 
 fn manager_options() -> Result<ManagerOptions> {
     let mut options = ManagerOptions::new(&build_manager()?);
+    if std::env::var_os(MINIMAL_VARIABLE).is_some() {
+        let gates = "--feature-gates=ClaimDeletion=false,DisruptionPolicy=false";
+        options.arguments.push(gates.to_owned());
+        return Ok(options);
+    }
     // Native gang scheduling affects only objects that set `spec.scheduling`.
     if kubernetes().has_gang_scheduling() {
         options.config = json!({

@@ -7,8 +7,8 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 use clap::{Args, ValueEnum};
 use lws_testenv::{
-    Cache, Cluster, ImageTools, Interrupt, Kubernetes, Options, Progress, Tool, Tools, Vllm,
-    in_network_namespace, name_in_checkout, prepare_real_node,
+    Cache, Cluster, ImageTools, Interrupt, Kubernetes, MINIMAL_VARIABLE, Options, Progress, Tool,
+    Tools, Vllm, in_network_namespace, name_in_checkout, prepare_real_node,
 };
 
 use self::report::Report;
@@ -83,6 +83,8 @@ enum Suite {
     Packaging,
     /// Tests that each start a prebuilt control plane, such as drains and upgrades.
     Dedicated,
+    /// The suite e2e with every optional webhook and permission switched off.
+    Minimal,
     /// What needs Kubernetes 1.37, such as native gang scheduling. Compiles Kubernetes.
     NewestKubernetes,
     /// The mdBook build, the GitHub workflows, and the licenses and sources of dependencies.
@@ -193,8 +195,11 @@ impl Suite {
             Self::Unit => report.step("unit tests and a sample of the simulator", |report| {
                 report.tests(cargo(&["test", "--no-fail-fast"]).env(simulate::LEVEL, "quick"))
             }),
-            Self::E2e => report.step("e2e on a shared cluster", |report| {
+            Self::E2e | Self::Minimal => report.step("e2e on a shared cluster", |report| {
                 let mut tests = e2e(&["shared_cluster"])?;
+                if self == Self::Minimal {
+                    tests.env(MINIMAL_VARIABLE, "1");
+                }
                 for other in EDGE_CASE_TESTS.into_iter().chain([OPERATIONS_TESTS]) {
                     tests.args(["--skip", other]);
                 }

@@ -19,6 +19,8 @@ use crate::{files, ports};
 
 /// The manager's user name in a local cluster.
 pub const MANAGER_USER: &str = "system:serviceaccount:lws-system:lws-controller-manager";
+/// The environment variable that selects `config/minimal` instead of `manifests.yaml`.
+pub const MINIMAL_VARIABLE: &str = "LWS_MINIMAL";
 
 const NAMESPACE: &str = "lws-system";
 /// The label on every installed object. Objects without it are never modified or deleted.
@@ -72,7 +74,11 @@ impl Installation {
     /// Fails without changing anything if lws is already installed by other means.
     pub fn install(target: &Target, options: &InstallationOptions) -> Result<Self> {
         let (mut objects, mut webhook_configurations) = (Vec::new(), Vec::new());
-        for object in target.render(&workspace_root().join("manifests.yaml"))? {
+        let source = match std::env::var_os(MINIMAL_VARIABLE) {
+            Some(_) => "config/minimal",
+            None => "manifests.yaml",
+        };
+        for object in target.render(&workspace_root().join(source))? {
             match field(&object, "/kind") {
                 "Namespace" | "CustomResourceDefinition" => objects.push(object),
                 "ServiceAccount" | "Role" | "RoleBinding" | "ClusterRole"

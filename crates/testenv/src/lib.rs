@@ -55,7 +55,9 @@ pub use cluster::{Cluster, Health, Options, TemporaryCluster};
 pub use control_plane::Component;
 pub use env::TestEnv;
 pub use image_tools::ImageTools;
-pub use installation::{Certificates, Installation, InstallationOptions, MANAGER_USER};
+pub use installation::{
+    Certificates, Installation, InstallationOptions, MANAGER_USER, MINIMAL_VARIABLE,
+};
 pub use interrupt::Interrupt;
 pub use kubernetes::Kubernetes;
 pub use kwok::{BLOCK_DELETION, DELETE_AFTER, MANUAL_STATUS, START_AFTER};

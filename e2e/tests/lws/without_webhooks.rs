@@ -3,7 +3,8 @@
 //! Fixtures and terms are defined in [`lws_e2e`].
 
 use anyhow::Result;
-use lws_e2e::{Kind, LwsBuilder, on_own_cluster};
+use lws_e2e::{Kind, LwsBuilder, on_own_cluster, wait_for};
+use lws_testenv::workspace_root;
 use serde_json::{Value, json};
 
 #[tokio::test]
@@ -86,6 +87,37 @@ async fn schema_rules_apply_without_webhooks() -> Result<()> {
         ctx.wait_for_available("demo").await?;
         ctx.env().installation().add_webhooks()?;
         Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn namespace_that_the_webhooks_skip_rejects_sets_and_their_pods() -> Result<()> {
+    on_own_cluster("namespaces", async |ctx| {
+        ctx.remove_webhooks().await?;
+        let target = ctx.env().target();
+        let policy = workspace_root().join("config/components/namespaces/policy.yaml");
+        target.apply(&target.render(&policy)?)?;
+        let set = || LwsBuilder::new("demo", 1, 2);
+        wait_for("the policy takes effect", async || {
+            Ok(ctx.dry_run_create(set()).await.is_err())
+        })
+        .await?;
+        let pod = |labels: Value| {
+            json!({
+                "apiVersion": "v1", "kind": "Pod", "metadata": {"name": "demo-0", "labels": labels},
+                "spec": {"containers": [{"name": "c", "image": "nginx:1.27"}]},
+            })
+        };
+        let member = pod(json!({"leaderworkerset.sigs.k8s.io/name": "demo"}));
+        for object in [set().json(), member] {
+            let denial = ctx.expect_create_denied(object).await?;
+            denial.assert_mentions("webhook.namespaces", "switched off");
+        }
+        ctx.dry_run_create(pod(json!({}))).await?;
+        ctx.env().installation().add_webhooks()?;
+        // This creates a set in `default`, which the policy lists.
+        ctx.env().installation().check_webhooks()
     })
     .await
 }

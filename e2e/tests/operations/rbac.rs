@@ -6,7 +6,10 @@ use anyhow::{Context, Result};
 use k8s_openapi::api::rbac::v1::{ClusterRole, PolicyRule};
 use kube::Api;
 use kube::api::PostParams;
-use lws_e2e::{DsBuilder, Kind, LwsBuilder, TestContext, on_own_cluster, wait_for};
+use lws_e2e::{
+    DsBuilder, Kind, LwsBuilder, TestContext, on_own_cluster, on_own_cluster_with, wait_for,
+};
+use lws_testenv::Component;
 use serde_json::{Value, json};
 
 const ROLE: &str = "lws-manager-role";
@@ -286,4 +289,20 @@ async fn manager_is_unready_until_it_may_list(ctx: &TestContext) -> Result<()> {
     assert!(manager.is_running() && !manager.is_ready());
     set_rules(ctx, &rules).await?;
     wait_for("the manager is ready", async || Ok(manager.is_ready())).await
+}
+
+#[tokio::test]
+async fn permissions_suffice_where_owner_references_are_checked() -> Result<()> {
+    const PLUGIN: &str = "--enable-admission-plugins=OwnerReferencesPermissionEnforcement";
+    const FLAGS: &[(Component, &str)] = &[(Component::ApiServer, PLUGIN)];
+    on_own_cluster_with("owner-rbac", FLAGS, async |ctx| {
+        for (name, identity) in [("ordinal", "Ordinal"), ("hash", "Hash")] {
+            let spec = json!({"groupIdentity": identity});
+            ctx.create_and_wait(LwsBuilder::new(name, 1, 2).spec(spec))
+                .await?;
+        }
+        let roles = DsBuilder::new("roles", &[("prefill", 1), ("decode", 1)]);
+        ctx.create_ds_and_wait(roles).await
+    })
+    .await
 }
