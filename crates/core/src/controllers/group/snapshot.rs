@@ -156,7 +156,9 @@ fn observe_leader(leader: &Arc<Pod>, cache: &Cache, snapshot: &mut GroupSnapshot
             snapshot.pools = NodePools::observe(lws, cache);
         }
         snapshot.pacing = PacingSnapshot::observe(lws, leader, &snapshot.workers, cache);
-        snapshot.is_evictable = is_evictable(lws, leader, cache);
+        // A manager that may not evict deletes the leader instead.
+        snapshot.is_evictable =
+            !cache.capabilities().disabled.disruption_policy && is_evictable(lws, leader, cache);
         snapshot.gangs = GangSnapshot::observe_group(lws, leader, cache);
     }
 }
