@@ -13,15 +13,8 @@
 //! optional *real* node has a kubelet and runs them.
 //!
 //! A local cluster listens on loopback only and ignores `$KUBECONFIG`. Processes are stopped by
-//! their recorded PID and start time, never by name. This relies on `/proc` and pidfds, so the
-//! crate needs Linux.
+//! their recorded PID and start time, never by name. Only a local cluster needs Linux.
 #![deny(missing_docs)]
-
-#[cfg(not(target_os = "linux"))]
-compile_error!(
-    "the test tools and `cargo xtask` need Linux; on other systems, build only the product with \
-     `cargo build --bin lws-manager --bin kubectl-lws`"
-);
 
 mod audit;
 mod cache;

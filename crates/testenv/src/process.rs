@@ -1,5 +1,6 @@
 //! Runs commands, and manages background processes that outlive their parent.
 
+#[cfg_attr(not(target_os = "linux"), path = "process/portable_identity.rs")]
 mod identity;
 
 use std::ffi::OsStr;
@@ -12,6 +13,9 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context, Error, Result, anyhow, ensure};
+use procfs_core::FromRead;
+use procfs_core::process::{Stat, Status};
+use rustix::param::clock_ticks_per_second;
 use rustix::process::{Pid, Signal, WaitOptions, waitpid};
 use serde::{Deserialize, Serialize};
 
@@ -115,11 +119,11 @@ pub struct ResourceUsage {
 impl ResourceUsage {
     /// Reads the usage from `/proc`. Fails if the process has exited.
     pub fn read(pid: u32) -> Result<Self> {
-        let process = procfs::process::Process::new(pid.try_into()?)?;
-        let (stat, status) = (process.stat()?, process.status()?);
+        let stat = Stat::from_file(format!("/proc/{pid}/stat"))?;
+        let status = Status::from_file(format!("/proc/{pid}/status"))?;
         let float = |value: u64| u32::try_from(value).map(f64::from);
         Ok(Self {
-            cpu_seconds: float(stat.utime + stat.stime)? / float(procfs::ticks_per_second())?,
+            cpu_seconds: float(stat.utime + stat.stime)? / float(clock_ticks_per_second())?,
             rss_mib: float(status.vmrss.context("the process has exited")?)? / 1024.0,
             peak_rss_mib: float(status.vmhwm.context("the process has exited")?)? / 1024.0,
         })
@@ -219,6 +223,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "reads /proc")]
     fn reads_resource_usage() {
         let usage = ResourceUsage::read(std::process::id()).unwrap();
         assert!((1.0..=usage.peak_rss_mib).contains(&usage.rss_mib));
@@ -256,6 +261,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg(target_os = "linux")]
     fn reused_pid_is_not_signaled() {
         let process = spawn_sleep();
         let (mut earlier, mut other_boot) = (process.clone(), process.clone());

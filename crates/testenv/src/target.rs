@@ -12,7 +12,7 @@ use serde_json::{Deserializer, Value, json};
 use crate::cache::Cache;
 use crate::layout::Layout;
 use crate::progress::Progress;
-use crate::tools::{Tool, Tools};
+use crate::tools::{Tool, Tools, is_on_path};
 use crate::{files, process};
 
 /// Administrator access to a local cluster, or to an external one that the user provides.
@@ -57,7 +57,12 @@ impl Target {
         context: Option<&str>,
         progress: Progress,
     ) -> Result<Self> {
-        let kubectl = Tools::ensure_one(Tool::Kubectl, progress)?;
+        // On a platform without pinned packages, installing kubectl means compiling it.
+        let kubectl = if is_on_path("kubectl") {
+            PathBuf::from("kubectl")
+        } else {
+            Tools::ensure_one(Tool::Kubectl, progress)?
+        };
         let dir = Cache::from_env()?.external_cluster();
         let lock = files::lock_file(&dir.join("lock"))?;
         lock.try_lock()

@@ -256,8 +256,14 @@ impl Tools {
     /// Installs the missing binaries of a cluster.
     ///
     /// # Errors
-    /// When a download, its verification or a build fails.
+    /// When a download, its verification or a build fails, or the system is not Linux.
     pub fn ensure(cache: &Cache, version: Kubernetes, progress: Progress) -> Result<Self> {
+        if env::consts::OS != "linux" {
+            bail!(
+                "the local control plane needs Linux; on this system, run `cargo test`, or create \
+                 a kind cluster and run `cargo xtask demo --context kind-kind`"
+            );
+        }
         let tools = Self::new(cache, version)?;
         tools.install(&Tool::CLUSTER, progress)?;
         Ok(tools)
@@ -271,7 +277,7 @@ impl Tools {
     /// Installs one tool if it is missing and returns its path.
     ///
     /// # Errors
-    /// As [`Tools::ensure`].
+    /// When the download, its verification or the build fails.
     pub fn ensure_one(tool: Tool, progress: Progress) -> Result<PathBuf> {
         let tools = Self::new(&Cache::from_env()?, Self::prebuilt_version()?)?;
         tools.install(&[tool], progress)?;
@@ -344,7 +350,7 @@ fn sources() -> PathBuf {
     workspace_root().join("xtask/tools")
 }
 
-fn is_on_path(program: &str) -> bool {
+pub(crate) fn is_on_path(program: &str) -> bool {
     let path = env::var_os("PATH").unwrap_or_default();
     env::split_paths(&path).any(|dir| dir.join(program).is_file())
 }

@@ -3,6 +3,8 @@
 use std::time::{Duration, Instant};
 
 use lws_core::runtime::{Controller, Dequeued, Runtime};
+use procfs_core::FromRead;
+use procfs_core::process::Status;
 
 use crate::fixture::reconcile;
 
@@ -26,10 +28,7 @@ pub fn run_until_idle(runtime: &mut Runtime, controller: Controller) -> Vec<Dura
 
 /// Returns the current and the peak resident memory of this process.
 pub fn resident_mib() -> (f64, f64) {
-    let status = procfs::process::Process::myself()
-        .unwrap()
-        .status()
-        .unwrap();
+    let status = Status::from_file("/proc/self/status").unwrap();
     [status.vmrss, status.vmhwm]
         .map(|kib| kib.unwrap() as f64 / 1024.0)
         .into()

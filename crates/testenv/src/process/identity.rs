@@ -1,8 +1,11 @@
 //! Identifies processes through `/proc` and signals them through pidfds.
 
+use std::fs;
 use std::os::fd::OwnedFd;
 use std::time::Duration;
 
+use procfs_core::FromRead;
+use procfs_core::process::Stat;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 use serde::{Deserialize, Serialize};
@@ -19,12 +22,11 @@ pub(super) struct StartTime {
 impl StartTime {
     /// Returns `None` if the process has exited.
     pub(super) fn read(pid: Pid) -> Option<Self> {
-        let process = procfs::process::Process::new(pid.as_raw_nonzero().get()).ok()?;
-        let stat = process.stat().ok()?;
+        let stat = Stat::from_file(format!("/proc/{}/stat", pid.as_raw_nonzero())).ok()?;
         if matches!(stat.state, 'Z' | 'X') {
             return None;
         }
-        let boot = procfs::sys::kernel::random::boot_id().ok()?;
+        let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
         Some(Self {
             started: stat.starttime,
             boot: boot.trim().to_owned(),

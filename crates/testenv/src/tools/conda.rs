@@ -1,6 +1,6 @@
 //! Installs pinned conda-forge packages into the cache.
 
-use std::env::consts::ARCH;
+use std::env::consts::{ARCH, OS};
 use std::fs::File;
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
@@ -70,9 +70,9 @@ pub(super) struct Package {
 impl Package {
     /// Returns the build that is pinned for this platform, if there is one.
     pub(super) fn pinned(name: &str) -> Option<Self> {
-        let platform = match ARCH {
-            "x86_64" => "linux-64",
-            "aarch64" => "linux-aarch64",
+        let platform = match (OS, ARCH) {
+            ("linux", "x86_64") => "linux-64",
+            ("linux", "aarch64") => "linux-aarch64",
             _ => return None,
         };
         entries()
