@@ -1,5 +1,6 @@
 //! `cargo xtask demo`: shows group recreation, a DisaggregatedSet rollout and an eviction.
 
+use std::net::{Ipv4Addr, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::thread;
@@ -25,7 +26,7 @@ const EXAMPLES: &str = "Examples:
   cargo xtask demo                      on a local cluster; stays up until Ctrl-C
   cargo xtask demo --exit               exits after the last step
   cargo xtask demo --vllm               real vLLM recovers from a killed process
-  cargo xtask demo --context my-kind    on an existing cluster
+  cargo xtask demo --context kind-kind  on an existing cluster
 
 Without --kubeconfig or --context, the demo ignores KUBECONFIG and starts a local cluster. On an
 existing cluster, it fails if LeaderWorkerSet is already installed, and removes everything it
@@ -58,9 +59,11 @@ pub struct Arguments {
     /// Use the cluster of this context instead of a local one.
     #[arg(long)]
     context: Option<String>,
-    /// Host name or address at which the API server can reach this machine.
-    #[arg(long, default_value = "127.0.0.1")]
-    webhook_host: String,
+    /// Host name or address at which the API server can reach this machine. The default is
+    /// detected for a context named kind-NAME, and is otherwise 127.0.0.1. With any other address,
+    /// the webhooks listen on all interfaces.
+    #[arg(long)]
+    webhook_host: Option<String>,
 }
 
 impl Arguments {
@@ -156,7 +159,7 @@ fn run_steps(
 ) -> Result<()> {
     step(2, "CRDs, webhooks and the manager");
     let options = InstallationOptions {
-        webhook_host: arguments.webhook_host.clone(),
+        webhook_host: webhook_host(arguments, target)?,
         ..InstallationOptions::default()
     };
     let installation = Installation::install(target, &options)?;
@@ -221,6 +224,31 @@ fn run_steps(
     }
     manager.terminate()?;
     Ok(())
+}
+
+/// Returns the host name or address at which the API server reaches this machine.
+fn webhook_host(arguments: &Arguments, target: &Target) -> Result<String> {
+    if let Some(host) = &arguments.webhook_host {
+        return Ok(host.clone());
+    }
+    let context = arguments.context.as_deref().unwrap_or_default();
+    if !context.starts_with("kind-") {
+        return Ok(Ipv4Addr::LOCALHOST.to_string());
+    }
+    if std::env::consts::OS != "linux" {
+        // The nodes run in a virtual machine, which has this name for its host.
+        return Ok("host.docker.internal".to_owned());
+    }
+    let path = r#"-ojsonpath={.items[0].status.addresses[?(@.type=="InternalIP")].address}"#;
+    let node = target
+        .kubectl(&["get", "nodes", path])?
+        .split_whitespace()
+        .find_map(|address| address.parse::<Ipv4Addr>().ok())
+        .context("the node has no IPv4 address; pass --webhook-host")?;
+    // Connecting a UDP socket sends nothing, but selects our address on the route to the node.
+    let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0))?;
+    socket.connect((node, 443))?;
+    Ok(socket.local_addr()?.ip().to_string())
 }
 
 /// Waits for a condition, and fails early if the manager exits.
