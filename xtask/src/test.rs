@@ -132,27 +132,33 @@ pub fn run(arguments: &Arguments) -> Result<()> {
     }
     // Ctrl-C kills the test processes before they can stop their dedicated clusters.
     let stopped = Cluster::stop_orphans();
+    print!("{report}");
     if arguments.suite.is_empty() && !arguments.full {
         print!("{}", omitted_suites());
     }
-    print!("{report}");
     stopped?;
     ensure!(report.passed(), "not all steps passed");
     Ok(())
 }
 
-/// Describes the suites that the default run leaves out, and how to run them.
+/// Lists the suites that the default run leaves out.
 fn omitted_suites() -> String {
-    let mut text = String::from("\n== suites that this command leaves out\n");
-    for suite in Suite::value_variants() {
-        if !Suite::DEFAULT.contains(suite) {
-            text += &format!("{:<21}{}\n", suite.name(), suite.description());
-        }
-    }
-    let in_ci = Suite::ALSO_IN_CI.map(Suite::name).join(",");
-    text + &format!(
-        "\nRun one suite:       cargo xtask test --suite NAME\n\
-         Run the rest of CI:  cargo xtask test --suite {in_ci}\n"
+    const NAMES_PER_LINE: usize = 8;
+    let long: Vec<String> = Suite::value_variants()
+        .iter()
+        .filter(|suite| !Suite::DEFAULT.contains(suite) && !Suite::ALSO_IN_CI.contains(suite))
+        .map(|suite| suite.name())
+        .collect();
+    let lines: Vec<String> = long
+        .chunks(NAMES_PER_LINE)
+        .map(|names| names.join(" "))
+        .collect();
+    format!(
+        "\nOther suites (run one with --suite NAME; --help describes them):\n\
+         in CI:  {}\n\
+         longer: {}\n",
+        Suite::ALSO_IN_CI.map(Suite::name).join(" "),
+        lines.join("\n        ")
     )
 }
 
@@ -172,11 +178,6 @@ impl Suite {
     fn name(self) -> String {
         let value = self.to_possible_value().unwrap_or_else(|| "".into());
         value.get_name().to_owned()
-    }
-
-    fn description(self) -> String {
-        let value = self.to_possible_value().unwrap_or_else(|| "".into());
-        value.get_help().cloned().unwrap_or_default().to_string()
     }
 
     fn run(self, report: &mut Report, version: Kubernetes) {
@@ -400,7 +401,7 @@ mod tests {
     fn summary_names_each_suite_that_did_not_run() {
         let summary = omitted_suites();
         for suite in Suite::value_variants() {
-            let is_listed = summary.contains(&format!("\n{} ", suite.name()));
+            let is_listed = summary.split_whitespace().any(|word| word == suite.name());
             assert_eq!(is_listed, !Suite::DEFAULT.contains(suite), "{summary}");
         }
     }

@@ -1,6 +1,6 @@
 //! Runs the steps of `cargo xtask test` and summarizes their results.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
@@ -23,8 +23,9 @@ pub struct Report {
     /// Set by Ctrl-C, after which no further step starts.
     pub interrupt: Interrupt,
     steps: Vec<Step>,
-    /// The reason for each ignored test.
-    ignored: BTreeMap<String, String>,
+    passed_tests: usize,
+    failed_tests: usize,
+    ignored: BTreeSet<String>,
     /// The tests that ran. One suite runs tests that another ignores.
     executed: BTreeSet<String>,
 }
@@ -71,15 +72,22 @@ impl Report {
 
     /// Records a line of the test harness and returns whether it reports a test that ran.
     fn record(&mut self, line: &str) -> bool {
+        // Count from the totals, because a test's own output can separate its name and its result.
+        if let Some(totals) = line.strip_prefix("test result: ") {
+            let mut numbers = totals
+                .split(' ')
+                .filter_map(|word| word.parse::<usize>().ok());
+            self.passed_tests += numbers.next().unwrap_or_default();
+            self.failed_tests += numbers.next().unwrap_or_default();
+        }
         let parsed = line
             .strip_prefix("test ")
             .and_then(|rest| rest.split_once(" ... "));
         let Some((name, result)) = parsed else {
             return false;
         };
-        if let Some(rest) = result.strip_prefix("ignored") {
-            let reason = rest.strip_prefix(", ").unwrap_or("no reason given");
-            self.ignored.insert(name.to_owned(), reason.to_owned());
+        if result.starts_with("ignored") {
+            self.ignored.insert(name.to_owned());
             return false;
         }
         self.executed.insert(name.to_owned());
@@ -95,11 +103,6 @@ impl Report {
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "\n== summary")?;
-        for (name, reason) in &self.ignored {
-            if !self.executed.contains(name) {
-                writeln!(f, "ignored {name} ({reason})")?;
-            }
-        }
         for step in &self.steps {
             let result = if step.passed { "passed" } else { "FAILED" };
             writeln!(
@@ -110,7 +113,14 @@ impl fmt::Display for Report {
             )?;
         }
         let total: Duration = self.steps.iter().map(|step| step.elapsed).sum();
-        writeln!(f, "        {:>6.1} s  total", total.as_secs_f64())
+        writeln!(
+            f,
+            "{} tests passed, {} failed, {} ignored, in {} s",
+            self.passed_tests,
+            self.failed_tests,
+            self.ignored.difference(&self.executed).count(),
+            total.as_secs()
+        )
     }
 }
 
@@ -125,17 +135,22 @@ mod tests {
     }
 
     #[test]
-    fn summary_lists_ignored_tests_that_no_other_step_ran() {
+    fn summary_adds_up_the_steps_and_counts_as_ignored_what_no_step_ran() {
         let mut report = Report::default();
         run(
             &mut report,
-            "test a ... ok\ntest b ... ignored, slow\ntest c ... ignored, needs root",
+            "test a ... ok\ntest b ... ignored, slow\ntest c ... ignored, needs root\n\
+             test result: ok. 1 passed; 0 failed; 2 ignored",
         );
-        run(&mut report, "test b ... ok");
+        run(
+            &mut report,
+            "test b ... ok\ntest result: FAILED. 2 passed; 4 failed; 0 ignored",
+        );
         let summary = report.to_string();
-        assert!(report.passed());
-        assert!(summary.contains("ignored c (needs root)"), "{summary}");
-        assert!(!summary.contains("ignored b"), "{summary}");
+        assert!(
+            summary.contains("\n3 tests passed, 4 failed, 1 ignored"),
+            "{summary}"
+        );
     }
 
     #[test]
