@@ -30,10 +30,11 @@ pub fn objects(state: &NamespaceState) -> impl Iterator<Item = (Kind, &Object)> 
         })
 }
 
-/// Returns a LeaderWorkerSet or DisaggregatedSet that is not fully available.
+/// Returns a LeaderWorkerSet or DisaggregatedSet that is not fully available. A move counts
+/// too, because the status leaves out its spare group.
 pub fn first_unavailable(state: &NamespaceState) -> Option<&Object> {
     let (mut lws, mut ds) = (state.all(Kind::Lws), state.all(Kind::DisaggregatedSet));
-    lws.find(|lws| !state.is_available(lws.name()))
+    lws.find(|lws| !state.is_available(lws.name()) || lws.is("Moving"))
         .or_else(|| ds.find(|ds| !state.is_ds_available(ds.name())))
 }
 

@@ -10,6 +10,8 @@ pub const GROUPS: i64 = 5;
 const SIZE: i64 = 4;
 /// The grace period with which the manager deletes a group after a container restart.
 pub const CRASH_GRACE_SECONDS: i64 = 2;
+/// The time for which an eviction waits for a spare group.
+pub const REPLACEMENT_WAIT_SECONDS: u64 = 20;
 pub const ROLES: [&str; 2] = ["prefill", "decode"];
 
 /// The numbers of LeaderWorkerSets and DisaggregatedSets. Both are at least 2.
@@ -82,11 +84,17 @@ fn identity(index: i64) -> &'static str {
     }
 }
 
-/// Returns `failurePolicy`, `disruptionPolicy` and `restartBackoff`. The deadlines are longer than
-/// any injected fault, so a group that is recreated because of a deadline is a violation.
+/// Returns the policies for failures, disruptions and capacity. The deadlines are longer than any
+/// injected fault, so a group that is recreated because of a deadline is a violation.
 fn group_policies(index: i64) -> Value {
+    let disruption = match index % 8 {
+        0..4 => json!({"waitForReplacementSeconds": REPLACEMENT_WAIT_SECONDS}),
+        _ => json!({"maxUnavailable": 1}),
+    };
     let policies = json!({
-        "disruptionPolicy": {"maxUnavailable": 1},
+        "disruptionPolicy": disruption,
+        // Expiring failures change the status, so they must be over before convergence times out.
+        "capacityPolicy": {"schedulingDeadlineSeconds": 600, "avoidNodes": {"forSeconds": 120}},
         "leaderWorkerTemplate": {"restartBackoff": {"baseSeconds": 1, "capSeconds": 8}},
         "failurePolicy": {
             "crashGracePeriodSeconds": CRASH_GRACE_SECONDS,

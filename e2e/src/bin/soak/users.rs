@@ -14,11 +14,12 @@ use lws_e2e::Kind;
 use parking_lot::{Mutex, MutexGuard};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, MissedTickBehavior, interval};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
-use crate::objects::{self, Counts, GROUPS, NAMESPACE, ROLES};
+use crate::objects::{self, Counts, GROUPS, NAMESPACE, REPLACEMENT_WAIT_SECONDS, ROLES};
 
 const INTERVAL: Duration = Duration::from_millis(200);
+const EVICTION_RETRY_SECONDS: u64 = 5;
 /// The bound on pending operations, which accumulate while the API server is down.
 const MAX_IN_FLIGHT: usize = 50;
 const IMAGE: &str = "spec/leaderWorkerTemplate/workerTemplate/spec/containers/0/image";
@@ -83,7 +84,9 @@ impl Operation {
             }
             Self::EvictWorker(selector) => {
                 let name = random_pod(&pods, selector, &mut rng, failed_group).await?;
-                pods.evict(&name, &EvictParams::default()).await?;
+                // Some drains outlast the wait for a replacement, and others give up during it.
+                let retries = rng.u64(..2 * REPLACEMENT_WAIT_SECONDS / EVICTION_RETRY_SECONDS);
+                evict(&pods, &name, retries).await?;
             }
             Self::RestartWorker(selector) => {
                 let name = random_pod(&pods, selector, &mut rng, failed_group).await?;
@@ -136,6 +139,24 @@ async fn random_pod(
     Ok(pod.name_any())
 }
 
+/// Evicts a pod, and retries after a 429 as a drain does. Returns the last response.
+async fn evict(pods: &Api<Pod>, name: &str, retries: u64) -> kube::Result<()> {
+    let uid = pods.get(name).await?.uid();
+    let params = EvictParams::default();
+    let mut response = pods.evict(name, &params).await;
+    for _ in 0..retries {
+        if !matches!(&response, Err(kube::Error::Api(status)) if status.code == 429) {
+            break;
+        }
+        sleep(Duration::from_secs(EVICTION_RETRY_SECONDS)).await;
+        if pods.get_opt(name).await?.is_none_or(|pod| pod.uid() != uid) {
+            break;
+        }
+        response = pods.evict(name, &params).await;
+    }
+    response.map(drop)
+}
+
 /// Picks the index of an object that users may change.
 fn random_index(rng: &mut Rng, count: i64) -> i64 {
     let index = rng.i64(1..count);
@@ -168,7 +189,7 @@ impl OperationStats {
         let (counts, key, possibly_applied) = match result.map_err(anyhow::Error::downcast) {
             Ok(()) => (&mut self.succeeded, operation.into(), true),
             // Expected under a `disruptionPolicy`: the webhook evicts the leader instead, or the
-            // PodDisruptionBudget defers the eviction. Neither counts as a failure of the group.
+            // eviction waits for the budget or a spare group. Neither is a failure of the group.
             Err(Ok(kube::Error::Api(status))) if is_eviction && status.code == 429 => {
                 (&mut self.succeeded, "EvictWorker (429)", false)
             }
