@@ -28,6 +28,7 @@ mod operations {
     mod manager_crash;
     mod manager_restart;
     mod metrics;
+    mod migration;
     mod rbac;
     mod real_node;
     mod steady_state;

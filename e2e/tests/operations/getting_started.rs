@@ -46,14 +46,14 @@ fn blocks(page: &str) -> Vec<Block> {
 
 /// The commands of a page and their expected output.
 #[derive(Default)]
-struct Tutorial {
-    script: String,
+pub struct Tutorial {
+    pub script: String,
     /// The output of each step, or `None` if the page does not show it.
     expected_output: Vec<Option<String>>,
 }
 
 impl Tutorial {
-    fn parse(page: &str) -> Result<Self> {
+    pub fn parse(page: &str) -> Result<Self> {
         let mut tutorial = Self::default();
         let mut follows_walk = false;
         for Block { info, text } in blocks(page) {
@@ -93,7 +93,7 @@ impl Tutorial {
     }
 
     /// Compares the script's output with the page.
-    fn check(&self, output: &str) -> Result<()> {
+    pub fn check(&self, output: &str) -> Result<()> {
         let parts: Vec<&str> = output.split(STEP_MARKER).skip(1).collect();
         ensure!(
             parts.len() == self.expected_output.len(),

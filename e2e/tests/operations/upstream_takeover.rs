@@ -12,10 +12,10 @@ use lws_e2e::{Kind, TestContext, Verb, on_own_cluster_in};
 use lws_testenv::Component;
 use serde_json::{Value, json};
 
-const RECORDED_LWS: &str = include_str!("../../golden/upstream-2026-08.jsonl");
+pub const RECORDED_LWS: &str = include_str!("../../golden/upstream-2026-08.jsonl");
 const RECORDED_DS: &str = include_str!("../../golden/upstream-2026-08-roles.jsonl");
 /// The namespace of the recording. The recorded pods' DNS names and group key labels depend on it.
-const NAMESPACE: &str = "golden";
+pub const NAMESPACE: &str = "golden";
 /// Every recorded LeaderWorkerSet except `volumes`, whose claims are never bound.
 const RUNNING: [&str; 5] = ["perreplica", "plain", "single", "subgroups", "tpu"];
 const NODES: usize = 5;
@@ -72,6 +72,16 @@ pub async fn restore(ctx: &TestContext, recorded: &str) -> Result<()> {
     ctx.wait_for_steady_state().await
 }
 
+/// Waits until every leader StatefulSet has the role label, which the recorded ones lack.
+pub async fn wait_for_takeover(ctx: &TestContext) -> Result<()> {
+    ctx.wait_for("all leader StatefulSets are reconciled", |state| {
+        let sets = state.all(Kind::Lws).map(|set| set.name());
+        sets.filter_map(|set| state.find(Kind::StatefulSet, set))
+            .all(|leaders| leaders.label(label::ROLE) == Some(role::LEADER))
+    })
+    .await
+}
+
 #[tokio::test]
 async fn lws_takeover_restarts_no_pod() -> Result<()> {
     on_own_cluster_in(NAMESPACE, "upgrade", async |ctx| {
@@ -81,12 +91,7 @@ async fn lws_takeover_restarts_no_pod() -> Result<()> {
 
         ctx.env().installation().add_webhooks()?;
         ctx.env().start_manager()?;
-        ctx.wait_for("all leader StatefulSets are reconciled", |state| {
-            let sets = state.all(Kind::Lws).map(|set| set.name());
-            sets.filter_map(|set| state.find(Kind::StatefulSet, set))
-                .all(|leaders| leaders.label(label::ROLE) == Some(role::LEADER))
-        })
-        .await?;
+        wait_for_takeover(ctx).await?;
         ctx.wait_for_idle(OBSERVATION_PERIOD).await?;
         assert_eq!(preserved_state(ctx), before);
         {

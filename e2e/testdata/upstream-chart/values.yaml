@@ -1,0 +1,3 @@
+image:
+  manager: {repository: example.com/upstream, tag: v1}
+gangSchedulingManagement: {}
