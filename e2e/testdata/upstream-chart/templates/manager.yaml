@@ -34,6 +34,8 @@ spec:
       labels: *labels
     spec:
       serviceAccountName: lws-controller-manager
+      volumes:
+      - {name: manager-config, configMap: {name: lws-manager-config}}
       containers:
       - name: manager
         image: {{ .Values.image.manager.repository }}:{{ .Values.image.manager.tag }}
