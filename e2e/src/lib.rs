@@ -21,7 +21,7 @@
 //! - A namespace is in *steady state* once no object has changed for 2 seconds.
 //! - To *drive* a rollout is to mark its new groups ready, one at a time.
 //! - A *foreign* object is one that the controller does not own.
-//! - The glossary in `docs/README.md` defines the terms of the API, such as set, group, role,
+//! - `docs/reference/glossary.md` defines the terms of the API, such as set, group, role,
 //!   slice, Ordinal, Hash and exhausted group.
 
 mod background;

@@ -6,8 +6,8 @@
 //!
 //! A plan is the list of writes that one reconcile derives from its snapshot of the cache. A
 //! cluster has converged when faults have ended and no more writes occur. The glossary in
-//! `docs/README.md` defines the API's terms, and `docs/design/disaggregatedset.md` those of
-//! DisaggregatedSet rollouts: child, target and retirement.
+//! `docs/reference/glossary.md` defines the API's terms, and `docs/design/disaggregatedset.md`
+//! those of DisaggregatedSet rollouts: child, target and retirement.
 
 pub(crate) mod capacity;
 mod claims;

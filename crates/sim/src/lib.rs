@@ -17,7 +17,7 @@
 //! | [`conformance`] | compares the simulator with a real control plane |
 //!
 //! The *manager* is the `lws-manager` process, and a *plan* is the list of writes that one
-//! reconcile computes. The glossary in `docs/README.md` defines the terms of the API. See
+//! reconcile computes. `docs/reference/glossary.md` defines the terms of the API. See
 //! `docs/design/testing.md` for how to add a scenario and replay a failure.
 
 pub mod actors;

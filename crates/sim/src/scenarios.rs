@@ -6,7 +6,7 @@
 //! # Notation
 //!
 //! A script is a list of [`UserAction`](crate::actors::user::UserAction)s. Durations are in
-//! seconds. The glossary in `docs/README.md` defines the API's terms.
+//! seconds. `docs/reference/glossary.md` defines the API's terms.
 //!
 //! | Notation | Meaning |
 //! |---|---|

@@ -7,7 +7,8 @@ const INTRODUCTION: &str = "# API reference
 
 Generated from the CRDs by `cargo xtask docs`. `[]` denotes the items of a list. Required fields
 are **bold**. See [events.md](events.md) for conditions, [names.md](names.md) for labels,
-annotations and environment variables, and the [FAQ](faq.md) for the changes that restart groups.
+annotations and environment variables, and
+[How it works](../concepts/overview.md#revisions-and-rollouts) for the changes that restart groups.
 ";
 
 /// Fields that are documented elsewhere and not expanded, with the type name to show.

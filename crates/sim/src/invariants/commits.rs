@@ -1,6 +1,6 @@
 //! LeaderWorkerSet invariants that are checked after every write.
 //!
-//! A [`Commit`] is a write that the API server has stored. The glossary in `docs/README.md` defines
+//! A [`Commit`] is a write that the API server has stored. `docs/reference/glossary.md` defines
 //! Hash identity, the restart limit and exhausted groups.
 
 use std::collections::BTreeMap;

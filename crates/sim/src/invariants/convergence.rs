@@ -1,7 +1,7 @@
 //! LeaderWorkerSet invariants that are checked on convergence.
 //!
 //! A cluster has converged when faults have ended and no more writes occur. The glossary in
-//! `docs/README.md` defines Hash identity and exhausted groups.
+//! `docs/reference/glossary.md` defines Hash identity and exhausted groups.
 
 mod hash;
 
