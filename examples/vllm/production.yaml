@@ -1,6 +1,5 @@
 # gpu.yaml plus draining, health checks, and policies for crashes, lost nodes, evictions and full
-# clusters. The policies and the readiness gate are not in upstream LWS; see
-# docs/tasks/availability.md and docs/tasks/full-cluster.md.
+# clusters. The policies and the readiness gate are not in upstream LWS; see docs/tasks/vllm.md.
 # Tested with real vLLM and a small model on CPUs, but not on GPUs.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet

@@ -6,16 +6,16 @@ use anyhow::{Context, Result};
 use lws_e2e::{LwsBuilder, RESERVED_TAINT, on_shared_cluster};
 use serde_json::{Value, json};
 
-const RECIPES: &str = include_str!("../../../docs/tasks/recipes.md");
+const GUIDE: &str = include_str!("../../../docs/tasks/drains.md");
 const GROUPS: i64 = 4;
 
 fn documented_budget() -> Result<Value> {
-    let mut blocks = RECIPES
+    let mut blocks = GUIDE
         .split("```")
         .filter_map(|block| block.strip_prefix("yaml"));
     let budget = blocks.find(|block| block.contains("kind: PodDisruptionBudget"));
     Ok(serde_saphyr::from_str(
-        budget.context("no PodDisruptionBudget in the recipes")?,
+        budget.context("no PodDisruptionBudget in the guide")?,
     )?)
 }
 
