@@ -13,8 +13,8 @@ prometheusRule:
   enabled: false
   # The labels that the ruleSelector of your Prometheus requires.
   extraLabels: {}
-  # The address of your copy of the troubleshooting guide. Each alert links to a section of it.
-  runbookURL: docs/tasks/troubleshooting.md
+  # The address of your copy of the guide to the alerts. Each alert links to a section of it.
+  runbookURL: docs/troubleshooting/alerts.md
 # Creates the dashboard, as a ConfigMap. Grafana's sidecar loads those that have its label.
 grafanaDashboard:
   enabled: false

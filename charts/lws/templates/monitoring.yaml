@@ -19,7 +19,7 @@ metadata:
     {{- $defaults := set (include "lws.labels" . | fromYaml) "control-plane" "controller-manager" }}
     {{- mergeOverwrite $defaults (.Values.prometheusRule.extraLabels | default dict) | toYaml | nindent 4 }}
 spec:
-  {{- $guide := "docs/tasks/troubleshooting.md" }}
+  {{- $guide := "docs/troubleshooting/alerts.md" }}
   {{- ($rules | replace $guide (.Values.prometheusRule.runbookURL | default $guide) | fromYaml).spec | toYaml | nindent 2 }}
 {{- end }}
 

@@ -36,7 +36,7 @@ fn examples() -> PathBuf {
 fn examples_are_valid() {
     let files = files(&examples(), "yaml");
     assert!(files.len() >= 15, "{files:?}");
-    // The gang examples assume the configuration from docs/concepts/gang-scheduling.md.
+    // The gang examples assume the configuration from docs/tasks/gangs.md.
     for file in files {
         let uses_gang_scheduling = file.starts_with(examples().join("gang"));
         let scheduler_provider = uses_gang_scheduling.then_some(Provider::Kubernetes);

@@ -20,7 +20,7 @@ use lws_e2e::{
 use lws_testenv::Manager;
 use serde_json::{Value, json};
 
-const GUIDE: &str = include_str!("../../../docs/concepts/compute-domains.md");
+const GUIDE: &str = include_str!("../../../docs/tasks/compute-domains.md");
 const CRD: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
     "/testdata/nvidia-computedomain.yaml"

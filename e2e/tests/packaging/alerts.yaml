@@ -15,7 +15,7 @@ tests:
       exp_annotations:
         summary: Prometheus cannot scrape any lws manager.
         description: Without a manager, admission fails and failed groups are not recreated.
-        runbook_url: docs/tasks/troubleshooting.md#lwsmanagerabsent
+        runbook_url: docs/troubleshooting/alerts.md#lwsmanagerabsent
 
 - name: a watch that keeps failing, and one that fails briefly
   interval: 1m
@@ -33,7 +33,7 @@ tests:
       exp_annotations:
         summary: a cannot watch Pod.
         description: Its cache is stale, so it misses changes and pod failures. Run `kubectl lws doctor`.
-        runbook_url: docs/tasks/troubleshooting.md#lwswatchfailing
+        runbook_url: docs/troubleshooting/alerts.md#lwswatchfailing
   - {eval_time: 25m, alertname: LwsWatchFailing, exp_alerts: []}
 
 - name: no manager holds the Lease
@@ -53,7 +53,7 @@ tests:
       exp_annotations:
         summary: No lws manager holds the leader election Lease.
         description: Failover normally takes up to 20 seconds. Check the Lease b8b2488c.x-k8s.io and the logs.
-        runbook_url: docs/tasks/troubleshooting.md#lwsnoleader
+        runbook_url: docs/troubleshooting/alerts.md#lwsnoleader
 
 - name: certificates that are renewed too late
   interval: 1m
@@ -71,7 +71,7 @@ tests:
       exp_annotations:
         summary: The serving certificate of a expires within 30 days.
         description: Renewal starts 90 days before expiry, so it is failing. Check the logs.
-        runbook_url: docs/tasks/troubleshooting.md#lwscertificateexpires
+        runbook_url: docs/troubleshooting/alerts.md#lwscertificateexpires
 
 - name: groups that are unready, are recreated or exceed maxGroupRestarts
   interval: 1m
@@ -105,7 +105,7 @@ tests:
       exp_annotations:
         summary: n/failing has had unready groups for 30 minutes.
         description: 2 groups are ready. Run `kubectl lws status failing -n n` for the cause.
-        runbook_url: docs/tasks/troubleshooting.md#leaderworkersetnotready
+        runbook_url: docs/troubleshooting/alerts.md#leaderworkersetnotready
   - {eval_time: 3m, alertname: LeaderWorkerSetGroupsRecreated, exp_alerts: []}
   - eval_time: 40m
     alertname: LeaderWorkerSetGroupsRecreated
@@ -114,7 +114,7 @@ tests:
       exp_annotations:
         summary: Groups of n/failing are failing repeatedly.
         description: 30 recreations in 30 minutes. Consider maxGroupRestarts and restartBackoff.
-        runbook_url: docs/tasks/troubleshooting.md#leaderworkersetgroupsrecreated
+        runbook_url: docs/troubleshooting/alerts.md#leaderworkersetgroupsrecreated
   - {eval_time: 40m, alertname: LeaderWorkerSetRestartBudgetExhausted, exp_alerts: []}
   - eval_time: 50m
     alertname: LeaderWorkerSetRestartBudgetExhausted
@@ -123,7 +123,7 @@ tests:
       exp_annotations:
         summary: 2 groups of n/failing exhausted their restart limit.
         description: Inspect the retained pods, then run `kubectl lws recover failing -n n`.
-        runbook_url: docs/tasks/troubleshooting.md#leaderworkersetrestartbudgetexhausted
+        runbook_url: docs/troubleshooting/alerts.md#leaderworkersetrestartbudgetexhausted
 
 - name: progress deadline
   interval: 1m
@@ -141,7 +141,7 @@ tests:
       exp_annotations:
         summary: The rollout of LeaderWorkerSet n/llm exceeded its progress deadline.
         description: Run `kubectl lws status llm -n n` for the cause, and `kubectl lws rollout undo llm -n n` to roll back.
-        runbook_url: docs/tasks/troubleshooting.md#lwsprogressdeadlineexceeded
+        runbook_url: docs/troubleshooting/alerts.md#lwsprogressdeadlineexceeded
 
 - name: a manager is scraped
   interval: 1m
@@ -167,7 +167,7 @@ tests:
       exp_annotations:
         summary: Several lws managers report that they are the leader.
         description: Check for a second installation in this cluster.
-        runbook_url: docs/tasks/troubleshooting.md#lwstwoleaders
+        runbook_url: docs/troubleshooting/alerts.md#lwstwoleaders
 
 - name: a cache that does not sync, and one that takes two minutes
   interval: 1m
@@ -185,7 +185,7 @@ tests:
       exp_annotations:
         summary: a has not synced its Pod cache.
         description: Reconciliation waits for the cache. Check that the RBAC roles match the manager's version.
-        runbook_url: docs/tasks/troubleshooting.md#lwscachenotsynced
+        runbook_url: docs/troubleshooting/alerts.md#lwscachenotsynced
 
 - name: memory that grows toward its limit, and a manager without a limit
   interval: 1m
@@ -207,7 +207,7 @@ tests:
       exp_annotations:
         summary: a uses 80% of its memory limit.
         description: It may be killed the next time that it lists all objects. Raise the limit.
-        runbook_url: docs/tasks/troubleshooting.md#lwsmanagermemoryhigh
+        runbook_url: docs/troubleshooting/alerts.md#lwsmanagermemoryhigh
 
 - name: a controller that becomes unhealthy after half an hour
   interval: 1m
@@ -233,7 +233,7 @@ tests:
       exp_annotations:
         summary: The pod controller is failing to reconcile.
         description: 1 errors per second. Check the events and logs.
-        runbook_url: docs/tasks/troubleshooting.md#lwsreconcileerrors
+        runbook_url: docs/troubleshooting/alerts.md#lwsreconcileerrors
   - {eval_time: 30m, alertname: LwsReconcilePanics, exp_alerts: []}
   - eval_time: 55m
     alertname: LwsReconcilePanics
@@ -242,7 +242,7 @@ tests:
       exp_annotations:
         summary: The pod controller panicked.
         description: This is a bug. The panic is logged and the reconcile is retried.
-        runbook_url: docs/tasks/troubleshooting.md#lwsreconcilepanics
+        runbook_url: docs/troubleshooting/alerts.md#lwsreconcilepanics
   - {eval_time: 30m, alertname: LwsQueueStuck, exp_alerts: []}
   - eval_time: 55m
     alertname: LwsQueueStuck
@@ -251,7 +251,7 @@ tests:
       exp_annotations:
         summary: A pod reconcile has run for over 5 minutes.
         description: Check the API server's latency and clientConnection.qps.
-        runbook_url: docs/tasks/troubleshooting.md#lwsqueuestuck
+        runbook_url: docs/troubleshooting/alerts.md#lwsqueuestuck
   - {eval_time: 30m, alertname: LwsQueueGrows, exp_alerts: []}
   - eval_time: 55m
     alertname: LwsQueueGrows
@@ -260,7 +260,7 @@ tests:
       exp_annotations:
         summary: The pod work queue has a backlog.
         description: The queue depth is 200, and has been above 100 for 15 minutes.
-        runbook_url: docs/tasks/troubleshooting.md#lwsqueuegrows
+        runbook_url: docs/troubleshooting/alerts.md#lwsqueuegrows
   - {eval_time: 30m, alertname: LwsEventsDropped, exp_alerts: []}
   - eval_time: 55m
     alertname: LwsEventsDropped
@@ -269,7 +269,7 @@ tests:
       exp_annotations:
         summary: Events of pod were dropped.
         description: The event queue was full. The logs record the controller's actions.
-        runbook_url: docs/tasks/troubleshooting.md#lwseventsdropped
+        runbook_url: docs/troubleshooting/alerts.md#lwseventsdropped
 
 - name: a new manager works through its initial queue
   interval: 1m
@@ -312,7 +312,7 @@ tests:
       exp_annotations:
         summary: The webhook /mutate is returning errors.
         description: The API server rejects the affected requests. Check the logs.
-        runbook_url: docs/tasks/troubleshooting.md#lwsadmissionfails
+        runbook_url: docs/troubleshooting/alerts.md#lwsadmissionfails
   - {eval_time: 30m, alertname: LwsAdmissionPanics, exp_alerts: []}
   - eval_time: 55m
     alertname: LwsAdmissionPanics
@@ -321,7 +321,7 @@ tests:
       exp_annotations:
         summary: An admission handler panicked.
         description: This is a bug. The panic is logged and the request was denied.
-        runbook_url: docs/tasks/troubleshooting.md#lwsadmissionpanics
+        runbook_url: docs/troubleshooting/alerts.md#lwsadmissionpanics
   - {eval_time: 30m, alertname: LwsAdmissionSlow, exp_alerts: []}
   - eval_time: 55m
     alertname: LwsAdmissionSlow
@@ -330,7 +330,7 @@ tests:
       exp_annotations:
         summary: The webhook /mutate is slow.
         description: The p99 latency exceeds 1 second. By default, the API server rejects a request after 10 seconds.
-        runbook_url: docs/tasks/troubleshooting.md#lwsadmissionslow
+        runbook_url: docs/troubleshooting/alerts.md#lwsadmissionslow
 
 - name: a set loses its groups for hours, during which the manager is replaced
   interval: 1m
@@ -352,7 +352,7 @@ tests:
       exp_annotations:
         summary: LeaderWorkerSet ns/llm has lost all of its ready groups.
         description: Run `kubectl lws status llm -n ns` for the cause.
-        runbook_url: docs/tasks/troubleshooting.md#lwsnoreadygroups
+        runbook_url: docs/troubleshooting/alerts.md#lwsnoreadygroups
   - eval_time: 35m
     alertname: LwsNoReadyGroups
     exp_alerts:
@@ -360,7 +360,7 @@ tests:
       exp_annotations:
         summary: LeaderWorkerSet ns/llm has lost all of its ready groups.
         description: Run `kubectl lws status llm -n ns` for the cause.
-        runbook_url: docs/tasks/troubleshooting.md#lwsnoreadygroups
+        runbook_url: docs/troubleshooting/alerts.md#lwsnoreadygroups
   - eval_time: 3h
     alertname: LwsNoReadyGroups
     exp_alerts:
@@ -368,7 +368,7 @@ tests:
       exp_annotations:
         summary: LeaderWorkerSet ns/llm has lost all of its ready groups.
         description: Run `kubectl lws status llm -n ns` for the cause.
-        runbook_url: docs/tasks/troubleshooting.md#lwsnoreadygroups
+        runbook_url: docs/troubleshooting/alerts.md#lwsnoreadygroups
   - {eval_time: 3h25m, alertname: LwsNoReadyGroups, exp_alerts: []}
 
 - name: a set loses its groups while no manager runs for hours, and is deleted later
@@ -393,7 +393,7 @@ tests:
       exp_annotations:
         summary: LeaderWorkerSet ns/llm has lost all of its ready groups.
         description: Run `kubectl lws status llm -n ns` for the cause.
-        runbook_url: docs/tasks/troubleshooting.md#lwsnoreadygroups
+        runbook_url: docs/troubleshooting/alerts.md#lwsnoreadygroups
   - {eval_time: 3h10m, alertname: LwsNoReadyGroups, exp_alerts: []}
 
 - name: a set without ready groups is deleted, and the manager stops afterwards
@@ -455,7 +455,7 @@ tests:
       exp_annotations:
         summary: DisaggregatedSet ns/llm, role decode, has lost all of its ready groups.
         description: Run `kubectl lws status llm -n ns` for the cause.
-        runbook_url: docs/tasks/troubleshooting.md#lwsnoreadygroups
+        runbook_url: docs/troubleshooting/alerts.md#lwsnoreadygroups
 
 - name: a node is lost for one minute
   interval: 1m
@@ -473,7 +473,7 @@ tests:
       exp_annotations:
         summary: LeaderWorkerSet ns/llm has lost a node.
         description: Run `kubectl lws status llm -n ns` to find the node.
-        runbook_url: docs/tasks/troubleshooting.md#lwsnodelost
+        runbook_url: docs/troubleshooting/alerts.md#lwsnodelost
   - {eval_time: 25m, alertname: LwsNodeLost, exp_alerts: []}
 
 - name: a group is partial until a node is added, and later for good
@@ -490,7 +490,7 @@ tests:
       exp_annotations:
         summary: DisaggregatedSet ns/llm, role decode, has had partly scheduled groups for 15 minutes.
         description: They occupy nodes but cannot serve. Run `kubectl lws status llm -n ns` for the scheduler's reason.
-        runbook_url: docs/tasks/troubleshooting.md#lwspartialgroups
+        runbook_url: docs/troubleshooting/alerts.md#lwspartialgroups
 
 - name: a set lacks its budget briefly, and later for good
   interval: 1m
@@ -506,7 +506,7 @@ tests:
       exp_annotations:
         summary: The disruptionPolicy of LeaderWorkerSet ns/llm is not enforced.
         description: A drain can take all of its groups at once. The condition DisruptionProtected gives the reason.
-        runbook_url: docs/tasks/troubleshooting.md#lwsdisruptionunprotected
+        runbook_url: docs/troubleshooting/alerts.md#lwsdisruptionunprotected
 
 - name: a drain that waits for five minutes, and one that is stuck
   interval: 1m
@@ -524,7 +524,7 @@ tests:
       exp_annotations:
         summary: The disruptionPolicy of LeaderWorkerSet ns/llm keeps refusing evictions.
         description: A drain is waiting, usually for an unready group. Run `kubectl lws status llm -n ns`.
-        runbook_url: docs/tasks/troubleshooting.md#lwsevictionsblocked
+        runbook_url: docs/troubleshooting/alerts.md#lwsevictionsblocked
 
 - name: a rollout stays blocked through a failover
   interval: 1m
@@ -542,4 +542,4 @@ tests:
       exp_annotations:
         summary: The rollout of ns/llm, slice 0, is blocked.
         description: New groups are not becoming ready. Run `kubectl describe disaggregatedset` to find the role.
-        runbook_url: docs/tasks/troubleshooting.md#disaggregatedsetrolloutblocked
+        runbook_url: docs/troubleshooting/alerts.md#disaggregatedsetrolloutblocked

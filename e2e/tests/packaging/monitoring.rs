@@ -16,7 +16,7 @@ use crate::documents::{read, read_yaml, run, tool};
 
 const RULES: &str = "config/components/prometheus/rules.yaml";
 const ALERT_TESTS: &str = "e2e/tests/packaging/alerts.yaml";
-const GUIDE: &str = "docs/tasks/troubleshooting.md";
+const GUIDE: &str = "docs/troubleshooting/alerts.md";
 /// The series that the recording rules write. They have the labels of `lws_role_ready_groups`.
 const RECORDED: [&str; 2] = ["role:lws_has_served:bool", "role:lws_ready_groups:max"];
 /// Labels that Prometheus gives every target.

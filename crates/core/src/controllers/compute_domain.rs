@@ -7,7 +7,7 @@
 //! key is the name of the domain, so each domain has one writer and is still reconciled after its
 //! set is gone. [`awaited_domain`](super::awaited_domain) finds the leaders that wait for one.
 //!
-//! See `docs/concepts/compute-domains.md`.
+//! See `docs/tasks/compute-domains.md`.
 
 mod reconcile;
 

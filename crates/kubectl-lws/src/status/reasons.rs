@@ -443,7 +443,7 @@ fn terminating(snapshot: &Snapshot, pod: &Pod) -> String {
     }
     match node_problem(snapshot, pod) {
         Some(node) => {
-            format!("stuck terminating because {node}; see docs/tasks/troubleshooting.md")
+            format!("stuck terminating because {node}; see docs/troubleshooting/stuck.md")
         }
         None => "terminating".to_owned(),
     }

@@ -1,4 +1,4 @@
-//! Invariants of DisaggregatedSets, stated as the promises of `docs/concepts/disaggregatedset.md`.
+//! Invariants of DisaggregatedSets, stated as the promises of `docs/tasks/prefill-decode.md`.
 //!
 //! [`check_decision`] checks every plan against its snapshot, [`check_commit`] every stored write,
 //! and [`check_converged`] the final state. None of them calls the planner or predicts its next

@@ -1,7 +1,7 @@
 //! The promises that every step of a DisaggregatedSet rollout keeps.
 //!
-//! Source: "Rollouts" in `docs/concepts/disaggregatedset.md`. The promise that a rollout finishes
-//! is checked on [convergence](super::convergence).
+//! Source: "Roll out a change" in `docs/tasks/prefill-decode.md`. The promise that a rollout
+//! finishes is checked on [convergence](super::convergence).
 
 use super::rollout_step::{Revision, Role, RolloutStep};
 use crate::invariants::Invariant::{RoleLimits, RolesAdvanceTogether, WholeRevisions};

@@ -1,6 +1,6 @@
 //! The promises that the scaling of a stopped rollout keeps.
 //!
-//! Source: "Stopped rollouts" in `docs/concepts/disaggregatedset.md`.
+//! Source: "Stopped rollouts" in `docs/design/disaggregatedset.md`.
 
 use super::rollout_step::{Role, RolloutStep};
 use crate::invariants::Invariant::RoleLimits;
