@@ -382,6 +382,16 @@ spec:
                                 a number, or a percentage of replicas (rounded up).
                                 Cannot be combined with maxUnavailable.'
                               x-kubernetes-int-or-string: true
+                            waitForReplacementSeconds:
+                              description: Maximum seconds for which the eviction
+                                of a ready group is refused while a spare group starts
+                                in its place. Set it above the time to provision nodes
+                                and load the model, and below the timeout of the drain.
+                                By default, a group is replaced only after its eviction.
+                              format: int32
+                              maximum: 2147483647
+                              minimum: 1
+                              type: integer
                           type: object
                         failurePolicy:
                           description: Detection of failed groups and the response
@@ -9763,6 +9773,16 @@ spec:
                       or a percentage of replicas (rounded up). Cannot be combined
                       with maxUnavailable.'
                     x-kubernetes-int-or-string: true
+                  waitForReplacementSeconds:
+                    description: Maximum seconds for which the eviction of a ready
+                      group is refused while a spare group starts in its place. Set
+                      it above the time to provision nodes and load the model, and
+                      below the timeout of the drain. By default, a group is replaced
+                      only after its eviction.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: 1
+                    type: integer
                 type: object
               failurePolicy:
                 description: Detection of failed groups and the response to them (extension).
@@ -18575,7 +18595,8 @@ spec:
               conditions:
                 description: Conditions of type Available, Progressing, UpdateInProgress,
                   Degraded, Reconciling, Stalled, Paused, ReplicaFailure, QuotaExceeded,
-                  DisruptionProtected, NodeLost, WorkloadSchedulingCreated and UnsupportedFields.
+                  DisruptionProtected, Moving, NodeLost, WorkloadSchedulingCreated
+                  and UnsupportedFields.
                 items:
                   properties:
                     lastTransitionTime:
@@ -19043,14 +19064,6 @@ rules:
   - list
   - update
   - watch
-- apiGroups:
-  - ""
-  - events.k8s.io
-  resources:
-  - events
-  verbs:
-  - create
-  - patch
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -19261,6 +19274,45 @@ rules:
 - apiGroups:
   - ""
   resources:
+  - persistentvolumeclaims
+  verbs:
+  - delete
+- apiGroups:
+  - policy
+  resources:
+  - poddisruptionbudgets
+  verbs:
+  - create
+  - delete
+  - get
+  - patch
+- apiGroups:
+  - ""
+  resources:
+  - pods/eviction
+  verbs:
+  - create
+- apiGroups:
+  - scheduling.k8s.io
+  resources:
+  - workloads
+  - podgroups
+  verbs:
+  - create
+  - delete
+  - get
+  - list
+  - patch
+  - watch
+- apiGroups:
+  - authentication.k8s.io
+  resources:
+  - selfsubjectreviews
+  verbs:
+  - create
+- apiGroups:
+  - ""
+  resources:
   - namespaces
   verbs:
   - list
@@ -19283,16 +19335,13 @@ rules:
   - get
   - list
   - patch
-  - update
   - watch
 - apiGroups:
   - ""
   resources:
   - pods/status
   verbs:
-  - get
   - patch
-  - update
 - apiGroups:
   - ""
   resources:
@@ -19309,31 +19358,19 @@ rules:
   - get
   - list
   - patch
-  - update
   - watch
 - apiGroups:
   - policy
   resources:
   - poddisruptionbudgets
   verbs:
-  - create
-  - delete
-  - get
   - list
-  - patch
   - watch
-- apiGroups:
-  - ""
-  resources:
-  - pods/eviction
-  verbs:
-  - create
 - apiGroups:
   - ""
   resources:
   - persistentvolumeclaims
   verbs:
-  - delete
   - get
   - list
   - patch
@@ -19346,16 +19383,17 @@ rules:
   - list
 - apiGroups:
   - ""
+  resources:
+  - events
+  verbs:
+  - list
+- apiGroups:
   - events.k8s.io
   resources:
   - events
   verbs:
   - create
-  - get
-  - list
   - patch
-  - update
-  - watch
 - apiGroups:
   - admissionregistration.k8s.io
   resourceNames:
@@ -19389,7 +19427,6 @@ rules:
   - get
   - list
   - patch
-  - update
   - watch
 - apiGroups:
   - apps
@@ -19401,7 +19438,6 @@ rules:
   - get
   - list
   - patch
-  - update
   - watch
 - apiGroups:
   - apps
@@ -19419,13 +19455,6 @@ rules:
   verbs:
   - patch
 - apiGroups:
-  - apps
-  resources:
-  - statefulsets/finalizers
-  - controllerrevisions/finalizers
-  verbs:
-  - update
-- apiGroups:
   - leaderworkerset.x-k8s.io
   resources:
   - leaderworkersets
@@ -19435,16 +19464,13 @@ rules:
   - get
   - list
   - patch
-  - update
   - watch
 - apiGroups:
   - leaderworkerset.x-k8s.io
   resources:
   - leaderworkersets/status
   verbs:
-  - get
   - patch
-  - update
 - apiGroups:
   - leaderworkerset.x-k8s.io
   resources:
@@ -19455,6 +19481,14 @@ rules:
   - disaggregatedset.x-k8s.io
   resources:
   - disaggregatedsets
+  verbs:
+  - get
+  - list
+  - patch
+  - watch
+- apiGroups:
+  - disaggregatedset.x-k8s.io
+  resources:
   - disaggregatedsetrolescalers
   verbs:
   - create
@@ -19462,7 +19496,6 @@ rules:
   - get
   - list
   - patch
-  - update
   - watch
 - apiGroups:
   - disaggregatedset.x-k8s.io
@@ -19470,36 +19503,13 @@ rules:
   - disaggregatedsets/status
   - disaggregatedsetrolescalers/status
   verbs:
-  - get
   - patch
-  - update
 - apiGroups:
   - disaggregatedset.x-k8s.io
   resources:
   - disaggregatedsets/finalizers
   verbs:
   - update
-- apiGroups:
-  - scheduling.k8s.io
-  resources:
-  - workloads
-  - podgroups
-  verbs:
-  - create
-  - delete
-  - get
-  - list
-  - patch
-  - update
-  - watch
-- apiGroups:
-  - scheduling.k8s.io
-  resources:
-  - compositepodgroups
-  verbs:
-  - get
-  - list
-  - watch
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -19970,12 +19980,13 @@ webhooks:
       != '' && oldObject.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind
       in ['LeaderWorkerSet', 'Pod']))
     name: runs-groups
-  - expression: request.options.?fieldManager.orValue('') != 'lws' || object.metadata.?labels[?'leaderworkerset.sigs.k8s.io/template-revision-hash']
-      == oldObject.metadata.?labels[?'leaderworkerset.sigs.k8s.io/template-revision-hash']
-      || object.spec.?strategy.?type.orValue('') == 'Recreate' || (object.spec.?updateStrategy.?type.orValue('')
-      == 'RollingUpdate' && object.spec.updateStrategy.?rollingUpdate.?partition.orValue(0)
+  - expression: '!request.userInfo.username.startsWith(''system:serviceaccount:lws-system:'')
+      || request.options.?fieldManager.orValue('''') != ''lws'' || object.metadata.?labels[?''leaderworkerset.sigs.k8s.io/template-revision-hash'']
+      == oldObject.metadata.?labels[?''leaderworkerset.sigs.k8s.io/template-revision-hash'']
+      || object.spec.?strategy.?type.orValue('''') == ''Recreate'' || (object.spec.?updateStrategy.?type.orValue('''')
+      == ''RollingUpdate'' && object.spec.updateStrategy.?rollingUpdate.?partition.orValue(0)
       < oldObject.spec.replicas && object.spec.updateStrategy.?rollingUpdate.?partition.orValue(0)
-      < int(object.metadata.?annotations[?'leaderworkerset.sigs.k8s.io/replicas'].orValue('0')))
+      < int(object.metadata.?annotations[?''leaderworkerset.sigs.k8s.io/replicas''].orValue(''0'')))'
     name: not-a-paced-rollout
   name: vworkload.kb.io
   objectSelector:
@@ -20002,6 +20013,12 @@ webhooks:
       namespace: lws-system
   failurePolicy: Ignore
   name: veviction.kb.io
+  namespaceSelector:
+    matchExpressions:
+    - key: kubernetes.io/metadata.name
+      operator: NotIn
+      values:
+      - kube-system
   rules:
   - apiGroups:
     - ""

@@ -228,6 +228,16 @@ spec:
                               - type: string
                               description: "Minimum available groups after an eviction: a number, or a percentage of replicas (rounded up). Cannot be combined with maxUnavailable."
                               x-kubernetes-int-or-string: true
+                            waitForReplacementSeconds:
+                              description: >-
+                                Maximum seconds for which the eviction of a ready group is refused while a
+                                spare group starts in its place. Set it above the time to provision nodes and load
+                                the model, and below the timeout of the drain. By default, a group is replaced only
+                                after its eviction.
+                              format: int32
+                              maximum: 2147483647
+                              minimum: 1
+                              type: integer
                           type: object
                         failurePolicy:
                           description: >-
