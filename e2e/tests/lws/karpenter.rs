@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, ensure};
 use futures::future::join_all;
-use lws_api::names::{annotation, label};
+use lws_api::names::annotation;
 use lws_e2e::{
     GPUS_PER_NODE, Karpenter, Kind, LwsBuilder, NODE_PURPOSE, NamespaceState, NodePool, Object,
     Shape, TestContext, on_own_cluster, standalone_pod, unrelated_workload,
