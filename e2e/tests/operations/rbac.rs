@@ -90,6 +90,7 @@ impl Permission {
             });
         }
         remaining.retain(|rule| rule.resources.as_ref().is_none_or(|list| !list.is_empty()));
+        remaining.retain(|rule| !rule.verbs.is_empty());
         remaining
     }
 
