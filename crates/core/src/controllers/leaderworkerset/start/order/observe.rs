@@ -90,7 +90,9 @@ impl Scope {
         let (workload, has_surge_indexes) = match identity {
             GroupIdentity::Ordinal => {
                 let sts = cache.stateful_set(lws.key())?;
-                (&sts.meta, sts.replicas > lws.spec.replicas())
+                // A move is no rollout, so its spares must not delay the recovery of a group.
+                let is_move = state::spare_replicas(&sts.meta) > 0;
+                (&sts.meta, !is_move && sts.replicas > lws.spec.replicas())
             }
             GroupIdentity::Hash => (&cache.deployment(lws.key())?.meta, false),
         };

@@ -103,6 +103,15 @@ fn group_waits_neither_for_one_in_an_exclusive_domain_nor_for_volcano() {
 }
 
 #[test]
+fn spare_groups_delay_no_recovery() {
+    let mut cache = cluster(set("a", 1, 1), "g bbu bbb bbb bbb");
+    assert_eq!(started(&cache), "");
+    let workload = leader_sts("a").revision("new").replicas(5);
+    cache.put(workload.annotation(annotation::SPARE_REPLICAS, 1));
+    assert_eq!(started(&cache), "0");
+}
+
+#[test]
 fn surge_indexes_keep_their_order_after_the_last_old_group() {
     assert_eq!(started(&cluster(set("a", 3, 1), "g g bbb bbb bbb")), "1");
 }
