@@ -30,7 +30,10 @@ pub fn scenarios() -> Vec<Scenario> {
             set.drained(2, 1).then([Wait(4), StallWatch(Kind::Pod, 30)])
         }),
         scripted("manager_crash", |set| {
-            set.drained(2, 1).then([Wait(7), CrashManager])
+            // The webhook fails open, so another replica has to serve it meanwhile.
+            set.drained(2, 1)
+                .with(|setup| (setup.processes, setup.election) = (2, true))
+                .then([Wait(7), CrashManager])
         }),
         scripted("rollout_while_only_the_spare_serves", |set| {
             let update = if set.is_disaggregated {

@@ -309,7 +309,11 @@ fn available_means_that_all_groups_are_updated_and_ready(
         };
     }
     let has_sub_roles = snapshot.ds.spec.roles.iter().any(Role::has_sub_roles);
-    if unfinished.is_none() && !has_sub_roles && !snapshot.children.list.iter().any(is_failing) {
+    // With a stale pod cache, an old child still reports a ready group after its last replica.
+    let is_unsettled = |child: &DsChild| {
+        is_failing(child) || (read::is_old(snapshot, child) && child.lws.status.ready_replicas > 0)
+    };
+    if unfinished.is_none() && !has_sub_roles && !snapshot.children.list.iter().any(is_unsettled) {
         return Invariant::AccurateStatus.fail(format!("not Available, but all roles are: {body}"));
     }
     Ok(())
