@@ -7,6 +7,7 @@
 //! Fixtures and terms are defined in [`lws_e2e`].
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 
 use anyhow::{Context, Result, ensure};
 use futures::future::join_all;
@@ -184,7 +185,8 @@ impl Scenario {
             are_gone(&old, nodes) && self.is_at_rest(&ctx.state())
         })
         .await?;
-        check_moved_without_a_gap(ctx, since, 1)
+        // An Ordinal group can return to another of its drifted nodes.
+        check_moved_without_a_gap(ctx, since, 1..=old.len())
     }
 
     /// The group has a node to itself, and just fits beside a pod that cannot move.
@@ -216,8 +218,8 @@ impl Scenario {
         // An Ordinal spare takes the room that Karpenter meant for the group, and frees it once
         // that has returned on a new node. So the consolidation repeats, as admission warns.
         let expected = match self.shape {
-            Shape::Ordinal => 2,
-            Shape::Hash | Shape::Disaggregated => 1,
+            Shape::Ordinal => 2..=2,
+            Shape::Hash | Shape::Disaggregated => 1..=1,
         };
         check_moved_without_a_gap(ctx, since, expected)
     }
@@ -291,12 +293,16 @@ impl Scenario {
     }
 }
 
-fn check_moved_without_a_gap(ctx: &TestContext, since: usize, expected: usize) -> Result<()> {
+fn check_moved_without_a_gap(
+    ctx: &TestContext,
+    since: usize,
+    expected: RangeInclusive<usize>,
+) -> Result<()> {
     let state = ctx.state();
     let fewest = state.fewest_whole_groups(since, |_| true);
     ensure!(fewest == 1, "no group served for a while");
     ensure!(
-        moves(&state) == expected,
+        expected.contains(&moves(&state)),
         "{} moves were requested",
         moves(&state)
     );
