@@ -235,6 +235,7 @@ fn decide_for_group(
     // A move comes first, because its spare group also opens a closed budget.
     if !request.skips_move
         && !request.is_urgent(pod, group)
+        && !groups::has_replaced_worker(group)
         && let Some(decision) = await_replacement(lws, leader, cache, now)
     {
         return decision;

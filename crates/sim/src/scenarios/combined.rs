@@ -9,6 +9,7 @@ use strum::VariantArray;
 
 use super::prelude::*;
 use crate::actors::eviction::EVICTION;
+use crate::invariants::objects::starts_deletion;
 
 /// The node pool of each node.
 const POOLS: [(&str, &str); 3] = [
@@ -146,9 +147,15 @@ fn own_budget() -> UserAction {
 
 /// Under [`own_budget`], clients ask only for workers. The eviction of a leader would remove them.
 fn no_group_is_evicted_past_the_own_budget(world: &World) -> Result<(), String> {
-    let mut evictions = commits(world, Kind::Pod).filter(|commit| commit.by == EVICTION);
+    // A write with a reason is the manager's, which evicts a group that has already lost a worker.
+    let mut evictions = commits(world, Kind::Pod).filter(|commit| {
+        commit.by == EVICTION
+            && starts_deletion(commit)
+            && !world.reasons.contains_key(&commit.version)
+    });
     evictions.try_for_each(|commit| {
-        let is_protected = is_leader(&commit.object) || is_serving(&commit.object);
+        let is_protected =
+            is_leader(&commit.object) || commit.before.as_deref().is_some_and(is_serving);
         ensure(!is_protected, format!("{} was evicted", commit.key))
     })
 }

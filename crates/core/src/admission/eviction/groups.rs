@@ -9,7 +9,7 @@ use lws_api::names::{ds_label, label};
 
 use crate::cache::{Cache, RoleScope};
 use crate::model::numbers::{count, unsigned};
-use crate::model::{GroupView, IgnoredContainers, Lws, Placement, Pod, state};
+use crate::model::{GroupView, IgnoredContainers, Lws, Members, Placement, Pod, state};
 use crate::plan::RecordedFailure;
 use crate::resources::disruption_budget;
 
@@ -63,6 +63,14 @@ pub(super) fn is_whole(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
         .collect();
     let ignored = IgnoredContainers::of(lws.spec.failure_policy.as_ref());
     GroupView::of_leader(leader).is_ready_by_labels(&members, &ignored) && !has_failed(leader)
+}
+
+/// Returns whether a worker was replaced while no manager was watching. The group controller evicts
+/// such a group, which may look whole but is unlikely to work.
+pub(super) fn has_replaced_worker(group: &Members) -> bool {
+    let workers: Vec<&Pod> = group.workers.iter().map(Arc::as_ref).collect();
+    state::WorkerRecord::read(&group.leader.meta)
+        .is_some_and(|record| record.count == workers.len() && !record.matches(&workers))
 }
 
 fn has_failed(leader: &Pod) -> bool {

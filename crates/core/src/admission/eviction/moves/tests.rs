@@ -191,3 +191,28 @@ fn eviction_of_a_worker_marks_the_leader_and_waits_unless_it_is_urgent_or_a_dry_
         assert_eq!(refusal.as_ref(), expected, "{mark} {request:?}");
     }
 }
+
+#[test]
+fn group_with_a_replaced_worker_does_not_wait() {
+    for (recorded_index, waits) in [(1, true), (2, false)] {
+        let mut pod = leader("demo", 0).size(2).ready();
+        let recorded = worker("demo", 0, recorded_index).build();
+        for (key, value) in
+            state::WorkerRecord::encode(&pod.clone().build().meta, &[&recorded], true)
+        {
+            pod = pod.annotation(key, value);
+        }
+        let mut cache = cluster(&movable(1).size(2).build(), 0, "");
+        cache.put(pod);
+        cache.put(worker_sts("demo", 0));
+        cache.put(worker("demo", 0, 1).ready());
+        let request = EvictionRequest {
+            pod: key("demo-0"),
+            ..EvictionRequest::default()
+        };
+        assert_eq!(
+            decide(&request, &cache, NOW) != EvictionDecision::Allow,
+            waits
+        );
+    }
+}
