@@ -19733,7 +19733,7 @@ spec:
         - --zap-log-level=2
         command:
         - /manager
-        image: localhost/lws:v0.3.0
+        image: localhost/lws:v0.4.0
         imagePullPolicy: IfNotPresent
         livenessProbe:
           httpGet:
