@@ -5,7 +5,6 @@
 # Only linux/amd64 is tested, with Buildah and local stand-ins for the two base images. See "Image"
 # in docs/getting-started/install.md.
 FROM docker.io/library/rust:1.95-slim-bookworm AS build
-ARG LWS_GIT_VERSION=v0.0.0-main
 ARG LWS_GIT_COMMIT
 ARG LWS_BUILD_DATE=N/A
 WORKDIR /source

@@ -1,10 +1,7 @@
-//! Build information, which release builds set through compile-time environment variables.
+//! Build information. Release builds set the commit and date through environment variables.
 
-/// Release version with a leading `v`, or a placeholder in a development build.
-pub const GIT_VERSION: &str = match option_env!("LWS_GIT_VERSION") {
-    Some(version) => version,
-    None => "v0.0.0-main",
-};
+/// The version with a leading `v`, as in the tag of its release.
+pub const GIT_VERSION: &str = concat!("v", env!("CARGO_PKG_VERSION"));
 /// Commit that was built.
 pub const GIT_COMMIT: &str = match option_env!("LWS_GIT_COMMIT") {
     Some(commit) => commit,

@@ -32,7 +32,7 @@ jobs:
           --download-url "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/releases/download/$TAG"
     - name: Build the image
       run: |
-        docker build --tag "$IMAGE:$TAG" --build-arg "LWS_GIT_VERSION=$TAG" \
+        docker build --tag "$IMAGE:$TAG" \
           --build-arg "LWS_GIT_COMMIT=$GITHUB_SHA" \
           --build-arg "LWS_BUILD_DATE=$(git log -1 --format=%cI)" .
         docker run --rm "$IMAGE:$TAG" --version

@@ -183,7 +183,6 @@ impl Image {
                 .args(["build", "--iidfile"])
                 .arg(&id_file)
                 .args(["--tag", &reference])
-                .arg(format!("--build-arg=LWS_GIT_VERSION={VERSION}"))
                 .args(platform.map(|platform| format!("--platform={platform}")))
                 .arg(".")
                 // The Dockerfile's cache mounts need BuildKit, which is opt-in before Docker 23.

@@ -65,7 +65,7 @@ pub fn run(arguments: &Arguments) -> Result<()> {
     manifests::write()?;
     // Build first, so that a compiler error leaves the directory empty for the next attempt.
     for build in &builds {
-        artifacts::build(build, version)?;
+        artifacts::build(build)?;
     }
     artifacts::package_chart(&directory, version)?;
     for build in &builds {

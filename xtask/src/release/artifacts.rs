@@ -31,7 +31,7 @@ pub fn package_chart(dir: &Path, version: &Version) -> Result<()> {
 }
 
 /// Builds the binaries with their version, commit and date.
-pub fn build(build: &ReleaseBuild, version: &Version) -> Result<()> {
+pub fn build(build: &ReleaseBuild) -> Result<()> {
     let git = |arguments: &[&str]| {
         repository::output(
             Command::new("git")
@@ -43,7 +43,6 @@ pub fn build(build: &ReleaseBuild, version: &Version) -> Result<()> {
     // Use the commit date to keep the build reproducible.
     let date = git(&["log", "-1", "--format=%cI"])?;
     let mut command = build.command();
-    command.env("LWS_GIT_VERSION", format!("v{version}"));
     command.env("LWS_GIT_COMMIT", commit.trim());
     command.env("LWS_BUILD_DATE", date.trim());
     repository::run(&mut command)
