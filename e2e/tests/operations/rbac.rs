@@ -213,9 +213,15 @@ async fn doctor_permissions(ctx: &TestContext) -> Result<Value> {
 async fn permission_that_only_a_check_needs_is_reported_when_missing() -> Result<()> {
     on_own_cluster("doctor-rbac", async |ctx| {
         // The manager runs as a local process, but doctor reads its ServiceAccount from this.
+        // It is named as in a Helm release `serving`.
         for command in [
-            "create deployment lws-controller-manager --image=lws --replicas=0",
-            "set serviceaccount deployment/lws-controller-manager lws-controller-manager",
+            "create deployment serving-lws-controller-manager --image=lws --replicas=0",
+            "set serviceaccount deployment/serving-lws-controller-manager lws-controller-manager",
+            concat!(
+                "patch deployment serving-lws-controller-manager ",
+                r#"-p={"spec":{"template":{"spec":{"volumes":"#,
+                r#"[{"name":"cert","secret":{"secretName":"lws-webhook-server-cert"}}]}}}}"#,
+            ),
         ] {
             ctx.kubectl_line(&format!("{command} --namespace=lws-system"))
                 .await?;

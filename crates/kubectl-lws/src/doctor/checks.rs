@@ -4,6 +4,7 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::admissionregistration::v1::WebhookClientConfig;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
+use kube::ResourceExt;
 use lws_core::plan::denial::{WebhookCallError, WebhookFailure};
 use x509_parser::pem::Pem;
 
@@ -243,11 +244,8 @@ fn manager(installation: &Installation) -> Check {
     let manager = match &installation.manager {
         Err(message) => return Check::unreadable(area, message),
         Ok(None) => {
-            return Check::unknown(
-                area,
-                format!("no Deployment lws-controller-manager in {namespace}"),
-            )
-            .advise("if it runs in another namespace, pass --system-namespace");
+            return Check::unknown(area, format!("no Deployment of the manager in {namespace}"))
+                .advise("if it runs in another namespace, pass --system-namespace");
         }
         Ok(Some(manager)) => manager,
     };
@@ -260,7 +258,8 @@ fn manager(installation: &Installation) -> Check {
     let found = format!("{available} of {desired} replicas are available");
     match available {
         0 => Check::broken(area, found).advise(format!(
-            "kubectl -n {namespace} describe deployment lws-controller-manager"
+            "kubectl -n {namespace} describe deployment {}",
+            manager.name_any()
         )),
         _ if available < desired => Check::warning(area, found),
         _ => Check::good(area, found),

@@ -7,7 +7,7 @@ use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_core::admission::disabled::fields;
 use serde_json::Value;
 
-use super::installation::Installation;
+use super::installation::{Installation, webhook_namespaces};
 use super::outcome::Check;
 use super::stored;
 use crate::cluster::Cluster;
@@ -58,7 +58,7 @@ pub fn settings(installation: &Installation) -> Vec<Check> {
             "no-claim-deletion",
         );
     }
-    if let Some(names) = namespaces(installation) {
+    if let Some(names) = webhook_namespaces(&installation.mutating) {
         let others = format!("all namespaces but {}", names.join(", "));
         add(&others, "webhook.namespaces", "namespaces");
     }
@@ -70,7 +70,7 @@ pub fn check_set(kind: &str, set: &DynamicObject, installation: &Installation) -
     let namespace = set.namespace().unwrap_or_default();
     let name = format!("{kind} {namespace}/{}", set.name_any());
     let mut checks = Vec::new();
-    if namespaces(installation).is_some_and(|names| !names.contains(&namespace)) {
+    if webhook_namespaces(&installation.mutating).is_some_and(|names| !names.contains(&namespace)) {
         let found = format!("{name} cannot create pods, because the webhooks skip its namespace");
         checks.push(Check::broken(AREA, found).advise("add the namespace to the setting above"));
     }
@@ -81,16 +81,4 @@ pub fn check_set(kind: &str, set: &DynamicObject, installation: &Installation) -
         checks.push(Check::broken(AREA, found).advise(advice));
     }
     checks
-}
-
-/// Returns the namespaces to which the pod webhook is limited, if it is.
-fn namespaces(installation: &Installation) -> Option<&[String]> {
-    let configuration = installation.mutating.as_ref().ok()?.as_ref()?;
-    let mut hooks = configuration.webhooks.iter().flatten();
-    let hook = hooks.find(|hook| hook.name == "mpod.kb.io")?;
-    let selector = hook.namespace_selector.as_ref()?;
-    let mut terms = selector.match_expressions.iter().flatten();
-    let term =
-        terms.find(|term| term.key == "kubernetes.io/metadata.name" && term.operator == "In")?;
-    term.values.as_deref()
 }

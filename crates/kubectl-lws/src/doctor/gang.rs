@@ -1,5 +1,7 @@
 //! Checks that the API of the configured gang scheduler is served.
 
+use kube::ResourceExt;
+
 use super::configuration::{is_gate_enabled, parse, scheduler_provider};
 use super::installation::Installation;
 use super::outcome::Check;
@@ -12,7 +14,7 @@ pub fn check(installation: &Installation) -> Check {
         Ok(None) => {
             return Check::unknown(
                 AREA,
-                "ConfigMap lws-manager-config not found; the manager may be configured elsewhere",
+                "the manager's ConfigMap was not found; it may be configured elsewhere",
             );
         }
         Ok(Some(map)) => map,
@@ -21,8 +23,10 @@ pub fn check(installation: &Installation) -> Check {
         Ok(configuration) => configuration,
         Err(error) => {
             let found = format!("the manager's configuration is not valid YAML: {error}");
-            return Check::broken(AREA, found)
-                .advise("fix ConfigMap lws-manager-config and restart the manager");
+            return Check::broken(AREA, found).advise(format!(
+                "fix ConfigMap {} and restart the manager",
+                map.name_any()
+            ));
         }
     };
     match scheduler_provider(&configuration) {

@@ -9,7 +9,7 @@ use k8s_openapi::api::admissionregistration::v1::{
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::authorization::v1::SubjectAccessReview;
 use k8s_openapi::api::coordination::v1::Lease;
-use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret};
+use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret, Volume};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::Client;
 use kube::api::{Api, ListParams, PostParams};
@@ -36,6 +36,7 @@ const LEASE: &str = "b8b2488c.x-k8s.io";
 const DEPLOYMENT: &str = "lws-controller-manager";
 const SECRET: &str = "lws-webhook-server-cert";
 const CONFIG_MAP: &str = "lws-manager-config";
+const CONFIG_VOLUME: &str = "manager-config";
 pub const MUTATING: &str = "lws-mutating-webhook-configuration";
 pub const VALIDATING: &str = "lws-validating-webhook-configuration";
 /// Name of the objects that are created as dry runs.
@@ -104,10 +105,9 @@ pub async fn gather(cluster: &Cluster, namespace: &str) -> Installation {
     for name in CRDS {
         crds.push(get(&Api::all(client.clone()), name).await);
     }
-    let manager: Lookup<Deployment> =
-        get(&Api::namespaced(client.clone(), namespace), DEPLOYMENT).await;
-    let configuration: Lookup<ConfigMap> =
-        get(&Api::namespaced(client.clone(), namespace), CONFIG_MAP).await;
+    let manager = manager(client, namespace).await;
+    let config_maps = Api::namespaced(client.clone(), namespace);
+    let configuration = get(&config_maps, config_map_name(&manager)).await;
     let settings = configuration::with_flags(&configuration, &manager);
     let missing_permissions = match &manager {
         Ok(Some(manager)) => missing_permissions(cluster, namespace, manager, &settings)
@@ -115,6 +115,10 @@ pub async fn gather(cluster: &Cluster, namespace: &str) -> Installation {
             .map(Some),
         Ok(None) | Err(_) => Ok(None),
     };
+    let mutating = get(&Api::all(client.clone()), MUTATING).await;
+    let dry_run_namespace = dry_run_namespace(&mutating, &cluster.namespace);
+    let lws_dry_run = dry_run_lws(client, dry_run_namespace).await;
+    let pod_dry_run = dry_run_pod(client, dry_run_namespace).await;
     Installation {
         version: client
             .apiserver_version()
@@ -122,10 +126,10 @@ pub async fn gather(cluster: &Cluster, namespace: &str) -> Installation {
             .map(|info| info.git_version)
             .map_err(error_message),
         crds,
-        mutating: get(&Api::all(client.clone()), MUTATING).await,
+        mutating,
         validating: get(&Api::all(client.clone()), VALIDATING).await,
-        lws_dry_run: dry_run_lws(cluster).await,
-        pod_dry_run: dry_run_pod(cluster).await,
+        lws_dry_run,
+        pod_dry_run,
         secret: get(&Api::namespaced(client.clone(), namespace), SECRET).await,
         lease: get(&Api::namespaced(client.clone(), namespace), LEASE).await,
         leases: leases(client).await,
@@ -137,6 +141,61 @@ pub async fn gather(cluster: &Cluster, namespace: &str) -> Installation {
         manager,
         namespace: namespace.to_owned(),
         now: Timestamp::now(),
+    }
+}
+
+/// Finds the manager's Deployment. Its name depends on the Helm release, but that of the Secret
+/// which it mounts does not.
+async fn manager(client: &Client, namespace: &str) -> Lookup<Deployment> {
+    if let Some(manager) = get(&Api::namespaced(client.clone(), namespace), DEPLOYMENT).await? {
+        return Ok(Some(manager));
+    }
+    let api = Api::namespaced(client.clone(), namespace);
+    let deployments: Vec<Deployment> = objects::list(&api, &ListParams::default())
+        .await
+        .map_err(error_message)?;
+    Ok(deployments.into_iter().find(|deployment| {
+        volumes(deployment)
+            .filter_map(|volume| volume.secret.as_ref())
+            .any(|secret| secret.secret_name.as_deref() == Some(SECRET))
+    }))
+}
+
+fn config_map_name(manager: &Lookup<Deployment>) -> &str {
+    let Ok(Some(manager)) = manager else {
+        return CONFIG_MAP;
+    };
+    volumes(manager)
+        .filter(|volume| volume.name == CONFIG_VOLUME)
+        .find_map(|volume| volume.config_map.as_ref())
+        .map_or(CONFIG_MAP, |source| &source.name)
+}
+
+fn volumes(deployment: &Deployment) -> impl Iterator<Item = &Volume> {
+    let pod = deployment.spec.template.spec.iter();
+    pod.flat_map(|pod| pod.volumes.iter().flatten())
+}
+
+/// Returns the namespaces to which the pod webhook is limited, if it is.
+pub fn webhook_namespaces(mutating: &Lookup<MutatingWebhookConfiguration>) -> Option<&[String]> {
+    let configuration = mutating.as_ref().ok()?.as_ref()?;
+    let mut hooks = configuration.webhooks.iter().flatten();
+    let hook = hooks.find(|hook| hook.name == "mpod.kb.io")?;
+    let selector = hook.namespace_selector.as_ref()?;
+    let mut terms = selector.match_expressions.iter().flatten();
+    let term =
+        terms.find(|term| term.key == "kubernetes.io/metadata.name" && term.operator == "In")?;
+    term.values.as_deref()
+}
+
+/// Returns a namespace that the webhooks cover, preferably the current one.
+pub fn dry_run_namespace<'a>(
+    mutating: &'a Lookup<MutatingWebhookConfiguration>,
+    current: &'a str,
+) -> &'a str {
+    match webhook_namespaces(mutating) {
+        Some(names @ [first, ..]) if !names.iter().any(|name| name == current) => first,
+        Some(_) | None => current,
     }
 }
 
@@ -181,22 +240,22 @@ where
     }
 }
 
-async fn dry_run_lws(cluster: &Cluster) -> DryRunResult {
+async fn dry_run_lws(client: &Client, namespace: &str) -> DryRunResult {
     let template = json!({"spec": {"containers": [{"name": "c", "image": "i"}]}});
     let lws = json!({
         "apiVersion": "leaderworkerset.x-k8s.io/v1", "kind": "LeaderWorkerSet", "metadata": {"name": DRY_RUN_NAME},
         "spec": {"leaderWorkerTemplate": {"workerTemplate": template}},
     });
-    let api: Api<LeaderWorkerSet> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
+    let api: Api<LeaderWorkerSet> = Api::namespaced(client.clone(), namespace);
     // Only the webhook defaults this field. The CRD does not.
     dry_run(api, lws, |lws| lws.spec.network_config.is_some()).await
 }
 
-async fn dry_run_pod(cluster: &Cluster) -> DryRunResult {
+async fn dry_run_pod(client: &Client, namespace: &str) -> DryRunResult {
     let labels = json!({label::NAME: DRY_RUN_NAME, label::WORKER_INDEX: "0"});
     let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": format!("{DRY_RUN_NAME}-0"), "labels": labels},
         "spec": {"containers": [{"name": "c", "image": "i"}]}});
-    let api: Api<Pod> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
+    let api: Api<Pod> = Api::namespaced(client.clone(), namespace);
     dry_run(api, pod, has_leader_address).await
 }
 

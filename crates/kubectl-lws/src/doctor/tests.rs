@@ -6,7 +6,7 @@ use rcgen::{CertificateParams, KeyPair, date_time_ymd};
 use serde_json::{Value, json};
 
 use super::checks::checks;
-use super::installation::{CRDS, DryRunResult, Installation, Lookup};
+use super::installation::{CRDS, DryRunResult, Installation, Lookup, dry_run_namespace};
 use super::outcome::{Check, CheckStatus};
 use super::permissions::{Permission, required};
 use super::{disabled, render, webhook_rules};
@@ -382,4 +382,15 @@ fn names_what_is_switched_off_and_the_sets_that_need_it() {
         let found = disabled::check_set("LeaderWorkerSet", &set, &state);
         assert_eq!(found.len(), expected, "{found:?}");
     }
+}
+
+#[test]
+fn dry_runs_use_a_namespace_that_the_webhooks_cover() {
+    let term =
+        json!({"key": "kubernetes.io/metadata.name", "operator": "In", "values": ["a", "b"]});
+    let hook = json!({"name": "mpod.kb.io", "namespaceSelector": {"matchExpressions": [term]}});
+    let limited = existing(json!({"metadata": {}, "webhooks": [hook]}));
+    assert_eq!(dry_run_namespace(&limited, "b"), "b");
+    assert_eq!(dry_run_namespace(&limited, "default"), "a");
+    assert_eq!(dry_run_namespace(&Ok(None), "default"), "default");
 }
