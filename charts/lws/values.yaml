@@ -111,7 +111,8 @@ affinity: {}
 
 # Log verbosity. Level 2 logs the actions of each reconcile.
 logLevel: 2
-# Additional command-line arguments for the manager.
+# Additional command-line arguments for the manager. Set feature gates in featureGates, which also
+# adjusts the permissions and webhooks.
 extraArgs: []
 
 # Set schedulerProvider to volcano or kubernetes to enable gang scheduling.
@@ -124,5 +125,6 @@ computeDomainManagement:
 # - DisruptionPolicy: false removes the eviction webhook and the permissions of disruptionPolicy.
 # - ClaimDeletion: false removes the permission to delete PersistentVolumeClaims.
 featureGates: {}
-# Merged into the generated configuration file. Fields set here take precedence.
+# Merged into the generated configuration file. Fields set here take precedence over all other
+# values but enableCertManager.
 config: {}

@@ -36,7 +36,7 @@ app.kubernetes.io/instance: {{ .Release.Name }}
   "apiVersion" "config.lws.x-k8s.io/v1"
   "kind" "Configuration"
   "leaderElection" (dict "leaderElect" true)
-  "internalCertManagement" (dict "enable" (not .Values.enableCertManager))
+  "internalCertManagement" (dict "enable" true)
 }}
 {{- range $field, $value := .Values.leaderElection }}
 {{- if or $value (kindIs "bool" $value) }}
@@ -49,7 +49,20 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- with .Values.featureGates }}
 {{- $_ := set $config "featureGates" (deepCopy .) }}
 {{- end }}
-{{- toYaml (mergeOverwrite $config (deepCopy .Values.config)) }}
+{{- if not (kindIs "map" .Values.config) }}
+{{- fail "config must be a map; if you pass a saved configuration, check that it is not empty" }}
+{{- end }}
+{{- $config = mergeOverwrite $config (deepCopy .Values.config) }}
+{{- /* Otherwise, cert-manager and the manager would both write the Secret. */}}
+{{- if .Values.enableCertManager }}
+{{- $_ := set $config.internalCertManagement "enable" false }}
+{{- end }}
+{{- range $gate, $value := $config.featureGates }}
+{{- if kindIs "string" $value }}
+{{- fail (printf "featureGates.%s must be a boolean; use --set, not --set-string" $gate) }}
+{{- end }}
+{{- end }}
+{{- toYaml $config }}
 {{- end }}
 
 {{- define "lws.namespaceSelector" -}}
@@ -65,7 +78,7 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- if $image.digest }}
 {{- printf "%s@%s" $image.repository $image.digest }}
 {{- else }}
-{{- printf "%s:%s" $image.repository (default .Chart.AppVersion $image.tag) }}
+{{- printf "%s:%v" $image.repository (default .Chart.AppVersion $image.tag) }}
 {{- end }}
 {{- end }}
 

@@ -56,11 +56,9 @@ metadata:
   labels:
     {{- include "lws.labels" . | nindent 4 }}
 rules:
+# Prometheus discovers the metrics endpoints through these.
 - apiGroups: [""]
   resources: [services, endpoints, pods]
-  verbs: [get, list, watch]
-- apiGroups: [extensions, networking.k8s.io]
-  resources: [ingresses]
   verbs: [get, list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -4,11 +4,9 @@ metadata:
   name: prometheus-k8s
   namespace: system
 rules:
+# Prometheus discovers the metrics endpoints through these.
 - apiGroups: [""]
   resources: [services, endpoints, pods]
-  verbs: [get, list, watch]
-- apiGroups: [extensions, networking.k8s.io]
-  resources: [ingresses]
   verbs: [get, list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -176,6 +176,34 @@ fn service_monitor_accepts_extra_labels() {
 }
 
 #[test]
+fn numeric_image_tag_is_rendered_as_text() {
+    let documents = template("lws", &["--set=image.manager.tag=123"]);
+    let image = &documents.pod()["spec"]["containers"][0]["image"];
+    assert_eq!(image, "localhost/lws:123");
+}
+
+#[test]
+#[should_panic = "featureGates.DisruptionPolicy must be a boolean"]
+fn feature_gate_that_is_a_string_is_rejected() {
+    chart_with(r#"featureGates.DisruptionPolicy="false""#);
+}
+
+#[test]
+#[should_panic = "config must be a map"]
+fn empty_saved_configuration_is_rejected() {
+    chart_with("config=null");
+}
+
+#[test]
+fn cert_manager_overrides_a_saved_configuration() {
+    let documents = chart_with("enableCertManager=true,config.internalCertManagement.enable=true");
+    assert_eq!(
+        documents.config()["internalCertManagement"]["enable"],
+        false
+    );
+}
+
+#[test]
 fn cert_manager_replaces_internal_certificates() {
     let documents = chart_with("enableCertManager=true");
     assert_eq!(

@@ -547,9 +547,7 @@ fn prometheus_can_be_enabled() {
     let dashboard = documents.get("ConfigMap", "lws-dashboard");
     assert_eq!(dashboard["metadata"]["labels"]["grafana_dashboard"], "1");
     let role = documents.get("Role", "lws-prometheus-k8s");
-    let discovery = "
-        core | services endpoints pods | get list watch
-        extensions networking.k8s.io | ingresses | get list watch";
+    let discovery = "core | services endpoints pods | get list watch";
     assert_eq!(permissions(role), granted(discovery));
     let subjects = documents.get("RoleBinding", "lws-prometheus-k8s")["subjects"].to_string();
     for account in ["prometheus-k8s", "prometheus-operator", "monitoring"] {
