@@ -53,6 +53,15 @@ fn group_is_deleted_without_a_policy_or_if_its_budget_can_never_open() {
 }
 
 #[test]
+fn group_is_deleted_if_the_manager_may_not_evict() {
+    let mut fixture = after_outage(&json!({"maxUnavailable": 1}));
+    let mut capabilities = fixture.cache.capabilities();
+    capabilities.disabled.disruption_policy = true;
+    fixture.cache.set_capabilities(capabilities);
+    assert!(is_deleted(fixture));
+}
+
+#[test]
 fn group_that_is_unready_or_has_crashed_is_deleted() {
     let [mut unready, mut crashed] = [(); 2].map(|()| after_outage(&json!({"maxUnavailable": 1})));
     let conditions = json!([{"type": "Ready", "status": "False"}]);
