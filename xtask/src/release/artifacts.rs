@@ -30,7 +30,7 @@ pub fn package_chart(dir: &Path, version: &Version) -> Result<()> {
     fs::rename(dir.join(packaged), dir.join(desired)).context("failed to rename the chart archive")
 }
 
-/// Builds the binaries with their version, commit and date.
+/// Builds the binaries with their commit and date.
 pub fn build(build: &ReleaseBuild) -> Result<()> {
     let git = |arguments: &[&str]| {
         repository::output(
