@@ -30,7 +30,7 @@ pub fn check_commit(store: &Store, commit: &Commit) -> Result<(), Violation> {
         return Ok(());
     };
     let was_whole = is_serving(pod) && groups.missing_pods(pod) == 1;
-    if was_whole && groups.whole() < groups.min_available {
+    if was_whole && groups.is_observed && groups.whole() < groups.min_available {
         return Invariant::DisruptionBudget.fail(format!(
             "the {} of {} leaves {} whole groups instead of {}",
             commit.by,
@@ -81,6 +81,8 @@ fn is_needed(store: &Store, pod: &Value) -> bool {
 /// The groups that share a policy: those of a LeaderWorkerSet, or of a role over all slices.
 struct Groups<'a> {
     min_available: i64,
+    /// Whether the manager has seen the current spec. Until then, the previous limit is in force.
+    is_observed: bool,
     /// The number of pods that do not serve, for each group in which one does.
     missing: BTreeMap<(&'a str, &'a str), i64>,
 }
@@ -91,16 +93,22 @@ impl<'a> Groups<'a> {
     fn around(store: &'a Store, pod: &Value) -> Option<Self> {
         let namespace = str_at(pod, "/metadata/namespace")?;
         let set = |kind, name| store.get(&Key::new(kind, namespace, label(pod, name)));
-        let (spec, slices, shared_labels) = match set(Kind::DisaggregatedSet, ds_label::NAME) {
+        let (owner, spec, slices, shared_labels) = match set(Kind::DisaggregatedSet, ds_label::NAME)
+        {
             Some(ds) => {
                 let role = elements(&ds["spec"]["roles"])
                     .find(|role| role["name"] == label(pod, ds_label::ROLE))?;
                 let slices = ds["spec"]["slices"].as_i64().unwrap_or(1);
-                (&role["spec"], slices, vec![ds_label::NAME, ds_label::ROLE])
+                (
+                    ds,
+                    &role["spec"],
+                    slices,
+                    vec![ds_label::NAME, ds_label::ROLE],
+                )
             }
             None => {
                 let lws = set(Kind::LeaderWorkerSet, labels::NAME)?;
-                (&lws["spec"], 1, vec![labels::NAME])
+                (lws, &lws["spec"], 1, vec![labels::NAME])
             }
         };
         let policy = &spec["disruptionPolicy"];
@@ -122,6 +130,7 @@ impl<'a> Groups<'a> {
         }
         Some(Self {
             min_available,
+            is_observed: owner["status"]["observedGeneration"] == owner["metadata"]["generation"],
             missing,
         })
     }

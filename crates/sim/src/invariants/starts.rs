@@ -35,7 +35,10 @@ pub struct History {
     /// The groups in which a pod has crashed or was evicted, each with its LeaderWorkerSet.
     failed: BTreeMap<String, String>,
     /// The [`slot`] of each group that served and failed, until a replacement passes its gate.
-    recovering: BTreeSet<String>,
+    /// The value is the number of placed groups that its revision had, including that group.
+    recovering: BTreeMap<String, usize>,
+    /// The highest number of old groups that each role has had.
+    initial_groups: BTreeMap<String, usize>,
 }
 
 impl History {
@@ -55,6 +58,13 @@ impl History {
             self.controllers
                 .insert(uid(object).into(), controller.into());
         }
+        if commit.by == "user" {
+            for leader in leaders(store) {
+                let role = label(leader, ds_label::ROLE);
+                let initial = self.initial_groups.entry(role.into()).or_default();
+                *initial = old_groups(store, leader).max(*initial);
+            }
+        }
         let (Kind::Pod, Some(before)) = (commit.key.kind, &commit.before) else {
             return Ok(());
         };
@@ -68,7 +78,9 @@ impl History {
                 return self.check_deletion(store, commit, context);
             }
             if self.served.contains(uid(object)) {
-                self.recovering.insert(slot(store, &commit.key, object));
+                let placed = self.placed_groups(store, object) + 1;
+                self.recovering
+                    .insert(slot(store, &commit.key, object), placed);
             }
         }
         if has_replacement_gate(before) && !has_replacement_gate(object) {
@@ -105,7 +117,7 @@ impl History {
     }
 
     /// Checks that a rollout with surge has at most `maxUnavailable` new groups past the gate
-    /// without their nodes.
+    /// without their nodes, unless it has freed the room for all of them.
     fn check_start(
         &self,
         store: &Store,
@@ -120,8 +132,8 @@ impl History {
             number(limits, "/maxSurge"),
             number(limits, "/maxUnavailable"),
         );
-        if surge == 0 || limit == 0 || !is_updated(store, started) || !has_old_group(store, started)
-        {
+        let old = old_groups(store, started);
+        if surge == 0 || limit == 0 || !is_updated(store, started) || old == 0 {
             return Ok(());
         }
         let set = label(started, labels::NAME);
@@ -148,7 +160,11 @@ impl History {
         }
         // A recovery is exempt, and Hash leaders do not show which of them is one.
         let recoveries = self.failed.values().filter(|name| *name == set).count();
-        if unplaced.len().saturating_sub(recoveries) as i64 > limit {
+        // After a scale-down or a failure, more than `maxUnavailable` old groups can be gone.
+        let initial = self.initial_groups.get(label(started, ds_label::ROLE));
+        let total = old + self.placed_groups(store, started) + unplaced.len();
+        let has_room = initial.is_some_and(|initial| total <= *initial);
+        if !has_room && unplaced.len().saturating_sub(recoveries) as i64 > limit {
             return Invariant::StartLimit.fail(format!(
                 "{unplaced:?} are past the gate without their nodes, and the limit is {limit}"
             ));
@@ -165,8 +181,11 @@ impl History {
             }
         }
         let is_recovery = |key: &Key, leader: &Value| {
-            (!is_updated(store, leader) || self.recovering.contains(&slot(store, key, leader)))
-                && !is_hash_spare(store, leader)
+            // New groups are interchangeable, so another one may take the room of one that failed.
+            let placed_before = self.recovering.get(&slot(store, key, leader));
+            let is_missed =
+                placed_before.is_some_and(|before| self.placed_groups(store, leader) < *before);
+            (!is_updated(store, leader) || is_missed) && !is_hash_spare(store, leader)
         };
         if let Some((key, _)) = denied.iter().find(|(key, leader)| is_recovery(key, leader)) {
             return Invariant::RecoveryFirst.fail(format!("the pod webhook denies {key}"));
@@ -185,6 +204,15 @@ impl History {
         }
         let leader = controller_uid(pod).and_then(|workers| self.controllers.get(workers));
         leader.map_or("", String::as_str)
+    }
+
+    /// Counts the groups of a pod's set and revision that have all their nodes.
+    fn placed_groups(&self, store: &Store, pod: &Value) -> usize {
+        leaders(store)
+            .filter(|leader| label(leader, labels::NAME) == label(pod, labels::NAME))
+            .filter(|leader| label(leader, labels::REVISION) == label(pod, labels::REVISION))
+            .filter(|leader| self.is_whole(store, leader, |pod| node_name(pod).is_some()))
+            .count()
     }
 
     /// Returns whether all pods of a group exist and meet a condition.
@@ -224,8 +252,8 @@ fn may_wait(store: &Store, leader: &Value) -> bool {
         || sets.any(|(_, lws)| lws["status"]["yields"]["groups"].is_array())
 }
 
-/// Returns whether the role of a pod has an old group whose owners have not been scaled to zero.
-fn has_old_group(store: &Store, pod: &Value) -> bool {
+/// Counts the old groups in the role of a pod whose owners have not been scaled to zero.
+fn old_groups(store: &Store, pod: &Value) -> usize {
     let is_drained = |leader: &Value| {
         store.all().any(|(key, owner)| {
             let is_set =
@@ -233,11 +261,10 @@ fn has_old_group(store: &Store, pod: &Value) -> bool {
             (is_set || controller_uid(leader) == Some(uid(owner))) && owner["spec"]["replicas"] == 0
         })
     };
-    leaders(store).any(|leader| {
-        label(leader, ds_label::ROLE) == label(pod, ds_label::ROLE)
-            && !is_updated(store, leader)
-            && !is_drained(leader)
-    })
+    leaders(store)
+        .filter(|leader| label(leader, ds_label::ROLE) == label(pod, ds_label::ROLE))
+        .filter(|leader| !is_updated(store, leader) && !is_drained(leader))
+        .count()
 }
 
 /// Returns the spec that the user wrote for a pod: that of its role or its LeaderWorkerSet.
