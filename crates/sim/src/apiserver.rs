@@ -514,19 +514,21 @@ fn keep_system_metadata(live: &Value, object: &mut Value) {
 }
 
 fn mark_deleted(object: &mut Value, now: Timestamp, grace: i64, finalizer: Option<&str>) {
+    let seconds = |grace: i64| jiff::SignedDuration::from_secs(grace.clamp(0, i32::MAX.into()));
+    let old_grace = grace_left(object);
+    let old_deadline: Option<Timestamp> =
+        str_at(object, "/metadata/deletionTimestamp").and_then(|time| time.parse().ok());
     let meta = metadata(object);
-    let is_shorter = meta
-        .get("deletionGracePeriodSeconds")
-        .and_then(Value::as_i64)
-        .is_none_or(|old| grace < old);
-    if !meta.contains_key("deletionTimestamp") {
-        if let Some(generation) = meta.get("generation").and_then(Value::as_i64) {
-            meta.insert("generation".into(), json!(generation.saturating_add(1)));
-        }
-        let deadline = now + jiff::SignedDuration::from_secs(grace.clamp(0, i32::MAX.into()));
-        meta.insert("deletionTimestamp".into(), json!(deadline.to_string()));
+    if old_deadline.is_none()
+        && let Some(generation) = meta.get("generation").and_then(Value::as_i64)
+    {
+        meta.insert("generation".into(), json!(generation.saturating_add(1)));
     }
-    if is_shorter {
+    if old_deadline.is_none() || grace < old_grace {
+        // A shorter grace period counts from the first request.
+        let requested = old_deadline.map_or(now, |deadline| deadline - seconds(old_grace));
+        let deadline = now.max(requested + seconds(grace));
+        meta.insert("deletionTimestamp".into(), json!(deadline.to_string()));
         meta.insert("deletionGracePeriodSeconds".into(), json!(grace));
     }
     // This request's propagation policy replaces that of an earlier deletion.
