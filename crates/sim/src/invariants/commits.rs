@@ -13,7 +13,7 @@ use lws_core::plan::Reason;
 use serde_json::Value;
 
 use super::convergence::USER_PARTITION;
-use super::failure_policy::{has_action, is_overdue, policy};
+use super::failure_policy::{failed_unready_deadline, has_action, is_overdue, policy};
 use super::objects::{
     controller_uid, elements, group_size, has_replacement_gate, is_by_manager, is_exhausted,
     lws_of, starts_deletion,
@@ -557,7 +557,9 @@ fn check_recreation(
         let lws = lws_of(store, commit).unwrap_or(&Value::Null);
         return check_backoff(&lws["spec"]["leaderWorkerTemplate"], 0, leader, commit);
     }
-    if !history.failures.contains_key(&id) && !is_overdue(store, commit) {
+    // A manager whose clock is ahead of the kubelet's ends a deadline early.
+    let seems_overdue = history.clock_jumped && failed_unready_deadline(leader);
+    if !history.failures.contains_key(&id) && !is_overdue(store, commit) && !seems_overdue {
         return Invariant::RecreateOnlyAfterFailure.fail(format!(
             "{} ({id}) was deleted without a failure in its group",
             commit.key

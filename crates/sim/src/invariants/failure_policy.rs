@@ -79,10 +79,16 @@ pub fn check_pace(store: &Store, commit: &Commit) -> Result<(), Violation> {
     Ok(())
 }
 
+/// Returns whether the recorded failure of a leader is its unready deadline.
+pub fn failed_unready_deadline(leader: &Value) -> bool {
+    annotation(leader, annotations::GROUP_FAILURE).contains("UnreadyDeadline")
+}
+
 fn records_unready_deadline(commit: &Commit) -> bool {
-    let is_recorded =
-        |pod: &Value| annotation(pod, annotations::GROUP_FAILURE).contains("UnreadyDeadline");
     commit.key.kind == Kind::Pod
-        && is_recorded(&commit.object)
-        && !commit.before.as_deref().is_some_and(is_recorded)
+        && failed_unready_deadline(&commit.object)
+        && !commit
+            .before
+            .as_deref()
+            .is_some_and(failed_unready_deadline)
 }

@@ -31,7 +31,9 @@ impl World {
             if self.setup.standalone {
                 continue;
             }
-            failure_policy::check_pace(&self.store, &commit)?;
+            if !self.history.clock_jumped {
+                failure_policy::check_pace(&self.store, &commit)?;
+            }
             compute_domains::check_commit(&self.store, &commit, context)?;
             // A ComputeDomain has no owner reference, by which the other invariants go.
             if commit.key.kind == Kind::ComputeDomain {
