@@ -158,6 +158,9 @@ impl Rollout {
         if rng.random_bool(0.5) {
             self = self.with_faults();
             self.case.setup.fault_steps = 4_000;
+            // A manager that takes over with a stale cache can start one group too many. Only
+            // `capacityPolicy` resolves that; see "Full cluster" in the known limits.
+            self.case.setup.faults.stale_lists = 0.0;
         }
         self
     }
