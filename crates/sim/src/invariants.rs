@@ -180,6 +180,8 @@ pub struct History {
     pub writes_may_repeat: bool,
     /// The manager's clock has jumped, so backoff durations cannot be checked.
     pub clock_jumped: bool,
+    /// A manager has started from stale lists.
+    pub started_stale: bool,
     /// Leaders that were ready at some time.
     pub ready_leaders: BTreeSet<String>,
     /// Recreations by LeaderWorkerSet, revision and group index, since the last recovery.

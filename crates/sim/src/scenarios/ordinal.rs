@@ -222,7 +222,9 @@ fn random() -> Vec<Scenario> {
         }),
         Scenario::random("random_rollout", [80, 2_000], |rng| {
             generators::rollout(generators::lws_spec(false, rng), 2, rng).check(|world| {
-                (0..4).try_for_each(|group| at_most("deletions", deletions(world, group), 1))
+                // With a stale cache, a manager can end `OnDelete` before the deleted group is back.
+                let limit = if world.history.started_stale { 2 } else { 1 };
+                (0..4).try_for_each(|group| at_most("deletions", deletions(world, group), limit))
             })
         }),
     ]

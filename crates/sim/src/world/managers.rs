@@ -26,6 +26,7 @@ impl World {
     pub(super) fn start(&mut self, index: usize) {
         if self.is_faulty() && self.rng.random_bool(self.setup.faults.stale_lists) {
             self.initial_list_lag = self.initial_list_lag.max(self.rng.u64(..50));
+            self.history.started_stale = true;
         }
         let mutation = self.setup.mutation;
         // The minimum interval between reconciles lets the cache catch up, which hides races. Odd
