@@ -53,11 +53,11 @@ fn group_recreation() {
         Some(one_group()),
         &[force_delete_pod("demo-0-1")],
         1,
-        [7, 11],
+        [7, 9],
     );
-    check(Some(one_group()), &[delete_pod("demo-0")], 0, [9, 13]);
+    check(Some(one_group()), &[delete_pod("demo-0")], 0, [9, 10]);
     let leader_first = one_group().with(json!({"startupPolicy": "LeaderReady"}));
-    check(Some(leader_first), &[delete_pod("demo-0")], 0, [9, 13]);
+    check(Some(leader_first), &[delete_pod("demo-0")], 0, [9, 10]);
 }
 
 #[test]
@@ -70,6 +70,6 @@ fn scaling() {
 #[ignore = "suite seeds: explores every order of events"]
 fn deletion() {
     let delete = [Delete(demo(), Cascade::Foreground, None)];
-    check(Some(one_group()), &delete, 0, [7, 11]);
-    check(Some(one_group()), &delete, 1, [6, 9]);
+    check(Some(one_group()), &delete, 0, [7, 9]);
+    check(Some(one_group()), &delete, 1, [6, 8]);
 }
