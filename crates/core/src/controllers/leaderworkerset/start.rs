@@ -25,7 +25,10 @@ use crate::controllers::hash_leaders::LeaderState;
 use crate::model::state::yields;
 use crate::model::{Pod, state};
 use crate::plan::RecordedFailure;
-use crate::plan::batch::BATCH_SIZE;
+
+/// The number of gates that one reconcile removes. Each takes a request, while the groups that have
+/// already started keep the API server busy. The status and any edit of the spec wait for them all.
+const STARTS_PER_RECONCILE: usize = 10;
 
 /// The decision about one gated leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -102,7 +105,9 @@ pub(super) fn decide<'a>(snapshot: &LwsSnapshot, places: Starts<'a>) -> Starts<'
 /// Returns the leaders whose gates this reconcile removes.
 pub(crate) fn starting<'a>(starts: &Starts<'a>) -> Vec<&'a Arc<Pod>> {
     let now = starts.iter().filter(|(_, start)| *start == Start::Now);
-    now.map(|(leader, _)| *leader).take(BATCH_SIZE).collect()
+    now.map(|(leader, _)| *leader)
+        .take(STARTS_PER_RECONCILE)
+        .collect()
 }
 
 /// Returns whether the index of each gated Ordinal leader is free.

@@ -41,6 +41,17 @@ fn new_groups_take_the_freed_room_and_then_start_one_at_a_time() {
 }
 
 #[test]
+fn large_set_starts_in_batches_so_that_its_status_stays_current() {
+    for (running, expected) in [(0, 10), (10, 10), (20, 5)] {
+        let groups = "bbb ".repeat(running) + &"g ".repeat(25 - running);
+        for set in both_identities(set("a", 0, 1).replicas(25)) {
+            let started = started(&cluster(set, &groups));
+            assert_eq!(started.split(' ').count(), expected, "{started}");
+        }
+    }
+}
+
+#[test]
 fn failed_group_recovers_ahead_of_the_new_groups_that_wait() {
     for (groups, expected) in [
         ("o O O uuu g", "0"),
