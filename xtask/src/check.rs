@@ -39,10 +39,9 @@ pub const REPOSITORY_CHECKS: [Check; 3] = [
     ("workflows", || run_tool(Tool::Actionlint, &[])),
     // Advisories are excluded because their result changes without a commit.
     ("dependencies", || {
-        run_tool(
-            Tool::CargoDeny,
-            &["--locked", "check", "bans", "licenses", "sources"],
-        )
+        let command = ["--locked", "--workspace", "check"];
+        let checks = ["bans", "licenses", "sources"];
+        run_tool(Tool::CargoDeny, &[command, checks].concat())
     }),
 ];
 
