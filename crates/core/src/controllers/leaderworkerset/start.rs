@@ -13,10 +13,12 @@ pub(super) mod order;
 mod tests;
 pub(super) mod writes;
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
 use jiff::Timestamp;
+use lws_api::names::label;
 
 use self::order::OrderLimit;
 use super::snapshot::LwsSnapshot;
@@ -26,9 +28,14 @@ use crate::model::state::yields;
 use crate::model::{Pod, state};
 use crate::plan::RecordedFailure;
 
-/// The number of gates that one reconcile removes. Each takes a request, while the groups that have
-/// already started keep the API server busy. The status and any edit of the spec wait for them all.
-const STARTS_PER_RECONCILE: usize = 10;
+/// The number of gates that one reconcile removes from the leaders of one revision.
+///
+/// Each takes a request, while the groups that have already started keep the API server busy. The
+/// status and any edit of the spec wait for them all.
+///
+/// An admission policy can keep denying the updates of one revision's leaders. With a shared limit,
+/// they would fill every batch, and no group of a corrected template could start.
+const STARTS_PER_REVISION: usize = 10;
 
 /// The decision about one gated leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -104,10 +111,17 @@ pub(super) fn decide<'a>(snapshot: &LwsSnapshot, places: Starts<'a>) -> Starts<'
 
 /// Returns the leaders whose gates this reconcile removes.
 pub(crate) fn starting<'a>(starts: &Starts<'a>) -> Vec<&'a Arc<Pod>> {
-    let now = starts.iter().filter(|(_, start)| *start == Start::Now);
-    now.map(|(leader, _)| *leader)
-        .take(STARTS_PER_RECONCILE)
-        .collect()
+    let mut by_revision: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut leaders = Vec::new();
+    for (leader, start) in starts {
+        let revision = leader.meta.label(label::REVISION);
+        let count = by_revision.entry(revision).or_default();
+        if *start == Start::Now && *count < STARTS_PER_REVISION {
+            *count += 1;
+            leaders.push(*leader);
+        }
+    }
+    leaders
 }
 
 /// Returns whether the index of each gated Ordinal leader is free.

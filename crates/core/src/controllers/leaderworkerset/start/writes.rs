@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{STARTS_PER_RECONCILE, Start, Starts, WaitReason, starting};
+use super::{STARTS_PER_REVISION, Start, Starts, WaitReason, starting};
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::removal::Removal;
 use crate::model::state::yields;
@@ -23,7 +23,7 @@ const NOTICEABLE_WAIT: Duration = Duration::from_secs(5);
 pub(crate) fn emit(snapshot: &LwsSnapshot, starts: &Starts<'_>, plan: &mut Plan, now: Timestamp) {
     let lws = &*snapshot.lws;
     let starting = starting(starts);
-    if starting.len() == STARTS_PER_RECONCILE {
+    if starting.len() >= STARTS_PER_REVISION {
         plan.requeue(NEXT_BATCH_DELAY);
     }
     for leader in starting {

@@ -52,6 +52,24 @@ fn large_set_starts_in_batches_so_that_its_status_stays_current() {
 }
 
 #[test]
+fn corrected_template_starts_behind_a_full_batch_of_old_leaders() {
+    let groups = "o ".repeat(11) + "g";
+    for set in both_identities(set("a", 0, 1).replicas(12)) {
+        let started = started(&cluster(set, &groups));
+        assert!(started.split(' ').any(|index| index == "11"), "{started}");
+    }
+}
+
+#[test]
+fn old_group_recovers_behind_a_full_batch_of_new_leaders() {
+    let groups = "o ".to_owned() + &"g ".repeat(11);
+    for set in both_identities(set("a", 0, 1).replicas(12)) {
+        let started = started(&cluster(set, &groups));
+        assert!(started.split(' ').any(|index| index == "0"), "{started}");
+    }
+}
+
+#[test]
 fn failed_group_recovers_ahead_of_the_new_groups_that_wait() {
     for (groups, expected) in [
         ("o O O uuu g", "0"),
