@@ -381,7 +381,8 @@ impl<'a> CertRotator<'a> {
             tracing::error!(
                 target: "cert-rotation", server, other,
                 "the webhook configurations point to another installation of lws, but a cluster \
-                 supports only one; uninstall one and reapply the manifests of the other"
+                 supports only one; delete only the Deployment of one, then reapply the manifests \
+                 of the other. Keep the CRDs: deleting them deletes every set"
             );
         }
         self.other_installation = other;

@@ -322,8 +322,8 @@ fn duplicate_installations(installation: &Installation) -> Check {
             format!("active managers in {}", namespaces.join(" and ")),
         )
         .advise(
-            "they reconcile the same objects; uninstall one, then reapply the manifests of the \
-             other",
+            "they reconcile the same objects; delete only the Deployment of one, then reapply the \
+             manifests of the other. Keep the CRDs: deleting them deletes every set",
         ),
     }
 }
