@@ -19444,7 +19444,6 @@ rules:
   resources:
   - replicasets
   verbs:
-  - get
   - list
   - patch
   - watch
@@ -19482,7 +19481,6 @@ rules:
   resources:
   - disaggregatedsets
   verbs:
-  - get
   - list
   - patch
   - watch

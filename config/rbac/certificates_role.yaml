@@ -1,4 +1,5 @@
-# Grants access to the webhook certificate Secret, the only Secret that the manager can read.
+# Grants access to the webhook certificate Secret, the only Secret that the manager can read. With
+# cert-manager, the role is unused, and covers only a Secret that the manager already mounts.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

@@ -1,3 +1,4 @@
+# The manager never reads /metrics. As with upstream, a scraper can use its ServiceAccount's token.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:

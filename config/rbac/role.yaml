@@ -74,11 +74,13 @@ rules:
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [create, patch]
-# Injects the CA into caBundle. List and watch requests select the object by name.
+# Injects the CA into caBundle. List and watch requests select the object by name. The rule is
+# unused with cert-manager, but stays, so that the certificate source needs no roles of its own.
 - apiGroups: [admissionregistration.k8s.io]
   resources: [mutatingwebhookconfigurations]
   resourceNames: [lws-mutating-webhook-configuration]
   verbs: [get, list, update, watch]
+# Injects the CA likewise, and always stores the token in the path of the eviction webhook.
 - apiGroups: [admissionregistration.k8s.io]
   resources: [validatingwebhookconfigurations]
   resourceNames: [lws-validating-webhook-configuration]
@@ -93,7 +95,7 @@ rules:
 # A stopped rollout shrinks the ReplicaSets that have no ready group when the set is scaled.
 - apiGroups: [apps]
   resources: [replicasets]
-  verbs: [get, list, patch, watch]
+  verbs: [list, patch, watch]
 # An empty patch checks that a cached StatefulSet is current before a rollout deletes leaders.
 - apiGroups: [apps]
   resources: [statefulsets/status]
@@ -111,7 +113,7 @@ rules:
   verbs: [update]
 - apiGroups: [disaggregatedset.x-k8s.io]
   resources: [disaggregatedsets]
-  verbs: [get, list, patch, watch]
+  verbs: [list, patch, watch]
 - apiGroups: [disaggregatedset.x-k8s.io]
   resources: [disaggregatedsetrolescalers]
   verbs: [create, delete, get, list, patch, watch]

@@ -88,6 +88,7 @@ metadata:
 rules:
 {{ include "lws.rules.metricsReader" . }}
 ---
+# The manager never reads /metrics. A scraper can use its ServiceAccount's token.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:

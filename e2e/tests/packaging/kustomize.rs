@@ -238,12 +238,12 @@ admissionregistration.k8s.io | mutatingwebhookconfigurations | get list update w
 admissionregistration.k8s.io | validatingwebhookconfigurations | get list update watch
 apps | statefulsets controllerrevisions | create delete get list patch watch
 apps | deployments | create delete get list patch watch
-apps | replicasets | get list patch watch
+apps | replicasets | list patch watch
 apps | statefulsets/status | patch
 leaderworkerset.x-k8s.io | leaderworkersets | create delete get list patch watch
 leaderworkerset.x-k8s.io | leaderworkersets/status | patch
 leaderworkerset.x-k8s.io | leaderworkersets/finalizers | update
-disaggregatedset.x-k8s.io | disaggregatedsets | get list patch watch
+disaggregatedset.x-k8s.io | disaggregatedsets | list patch watch
 disaggregatedset.x-k8s.io | disaggregatedsetrolescalers | create delete get list patch watch
 disaggregatedset.x-k8s.io | disaggregatedsets/status | patch
 disaggregatedset.x-k8s.io | disaggregatedsetrolescalers/status | patch
