@@ -87,8 +87,8 @@ pub enum Mutant {
     NeverYields,
     /// Trusts the cache that a group that yields is still partial.
     YieldsWithoutChecks,
-    /// Removes the scheduling gates of all leaders when one may start.
-    OpensAllGates,
+    /// Starts all new groups of a rollout at once.
+    IgnoresStartOrder,
     /// Denies every leader while a pod waits for a node.
     DeniesAllLeaders,
     /// Never creates a PodDisruptionBudget.
@@ -160,6 +160,7 @@ impl Mutation {
                 }
             }
             Some(IgnoresPredecessors) => snapshot.gates = Default::default(),
+            Some(IgnoresStartOrder) => snapshot.gates.order = None,
             Some(IgnoresTerminatingGroups) => {
                 let group = |pod: &Arc<Pod>| pod.meta.label(label::GROUP_INDEX).to_owned();
                 let is_live = |pod: &&Arc<Pod>| pod.is_leader() && !pod.meta.is_terminating();

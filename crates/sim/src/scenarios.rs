@@ -31,6 +31,7 @@ mod checks;
 mod combined;
 mod compute_domains;
 mod crashes;
+mod differential;
 mod disruption;
 mod drains;
 mod ds;
@@ -112,6 +113,7 @@ pub fn suite(name: &str) -> Vec<Scenario> {
         "other_writers" => other_writers::scenarios(),
         "yields" => yields::scenarios(),
         "combined" => combined::scenarios(),
+        "differential" => differential::scenarios(),
         "avoidance" => avoidance::scenarios(),
         "crashes" => crashes::scenarios(),
         "more_crashes" => crashes::more_scenarios(),

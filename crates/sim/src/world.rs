@@ -246,12 +246,12 @@ impl World {
         &self.setup
     }
 
-    /// Runs until the script has finished and the cluster has converged.
+    /// Runs until the script has finished and the cluster has converged, or the script stops it.
     ///
     /// # Errors
     /// The first violation, or `Converges` if the step limit is reached.
     pub fn run(&mut self) -> Result<(), Violation> {
-        let limit = self.setup.fault_steps + 30_000;
+        let limit = self.setup.fault_steps + self.setup.max_steps;
         while self.steps < limit {
             if !self.step()? {
                 return Ok(());
@@ -262,6 +262,11 @@ impl World {
 
     /// Takes one step. Returns false if the run has finished.
     pub(crate) fn step(&mut self) -> Result<bool, Violation> {
+        if matches!(self.user_actions.front(), Some(UserAction::Stop))
+            && self.now >= self.wait_until
+        {
+            return Ok(false);
+        }
         self.steps += 1;
         self.now += STEP_DURATION;
         self.store.set_now(wall_time(self.now));
@@ -271,6 +276,7 @@ impl World {
             self.end_faults();
         }
         self.sync_node_conditions()?;
+        self.sync_drains()?;
         let actions = self.enabled_actions();
         let total: u64 = actions.iter().map(|(_, weight)| weight).sum();
         let mut remaining = self.rng.u64(..total);
@@ -347,7 +353,7 @@ impl World {
             .chain(self.exit_times())
             .chain(self.pod_timer)
             .chain(self.outage_deadlines())
-            .chain(self.drains.retries.values().copied())
+            .chain(self.drains.deadlines())
             .chain([
                 self.wait_until,
                 self.active_faults.server_down,

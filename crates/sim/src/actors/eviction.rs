@@ -3,10 +3,12 @@
 //! The allowance of a budget is computed from the stored pods on demand, as if the disruption
 //! controller had always just updated its status.
 
+use std::collections::BTreeMap;
+
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::{Write, is_ready, number, placement, uid};
+use super::{Write, controller, is_ready, number, placement, uid};
 use crate::apiserver::{Key, Kind, Store, is_terminating};
 
 /// The client that deletes a pod for the Eviction API.
@@ -46,15 +48,18 @@ pub fn evict(store: &mut Store, eviction: &Eviction) -> Reply {
     Reply::Done
 }
 
-/// Returns whether the budgets let a pod be evicted now. Of the policies for unready pods, only
-/// `AlwaysAllow` is modeled.
+/// Returns whether the budgets let a pod be evicted now.
 pub fn is_allowed(store: &Store, pod: &Value) -> bool {
     if pod["status"]["phase"] != "Running" || is_terminating(pod) {
         return true;
     }
     match budgets_of(store, pod).as_slice() {
         [] => true,
-        [budget] => !is_ready(pod) || disruptions_allowed(store, budget) > 0,
+        [budget] if is_ready(pod) => disruptions_allowed(store, budget) > 0,
+        [budget] => {
+            budget["spec"]["unhealthyPodEvictionPolicy"] == "AlwaysAllow"
+                || surplus_pods(store, budget) >= 0
+        }
         _ => false,
     }
 }
@@ -68,13 +73,43 @@ pub(super) fn budgets_of<'a>(store: &'a Store, pod: &Value) -> Vec<&'a Value> {
         .collect()
 }
 
-/// Returns `status.disruptionsAllowed` of a budget with an absolute `minAvailable`.
+/// Returns `status.disruptionsAllowed` of a budget with an absolute limit.
 pub(super) fn disruptions_allowed(store: &Store, budget: &Value) -> i64 {
-    let healthy = store
-        .list(Kind::Pod)
-        .filter(|(_, pod)| selects(budget, pod) && is_ready(pod) && !is_terminating(pod))
-        .count();
-    (healthy as i64 - number(budget, "/spec/minAvailable")).max(0)
+    surplus_pods(store, budget).max(0)
+}
+
+/// Returns how many more healthy pods a budget has than it requires.
+fn surplus_pods(store: &Store, budget: &Value) -> i64 {
+    let pods = store.list(Kind::Pod).map(|(_, pod)| &**pod);
+    let pods = Vec::from_iter(pods.filter(|pod| selects(budget, pod)));
+    let healthy = pods
+        .iter()
+        .filter(|pod| is_ready(pod) && !is_terminating(pod));
+    let required = match budget["spec"]["maxUnavailable"].as_i64() {
+        Some(max_unavailable) => (expected_pods(store, &pods) - max_unavailable).max(0),
+        None => number(budget, "/spec/minAvailable"),
+    };
+    healthy.count() as i64 - required
+}
+
+/// Adds up the replicas of the StatefulSets and Deployments that `pods` belong to.
+fn expected_pods(store: &Store, pods: &[&Value]) -> i64 {
+    let owner = |kind, object: &Value| {
+        let id = controller(object)?["uid"].as_str()?;
+        let (_, found) = store.list(kind).find(|(_, owner)| uid(owner) == id)?;
+        Some(&**found)
+    };
+    let mut replicas = BTreeMap::new();
+    for &pod in pods {
+        let workload = match owner(Kind::ReplicaSet, pod) {
+            Some(replica_set) => owner(Kind::Deployment, replica_set),
+            None => owner(Kind::StatefulSet, pod),
+        };
+        if let Some(workload) = workload {
+            replicas.insert(uid(workload), number(workload, "/spec/replicas"));
+        }
+    }
+    replicas.values().sum()
 }
 
 fn selects(budget: &Value, pod: &Value) -> bool {

@@ -91,6 +91,11 @@ fn true_since(pod: &Value, kind: &str) -> Option<Timestamp> {
     condition["lastTransitionTime"].as_str()?.parse().ok()
 }
 
+/// Returns the time at which the scheduler bound a pod.
+pub fn bound_at(pod: &Value) -> Option<Timestamp> {
+    true_since(pod, "PodScheduled")
+}
+
 /// Returns the time at which a ready pod has been ready for `seconds`.
 pub fn available_at(pod: &Value, seconds: i64) -> Option<Timestamp> {
     Some(true_since(pod, READY)? + SignedDuration::from_secs(seconds))

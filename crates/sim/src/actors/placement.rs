@@ -3,6 +3,7 @@
 
 use serde_json::Value;
 
+use super::kubelet::is_condition_true;
 use super::label;
 use super::scheduler::{is_live, node_name};
 use crate::apiserver::{Key, Kind, Store};
@@ -36,29 +37,33 @@ pub fn fits(store: &Store, key: &Key, node: &str) -> bool {
     let mut desired = selector.into_iter().flatten();
     desired.all(|(name, value)| domain(node, name) == *value)
         && terms(pod, "podAffinity").all(|term| {
-            let found = others().filter(|(other, _)| selects(term, other));
+            let found = others().filter(|(other, _)| selects(term, pod, other));
             let placements: Vec<&str> = found.map(|(_, peer_node)| peer_node).collect();
             // The first pod that matches its own affinity term can be placed anywhere.
-            let is_first = placements.is_empty() && selects(term, pod);
+            let is_first = placements.is_empty() && selects(term, pod, pod);
             is_first
                 || placements
                     .iter()
                     .any(|peer_node| is_same_domain(term, peer_node))
         })
         && terms(pod, "podAntiAffinity").all(|term| {
-            !others()
-                .any(|(other, peer_node)| selects(term, other) && is_same_domain(term, peer_node))
+            !others().any(|(other, peer_node)| {
+                selects(term, pod, other) && is_same_domain(term, peer_node)
+            })
         })
         && others().all(|(other, peer_node)| {
             terms(other, "podAntiAffinity")
-                .all(|term| !selects(term, pod) || !is_same_domain(term, peer_node))
+                .all(|term| !selects(term, other, pod) || !is_same_domain(term, peer_node))
         })
 }
 
-/// Returns whether a node is cordoned or tainted. Tolerations are not modeled.
+/// Returns whether a node is cordoned, tainted or not ready. Tolerations are not modeled.
 fn repels_pods(node: &Value) -> bool {
     let mut taints = node["spec"]["taints"].as_array().into_iter().flatten();
-    node["spec"]["unschedulable"] == true || taints.any(|taint| taint["effect"] == "NoSchedule")
+    let is_lost = node["status"]["conditions"].is_array() && !is_condition_true(node, "Ready");
+    is_lost
+        || node["spec"]["unschedulable"] == true
+        || taints.any(|taint| taint["effect"] == "NoSchedule")
 }
 
 /// Returns the sum of the weights of a pod's preferred node affinity terms that a node matches.
@@ -87,8 +92,11 @@ fn terms<'a>(pod: &'a Value, kind: &str) -> impl Iterator<Item = &'a Value> {
     terms.into_iter().flatten()
 }
 
-fn selects(term: &Value, pod: &Value) -> bool {
-    matches(&term["labelSelector"], pod)
+/// Returns whether an affinity term of the pod `owner` selects `pod`.
+fn selects(term: &Value, owner: &Value, pod: &Value) -> bool {
+    let keys = term["matchLabelKeys"].as_array().into_iter().flatten();
+    let mut keys = keys.filter_map(Value::as_str);
+    matches(&term["labelSelector"], pod) && keys.all(|key| label(owner, key) == label(pod, key))
 }
 
 /// Returns whether the labels of an object satisfy a selector.

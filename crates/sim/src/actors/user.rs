@@ -117,12 +117,23 @@ pub enum UserAction {
     UntilRolloutStep(usize),
     /// Waits until fault injection has ended and the cluster has converged, then checks it.
     Settle,
+    /// Ends the run, whether or not the cluster has converged.
+    Stop,
     /// Waits until the DisaggregatedSet or LeaderWorkerSet reports Available, even under faults.
     UntilAvailable,
     /// Waits like [`Self::UntilAvailable`], until the set also reports DisruptionProtected.
     UntilProtected,
     /// Starts `kubectl drain` for the node with this name. Requires `Setup::node_capacity`.
     Drain(&'static str),
+    /// Makes a node schedulable again this long after its drain has ended. The script continues.
+    UncordonAfterDrain(&'static str, u64),
+    /// Interrupts the drain of a node, and uncordons it.
+    CancelDrain(&'static str),
+    /// Makes a node unreachable for a while.
+    LoseNode(&'static str, u64),
+    /// Binds the pending pods to these nodes, which has an entry for each pod: group by group, the
+    /// leader first. The layout is then the same for every seed.
+    BindInOrder(Vec<&'static str>),
     /// Makes the node autoscaler replace the node with this name. Requires `Setup::node_capacity`.
     Drift(&'static str),
     /// Stops all managers, and with them the webhooks, for a while.
@@ -135,6 +146,8 @@ pub enum UserAction {
     Pod(Key, Event),
     /// Disrupts the pod selected by its group (0 has the oldest leader) and its worker index.
     DisruptPod(usize, usize, PodFault),
+    /// Disrupts the pod with the lowest worker index on a node.
+    DisruptPodOn(&'static str, PodFault),
     /// Kills the `lws-manager` replica that runs the controllers.
     CrashManager,
     /// Shuts the active manager down gracefully. Requires leader election.

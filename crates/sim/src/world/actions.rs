@@ -49,7 +49,7 @@ impl World {
             }
         }
         match self.user_actions.front() {
-            Some(UserAction::Settle) | None => {}
+            Some(UserAction::Settle | UserAction::Stop) | None => {}
             Some(_) if self.now < self.wait_until => {}
             Some(UserAction::UntilAvailable) if !self.reports("Available") => {}
             Some(UserAction::UntilProtected)
@@ -255,8 +255,8 @@ impl World {
             .collect()
     }
 
-    /// Returns whether an action is delayed by backoff, termination time, capacity or a node
-    /// outage.
+    /// Returns whether an action is delayed by backoff, load or termination time, capacity or a
+    /// node outage.
     fn is_waiting(&self, action: &Action) -> bool {
         let capacity = self.setup.capacity;
         match action {
@@ -264,6 +264,10 @@ impl World {
             Action::Kubelet(_, Event::Bind) => !capacity.can_bind_pod(&self.store),
             Action::Kubelet(key, Event::Restart) => {
                 let due = self.store.get(key).and_then(|pod| kubelet::crash_time(pod));
+                due.is_some_and(|due| due > self.store.now())
+            }
+            Action::Kubelet(key, Event::Ready) => {
+                let due = self.store.get(key).and_then(|pod| self.load_time(pod));
                 due.is_some_and(|due| due > self.store.now())
             }
             Action::Kubelet(key, Event::Exit) => {

@@ -103,6 +103,9 @@ impl World {
     /// # Errors
     /// The first violation.
     pub fn check_converged(&self) -> Result<(), Violation> {
+        if self.setup.standalone {
+            return Ok(());
+        }
         let mut namespaces = self.store.list(Kind::Namespace);
         if let Some((key, _)) = namespaces.find(|(_, namespace)| is_terminating(namespace)) {
             return Invariant::DeletionCompletes.fail(format!("{key} is still terminating"));

@@ -6,6 +6,7 @@ use jiff::{SignedDuration, Timestamp};
 use lws_api::names::label as names;
 use serde_json::{Value, json};
 
+use super::nodes::OutageKind;
 use super::{NODES, World, wall_time};
 use crate::actors::capacity::Capacity;
 use crate::actors::kubelet::Event;
@@ -116,8 +117,16 @@ impl World {
         pods.filter_map(|(key, _)| self.exit_time(key)).collect()
     }
 
-    /// Returns the next time at which a container crashes or a ReplicaSet counts a pod as
-    /// available.
+    /// Returns the time at which a bound pod has loaded, if that takes any time.
+    pub(super) fn load_time(&self, pod: &Value) -> Option<Timestamp> {
+        match self.setup.load_seconds {
+            0 => None,
+            seconds => Some(kubelet::bound_at(pod)? + SignedDuration::from_secs(seconds)),
+        }
+    }
+
+    /// Returns the next time at which a container has loaded or crashes, or a ReplicaSet counts a
+    /// pod as available.
     pub(super) fn next_pod_timer(&self) -> Option<Duration> {
         let pods = || self.store.list(Kind::Pod).map(|(_, pod)| &**pod);
         let available = self
@@ -126,7 +135,9 @@ impl World {
             .map(|(_, rs)| number(rs, "/spec/minReadySeconds"))
             .filter(|seconds| *seconds > 0)
             .flat_map(|seconds| pods().filter_map(move |pod| kubelet::available_at(pod, seconds)));
-        let times = available.chain(pods().filter_map(kubelet::crash_time));
+        let times = available
+            .chain(pods().filter_map(|pod| self.load_time(pod)))
+            .chain(pods().filter_map(kubelet::crash_time));
         let next = times.filter(|time| *time > self.store.now()).min()?;
         Duration::try_from(next.duration_since(wall_time(Duration::ZERO))).ok()
     }
@@ -183,10 +194,19 @@ impl World {
             }
             UserAction::Pod(key, event) => self.kubelet(&key, event),
             UserAction::DisruptPod(group, worker, fault) => self.disrupt_pod(group, worker, fault),
+            UserAction::DisruptPodOn(node, fault) => self.disrupt_pod_on(node, fault),
+            UserAction::BindInOrder(nodes) => self.bind_in_order(&nodes),
+            UserAction::LoseNode(node, seconds) => {
+                self.start_outage(node, OutageKind::Partition, seconds)
+            }
             UserAction::CrashManager => self.crash_active_manager(),
             UserAction::StopManager => self.shut_down_active_manager(),
             UserAction::StopAllManagers(seconds) => self.stop_managers_until(after(seconds)),
             UserAction::Drain(node) => self.start_drain(node),
+            UserAction::UncordonAfterDrain(node, seconds) => {
+                self.drains.plan_return(node, Duration::from_secs(seconds))
+            }
+            UserAction::CancelDrain(node) => self.cancel_drain(node),
             UserAction::Drift(node) => self.write("user", node_autoscaler::drift(node)),
             UserAction::RejectPods(seconds) => self.active_faults.pods_rejected = after(seconds),
             UserAction::FailRequests(seconds) => self.active_faults.requests_fail = after(seconds),
@@ -199,6 +219,7 @@ impl World {
                 }
             }
             UserAction::Settle
+            | UserAction::Stop
             | UserAction::UntilAvailable
             | UserAction::UntilProtected
             | UserAction::UntilRolloutStep(_) => {}

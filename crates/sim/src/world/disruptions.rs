@@ -19,6 +19,7 @@ use crate::actors::node_autoscaler::{self, Operation};
 use crate::actors::scheduler::{node_name, pods_on};
 use crate::actors::{Write, preemption, uid};
 use crate::apiserver::{Key, Kind};
+use crate::invariants::{Violation, WriteContext};
 use crate::mutants::Mutant;
 
 /// The time after which a client repeats a refused eviction.
@@ -29,8 +30,15 @@ const RETRY_PERIOD: Duration = Duration::from_secs(5);
 pub(super) struct Drains {
     /// The nodes on which `kubectl drain` was started.
     pub nodes: BTreeSet<&'static str>,
-    /// The pods that `kubectl drain` has yet to evict. It lists them once, and evicts them by name.
-    pending: BTreeSet<Key>,
+    /// Those of them whose drain has neither ended nor been cancelled.
+    unfinished: BTreeSet<&'static str>,
+    /// The pods that `kubectl drain` has yet to evict, with their nodes. It lists them once, and
+    /// evicts them by name.
+    pending: BTreeSet<(Key, &'static str)>,
+    /// The time from the end of its drain until a node is uncordoned, if it ever is.
+    return_delays: BTreeMap<&'static str, Duration>,
+    /// The times at which drained nodes are uncordoned.
+    returns: BTreeMap<&'static str, Duration>,
     /// The UIDs of the pods whose eviction the autoscaler does not repeat. Karpenter stops after a
     /// 404 or a 409, even if the pod remains.
     finished: BTreeSet<String>,
@@ -38,16 +46,70 @@ pub(super) struct Drains {
     pub retries: BTreeMap<Key, Duration>,
 }
 
+impl Drains {
+    /// Makes a node schedulable again `delay` after its drain has ended.
+    pub fn plan_return(&mut self, node: &'static str, delay: Duration) {
+        self.return_delays.insert(node, delay);
+    }
+
+    /// Returns the times of the next retries and uncordons.
+    pub fn deadlines(&self) -> impl Iterator<Item = Duration> {
+        self.retries.values().chain(self.returns.values()).copied()
+    }
+}
+
 impl World {
+    /// Returns the nodes for which `kubectl drain` is still running.
+    pub fn unfinished_drains(&self) -> &BTreeSet<&'static str> {
+        &self.drains.unfinished
+    }
+
     /// Cordons a node and starts to evict its pods, as `kubectl drain` without a timeout does.
     pub(super) fn start_drain(&mut self, node: &'static str) {
         let cordon = json!({"spec": {"unschedulable": true}});
         self.write("user", Write::Patch(Key::new(Kind::Node, "", node), cordon));
         self.drains.nodes.insert(node);
-        let pods = pods_on(&self.store, node).map(|(key, _)| key.clone());
+        self.drains.unfinished.insert(node);
+        let pods = pods_on(&self.store, node).map(|(key, _)| (key.clone(), node));
         self.drains.pending.extend(pods);
         // Invalidate the cached actions, because a node that was cordoned already is not written.
         self.cached_actions.0 = 0;
+    }
+
+    /// Interrupts `kubectl drain`, and uncordons the node.
+    pub(super) fn cancel_drain(&mut self, node: &'static str) {
+        self.drains.unfinished.remove(node);
+        self.drains.pending.retain(|(_, other)| *other != node);
+        self.uncordon(node);
+        self.cached_actions.0 = 0;
+    }
+
+    /// Ends the drains of empty nodes, and uncordons the nodes that are due.
+    pub(super) fn sync_drains(&mut self) -> Result<(), Violation> {
+        for node in self.drains.unfinished.clone() {
+            let is_evicting = self.drains.pending.iter().any(|(_, other)| *other == node);
+            if is_evicting || pods_on(&self.store, node).next().is_some() {
+                continue;
+            }
+            self.drains.unfinished.remove(node);
+            if let Some(delay) = self.drains.return_delays.remove(node) {
+                self.drains.returns.insert(node, self.now + delay);
+            }
+        }
+        for (node, due) in self.drains.returns.clone() {
+            if due <= self.now {
+                self.drains.returns.remove(node);
+                self.uncordon(node);
+                self.check_commits(&WriteContext::default())?;
+            }
+        }
+        Ok(())
+    }
+
+    fn uncordon(&mut self, node: &'static str) {
+        self.drains.nodes.remove(node);
+        let patch = json!({"spec": {"unschedulable": null}});
+        self.write("user", Write::Patch(Key::new(Kind::Node, "", node), patch));
     }
 
     /// Stops all managers for a while. The pod webhook fails closed, so no pod of a set is created.
@@ -61,7 +123,7 @@ impl World {
 
     /// Returns the possible evictions, preemptions and writes of the node autoscaler.
     pub(super) fn disruption_actions(&self) -> Vec<(Action, Actor)> {
-        let by_kubectl = self.drains.pending.iter().map(|pod| {
+        let by_kubectl = self.drains.pending.iter().map(|(pod, _)| {
             Action::RequestEviction(Eviction {
                 pod: pod.clone(),
                 uid: None,
@@ -98,9 +160,11 @@ impl World {
             return;
         }
         match &request.uid {
-            Some(uid) => self.drains.finished.insert(uid.clone()),
-            None => self.drains.pending.remove(&request.pod),
-        };
+            Some(uid) => {
+                self.drains.finished.insert(uid.clone());
+            }
+            None => self.drains.pending.retain(|(pod, _)| *pod != request.pod),
+        }
         // Invalidate the cached actions, which may have changed without a write.
         self.cached_actions.0 = 0;
     }

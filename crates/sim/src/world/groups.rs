@@ -1,24 +1,62 @@
 //! Selects and disrupts the pods of leader-worker groups without knowing their names.
 
 use jiff::Timestamp;
-use lws_api::names::{annotation as names, label as labels};
-use serde_json::json;
+use lws_api::names::{annotation as names, ds_label, label as labels};
+use serde_json::{Value, json};
 
 use super::World;
 use super::nodes::OutageKind;
 use crate::actors::eviction::Eviction;
 use crate::actors::kubelet::{Event, UNREADY_LABEL, failures};
+use crate::actors::scheduler::{Operation, node_name, pods_on};
 use crate::actors::user::PodFault;
 use crate::actors::{Write, is_leader, label, uid};
 use crate::apiserver::{Cascade, Key, Kind, is_terminating, str_at};
-use crate::invariants::objects::starts_deletion;
+use crate::invariants::objects::{group_of, group_size, starts_deletion};
 
 impl World {
     /// Applies a fault to a pod of a group.
     pub(super) fn disrupt_pod(&mut self, group: usize, worker: usize, fault: PodFault) {
-        let Some(key) = self.find_pod(group, worker) else {
-            return;
-        };
+        if let Some(key) = self.find_pod(group, worker) {
+            self.apply_fault(key, fault);
+        }
+    }
+
+    /// Applies a fault to the pod with the lowest worker index on a node.
+    pub(super) fn disrupt_pod_on(&mut self, node: &str, fault: PodFault) {
+        let first = pods_on(&self.store, node).min_by_key(|(_, pod)| worker_index(pod));
+        if let Some((key, _)) = first {
+            self.apply_fault(key.clone(), fault);
+        }
+    }
+
+    /// Binds each pending pod to the entry of `nodes` for its group and worker index.
+    pub(super) fn bind_in_order(&mut self, nodes: &[&'static str]) {
+        let pods = || self.store.list(Kind::Pod);
+        let mut leaders = Vec::from_iter(pods().filter(|(_, pod)| is_leader(pod)));
+        leaders.sort_by_key(|(key, pod)| {
+            (
+                label(pod, ds_label::SLICE),
+                label(pod, ds_label::ROLE),
+                *key,
+            )
+        });
+        let (mut first, mut placements) = (0, Vec::new());
+        for (_, leader) in leaders {
+            for (key, pod) in pods() {
+                if group_of(pod) == group_of(leader) && node_name(pod).is_none() {
+                    let node = nodes[first + worker_index(pod)];
+                    placements.push(Operation::Place(key.clone(), node.to_owned()));
+                }
+            }
+            first += group_size(leader) as usize;
+        }
+        for placement in placements {
+            self.schedule(placement);
+        }
+    }
+
+    fn apply_fault(&mut self, key: Key, fault: PodFault) {
         match fault {
             PodFault::Delete => self.delete("user", &key, Cascade::Background, None),
             PodFault::ForceDelete => self.delete("user", &key, Cascade::Background, Some(0)),
@@ -91,4 +129,8 @@ impl World {
         });
         deletions.map(|commit| uid(&commit.object)).collect()
     }
+}
+
+fn worker_index(pod: &Value) -> usize {
+    label(pod, labels::WORKER_INDEX).parse().unwrap_or(0)
 }

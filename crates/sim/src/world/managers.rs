@@ -12,9 +12,7 @@ use lws_core::runtime::COOLDOWN;
 use serde_json::json;
 
 use super::{CrashPoint, MANAGERS, World};
-use crate::actors::Write;
 use crate::actors::eviction::{Eviction, Reply};
-use crate::actors::scheduler::is_gated;
 use crate::apiserver::{Deletion, Key, Kind, Response, api};
 use crate::invariants::{Invariant, Violation, WriteContext, check_decision};
 use crate::mutants::Mutant;
@@ -333,9 +331,6 @@ impl World {
             }
             None => self.send_to_store(by, request),
         };
-        if reason == Some(Reason::GateRemoved) && self.setup.mutation.is(Mutant::OpensAllGates) {
-            self.open_all_gates(by);
-        }
         if self.store.log().len() > self.checked_commits {
             self.check_lease_holder(index)?;
             let text = format!(
@@ -443,16 +438,6 @@ impl World {
             return Err(api::rejected("exceeded quota: pods".to_owned()));
         }
         api::perform(&mut self.store, by, request)
-    }
-
-    fn open_all_gates(&mut self, by: &'static str) {
-        let gated = self.store.list(Kind::Pod).filter(|(_, pod)| is_gated(pod));
-        for key in Vec::from_iter(gated.map(|(key, _)| key.clone())) {
-            self.write(
-                by,
-                Write::Patch(key, json!({"spec": {"schedulingGates": null}})),
-            );
-        }
     }
 
     fn random_request_fault(&mut self, request: &Request) -> Option<&'static str> {

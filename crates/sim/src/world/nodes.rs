@@ -43,8 +43,18 @@ impl World {
     /// Starts an outage of a pod's node.
     pub(super) fn lose_node(&mut self, pod: &Key, kind: OutageKind, seconds: u64) {
         let name = self.store.get(pod).and_then(|pod| node_name(pod));
-        let node = NODES.into_iter().find(|node| name == Some(*node));
-        self.active_faults.outage = node.map(|node| NodeOutage {
+        match NODES.into_iter().find(|node| name == Some(*node)) {
+            Some(node) => self.start_outage(node, kind, seconds),
+            None => {
+                self.active_faults.outage = None;
+                self.cached_actions.0 = 0;
+            }
+        }
+    }
+
+    /// Starts an outage of a node, which ends that of any other.
+    pub(super) fn start_outage(&mut self, node: &'static str, kind: OutageKind, seconds: u64) {
+        self.active_faults.outage = Some(NodeOutage {
             node,
             kind,
             since: self.now,

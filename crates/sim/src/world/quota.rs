@@ -43,6 +43,9 @@ impl World {
         if self.setup.mutation.is(Mutant::DeniesAllLeaders) {
             return is_leader(pod) && lacks_room(&self.store);
         }
+        if self.setup.mutation.is(Mutant::IgnoresStartOrder) {
+            return false;
+        }
         let Some(manager) = self.processes.iter().flatten().next() else {
             return false;
         };

@@ -23,6 +23,8 @@ pub struct Setup {
     pub faults: Faults,
     /// Number of initial steps during which faults are injected.
     pub fault_steps: u64,
+    /// Number of further steps within which the run must end.
+    pub max_steps: u64,
     /// Number of manager replicas, at most two.
     pub processes: usize,
     /// Enables the `MaxUnavailableStatefulSet` feature gate.
@@ -33,6 +35,8 @@ pub struct Setup {
     pub mutation: Mutation,
     /// Prints every step.
     pub trace: bool,
+    /// Time from the binding of a pod until its containers can be ready. Requires `node_capacity`.
+    pub load_seconds: i64,
     /// Time that containers take to exit.
     pub termination_seconds: u64,
     /// First group index whose pods get a third-party scheduling gate.
@@ -72,11 +76,13 @@ impl Default for Setup {
             user_actions: Vec::new(),
             faults: Faults::default(),
             fault_steps: 0,
+            max_steps: 30_000,
             processes: 1,
             max_unavailable_gate: true,
             crash: None,
             mutation: Mutation::default(),
             trace: false,
+            load_seconds: 0,
             termination_seconds: 0,
             gated_from: None,
             capacity: Capacity::Unlimited,

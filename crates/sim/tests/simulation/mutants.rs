@@ -49,7 +49,7 @@ const DETECTIONS: &[(Mutant, Invariant, &str)] = &[
     (SkipsLastGroup, RolloutCompletes, "ordinal/rollout"),
     (NeverYields, GroupsThatFitServe, "yields/ordinal_leader_ready"),
     (YieldsWithoutChecks, JustifiedPodDeletion, "yields/ordinal_room_appears_while_the_pod_watch_stalls"),
-    (OpensAllGates, StartLimit, "combined/random"),
+    (IgnoresStartOrder, StartLimit, "combined/random"),
     (DeniesAllLeaders, RecoveryFirst, "combined/random"),
     (SkipsDisruptionBudgets, DisruptionBudget, "drains/two_drains_at_once"),
     (SkipsDisruptionBudgets, DisruptionBudget, "drains/preemption_with_other_victims"),

@@ -26,7 +26,7 @@ pub struct GateSnapshot {
     /// `restartBackoff`.
     pub(crate) after_rejection: BTreeSet<Uid>,
     /// The order of the rollout, if there is one.
-    pub(crate) order: Option<StartOrder>,
+    pub order: Option<StartOrder>,
     /// See [`order::is_quota_needed`].
     pub(crate) is_quota_needed: bool,
 }

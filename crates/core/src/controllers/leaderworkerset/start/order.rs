@@ -23,7 +23,7 @@ use crate::plan::denial::START_ORDER_DENIAL;
 /// No other rollout has an order. Without surge, no more groups exist than had room before. With
 /// `maxUnavailable: 0`, no room is freed, and a node autoscaler must see all pending pods.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct StartOrder {
+pub struct StartOrder {
     template: NewTemplate,
     /// The old groups that the rollout has removed so far. A scale-up adds nothing, so its groups
     /// start one after another, unless the partition is reached or `scaleUpDuringRollout` is
@@ -42,7 +42,7 @@ pub(crate) struct StartOrder {
 
 /// The limit that keeps the next group of a rollout from starting.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum OrderLimit {
+pub enum OrderLimit {
     /// The freed room is taken, and an earlier group still lacks nodes.
     EarlierGroup,
     /// The group could take the room that this role of its slice frees for itself.

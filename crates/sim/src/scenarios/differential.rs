@@ -1,0 +1,80 @@
+//! Checks that the policies never leave a user worse off than without them.
+//!
+//! Each [`Story`] runs with its policies, and again as the *control*: without extensions and
+//! without the order of starts. The outcomes are compared at rest, and no room is added. So these
+//! scenarios need no idea of what should finish, and check no invariant.
+
+mod examples;
+mod outcome;
+mod story;
+
+use self::outcome::{Outcome, Regression};
+use self::story::Story;
+use super::prelude::*;
+use crate::runner::simulate;
+
+/// The number of schedules of the control that must agree, because one can be lucky. All of them
+/// run only for a story that fails.
+const CONTROL_SCHEDULES: u64 = 40;
+
+pub fn scenarios() -> Vec<Scenario> {
+    let mut scenarios = vec![Scenario::random("random", [40, 2_000], |rng| {
+        compared(Story::random(rng))
+    })];
+    for (name, story) in examples::all() {
+        scenarios.push(Scenario::seeded(name, [4, 24], move |seed| {
+            compared(story(seed)).seed(seed)
+        }));
+    }
+    scenarios
+}
+
+/// Runs a story with its policies, and checks the outcome against the control.
+fn compared(story: Story) -> Case {
+    story.with_policies().check(move |world: &World| {
+        let outcome = Outcome::of(world, &story);
+        let (mut regressions, mut control) = (Regression::ALL.to_vec(), None);
+        for seed in 0..CONTROL_SCHEDULES {
+            let run = run_control(&story, &outcome, seed)?;
+            regressions.retain(|it| {
+                it.is_shown(&outcome, &run) && !is_intended(*it, &story, &outcome, &run)
+            });
+            if regressions.is_empty() {
+                return Ok(());
+            }
+            control = Some(run);
+        }
+        Err(format!(
+            "{regressions:?} in {story:?}\nwith policies: {outcome:?}\ncontrol: {control:?}"
+        ))
+    })
+}
+
+/// Runs the control. A node returns only if its drain has also ended with the policies, so that the
+/// control has no more room.
+fn run_control(story: &Story, outcome: &Outcome, seed: u64) -> Result<Outcome, String> {
+    let case = story.control(&outcome.waiting_drains).seed(seed);
+    let (world, result) = simulate(&case.setup);
+    result.map_err(|violation| format!("the control failed: {}", violation.message))?;
+    Ok(Outcome::of(&world, story))
+}
+
+/// The intended differences. `docs/design/testing.md` lists the same ones.
+fn is_intended(
+    regression: Regression,
+    story: &Story,
+    outcome: &Outcome,
+    control: &Outcome,
+) -> bool {
+    match regression {
+        // A budget keeps a drain waiting while another group is down, and has nowhere to go.
+        Regression::DrainWaits => outcome.lacks_groups && control.lacks_groups,
+        // Nothing tells whether a lost node will return, so a Hash group leaves it after
+        // `nodeLost.afterSeconds`.
+        Regression::NeedlessRestart => story.is_hash && story.loses_node(),
+        Regression::RolloutWaits
+        | Regression::FewerGroupsServe
+        | Regression::MorePodsHaveNodes
+        | Regression::ExtraPodsStay => false,
+    }
+}
