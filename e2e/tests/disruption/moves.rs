@@ -10,7 +10,7 @@ use lws_api::names::label;
 use lws_e2e::Shape::{Disaggregated, Hash, Ordinal};
 use lws_e2e::{Kind, LwsBuilder, Object, Shape, TestContext, on_shared_cluster};
 use lws_testenv::{DELETE_AFTER, START_AFTER};
-use serde_json::json;
+use serde_json::{Value, json};
 
 /// The shapes and groups of the sets that have one group per role.
 const SINGLE_GROUPS: [(Shape, u32); 3] = [(Ordinal, 1), (Hash, 1), (Disaggregated, 2)];
@@ -36,6 +36,17 @@ fn slow_set(ctx: &TestContext, groups: u32, max_unavailable: u32) -> LwsBuilder 
     let load = format!("{}s", RETRY + 1);
     set(ctx, groups, max_unavailable, LONG_WAIT)
         .pod(json!({"metadata": {"annotations": {START_AFTER: load}}}))
+}
+
+fn wait_of(seconds: u64) -> Value {
+    json!({"disruptionPolicy": {"waitForReplacementSeconds": seconds}})
+}
+
+/// Returns the name and the node of a pod of the group with this position among those that serve.
+fn member(ctx: &TestContext, group: usize, worker: usize) -> (String, String) {
+    let state = ctx.state();
+    let pod = state.serving_groups()[group][worker];
+    (pod.name().into(), pod.str_at("/spec/nodeName").into())
 }
 
 /// Creates the set, and returns the history position from which it serves.
@@ -181,8 +192,10 @@ async fn cancelled_drain_says_what_it_waited_for_and_leaves_only_the_old_group()
     on_shared_cluster(async |ctx| {
         ctx.for_every_case(3, SINGLE_GROUPS, async |ctx, (shape, groups)| {
             let old = ctx.add_gpu_nodes("old", 1, 2 * groups).await?;
-            let since = start(ctx, shape, set(ctx, groups, 1, SHORT_WAIT)).await?;
+            let set = slow_set(ctx, groups, 1).spec(wait_of(SHORT_WAIT));
+            let since = start(ctx, shape, set).await?;
             let pods: Vec<Object> = ctx.state().all(Kind::Pod).cloned().collect();
+            ctx.add_gpu_nodes("new", 1, 2 * groups).await?;
 
             let refusals = refused_drain(ctx, &old[0], RETRY - 1).await?;
             ensure!(refusals.contains("waiting at most "), "{refusals}");
@@ -191,7 +204,6 @@ async fn cancelled_drain_says_what_it_waited_for_and_leaves_only_the_old_group()
                 let text = format!("s for a replacement of group {name} to become available");
                 ensure!(refusals.contains(&text), "{refusals}");
             }
-            ctx.add_gpu_nodes("new", 1, 2 * groups).await?;
             ctx.kubectl(&["uncordon", &old[0]]).await?;
             ctx.wait_for("the spare groups serve", |state| {
                 state.serving_groups().len() == 2 * groups as usize
@@ -204,6 +216,102 @@ async fn cancelled_drain_says_what_it_waited_for_and_leaves_only_the_old_group()
                 ensure!(is_kept, "{} was removed", pod.name());
             }
             check_no_gap(ctx, since)
+        })
+        .await
+    })
+    .await
+}
+
+/// A budget with `maxUnavailable` expects as many pods as the workload asks for, spares included.
+#[tokio::test]
+async fn pending_spare_does_not_keep_the_users_own_budget_closed() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.for_every_shape(1, async |ctx, shape| {
+            ctx.add_gpu_nodes("old", 4, 1).await?;
+            let leaders = format!("--selector={}=0", label::WORKER_INDEX);
+            ctx.kubectl(&["create", "pdb", "own", "--max-unavailable=1", &leaders])
+                .await?;
+            start(ctx, shape, set(ctx, 2, 1, SHORT_WAIT)).await?;
+            let (_, node) = member(ctx, 0, 0);
+            drain(ctx, &node, SHORT_WAIT + 6 * RETRY).await?;
+            ctx.kubectl(&["uncordon", &node]).await?;
+            wait_for_moves_to_end(ctx, 2).await
+        })
+        .await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn spare_leaves_an_exact_quota_to_the_evicted_groups() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.for_every_shape(1, async |ctx, shape| {
+            let old = ctx.add_gpu_nodes("old", 1, 4).await?;
+            ctx.create_quota("pods=4").await?;
+            start(ctx, shape, set(ctx, 2, 1, SHORT_WAIT)).await?;
+            ctx.add_gpu_nodes("new", 1, 8).await?;
+            drain(ctx, &old[0], LONG_WAIT).await?;
+            wait_for_moves_to_end(ctx, 2).await
+        })
+        .await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn spare_leaves_an_exact_quota_to_a_group_that_crashes_during_the_wait() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.for_every_shape(1, async |ctx, shape| {
+            ctx.add_gpu_nodes("old", 6, 1).await?;
+            ctx.create_quota("pods=4").await?;
+            let set = set(ctx, 2, 1, 10 * LONG_WAIT).group(json!({"maxGroupRestarts": 1}));
+            start(ctx, shape, set).await?;
+            let ((_, node), (worker, _)) = (member(ctx, 0, 0), member(ctx, 1, 1));
+            refused_drain(ctx, &node, RETRY - 1).await?;
+            ctx.restart_container(&worker, "c").await?;
+            ctx.wait_for("the group is down", |state| {
+                state.serving_groups().len() == 1
+            })
+            .await?;
+            ctx.wait_for("it is back", |state| state.serving_groups().len() == 2)
+                .await
+        })
+        .await
+    })
+    .await
+}
+
+/// The spare takes the free nodes, and no drained node returns.
+#[tokio::test]
+async fn ordinal_spare_gives_its_nodes_to_an_index_that_finds_none() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let old = ctx.add_gpu_nodes("old", 2, 1).await?;
+        start(ctx, Ordinal, set(ctx, 1, 1, SHORT_WAIT)).await?;
+        ctx.add_gpu_nodes("spare", 2, 1).await?;
+        drain(ctx, &old[0], LONG_WAIT).await?;
+        wait_for_moves_to_end(ctx, 1).await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn ordinal_spare_of_a_cancelled_drain_does_not_hide_a_hung_group() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.add_gpu_nodes("old", 6, 1).await?;
+        start(ctx, Ordinal, set(ctx, 2, 1, SHORT_WAIT)).await?;
+        let (_, node) = member(ctx, 0, 0);
+        ctx.make_unready("llm-1-1").await?;
+        refused_drain(ctx, &node, RETRY - 1).await?;
+        ctx.kubectl(&["uncordon", &node]).await?;
+        ctx.wait_for("the spare exists", |state| {
+            state.pods_of("llm").count() == 6
+        })
+        .await?;
+        ctx.wait_for("it is gone, and the status shows the hung group", |state| {
+            let lws = state.lws("llm");
+            state.pods_of("llm").count() == 4
+                && !lws.is("Moving")
+                && lws.int_at("/status/readyReplicas") == 1
         })
         .await
     })

@@ -54,6 +54,11 @@ pub(crate) fn is_evictable(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
         && Limit::of(lws, cache).is_some_and(|limit| limit.min_available < limit.desired)
 }
 
+/// Returns whether the `disruptionPolicy` requires all desired groups to stay whole.
+pub(super) fn allows_no_disruption(lws: &Lws, cache: &Cache) -> bool {
+    Limit::of(lws, cache).is_some_and(|limit| limit.min_available >= limit.desired)
+}
+
 /// Returns whether all pods of a group are ready, and it has not failed.
 pub(super) fn is_whole(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
     let members: Vec<&Pod> = cache

@@ -16,11 +16,11 @@ use jiff::{SignedDuration, Timestamp};
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::ds_label;
 
-use super::groups::is_whole;
+use super::groups::{allows_no_disruption, is_whole};
 use crate::cache::{Cache, RoleScope};
 use crate::model::availability::until_next;
 use crate::model::numbers::{count, unsigned};
-use crate::model::{IgnoredContainers, Lws, Meta, Placement, Pod, clock, state};
+use crate::model::{IgnoredContainers, Lws, Members, Meta, Placement, Pod, clock, state};
 use crate::status::conditions::{STALLED, UPDATE_IN_PROGRESS, find_true};
 
 /// A mark outlasts the wait by at least this time, so that a retry finds the wait over. Clients
@@ -34,6 +34,10 @@ pub struct Moves {
     pub(crate) wait: SignedDuration,
     /// The set or its DisaggregatedSet has a rollout, whose limits leave no room for a spare.
     pub(crate) is_rolling: bool,
+    /// A group is marked, and the policy lets none go without a spare.
+    pub(crate) depends_on_spare: bool,
+    /// A group is marked, and a desired group of the set or its DisaggregatedSet lacks nodes.
+    pub(crate) lacks_nodes: bool,
     /// `spec.replicas`.
     pub(crate) desired: u32,
     /// The spare groups that the leader workload asks for.
@@ -54,11 +58,18 @@ pub(crate) struct MovableGroup {
     pub available_at: Option<Timestamp>,
     /// It has all the nodes that it needs for now.
     pub is_placed: bool,
+    /// The time from which it is *overdue*: it is not whole, and its start has made no progress for
+    /// `waitForReplacementSeconds`. `None` if it is whole, or has yet to ask for room.
+    pub overdue_at: Option<Timestamp>,
 }
 
 impl MovableGroup {
     pub fn is_available(&self, now: Timestamp) -> bool {
         self.available_at.is_some_and(|time| time <= now)
+    }
+
+    pub fn is_overdue(&self, now: Timestamp) -> bool {
+        self.overdue_at.is_some_and(|time| time <= now)
     }
 }
 
@@ -89,13 +100,11 @@ impl Moves {
             return Self::default();
         }
         let desired = unsigned(lws.spec.replicas());
+        let full_wait = SignedDuration::from_secs(seconds.unwrap_or(0).max(0).into());
         let ignored = IgnoredContainers::of(lws.spec.failure_policy.as_ref());
         let mut groups = Vec::new();
         for leader in cache.leaders_of(lws.key()) {
-            let index = match identity {
-                GroupIdentity::Ordinal => leader.meta.group_index(),
-                GroupIdentity::Hash => None,
-            };
+            let index = index_of(lws, leader);
             if !cache.is_member(lws, leader) || index >= Some(desired.saturating_add(spares)) {
                 continue;
             }
@@ -106,26 +115,31 @@ impl Moves {
             } else {
                 None
             };
+            let overdue_at = match available_at {
+                Some(_) => None,
+                None => last_progress(lws, &members).and_then(|it| it.checked_add(full_wait).ok()),
+            };
             groups.push(MovableGroup {
                 leader: leader.clone(),
                 index,
                 marked_at: state::eviction_requested_at(&leader.meta),
                 available_at,
-                is_placed: matches!(
-                    members.placement(lws),
-                    Placement::Placed | Placement::AwaitingLeader
-                ),
+                is_placed: is_placed(lws, &members),
+                overdue_at,
             });
         }
         groups.sort_by_key(|group| group.marked_at);
         let is_rolling = is_rolling(lws, workload, cache);
-        let wait = match seconds {
-            Some(seconds) if !needs_user(lws, is_rolling, cache) => seconds.max(0),
-            Some(_) | None => 0,
-        };
+        let is_marked = groups.iter().any(|group| group.marked_at.is_some());
         Self {
-            wait: SignedDuration::from_secs(wait.into()),
+            wait: if needs_user(lws, is_rolling, cache) {
+                SignedDuration::ZERO
+            } else {
+                full_wait
+            },
             is_rolling,
+            depends_on_spare: is_marked && allows_no_disruption(lws, cache),
+            lacks_nodes: is_marked && cache.peers_of(lws).any(|set| lacks_nodes(set, cache)),
             desired,
             spares,
             groups,
@@ -195,13 +209,60 @@ impl Moves {
         })
     }
 
-    /// Returns the delay until a wait ends or a mark expires.
+    /// Returns the delay until a wait ends, a mark expires or a group becomes overdue.
     pub(crate) fn requeue_after(&self, now: Timestamp) -> Option<Duration> {
         let marks = self.marked(now).filter_map(|group| group.marked_at);
         let ages = [self.wait, self.wait + self.expiry_delay()];
         let ends = marks.flat_map(|time| ages.map(|age| time.checked_add(age)));
-        until_next(ends.flatten(), now)
+        let groups = self.groups.iter().filter(|_| self.spares > 0);
+        let overdue = groups.filter_map(|group| group.overdue_at);
+        until_next(ends.flatten().chain(overdue), now)
     }
+}
+
+fn index_of(lws: &Lws, leader: &Pod) -> Option<u32> {
+    match lws.spec.group_identity() {
+        GroupIdentity::Ordinal => leader.meta.group_index(),
+        GroupIdentity::Hash => None,
+    }
+}
+
+fn is_placed(lws: &Lws, group: &Members) -> bool {
+    matches!(
+        group.placement(lws),
+        Placement::Placed | Placement::AwaitingLeader
+    )
+}
+
+/// Returns whether a desired group of `lws` asks for room, or is about to. An exhausted group never
+/// does.
+fn lacks_nodes(lws: &Lws, cache: &Cache) -> bool {
+    let desired = unsigned(lws.spec.replicas());
+    let settled = cache
+        .leaders_of(lws.key())
+        .filter(|leader| cache.is_member(lws, leader) && index_of(lws, leader) < Some(desired))
+        .filter(|leader| leader.is_exhausted() || is_placed(lws, &cache.members(leader)));
+    count(settled) < desired
+}
+
+/// Returns the last time at which a pod of a group was created, or got its answer from the
+/// scheduler. Returns `None` while the group is leaving, or the scheduler has yet to see its pods.
+fn last_progress(lws: &Lws, group: &Members) -> Option<Timestamp> {
+    let is_in_transit = matches!(
+        group.placement(lws),
+        Placement::Ended | Placement::Gated | Placement::Scheduling
+    );
+    if is_in_transit && !group.leader.is_exhausted() {
+        return None;
+    }
+    let times = group.pods().flat_map(|pod| {
+        [
+            pod.meta.creation_timestamp,
+            pod.unschedulable_since,
+            pod.conditions.scheduled_at(),
+        ]
+    });
+    times.flatten().max()
 }
 
 fn is_rolling(lws: &Lws, workload: Option<&Meta>, cache: &Cache) -> bool {

@@ -19,7 +19,7 @@ pub(super) struct HashSpares<'a> {
     pub replicas: u32,
     /// How many of those may start. The others only replace an evicted leader in its ReplicaSet.
     pub slots: u32,
-    /// The spares of cancelled drains, which the ReplicaSet should remove before any older group.
+    /// The spares that are withdrawn, which the ReplicaSet should remove before any older group.
     pub unneeded: Vec<&'a Pod>,
 }
 
@@ -36,30 +36,34 @@ pub(super) fn for_hash(moves: &Moves, limits: RolloutLimits, now: Timestamp) -> 
     let kept = slots.saturating_add(evicted).min(moves.spares);
     let replicas = slots.max(kept).min(moves.desired);
 
-    let leaders = moves.groups.iter().map(|group| &*group.leader);
-    let mut started: Vec<&Pod> = leaders
-        .filter(|leader| LeaderState::from_pod(leader) == LeaderState::Admitted)
+    let mut started: Vec<&MovableGroup> = moves
+        .groups
+        .iter()
+        .filter(|group| LeaderState::from_pod(&group.leader) == LeaderState::Admitted)
         .collect();
-    started.sort_by_cached_key(|leader| age(leader));
+    started.sort_by_cached_key(|group| (!group.is_placed, age(&group.leader)));
     let surplus = count(started.iter()).saturating_sub(moves.desired.saturating_add(replicas));
     let removed = moves.spares.saturating_sub(replicas).min(surplus);
     HashSpares {
         replicas,
         slots,
-        unneeded: (0..removed).filter_map(|_| started.pop()).collect(),
+        unneeded: (0..removed)
+            .filter_map(|_| Some(&*started.pop()?.leader))
+            .collect(),
     }
 }
 
 /// Returns the indexes to add to a StatefulSet without a rollout.
 ///
-/// A spare that has no nodes does not stay for an evicted index, whose room it could take.
+/// A spare stands in for an index that is on its way back. It does not if it has no nodes, or if
+/// the index is overdue, because the spare may then hold the very room that the index needs.
 pub(super) fn for_ordinal(moves: &Moves, limits: RolloutLimits, now: Timestamp) -> u32 {
-    let is_desired = |group: &&MovableGroup| group.index < Some(moves.desired);
-    let unavailable = moves
-        .desired
-        .saturating_sub(count(moves.available(now).filter(is_desired)));
+    let not_awaited = moves.groups.iter().filter(|group| {
+        group.index < Some(moves.desired) && (group.is_available(now) || group.is_overdue(now))
+    });
+    let returning = moves.desired.saturating_sub(count(not_awaited));
     let requested = requested(moves, limits, now);
-    let needed = usize::try_from(unavailable.saturating_add(requested)).unwrap_or(usize::MAX);
+    let needed = usize::try_from(returning.saturating_add(requested)).unwrap_or(usize::MAX);
     // A StatefulSet removes its highest indexes, so keeping a spare keeps those below it.
     let keeping = |is_useful: &dyn Fn(&MovableGroup) -> bool| {
         let useful = moves.groups.iter().filter(|group| is_useful(group));
@@ -77,14 +81,29 @@ pub(super) fn for_ordinal(moves: &Moves, limits: RolloutLimits, now: Timestamp) 
 
 /// Counts the spares for the groups that have yet to be evicted. An Ordinal spare gets none,
 /// because the index that it stands in for replaces it.
+///
+/// A spare that lacks nodes takes room and quota from other groups, and counts as unavailable in a
+/// user's own budget. So it is requested only while an eviction waits for it, and every desired
+/// group has its nodes.
 fn requested(moves: &Moves, limits: RolloutLimits, now: Timestamp) -> u32 {
     if moves.is_rolling {
         return 0;
     }
-    let waiting = moves
+    let placed = count(moves.groups.iter().filter(|group| group.is_placed));
+    let placed_spares = placed.saturating_sub(moves.desired);
+    let marked = moves
         .marked(now)
         .filter(|group| !group.leader.meta.is_terminating() && group.index < Some(moves.desired));
-    count(waiting)
-        .min(limits.max_surge.max(1))
-        .min(moves.desired)
+    let mut spares = 0_u32;
+    for group in marked {
+        let is_waiting = moves.depends_on_spare
+            || moves
+                .time_left(group, now)
+                .is_some_and(|it| it.is_positive());
+        // The oldest marks have the spares that are placed.
+        if spares < placed_spares || (is_waiting && !moves.lacks_nodes) {
+            spares += 1;
+        }
+    }
+    spares.min(limits.max_surge.max(1)).min(moves.desired)
 }

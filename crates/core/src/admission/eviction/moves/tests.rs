@@ -19,7 +19,8 @@ pub(crate) fn movable(replicas: u32) -> Builder<Lws> {
 }
 
 /// Caches `set` with a leader for each word of `groups`, oldest first. A word is a state, which may
-/// be followed by the second of a mark: `ready@-30` was marked 30 seconds ago.
+/// be followed by the second of a mark: `ready@-30` was marked 30 seconds ago. An `unready` leader
+/// has been so for long, and a `loading` one got its node 99 seconds ago.
 pub(crate) fn cluster(set: &Lws, spares: u32, groups: &str) -> Cache {
     let mut cache = Cache::default();
     cache.put(set.clone());
@@ -37,6 +38,9 @@ pub(crate) fn cluster(set: &Lws, spares: u32, groups: &str) -> Cache {
         let pod = match state {
             "pending" => pod,
             "gated" => pod.gated(),
+            "unschedulable" => pod.condition(scheduled("False", "Unschedulable", -100)),
+            "just-unschedulable" => pod.condition(scheduled("False", "Unschedulable", -99)),
+            "loading" => pod.on_node("n").condition(scheduled("True", "", -99)),
             "ready" => pod.on_node("n").ready_since(at(-600)),
             "just-ready" => pod.on_node("n").ready_since(NOW),
             "evicted" => pod.on_node("n").ready_since(at(-600)).terminating(),
@@ -45,6 +49,11 @@ pub(crate) fn cluster(set: &Lws, spares: u32, groups: &str) -> Cache {
         cache.put(pod.revision(&key_of(set)));
     }
     cache
+}
+
+fn scheduled(status: &str, reason: &str, since: i64) -> Value {
+    let since = at(since).to_string();
+    json!({"type": "PodScheduled", "status": status, "reason": reason, "lastTransitionTime": since})
 }
 
 /// Returns the merge patch that gives an object a condition that is True.

@@ -2,7 +2,7 @@
 //! the notation of groups.
 
 use lws_api::leaderworkerset::GroupIdentity;
-use lws_api::names::annotation;
+use lws_api::names::{annotation, ds_label};
 use serde_json::json;
 
 use super::fixture::{Reconciled, as_stored, key_of, reconcile, running};
@@ -16,7 +16,7 @@ use crate::plan::Reason;
 use crate::resources::leader_deployment::{DeploymentParameters, leader_deployment};
 use crate::resources::leader_template::LeaderTemplate;
 use crate::status::conditions::{AVAILABLE, MOVING, UPDATE_IN_PROGRESS};
-use crate::testing::{Builder, NOW, secs, step_reasons};
+use crate::testing::{Builder, CacheExt, NOW, lws, secs, step_reasons};
 
 fn observed(set: Builder<Lws>, spares: u32, groups: &str) -> (Moves, RolloutLimits) {
     let set = set.build();
@@ -65,16 +65,57 @@ fn each_mark_gets_a_spare_within_max_surge_and_none_during_a_rollout() {
 }
 
 #[test]
+fn spare_without_nodes_is_requested_only_while_its_eviction_waits_and_no_other_group_needs_room() {
+    let closed = || movable(2).spec(json!({"disruptionPolicy": {"maxUnavailable": 0}}));
+    for (set, groups, expected) in [
+        (movable(2), "ready@-99 ready pending", 1),
+        (movable(2), "ready@-100 ready pending", 0),
+        (movable(2), "ready@-100 ready loading", 1),
+        (movable(2), "ready@0 pending pending", 0),
+        (movable(2), "ready@0 evicted pending", 0),
+        (movable(2), "ready@0 loading pending", 1),
+        (movable(2), "ready@0 exhausted pending", 1),
+        (movable(2).max_surge(2), "ready@-100 ready@0 pending", 1),
+        (movable(2).max_surge(2), "ready@-100 ready@0 loading", 2),
+        // Only a spare can end this drain.
+        (closed(), "ready@-100 ready pending", 1),
+        (closed(), "ready@-100 pending pending", 0),
+    ] {
+        let (moves, limits) = observed(set.clone(), 1, groups);
+        assert_eq!(for_ordinal(&moves, limits, NOW), expected, "{groups}");
+        let (moves, limits) = observed(set.hash_identity(), 1, groups);
+        assert_eq!(for_hash(&moves, limits, NOW).replicas, expected, "{groups}");
+    }
+}
+
+#[test]
+fn spare_leaves_the_room_to_a_group_of_another_role() {
+    let child = |set: Builder<Lws>| {
+        set.label(ds_label::NAME, "ds")
+            .controlled_by("DisaggregatedSet", "ds", "ds-uid")
+    };
+    for (replicas, expected) in [(0, 1), (1, 0)] {
+        let set = child(movable(1)).build();
+        let mut cache = cluster(&set, 0, "ready@0");
+        cache.put(child(lws("peer").replicas(replicas)));
+        let limits = RolloutLimits::from_spec(&set.spec).unwrap();
+        let moves = Moves::observe(&set, &cache);
+        assert_eq!(for_ordinal(&moves, limits, NOW), expected, "{replicas}");
+    }
+}
+
+#[test]
 fn hash_replicas_stay_until_the_evicted_leader_is_gone() {
     for (desired, spares, groups, expected) in [
-        (1, 1, "ready@-100 pending", (1, 1, "")),
+        (1, 1, "ready@-99 pending", (1, 1, "")),
+        (1, 1, "pending ready@-100", (0, 0, "demo-0")),
         (1, 1, "evicted@0 ready gated", (1, 0, "")),
         (1, 1, "ready gated", (0, 0, "")),
         (1, 0, "evicted@0 gated", (0, 0, "")),
         (0, 1, "evicted@0 gated", (0, 0, "")),
         // The gated leader becomes the spare of the next group.
         (2, 1, "evicted@-1 ready@0 ready gated", (1, 1, "")),
-        // Only a cancelled drain, and no scale-down, chooses the group to remove.
+        // Only a withdrawn spare, and no scale-down, chooses the group to remove.
         (1, 1, "ready@-200 ready", (0, 0, "demo-1")),
         (1, 0, "ready ready", (0, 0, "")),
     ] {
@@ -87,11 +128,17 @@ fn hash_replicas_stay_until_the_evicted_leader_is_gone() {
 }
 
 #[test]
-fn ordinal_spare_with_nodes_stays_until_the_evicted_index_is_available() {
+fn ordinal_spare_with_nodes_stays_until_the_evicted_index_is_available_or_overdue() {
     for (desired, spares, groups, expected) in [
-        (1, 1, "ready@-100 pending", 1),
         (1, 1, "evicted@0 ready", 1),
+        (1, 1, "gated ready", 1),
         (1, 1, "pending unready", 1),
+        (1, 1, "just-unschedulable ready", 1),
+        (1, 1, "unschedulable ready", 0),
+        // An index that gets its nodes late has the whole wait to load.
+        (1, 1, "loading ready", 1),
+        (1, 1, "unready ready", 0),
+        (1, 1, "exhausted ready", 0),
         (1, 1, "just-ready ready", 1),
         (1, 1, "evicted@-100 pending", 0),
         (1, 1, "ready ready", 0),
@@ -100,9 +147,9 @@ fn ordinal_spare_with_nodes_stays_until_the_evicted_index_is_available() {
         // A scale-down removes the last group.
         (1, 0, "unready ready", 0),
         (0, 1, "ready", 0),
-        (2, 2, "unready ready ready ready", 1),
-        (2, 2, "unready ready unready ready", 2),
-        (2, 2, "unready ready@0 ready ready", 2),
+        (2, 2, "loading ready ready ready", 1),
+        (2, 2, "loading ready unready ready", 2),
+        (2, 2, "loading ready@0 ready ready", 2),
     ] {
         let set = movable(desired).spec(json!({"minReadySeconds": 10}));
         let (moves, limits) = observed(set, spares, groups);
@@ -112,10 +159,10 @@ fn ordinal_spare_with_nodes_stays_until_the_evicted_index_is_available() {
 }
 
 #[test]
-fn workload_records_its_spare_and_is_reconciled_when_the_wait_ends_or_the_mark_expires() {
+fn workload_records_its_spare_and_is_reconciled_when_the_wait_ends() {
     for (set, kind, groups) in [
         (movable(1), "StatefulSet", "ready@-99"),
-        (movable(1).hash_identity(), "Deployment", "ready@-199"),
+        (movable(1).hash_identity(), "Deployment", "ready@-99"),
     ] {
         let result = reconciled(set, 0, groups);
         let body = result.body(kind);
@@ -123,6 +170,14 @@ fn workload_records_its_spare_and_is_reconciled_when_the_wait_ends_or_the_mark_e
         let annotations = &body["metadata"]["annotations"];
         assert_eq!(annotations[annotation::SPARE_REPLICAS], "1", "{kind}");
         assert_eq!(result.plan.plan.requeue_after, Some(secs(1)), "{kind}");
+    }
+}
+
+#[test]
+fn set_is_reconciled_when_a_mark_expires_or_an_index_becomes_overdue() {
+    for groups in ["ready@-199 ready", "loading ready"] {
+        let result = reconciled(movable(1), 1, groups);
+        assert_eq!(result.plan.plan.requeue_after, Some(secs(1)), "{groups}");
     }
 }
 
