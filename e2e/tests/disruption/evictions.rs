@@ -104,15 +104,17 @@ async fn grace_period_of_an_eviction_reaches_each_worker() -> Result<()> {
 }
 
 #[tokio::test]
-async fn only_group_is_protected_while_it_loads() -> Result<()> {
+async fn group_that_does_not_serve_blocks_no_drain() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.for_every_shape(1, async |ctx, shape| {
             let policies = json!({
-                "disruptionPolicy": {"maxUnavailable": 0},
+                "disruptionPolicy": {"maxUnavailable": 0, "waitForReplacementSeconds": 900},
                 "failurePolicy": {"startupDeadlineSeconds": 3600},
             });
-            start(ctx, shape, set(ctx).spec(policies).manual_readiness()).await?;
-            assert_protected(ctx).await
+            let workers = start(ctx, shape, set(ctx).spec(policies).manual_readiness()).await?;
+            ctx.kubectl(&["drain", node(&workers[0]), "--timeout=60s"])
+                .await
+                .map(drop)
         })
         .await
     })

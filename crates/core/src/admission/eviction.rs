@@ -252,12 +252,6 @@ fn decide_for_group(
             "PodDisruptionBudget {budget} protects another pod of the group"
         ));
     }
-    if let Some(remaining) = groups::protected_startup(lws, leader, cache, now) {
-        return EvictionDecision::Refuse(format!(
-            "the group is loading, and disruptionPolicy needs it; its startup deadline is in {}s",
-            remaining.as_secs()
-        ));
-    }
     let loss = SliceLoss::of(lws, leader, cache);
     if loss == SliceLoss::Last {
         let message = "no other slice has a ready group of every role yet; to evict anyway, \

@@ -1,28 +1,26 @@
-//! Protects the groups that a PodDisruptionBudget cannot: it ignores unready pods, and knows only
-//! one role of a DisaggregatedSet.
+//! Decides which groups are whole, and protects the last slice of a DisaggregatedSet that answers.
+//! A PodDisruptionBudget cannot do that, because it knows only one role.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use jiff::{SignedDuration, Timestamp};
 use lws_api::names::{ds_label, label};
 
 use crate::cache::{Cache, RoleScope};
 use crate::model::numbers::{count, unsigned};
-use crate::model::{GroupView, IgnoredContainers, Lws, Members, Placement, Pod, state};
+use crate::model::{GroupView, IgnoredContainers, Lws, Members, Pod, state};
 use crate::plan::RecordedFailure;
 use crate::resources::disruption_budget;
 
 /// A `disruptionPolicy`, resolved for the groups of one LeaderWorkerSet or role.
-struct Limit<'a> {
-    sets: Vec<&'a Lws>,
+struct Limit {
     desired: u32,
     min_available: u32,
 }
 
-impl<'a> Limit<'a> {
+impl Limit {
     /// Returns `None` without a valid policy.
-    fn of(lws: &'a Lws, cache: &'a Cache) -> Option<Self> {
+    fn of(lws: &Lws, cache: &Cache) -> Option<Self> {
         let RoleScope { role, mut sets } = RoleScope::of(lws, cache);
         // The budget does not count the groups of a deleted child either.
         sets.retain(|set| !set.meta.is_terminating());
@@ -41,7 +39,6 @@ impl<'a> Limit<'a> {
         Some(Self {
             min_available: disruption_budget::min_available(policy?, desired)?,
             desired,
-            sets,
         })
     }
 }
@@ -85,41 +82,6 @@ fn has_failed(leader: &Pod) -> bool {
 fn whole_groups<'a>(lws: &'a Lws, cache: &'a Cache) -> impl Iterator<Item = &'a Arc<Pod>> {
     let leaders = cache.leaders_of(lws.key());
     leaders.filter(move |leader| is_whole(lws, leader, cache))
-}
-
-/// Returns the time until the startup deadline, if the group is loading and fewer groups are whole
-/// than its policy requires. This is what `unhealthyPodEvictionPolicy: IfHealthyBudget` does for
-/// pods.
-///
-/// Without that deadline, a group that loads cannot be told from one that hangs.
-pub(super) fn protected_startup(
-    lws: &Lws,
-    leader: &Arc<Pod>,
-    cache: &Cache,
-    now: Timestamp,
-) -> Option<SignedDuration> {
-    let deadline = lws.spec.failure_policy.as_ref()?.startup_deadline_seconds?;
-    let group = cache.members(leader);
-    let placed_at = match group.placement(lws) {
-        Placement::Placed => group.placed_at()?,
-        Placement::AwaitingLeader => leader.conditions.scheduled_at()?,
-        _ => return None,
-    };
-    let remaining =
-        SignedDuration::from_secs(deadline.into()).saturating_sub(now.duration_since(placed_at));
-    // The leader becomes ready a moment after all containers have.
-    let has_relapsed =
-        state::was_ready(&leader.meta) && !group.pods().all(|pod| pod.containers_ready);
-    if !remaining.is_positive()
-        || has_relapsed
-        || has_failed(leader)
-        || is_whole(lws, leader, cache)
-    {
-        return None;
-    }
-    let limit = Limit::of(lws, cache)?;
-    let whole = count(limit.sets.iter().flat_map(|set| whole_groups(set, cache)));
-    (whole < limit.min_available).then_some(remaining)
 }
 
 /// The effect of a group's eviction on the ability of its DisaggregatedSet to answer, which takes a

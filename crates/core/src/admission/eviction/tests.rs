@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::{EvictionDecision, EvictionRequest, decide, is_draining, refusal};
 use crate::cache::Cache;
-use crate::model::{Lws, Node, Pdb, Pod, state};
+use crate::model::{Lws, Node, Pdb, Pod};
 use crate::testing::{
     Builder, CacheExt, at, disaggregated_set, key, leader, leader_sts, lws, pod, worker, worker_sts,
 };
@@ -566,36 +566,21 @@ fn requested_grace_period_reaches_the_worker_once_its_leader_is_evicted() {
 }
 
 #[test]
-fn loading_group_is_protected_until_its_startup_deadline_if_the_policy_needs_it() {
-    let (was_ready, value) = state::encode_was_ready(&bound_leader().build().meta);
+fn group_that_does_not_serve_can_be_evicted_under_the_strictest_policy() {
     let in_backoff = bound_leader().annotation(annotation::GROUP_RECREATE_PENDING, "now");
-    for (case, leader, max_unavailable, deadline, expected) in [
-        ("loading", bound_leader(), 0, Some(100), true),
-        ("not needed", bound_leader(), 1, Some(100), false),
-        ("overdue", bound_leader(), 0, Some(99), false),
-        ("no deadline", bound_leader(), 0, None, false),
-        ("no node", bound_leader().on_node(""), 0, Some(100), false),
-        ("failed", in_backoff, 0, Some(100), false),
-        (
-            "hangs",
-            bound_leader().annotation(was_ready, value),
-            0,
-            Some(100),
-            false,
-        ),
+    for (case, leader) in [
+        ("starting", bound_leader()),
+        ("no node", bound_leader().on_node("")),
+        ("failed", in_backoff),
     ] {
         let mut cache = serving(lws("x").replicas(1).spec(json!({
-            "disruptionPolicy": {"maxUnavailable": max_unavailable},
-            "failurePolicy": {"startupDeadlineSeconds": deadline},
+            "disruptionPolicy": {"maxUnavailable": 0, "waitForReplacementSeconds": 900},
+            "failurePolicy": {"startupDeadlineSeconds": 3600},
         })));
         cache.put(leader.unready());
-        for pod in ["x-0", "x-0-1"] {
-            assert_eq!(
-                is_refused(&evict(&cache, pod, None, 99)),
-                expected,
-                "{case}"
-            );
-        }
+        let decisions = ["x-0", "x-0-1"].map(|pod| evict(&cache, pod, None, 99));
+        let expected = [EvictionDecision::Allow, evict_leader("a")];
+        assert_eq!(decisions, expected, "{case}");
     }
 }
 
