@@ -16,7 +16,8 @@ pub(super) enum Counting<'a> {
     Leader,
     /// The leader is evicted first, and then the pod, which has a more generous budget of its own.
     LeaderThenPod,
-    /// Only the pod is evicted, because its budget may allow less than that of the leader.
+    /// Only the pod is evicted, because its budget may allow less than that of the leader, or a
+    /// user's budget may keep a leader that does not serve.
     Pod,
     /// The closed budget with this name protects another pod of the group.
     Blocked(&'a str),
@@ -76,6 +77,17 @@ impl<'a> Budgets<'a> {
             {
                 return Counting::Blocked(&pdb.meta.key.name);
             }
+        }
+        // By default, a closed budget also keeps unready pods. A group that does not serve has no
+        // requests to finish, so its workers need not wait for such a leader.
+        let keeps_leader = |(pdb, selector): &&(&Pdb, PodSelector)| {
+            !pdb.is_managed() && pdb.is_closed() && selects(selector, &group.leader)
+        };
+        if !group.leader.ready
+            && !group.leader.meta.is_terminating()
+            && others.iter().any(keeps_leader)
+        {
+            return Counting::Pod;
         }
         let is_leader_limited = others
             .iter()

@@ -585,6 +585,26 @@ fn group_that_does_not_serve_can_be_evicted_under_the_strictest_policy() {
 }
 
 #[test]
+fn closed_budget_of_an_unready_leader_does_not_keep_its_workers() {
+    let unready = || bound_leader().unready();
+    for (case, leader, allowed, expected) in [
+        ("closed", unready(), 0, EvictionDecision::Allow),
+        ("open", unready(), 1, evict_leader("a")),
+        (
+            "leaving",
+            unready().terminating(),
+            0,
+            EvictionDecision::Wait,
+        ),
+    ] {
+        let mut cache = serving(protected());
+        cache.put(leader);
+        cache.put(selecting(pdb("mine", allowed), label::WORKER_INDEX, "0"));
+        assert_eq!(decide(&of_worker(None), &cache, at(0)), expected, "{case}");
+    }
+}
+
+#[test]
 fn last_slice_that_answers_is_kept_while_another_is_on_its_way_back() {
     let child = |role: &str, slice: u32| {
         let available = json!({"type": "Available", "status": "True", "reason": "r", "message": "", "lastTransitionTime": at(0)});

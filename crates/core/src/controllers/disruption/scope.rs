@@ -171,9 +171,10 @@ impl Scope {
             return group.reserve(members) > 0;
         }
         // A closed budget refuses to evict its healthy pods. That matters only if their eviction is
-        // not turned into that of a leader which the `group-ready` gate keeps unready.
+        // not turned into that of a leader which the `group-ready` gate keeps unready. If only
+        // workers are selected, a user's budget may keep even that leader.
         let recreates_groups = |lws: &Arc<Lws>| lws.spec.leader_worker_template.recreates_groups();
-        if !self.sets.iter().all(recreates_groups) {
+        if members == SelectedMembers::Workers || !self.sets.iter().all(recreates_groups) {
             return group.members.iter().any(|pod| is_healthy(pod));
         }
         group

@@ -242,6 +242,21 @@ fn broken_group_is_left_out_of_a_closed_budget_if_no_gate_lets_it_go() {
 }
 
 #[test]
+fn broken_group_is_left_out_of_a_closed_budget_if_the_user_has_one_for_the_leaders() {
+    let mut cache = running(protected(2, 1), &[2; 4]);
+    cache.put(group("x", 0, 2)[0].clone().unready());
+    let selector = json!({"matchLabels": {label::WORKER_INDEX: "0"}});
+    let metadata = json!({"namespace": "ns", "name": "mine"});
+    let mine = json!({"metadata": metadata, "spec": {"selector": selector}});
+    cache.put_json(Kind::PodDisruptionBudget, mine);
+    let pdb = created(&observe(&cache));
+    assert_eq!(
+        (selected(&pdb, &cache).len(), allowed(&pdb, &cache)),
+        (3, 0)
+    );
+}
+
+#[test]
 fn budget_selects_the_pods_that_users_budgets_leave() {
     let by = |key: &str, value: &str| json!({"matchLabels": {key: value}});
     let (leaders, workers) = (by(label::WORKER_INDEX, "0"), by(label::WORKER_INDEX, "1"));
