@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::scheduling::v1::PriorityClass;
 use kube::api::{Api, Patch, PatchParams};
 use lws_api::names::label;
-use lws_e2e::{Kind, NamespaceState, Object, TestContext, Verb, standalone_pod};
+use lws_e2e::{Kind, LwsBuilder, NamespaceState, Object, TestContext, Verb, standalone_pod};
 use serde_json::{Value, json};
 
 /// Many runs share two cores.
@@ -21,6 +21,21 @@ pub fn pod(ctx: &TestContext, image: &str, gpus: u32) -> Value {
     let mut pod = ctx.gpu_pod(gpus);
     pod["spec"]["containers"][0]["image"] = json!(image);
     pod
+}
+
+/// Keeps each group in one rack, which other groups may share.
+pub fn with_rack_affinity(lws: LwsBuilder) -> LwsBuilder {
+    let term = json!({
+        "topologyKey": "rack",
+        "labelSelector": {"matchLabels": {"app": "llm"}},
+        "matchLabelKeys": [label::GROUP_KEY],
+    });
+    lws.pod(json!({
+        "metadata": {"labels": {"app": "llm"}},
+        "spec": {"affinity": {"podAffinity": {
+            "requiredDuringSchedulingIgnoredDuringExecution": [term],
+        }}},
+    }))
 }
 
 /// Returns a patch for a pod template that lets its pods preempt batch pods.

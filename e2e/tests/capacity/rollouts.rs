@@ -3,12 +3,14 @@
 //! Fixtures and terms are defined in [`lws_e2e`].
 
 use anyhow::{Result, ensure};
-use lws_api::names::label;
+use lws_api::names::{annotation, label};
 use lws_e2e::{DsBuilder, GPU, Kind, LwsBuilder, Object, TestContext, on_shared_cluster};
 use lws_testenv::{DELETE_AFTER, MANUAL_STATUS};
 use serde_json::{Value, json};
 
-use super::fixtures::{NEW, OLD, ensure_nodes_kept, is_new, pod, wait_for_only};
+use super::fixtures::{
+    NEW, OLD, ensure_nodes_kept, is_new, pod, wait_for_only, with_rack_affinity,
+};
 
 /// The groups, pods per group and GPUs per pod of each role. One role is a LeaderWorkerSet, and two
 /// are a DisaggregatedSet.
@@ -183,6 +185,70 @@ async fn every_rollout_finishes_on_full_nodes() -> Result<()> {
 #[ignore = "suite capacity: many rollouts"]
 async fn every_rollout_finishes_under_a_full_quota() -> Result<()> {
     all_finish(matrix(Full::GpuQuota)).await
+}
+
+/// What keeps the pods of a group in one rack.
+#[derive(Clone, Copy, Debug)]
+enum Tie {
+    Affinity,
+    AffinityInRole,
+    ExclusiveSubgroup,
+}
+
+/// Three groups fill three racks, and the first new leader takes the only node of a fourth.
+async fn passes_a_stranded_group(ctx: &TestContext, (identity, tie): (&str, Tie)) -> Result<()> {
+    let manifest = |groups: i64, image: &str| -> Value {
+        let lws = LwsBuilder::new("llm", groups, 2)
+            .identity(identity)
+            .max_surge(1)
+            .max_unavailable(1)
+            .pod(pod(ctx, image, 1))
+            .pod(json!({"metadata": {"annotations": {DELETE_AFTER: "4s"}}}));
+        match tie {
+            Tie::Affinity => with_rack_affinity(lws).json(),
+            Tie::AffinityInRole => DsBuilder::new("llm", &[])
+                .role(
+                    "decode",
+                    json!({"spec": with_rack_affinity(lws).json()["spec"]}),
+                )
+                .into(),
+            Tie::ExclusiveSubgroup => lws
+                .metadata(json!({"annotations": {annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY: "rack"}}))
+                .group(json!({"subGroupPolicy": {"subGroupSize": 2}}))
+                .json(),
+        }
+    };
+    for (groups, rack) in [(1_u8, "a"), (2, "b"), (3, "c")] {
+        ctx.add_gpu_nodes(rack, 2, 1).await?;
+        ctx.apply(manifest(groups.into(), OLD)).await?;
+        wait_for_only(ctx, OLD, usize::from(groups) * 2).await?;
+    }
+    let small = ctx.add_gpu_nodes("small", 1, 1).await?;
+
+    ctx.apply(manifest(3, NEW)).await?;
+    ctx.wait_for("a new pod is in the small rack", |state| {
+        let mut pods = state.all(Kind::Pod);
+        pods.any(|pod| *pod.at("/spec/nodeName") == small[0])
+    })
+    .await?;
+    // Only an Ordinal surge index is removed. Any other group stays in the small rack.
+    if identity == "Ordinal" && !matches!(tie, Tie::AffinityInRole) {
+        return wait_for_only(ctx, NEW, 6).await;
+    }
+    ctx.wait_for("two new groups serve, and no old one is left", |state| {
+        state.all(Kind::Pod).all(is_new) && state.serving_groups().len() >= 2
+    })
+    .await
+}
+
+#[tokio::test]
+#[ignore = "suite capacity: many rollouts"]
+async fn rollout_passes_a_group_that_cannot_use_the_freed_room() -> Result<()> {
+    let mut cases = Vec::new();
+    for tie in [Tie::Affinity, Tie::AffinityInRole, Tie::ExclusiveSubgroup] {
+        cases.extend([("Ordinal", tie), ("Hash", tie)]);
+    }
+    on_shared_cluster(async |ctx| ctx.for_every_case(6, cases, passes_a_stranded_group).await).await
 }
 
 async fn fix_rolls_out(ctx: &TestContext, rollout: Rollout) -> Result<()> {

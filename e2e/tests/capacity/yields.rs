@@ -18,7 +18,7 @@ use lws_e2e::{
 };
 use serde_json::json;
 
-use super::fixtures::{TIMEOUT, serving_uids, wait_for_unschedulable};
+use super::fixtures::{TIMEOUT, serving_uids, wait_for_unschedulable, with_rack_affinity};
 
 const DEADLINE: Duration = Duration::from_secs(3);
 
@@ -31,21 +31,6 @@ fn set(ctx: &TestContext, name: &str, replicas: i64, size: i64) -> LwsBuilder {
 
 fn exclusive(lws: LwsBuilder) -> LwsBuilder {
     lws.spec(json!({"placementPolicy": {"type": "ExclusiveTopology", "topology": "rack"}}))
-}
-
-/// Keeps each group in one rack, which other groups may share.
-fn with_rack_affinity(lws: LwsBuilder) -> LwsBuilder {
-    let term = json!({
-        "topologyKey": "rack",
-        "labelSelector": {"matchLabels": {"app": "llm"}},
-        "matchLabelKeys": [label::GROUP_KEY],
-    });
-    lws.pod(json!({
-        "metadata": {"labels": {"app": "llm"}},
-        "spec": {"affinity": {"podAffinity": {
-            "requiredDuringSchedulingIgnoredDuringExecution": [term],
-        }}},
-    }))
 }
 
 async fn wait_for_serving(ctx: &TestContext, groups: usize) -> Result<()> {

@@ -222,6 +222,20 @@ impl Pod {
         self.is_unschedulable() && self.scheduler_message.to_lowercase().contains("volume")
     }
 
+    /// Returns whether the location of other pods keeps the pod from a node that has room, through
+    /// pod affinity, anti-affinity, topology spread or a shared ResourceClaim.
+    ///
+    /// As with [volumes](Self::lacks_volume), kube-scheduler reports these only for nodes on which
+    /// the pod's requests fit.
+    pub fn is_constrained_by_other_pods(&self) -> bool {
+        let reasons = [
+            "affinity rules",
+            "topology spread constraints",
+            "resourceclaim not available on the node",
+        ];
+        self.is_unschedulable() && reasons.iter().any(|it| self.scheduler_message.contains(it))
+    }
+
     /// Returns whether the pod is `Running` and `Ready`.
     pub fn is_running_and_ready(&self) -> bool {
         self.phase == Phase::Running && self.ready

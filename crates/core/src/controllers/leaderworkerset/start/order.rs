@@ -60,7 +60,7 @@ impl StartOrder {
         let completes_gang = leader
             .gang()
             .is_some_and(|gang| self.pending_gangs.contains(gang));
-        if !completes_gang && !self.has_room_that_others_cannot_use(leader) {
+        if !completes_gang && !self.passes_groups_without_volumes(leader) {
             self.check_next()?;
         }
         self.started.pending += 1;
@@ -89,10 +89,17 @@ impl StartOrder {
 
     /// Ordinal groups differ in their volumes. If a surge index gets none, or the volumes of a
     /// group tie it to other nodes, waiting for that group would leave the freed room unused.
-    fn has_room_that_others_cannot_use(&self, leader: &Pod) -> bool {
-        let index = leader.meta.group_index();
-        index.is_some_and(|index| index < self.reused_indexes)
-            && self.started.total() - self.started.lacking_volumes < self.freed
+    fn passes_groups_without_volumes(&self, leader: &Pod) -> bool {
+        // The freed room is for the replaced indexes. The child of a DisaggregatedSet has none, so
+        // any of its groups may take that room.
+        let is_entitled = match self.reused_indexes {
+            0 => !leader.is_hash(),
+            reused => leader
+                .meta
+                .group_index()
+                .is_some_and(|index| index < reused),
+        };
+        is_entitled && self.started.total() - self.started.lacking_volumes < self.freed
     }
 }
 

@@ -9,8 +9,9 @@
 //! | `g` | New, and gated |
 //! | `bbu` | New, with one letter for each existing pod, leader first |
 //!
-//! A pod is bound (`b`), unschedulable (`u`), preempting (`p`), lacks a volume (`v`), waits for a
-//! queue (`q`), or is untried by the scheduler (`s`).
+//! A pod is bound (`b`), unschedulable (`u`), preempting (`p`), lacks a volume (`v`), is kept from
+//! free room by pod affinity (`a`), anti-affinity (`x`) or topology spread (`t`), waits for a queue
+//! (`q`), or is untried by the scheduler (`s`).
 
 mod order;
 mod reasons;
@@ -121,6 +122,13 @@ fn in_state(pod: Builder<Pod>, letter: char) -> Builder<Pod> {
         'u' => pod.condition(unschedulable("12 Insufficient nvidia.com/gpu")),
         'v' => pod.condition(unschedulable(
             "3 didn't match PersistentVolume's node affinity",
+        )),
+        'a' => pod.condition(unschedulable("3 node(s) didn't match pod affinity rules")),
+        'x' => pod.condition(unschedulable(
+            "3 node(s) didn't match pod anti-affinity rules",
+        )),
+        't' => pod.condition(unschedulable(
+            "3 node(s) didn't match pod topology spread constraints",
         )),
         'p' => in_state(pod, 'u').status(json!({"nominatedNodeName": "node"})),
         'q' => pod.scheduling_gates(&["example.com/queue"]),

@@ -303,8 +303,8 @@ impl NewGroups {
             match group.placement(lws) {
                 Placement::Ended | Placement::Gated => {}
                 Placement::Placed | Placement::Queued => counts.placed += 1,
-                // It is tied to a domain that no other group can enter, so they share no room.
-                Placement::Unschedulable if has_exclusive_domain(&group.leader) => {}
+                // Waiting for this group would leave room unused that the next one can take.
+                Placement::Unschedulable if is_stranded(group) => {}
                 Placement::AwaitingLeader => awaiting_leader += 1,
                 Placement::Preempting
                 | Placement::OverQuota
@@ -328,8 +328,14 @@ impl NewGroups {
     }
 }
 
-fn has_exclusive_domain(leader: &Pod) -> bool {
-    leader.is_bound() && state::exclusive_topology(&leader.meta).is_some()
+/// Returns whether an unschedulable group is *stranded*: its bound pods keep the others from room
+/// that a new group could use. Without a bound pod, it has the same choice of nodes as the next.
+fn is_stranded(group: &Members) -> bool {
+    // Exclusive placement ties the workers by a node selector, which the scheduler checks first.
+    if state::exclusive_topology(&group.leader.meta).is_some() {
+        return group.leader.is_bound();
+    }
+    group.pods().any(Pod::is_bound) && group.pods().any(Pod::is_constrained_by_other_pods)
 }
 
 /// Returns whether the rollout began on a cluster that was not full.

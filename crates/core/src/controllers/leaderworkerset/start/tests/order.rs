@@ -132,6 +132,34 @@ fn group_waits_neither_for_one_in_an_exclusive_domain_nor_for_volcano() {
 }
 
 #[test]
+fn no_group_waits_for_one_whose_bound_pods_keep_it_from_free_room() {
+    for (surge, groups, expected) in [
+        (1, "O O O g baa", "3"),
+        (1, "O O O g bxx", "3"),
+        (1, "O O O g bbt", "3"),
+        (2, "O O O g baa baa", "3"),
+        // The others still keep their order.
+        (2, "O O O g g baa", "3"),
+        (2, "O O O g bbu baa", ""),
+        // Nothing ties this group down, so the next one would fare no better.
+        (1, "O O O g xxx", ""),
+    ] {
+        for set in both_identities(set("a", surge, 1)) {
+            let cache = cluster(set.clone(), groups);
+            assert_eq!(started(&cache), expected, "{groups} {set:?}");
+        }
+    }
+}
+
+#[test]
+fn freed_room_of_a_role_does_not_wait_for_a_group_that_cannot_use_it() {
+    for (groups, expected) in [("baa g", "1"), ("vvv g", "1"), ("buu g", "")] {
+        let cache = slice([(4, 3, groups), (4, 3, "uuu g")], |b| b);
+        assert_eq!(started(&cache), expected, "{groups}");
+    }
+}
+
+#[test]
 fn spare_groups_delay_no_recovery() {
     let mut cache = cluster(set("a", 1, 1), "g bbu bbb bbb bbb");
     assert_eq!(started(&cache), "");
