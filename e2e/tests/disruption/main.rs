@@ -5,5 +5,6 @@ mod budgets;
 mod evictions;
 mod moves;
 mod pause;
+mod rollbacks;
 mod shared_cause;
 mod slices;

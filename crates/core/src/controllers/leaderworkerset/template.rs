@@ -5,6 +5,7 @@
 //! [`history`] serves `kubectl lws rollout history` and `undo`, and takes no part in a reconcile.
 
 pub(super) mod compute_domains;
+mod derived_fields;
 pub mod history;
 pub mod revisions;
 pub(super) mod stored_template;

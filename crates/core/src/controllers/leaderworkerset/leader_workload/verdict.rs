@@ -123,7 +123,7 @@ pub(crate) fn assess_workload<'a>(
         controls: Controls::of(&desired),
     };
     if let WorkloadChange::Apply(workload) = &change {
-        template.keep_stored_values(*workload, &mut desired);
+        template.prepare_apply(context, *workload, &mut desired);
     }
     WorkloadVerdict {
         write: match change {

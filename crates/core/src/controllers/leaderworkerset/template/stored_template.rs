@@ -13,11 +13,13 @@ use lws_api::names::label;
 use lws_api::packed::Packed;
 use serde_json::{Value, json};
 
+use super::derived_fields::{default_pull_policies, mirror_service_account};
 use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::controllers::leaderworkerset::leader_workload::overruled;
 use crate::controllers::leaderworkerset::leader_workload::{
     LeaderWorkload, TemplateHashes, includes,
 };
+use crate::controllers::stored_revisions;
 use crate::model::state;
 use crate::plan::Purpose;
 use crate::plan::metadata_patch::MetadataPatch;
@@ -104,16 +106,45 @@ impl TemplateWrite {
         }
     }
 
-    /// Gives the fields of the template in `desired` their stored values, if they are to stay.
-    pub fn keep_stored_values(self, workload: LeaderWorkload<'_>, desired: &mut Value) {
-        if matches!(self, Self::Keep | Self::Complete)
-            && let Some(stored) = &workload.template.map(Packed::unpack)
-            && let Some(template) = desired.pointer_mut("/spec/template")
-            && has_same_revision(stored, template)
-        {
-            adopt_values("", stored, template);
+    /// Adapts the template in `desired` to the stored one, so that an apply has this effect.
+    pub fn prepare_apply(
+        self,
+        context: &LwsContext<'_>,
+        workload: LeaderWorkload<'_>,
+        desired: &mut Value,
+    ) {
+        let Some(template) = desired.pointer_mut("/spec/template") else {
+            return;
+        };
+        mirror_service_account(template);
+        let Some(stored) = &workload.template.map(Packed::unpack) else {
+            return;
+        };
+        match self {
+            Self::Keep | Self::Complete if has_same_revision(stored, template) => {
+                adopt_values("", stored, template);
+            }
+            Self::Replace => {
+                let previous = submitted_template(context, workload).unwrap_or_default();
+                let mut defaulted = template.clone();
+                default_pull_policies(&previous, &mut defaulted);
+                // A default must not replace the pull policy that another client has chosen.
+                if !is_overridden(workload, stored, &defaulted) {
+                    *template = defaulted;
+                }
+            }
+            Self::Keep | Self::Complete | Self::Revert => {}
         }
     }
+}
+
+/// Returns the user's leader template in the revision of `workload`. Unlike the stored one, it has
+/// the images from which the API server derived its defaults, before any webhook pinned them.
+fn submitted_template(context: &LwsContext<'_>, workload: LeaderWorkload<'_>) -> Option<Value> {
+    let (lws, key) = (context.lws, workload.meta.label(label::REVISION));
+    let revision = stored_revisions::by_key(&context.snapshot.revisions, &lws.meta.uid, key)?;
+    let spec = stored_revisions::restore(lws, revision).ok()?;
+    Some(spec.leader_worker_template.leader_template().to_value())
 }
 
 /// Returns the pod template of a StatefulSet or Deployment.
@@ -278,7 +309,8 @@ fn merge_key(list: &str) -> Option<&'static str> {
     }
 }
 
-fn by_key<'a>(list: &'a Value, key: &str) -> BTreeMap<&'a str, &'a Value> {
+/// Indexes the items of a list by their field `key`.
+pub(super) fn by_key<'a>(list: &'a Value, key: &str) -> BTreeMap<&'a str, &'a Value> {
     items(list).map(|item| (key_of(item, key), item)).collect()
 }
 
@@ -286,6 +318,7 @@ fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
-fn key_of<'a>(item: &'a Value, key: &str) -> &'a str {
+/// Returns the field `key` of a list item, or an empty string.
+pub(super) fn key_of<'a>(item: &'a Value, key: &str) -> &'a str {
     item.get(key).and_then(Value::as_str).unwrap_or_default()
 }

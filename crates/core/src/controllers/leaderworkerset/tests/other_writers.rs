@@ -105,6 +105,87 @@ fn port_that_another_client_has_added_is_not_an_override() {
     }
 }
 
+/// Returns two ready groups with the pod spec `old`, of a set that now has the pod spec `new`.
+fn changing(old: Value, new: Value) -> LwsSnapshot {
+    let [old, new] = [old, new].map(|spec| {
+        let group = json!({"leaderTemplate": {"spec": spec}, "workerTemplate": {"spec": spec}});
+        demo_with(json!({"spec": {"replicas": 2, "leaderWorkerTemplate": group}}))
+    });
+    let mut snapshot = two_ready_groups(old);
+    snapshot.lws = Arc::new(new);
+    snapshot
+}
+
+fn written_pod_spec(snapshot: &LwsSnapshot) -> Value {
+    reconcile(snapshot).body("StatefulSet")["spec"]["template"]["spec"].take()
+}
+
+#[test]
+fn pull_policy_is_written_if_a_new_image_has_another_default() {
+    let spec = |image: &str| {
+        let containers = json!([{"name": "c", "image": image}]);
+        let volumes = json!([{"name": "v", "image": {"reference": image}}]);
+        json!({"containers": containers, "initContainers": containers, "volumes": volumes})
+    };
+    for (old, new, expected) in [
+        ("x:1", "x:latest", Some("Always")),
+        ("x:1", "registry:5000/x", Some("Always")),
+        ("x:1", "x:latest@sha256:a", Some("Always")),
+        ("x:latest", "x:1", Some("IfNotPresent")),
+        ("x", "x@sha256:a", Some("IfNotPresent")),
+        // The stored policy stays, so a rollback finds it unchanged.
+        ("x:1", "x:2", None),
+        ("x:latest", "y", None),
+        ("x:1", "x:1", None),
+    ] {
+        let written = written_pod_spec(&changing(spec(old), spec(new)));
+        let policies = [
+            &written["containers"][0]["imagePullPolicy"],
+            &written["initContainers"][0]["imagePullPolicy"],
+            &written["volumes"][0]["image"]["pullPolicy"],
+        ];
+        assert_eq!(policies.map(Value::as_str), [expected; 3], "{old} {new}");
+    }
+}
+
+#[test]
+fn pull_policy_of_the_user_or_of_another_client_is_not_defaulted() {
+    let spec = |image: &str, policy: Option<&str>| json!({"containers": [{"name": "c", "image": image, "imagePullPolicy": policy}]});
+    let policy = |it: &LwsSnapshot| written_pod_spec(it)["containers"][0]["imagePullPolicy"].take();
+    let explicit = changing(spec("x:1", None), spec("x:latest", Some("Never")));
+    assert_eq!(policy(&explicit), "Never");
+
+    let mut patched = changing(spec("x:1", Some("Never")), spec("x:latest", None));
+    let container = json!({r#"k:{"name":"c"}"#: {"f:imagePullPolicy": {}}});
+    let fields = json!({"f:spec": {"f:containers": container}});
+    change_leader_sts(&mut patched, |sts| {
+        sts.edited_fields = Box::new([Packed::new(&fields)]);
+    });
+    assert_eq!(policy(&patched), Value::Null);
+}
+
+#[test]
+fn service_account_is_written_under_both_of_its_names() {
+    let names = ["serviceAccountName", "serviceAccount"];
+    let plain = json!({"containers": [{"name": "c", "image": "x:1"}]});
+    for name in names {
+        let mut spec = plain.clone();
+        spec[name] = json!("model");
+        for (old, new, expected) in [
+            (&plain, &spec, Some("model")),
+            (&spec, &spec, Some("model")),
+            (&spec, &plain, None),
+        ] {
+            let written = written_pod_spec(&changing(old.clone(), new.clone()));
+            assert_eq!(
+                names.map(|it| written[it].as_str()),
+                [expected; 2],
+                "{old} {new}"
+            );
+        }
+    }
+}
+
 #[test]
 fn template_of_another_revision_is_not_relabeled_but_replaced() {
     let result = reconcile(&with_template(|template| {

@@ -1,0 +1,73 @@
+//! Keeps the fields that the API server derives from other fields in step with their source.
+//!
+//! No client owns such a value, so a server-side apply leaves it in the leader workload when its
+//! source changes. The stored template would then depend on the revisions before it. After a
+//! rollback, it would differ from that of the remaining groups, and Kubernetes would restart them.
+//!
+//! All other defaults of a pod template are constants.
+
+use serde_json::Value;
+
+use super::stored_template::{by_key, key_of};
+
+/// The lists of a pod spec whose items can have an image. Each has the pointer from an item to the
+/// object with the image, and the names of that object's fields for the image and its pull policy.
+const IMAGES: [(&str, &str, &str, &str); 3] = [
+    ("/spec/containers", "", "image", "imagePullPolicy"),
+    ("/spec/initContainers", "", "image", "imagePullPolicy"),
+    ("/spec/volumes", "/image", "reference", "pullPolicy"),
+];
+
+/// The field for a pod's ServiceAccount and its deprecated alias, in the order of precedence.
+const SERVICE_ACCOUNT: [&str; 2] = ["serviceAccountName", "serviceAccount"];
+
+/// Sets each omitted pull policy of `template` to its default, unless the image has the same
+/// default in the `previous` template.
+///
+/// In that case the stored policy stays, even if another controller has left one that is not the
+/// default, so that a rollback finds it unchanged.
+pub(super) fn default_pull_policies(previous: &Value, template: &mut Value) {
+    for (list, holder, image, policy) in IMAGES {
+        let default_of = |item: &Value| {
+            let image = item.pointer(holder)?.get(image)?.as_str()?;
+            Some(default_pull_policy(image))
+        };
+        let previous = by_key(previous.pointer(list).unwrap_or(&Value::Null), "name");
+        let items = template.pointer_mut(list).and_then(Value::as_array_mut);
+        for item in items.into_iter().flatten() {
+            let before = previous.get(key_of(item, "name")).copied();
+            if let Some(default) = default_of(item)
+                && before.and_then(default_of) != Some(default)
+                && let Some(Value::Object(fields)) = item.pointer_mut(holder)
+                && fields.get(policy).is_none_or(|value| value == "")
+            {
+                fields.insert(policy.to_owned(), default.into());
+            }
+        }
+    }
+}
+
+/// Returns the API server's default: `Always` for the tag `latest`, which an image without a tag or
+/// digest implies.
+fn default_pull_policy(image: &str) -> &'static str {
+    let name = image.rsplit('/').next().unwrap_or(image);
+    let is_latest = match name.split_once('@') {
+        Some((name, _digest)) => name.ends_with(":latest"),
+        None => name.ends_with(":latest") || !name.contains(':'),
+    };
+    if is_latest { "Always" } else { "IfNotPresent" }
+}
+
+/// Gives the ServiceAccount of `template`, if it has one, under both of its names.
+///
+/// The API server fills in either from the other. The controller has to own both, or the one that
+/// it does not own would bring a removed ServiceAccount back.
+pub(super) fn mirror_service_account(template: &mut Value) {
+    let Some(Value::Object(spec)) = template.get_mut("spec") else {
+        return;
+    };
+    let mut values = SERVICE_ACCOUNT.iter().filter_map(|name| spec.get(*name));
+    if let Some(account) = values.find(|value| *value != "").cloned() {
+        spec.extend(SERVICE_ACCOUNT.map(|name| (name.to_owned(), account.clone())));
+    }
+}
