@@ -15,10 +15,19 @@ pub fn fits(store: &Store, key: &Key, node: &str) -> bool {
     let Some(pod) = store.get(key) else {
         return false;
     };
+    is_eligible(store, pod, node) && meets_pod_affinity(store, key, pod, node)
+}
+
+/// Returns whether a node accepts pods, and has the labels that a pod selects.
+pub fn is_eligible(store: &Store, pod: &Value, node: &str) -> bool {
     let object = store.get(&Key::new(Kind::Node, "", node));
-    if object.is_some_and(|object| repels_pods(object)) {
-        return false;
-    }
+    let selector = pod["spec"]["nodeSelector"].as_object();
+    let mut desired = selector.into_iter().flatten();
+    !object.is_some_and(|object| repels_pods(object))
+        && desired.all(|(name, value)| object.map_or("", |object| label(object, name)) == *value)
+}
+
+fn meets_pod_affinity(store: &Store, key: &Key, pod: &Value, node: &str) -> bool {
     let domain = |node: &str, topology: &str| {
         let node = store.get(&Key::new(Kind::Node, "", node));
         node.map_or("", |node| label(node, topology)).to_owned()
@@ -33,28 +42,22 @@ pub fn fits(store: &Store, key: &Key, node: &str) -> bool {
         let here = domain(node, topology);
         !here.is_empty() && here == domain(peer_node, topology)
     };
-    let selector = pod["spec"]["nodeSelector"].as_object();
-    let mut desired = selector.into_iter().flatten();
-    desired.all(|(name, value)| domain(node, name) == *value)
-        && terms(pod, "podAffinity").all(|term| {
-            let found = others().filter(|(other, _)| selects(term, pod, other));
-            let placements: Vec<&str> = found.map(|(_, peer_node)| peer_node).collect();
-            // The first pod that matches its own affinity term can be placed anywhere.
-            let is_first = placements.is_empty() && selects(term, pod, pod);
-            is_first
-                || placements
-                    .iter()
-                    .any(|peer_node| is_same_domain(term, peer_node))
-        })
-        && terms(pod, "podAntiAffinity").all(|term| {
-            !others().any(|(other, peer_node)| {
-                selects(term, pod, other) && is_same_domain(term, peer_node)
-            })
-        })
-        && others().all(|(other, peer_node)| {
-            terms(other, "podAntiAffinity")
-                .all(|term| !selects(term, other, pod) || !is_same_domain(term, peer_node))
-        })
+    terms(pod, "podAffinity").all(|term| {
+        let found = others().filter(|(other, _)| selects(term, pod, other));
+        let placements: Vec<&str> = found.map(|(_, peer_node)| peer_node).collect();
+        // The first pod that matches its own affinity term can be placed anywhere.
+        let is_first = placements.is_empty() && selects(term, pod, pod);
+        is_first
+            || placements
+                .iter()
+                .any(|peer_node| is_same_domain(term, peer_node))
+    }) && terms(pod, "podAntiAffinity").all(|term| {
+        !others()
+            .any(|(other, peer_node)| selects(term, pod, other) && is_same_domain(term, peer_node))
+    }) && others().all(|(other, peer_node)| {
+        terms(other, "podAntiAffinity")
+            .all(|term| !selects(term, other, pod) || !is_same_domain(term, peer_node))
+    })
 }
 
 /// Returns whether a node is cordoned, tainted or not ready. Tolerations are not modeled.

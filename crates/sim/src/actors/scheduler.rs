@@ -9,7 +9,6 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::{Write, label, number, placement, uid};
@@ -149,7 +148,7 @@ pub fn next_without_gangs(store: &Store) -> Vec<Operation> {
             })
             .collect();
         let Some(best) = scored.iter().map(|(score, _)| *score).max() else {
-            if !is_unschedulable(pod) {
+            if reported_failure(pod) != Some(failure_message(store, pod, &nodes)) {
                 operations.push(Operation::Reject(key.clone()));
             }
             continue;
@@ -196,19 +195,48 @@ pub(super) fn priority(pod: &Value) -> i64 {
 }
 
 pub(super) fn is_unschedulable(pod: &Value) -> bool {
+    reported_failure(pod).is_some()
+}
+
+/// Returns the scheduler's last message about a pod that is unschedulable.
+fn reported_failure(pod: &Value) -> Option<&str> {
+    let condition = unschedulable_condition(pod)?;
+    Some(condition["message"].as_str().unwrap_or_default())
+}
+
+fn unschedulable_condition(pod: &Value) -> Option<&Value> {
     let mut conditions = pod["status"]["conditions"].as_array().into_iter().flatten();
-    conditions.any(|condition| condition["reason"] == "Unschedulable")
+    conditions.find(|condition| condition["reason"] == "Unschedulable")
+}
+
+/// Explains why no node fits a pod. As in kube-scheduler, pod affinity is the cause only if a node
+/// passes the other filters.
+fn failure_message(store: &Store, pod: &Value, nodes: &[Node<'_>]) -> &'static str {
+    let has_room = |node: &Node<'_>| node.free > nominations_against(store, pod, node.name);
+    if nodes
+        .iter()
+        .any(|node| has_room(node) && placement::is_eligible(store, pod, node.name))
+    {
+        "0/3 nodes are available: 1 node(s) didn't match pod affinity rules."
+    } else {
+        "0/3 nodes are available."
+    }
 }
 
 /// Returns the status patch that sets `PodScheduled` and keeps the other conditions of a pod. Every
 /// attempt to place a pod ends its nomination.
-pub fn scheduled_status(pod: &Value, now: Timestamp) -> Value {
+pub fn scheduled_status(store: &Store, pod: &Value) -> Value {
+    let now = store.now().to_string();
     let mut scheduled =
-        json!({"type": "PodScheduled", "status": "True", "lastTransitionTime": now.to_string()});
+        json!({"type": "PodScheduled", "status": "True", "lastTransitionTime": now});
     if node_name(pod).is_none() {
+        if let Some(previous) = unschedulable_condition(pod) {
+            scheduled = previous.clone();
+        }
+        let nodes = nodes(store, &Reservations::default());
         scheduled["status"] = json!("False");
         scheduled["reason"] = json!("Unschedulable");
-        scheduled["message"] = json!("0/3 nodes are available.");
+        scheduled["message"] = json!(failure_message(store, pod, &nodes));
     }
     let stored = pod["status"]["conditions"].as_array().into_iter().flatten();
     let others = stored.filter(|condition| condition["type"] != "PodScheduled");
@@ -372,6 +400,8 @@ pub fn finalizer_removals(store: &Store) -> Vec<Write> {
 
 #[cfg(test)]
 mod tests {
+    use jiff::Timestamp;
+
     use super::*;
 
     /// Builds one node per capacity, in pods. Each node is its own rack.

@@ -74,7 +74,7 @@ impl World {
     /// Sets the condition `PodScheduled` of a pod that the scheduler has just tried to place.
     fn report_scheduling(&mut self, key: &Key) {
         if let Some(pod) = self.store.get(key) {
-            let status = scheduler::scheduled_status(pod, self.store.now());
+            let status = scheduler::scheduled_status(&self.store, pod);
             self.write("scheduler", Write::Status(key.clone(), status));
         }
     }
