@@ -67,8 +67,12 @@ fn is_intended(
     control: &Outcome,
 ) -> bool {
     match regression {
-        // A budget keeps a drain waiting while another group is down, and has nowhere to go.
-        Regression::DrainWaits => outcome.lacks_groups && control.lacks_groups,
+        // A budget keeps a group that serves while another one is down, and has nowhere to go.
+        Regression::DrainWaits => {
+            outcome.lacks_groups
+                && control.lacks_groups
+                && outcome.idle_drains.is_subset(&control.waiting_drains)
+        }
         // Nothing tells whether a lost node will return, so a Hash group leaves it after
         // `nodeLost.afterSeconds`.
         Regression::NeedlessRestart => story.is_hash && story.loses_node(),

@@ -16,6 +16,8 @@ use crate::scenarios::prelude::*;
 pub struct Outcome {
     /// The nodes whose drain has not ended.
     pub waiting_drains: BTreeSet<&'static str>,
+    /// Those of them that have no pod of a group that serves.
+    pub idle_drains: BTreeSet<&'static str>,
     /// Fewer groups serve than the set asks for.
     pub lacks_groups: bool,
     serving_groups: i64,
@@ -86,7 +88,13 @@ impl Outcome {
         let updated = pods().filter(|pod| str_at(pod, IMAGE) == Some(story.final_image()));
         let waiting_drains = world.unfinished_drains().clone();
         let nodes = pods().filter_map(node_name);
+        let serving: BTreeSet<_> = serving_leaders(pods()).map(group_of).collect();
+        let mut idle_drains = waiting_drains.clone();
+        for pod in pods().filter(|pod| serving.contains(&group_of(pod))) {
+            idle_drains.retain(|node| node_name(pod) != Some(node));
+        }
         let mut outcome = Self {
+            idle_drains,
             lacks_groups: serving_groups < total,
             serving_groups,
             is_rolled_out: count_serving(updated, &desired) == total,
