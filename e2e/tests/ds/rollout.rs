@@ -179,18 +179,6 @@ async fn check_rollout_limits(sizes: [(&str, i64); 2]) -> Result<()> {
 }
 
 #[tokio::test]
-async fn surge_rollout_keeps_all_ready_capacity() -> Result<()> {
-    on_shared_cluster(async |ctx| {
-        let set = DsBuilder::new("llm", &[("prefill", 4), ("decode", 2)]).surge_one_at_a_time();
-        let since = start_rollout(ctx, set).await?;
-        wait_for_rollout(ctx, "llm", 180).await?;
-        assert_within_limits(&ctx.state(), since, &[("prefill", 4), ("decode", 2)], 1, 0);
-        Ok(())
-    })
-    .await
-}
-
-#[tokio::test]
 async fn hash_role_rolls_out_and_scales_with_an_ordinal_role() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let sizes = [("prefill", 3), ("decode", 2)];

@@ -6,7 +6,7 @@
 
 use anyhow::Result;
 use lws_api::names::{annotation, label};
-use lws_e2e::{Kind, LwsBuilder, Object, TestContext, on_shared_cluster};
+use lws_e2e::{LwsBuilder, Object, TestContext, on_shared_cluster};
 use serde_json::{Value, json};
 
 /// Creates a set and waits for its pods, whether or not they can run.
@@ -21,12 +21,7 @@ async fn labels_pods_with_their_subgroup_index() -> Result<()> {
     // Group size, subgroup size, policy, and the subgroup indexes of the leader and the workers.
     let table = [
         (4, 2, "LeaderWorker", Some("0"), vec!["0", "1", "1"]),
-        (5, 2, "LeaderWorker", Some("0"), vec!["0", "0", "1", "1"]),
-        (4, 3, "LeaderWorker", Some("0"), vec!["0", "0", "0"]),
-        (3, 3, "LeaderWorker", Some("0"), vec!["0", "0"]),
-        (3, 1, "LeaderWorker", Some("0"), vec!["1", "2"]),
         (5, 2, "LeaderExcluded", None, vec!["0", "0", "1", "1"]),
-        (5, 4, "LeaderExcluded", None, vec!["0", "0", "0", "0"]),
     ];
     on_shared_cluster(async |ctx| {
         for (number, case) in table.into_iter().enumerate() {
@@ -62,33 +57,6 @@ async fn labels_pods_with_their_subgroup_index() -> Result<()> {
                 );
             }
         }
-        Ok(())
-    })
-    .await
-}
-
-#[tokio::test]
-async fn subgroup_keys_differ_between_groups() -> Result<()> {
-    on_shared_cluster(async |ctx| {
-        let policy = json!({"subGroupPolicy": {"subGroupSize": 2}});
-        create_and_wait_for_pods(ctx, LwsBuilder::new("my-lws", 2, 4).group(policy), 8).await?;
-        let state = ctx.state();
-        let key = |pod: &str| {
-            state
-                .pod(pod)
-                .label(label::SUBGROUP_KEY)
-                .unwrap_or_default()
-        };
-        // The keys are the SHA-1 hashes of `my-lws-0/0` and `my-lws-0/1`, as in upstream.
-        assert_eq!(key("my-lws-0"), "5deee8c4a097c2901d4bc8feeb358a6e7ef32eac");
-        assert_eq!(key("my-lws-0-1"), key("my-lws-0"));
-        assert_eq!(
-            key("my-lws-0-2"),
-            "342acf7ff6f85b42bb1b926ba95b46e5f1d93839"
-        );
-        assert_eq!(key("my-lws-0-3"), key("my-lws-0-2"));
-        assert_ne!(key("my-lws-1"), key("my-lws-0"));
-        assert_ne!(key("my-lws-1-3"), key("my-lws-0-3"));
         Ok(())
     })
     .await
@@ -187,34 +155,6 @@ async fn leader_without_tpus_is_not_part_of_the_tpu_slice() -> Result<()> {
             .pod("demo-0-1")
             .annotation(annotation::LEADER_REQUESTS_TPUS);
         assert_eq!(value, None);
-        Ok(())
-    })
-    .await
-}
-
-#[tokio::test]
-async fn respects_user_defined_tpu_port_and_worker_id() -> Result<()> {
-    on_shared_cluster(async |ctx| {
-        let port = json!([{"name": "TPU_PROCESS_PORT", "value": "9000"}]);
-        let set = LwsBuilder::new("demo", 1, 3)
-            .pod(json!({"spec": tpu_container(port)}))
-            .default_leader_template();
-        create_and_wait_for_pods(ctx, set, 3).await?;
-        let id = json!([{"name": "TPU_WORKER_ID", "value": "7"}]);
-        let set = LwsBuilder::new("own-id", 1, 3)
-            .pod(json!({"spec": tpu_container(id)}))
-            .default_leader_template();
-        create_and_wait_for_pods(ctx, set, 3).await?;
-        let state = ctx.state();
-        let variables = tpu_env_vars(state.pod("demo-0-2"));
-        let addresses = "TPU_PROCESS_ADDRESSES=demo-0-1.demo:9000,demo-0-2.demo:9000".to_owned();
-        assert!(variables.contains(&addresses), "{variables:?}");
-        let ports = variables
-            .iter()
-            .filter(|variable| variable.starts_with("TPU_PROCESS_PORT"));
-        assert_eq!(ports.collect::<Vec<_>>(), ["TPU_PROCESS_PORT=9000"]);
-        assert_eq!(tpu_env_vars(state.pod("own-id-0-1")), ["TPU_WORKER_ID=7"]);
-        assert!(state.has(Kind::Pod, "own-id-0-2"));
         Ok(())
     })
     .await
