@@ -16,7 +16,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        suite: [minimal, newest-kubernetes, failover, scale, capacity, disruption, kueue, karpenter, cert-manager, monitoring, simulation, fuzz]
+        suite: [dedicated, harness, minimal, newest-kubernetes, failover, scale, capacity, disruption, kueue, karpenter, cert-manager, monitoring, simulation, fuzz]
         # Empty selects the suite's default version.
         kubernetes: [""]
         include:
@@ -25,6 +25,7 @@ jobs:
         - {suite: operations, kubernetes: "1.37"}
         - {suite: capacity, kubernetes: "1.37"}
         - {suite: disruption, kubernetes: "1.37"}
+        - {suite: smoke, kubernetes: "1.37"}
         - {suite: dedicated, kubernetes: "1.37"}
     env:
       LWS_KUBERNETES: ${{ matrix.kubernetes }}

@@ -1,5 +1,8 @@
 //! Tests that stop managers, change cluster-scoped objects or count requests. Each starts its own
 //! cluster.
+//!
+//! `SMOKE_TESTS` in `xtask/src/test.rs` lists those that every change must pass. The others form
+//! the nightly suite `dedicated`, unless they are ignored.
 
 mod lws {
     mod compute_domains;

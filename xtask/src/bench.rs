@@ -5,7 +5,7 @@ use std::os::unix::process::CommandExt;
 use anyhow::{Context, Result};
 use clap::Args;
 
-use crate::repository::cargo;
+use crate::repository::{LOAD_TESTS, cargo};
 
 /// Arguments that are passed on to the benchmark, including `--help`.
 #[derive(Args)]
@@ -17,6 +17,6 @@ pub struct Arguments {
 
 /// Replaces this process with the benchmark, so that signals reach it directly.
 pub fn run(Arguments { arguments }: &Arguments) -> Result<()> {
-    let mut command = cargo(&["run", "--bin", "bench", "--"]);
+    let mut command = cargo(&["run", LOAD_TESTS, "--bin", "bench", "--"]);
     Err(command.args(arguments).exec()).context("failed to start cargo")
 }

@@ -91,6 +91,7 @@ fn clippy() -> Result<()> {
         "--workspace",
         "--all-targets",
         "--features=lws-e2e/e2e",
+        repository::LOAD_TESTS,
         "--",
         "--deny",
         "warnings",
@@ -100,6 +101,7 @@ fn clippy() -> Result<()> {
 
 fn rustdoc() -> Result<()> {
     let mut command = cargo(&["doc", "--workspace", "--no-deps", "--keep-going"]);
+    command.arg(repository::LOAD_TESTS);
     repository::run(command.env("RUSTDOCFLAGS", "--deny warnings"))
 }
 

@@ -13,6 +13,9 @@ pub const OPTIMIZED: [&str; 2] = [
     "--config=profile.dev.package.lws-core.debug-assertions=false",
 ];
 
+/// The Cargo argument that enables the binaries of the benchmark and the soak test.
+pub const LOAD_TESTS: &str = "--features=lws-e2e/load-tests";
+
 /// Returns the repository root.
 pub fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")

@@ -9,7 +9,7 @@ use clap::Args;
 use crate::repository::{self, cargo};
 
 /// The variable that sets how many cases randomized tests run: `quick` (the default),
-/// `remaining`, `standard` or `full`.
+/// `sparse`, `standard` or `full`.
 pub const LEVEL: &str = "LWS_TEST_LEVEL";
 
 const EXAMPLES: &str = "Examples:
@@ -69,14 +69,14 @@ pub fn all_tests() -> Command {
     command
 }
 
-/// Returns the command that runs what `cargo test` leaves out of the standard level.
-pub fn remaining_tests() -> Command {
+/// Returns the command that runs the seeds of the sparse level, and the injected bugs.
+pub fn sparse_tests() -> Command {
     let mut command = cargo(&["test", "--test", "simulation", "--"]);
-    command.env(LEVEL, "remaining");
+    command.env(LEVEL, "sparse");
     command.args(["--include-ignored", "--skip", "more_crashes"]);
-    // The tests that take their seeds from the level, and those that `cargo test` ignores.
+    // These tests take their seeds from the level.
     command.args(["suites::", "independent_of_interleaving"]);
-    command.args(["exhaustive::", "every_mutant_violates"]);
+    command.arg("every_mutant_violates");
     command
 }
 
@@ -104,7 +104,7 @@ pub fn soak(arguments: &Soak) -> Result<()> {
 }
 
 fn soak_cluster(arguments: &Soak) -> Result<()> {
-    let mut command = cargo(&["run", "--bin", "soak", "--"]);
+    let mut command = cargo(&["run", repository::LOAD_TESTS, "--bin", "soak", "--"]);
     for (name, number) in [
         ("--minutes", arguments.minutes),
         ("--sets", arguments.sets),

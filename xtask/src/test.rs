@@ -31,13 +31,12 @@ const VERSION_VARIABLE: &str = "LWS_KUBERNETES";
 /// The name prefix of the cluster that most end-to-end tests share.
 const CLUSTER: &str = "e2e";
 /// The shared-cluster tests that form the suite `edge-cases`, by the start of their path.
-const EDGE_CASE_TESTS: [&str; 10] = [
+const EDGE_CASE_TESTS: [&str; 9] = [
     "ds::history::",
     "ds::rollout::rollout_of_20_groups",
     "ds::rollout_limits::",
     "lws::drift::",
     "lws::foreign_objects::",
-    "lws::name_reuse::",
     "lws::other_writers::",
     "lws::ownership::",
     "lws::rejected_pods::",
@@ -47,9 +46,19 @@ const EDGE_CASE_TESTS: [&str; 10] = [
 const OPERATIONS_TESTS: &str = "operations::";
 /// The module whose ignored tests form the suite `capacity`.
 const CAPACITY_TESTS: &str = "capacity::";
-/// The module whose ignored tests belong to the suite `scale`. All remaining ignored tests of the
+/// The modules whose ignored tests belong to the suite `scale`. All remaining ignored tests of the
 /// shared cluster need the newest Kubernetes.
-const SCALE_TESTS_ON_SHARED_CLUSTER: &str = "ds::rollout::";
+const SCALE_TESTS_ON_SHARED_CLUSTER: [&str; 2] = ["ds::rollout::", "lws::name_reuse::"];
+/// The dedicated tests that form the suite `smoke`, by the start of their path. All others are in
+/// the suite `dedicated`, so that a new cluster does not slow down every change.
+const SMOKE_TESTS: [&str; 6] = [
+    "lws::disruption_policy::concurrent_drains",
+    "lws::node_loss::groups_on_a_lost_node",
+    "operations::getting_started::",
+    "operations::steady_state::converged_objects",
+    "operations::upgrade::upgrade_from_earlier_releases",
+    "operations::upstream_takeover::",
+];
 /// The modules of the dedicated tests whose ignored tests need the newest Kubernetes.
 const NEWEST_TESTS_ON_DEDICATED_CLUSTERS: [&str; 2] = ["gang::unavailable::", "operations::rbac::"];
 
@@ -73,7 +82,7 @@ enum Suite {
     E2e,
     /// Formatting, clippy, documentation and drift of generated files.
     Lint,
-    /// The simulator's seeds that the sample leaves out, and its slow self-checks.
+    /// More seeds of the simulator's large scenarios, and the bugs that test its invariants.
     Seeds,
     /// Other programs' writes, rejected writes and slow rollouts on the prebuilt control plane.
     EdgeCases,
@@ -81,8 +90,12 @@ enum Suite {
     Operations,
     /// The manifests and the Helm chart.
     Packaging,
-    /// Tests that each start a prebuilt control plane, such as drains and upgrades.
+    /// The tutorial, upgrades, a drain and a lost node, each on a prebuilt control plane.
+    Smoke,
+    /// The other tests that each start a prebuilt control plane, such as manager crashes.
     Dedicated,
+    /// The unit tests of the benchmark and the soak test.
+    Harness,
     /// The suite e2e with every optional webhook and permission switched off.
     Minimal,
     /// What needs Kubernetes 1.37, such as native gang scheduling. Compiles Kubernetes.
@@ -172,7 +185,7 @@ impl Suite {
         Self::EdgeCases,
         Self::Operations,
         Self::Packaging,
-        Self::Dedicated,
+        Self::Smoke,
     ];
 
     fn name(self) -> String {
@@ -196,14 +209,17 @@ impl Suite {
             Self::Unit => report.step("unit tests and a sample of the simulator", |report| {
                 report.tests(cargo(&["test", "--no-fail-fast"]).env(simulate::LEVEL, "quick"))
             }),
+            Self::Harness => report.step("unit tests of the benchmark and soak test", |report| {
+                let mut tests = cargo(&["test", "--no-fail-fast", repository::LOAD_TESTS]);
+                report.tests(tests.args(["--bin=bench", "--bin=soak"]))
+            }),
             Self::E2e | Self::Minimal => report.step("e2e on a shared cluster", |report| {
                 let mut tests = e2e(&["shared_cluster"])?;
                 if self == Self::Minimal {
                     tests.env(MINIMAL_VARIABLE, "1");
                 }
-                for other in EDGE_CASE_TESTS.into_iter().chain([OPERATIONS_TESTS]) {
-                    tests.args(["--skip", other]);
-                }
+                tests.args(skip(&EDGE_CASE_TESTS));
+                tests.args(["--skip", OPERATIONS_TESTS]);
                 on_shared_cluster(report, version, &mut tests)
             }),
             Self::EdgeCases => report.step("edge cases on a shared cluster", |report| {
@@ -216,8 +232,8 @@ impl Suite {
                 tests.arg(OPERATIONS_TESTS);
                 on_shared_cluster(report, version, &mut tests)
             }),
-            Self::Seeds => report.step("remaining seeds of the simulator", |report| {
-                report.tests(&mut simulate::remaining_tests())
+            Self::Seeds => report.step("more seeds of the simulator", |report| {
+                report.tests(&mut simulate::sparse_tests())
             }),
             Self::Packaging => report.step("packaging", |report| {
                 let chart_archive = ["test", "--bin=xtask", "--", "--ignored", "release::"];
@@ -227,8 +243,8 @@ impl Suite {
             Self::NewestKubernetes => {
                 report.step("newest Kubernetes on a shared cluster", |report| {
                     let mut tests = e2e(&["shared_cluster", "conformance"])?;
-                    tests.args(["--ignored", "--skip", SCALE_TESTS_ON_SHARED_CLUSTER]);
-                    tests.args(["--skip", CAPACITY_TESTS]);
+                    tests.args(["--ignored", "--skip", CAPACITY_TESTS]);
+                    tests.args(skip(&SCALE_TESTS_ON_SHARED_CLUSTER));
                     on_shared_cluster(report, newest, &mut tests)
                 });
                 report.step("newest Kubernetes on dedicated clusters", |report| {
@@ -236,8 +252,11 @@ impl Suite {
                     on_dedicated_clusters(report, newest, &filter)
                 });
             }
+            Self::Smoke => report.step("smoke tests on dedicated clusters", |report| {
+                on_dedicated_clusters(report, version, &SMOKE_TESTS)
+            }),
             Self::Dedicated => report.step("e2e on dedicated clusters", |report| {
-                on_dedicated_clusters(report, version, &[])
+                on_dedicated_clusters(report, version, &skip(&SMOKE_TESTS))
             }),
             Self::RealNode => report.step("real node", |report| {
                 prepare_real_node(Progress::Lines)?;
@@ -265,8 +284,8 @@ impl Suite {
                         "lws::compute_domains::",
                         "lws::large_rollout::",
                         "operations::tenant_isolation::",
-                        SCALE_TESTS_ON_SHARED_CLUSTER,
                     ]);
+                    tests.args(SCALE_TESTS_ON_SHARED_CLUSTER);
                     // Each test can use all cores, which would make the waits of another time out.
                     tests.arg("--test-threads=1");
                     // Older StatefulSet controllers replace one group at a time.
@@ -327,6 +346,11 @@ impl Suite {
             Self::Fuzz => report.step("fuzzing", |_| fuzz::all()),
         }
     }
+}
+
+/// Returns the arguments that make the test harness leave out `tests`.
+fn skip<'a>(tests: &[&'a str]) -> Vec<&'a str> {
+    tests.iter().flat_map(|&test| ["--skip", test]).collect()
 }
 
 /// Builds end-to-end test targets and returns the command that runs them.
@@ -395,6 +419,39 @@ mod tests {
         let default = Suite::DEFAULT.map(Suite::name);
         let matrix = format!("suite: [{}, {}", default.join(", "), others.join(", "));
         assert!(workflow.contains(&matrix), "{matrix}");
+    }
+
+    #[test]
+    fn workflows_run_every_suite_that_needs_no_root() {
+        let need_root = [Suite::RealNode, Suite::Image, Suite::Vllm];
+        let workflows = [
+            ".github/workflows/ci.yaml",
+            ".github/workflows/nightly.yaml",
+        ];
+        let text = workflows
+            .map(|file| repository::read(file).unwrap())
+            .concat();
+        let listed: Vec<&str> = text
+            .lines()
+            .filter_map(|line| line.trim().strip_prefix("suite: ["))
+            .flat_map(|list| list.trim_end_matches(']').split(", "))
+            .collect();
+        for suite in Suite::value_variants() {
+            let name = suite.name();
+            let is_listed = listed.contains(&name.as_str());
+            assert_eq!(is_listed, !need_root.contains(suite), "{name}");
+        }
+    }
+
+    /// A renamed test would otherwise move to another suite unnoticed.
+    #[test]
+    fn listed_tests_exist() {
+        for path in SMOKE_TESTS.into_iter().chain(EDGE_CASE_TESTS) {
+            let (module, function) = path.rsplit_once("::").unwrap();
+            let file = format!("e2e/tests/{}.rs", module.replace("::", "/"));
+            let source = repository::read(&file).unwrap();
+            assert!(source.contains(&format!("fn {function}")), "{path}");
+        }
     }
 
     #[test]

@@ -6,14 +6,20 @@
 /// faults and once with them.
 const SAMPLE: [u64; 2] = [0, 7];
 
+/// The sparse level runs one seed in this many. The number is prime, because scenarios derive their
+/// faults and crash points from the remainders of the seed.
+const STRIDE: u64 = 13;
+/// The first seed of the sparse level, which is beyond those of the scripted scenarios.
+const FIRST_SPARSE: u64 = 8;
+
 /// The size of a test run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Level {
     /// A sample of the standard seeds, as in `cargo test`.
     Quick,
-    /// The standard seeds that are not in the sample, as in the suite `seeds`.
-    Remaining,
-    /// All standard seeds. CI runs them in the two parts above.
+    /// Other standard seeds, spread evenly over the large scenarios, as in the suite `seeds`.
+    Sparse,
+    /// All standard seeds.
     Standard,
     /// Many more seeds, as in the suite `simulation`.
     Full,
@@ -27,20 +33,19 @@ impl Level {
     pub fn current() -> Self {
         match std::env::var("LWS_TEST_LEVEL").as_deref() {
             Ok("quick") | Err(_) => Self::Quick,
-            Ok("remaining") => Self::Remaining,
+            Ok("sparse") => Self::Sparse,
             Ok("standard") => Self::Standard,
             Ok("full") => Self::Full,
             Ok(other) => {
-                panic!("LWS_TEST_LEVEL must be quick, remaining, standard or full, not {other:?}")
+                panic!("LWS_TEST_LEVEL must be quick, sparse, standard or full, not {other:?}")
             }
         }
     }
 
     fn includes(self, seed: u64) -> bool {
-        let is_sampled = SAMPLE.contains(&seed);
         match self {
-            Self::Quick => is_sampled,
-            Self::Remaining => !is_sampled,
+            Self::Quick => SAMPLE.contains(&seed),
+            Self::Sparse => seed % STRIDE == FIRST_SPARSE,
             Self::Standard | Self::Full => true,
         }
     }
@@ -68,9 +73,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quick_and_remaining_levels_run_each_seed_once() {
-        for seed in 0..20 {
-            assert_ne!(Level::Quick.includes(seed), Level::Remaining.includes(seed));
+    fn sparse_level_repeats_no_seed_of_the_quick_level() {
+        for seed in SAMPLE {
+            assert!(!Level::Sparse.includes(seed));
         }
     }
 }

@@ -47,9 +47,12 @@ impl Report {
         println!("\n== {name}");
         let start = Instant::now();
         let outcome = action(self).inspect_err(|error| println!("FAILED: {error:#}"));
+        let elapsed = start.elapsed();
+        // A run that is killed for its duration never prints the summary.
+        println!("== {name} took {:.1} s", elapsed.as_secs_f64());
         self.steps.push(Step {
             name: name.to_owned(),
-            elapsed: start.elapsed(),
+            elapsed,
             passed: outcome.is_ok(),
         });
     }

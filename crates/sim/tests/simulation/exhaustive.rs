@@ -31,14 +31,14 @@ fn one_group() -> LwsSpec {
 }
 
 #[test]
-#[ignore = "suite seeds: explores every order of events"]
+#[ignore = "suite simulation: explores every order of events"]
 fn creation() {
     check(None, &[Apply(one_group())], 0, [12, 14]);
     check(None, &[Apply(one_group())], 1, [7, 11]);
 }
 
 #[test]
-#[ignore = "suite seeds: explores every order of events"]
+#[ignore = "suite simulation: explores every order of events"]
 fn rollout() {
     check(Some(LwsSpec::new(2, 1)), &[image("v2")], 0, [12, 14]);
     let surging = LwsSpec::new(1, 1).limits(1, 0);
@@ -47,7 +47,7 @@ fn rollout() {
 }
 
 #[test]
-#[ignore = "suite seeds: explores every order of events"]
+#[ignore = "suite simulation: explores every order of events"]
 fn group_recreation() {
     check(
         Some(one_group()),
@@ -61,13 +61,13 @@ fn group_recreation() {
 }
 
 #[test]
-#[ignore = "suite seeds: explores every order of events"]
+#[ignore = "suite simulation: explores every order of events"]
 fn scaling() {
     check(Some(one_group()), &[scale(2), scale(1)], 0, [8, 12]);
 }
 
 #[test]
-#[ignore = "suite seeds: explores every order of events"]
+#[ignore = "suite simulation: explores every order of events"]
 fn deletion() {
     let delete = [Delete(demo(), Cascade::Foreground, None)];
     check(Some(one_group()), &delete, 0, [7, 9]);
