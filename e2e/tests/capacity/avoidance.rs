@@ -92,6 +92,7 @@ async fn run_kubelets(
                     && !pod.is_terminating()
                     && !handled.contains(pod.uid())
                     && (is_doomed(pod) || pod.str_at("/status/phase") == "Pending")
+                    && (fault != Fault::CrashWorker || !awaits_leader(state, pod))
             };
             state.all(Kind::Pod).find(is_due).cloned()
         };
@@ -126,6 +127,14 @@ async fn run_kubelets(
         }
         handled.insert(pod.uid().to_owned());
     }
+}
+
+/// Returns whether `pod` is a worker whose leader has not started, so that its crash blames no node.
+fn awaits_leader(state: &NamespaceState, pod: &Object) -> bool {
+    let is_starting = |other: &Object| {
+        other.is_leader() && !other.is_terminating() && other.str_at("/status/phase") == "Pending"
+    };
+    !pod.is_leader() && state.all(Kind::Pod).any(is_starting)
 }
 
 fn node(pod: &Object) -> &str {

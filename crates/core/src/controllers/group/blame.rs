@@ -12,7 +12,7 @@ use super::rules;
 use super::snapshot::was_worker_of;
 use crate::model::state::WorkerRecord;
 use crate::model::state::node_failures::{FailureLog, is_counted, new_failure};
-use crate::model::{Pod, Restart};
+use crate::model::{Phase, Pod, Restart};
 use crate::plan::{OnError, Reason, RecordedFailure, Step};
 use crate::status::patch::patch_failure_log;
 
@@ -41,7 +41,7 @@ fn assess<'a>(group: &GroupContext<'a>) -> Option<(&'a FailureLog, NodeFailure)>
         return None;
     }
     let (pod, restart) = first_crash(group)?;
-    if !is_counted(group.lws, pod) {
+    if !is_counted(group.lws, pod) || !have_peers_started(group, pod) {
         return None;
     }
     let reason = match &*restart.reason {
@@ -69,6 +69,21 @@ fn lacks_a_peer(group: &GroupContext<'_>) -> bool {
             .any(|it| was_worker_of(leader, it))
         || WorkerRecord::read(leader)
             .is_some_and(|record| !record.matches(&group.first_workers(record.count)))
+}
+
+/// Returns whether all peers that the `crashed` pod needs had started. A process can exit on any
+/// node because it cannot reach a peer that is missing or still pulls its image.
+fn have_peers_started(group: &GroupContext<'_>, crashed: &Pod) -> bool {
+    if group.size() <= 1 || group.starts_alone() {
+        return true;
+    }
+    // `RecreateGroupAfterStart` postpones an early crash until the peers have started, so only the
+    // record tells that the start came first.
+    if group.waits_for_start() {
+        return WorkerRecord::read(&group.leader.meta).is_some_and(|record| record.started);
+    }
+    let mut peers = group.members().filter(|pod| pod.key() != crashed.key());
+    group.is_complete() && peers.all(|pod| pod.phase != Phase::Pending)
 }
 
 /// Returns the pod that crashed first, which the others usually follow. Returns `None` if pods on

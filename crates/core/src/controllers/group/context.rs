@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 use lws_api::failure::FailurePolicy;
-use lws_api::leaderworkerset::{LeaderWorkerSetSpec, RestartPolicy};
+use lws_api::leaderworkerset::{LeaderWorkerSetSpec, RestartPolicy, StartupPolicy};
 use lws_api::names::{annotation, label};
 
 use super::snapshot::GroupSnapshot;
@@ -115,6 +115,12 @@ impl<'a> GroupContext<'a> {
     pub(super) fn is_complete(&self) -> bool {
         let size = self.annotated_size(self.leader);
         u32::try_from(self.members().count()).is_ok_and(|members| members >= size)
+    }
+
+    /// Returns whether the leader still runs alone, under `startupPolicy: LeaderReady`.
+    pub(super) fn starts_alone(&self) -> bool {
+        self.spec.startup_policy() == StartupPolicy::LeaderReady
+            && self.snapshot.worker_sts.is_none()
     }
 
     /// See [`GroupView::are_containers_ready`].

@@ -70,6 +70,7 @@ fn first_crash_counts_once_whatever_the_response() {
         json!({"leaderWorkerTemplate": {"restartPolicy": "RecreateGroupAfterStart"}}),
     ] {
         let mut fixture = avoiding(spec.clone());
+        fixture.reconcile("x-0");
         crash(&mut fixture, "x-0", -1);
         crash(&mut fixture, "x-0-2", -2);
         assert_eq!(blamed(&mut fixture), ["c"], "{spec}");
@@ -94,7 +95,7 @@ fn crash_that_an_interrupted_reconcile_has_stored_is_not_written_again() {
 #[test]
 fn crash_with_another_explanation_blames_no_node() {
     type Change = fn(&mut Fixture);
-    let cases: [(&str, Change); 9] = [
+    let cases: [(&str, Change); 11] = [
         ("no policy", |it| {
             it.edit_spec(json!({"capacityPolicy": null}))
         }),
@@ -105,6 +106,12 @@ fn crash_with_another_explanation_blames_no_node() {
         ("terminating peer", |it| it.terminate(Kind::Pod, "x-0-2")),
         ("deleted peer", |it| it.remove(Kind::Pod, "x-0-2")),
         ("failed peer", |it| it.set_phase("x-0-2", "Failed")),
+        ("starting peer", |it| it.set_phase("x-0", "Pending")),
+        ("peer that was never created", |it| {
+            let uid = it.uid(Kind::Pod, "x-0-2");
+            it.remove(Kind::Pod, "x-0-2");
+            it.cache.remove_tombstone(&key("x-0"), &uid.as_str().into());
+        }),
         ("lost node", |it| {
             it.cache.put(node("c").ready_status("Unknown", time(0)));
         }),
@@ -154,4 +161,31 @@ fn restart_that_does_not_fail_the_group_blames_no_node() {
         crash(&mut fixture, "x-0-1", 0);
         assert!(blamed(&mut fixture).is_empty(), "{spec}");
     }
+}
+
+#[test]
+fn crash_that_was_postponed_until_the_start_blames_no_node() {
+    let template = json!({"restartPolicy": "RecreateGroupAfterStart"});
+    let mut fixture = avoiding(json!({"leaderWorkerTemplate": template}));
+    fixture.set_phase("x-0", "Pending");
+    crash(&mut fixture, "x-0-1", 0);
+    fixture.reconcile("x-0");
+    fixture.set_phase("x-0", "Running");
+    assert!(blamed(&mut fixture).is_empty());
+    assert!(fixture.is_terminating(Kind::Pod, "x-0"));
+}
+
+#[test]
+fn pod_that_needs_no_further_peer_is_blamed_before_it_has_started() {
+    let mut in_init = avoiding(json!({}));
+    in_init.set_phase("x-0-1", "Pending");
+    crash(&mut in_init, "x-0-1", 0);
+    assert_eq!(blamed(&mut in_init), ["b"]);
+
+    let mut alone = avoiding(json!({"startupPolicy": "LeaderReady"}));
+    alone.remove_group(0);
+    alone.add_leader(0);
+    alone.edit_pod("x-0", json!({"spec": {"nodeName": "a"}}));
+    crash(&mut alone, "x-0", 0);
+    assert_eq!(blamed(&mut alone), ["a"]);
 }
