@@ -23,7 +23,8 @@ pub struct FailurePolicy {
     #[schemars(range(min = 0))]
     pub crash_grace_period_seconds: Option<i32>,
     /// Seconds that a group may take to become ready, counted from when all its pods are bound to
-    /// nodes. The group is then recreated. Unlimited if unset.
+    /// nodes. The group is then recreated, in sequence with others that are late too. Unlimited if
+    /// unset.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub startup_deadline_seconds: Option<i32>,
@@ -33,7 +34,7 @@ pub struct FailurePolicy {
     #[schemars(range(min = 0))]
     pub unready_deadline_seconds: Option<i32>,
     /// Response when a node that runs a pod of the group is lost: its Ready condition is not True.
-    /// By default, the group is recreated after 30 seconds.
+    /// By default, the group is recreated after 30 seconds, if it can be replaced without that node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node_lost: Option<NodeLostPolicy>,
     /// Actions for container restarts and pod deletions. Each failure gets the action of the first
@@ -87,7 +88,8 @@ fn enabled(seconds: i32) -> Option<i32> {
 pub struct NodeLostPolicy {
     /// Seconds that a node may be not Ready or deleted before the groups with a pod on it are
     /// recreated. This does not count toward maxGroupRestarts. Defaults to 30, or to 0 with
-    /// restartPolicy None. 0 disables it.
+    /// restartPolicy None. 0 disables it. If unset, an Ordinal group stays until its Node is deleted,
+    /// unless forceDeleteAfterSeconds can free the names of its pods.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub after_seconds: Option<i32>,

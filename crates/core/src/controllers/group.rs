@@ -10,7 +10,7 @@
 //!
 //! 1. `verdict`, whose `assess_live` lists every reason.
 //! 2. `detect` finds the pod that restarted, was deleted or exceeded a deadline. `pacing` keeps
-//!    groups that become unready together from being recreated together.
+//!    groups that miss a deadline together from being recreated together.
 //! 3. `node_loss` finds the pod whose node is lost.
 //! 4. `respond` applies `maxGroupRestarts` and `restartBackoff`, with `rejection` for the pods that
 //!    a kubelet refuses to run.

@@ -160,6 +160,28 @@ impl<'a> GroupView<'a> {
             .min_by_key(|pod| pod.conditions.containers_unready_since())
     }
 
+    /// Returns the start of the startup deadline, which is when the last of the `members` was bound
+    /// to a node. Returns `None` if all are ready or one is unscheduled.
+    pub fn starting_since(members: &[&Pod], ignored: &IgnoredContainers) -> Option<Timestamp> {
+        if !members.iter().all(|pod| pod.is_bound()) {
+            return None;
+        }
+        let unready = Self::longest_unready(members.iter().copied(), ignored)?;
+        // A pod that is created with a node name bypasses the scheduler.
+        let bound_at = members
+            .iter()
+            .filter_map(|pod| {
+                pod.conditions
+                    .scheduled_at()
+                    .or(pod.meta.creation_timestamp)
+            })
+            .max()?;
+        // The group may have been ready before it had a deadline, or while no manager ran. It then
+        // gets the whole period from when it became unready.
+        let reported = unready.conditions.containers_unready_since();
+        Some(reported.map_or(bound_at, |since| since.max(bound_at)))
+    }
+
     /// Returns the time since which a container of the `members` is unready, if any is.
     ///
     /// Kubernetes keeps only the time since which any container of a pod is unready. That may be an

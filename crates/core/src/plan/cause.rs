@@ -9,7 +9,9 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::model::Restart;
-use crate::model::state::recent_failures::{UNREADY_DEADLINE_EXCEEDED, WORKER_LOST};
+use crate::model::state::recent_failures::{
+    STARTUP_DEADLINE_EXCEEDED, UNREADY_DEADLINE_EXCEEDED, WORKER_LOST,
+};
 
 /// A pod failure, taken from the last observed state of the pod. The `group-failure` annotation
 /// stores its serialized form.
@@ -55,7 +57,7 @@ impl PodFailureCause {
                 .container
                 .as_ref()
                 .map_or("", |container| &container.reason),
-            PodFailureKind::StartupDeadline => "StartupDeadlineExceeded",
+            PodFailureKind::StartupDeadline => STARTUP_DEADLINE_EXCEEDED,
             PodFailureKind::UnreadyDeadline => UNREADY_DEADLINE_EXCEEDED,
             PodFailureKind::Disrupted(reason) => reason,
             PodFailureKind::Deleted => "Deleted",

@@ -266,8 +266,14 @@ pub fn group(snapshot: &Snapshot, index: &str, pods: &[&Pod], size: usize) -> Ve
     if state::UnreadyRecord::read(&meta).is_some_and(|record| record.is_delayed)
         && !meta.is_terminating()
     {
-        reasons
-            .push("exceeded unreadyDeadlineSeconds; waits in a queue to be recreated".to_owned());
+        let field = if state::was_ready(&meta) {
+            "unreadyDeadlineSeconds"
+        } else {
+            "startupDeadlineSeconds"
+        };
+        reasons.push(format!(
+            "exceeded {field}; waits in a queue to be recreated"
+        ));
     }
     if pods.len() < size {
         reasons.push(missing_workers(snapshot, leader));

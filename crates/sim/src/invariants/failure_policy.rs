@@ -49,13 +49,16 @@ fn unready_deadline(policy: &Value) -> Option<i64> {
 /// The time by which a write may follow the decision for it.
 const WRITE_DELAY_SECONDS: i64 = 5;
 
-/// Checks that at most a quarter of the groups of a set, or of a role over all slices, fail their
-/// unready deadline within one such period.
+/// Checks that at most a quarter of the groups of a set, or of a role over all slices, fail the
+/// same deadline within one period.
 pub fn check_pace(store: &Store, commit: &Commit) -> Result<(), Violation> {
-    if !records_unready_deadline(commit) {
+    let mut deadlines = ["UnreadyDeadline", "StartupDeadline"].into_iter();
+    let Some(deadline) = deadlines.find(|deadline| records(commit, deadline)) else {
         return Ok(());
-    }
-    let Some(period) = unready_deadline(policy(store, commit)) else {
+    };
+    let policy = policy(store, commit);
+    let Some(period) = unready_deadline(policy).or(policy["startupDeadlineSeconds"].as_i64())
+    else {
         return Ok(());
     };
     let has_role =
@@ -68,12 +71,12 @@ pub fn check_pace(store: &Store, commit: &Commit) -> Result<(), Violation> {
     let recent = store
         .log()
         .iter()
-        .filter(|other| records_unready_deadline(other) && has_role(&other.object))
+        .filter(|other| records(other, deadline) && has_role(&other.object))
         .filter(|other| commit.at.duration_since(other.at).as_secs() < period - WRITE_DELAY_SECONDS)
         .count();
     if recent as i64 > (groups + 3) / 4 {
         return Invariant::RestartBackoff.fail(format!(
-            "{recent} of {groups} groups failed their unready deadline within {period} s"
+            "{recent} of {groups} groups failed their {deadline} within {period} s"
         ));
     }
     Ok(())
@@ -84,11 +87,9 @@ pub fn failed_unready_deadline(leader: &Value) -> bool {
     annotation(leader, annotations::GROUP_FAILURE).contains("UnreadyDeadline")
 }
 
-fn records_unready_deadline(commit: &Commit) -> bool {
+fn records(commit: &Commit, deadline: &str) -> bool {
+    let has_failed = |pod: &Value| annotation(pod, annotations::GROUP_FAILURE).contains(deadline);
     commit.key.kind == Kind::Pod
-        && failed_unready_deadline(&commit.object)
-        && !commit
-            .before
-            .as_deref()
-            .is_some_and(failed_unready_deadline)
+        && has_failed(&commit.object)
+        && !commit.before.as_deref().is_some_and(has_failed)
 }

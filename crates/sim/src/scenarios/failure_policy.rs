@@ -72,6 +72,16 @@ fn for_identity(identity: &str, spec: &LwsSpec) -> Vec<Scenario> {
             .then([Wait(90), CrashManager])
             .check(failures(&["UnreadyDeadlineExceeded"; 4]))
             .named(&name("unready_groups_are_queued")),
+        Case::lws(
+            spec.clone()
+                .with(json!({"replicas": 3}))
+                .image(BROKEN)
+                .max_restarts(0),
+        )
+        .then([Wait(1000), Edit(json!({"failurePolicy": deadlines}))])
+        .then([Wait(90), CrashManager])
+        .check(failures(&["StartupDeadlineExceeded"; 3]))
+        .named(&name("groups_that_never_start_are_queued")),
         crashes::case_at_every_request(
             &name("crash"),
             crashed(on_crash("RecreateGroup").max_restarts(1)).check(serving_pods(3)),

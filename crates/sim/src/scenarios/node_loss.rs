@@ -43,6 +43,20 @@ pub fn scenarios() -> Vec<Scenario> {
                 .check(no_pod_deleted)
                 .named(&format!("{identity}_stays_with_nowhere_to_go")),
         );
+        let by_default = spec.clone().with(json!({"failurePolicy": {}}));
+        all.push(if is_hash {
+            let long_grace = json!({"spec": {"terminationGracePeriodSeconds": 600}});
+            Case::running(by_default.template(json!({"workerTemplate": long_grace})))
+                .termination_seconds(10)
+                .then([outage(0, LONG_OUTAGE), DisruptPod(0, 0, PodFault::Delete)])
+                .check(serving_after(90, 2))
+                .named("hash_terminating_leader_is_replaced_before_its_grace_period_ends")
+        } else {
+            Case::running(by_default)
+                .then([outage(1, 200)])
+                .check(no_pod_deleted)
+                .named("ordinal_stays_by_default")
+        });
         for (pod_index, role) in ["leader", "worker"].into_iter().enumerate() {
             let name = |name: &str| format!("{identity}_{role}_{name}");
             all.extend([

@@ -7,11 +7,11 @@ use std::cmp::Reverse;
 
 use jiff::{SignedDuration, Timestamp};
 use lws_api::failure::{FailureAction, FailurePolicy};
-use lws_api::leaderworkerset::StartupPolicy;
 use lws_api::names::label;
 
 use super::context::{GroupContext, Timers};
 use super::failure::{FailureKind, PodFailure};
+use super::node_loss::LostPod;
 use super::rules;
 use super::snapshot::{GroupSnapshot, was_worker_of};
 use crate::cache::{Tombstone, leader_name};
@@ -234,9 +234,9 @@ fn is_pending(group: &GroupContext<'_>, failed: &Pod) -> bool {
         || members.iter().any(|pod| pod.phase == Phase::Pending)
 }
 
-/// Returns the pod that exceeded a deadline, or else requeues for the time at which the current
-/// deadline expires. The startup deadline applies until the group has been ready once, and the
-/// unready deadline from then on.
+/// Returns the pod that exceeded a deadline and since when the group is unready, or else requeues
+/// for the time at which the current deadline expires. The startup deadline applies until the group
+/// has been ready once, and the unready deadline from then on.
 ///
 /// Both use the readiness of the containers that are not ignored. The pod condition `Ready` also
 /// depends on readiness gates and the node's heartbeat, so with it a control plane outage could
@@ -244,29 +244,33 @@ fn is_pending(group: &GroupContext<'_>, failed: &Pod) -> bool {
 pub(super) fn exceeded_deadline<'a>(
     group: &GroupContext<'a>,
     timers: &mut Timers,
-) -> Option<PodFailure<'a>> {
+) -> Option<(PodFailure<'a>, Timestamp)> {
     let policy = group.failure_policy()?;
     if awaits_node(group, policy) {
         return None;
     }
-    let pod = GroupView::longest_unready(group.members(), &group.snapshot.ignored_containers())?;
-    let (kind, seconds, start) = if state::was_ready(&group.leader.meta) {
+    let ignored = group.snapshot.ignored_containers();
+    let pod = GroupView::longest_unready(group.members(), &ignored)?;
+    let (kind, seconds, since, start) = if state::was_ready(&group.leader.meta) {
         let seconds = policy.unready_deadline_seconds()?;
-        let start = unready_since(group, timers.now)?;
-        (FailureKind::UnreadyDeadline, seconds, start)
+        let since = unready_since(group, timers.now)?;
+        // A group that has waited for a lost node gets the whole period once that node is back.
+        let start = since.max(group.snapshot.nodes_ready_since.unwrap_or(since));
+        (FailureKind::UnreadyDeadline, seconds, since, start)
     } else {
-        // The group may have been ready before it had a deadline, or while no manager ran. It then
-        // gets the whole period from when it became unready.
-        let bound_at = bound_at(group)?;
-        let reported = pod.conditions.containers_unready_since();
-        let start = reported.map_or(bound_at, |since| since.max(bound_at));
+        // With `startupPolicy: LeaderReady`, a leader that hangs never gets workers, so its startup
+        // deadline runs without waiting for them.
+        if !group.starts_alone() && !group.is_complete() {
+            return None;
+        }
         let seconds = policy.startup_deadline_seconds?;
-        (FailureKind::StartupDeadline, seconds, start)
+        let since = GroupView::starting_since(&Vec::from_iter(group.members()), &ignored)?;
+        (FailureKind::StartupDeadline, seconds, since, since)
     };
     if !timers.has_expired(start, SignedDuration::from_secs(seconds.into())) {
         return None;
     }
-    Some(PodFailure::new(pod, kind))
+    Some((PodFailure::new(pod, kind), since))
 }
 
 /// Returns the start of the unready deadline, if that deadline is running.
@@ -279,8 +283,8 @@ pub(super) fn unready_since(group: &GroupContext<'_>, now: Timestamp) -> Option<
     GroupView::of_leader(group.leader).unready_since(group.members(), &ignored, now)
 }
 
-/// Returns whether the group has a lost node and either `nodeLost` handles it or the group has
-/// nowhere to go. The deadlines do not apply in either case.
+/// Returns whether the group has a lost node and either `nodeLost` handles it or the group cannot be
+/// replaced. The deadlines do not apply in either case.
 fn awaits_node(group: &GroupContext<'_>, policy: &FailurePolicy) -> bool {
     let nodes = &group.snapshot.lost_nodes;
     let template = &group.spec.leader_worker_template;
@@ -289,30 +293,10 @@ fn awaits_node(group: &GroupContext<'_>, policy: &FailurePolicy) -> bool {
         nodes.cluster_stable_since.is_some()
             && group.snapshot.pools.of(pod).usable_since().is_some()
     };
-    group
-        .members()
-        .any(|pod| nodes.get(pod).is_some() && (is_handled || !can_move(pod)))
-}
-
-/// Returns when the last pod was bound to a node, or `None` while a pod is missing or unscheduled.
-fn bound_at(group: &GroupContext<'_>) -> Option<Timestamp> {
-    // With `startupPolicy: LeaderReady`, a leader that hangs never gets workers, so its startup
-    // deadline runs without waiting for them.
-    let starts_alone = group.spec.startup_policy() == StartupPolicy::LeaderReady
-        && group.snapshot.worker_sts.is_none();
-    if !starts_alone && !group.is_complete() {
-        return None;
-    }
-    if group.members().any(|pod| pod.node.is_empty()) {
-        return None;
-    }
-    // A pod that is created with a node name bypasses the scheduler.
-    let bound_at = |pod: &Pod| {
-        pod.conditions
-            .scheduled_at()
-            .or(pod.meta.creation_timestamp)
-    };
-    group.members().filter_map(bound_at).max()
+    group.members().any(|pod| {
+        LostPod::find(group.snapshot, pod)
+            .is_some_and(|lost| is_handled || !can_move(pod) || lost.blocks_replacement(group.lws))
+    })
 }
 
 /// Returns an error for each failed worker whose leader cannot be determined. Such pods were

@@ -4,20 +4,22 @@
 //! would hide that it is Ready again. Nothing is deleted while most nodes are lost: the likely
 //! cause is then the control plane or the network, and the pods are still serving. For the same
 //! reason, a group that has not failed stays while its [pool](crate::controllers::node_pool) is
-//! lost.
+//! lost, and by default while its replacement [would wait](LostPod::blocks_replacement) for the
+//! same node.
 
 use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 use lws_api::failure::FailurePolicy;
+use lws_api::leaderworkerset::GroupIdentity;
 
 use super::context::{GroupContext, Timers};
 use super::snapshot::{GroupSnapshot, was_worker_of};
 use super::steps;
 use crate::controllers::removal::{Removal, verify_node};
 use crate::model::membership::{is_leader, is_worker};
-use crate::model::{Lws, NodeState, Phase, Pod, StatefulSet};
-use crate::plan::{OnError, PodFailureCause, PodFailureKind, Reason, Step};
+use crate::model::{FOREGROUND_FINALIZER, Lws, NodeState, Phase, Pod, StatefulSet};
+use crate::plan::{OnError, PodFailureCause, PodFailureKind, Reason, Requirement, Step};
 
 /// A pod on a *lost* node: one that is not Ready or was deleted.
 #[derive(Clone, Copy)]
@@ -47,6 +49,19 @@ impl<'a> LostPod<'a> {
     /// Builds the check that the node is still lost.
     pub(super) fn verify_node(self) -> Step {
         verify_node(&self.pod.node, self.node)
+    }
+
+    /// Returns whether the replacement of the group would wait for this node. An Ordinal group
+    /// needs the name of the pod, which only its kubelet, the deletion of the Node or a force
+    /// deletion can free.
+    pub(super) fn blocks_replacement(self, lws: &Lws) -> bool {
+        if lws.spec.group_identity() == GroupIdentity::Hash || self.node == NodeState::Deleted {
+            return false;
+        }
+        let template = &lws.spec.leader_worker_template;
+        let mut claims = template.volume_claim_templates.iter().flatten();
+        policy(lws).is_none_or(|policy| policy.force_delete_after_seconds().is_none())
+            || claims.any(|claim| !Requirement::SharedClaim.is_met_by(Some(&claim.to_value())))
     }
 
     /// Returns the time since which the node is lost. That of a deletion is `now` for the first
@@ -132,7 +147,10 @@ pub(super) fn lost_member<'a>(
         // A pod that never ran cannot have caused the failure.
         let explains_failure = has_failed && pod.phase != Phase::Pending;
         let is_due = match after {
-            Some(after) => explains_failure || has_waited(snapshot, lost, after, timers),
+            Some(after) => {
+                explains_failure
+                    || (may_leave(group.lws, lost) && has_waited(snapshot, lost, after, timers))
+            }
             None => explains_failure && lost.is_interrupted_by_kubelet(),
         };
         if !is_due {
@@ -146,6 +164,13 @@ pub(super) fn lost_member<'a>(
         return Some(lost);
     }
     None
+}
+
+/// Returns whether a group that has not failed may leave its lost node. Unless the user has set
+/// `afterSeconds`, a group that cannot be replaced stays, and serves again when the node returns.
+fn may_leave(lws: &Lws, lost: LostPod<'_>) -> bool {
+    let node_lost = policy(lws).and_then(|policy| policy.node_lost.as_ref());
+    node_lost.is_some_and(|it| it.after_seconds.is_some()) || !lost.blocks_replacement(lws)
 }
 
 /// Returns whether a pod has waited for its node as long as `afterSeconds` requires.
@@ -176,7 +201,8 @@ fn has_waited(
 /// A terminating pod whose kubelet cannot confirm that it has exited.
 pub(super) enum StuckPod<'a> {
     /// A leader that blocks the deletion of its workers. After an eviction, the garbage collector
-    /// waits until the leader is gone, so they would keep their accelerators indefinitely.
+    /// waits until the leader is gone, so they would keep their accelerators and delay the
+    /// replacement. The pod is the member whose node is lost.
     BlocksWorkers(LostPod<'a>, &'a StatefulSet),
     /// A pod on an unreachable or deleted node that is due for a force deletion.
     Unreachable(LostPod<'a>, &'a Lws),
@@ -188,8 +214,12 @@ pub(super) fn stuck_pods<'a>(
     timers: &mut Timers,
 ) -> Vec<StuckPod<'a>> {
     let mut stuck = Vec::new();
-    if let Some(leader) = blocking_leader(snapshot, timers) {
-        stuck.push(leader);
+    if let Some(sts) = snapshot.worker_sts_awaiting_collection()
+        && !snapshot.endangers_claims
+        && let Some(lost) =
+            overdue_leader(snapshot, timers).or_else(|| overdue_member(snapshot, timers))
+    {
+        stuck.push(StuckPod::BlocksWorkers(lost, sts));
     }
     for pod in snapshot.pods() {
         if let Some(unreachable) = unreachable_pod(snapshot, pod, timers) {
@@ -201,17 +231,31 @@ pub(super) fn stuck_pods<'a>(
 
 /// Returns the leader if it is on a lost node and its grace period has ended. Kubernetes itself
 /// removes a leader whose node was deleted.
-fn blocking_leader<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> Option<StuckPod<'a>> {
-    let sts = snapshot.worker_sts_awaiting_collection()?;
+fn overdue_leader<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> Option<LostPod<'a>> {
     let leader = LostPod::find(snapshot, snapshot.leader.as_ref()?)?;
     let deadline = leader.pod.meta.deletion_timestamp?;
     if leader.node == NodeState::Deleted
-        || snapshot.endangers_claims
         || !leader.is_overdue(snapshot, deadline, SignedDuration::ZERO, timers)
     {
         return None;
     }
-    Some(StuckPod::BlocksWorkers(leader, sts))
+    Some(leader)
+}
+
+/// Returns the pod for which `afterSeconds` would recreate the group, if its leader were not
+/// terminating already. An eviction must not make the recovery from a lost node slower.
+fn overdue_member<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> Option<LostPod<'a>> {
+    let (lws, leader) = (snapshot.owning_lws()?, snapshot.leader.as_ref()?);
+    // A foreground deletion already stops the workers.
+    if leader.meta.has_finalizer(FOREGROUND_FINALIZER) {
+        return None;
+    }
+    let after = seconds(policy(lws)?.node_lost_after_seconds(&lws.spec.leader_worker_template)?);
+    snapshot
+        .pods()
+        .filter_map(|pod| LostPod::find(snapshot, pod))
+        .filter(|lost| lost.pod.is_leader() || snapshot.is_worker_of(&leader.meta, lost.pod))
+        .find(|lost| may_leave(lws, *lost) && has_waited(snapshot, *lost, after, timers))
 }
 
 /// Returns `pod` if it is due for a force deletion.
@@ -260,8 +304,8 @@ pub(super) fn remove(stuck_pods: &[StuckPod<'_>]) -> Vec<Step> {
     let mut all = Vec::new();
     for (batch, stuck) in (1..).zip(stuck_pods) {
         let steps = match *stuck {
-            StuckPod::BlocksWorkers(leader, sts) => vec![
-                leader.verify_node(),
+            StuckPod::BlocksWorkers(lost, sts) => vec![
+                lost.verify_node(),
                 steps::delete_stateful_set(sts, Reason::LeaderStuck),
             ],
             StuckPod::Unreachable(lost, lws) => {

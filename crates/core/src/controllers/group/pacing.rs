@@ -1,19 +1,24 @@
-//! Paces the recreations for `unreadyDeadlineSeconds`.
+//! Paces the recreations for `unreadyDeadlineSeconds` and `startupDeadlineSeconds`.
 //!
 //! Groups that become unready together usually have a shared cause, such as a backend that their
 //! readiness probes depend on. Once it is gone, a group that was kept serves at once, while one
 //! that was recreated still has to load its model. So within a [scope](RoleScope), only the group
 //! that has been unready longest is recreated, one interval after the previous one.
+//!
+//! Each deadline has its own queue, so that a revision that never starts delays no hung group.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
+use lws_api::leaderworkerset::StartupPolicy;
+use lws_api::names::label;
 
 use crate::cache::{Cache, RoleScope};
-use crate::model::state::recent_failures::UNREADY_DEADLINE_EXCEEDED;
+use crate::controllers::stored_revisions::{by_key, restore};
+use crate::model::state::recent_failures::{STARTUP_DEADLINE_EXCEEDED, UNREADY_DEADLINE_EXCEEDED};
 use crate::model::{GroupView, IgnoredContainers, Lws, ObjectKey, Pod, state};
-use crate::plan::{PodFailureKind, RecordedFailure};
+use crate::plan::RecordedFailure;
 
 /// The number of periods over which the recreation of all groups is spread, if there are as many.
 const PERIODS: u32 = 4;
@@ -23,30 +28,42 @@ const PERIODS: u32 = 4;
 pub struct PacingSnapshot {
     /// The desired number of groups.
     groups: u32,
-    /// The earliest start of another group's unready deadline, and the leader of that group.
-    longest_unready: Option<(Timestamp, ObjectKey)>,
+    /// The start of the same deadline in another group and the leader of that group. If any group
+    /// precedes this one in the queue, it is such a group.
+    rival: Option<(Timestamp, ObjectKey)>,
     /// The time of the last recreation for that deadline. The age of the youngest leader cannot
     /// stand in for it, because a scale-up or a crash loop would then keep a hung group waiting.
     last_recreation: Option<Timestamp>,
     /// The creation time of the youngest group that has become ready.
     latest_start: Option<Timestamp>,
+    /// The startup deadline if there is none.
     unready_deadline: SignedDuration,
     /// Zero if there is none.
     startup_deadline: SignedDuration,
 }
 
 impl PacingSnapshot {
-    /// Returns `None` unless the group's unready deadline may be running and it has peers.
+    /// Returns `None` unless a deadline of the group may be running and it has peers.
     pub(super) fn observe(
         lws: &Lws,
-        leader: &Pod,
+        leader: &Arc<Pod>,
         workers: &[Arc<Pod>],
         cache: &Cache,
     ) -> Option<Self> {
         let policy = lws.spec.failure_policy.as_ref()?;
-        let unready_deadline = policy.unready_deadline_seconds()?;
-        let is_ready = leader.containers_ready && workers.iter().all(|pod| pod.containers_ready);
-        if is_ready || !state::was_ready(&leader.meta) {
+        if leader.containers_ready && workers.iter().all(|pod| pod.containers_ready) {
+            return None;
+        }
+        let was_ready = state::was_ready(&leader.meta);
+        let (deadline, reason) = if was_ready {
+            (
+                policy.unready_deadline_seconds()?,
+                UNREADY_DEADLINE_EXCEEDED,
+            )
+        } else {
+            (policy.startup_deadline_seconds?, STARTUP_DEADLINE_EXCEEDED)
+        };
+        if !was_ready && (!leader.is_bound() || !workers.iter().all(|pod| pod.is_bound())) {
             return None;
         }
         let sets = RoleScope::of(lws, cache).sets;
@@ -59,22 +76,27 @@ impl PacingSnapshot {
         }
         let leaders = sets.iter().flat_map(|set| cache.leaders_of(set.key()));
         let seconds = |seconds: i32| SignedDuration::from_secs(seconds.into());
-        Some(Self {
-            groups,
-            longest_unready: sets
-                .iter()
+        let rival = if was_ready {
+            sets.iter()
                 .flat_map(|set| unready_groups(set, cache))
                 .filter(|(_, other)| other != leader.key())
-                .min(),
+                .min()
+        } else {
+            let own = (starting_since(lws, leader, cache)?, leader.key());
+            sets.iter().find_map(|set| earlier_start(set, own, cache))
+        };
+        Some(Self {
+            groups,
+            rival,
             last_recreation: sets
                 .iter()
-                .filter_map(|set| last_recreation(set, cache))
+                .filter_map(|set| last_recreation(set, reason, cache))
                 .max(),
             latest_start: leaders
                 .filter(|other| state::was_ready(&other.meta))
                 .filter_map(|other| other.meta.creation_timestamp)
                 .max(),
-            unready_deadline: seconds(unready_deadline),
+            unready_deadline: seconds(policy.unready_deadline_seconds().unwrap_or(deadline)),
             startup_deadline: seconds(policy.startup_deadline_seconds.unwrap_or(0)),
         })
     }
@@ -110,7 +132,7 @@ impl PacingSnapshot {
             && elapsed.abs() < interval
         {
             interval.saturating_sub(elapsed)
-        } else if let Some((since, other)) = &self.longest_unready
+        } else if let Some((since, other)) = &self.rival
             && (*since, other) < (unready_since, leader.key())
         {
             interval
@@ -122,25 +144,39 @@ impl PacingSnapshot {
     }
 }
 
-/// Returns the start of the unready deadline and the leader of each group that it can recreate.
-/// Waiting for any other group would never end.
-fn unready_groups(lws: &Lws, cache: &Cache) -> Vec<(Timestamp, ObjectKey)> {
-    let ignored = IgnoredContainers::of(lws.spec.failure_policy.as_ref());
-    let mut groups = Vec::new();
-    for leader in cache.leaders_of(lws.key()) {
+/// Returns the leaders whose groups a deadline can still recreate. Waiting for any other group would
+/// never end.
+fn candidates<'a>(
+    lws: &'a Lws,
+    was_ready: bool,
+    cache: &'a Cache,
+) -> impl Iterator<Item = &'a Arc<Pod>> {
+    cache.leaders_of(lws.key()).filter(move |leader| {
         let is_leaving = lws.meta.is_terminating()
             || leader.meta.is_terminating()
             || leader.is_recreate_pending()
             || RecordedFailure::read(leader).is_some();
-        if is_leaving || !state::was_ready(&leader.meta) || !cache.is_member(lws, leader) {
-            continue;
-        }
+        !is_leaving
+            && leader.is_bound()
+            && state::was_ready(&leader.meta) == was_ready
+            && cache.is_member(lws, leader)
+    })
+}
+
+fn has_lost_node(leader: &Arc<Pod>, cache: &Cache) -> bool {
+    let workers = cache.members(leader).workers;
+    !cache.lost_nodes(workers.iter().chain([leader])).is_empty()
+}
+
+/// Returns the start of the unready deadline and the leader of each group that it can recreate.
+fn unready_groups(lws: &Lws, cache: &Cache) -> Vec<(Timestamp, ObjectKey)> {
+    let ignored = IgnoredContainers::of(lws.spec.failure_policy.as_ref());
+    let mut groups = Vec::new();
+    for leader in candidates(lws, true, cache) {
         let group = cache.members(leader);
         if let Some(since) =
             GroupView::of_leader(leader).unready_since(group.pods(), &ignored, Timestamp::MAX)
-            && cache
-                .lost_nodes(group.workers.iter().chain([leader]))
-                .is_empty()
+            && !has_lost_node(leader, cache)
         {
             groups.push((since, leader.key().clone()));
         }
@@ -148,19 +184,64 @@ fn unready_groups(lws: &Lws, cache: &Cache) -> Vec<(Timestamp, ObjectKey)> {
     groups
 }
 
+/// Returns the start of the startup deadline and the leader of a group that precedes `own`.
+///
+/// All groups of a new set start together, so this stops at the first one that it finds.
+fn earlier_start(
+    lws: &Lws,
+    own: (Timestamp, &ObjectKey),
+    cache: &Cache,
+) -> Option<(Timestamp, ObjectKey)> {
+    for leader in candidates(lws, false, cache) {
+        if let Some(since) = starting_since(lws, leader, cache)
+            && (since, leader.key()) < own
+            && !has_lost_node(leader, cache)
+            && has_startup_deadline(lws, leader, cache)
+        {
+            return Some((since, leader.key().clone()));
+        }
+    }
+    None
+}
+
+/// Returns `None` while the worker StatefulSet has yet to create a pod.
+fn starting_since(lws: &Lws, leader: &Arc<Pod>, cache: &Cache) -> Option<Timestamp> {
+    let group = cache.members(leader);
+    if cache.worker_sts_of(leader).is_some()
+        && !GroupView::of_leader(leader).has_all_workers(&group.workers)
+    {
+        return None;
+    }
+    let ignored = IgnoredContainers::of(lws.spec.failure_policy.as_ref());
+    GroupView::starting_since(&Vec::from_iter(group.pods()), &ignored)
+}
+
+/// Returns whether the revision of a starting group lets the startup deadline recreate it.
+fn has_startup_deadline(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
+    let revisions: Vec<_> = cache.revisions_of(lws.key()).cloned().collect();
+    let key = leader.meta.label(label::REVISION);
+    let Some(Ok(spec)) = by_key(&revisions, &lws.meta.uid, key).map(|it| restore(lws, it)) else {
+        return false;
+    };
+    let lacks_workers =
+        GroupView::of_leader(leader).needs_workers() && cache.worker_sts_of(leader).is_none();
+    spec.leader_worker_template.recreates_groups()
+        && (!lacks_workers || spec.startup_policy() == StartupPolicy::LeaderReady)
+}
+
 /// A failure is first recorded on the leader, and is a recent failure once that leader is deleted.
-fn last_recreation(lws: &Lws, cache: &Cache) -> Option<Timestamp> {
+fn last_recreation(lws: &Lws, reason: &str, cache: &Cache) -> Option<Timestamp> {
     let recorded = cache
         .leaders_of(lws.key())
         .filter_map(|leader| RecordedFailure::read(leader))
-        .filter(|failure| failure.cause.kind == PodFailureKind::UnreadyDeadline)
+        .filter(|failure| failure.cause.reason() == reason)
         .map(|failure| failure.time.0);
     let reported = lws
         .status
         .recent_failures
         .iter()
         .chain(cache.observed_failures(lws))
-        .filter(|failure| failure.reason == UNREADY_DEADLINE_EXCEEDED)
+        .filter(|failure| failure.reason == reason)
         .filter_map(|failure| Some(failure.time.as_ref()?.0));
     recorded.chain(reported).max()
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use jiff::Timestamp;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::label;
 
@@ -69,9 +70,11 @@ pub struct GroupSnapshot {
     pub node: Option<Arc<Node>>,
     /// The nodes of the pods and tombstones that are not ready.
     pub lost_nodes: LostNodes,
-    /// Whether the pods on those nodes have somewhere to go.
+    /// The last time at which the node of a pod became ready.
+    pub nodes_ready_since: Option<Timestamp>,
+    /// Whether the pods on lost nodes have somewhere to go.
     pub pools: NodePools,
-    /// The other groups, if this one may be recreated for its unready deadline.
+    /// The other groups, if this one may be recreated for a deadline.
     pub pacing: Option<PacingSnapshot>,
     /// Whether the group is whole, and its `disruptionPolicy` lets it be evicted sooner or later.
     pub is_evictable: bool,
@@ -103,6 +106,10 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<GroupSnapshot> {
     let mut snapshot = GroupSnapshot {
         rejected_leader: rejected_leader.map(|tombstone| tombstone.pod.clone()),
         namespace_terminating: cache.is_namespace_terminating(&key.namespace),
+        nodes_ready_since: pods
+            .clone()
+            .filter_map(|pod| cache.node(&pod.node)?.state.ready_since())
+            .max(),
         lost_nodes: cache.lost_nodes(pods),
         workers,
         tombstones,

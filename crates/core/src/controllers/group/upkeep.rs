@@ -110,13 +110,15 @@ fn completes_startup(group: &GroupContext<'_>) -> bool {
         && group.are_containers_ready()
 }
 
-/// Returns the record of a group whose unready deadline is running, if it needs one.
+/// Returns the record of a group whose deadline is running, if it needs one. `delayed_since` is the
+/// start of a deadline that has passed, if the group waits for the recreation of others.
 pub(super) fn unready_record(
     group: &GroupContext<'_>,
-    is_delayed: bool,
+    delayed_since: Option<Timestamp>,
     now: Timestamp,
 ) -> Option<UnreadyRecord> {
-    let since = detect::unready_since(group, now)?;
+    let is_delayed = delayed_since.is_some();
+    let since = delayed_since.or_else(|| detect::unready_since(group, now))?;
     if !is_delayed && group.snapshot.ignored_containers().is_empty() {
         return None;
     }

@@ -214,15 +214,14 @@ fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'
     }
 
     // 5. A pod has not become ready, or has stayed unready, within a deadline of `failurePolicy`.
-    //    Groups that became unready together are recreated one after another.
-    let mut is_delayed = false;
-    if let Some(failure) = detect::exceeded_deadline(&group, timers) {
+    //    Groups that miss the same deadline together are recreated one after another.
+    let mut delayed_since = None;
+    if let Some((failure, since)) = detect::exceeded_deadline(&group, timers) {
         if let Some(pacing) = &group.snapshot.pacing
-            && let Some(since) = detect::unready_since(&group, timers.now)
             && let Some(delay) = pacing.delay(group.leader, since, timers.now)
         {
             timers.requeue(delay);
-            is_delayed = true;
+            delayed_since = Some(since);
         } else {
             return assess_failure(group, failure, handled, timers);
         }
@@ -242,7 +241,7 @@ fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'
     if detection.needs_recheck {
         timers.requeue(RECHECK_INTERVAL);
     }
-    let unready = upkeep::unready_record(&group, is_delayed, timers.now);
+    let unready = upkeep::unready_record(&group, delayed_since, timers.now);
     let upkeep = upkeep::assess(&group, children, unready, detection.postponed);
     GroupVerdict::Keep(group, Box::new(upkeep)).handling(handled)
 }

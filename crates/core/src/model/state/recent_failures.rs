@@ -8,6 +8,8 @@ use crate::model::VOLUNTARY_DISRUPTIONS;
 pub(crate) const WORKER_LOST: &str = "WorkerLost";
 /// The reason of a recreation for `unreadyDeadlineSeconds`.
 pub(crate) const UNREADY_DEADLINE_EXCEEDED: &str = "UnreadyDeadlineExceeded";
+/// The reason of a recreation for `startupDeadlineSeconds`.
+pub(crate) const STARTUP_DEADLINE_EXCEEDED: &str = "StartupDeadlineExceeded";
 const MAX_MESSAGE_CHARS: usize = 256;
 
 /// Returns the latest distinct failures of both lists, newest first. Evictions and preemptions
@@ -23,15 +25,14 @@ pub(crate) fn merge(known: &[RecentFailure], new: &[RecentFailure]) -> Vec<Recen
     {
         all.remove(oldest);
     }
-    // The last recreation for the unready deadline paces the next, so a crash loop must not hide it.
-    if let Some(last) = all
-        .iter()
-        .position(|it| it.reason == UNREADY_DEADLINE_EXCEEDED)
-        && last >= MAX_RECENT_FAILURES
-    {
-        all.swap(MAX_RECENT_FAILURES - 1, last);
+    // The last recreation for a deadline paces the next, so a crash loop must not hide it.
+    let pacing = [UNREADY_DEADLINE_EXCEEDED, STARTUP_DEADLINE_EXCEEDED]
+        .map(|reason| all.iter().position(|it| it.reason == reason));
+    for index in (0..all.len()).rev() {
+        if all.len() > MAX_RECENT_FAILURES && !pacing.contains(&Some(index)) {
+            all.remove(index);
+        }
     }
-    all.truncate(MAX_RECENT_FAILURES);
     all
 }
 
@@ -72,6 +73,7 @@ mod tests {
         for (first, later) in [
             ("OOMKilled", "EvictionByEvictionAPI"),
             (UNREADY_DEADLINE_EXCEEDED, "Error"),
+            (STARTUP_DEADLINE_EXCEEDED, UNREADY_DEADLINE_EXCEEDED),
         ] {
             let failure = |second: i64| RecentFailure {
                 reason: match second {

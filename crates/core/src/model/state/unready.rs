@@ -1,4 +1,4 @@
-//! The state behind `failurePolicy.unreadyDeadlineSeconds`.
+//! The state behind the deadlines of `failurePolicy`.
 
 use jiff::Timestamp;
 use lws_api::names::annotation;
@@ -8,10 +8,10 @@ use crate::model::Meta;
 
 const DELAYED: &str = "delayed";
 
-/// What the statuses of its pods do not tell about a group that was ready and no longer is.
+/// What the statuses of its pods do not tell about a group whose deadline is running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UnreadyRecord {
-    /// The start of the unready deadline.
+    /// The start of the deadline.
     pub since: Timestamp,
     /// Whether the deadline has passed, and the group waits for the recreation of others.
     pub is_delayed: bool,

@@ -315,9 +315,10 @@ fn deadlines_do_not_apply_if_the_restart_policy_never_recreates_groups() {
 }
 
 #[test]
-fn deadline_waits_for_a_lost_node_only_if_the_policy_recreates_its_groups() {
+fn deadline_waits_for_a_lost_node_that_the_policy_handles_or_that_blocks_a_replacement() {
     for (node_lost, expected) in [
-        (json!({"afterSeconds": 0}), Some(RecreateGroup)),
+        // The replacement would wait for the same node.
+        (json!({"afterSeconds": 0}), None),
         (
             json!({"afterSeconds": 0, "forceDeleteAfterSeconds": 20}),
             Some(RecreateGroup),

@@ -6,6 +6,7 @@
 use serde_json::{Value, json};
 
 use super::fixture::{Fixture, assert_no_op, assert_waits, time, unknown_restart_policy};
+use super::hash::{HOST, LEADER, serving};
 use crate::cache::Triggers;
 use crate::controllers::group::plan;
 use crate::model::Kind;
@@ -48,6 +49,7 @@ pub(super) fn start_and_lose_node(fixture: &mut Fixture) {
     bind_pods(fixture);
     set_node(fixture, "x-0-1", "Unknown", 10);
     assert_eq!(due_at(fixture, 40), recreation("x-0-1"));
+    fixture.terminate(Kind::StatefulSet, "x-0");
     assert_no_op(&fixture.reconcile("x-0"));
     fixture.remove_group(0);
 }
@@ -358,24 +360,76 @@ fn recreation_for_a_lost_node_is_reported_as_a_recent_failure() {
 }
 
 #[test]
-fn default_applies_unless_the_group_tolerates_failures() {
-    for policy in [
-        json!({}),
-        json!({"nodeLost": {"forceDeleteAfterSeconds": 20}}),
+fn default_recreates_only_a_group_that_can_be_replaced() {
+    let force = json!({"nodeLost": {"forceDeleteAfterSeconds": 20}});
+    let claim = |mode: &str| {
+        let claim = json!({"metadata": {"name": "data"}, "spec": {"accessModes": [mode]}});
+        json!({"volumeClaimTemplates": [claim]})
+    };
+    for (policy, template, is_recreated) in [
+        (&json!({}), json!({}), false),
+        (&force, json!({}), true),
+        (&force, claim("ReadWriteMany"), true),
+        (&force, claim("ReadWriteOnce"), false),
+        (&force, json!({"restartPolicy": "None"}), false),
     ] {
-        let with_lost_node = |restart_policy: &str| {
-            let template = json!({"restartPolicy": restart_policy});
-            let mut fixture = one_pod_per_node(
-                json!({"failurePolicy": policy, "leaderWorkerTemplate": template}),
-            );
-            set_node(&mut fixture, "x-0-1", "Unknown", 0);
-            fixture
-        };
-        let mut fixture = with_lost_node("RecreateGroupOnPodRestart");
-        assert_eq!(due_at(&mut fixture, 30), recreation("x-0-1"));
+        for (node, ready) in [("x-0", "Unknown"), ("x-0-1", "False")] {
+            let spec = json!({"failurePolicy": policy, "leaderWorkerTemplate": template});
+            let mut fixture = one_pod_per_node(spec.clone());
+            fixture.reconcile("x-0");
+            set_node(&mut fixture, node, ready, 0);
+            fixture.now_seconds = 30;
+            let writes = fixture.reconcile("x-0").writes();
+            assert_eq!(writes == recreation(node), is_recreated, "{spec}");
+        }
+    }
+}
 
-        let mut fixture = with_lost_node("None");
-        fixture.now_seconds = 1000;
-        assert_no_op(&fixture.reconcile("x-0"));
+#[test]
+fn default_recreates_an_ordinal_group_that_has_failed_or_whose_node_is_deleted() {
+    let template = json!({"maxGroupRestarts": 0});
+    let mut deleted =
+        one_pod_per_node(json!({"failurePolicy": {}, "leaderWorkerTemplate": template}));
+    set_node(&mut deleted, "x-0-1", "Unknown", 0);
+    let mut evicted = deleted.clone();
+    deleted.cache.delete(node("x-0-1"));
+    assert_eq!(due_at(&mut deleted, 30), recreation("x-0-1"));
+    evicted.terminate(Kind::Pod, "x-0-1");
+    assert_eq!(evicted.reconcile("x-0").writes(), recreation("x-0-1"));
+}
+
+#[test]
+fn workers_of_an_evicted_leader_stop_when_a_lost_node_would_recreate_the_group() {
+    let worker = format!("{HOST}-1");
+    for (pod, is_deleted, policy, due) in [
+        (LEADER, false, json!({}), Some(40)),
+        (LEADER, true, json!({}), Some(40)),
+        (&*worker, false, json!({}), Some(40)),
+        (
+            LEADER,
+            false,
+            json!({"nodeLost": {"afterSeconds": 0}}),
+            Some(600),
+        ),
+        (&*worker, false, Value::Null, None),
+    ] {
+        let mut fixture = serving(json!({"failurePolicy": policy}));
+        bind_pods(&mut fixture);
+        let evicted = json!({"metadata": {"deletionTimestamp": time(600).to_string()}});
+        fixture.edit_pod(LEADER, evicted);
+        set_node(&mut fixture, pod, "Unknown", 10);
+        if is_deleted {
+            fixture.cache.delete(node(pod));
+        }
+        let stopped = (10..700).step_by(10).find(|second| {
+            fixture.now_seconds = *second;
+            let writes = fixture.reconcile(LEADER).writes();
+            writes
+                == [
+                    format!("verify Node {pod}"),
+                    format!("delete StatefulSet {HOST}"),
+                ]
+        });
+        assert_eq!(stopped, due, "{pod} {is_deleted} {policy}");
     }
 }

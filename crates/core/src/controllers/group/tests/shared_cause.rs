@@ -4,7 +4,7 @@
 //! `x-0` with workers `x-0-1` and `x-0-2`.
 
 use lws_api::failure::FailureAction;
-use lws_api::names::{GROUP_READY, annotation, ds_label};
+use lws_api::names::{GROUP_READY, annotation, ds_label, label};
 use serde_json::{Value, json};
 
 use super::fixture::{Fixture, REVISION, assert_no_op, assert_waits, time};
@@ -171,6 +171,94 @@ fn period_is_the_startup_deadline_until_a_replacement_is_ready() {
     assert_eq!(failure_times(4, policy, Some(150)), [110, 150, 160, 170]);
 }
 
+#[test]
+fn unready_deadline_waits_for_a_lost_node_and_starts_again_when_it_returns() {
+    let mut fixture = ready_groups(1, json!({}));
+    for name in ["n", "spare"] {
+        set_node(&mut fixture, name, "True", -1000);
+    }
+    fixture.edit_pod("x-0-1", json!({"spec": {"nodeName": "lost"}}));
+    set_node(&mut fixture, "lost", "Unknown", 0);
+    set_unready(&mut fixture, "x-0", &["c"]);
+    fixture.now_seconds = 200;
+    assert_no_op(&fixture.reconcile("x-0"));
+    set_node(&mut fixture, "lost", "True", 200);
+    assert_eq!(
+        due_at(&mut fixture, 320),
+        ["verify LeaderWorkerSet x", "patch Pod x-0"]
+    );
+}
+
+/// Builds groups that got their nodes at second 0, and have a worker that was never ready.
+fn never_ready(replicas: u32, policy: Value) -> Fixture {
+    let mut fixture = Fixture::new(json!({"replicas": replicas, "failurePolicy": policy}));
+    fixture.set_leader_sts(replicas.try_into().unwrap(), REVISION);
+    for index in 0..replicas {
+        fixture.add_group(index);
+        set_unready(&mut fixture, &format!("x-{index}-1"), &["c"]);
+    }
+    fixture
+}
+
+#[test]
+fn missed_startup_deadlines_are_paced() {
+    for (unready_deadline, expected) in [(0, [100, 200, 300]), (120, [100, 220, 340])] {
+        let policy =
+            json!({"startupDeadlineSeconds": 100, "unreadyDeadlineSeconds": unready_deadline});
+        let mut fixture = never_ready(3, policy);
+        let mut times = Vec::new();
+        // The order of the reconciles does not matter.
+        let mut waiting = vec!["x-2", "x-0", "x-1"];
+        for second in (0..400).step_by(10) {
+            fixture.now_seconds = second;
+            waiting.retain(|leader| {
+                assert_ne!(fixture.reconcile(leader).requeue_seconds(), Some(0));
+                let has_failed = recorded_action(&fixture, leader).is_some();
+                if has_failed {
+                    times.push(second);
+                }
+                !has_failed
+            });
+        }
+        assert_eq!(times, expected);
+    }
+}
+
+#[test]
+fn starting_group_waits_only_for_an_earlier_one_that_the_deadline_can_recreate() {
+    type Change = fn(&mut Fixture);
+    let changes: [(Change, bool); 4] = [
+        (|_| {}, true),
+        (|it| it.remove(Kind::Pod, "x-0-2"), false),
+        (
+            |it| it.edit_pod("x-0-2", json!({"spec": {"nodeName": null}})),
+            false,
+        ),
+        (
+            |it| {
+                let policy = |name| json!({"leaderWorkerTemplate": {"restartPolicy": name}});
+                it.edit_spec(policy("None"));
+                it.add_revision("old", 0);
+                it.edit_spec(policy("RecreateGroupOnPodRestart"));
+                for pod in ["x-0", "x-0-1", "x-0-2"] {
+                    it.label(pod, label::REVISION, "old");
+                }
+            },
+            false,
+        ),
+    ];
+    for (case, (change, waits)) in changes.into_iter().enumerate() {
+        let mut fixture = never_ready(2, json!({"startupDeadlineSeconds": 100}));
+        change(&mut fixture);
+        fixture.now_seconds = 100;
+        fixture.reconcile("x-1");
+        let leader = fixture.snapshot("x-1").leader.unwrap();
+        let is_delayed = UnreadyRecord::read(&leader.meta).is_some_and(|it| it.is_delayed);
+        assert_eq!(is_delayed, waits, "{case}");
+        assert_eq!(recorded_action(&fixture, "x-1").is_none(), waits, "{case}");
+    }
+}
+
 /// Builds groups that are all past their unready deadline.
 fn overdue(replicas: u32) -> Fixture {
     let mut fixture = ready_groups(replicas, json!({"unreadyDeadlineSeconds": 10}));
@@ -236,6 +324,7 @@ fn only_a_recent_recreation_for_the_deadline_in_the_same_role_delays_a_group() {
         ("decode", "UnreadyDeadlineExceeded", 0, false),
         ("decode", "UnreadyDeadlineExceeded", 9000, false),
         ("decode", "OOMKilled", 5, false),
+        ("decode", "StartupDeadlineExceeded", 5, false),
         ("prefill", "UnreadyDeadlineExceeded", 5, false),
     ] {
         let mut fixture = overdue(1);
@@ -356,6 +445,7 @@ fn group_on_a_deleted_node_is_replaced_without_waiting_for_kubernetes() {
     fixture.cache.delete(node("x-0-2"));
     assert_waits(&fixture.reconcile("x-0"), 30);
     assert_eq!(due_at(&mut fixture, 130), recreation("x-0-1"));
+    fixture.terminate(Kind::StatefulSet, "x-0");
     fixture.terminate(Kind::Pod, "x-0-1");
     fixture.assert_writes(
         "x-0",
@@ -403,6 +493,7 @@ fn pod_on_a_deleted_node_is_force_deleted_only_under_a_policy_and_after_its_dela
     ] {
         let mut fixture = one_pod_per_node(json!({"failurePolicy": {"nodeLost": policy}}));
         fixture.cache.delete(node("x-0"));
+        fixture.terminate(Kind::StatefulSet, "x-0");
         fixture.terminate(Kind::Pod, "x-0");
         let first_write = (0..60).find(|second| {
             fixture.now_seconds = *second;

@@ -1,4 +1,4 @@
-//! Reports the groups that wait in a queue to be recreated for `unreadyDeadlineSeconds`.
+//! Reports the groups that wait in a queue to be recreated for a deadline of `failurePolicy`.
 
 use std::sync::Arc;
 
@@ -6,7 +6,8 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use crate::model::state::UnreadyRecord;
-use crate::model::{Lws, Pod};
+use crate::model::state::recent_failures::{STARTUP_DEADLINE_EXCEEDED, UNREADY_DEADLINE_EXCEEDED};
+use crate::model::{Lws, Pod, state};
 use crate::plan::events::{Action, Event};
 use crate::status::conditions::{
     ConditionDetail, RECREATION_DELAYED, find_true, set_or_remove, waiting_for,
@@ -19,11 +20,10 @@ pub(super) fn report(
     conditions: &mut Vec<Condition>,
     now: Timestamp,
 ) -> Option<Event> {
-    let delayed: Vec<Arc<str>> = leaders
+    let delayed: Vec<&Arc<Pod>> = leaders
         .iter()
         .filter(|leader| !leader.meta.is_terminating())
         .filter(|leader| UnreadyRecord::read(&leader.meta).is_some_and(|it| it.is_delayed))
-        .map(|leader| leader.key().name.clone())
         .collect();
     let generation = lws.meta.generation;
     if delayed.is_empty() {
@@ -31,12 +31,18 @@ pub(super) fn report(
         return None;
     }
     let was_reported = find_true(conditions, RECREATION_DELAYED).is_some();
+    let (field, reason) = if delayed.iter().any(|leader| state::was_ready(&leader.meta)) {
+        ("unreadyDeadlineSeconds", UNREADY_DEADLINE_EXCEEDED)
+    } else {
+        ("startupDeadlineSeconds", STARTUP_DEADLINE_EXCEEDED)
+    };
+    let names: Vec<Arc<str>> = delayed.iter().map(|it| it.key().name.clone()).collect();
     let message = format!(
-        "Several groups exceeded unreadyDeadlineSeconds, so they are recreated in sequence. Look for \
-         a shared cause, such as a backend that they depend on{}",
-        waiting_for(&delayed)
+        "Several groups exceeded {field}, so they are recreated in sequence. Look for a shared \
+         cause, such as a backend that they depend on{}",
+        waiting_for(&names)
     );
-    let detail = ConditionDetail::new("UnreadyDeadlineExceeded", message);
+    let detail = ConditionDetail::new(reason, message);
     let note = detail.message.clone();
     set_or_remove(
         conditions,
