@@ -19,6 +19,7 @@ pub(super) mod rollout;
 mod scheduling;
 mod subgroups;
 mod templates;
+pub(super) mod unready_groups;
 mod view;
 mod warnings;
 
@@ -116,6 +117,12 @@ pub fn validate(new: &Value, old: Option<&Value>, capabilities: &Capabilities) -
                 raw_spec: raw(new, "/spec"),
             };
             check_spec(&lws, old_lws.as_ref(), capabilities, &mut errors);
+            if let (Some(old), Some(old_lws)) = (old, &old_lws) {
+                let status = raw(old, "/status");
+                for warning in unready_groups::warnings(&lws.spec, &old_lws.spec, status) {
+                    errors.warn(warning);
+                }
+            }
         }
         Err(error) => errors.push(error),
     }

@@ -1,4 +1,4 @@
-//! Warns of settings that are allowed but ignored.
+//! Warns of settings that are allowed, but are ignored or can stop running groups.
 
 use std::collections::BTreeSet;
 
@@ -6,6 +6,7 @@ use lws_api::names::{annotation, ds_label};
 use serde_json::Value;
 
 use super::role::RoleView;
+use crate::admission::lws::unready_groups;
 use crate::admission::object::raw;
 use crate::model::ErrorList;
 
@@ -60,5 +61,25 @@ pub(super) fn check_role(ds: &str, view: &RoleView<'_>, errors: &mut ErrorList) 
                 "role {name}: the controller overwrites label {key}"
             ));
         }
+    }
+}
+
+/// Warns of a policy that is added to a role whose groups are not ready in the stored `ds`.
+pub(super) fn check_unready_groups(
+    view: &RoleView<'_>,
+    old: &RoleView<'_>,
+    ds: &Value,
+    errors: &mut ErrorList,
+) {
+    let name = view.role.name.as_str();
+    let mut statuses = raw(ds, "/status/roleStatuses")
+        .as_array()
+        .into_iter()
+        .flatten();
+    let Some(status) = statuses.find(|status| raw(status, "/name").as_str() == Some(name)) else {
+        return;
+    };
+    for warning in unready_groups::warnings(view.spec, old.spec, status) {
+        errors.warn(format!("role {name}: {warning}"));
     }
 }

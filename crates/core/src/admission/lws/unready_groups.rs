@@ -1,0 +1,49 @@
+//! Warns of a policy that is added while groups are not ready.
+//!
+//! A leader can answer requests although a worker never passes its readiness probe. The policies
+//! treat that group as broken.
+
+use lws_api::leaderworkerset::LeaderWorkerSetSpec;
+use serde_json::Value;
+
+use crate::admission::object::raw;
+
+/// Returns the warnings for an update from `old` to `new`. `status` is the stored status of a
+/// LeaderWorkerSet, or of one role of a DisaggregatedSet.
+pub(in crate::admission) fn warnings(
+    new: &LeaderWorkerSetSpec,
+    old: &LeaderWorkerSetSpec,
+    status: &Value,
+) -> Vec<String> {
+    let count = |pointer: &str| raw(status, pointer).as_u64().unwrap_or_default();
+    let groups = count("/replicas");
+    let unready = groups.saturating_sub(count("/readyReplicas"));
+    let mut warnings = Vec::new();
+    if unready == 0 {
+        return warnings;
+    }
+    let mut warn = |effect: &str| {
+        warnings.push(format!(
+            "{unready} of {groups} groups are not ready; {effect}; check the readiness probes of \
+             all pods"
+        ));
+    };
+    if let Some(seconds) = startup_deadline(new)
+        && startup_deadline(old).is_none_or(|previous| seconds < previous)
+    {
+        warn(
+            "failurePolicy.startupDeadlineSeconds recreates such a group even if its leader \
+             answers requests",
+        );
+    }
+    if new.disruption_policy.is_some() && old.disruption_policy.is_none() && new.size() > 1 {
+        warn(
+            "with disruptionPolicy, a new leader gets traffic only while its whole group is ready",
+        );
+    }
+    warnings
+}
+
+fn startup_deadline(spec: &LeaderWorkerSetSpec) -> Option<i32> {
+    spec.failure_policy.as_ref()?.startup_deadline_seconds
+}
