@@ -34,7 +34,8 @@ pub struct FailurePolicy {
     #[schemars(range(min = 0))]
     pub unready_deadline_seconds: Option<i32>,
     /// Response when a node that runs a pod of the group is lost: its Ready condition is not True.
-    /// By default, the group is recreated after 30 seconds, if it can be replaced without that node.
+    /// By default, the group is recreated after 30 seconds, if it can be replaced without that
+    /// node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node_lost: Option<NodeLostPolicy>,
     /// Actions for container restarts and pod deletions. Each failure gets the action of the first
@@ -88,8 +89,8 @@ fn enabled(seconds: i32) -> Option<i32> {
 pub struct NodeLostPolicy {
     /// Seconds that a node may be not Ready or deleted before the groups with a pod on it are
     /// recreated. This does not count toward maxGroupRestarts. Defaults to 30, or to 0 with
-    /// restartPolicy None. 0 disables it. If unset, an Ordinal group stays until its Node is deleted,
-    /// unless forceDeleteAfterSeconds can free the names of its pods.
+    /// restartPolicy None. 0 disables it. If unset, an Ordinal group stays until its Node is
+    /// deleted, unless forceDeleteAfterSeconds can free the names of its pods.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub after_seconds: Option<i32>,
@@ -217,7 +218,8 @@ pub struct RecentFailure {
     /// Exit code of the container.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub exit_code: Option<i32>,
-    /// End of the container's termination message, or else a description of the failure.
+    /// End of the container's termination message, the kubelet's message for a pod that it evicted
+    /// or rejected, or else a description of the failure.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1024))]
     pub message: Option<String>,

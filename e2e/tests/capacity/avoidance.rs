@@ -129,7 +129,7 @@ async fn run_kubelets(
     }
 }
 
-/// Returns whether `pod` is a worker whose leader has not started, so that its crash blames no node.
+/// Returns whether `pod` is a worker whose leader has not started. Its crash would blame no node.
 fn awaits_leader(state: &NamespaceState, pod: &Object) -> bool {
     let is_starting = |other: &Object| {
         other.is_leader() && !other.is_terminating() && other.str_at("/status/phase") == "Pending"

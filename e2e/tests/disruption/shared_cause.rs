@@ -209,6 +209,30 @@ async fn groups_stay_while_their_pool_is_cut_off_and_move_if_one_node_is_lost() 
 }
 
 #[tokio::test]
+#[ignore = "suite disruption: depends on how a StatefulSet and a ReplicaSet replace a failed pod"]
+async fn leader_that_its_kubelet_evicts_counts_as_a_restart() -> Result<()> {
+    let scenario = async |ctx: &TestContext, shape: Shape| {
+        let lws = LwsBuilder::new("demo", 1, 2).group(json!({"maxGroupRestarts": 1}));
+        let old = start(ctx, shape, lws, 1).await?;
+        ctx.fail_pod(pods(ctx, Object::is_leader)[0].name()).await?;
+        wait_for_new_groups(ctx, &old, 1).await?;
+        let leader = pods(ctx, |pod| pod.is_leader() && !pod.is_terminating()).remove(0);
+        ctx.fail_pod(leader.name()).await?;
+        ctx.wait_for(
+            "the group is exhausted, with the kubelet's message",
+            |state| {
+                state.all(Kind::Lws).all(|lws| {
+                    let message = lws.str_at("/status/recentFailures/0/message");
+                    lws.is("Degraded") && message.contains("low on resource")
+                })
+            },
+        )
+        .await
+    };
+    on_shared_cluster(async |ctx| ctx.for_every_shape(1, scenario).await).await
+}
+
+#[tokio::test]
 async fn after_seconds_applies_to_a_deleted_node() -> Result<()> {
     let scenario = async |ctx: &TestContext, shape: Shape| {
         ctx.add_gpu_nodes("gpu", 3, 1).await?;

@@ -1,4 +1,4 @@
-//! Pod indexes, and the tombstones of deleted workers and rejected leaders.
+//! Pod indexes, and the tombstones of deleted workers and failed leaders.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use super::change::{Delta, Objects};
 use super::index::{Edit, Index, KeySet};
 use crate::model::identity::parse_ordinal;
 use crate::model::membership::worker_ordinal_of;
-use crate::model::{ControllerRef, ObjectKey, Pod, Uid, state};
+use crate::model::{ControllerRef, FOREGROUND_FINALIZER, ObjectKey, Pod, Uid, state};
 
 /// The time for which a standby manager keeps a tombstone. It must outlast a leader election.
 pub const TOMBSTONE_TTL: Duration = Duration::from_secs(60);
@@ -30,7 +30,8 @@ const MAX_NAME_LENGTH: usize = 253;
 /// failure. It is kept until a reconcile has handled it, or until the leader pod starts
 /// terminating, which recreates the group anyway.
 ///
-/// A [rejected](Pod::is_rejected) Ordinal leader leaves one too, for its replacement to find.
+/// An Ordinal leader that has failed before its deletion leaves one too, for its replacement
+/// to find.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tombstone {
     /// The last observed state of the pod.
@@ -154,10 +155,10 @@ impl Pods {
         if old.is_leader() {
             // The group is going away, so the failures of its workers need no further response.
             if !delta.new.as_deref().is_some_and(is_live_leader) {
-                self.clear_tombstones(old.key());
+                self.clear_tombstones(old);
             }
-            if delta.new.is_none() && old.is_rejected && !old.is_hash() {
-                self.insert_tombstone(old.key().clone(), old, None);
+            if let Some(failed) = failed_leader(old, delta.new.as_ref()) {
+                self.insert_tombstone(old.key().clone(), failed, None);
             }
         } else if delta.new.is_none() {
             self.add_tombstone(old, sts_owner);
@@ -269,11 +270,14 @@ impl Pods {
         }
     }
 
-    fn clear_tombstones(&mut self, key: &ObjectKey) {
-        if let Some(group) = self.groups.get_mut(key) {
-            group.tombstones.clear();
+    /// Drops the tombstones of a leader's group, except for that of this very leader.
+    fn clear_tombstones(&mut self, leader: &Pod) {
+        if let Some(group) = self.groups.get_mut(leader.key()) {
+            group
+                .tombstones
+                .retain(|_, tombstone| tombstone.pod.meta.uid == leader.meta.uid);
         }
-        self.drop_if_empty(key);
+        self.drop_if_empty(leader.key());
     }
 
     pub(super) fn remove_tombstone(&mut self, key: &ObjectKey, pod: &Uid) {
@@ -304,4 +308,27 @@ impl Pods {
 
 fn is_live_leader(pod: &Pod) -> bool {
     pod.is_leader() && !pod.meta.is_terminating()
+}
+
+/// Returns the last state of an Ordinal leader if its StatefulSet deletes it because it has failed.
+///
+/// Only the start of the deletion shows that, because every deleted pod fails when its containers
+/// exit. A foreground deletion comes from the group controller, which has handled the failure.
+fn failed_leader<'a>(old: &'a Arc<Pod>, new: Option<&'a Arc<Pod>>) -> Option<&'a Arc<Pod>> {
+    if old.is_hash() {
+        return None;
+    }
+    let has_failed = old.is_terminal() && !old.meta.is_terminating();
+    match new {
+        None if has_failed || old.is_rejected => Some(old),
+        Some(new)
+            if has_failed
+                && new.is_leader()
+                && new.meta.is_terminating()
+                && !new.meta.has_finalizer(FOREGROUND_FINALIZER) =>
+        {
+            Some(new)
+        }
+        None | Some(_) => None,
+    }
 }

@@ -13,7 +13,7 @@
 //!    groups that miss a deadline together from being recreated together.
 //! 3. `node_loss` finds the pod whose node is lost.
 //! 4. `respond` applies `maxGroupRestarts` and `restartBackoff`, with `rejection` for the pods that
-//!    a kubelet refuses to run.
+//!    a kubelet refuses to run, and `leader_exit` for the leaders that it evicts.
 //! 5. `blame` counts a crash against the node on which it began.
 //! 6. `recreate` takes the group down, through the shared module `removal`.
 //!
@@ -29,6 +29,7 @@ mod context;
 mod detect;
 mod exhausted;
 mod failure;
+mod leader_exit;
 mod lingering;
 mod node_loss;
 mod pacing;

@@ -39,8 +39,8 @@ pub(super) enum Removal<'a> {
     /// A pod failed, and the group has no restart left. A finalizer keeps its
     /// [exhausted](Pod::is_exhausted) leader, so the group is not replaced.
     Exhausted(Option<PodFailureCause>),
-    /// A Hash leader is Failed or Succeeded. Its ReplicaSet replaces it but never deletes it, so
-    /// its workers would keep running.
+    /// A Hash leader is Failed or Succeeded, and that does not count as `PodFailed`. Its ReplicaSet
+    /// replaces it but never deletes it, so its workers would keep running.
     LeaderExited(PodFailureCause),
     /// A pod is on a node that is in this state.
     NodeLost(PodFailureCause, NodeState),

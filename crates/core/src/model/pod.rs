@@ -19,6 +19,8 @@ use super::{
 const DEFAULT_GRACE_PERIOD_SECONDS: u32 = 30;
 /// Scheduler messages are truncated to this many characters, to bound the cache's memory.
 const MAX_SCHEDULER_MESSAGE_CHARS: usize = 500;
+/// The same limit for the message of a failed pod, which starts with the cause.
+const MAX_FAILURE_MESSAGE_CHARS: usize = 256;
 /// The size of the largest preferred node affinity that is kept.
 const MAX_NODE_PREFERENCES_BYTES: usize = 4096;
 
@@ -126,6 +128,9 @@ pub struct Pod {
     pub restarts: Box<[Restart]>,
     /// `status.reason` or the reason of condition `DisruptionTarget`, empty if there is none.
     pub reason: Box<str>,
+    /// The start of `status.message`, in which a kubelet says why it has failed the pod. Empty in
+    /// other phases.
+    pub failure_message: Box<str>,
     /// Whether the pod is *rejected*: its kubelet has failed it instead of running it, for example
     /// with the reason `UnexpectedAdmissionError` or `OutOfcpu`. A kubelet that restarts can also
     /// reject a pod that ran before.
@@ -313,6 +318,7 @@ impl From<wire::WirePod> for Pod {
             restarts: restarts(&spec, &status),
             partial_readiness: PartialReadiness::new(&spec, &status),
             is_rejected: condition("DisruptionTarget").is_none() && is_rejected(&status),
+            failure_message: failure_message(&status),
             has_group_gate: spec
                 .readiness_gates
                 .iter()
@@ -429,6 +435,17 @@ fn phase(text: Option<&str>) -> Phase {
         Some("Succeeded") => Phase::Succeeded,
         Some("Failed") => Phase::Failed,
         Some(_) => Phase::Unknown,
+    }
+}
+
+fn failure_message(status: &wire::PodStatus) -> Box<str> {
+    match (phase(status.phase.as_deref()), &status.message) {
+        (Phase::Failed, Some(text)) => text
+            .trim()
+            .chars()
+            .take(MAX_FAILURE_MESSAGE_CHARS)
+            .collect(),
+        _ => Box::default(),
     }
 }
 

@@ -115,6 +115,7 @@ pub struct Container {
 pub struct PodStatus {
     pub(super) phase: Option<String>,
     pub(super) reason: Option<String>,
+    pub(super) message: Option<String>,
     pub(super) nominated_node_name: Option<String>,
     pub(super) conditions: Option<Vec<core::PodCondition>>,
     pub(super) container_statuses: Option<Vec<ContainerStatus>>,

@@ -26,6 +26,9 @@ pub struct PodFailureCause {
     pub kind: PodFailureKind,
     /// The container that restarted, if any.
     pub container: Option<Restart>,
+    /// The kubelet's explanation, if it has failed the pod.
+    #[serde(default, skip_serializing_if = "str::is_empty")]
+    pub message: Box<str>,
 }
 
 /// The type of a pod failure.
@@ -101,7 +104,10 @@ impl fmt::Display for PodFailureCause {
                 f.write_str("not ready within startupDeadlineSeconds")
             }
             PodFailureKind::UnreadyDeadline => f.write_str("unready for unreadyDeadlineSeconds"),
-            PodFailureKind::Disrupted(reason) => write!(f, "{reason}{on_node}"),
+            PodFailureKind::Disrupted(reason) if self.message.is_empty() => {
+                write!(f, "{reason}{on_node}")
+            }
+            PodFailureKind::Disrupted(reason) => write!(f, "{reason}{on_node}: {}", self.message),
             PodFailureKind::Deleted if self.container.is_some() => {
                 write!(f, "Deleted{on_node}, {}", self.describe_container())
             }

@@ -553,13 +553,17 @@ fn check_recreation(
             .fail(format!("{} was deleted twice", commit.key));
     }
     // Such a leader has waited out the backoff of its predecessor, which counts as no restart.
-    if is_gated(leader) && follows_rejected_pod(store, commit) {
+    if is_gated(leader) && follows_failed_pod(store, commit, REJECTION) {
         let lws = lws_of(store, commit).unwrap_or(&Value::Null);
         return check_backoff(&lws["spec"]["leaderWorkerTemplate"], 0, leader, commit);
     }
     // A manager whose clock is ahead of the kubelet's ends a deadline early.
     let seems_overdue = history.clock_jumped && failed_unready_deadline(leader);
-    if !history.failures.contains_key(&id) && !is_overdue(store, commit) && !seems_overdue {
+    // The replacement of an evicted Ordinal leader takes over its failure.
+    let has_failed = history.failures.contains_key(&id)
+        || !is_live(leader)
+        || follows_failed_pod(store, commit, "Evicted");
+    if !has_failed && !is_overdue(store, commit) && !seems_overdue {
         return Invariant::RecreateOnlyAfterFailure.fail(format!(
             "{} ({id}) was deleted without a failure in its group",
             commit.key
@@ -610,12 +614,12 @@ fn check_recreation(
     check_backoff(template, previous, leader, commit)
 }
 
-/// Returns whether the kubelet rejected the previous pod with this name.
-fn follows_rejected_pod(store: &Store, pod: &Commit) -> bool {
+/// Returns whether the kubelet failed the previous pod with this name for `reason`.
+fn follows_failed_pod(store: &Store, pod: &Commit, reason: &str) -> bool {
     let mut commits = store.log().iter().rev();
     commits
         .find(|other| other.key == pod.key && uid(&other.object) != uid(&pod.object))
-        .is_some_and(|previous| previous.object["status"]["reason"] == REJECTION)
+        .is_some_and(|previous| previous.object["status"]["reason"] == reason)
 }
 
 /// Returns whether a leader is marked as exhausted and has the finalizer that blocks its

@@ -67,7 +67,8 @@ pub fn check_decision(
 }
 
 /// Checks that `RecreateGroupAfterStart` does not recreate a group with a pending pod, unless the
-/// group had already started or was marked for recreation, or a worker keeps being rejected.
+/// group had already started or was marked for recreation, its leader has exited, or a worker keeps
+/// being rejected.
 fn check_pending_group_kept(
     snapshot: &GroupSnapshot,
     leader: &Pod,
@@ -87,6 +88,8 @@ fn check_pending_group_kept(
             .get::<&str>("/spec/leaderWorkerTemplate/restartPolicy")
     });
     let is_decided = leader.is_recreate_pending()
+        || leader.is_terminal()
+        || snapshot.failed_leader.is_some()
         || snapshot.tombstones.iter().any(|it| it.rejections >= 3)
         || !leader.meta.annotation(annotation::GROUP_FAILURE).is_empty()
         || leader

@@ -1,4 +1,4 @@
-//! Kubelets that reject every new pod, for both identities.
+//! Kubelets that reject every new pod or evict a running one, for both identities.
 //!
 //! See the [notation](super#notation) for the fixtures, their arguments and the script actions.
 
@@ -35,8 +35,38 @@ pub fn scenarios() -> Vec<Scenario> {
                 .check(all_updated);
             scenarios.push(case.named(&format!("{}_{name}_rejected", identity.to_lowercase())));
         }
+        for (rank, pod) in ["leader", "worker"].into_iter().enumerate() {
+            let evict = [DisruptPod(0, rank, PodFault::Event(Event::Evict)), Settle];
+            let limited = LwsSpec::new(1, 2)
+                .with(json!({"groupIdentity": identity}))
+                .max_restarts(2);
+            for (name, spec) in [
+                ("at_once", limited.clone()),
+                ("after_a_backoff", limited.backoff(120, 120)),
+            ] {
+                let name = format!("{}_evicted_{pod}_restarts_{name}", identity.to_lowercase());
+                scenarios.extend([
+                    Case::running(spec.clone())
+                        .repeat(2, &evict)
+                        .check(serving_pods(2))
+                        .named(&name),
+                    Case::running(spec)
+                        .repeat(3, &evict)
+                        .check(is_exhausted)
+                        .named(&format!("{name}_up_to_the_limit")),
+                ]);
+            }
+        }
     }
     scenarios
+}
+
+fn is_exhausted(world: &World) -> Result<(), String> {
+    // The eviction of an Ordinal leader leaves no trace for a manager whose watch is broken.
+    if world.setup().fault_steps > 0 {
+        return Ok(());
+    }
+    serving_pods(0)(world)
 }
 
 /// Checks the number of rejected pods, and that the status names the reason.

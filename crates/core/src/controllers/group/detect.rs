@@ -7,13 +7,14 @@ use std::cmp::Reverse;
 
 use jiff::{SignedDuration, Timestamp};
 use lws_api::failure::{FailureAction, FailurePolicy};
+use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::label;
 
 use super::context::{GroupContext, Timers};
 use super::failure::{FailureKind, PodFailure};
 use super::node_loss::LostPod;
-use super::rules;
 use super::snapshot::{GroupSnapshot, was_worker_of};
+use super::{leader_exit, rules};
 use crate::cache::{Tombstone, leader_name};
 use crate::model::state::{self, WorkerRecord};
 use crate::model::{GroupView, Lws, Phase, Pod, Uid};
@@ -59,6 +60,11 @@ pub(super) fn detect<'a>(group: &GroupContext<'a>) -> Detection<'a> {
     }
     if group.leader.is_recreate_pending() {
         detection.failed = Some(PodFailure::new(group.leader, FailureKind::RecreatePending));
+        return detection;
+    }
+    // The crashes of the workers are the consequence. An Ordinal leader is left to its StatefulSet.
+    if group.leader.is_terminal() && group.lws.spec.group_identity() == GroupIdentity::Hash {
+        detection.failed = Some(leader_exit::failure(group, group.leader));
         return detection;
     }
     let record = WorkerRecord::read(&group.leader.meta);
@@ -283,8 +289,8 @@ pub(super) fn unready_since(group: &GroupContext<'_>, now: Timestamp) -> Option<
     GroupView::of_leader(group.leader).unready_since(group.members(), &ignored, now)
 }
 
-/// Returns whether the group has a lost node and either `nodeLost` handles it or the group cannot be
-/// replaced. The deadlines do not apply in either case.
+/// Returns whether the group has a lost node and either `nodeLost` handles it or the group cannot
+/// be replaced. The deadlines do not apply in either case.
 fn awaits_node(group: &GroupContext<'_>, policy: &FailurePolicy) -> bool {
     let nodes = &group.snapshot.lost_nodes;
     let template = &group.spec.leader_worker_template;

@@ -89,6 +89,7 @@ impl<'a> PodFailure<'a> {
             node: pod.node.clone(),
             kind,
             container,
+            message: pod.failure_message.clone(),
         }
     }
 }
@@ -120,6 +121,7 @@ pub(super) fn status_entry(
         exit_code: restart.and_then(|restart| restart.exit_code),
         message: restart
             .and_then(|restart| text(&restart.message))
+            .or_else(|| text(&cause.message))
             .or_else(|| text(&cause.to_string())),
         // The API stores whole seconds.
         time: Timestamp::from_second(time.as_second()).ok().map(Time),

@@ -42,6 +42,7 @@ impl<'a> LostPod<'a> {
             node: self.pod.node.clone(),
             kind: PodFailureKind::Disrupted("NodeLost".into()),
             container: None,
+            message: Box::default(),
         };
         Removal::NodeLost(cause, self.node)
     }

@@ -144,8 +144,8 @@ impl PacingSnapshot {
     }
 }
 
-/// Returns the leaders whose groups a deadline can still recreate. Waiting for any other group would
-/// never end.
+/// Returns the leaders whose groups a deadline can still recreate. Waiting for any other group
+/// would never end.
 fn candidates<'a>(
     lws: &'a Lws,
     was_ready: bool,

@@ -15,7 +15,7 @@ use super::respond::Response;
 use super::snapshot::GroupSnapshot;
 use super::verdict::{Assessment, GroupVerdict, assess};
 use super::{
-    blame, exhausted, lingering, node_loss, readiness_gate, recreate, rejection, respond, steps,
+    blame, exhausted, leader_exit, lingering, node_loss, readiness_gate, recreate, respond, steps,
 };
 use crate::cache::Cache;
 use crate::controllers::removal::Removal;
@@ -72,8 +72,8 @@ pub fn plan(snapshot: &GroupSnapshot, now: Timestamp) -> GroupPlan {
         mut handled_tombstones,
     } = assess(snapshot, &mut timers);
     let is_kept = matches!(verdict, GroupVerdict::Keep(..));
-    let rejected_leader = rejection::handled_leader(snapshot, is_kept, &mut timers);
-    handled_tombstones.extend(rejected_leader);
+    let failed_leader = leader_exit::handled_leader(snapshot, is_kept, &mut timers);
+    handled_tombstones.extend(failed_leader);
     let stuck_pods = node_loss::stuck_pods(snapshot, &mut timers);
     let stalled = lingering::stalled_deletions(snapshot, &mut timers);
     let failure = recent_failure(snapshot, &verdict, now);
@@ -135,6 +135,9 @@ fn emit(snapshot: &GroupSnapshot, verdict: GroupVerdict<'_>, now: Timestamp, pla
             plan.steps.extend(blame::record(&group, now));
             plan.steps
                 .extend(respond::record_failure(&group, &failure, now));
+        }
+        GroupVerdict::CountRestart(group, counts) => {
+            plan.steps.push(respond::store_counts(&group, &counts));
         }
         GroupVerdict::Respond(group, response) => emit_response(&group, response, now, plan),
         // The leader can exit during the backoff after a crash.
@@ -227,7 +230,7 @@ fn recent_failure(
             | Response::ExhaustedByRule(cause)
             | Response::ExhaustedByMaxRestarts(cause),
         ) => cause.clone(),
-        GroupVerdict::Keep(..) => return rejection::predecessor_entry(snapshot),
+        GroupVerdict::Keep(..) => return leader_exit::predecessor_entry(snapshot),
         _ => return None,
     };
     Some(status_entry(leader, &cause, now))

@@ -116,15 +116,15 @@ pub(super) fn choose(
 
 /// Returns the time from which the `delay` runs, which is usually the creation of the leader.
 ///
-/// The replacement of a rejected Hash leader spends that leader's delay behind its gate. If it is
-/// rejected too, its own delay therefore runs from the rejection, up to one delay later.
+/// The replacement of an exited Hash leader spends that leader's delay behind its gate. If it exits
+/// too, its own delay therefore runs from that exit, up to one delay later.
 fn backoff_start(leader: &Pod, delay: Duration, now: Timestamp) -> Option<Timestamp> {
     let created = leader.meta.creation_timestamp?;
-    if !leader.is_rejected || !leader.is_hash() {
+    if !leader.is_terminal() || !leader.is_hash() {
         return Some(created);
     }
-    let rejected = state::recreate_pending_since(&leader.meta).unwrap_or(now);
-    Some(rejected.min(created.checked_add(delay).ok()?))
+    let exited = state::recreate_pending_since(&leader.meta).unwrap_or(now);
+    Some(exited.min(created.checked_add(delay).ok()?))
 }
 
 /// Returns the remaining backoff of a group that was recreated `count` times and whose leader was
@@ -180,7 +180,12 @@ pub(super) fn record_failure(
     {
         steps.push(steps::verify_unready(failed.pod));
     }
-    let record = RecordedFailure::encode(group.leader, failed.action, failed.cause(), now);
+    // The status may already list a disrupted leader at this time, and must not list it twice.
+    let time = match failed.kind {
+        FailureKind::Terminal => failed.time().unwrap_or(now),
+        _ => now,
+    };
+    let record = RecordedFailure::encode(group.leader, failed.action, failed.cause(), time);
     let body = MetadataPatch::annotations([record]).body();
     steps.push(steps::patch_pod(
         group.leader,

@@ -31,8 +31,8 @@ pub struct GroupSnapshot {
     pub workers: Vec<Arc<Pod>>,
     /// The last observed state of each deleted worker whose deletion has not been handled yet.
     pub tombstones: Vec<Tombstone>,
-    /// The last observed state of the previous Ordinal leader, if its kubelet rejected it.
-    pub rejected_leader: Option<Arc<Pod>>,
+    /// The last observed state of the previous Ordinal leader, if it failed before its deletion.
+    pub failed_leader: Option<Arc<Pod>>,
     /// The LeaderWorkerSet that the pods' `leaderworkerset.sigs.k8s.io/name` label refers to.
     pub lws: Option<Arc<Lws>>,
     /// Whether the namespace is being deleted.
@@ -96,7 +96,10 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<GroupSnapshot> {
         .filter(|tombstone| !tombstone.pod.is_leader() && cache.can_classify(tombstone))
         .cloned()
         .collect();
-    let rejected_leader = group.tombstones().find(|it| it.pod.is_leader());
+    let failed_leader = group
+        .tombstones()
+        .map(|tombstone| &tombstone.pod)
+        .find(|pod| pod.is_leader());
     let deleted = tombstones.iter().map(|tombstone| &tombstone.pod);
     let pods = leader.into_iter().chain(&workers).chain(deleted);
     let lws_key = match leader {
@@ -104,13 +107,13 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<GroupSnapshot> {
         None => pods.clone().find_map(|pod| pod.meta.lws_key()),
     };
     let mut snapshot = GroupSnapshot {
-        rejected_leader: rejected_leader.map(|tombstone| tombstone.pod.clone()),
+        failed_leader: failed_leader.cloned(),
         namespace_terminating: cache.is_namespace_terminating(&key.namespace),
         nodes_ready_since: pods
             .clone()
             .filter_map(|pod| cache.node(&pod.node)?.state.ready_since())
             .max(),
-        lost_nodes: cache.lost_nodes(pods),
+        lost_nodes: cache.lost_nodes(pods.chain(failed_leader)),
         workers,
         tombstones,
         ..GroupSnapshot::default()

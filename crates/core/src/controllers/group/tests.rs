@@ -6,6 +6,7 @@ mod failure_scenarios;
 mod failures;
 mod fixture;
 mod hash;
+mod leader_exits;
 mod lingering;
 mod malformed_objects;
 mod membership;

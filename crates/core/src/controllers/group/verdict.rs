@@ -10,13 +10,14 @@ use super::children::{self, Workers};
 use super::context::{GroupContext, Timers};
 use super::exhausted::{self, Exhausted};
 use super::failure::{FailureKind, PodFailure};
+use super::leader_exit::{self, Inherited};
 use super::respond::{self, Response};
 use super::snapshot::GroupSnapshot;
 use super::upkeep::{self, Upkeep};
 use super::{detect, node_loss, rejection};
 use crate::controllers::removal::Removal;
 use crate::model::membership::is_leader;
-use crate::model::state::yields;
+use crate::model::state::{RestartCounts, yields};
 use crate::model::{Lws, Members, Pod, StatefulSet, Uid, state};
 use crate::plan::{PlanError, Reason, RecordedFailure};
 
@@ -24,6 +25,8 @@ use crate::plan::{PlanError, Reason, RecordedFailure};
 const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// The interval at which a group is checked again while its ownership is unclear.
 const OWNERSHIP_INTERVAL: Duration = Duration::from_secs(1);
+/// The delay after a write to the restart counts, which triggers no reconcile of the group.
+const COUNTED_DELAY: Duration = Duration::from_millis(10);
 /// The interval at which a refused eviction is repeated, as by `kubectl drain`.
 const EVICTION_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -44,6 +47,8 @@ pub(super) enum GroupVerdict<'a> {
     Exhausted(GroupContext<'a>, Exhausted<'a>),
     /// A failure is stored on the leader, and the next reconcile responds to it.
     Record(GroupContext<'a>, PodFailure<'a>),
+    /// The exit of the previous Ordinal leader is counted, and the next reconcile keeps this one.
+    CountRestart(GroupContext<'a>, RestartCounts),
     /// A pod failed, and the restart limit and the backoff have selected the response.
     Respond(GroupContext<'a>, Response),
     /// The group is recreated regardless of the restart limit and the backoff.
@@ -71,12 +76,17 @@ impl<'a> GroupVerdict<'a> {
         self.handling(Vec::new())
     }
 
-    /// Returns `Respond`, unless the backoff has to stop a group's pods from being rejected again.
+    /// Returns `Respond`, unless the workers have to stop during the backoff.
     fn respond(group: GroupContext<'a>, response: Response) -> Self {
         if matches!(response, Response::ContinueBackoff)
             && let Some(sts) = rejection::workers_to_stop(&group)
         {
-            return Self::tear_down(Some((sts, Reason::PodRejected)), Vec::new());
+            let reason = if group.leader.is_terminal() {
+                Reason::LeaderExited
+            } else {
+                Reason::PodRejected
+            };
+            return Self::tear_down(Some((sts, reason)), Vec::new());
         }
         Self::Respond(group, response)
     }
@@ -165,8 +175,16 @@ pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> As
 ///
 /// [`Removal`] has the deletion for each, and the reasons of the LeaderWorkerSet controller.
 fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'a> {
-    // 1. A Hash leader has exited for good. Only one that its kubelet rejected has a backoff.
-    if group.leader.is_terminal() && group.lws.spec.group_identity() == GroupIdentity::Hash {
+    // 1. A Hash leader has exited for good, and that is not a failure for case 4. Only one that its
+    //    kubelet rejected has a backoff.
+    let revised = GroupContext::new(group.snapshot, group.lws, group.leader).at_revision();
+    if group.leader.is_terminal()
+        && group.lws.spec.group_identity() == GroupIdentity::Hash
+        && !revised.as_ref().is_ok_and(|group| {
+            leader_exit::is_workload_failure(group, group.leader)
+                && leader_exit::is_replacement_gated(group)
+        })
+    {
         let tombstones = group.snapshot.tombstone_uids().collect();
         if let Some(response) = rejection::hash_backoff(&group, timers) {
             return GroupVerdict::respond(group, response).handling(tombstones);
@@ -174,7 +192,7 @@ fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'
         let cause = PodFailure::new(group.leader, FailureKind::Terminal).cause();
         return GroupVerdict::Recreate(group, Removal::LeaderExited(cause)).handling(tombstones);
     }
-    let group = match group.at_revision() {
+    let group = match revised {
         Ok(group) => group,
         Err(error) => return GroupVerdict::Invalid(vec![error]).keeping_tombstones(),
     };
@@ -186,9 +204,16 @@ fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'
         let response = respond::choose(&group, recorded.cause, recorded.action, timers);
         return GroupVerdict::respond(group, response).keeping_tombstones();
     }
-    //    If the previous Ordinal leader was rejected, that failure is recorded on this one.
-    if let Some(failure) = rejection::inherited_failure(&group, timers) {
-        return GroupVerdict::Record(group, failure).keeping_tombstones();
+    //    If the previous Ordinal leader has exited, this one inherits that failure.
+    match leader_exit::inherited(&group, timers) {
+        Some(Inherited::Failure(failure)) => {
+            return GroupVerdict::Record(group, failure).keeping_tombstones();
+        }
+        Some(Inherited::Restart(counts)) => {
+            timers.requeue(COUNTED_DELAY);
+            return GroupVerdict::CountRestart(group, counts).keeping_tombstones();
+        }
+        None => {}
     }
 
     // 3. A pod has been on a lost node for `failurePolicy.nodeLost.afterSeconds`, or such a node
@@ -200,9 +225,10 @@ fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'
         return GroupVerdict::Recreate(group, lost.removal()).handling(handled);
     }
 
-    // 4. A container restarted or a pod was deleted, now or before a backoff, and no rule of
-    //    `failurePolicy` ignores it. `RecreateGroupAfterStart` postpones a restart until the group
-    //    has started, and forgives the retries of init containers until then.
+    // 4. A container restarted, a worker was deleted or a Hash leader exited, now or before a
+    //    backoff, and no rule of `failurePolicy` ignores it. `RecreateGroupAfterStart` postpones a
+    //    restart until the group has started, and forgives the retries of init containers until
+    //    then.
     //    A group that is whole again after an eviction serves until its budget has room.
     if let Some(failure) = detection.failed {
         if detection.is_only_evicted && group.snapshot.is_evictable {

@@ -52,7 +52,7 @@ pub(crate) enum WaitReason {
     /// The set has no place for the group, so Kubernetes is about to delete the leader. With Hash
     /// identity, an [exhausted](Pod::is_exhausted) group can also keep the place.
     Surplus,
-    /// A kubelet rejected the previous leader, and `restartBackoff` delays the next attempt.
+    /// The previous leader has failed, and `restartBackoff` delays the next attempt.
     RestartBackoff,
     /// The previous group has yielded, and its replacement would take the same nodes back.
     Yielded,
@@ -137,7 +137,7 @@ pub(super) fn ordinal_places(snapshot: &LwsSnapshot, now: Timestamp) -> Starts<'
         let uid = &leader.meta.uid;
         let place = if leader.meta.group_index() >= replicas {
             Start::Wait(WaitReason::Surplus)
-        } else if gates.after_rejection.contains(uid) || RecordedFailure::read(leader).is_some() {
+        } else if gates.after_failure.contains(uid) || RecordedFailure::read(leader).is_some() {
             Start::Wait(WaitReason::RestartBackoff)
         } else if yields::gates_replacement(lws, &leader.meta, now) {
             Start::Wait(WaitReason::Yielded)
@@ -166,7 +166,7 @@ impl fmt::Display for WaitReason {
                 "because its revision needs no further group, or an exhausted group has its place",
             ),
             Self::RestartBackoff => {
-                f.write_str("for restartBackoff, because a kubelet rejected the previous leader")
+                f.write_str("for restartBackoff, because the previous leader has failed")
             }
             Self::Yielded => f.write_str("until other groups have used the yielded nodes"),
             // The wording is that of the upstream Go controller.

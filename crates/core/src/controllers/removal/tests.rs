@@ -28,6 +28,7 @@ fn each_removal_checks_its_guards_before_it_deletes() {
         node: "node".into(),
         kind: PodFailureKind::Restarted,
         container: None,
+        message: Box::default(),
     };
     let yielding = Removal::Yield {
         unschedulable: &worker,

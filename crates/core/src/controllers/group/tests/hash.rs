@@ -378,19 +378,17 @@ fn policy_none_leaves_a_deleted_worker_to_its_sts() {
 
 /// The ReplicaSet replaces such a leader but never deletes it.
 #[test]
-fn leader_in_phase_failed_is_deleted_without_using_the_restart_limit() {
+fn leader_in_phase_failed_is_deleted() {
     for (policy, reason, cause) in [
         ("None", Some("Evicted"), "Evicted"),
         ("RecreateGroupOnPodRestart", Some("Evicted"), "Evicted"),
         ("RecreateGroupOnPodRestart", None, "Failed"),
     ] {
-        let template = match policy {
-            "None" => json!({"restartPolicy": policy}),
-            _ => json!({"restartPolicy": policy, "maxGroupRestarts": 0}),
-        };
+        let template = json!({"restartPolicy": policy});
         let mut fixture = serving(json!({"leaderWorkerTemplate": template}));
-        let failed = json!({"status": {"phase": "Failed", "reason": reason}});
-        fixture.edit_pod(LEADER, failed);
+        let ran = json!([{"name": "c", "restartCount": 0}]);
+        let failed = json!({"phase": "Failed", "reason": reason, "containerStatuses": ran});
+        fixture.edit_pod(LEADER, json!({"status": failed}));
         let result = fixture.reconcile(LEADER);
         assert_eq!(
             result.writes(),

@@ -87,7 +87,7 @@ enum Slot {
     None,
 }
 
-/// Returns the gated leaders by age, and apart from them those that replace a rejected leader.
+/// Returns the gated leaders by age, and apart from them those that replace an exited leader.
 ///
 /// That is the newest leader of the same ReplicaSet. In the queue, it would shield another leader
 /// from a terminating group.
@@ -97,8 +97,8 @@ fn gated_leaders(pods: &[Arc<Pod>]) -> (Vec<&Arc<Pod>>, Vec<&Arc<Pod>>) {
         .collect();
     gated.sort_by_cached_key(|leader| age(leader));
     let mut in_backoff = Vec::new();
-    for rejected in leaders(pods).filter(|leader| stays_after_rejection(leader)) {
-        let is_sibling = |leader: &&Arc<Pod>| replica_set_key(leader) == replica_set_key(rejected);
+    for exited in leaders(pods).filter(|leader| stays_after_exit(leader)) {
+        let is_sibling = |leader: &&Arc<Pod>| replica_set_key(leader) == replica_set_key(exited);
         if let Some(newest) = gated.iter().rposition(is_sibling) {
             in_backoff.push(gated.remove(newest));
         }
@@ -161,9 +161,9 @@ fn leaders(pods: &[Arc<Pod>]) -> impl Iterator<Item = &Arc<Pod>> {
     pods.iter().filter(|pod| pod.is_leader())
 }
 
-/// Returns whether the leader is [rejected](Pod::is_rejected) and still stays, for its backoff.
-fn stays_after_rejection(leader: &Pod) -> bool {
-    leader.is_rejected && LeaderState::from_pod(leader) == LeaderState::Admitted
+/// Returns whether the leader is Failed or Succeeded and still stays, for its backoff.
+fn stays_after_exit(leader: &Pod) -> bool {
+    leader.is_terminal() && LeaderState::from_pod(leader) == LeaderState::Admitted
 }
 
 fn is_desired(leader: &Pod, revision: &str) -> bool {
@@ -246,14 +246,14 @@ fn gated_replacements(input: &ReplacementInput<'_>) -> usize {
 /// Counts the groups that are about to be deleted.
 ///
 /// ReplicaSets scale concurrently, so a new leader can appear before the old one terminates.
-/// Leaders without a controller are excluded because nothing will delete them, and rejected ones
+/// Leaders without a controller are excluded because nothing will delete them, and exited ones
 /// because their replacements count for them.
 fn surplus_groups(input: &ReplacementInput<'_>) -> usize {
     leaders(input.pods)
         .filter(|leader| {
             LeaderState::from_pod(leader).is_live() && leader.meta.controller_ref.is_some()
         })
-        .filter(|leader| !stays_after_rejection(leader))
+        .filter(|leader| !stays_after_exit(leader))
         .count()
         .saturating_sub(input.max_groups)
 }

@@ -22,9 +22,9 @@ pub struct GateSnapshot {
     pub(crate) with_old_workers: BTreeSet<Uid>,
     /// Their worker StatefulSet has yet to be adopted or deleted.
     pub(crate) with_orphaned_workers: BTreeSet<Uid>,
-    /// A kubelet rejected the previous leader, and the group controller has yet to apply
-    /// `restartBackoff`.
-    pub(crate) after_rejection: BTreeSet<Uid>,
+    /// The previous leader has failed, and the group controller has yet to apply `failurePolicy`,
+    /// `maxGroupRestarts` and `restartBackoff`.
+    pub(crate) after_failure: BTreeSet<Uid>,
     /// The order of the rollout, if there is one.
     pub order: Option<StartOrder>,
     /// See [`order::is_quota_needed`].
@@ -40,7 +40,10 @@ impl GateSnapshot {
             let leaders = gated.iter().filter(|leader| matches(leader));
             leaders.map(|leader| leader.meta.uid.clone()).collect()
         };
-        let has_backoff = lws.spec.leader_worker_template.restart_backoff.is_some();
+        let template = &lws.spec.leader_worker_template;
+        let limits_restarts = template.restart_backoff.is_some()
+            || template.max_group_restarts.is_some()
+            || lws.spec.failure_policy.is_some();
         let order = StartOrder::observe(lws, cache);
         Self {
             with_service: select(&|leader| has_own_service(leader, cache)),
@@ -49,7 +52,7 @@ impl GateSnapshot {
                 worker_sts(leader, cache)
                     .is_some_and(|sts| sts.meta.is_adoptable() && is_worker_sts(sts, lws.key()))
             }),
-            after_rejection: select(&|leader| has_backoff && follows_rejection(leader, cache)),
+            after_failure: select(&|leader| limits_restarts && follows_failure(leader, cache)),
             is_quota_needed: order.is_some() && order::is_quota_needed(lws, cache),
             order,
         }
@@ -63,8 +66,8 @@ fn has_own_service(leader: &Pod, cache: &Cache) -> bool {
     })
 }
 
-/// The cache keeps the tombstone of a leader only if its kubelet rejected it.
-fn follows_rejection(leader: &Pod, cache: &Cache) -> bool {
+/// The cache keeps the tombstone of a leader only if it failed before its deletion.
+fn follows_failure(leader: &Pod, cache: &Cache) -> bool {
     let group = cache.group(leader.key());
     group.is_some_and(|group| group.tombstones().any(|deleted| deleted.pod.is_leader()))
 }
