@@ -256,13 +256,15 @@ spec:
                               minimum: 0
                               type: integer
                             nodeLost:
-                              description: "Response when a node that runs a pod of the group is lost: its Ready condition is not True. By default, the group is recreated after 30 seconds."
+                              description: "Response when a node that runs a pod of the group is lost: its Ready condition is not True. By default, the group is recreated after 30 seconds, if it can be replaced without that node."
                               properties:
                                 afterSeconds:
                                   description: >-
                                     Seconds that a node may be not Ready or deleted before the groups with a pod on
                                     it are recreated. This does not count toward maxGroupRestarts. Defaults to 30,
-                                    or to 0 with restartPolicy None. 0 disables it.
+                                    or to 0 with restartPolicy None. 0 disables it. If unset, an Ordinal group stays
+                                    until its Node is deleted, unless forceDeleteAfterSeconds can free the names of
+                                    its pods.
                                   format: int32
                                   maximum: 2147483647
                                   minimum: 0
@@ -360,7 +362,8 @@ spec:
                             startupDeadlineSeconds:
                               description: >-
                                 Seconds that a group may take to become ready, counted from when all its pods
-                                are bound to nodes. The group is then recreated. Unlimited if unset.
+                                are bound to nodes. The group is then recreated, in sequence with others that are
+                                late too. Unlimited if unset.
                               format: int32
                               maximum: 2147483647
                               minimum: 1
