@@ -5,6 +5,7 @@ mod budgets;
 mod evictions;
 mod moves;
 mod pause;
+mod racks;
 mod rollbacks;
 mod shared_cause;
 mod slices;

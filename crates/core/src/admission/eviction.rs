@@ -6,6 +6,7 @@
 mod budgets;
 pub(crate) mod groups;
 pub mod moves;
+pub(crate) mod stranded;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -236,6 +237,7 @@ fn decide_for_group(
     if !request.skips_move
         && !request.is_urgent(pod, group)
         && !groups::has_replaced_worker(group)
+        && !stranded::is_released(lws, leader, cache)
         && let Some(decision) = await_replacement(lws, leader, cache, now)
     {
         return decision;

@@ -7,7 +7,7 @@ use super::change::{Delta, Objects, deltas, in_namespace};
 use super::index::Index;
 use super::triggers::controlling_lws;
 use super::{Cache, Change, Triggers, controller_uid, replace, update_index};
-use crate::model::{EVICTED, Kind, Lws, ObjectKey, Pdb, Pod, Uid};
+use crate::model::{EVICTED, Kind, Lws, Node, ObjectKey, Pdb, Pod, Uid};
 
 #[derive(Clone, Debug, PartialEq, Default)]
 pub(super) struct Disruptions {
@@ -92,12 +92,32 @@ impl Cache {
             return;
         }
         for pod in delta.versions() {
-            if let Some(lws) = pod.meta.lws_key().and_then(|key| self.lws(&key))
-                && self.has_disruption_policy(lws)
-            {
-                triggers.lws.insert(lws.key().clone());
-                triggers.ds.extend(lws.meta.ds_key());
+            self.trigger_budget_owner(pod, triggers);
+        }
+    }
+
+    /// Triggers the owners of the budgets that count the pods of a node, if it was cordoned or
+    /// uncordoned. A budget can [release](crate::admission::eviction::stranded) such pods.
+    pub(super) fn trigger_for_cordon(&self, delta: &Delta<Node>, triggers: &mut Triggers) {
+        let is_cordoned = |node: &Option<Arc<Node>>| node.as_ref().is_some_and(|it| it.is_cordoned);
+        if is_cordoned(&delta.old) == is_cordoned(&delta.new) {
+            return;
+        }
+        for node in delta.versions().take(1) {
+            for pod in self.pods_on(&node.meta.key.name) {
+                // The pod's own role need not have a policy to keep its slice in place.
+                triggers.ds.extend(pod.meta.ds_key());
+                self.trigger_budget_owner(pod, triggers);
             }
+        }
+    }
+
+    fn trigger_budget_owner(&self, pod: &Pod, triggers: &mut Triggers) {
+        if let Some(lws) = pod.meta.lws_key().and_then(|key| self.lws(&key))
+            && self.has_disruption_policy(lws)
+        {
+            triggers.lws.insert(lws.key().clone());
+            triggers.ds.extend(lws.meta.ds_key());
         }
     }
 

@@ -123,6 +123,7 @@ impl Cache {
         for delta in deltas(&self.nodes, change) {
             replace(&mut self.nodes, &delta);
             self.trigger_for_node(&delta, &mut triggers);
+            self.trigger_for_cordon(&delta, &mut triggers);
             affects_lost_pods |= match (&delta.old, &delta.new) {
                 (Some(old), Some(new)) => !old.is_equivalent(new),
                 _ => true,

@@ -5,6 +5,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelecto
 use lws_api::disaggregatedset::{DisaggregatedSetSpec, PlacementType};
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::{annotation, ds_label, label};
+use lws_api::template::PodTemplate;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -94,10 +95,7 @@ pub(crate) fn colocation_topology(lws: &Lws, leader: &Pod) -> Option<String> {
     if let Some(key) = state::exclusive_topology(&leader.meta) {
         return Some(key.to_owned());
     }
-    let template = &lws.spec.leader_worker_template.worker_template;
-    let affinity = template.spec_field("affinity")?;
-    let terms = affinity.get("podAffinity")?.get(REQUIRED)?;
-    let terms = Vec::<PodAffinityTerm>::deserialize(terms).ok()?;
+    let terms = affinity_terms(&lws.spec.leader_worker_template.worker_template)?;
     let is_only_group = lws.spec.replicas() == 1 && lws.meta.ds_key().is_none();
     let labels = MemberLabels::of(lws);
     let selects_own_group = |term: &PodAffinityTerm| {
@@ -109,6 +107,29 @@ pub(crate) fn colocation_topology(lws: &Lws, leader: &Pod) -> Option<String> {
         is_only_group && selector.is_some_and(|it| it.matches(|key| labels.of_pod(leader, key)))
     };
     Some(terms.into_iter().find(selects_own_group)?.topology_key)
+}
+
+/// Returns whether a required pod affinity, such as that of a slice, ties each group of `lws` to
+/// the topology domain of the others.
+pub(crate) fn ties_groups(lws: &Lws) -> bool {
+    let (templates, labels) = (&lws.spec.leader_worker_template, MemberLabels::of(lws));
+    let group_keys = [label::GROUP_KEY, label::GROUP_INDEX, label::SUBGROUP_KEY];
+    let has_tie = |template: &PodTemplate, is_leader: bool| {
+        affinity_terms(template).into_iter().flatten().any(|term| {
+            let mut keys = term.match_label_keys.iter().flatten();
+            let is_within_group = keys.any(|key| group_keys.contains(&key.as_str()));
+            let selector = term.label_selector.map(PodSelector);
+            !is_within_group
+                && selector.is_some_and(|it| it.matches(|key| labels.of_new_pod(is_leader, key)))
+        })
+    };
+    has_tie(templates.leader_template(), true) || has_tie(&templates.worker_template, false)
+}
+
+/// Decodes the required pod affinity terms of a template.
+fn affinity_terms(template: &PodTemplate) -> Option<Vec<PodAffinityTerm>> {
+    let affinity = template.spec_field("affinity")?;
+    Vec::deserialize(affinity.get("podAffinity")?.get(REQUIRED)?).ok()
 }
 
 /// Returns whether the workers get affinity terms for their subgroup.

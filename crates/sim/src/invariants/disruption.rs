@@ -29,6 +29,9 @@ pub fn check_commit(store: &Store, commit: &Commit) -> Result<(), Violation> {
     let Some(groups) = Groups::around(store, pod) else {
         return Ok(());
     };
+    if leaves_with_its_slice(store, pod) {
+        return Ok(());
+    }
     let was_whole = is_serving(pod) && groups.missing_pods(pod) == 1;
     if was_whole && groups.is_observed && groups.whole() < groups.min_available {
         return Invariant::DisruptionBudget.fail(format!(
@@ -40,6 +43,19 @@ pub fn check_commit(store: &Store, commit: &Commit) -> Result<(), Violation> {
         ));
     }
     Ok(())
+}
+
+/// Returns whether a pod is tied to a slice that has already lost another group. The slice then
+/// counts as one disruption.
+fn leaves_with_its_slice(store: &Store, pod: &Value) -> bool {
+    let affinity = pod["spec"]["affinity"]["podAffinity"].to_string();
+    let is_in_slice = |other: &Value| label(other, ds_label::SLICE) == label(pod, ds_label::SLICE);
+    let mut lost = store
+        .list(Kind::Pod)
+        .map(|(_, other)| &**other)
+        .filter(|other| label(other, ds_label::NAME) == label(pod, ds_label::NAME))
+        .filter(|other| group_of(other) != group_of(pod) && !is_serving(other));
+    affinity.contains(ds_label::SLICE) && lost.any(is_in_slice)
 }
 
 /// Checks that only a policy that can spare no group keeps a drain from ending. `drained` holds the

@@ -9,6 +9,7 @@ use super::ds::{apply_spec, with_first_role};
 use super::prelude::*;
 use crate::actors::eviction::EVICTION;
 use crate::actors::preemption::PREEMPTION;
+use crate::actors::scheduler::pods_on;
 use crate::invariants::objects::{group_of, group_size, starts_deletion};
 
 const GROUPS: i64 = 4;
@@ -46,6 +47,7 @@ pub fn scenarios() -> Vec<Scenario> {
                 .then([Settle, set.set_max_unavailable(1)])
         }),
         scripted("preemption_with_other_victims", preemption),
+        Scenario::seeded("slice_moves_to_a_free_rack", [8, 120], slice_moves),
         Scenario::seeded("random", [8, 600], random),
     ]
 }
@@ -69,6 +71,26 @@ fn replaced_workers(set: Set) -> Case {
         .then(deletions)
         .then([Wait(121), Drain("node-a")])
         .check(recreations_keep_the_budget)
+}
+
+/// Drains the rack of one of two slices that are each tied to a rack. Each node is a rack.
+fn slice_moves(seed: u64) -> Case {
+    let set = Set::of(seed);
+    let mut manifest = set.ds(1);
+    manifest["spec"]["placementPolicy"] = json!({"type": "ExclusiveSlice", "topology": "rack"});
+    Case::ds_with_real_children(manifest)
+        .with(|setup| (setup.pdbs, setup.node_capacity) = (true, Some([20, 20, 0])))
+        .termination_seconds(10)
+        .then([Settle, SetCapacity(AMPLE), Drain("node-a")])
+        .check(|world| {
+            let left = pods_on(&world.store, "node-a").count();
+            equal("pods on the drained rack", left, 0)
+        })
+        .check(serving_pods(
+            usize::try_from(GROUPS * set.size + 2).unwrap(),
+        ))
+        .check(no_replacement_is_deleted)
+        .seed(seed)
 }
 
 /// Fills the nodes with batch pods, and then adds urgent ones. The set has the lowest priority, so

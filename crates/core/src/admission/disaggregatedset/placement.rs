@@ -6,7 +6,9 @@ use lws_api::names::annotation::{EXCLUSIVE_TOPOLOGY, SUBGROUP_EXCLUSIVE_TOPOLOGY
 use super::role::RoleView;
 use crate::admission::lws::{GROUP_PLACEMENT_PATH, SUBGROUP_PLACEMENT_PATH, check_topology_key};
 use crate::model::ErrorList;
+use crate::model::numbers::unsigned;
 use crate::resources::affinity::{has_own_affinity, places_subgroups};
+use crate::resources::disruption_budget::min_available;
 
 const TOPOLOGY_PATH: &str = "spec.placementPolicy.topology";
 
@@ -36,6 +38,13 @@ pub(super) fn check(
             );
             errors.forbidden(&view.path, detail);
         }
+        if keeps_part_of_slice(view, spec.slices()) {
+            errors.warn(format!(
+                "{} keeps part of a slice, so a drain cannot move the slice to another topology \
+                 domain; use maxUnavailable instead",
+                view.field_path("spec.disruptionPolicy.minAvailable")
+            ));
+        }
         if can_leave_slice(view.role) {
             report_subgroups(view, old, errors);
         }
@@ -50,6 +59,18 @@ pub(super) fn check(
             ));
         }
     }
+}
+
+/// Returns whether the `minAvailable` of a role lets some groups of a slice go, but not all.
+fn keeps_part_of_slice(view: &RoleView<'_>, slices: i32) -> bool {
+    let policy = view.spec.disruption_policy.as_ref();
+    let Some(policy) = policy.filter(|policy| policy.min_available.is_some()) else {
+        return false;
+    };
+    let per_slice = unsigned(view.replicas());
+    let total = per_slice.saturating_mul(unsigned(slices));
+    min_available(policy, total)
+        .is_some_and(|min| (1..per_slice).contains(&total.saturating_sub(min)))
 }
 
 /// Returns whether nothing keeps the subgroups of a role in the domain of their slice. See

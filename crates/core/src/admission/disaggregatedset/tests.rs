@@ -842,6 +842,22 @@ fn warns_of_settings_without_effect() {
 }
 
 #[test]
+fn warns_if_min_available_keeps_a_slice_from_moving() {
+    let placement = json!({"type": "ExclusiveSlice", "topology": "rack"});
+    for (policy, warnings) in [
+        (json!({"minAvailable": 3}), 1),
+        (json!({"minAvailable": 2}), 0),
+        (json!({"maxUnavailable": 1}), 0),
+    ] {
+        let ds = ds_with(
+            json!({"spec": {"slices": 2, "placementPolicy": placement}}),
+            json!({"spec": {"disruptionPolicy": policy}}),
+        );
+        assert_eq!(error_list(&ds).warnings().len(), warnings, "{policy}");
+    }
+}
+
+#[test]
 fn denies_a_gang_whose_subgroups_could_leave_their_slice_unless_it_is_stored() {
     let placed =
         json!({"spec": {"placementPolicy": {"type": "ExclusiveSlice", "topology": "zone"}}});

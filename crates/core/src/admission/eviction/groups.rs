@@ -51,9 +51,9 @@ pub(crate) fn is_evictable(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
         && Limit::of(lws, cache).is_some_and(|limit| limit.min_available < limit.desired)
 }
 
-/// Returns whether the `disruptionPolicy` requires all desired groups to stay whole.
-pub(super) fn allows_no_disruption(lws: &Lws, cache: &Cache) -> bool {
-    Limit::of(lws, cache).is_some_and(|limit| limit.min_available >= limit.desired)
+/// Returns the number of groups that the `disruptionPolicy` lets go at a time.
+pub(super) fn max_unavailable(lws: &Lws, cache: &Cache) -> u32 {
+    Limit::of(lws, cache).map_or(0, |limit| limit.desired.saturating_sub(limit.min_available))
 }
 
 /// Returns whether all pods of a group are ready, and it has not failed.

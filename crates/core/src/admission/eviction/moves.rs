@@ -16,7 +16,7 @@ use jiff::{SignedDuration, Timestamp};
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::ds_label;
 
-use super::groups::{allows_no_disruption, is_whole};
+use super::groups::{is_whole, max_unavailable};
 use crate::cache::{Cache, RoleScope};
 use crate::model::availability::until_next;
 use crate::model::numbers::{count, unsigned};
@@ -138,7 +138,7 @@ impl Moves {
                 full_wait
             },
             is_rolling,
-            depends_on_spare: is_marked && allows_no_disruption(lws, cache),
+            depends_on_spare: is_marked && max_unavailable(lws, cache) == 0,
             lacks_nodes: is_marked && cache.peers_of(lws).any(|set| lacks_nodes(set, cache)),
             desired,
             spares,

@@ -7,6 +7,7 @@ use k8s_openapi::api::policy::v1::PodDisruptionBudgetSpec;
 use lws_api::leaderworkerset::DisruptionPolicy;
 use lws_api::names::label;
 
+use crate::admission::eviction::stranded::released_leaders;
 use crate::cache::Cache;
 use crate::model::numbers::count;
 use crate::model::{GroupView, IgnoredContainers, Lws, Pod};
@@ -42,6 +43,8 @@ pub(super) struct KeyedGroup {
     /// The pods that only copy the labels. Kubernetes counts them all the same.
     strays: Vec<Arc<Pod>>,
     ignored: IgnoredContainers,
+    /// The group is [released](crate::admission::eviction::stranded), so it counts as gone.
+    is_released: bool,
 }
 
 impl Scope {
@@ -71,6 +74,15 @@ impl Scope {
                 } else {
                     group.strays.push(pod.clone());
                 }
+            }
+        }
+        for leader in sets
+            .iter()
+            .take(1)
+            .flat_map(|lws| released_leaders(lws, cache))
+        {
+            if let Some(group) = groups.get_mut(&(leader.meta.label(label::GROUP_KEY), "")) {
+                group.is_released = true;
             }
         }
         let groups: Vec<_> = groups.into_values().collect();
@@ -163,6 +175,9 @@ impl Scope {
     /// Returns whether `group` is not whole, and would block an eviction that the policy allows if
     /// the budget selected it. The budget *is open* if the policy lets one more whole group go.
     fn obstructs(&self, group: &KeyedGroup, members: SelectedMembers, is_open: bool) -> bool {
+        if group.is_released {
+            return true;
+        }
         if group.is_whole() {
             return false;
         }
@@ -219,7 +234,7 @@ impl KeyedGroup {
     }
 
     /// Returns whether the group is *whole*: all its pods exist and are [healthy](is_healthy), and
-    /// it does not wait to be recreated after a backoff.
+    /// it is not released and does not wait to be recreated after a backoff.
     ///
     /// A worker may be unready because of an ignored container. Its leader stays ready then, so a
     /// budget that took the group for unavailable would let no group go, not even this one.
@@ -228,6 +243,7 @@ impl KeyedGroup {
         self.leader().is_some_and(|leader| {
             GroupView::of_leader(leader).is_ready_by_labels(&pods, &self.ignored)
                 && !leader.is_recreate_pending()
+                && !self.is_released
         })
     }
 

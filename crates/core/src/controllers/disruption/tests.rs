@@ -1,6 +1,7 @@
 //! The PodDisruptionBudget of a LeaderWorkerSet whose pods have the label `app: llm`.
 
 mod limits;
+mod stranded;
 
 use serde_json::{Value, json};
 

@@ -1,0 +1,107 @@
+//! Lets a slice leave its topology domain as a whole.
+//!
+//! A slice is *stranded* if pod affinity ties its groups to one domain, and one of them finds no
+//! node. That group can start elsewhere only once all others have left, so a budget that kept them
+//! until it returns would wait forever. Their budget therefore *releases* them when their node is
+//! cordoned. A LeaderWorkerSet counts as one slice.
+
+use std::collections::BTreeMap;
+
+use lws_api::names::ds_label;
+
+use super::groups::{is_whole, max_unavailable};
+use crate::cache::Cache;
+use crate::model::numbers::{count, unsigned};
+use crate::model::{Lws, Pod};
+use crate::resources::affinity::ties_groups;
+
+/// Returns whether the group of `leader` is released. It waits for no spare, which would be tied to
+/// the same domain.
+pub(super) fn is_released(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
+    let released = released_leaders(lws, cache);
+    released.iter().any(|it| it.meta.uid == leader.meta.uid)
+}
+
+/// Returns the leaders of the groups that the budget of `lws` or of its role releases.
+pub(crate) fn released_leaders<'a>(lws: &'a Lws, cache: &'a Cache) -> Vec<&'a Pod> {
+    let role = lws.meta.label(ds_label::ROLE);
+    leaving_slices(lws, cache)
+        .into_iter()
+        .flatten()
+        .filter(|set| set.meta.label(ds_label::ROLE) == role)
+        .flat_map(|set| cache.leaders_of(set.key()))
+        .filter(|leader| cache.members(leader).pods().any(|it| is_drained(it, cache)))
+        .map(|leader| &**leader)
+        .collect()
+}
+
+/// Returns the sets of each stranded slice that the policy of `lws` lets go.
+fn leaving_slices<'a>(lws: &'a Lws, cache: &'a Cache) -> Vec<Vec<&'a Lws>> {
+    // `minAvailable` promises a capacity, whereas `maxUnavailable` only sets a pace.
+    let policy = lws.spec.disruption_policy.as_ref();
+    if policy.is_none_or(|policy| policy.min_available.is_some())
+        || !cache.peers_of(lws).any(|set| is_stranded(set, cache))
+    {
+        return Vec::new();
+    }
+    let limit = max_unavailable(lws, cache);
+    if limit == 0 {
+        return Vec::new();
+    }
+    let mut slices: BTreeMap<&str, Vec<&Lws>> = BTreeMap::new();
+    for set in cache.peers_of(lws).filter(|set| !set.meta.is_terminating()) {
+        let slice = set.meta.label(ds_label::SLICE);
+        slices.entry(slice).or_default().push(set);
+    }
+    let total = count(slices.values());
+    let mut down = count(slices.values().filter(|sets| !answers(sets, cache)));
+
+    let mut leaving = Vec::new();
+    for sets in slices.into_values() {
+        let (drained, staying): (Vec<_>, Vec<_>) = sets
+            .iter()
+            .flat_map(|&set| cache.pods_of(set.key()))
+            .filter(|pod| pod.is_bound() && !pod.meta.is_terminating())
+            .partition(|pod| is_drained(pod, cache));
+        if drained.is_empty() || !sets.iter().any(|set| is_stranded(set, cache)) {
+            continue;
+        }
+        // The limit counts slices here. A slice that is down already has nothing to lose.
+        if answers(&sets, cache) {
+            // An outage is worth it only if no pod stays behind and keeps the slice in its domain.
+            let is_last = down + 1 == total;
+            if down >= limit || (is_last && !staying.is_empty()) {
+                continue;
+            }
+            down += 1;
+        }
+        leaving.push(sets);
+    }
+    leaving
+}
+
+/// Returns whether `set` is tied to a domain, and lacks a node for a group that is not a spare.
+fn is_stranded(set: &Lws, cache: &Cache) -> bool {
+    cache.unschedulable_groups(set).next().is_some()
+        && whole_groups(set, cache) < unsigned(set.spec.replicas())
+        && ties_groups(set)
+}
+
+/// Returns whether a revision of a slice has a whole group of each of its roles.
+fn answers(slice: &[&Lws], cache: &Cache) -> bool {
+    let mut revisions: BTreeMap<&str, bool> = BTreeMap::new();
+    for set in slice.iter().filter(|set| set.full_size() > 0) {
+        let revision = set.meta.label(ds_label::REVISION);
+        *revisions.entry(revision).or_insert(true) &= whole_groups(set, cache) > 0;
+    }
+    revisions.into_values().any(|is_complete| is_complete)
+}
+
+fn whole_groups(set: &Lws, cache: &Cache) -> u32 {
+    let leaders = cache.leaders_of(set.key());
+    count(leaders.filter(|leader| is_whole(set, leader, cache)))
+}
+
+fn is_drained(pod: &Pod, cache: &Cache) -> bool {
+    cache.node(&pod.node).is_some_and(|node| node.is_cordoned)
+}
