@@ -107,12 +107,7 @@ impl Cache {
 
     /// Returns the LeaderWorkerSets in the namespace of `prefix` whose names start with its name.
     pub fn lws_with_prefix(&self, prefix: &ObjectKey) -> impl Iterator<Item = &Arc<Lws>> {
-        self.leader_worker_sets
-            .range(prefix.clone()..)
-            .take_while(|(key, _)| {
-                key.namespace == prefix.namespace && key.name.starts_with(&*prefix.name)
-            })
-            .map(|(_, lws)| lws)
+        with_prefix(&self.leader_worker_sets, prefix)
     }
 
     /// Returns the StatefulSet with this key, regardless of its owner.
@@ -196,6 +191,11 @@ impl Cache {
     /// Returns the Service with this key, regardless of its owner.
     pub fn service(&self, key: &ObjectKey) -> Option<&Arc<Service>> {
         self.services.get(key)
+    }
+
+    /// Returns the Services in the namespace of `prefix` whose name starts with its name.
+    pub fn services_with_prefix(&self, prefix: &ObjectKey) -> impl Iterator<Item = &Arc<Service>> {
+        with_prefix(&self.services, prefix)
     }
 
     /// Returns the Node with this name. [`Self::lost_nodes`] tells whether `None` means that it was
@@ -480,6 +480,18 @@ impl Cache {
                 .map(|group| &group.meta),
         }
     }
+}
+
+fn with_prefix<'a, T>(
+    objects: &'a Objects<T>,
+    prefix: &ObjectKey,
+) -> impl Iterator<Item = &'a Arc<T>> {
+    objects
+        .range(prefix.clone()..)
+        .take_while(|(key, _)| {
+            key.namespace == prefix.namespace && key.name.starts_with(&*prefix.name)
+        })
+        .map(|(_, object)| object)
 }
 
 fn meta_in<'a, T: Object + 'a>(objects: &'a Objects<T>, key: &ObjectKey) -> Option<&'a Meta> {

@@ -1,11 +1,12 @@
-//! Rollouts of a DisaggregatedSet that take turns by slice, are paused or miss their deadline.
+//! Rollouts of a DisaggregatedSet that take turns by slice, are paused, miss their deadline or
+//! remove pods that are slow to stop.
 //!
 //! Fixtures and terms are defined in [`lws_e2e`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Result, ensure};
-use lws_api::names::{ds_annotation, ds_label};
+use lws_api::names::{ds_annotation, ds_label, label};
 use lws_e2e::{
     DsBuilder, Kind, NamespaceState, Object, TestContext, on_own_cluster, on_shared_cluster,
 };
@@ -234,6 +235,47 @@ async fn stalled_rollout_loses_nothing_to_an_autoscaler_and_continues_on_recover
 
         make_new_pods_ready(ctx, |state| ready(state, "prefill", NEW) == 5).await?;
         ctx.wait_for_ds_available("llm").await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn services_of_a_retired_revision_and_a_removed_slice_outlive_their_pods() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let set = |slices: i64| {
+            DsBuilder::new("llm", &[("prefill", 1), ("decode", 1)])
+                .spec(json!({"slices": slices}))
+                .surge_one_at_a_time()
+                .role(
+                    "decode",
+                    json!({"spec": {"podTerminationPolicy": "Parallel"}}),
+                )
+        };
+        ctx.create_ds_and_wait(set(2)).await?;
+        let old: Vec<Object> = ctx.state().all(Kind::Pod).cloned().collect();
+        let names: Vec<&str> = old.iter().map(Object::name).collect();
+        ctx.block_termination(&names).await?;
+
+        ctx.replace_ds_spec(set(1).image(NEW)).await?;
+        ctx.wait_for("the rollout ends without the old pods", |state| {
+            let children = state.children("llm").into_iter();
+            children.filter(|child| !child.is_terminating()).count() == 2
+                && ready(state, "prefill", NEW) == 1
+                && ready(state, "decode", NEW) == 1
+                && names.iter().all(|name| state.pod(name).is_terminating())
+        })
+        .await?;
+        ctx.wait_for_steady_state().await?;
+        for pod in &old {
+            let name = pod.label(label::NAME).unwrap_or_default();
+            ensure!(ctx.state().has(Kind::Service, name), "{name} is gone");
+        }
+
+        ctx.finish_termination(&names).await?;
+        ctx.wait_for("only the new Services are left", |state| {
+            state.all(Kind::Service).count() == 2
+        })
+        .await
     })
     .await
 }

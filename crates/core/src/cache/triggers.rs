@@ -84,9 +84,7 @@ impl Triggers {
         for version in delta.versions() {
             let meta = version.meta();
             self.ds.extend(meta.ds_key());
-            self.ds.extend(controller(meta, |owner| {
-                owner.kind == "DisaggregatedSet" && owner.api_group() == DS_GROUP
-            }));
+            self.ds.extend(controlling_ds(meta));
         }
     }
 
@@ -243,6 +241,11 @@ impl Cache {
     pub(super) fn trigger_for_service(&self, delta: &Delta<Service>, triggers: &mut Triggers) {
         for version in delta.versions() {
             triggers.lws.extend(controlling_lws(&version.meta));
+            // A DisaggregatedSet keeps the Service of a deleted child, which can be created again.
+            if let Some(ds) = controlling_ds(&version.meta) {
+                triggers.ds.insert(ds);
+                triggers.lws.insert(version.meta.key.clone());
+            }
             let Some(group) = controlling_pod(&version.meta) else {
                 continue;
             };
@@ -490,6 +493,12 @@ fn with_new_controller<T: Object>(delta: &Delta<T>) -> Option<&Meta> {
 pub(super) fn controlling_lws(meta: &Meta) -> Option<ObjectKey> {
     controller(meta, |owner| {
         owner.kind == "LeaderWorkerSet" && owner.api_group() == GROUP
+    })
+}
+
+fn controlling_ds(meta: &Meta) -> Option<ObjectKey> {
+    controller(meta, |owner| {
+        owner.kind == "DisaggregatedSet" && owner.api_group() == DS_GROUP
     })
 }
 

@@ -40,6 +40,7 @@ mod reconcile;
 pub mod revision;
 mod scale_delay;
 pub mod scalers;
+mod services;
 pub mod slice;
 mod snapshot;
 mod status;

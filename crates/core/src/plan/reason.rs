@@ -34,6 +34,10 @@ pub enum Reason {
     ServiceMissing,
     /// The selector or `publishNotReadyAddresses` of a headless Service was edited.
     ServiceDiffers,
+    /// A headless Service passes from a child to its DisaggregatedSet, or back.
+    ServiceTransferred,
+    /// The child of a headless Service is gone, and so are its pods.
+    ServiceUnused,
     /// A disruption policy has no PodDisruptionBudget.
     PdbMissing,
     /// A PodDisruptionBudget does not match the disruption policy and the groups.

@@ -217,6 +217,23 @@ fn lifecycle() -> Vec<Scenario> {
         ))
         .then([Settle, EditDs(DsEdit::Slices(1)), Settle, images("v2")])
         .named("removal_stops_the_leader_first"),
+        slow_to_stop("Ordinal", "Sequential")
+            .then([EditDs(DsEdit::Slices(1)), Settle, images("v2"), Settle])
+            .then([EditDs(DsEdit::Remove(0))])
+            .check(count(Kind::Service, 1))
+            .named("services_outlive_their_pods"),
+        slow_to_stop("Hash", "Parallel")
+            .then([EditDs(DsEdit::Slices(1)), Settle, images("v2")])
+            .check(count(Kind::Service, 2))
+            .named("services_outlive_pods_that_stop_in_parallel"),
+        slow_to_stop("Ordinal", "Sequential")
+            .then([
+                EditDs(DsEdit::Slices(1)),
+                Wait(5),
+                EditDs(DsEdit::Slices(2)),
+            ])
+            .check(count(Kind::Service, 4))
+            .named("slice_returns_while_its_pods_stop"),
         Case::ds(one_role.manifest())
             .then([Settle, images(BROKEN), Settle])
             .then([Patch(first_child(&one_role), remove_content_hash), Settle])
@@ -226,6 +243,29 @@ fn lifecycle() -> Vec<Scenario> {
             ))])
             .named("setting_a_field_to_false_rolls_out_children_created_by_upstream"),
     ]
+}
+
+/// Starts two slices whose pods take 25 s to stop, and checks that no Service goes before them.
+fn slow_to_stop(identity: &str, termination: &str) -> Case {
+    let spec = DsSpec {
+        slices: 2,
+        ..surging(&[1, 1])
+    };
+    let fields = json!({"groupIdentity": identity, "podTerminationPolicy": termination});
+    Case::ds_with_real_children(with_first_role(&spec, fields))
+        .termination_seconds(25)
+        .then([Settle])
+        .check(|world| {
+            for commit in commits(world, Kind::Service).filter(|it| it.change == Change::Deleted) {
+                let pods = world.store.list_at(Kind::Pod, commit.version);
+                let is_selected = |pod: &Value| label(pod, labels::NAME) == &*commit.key.name;
+                ensure(
+                    !pods.values().any(|pod| is_selected(pod)),
+                    format!("{} is deleted before its pods", commit.key),
+                )?;
+            }
+            Ok(())
+        })
 }
 
 fn random() -> Vec<Scenario> {

@@ -58,6 +58,7 @@ fn reconcile(snapshot: &DsSnapshot, decisions: &DsDecisions<'_>, now: Timestamp)
         writes.reconcile_slices(&decisions.slices, targets, &decisions.templates);
     }
     writes.reconcile_disruption_budgets(&decisions.desired);
+    writes.release_services();
     // No group depends on the history, so it comes last.
     writes.record_history();
 

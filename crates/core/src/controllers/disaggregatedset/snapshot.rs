@@ -11,6 +11,7 @@ use super::claims::DsClaims;
 use super::readiness::{self, Observation};
 use super::revision::{TargetRevision, without_ineffective_request};
 use super::scale_delay::ScaleDelays;
+use super::services::DsServices;
 use super::targets::external_leaves;
 use crate::cache::Cache;
 use crate::controllers::disruption::DisruptionBudgets;
@@ -26,6 +27,8 @@ pub struct DsSnapshot {
     pub children: DsChildren,
     /// The PersistentVolumeClaims that outlived a child or would be deleted with one.
     pub claims: DsClaims,
+    /// The headless Services that outlived a child or would be deleted with one.
+    pub services: DsServices,
     /// The revision that matches the spec.
     pub target: TargetRevision,
     /// The support for ComputeDomains. A request for them that has no effect is removed from `ds`.
@@ -140,6 +143,7 @@ pub(crate) fn capture(key: &ObjectKey, cache: &Cache) -> Option<DsSnapshot> {
         .collect();
     Some(DsSnapshot {
         claims: DsClaims::observe(&ds, &children, cache),
+        services: DsServices::observe(&ds, &children, cache),
         domain_support: cache.capabilities().compute_domains,
         name_conflicts: cache
             .lws_with_prefix(key)

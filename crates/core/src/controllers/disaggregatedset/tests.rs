@@ -7,6 +7,7 @@ mod history;
 mod limits;
 mod reconcile;
 mod scale_delay;
+mod services;
 mod stale_spec;
 mod stopped;
 mod sub_roles;

@@ -101,6 +101,13 @@ impl DsWrites<'_> {
         }
     }
 
+    /// Gives up the Services that no deleted child's pods need any more.
+    pub fn release_services(&mut self) {
+        for step in self.snapshot.services.release(self.snapshot) {
+            self.push_change(step);
+        }
+    }
+
     /// Updates the DisaggregatedSet's annotations in one patch.
     pub fn annotate(&mut self, roles: Option<&[RoleTarget]>) {
         let snapshot = self.snapshot;

@@ -167,6 +167,12 @@ fn ensure_service(context: &LwsContext<'_>, plan: &mut Plan) {
     let Some(service) = &context.snapshot.service else {
         return create_service(context, plan);
     };
+    // A DisaggregatedSet takes the Service over just before it deletes this child, and returns it
+    // to a new child of the same name.
+    let ds = lws.meta.controller_of_kind(Kind::DisaggregatedSet);
+    if ds.is_some_and(|ds| service.meta.is_controlled_by(&ds.uid)) {
+        return;
+    }
     match classify(&service.meta, &controller(lws)) {
         Ownership::Owned if !service.meta.is_terminating() => {
             repair_service(context, plan, service)

@@ -2,6 +2,7 @@
 
 use lws_api::names::{ds_annotation as annotations, ds_label as labels};
 use lws_core::controllers::disaggregatedset::DsSnapshot;
+use lws_core::controllers::disaggregatedset::children::DsChild;
 use lws_core::controllers::disaggregatedset::revision::upstream_hash;
 use lws_core::plan::Reason;
 use serde_json::Value;
@@ -189,6 +190,11 @@ fn check_ownership(
     let is_owned = match commit.key.kind {
         Kind::DisaggregatedSet => uid(object) == ds_uid,
         Kind::Pod => child_lws::is_descendant(object),
+        Kind::Service => {
+            let is_of_child =
+                |child: &DsChild| controller_uid(object) == Some(child.lws.meta.uid.as_str());
+            controller_uid(object) == Some(ds_uid) || snapshot.children.list.iter().any(is_of_child)
+        }
         Kind::PersistentVolumeClaim if controller(object).is_none() => {
             child_lws::is_descendant(object)
         }

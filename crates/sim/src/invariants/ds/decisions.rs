@@ -404,6 +404,10 @@ fn slice_of(step: &Step) -> Option<u32> {
 }
 
 fn child_of<'a>(snapshot: &'a DsSnapshot, step: &Step) -> Option<&'a DsChild> {
+    // A Service has the name of its child.
+    if step.intent.target().kind == Kind::Service {
+        return None;
+    }
     let name = &step.intent.target().key.name;
     snapshot
         .children

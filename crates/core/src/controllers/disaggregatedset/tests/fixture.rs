@@ -204,6 +204,7 @@ pub(crate) fn snapshot(ds: Ds, children: Vec<DsChild>) -> DsSnapshot {
         children,
         target,
         claims: Default::default(),
+        services: Default::default(),
         domain_support: Default::default(),
         name_conflicts: Default::default(),
         pdbs: None,

@@ -39,7 +39,7 @@ pub(super) fn planned(observed: &DsSnapshot) -> DsPlan {
 /// Without one, the failure would be missing from the `ReplicaFailure` condition.
 fn assert_failure_is_classified(step: &Step) {
     let is_reported = matches!(step.intent, Intent::Create { .. } | Intent::Patch { .. });
-    if is_reported && step.on_error != OnError::Stop {
+    if is_reported && !matches!(step.on_error, OnError::Stop | OnError::Tolerate) {
         assert!(step.purpose.is_some(), "{step:?}");
     }
 }

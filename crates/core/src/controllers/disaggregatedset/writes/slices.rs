@@ -98,6 +98,9 @@ impl<'a> DsWrites<'a> {
         for child in &snapshot.children.list {
             let is_removed = child.slice >= snapshot.slices() && !child.is_terminating();
             if is_removed && !snapshot.claims.block_deletion(child) {
+                if let Some(step) = snapshot.services.retain(self.ds(), child) {
+                    self.push_change(step);
+                }
                 let event = events::deleted_with_slice(self.ds(), child);
                 self.push_change(delete(child, Reason::SliceRemoved, event));
             }
@@ -202,6 +205,9 @@ impl<'a> DsWrites<'a> {
 
     fn remove_retired(&self, name: &str, slice: &mut SliceWrites<'a, '_>) {
         if let Some(child) = slice.by_name.get(name) {
+            if let Some(step) = self.snapshot.services.retain(self.ds(), child) {
+                slice.others.push(step.in_batch(slice.batch));
+            }
             let event = events::deleted_retired(self.ds(), child);
             slice.push(delete(child, Reason::RevisionRetired, event));
         }

@@ -127,3 +127,15 @@ fn unique_subdomains_need_no_shared_service() {
     snapshot.service = None;
     assert!(reconcile(&snapshot).writes().is_empty());
 }
+
+#[test]
+fn service_that_the_disaggregated_set_of_a_child_controls_is_no_conflict() {
+    let owners = |uid| crate::testing::owner("DisaggregatedSet", "pd", uid);
+    for (uid, is_conflict) in [("pd-uid", false), ("other", true)] {
+        let mut snapshot = with_service(json!({"metadata": {"ownerReferences": owners(uid)}}));
+        let child = crate::testing::lws("demo").owners(owners("pd-uid")).build();
+        Arc::make_mut(&mut snapshot.lws).meta.controller_ref = child.meta.controller_ref;
+        let errors = reconcile(&snapshot).plan.plan.errors;
+        assert_eq!(!errors.is_empty(), is_conflict, "{uid}");
+    }
+}
