@@ -220,7 +220,7 @@ spec:
                               anyOf:
                               - type: integer
                               - type: string
-                              description: "Maximum unavailable groups after an eviction: a number, or a percentage of replicas (rounded up). Cannot be combined with minAvailable. Defaults to 1 if neither is set. 100% allows every eviction."
+                              description: "Maximum unavailable groups after an eviction: a number, or a percentage of replicas (rounded up). Cannot be combined with minAvailable. Defaults to 1 if neither is set. 100% allows every eviction. A slice that can leave its topology domain only as a whole counts as one."
                               x-kubernetes-int-or-string: true
                             minAvailable:
                               anyOf:

@@ -568,7 +568,7 @@ impl RestartBackoff {
 pub struct DisruptionPolicy {
     /// Maximum unavailable groups after an eviction: a number, or a percentage of replicas (rounded
     /// up). Cannot be combined with minAvailable. Defaults to 1 if neither is set. 100% allows
-    /// every eviction.
+    /// every eviction. A slice that can leave its topology domain only as a whole counts as one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_unavailable: Option<IntOrString>,
     /// Minimum available groups after an eviction: a number, or a percentage of replicas (rounded
