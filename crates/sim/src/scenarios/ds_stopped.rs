@@ -40,6 +40,8 @@ pub fn scenarios() -> Vec<Scenario> {
             .check(restarts_only_the_first_slice)
             .named("undo_restarts_no_waiting_slice"),
         autoscaled_past_the_deadline().named("autoscaler_in_a_stalled_rollout"),
+        broken_router(0).named("stalled_rollout_gives_scaled_up_engines_to_the_old_revision"),
+        broken_router(1).named("stalled_rollout_returns_retired_engines_to_the_old_revision"),
         Case::ds(sub_roles.manifest())
             .then([Settle, pause(true), images("v2")])
             .then([EditDs(DsEdit::Slices(2)), Settle])
@@ -80,6 +82,26 @@ fn autoscaled_past_the_deadline() -> Case {
             let is_stalled = sets.any(|ds| is_condition_true(ds, "Stalled"));
             ensure(is_stalled, "scaling postponed the deadline")
         })
+}
+
+/// Rolls out a broken router next to these `engines`, and asks for one engine before the deadline.
+fn broken_router(engines: i64) -> Case {
+    let mut spec = DsSpec::new([Role::new("a", 1, (1, 0)), Role::new("b", 1, (0, 1))]);
+    spec.roles[1].external = true;
+    let mut manifest = spec.manifest();
+    manifest["spec"]["progressDeadlineSeconds"] = json!(60);
+    Case::ds(manifest)
+        .then([Settle, EditDs(DsEdit::Scale(1, engines)), Settle])
+        .then([EditDs(DsEdit::Image(0, BROKEN)), Wait(10)])
+        .then([EditDs(DsEdit::Scale(1, 1)), Wait(100)])
+        .check(|world| {
+            let mut sets = objects(world, Kind::DisaggregatedSet);
+            ensure(
+                sets.any(|ds| is_condition_true(ds, "Stalled")),
+                "not stalled",
+            )
+        })
+        .check(serving_in_slices("v1", &[("0", 2)]))
 }
 
 /// Pauses 4 and 8 groups at a random step, restarts the manager, scales up and resumes.

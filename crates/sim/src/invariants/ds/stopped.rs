@@ -25,16 +25,21 @@ pub fn check(step: &RolloutStep, desired: impl Fn(&str) -> Option<i64>) -> Resul
 fn broken_promise(step: &RolloutStep, role: &Role, desired: Option<i64>) -> Option<&'static str> {
     let total = step.replicas(role);
     let desired = desired.unwrap_or(total.before);
+    // An old revision that lacks the role gets it, if necessary from the new revision.
+    let completes_old = step.serving(role).before == 0
+        && step
+            .running()
+            .any(|old| old.groups(role).replicas.before == 0);
     if total.added() > 0 && total.after > desired.max(role.replicas) {
         let floor = desired.max(role.replicas) - role.max_unavailable;
         if total.after > desired.max(role.replicas) + role.max_surge {
             return Some("exceeds maxSurge");
         }
-        if step.serving(role).before >= floor {
+        if step.serving(role).before >= floor && !completes_old {
             return Some("grows beyond its replicas although enough groups serve");
         }
     }
-    if total.falls_below(desired) {
+    if total.falls_below(desired) && !completes_old {
         return Some("shrinks below its replicas");
     }
     // A scale-down cannot choose its groups, so only revisions without an unready one are checked.

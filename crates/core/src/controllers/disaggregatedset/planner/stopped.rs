@@ -1,10 +1,14 @@
 //! Scales a slice whose rollout is stopped.
 //!
 //! No group is replaced, so the replicas change only as far as the desired size requires. Growth
-//! goes to a revision that serves, and a scale-down removes the groups that serve last.
+//! goes to a revision that serves, and a scale-down removes the groups that serve last. If no
+//! revision has all roles, `completion.rs` moves the missing ones to an old revision.
+
+mod completion;
 
 use std::iter::zip;
 
+use self::completion::Completion;
 use super::state::ReplicaCounts;
 
 /// The revisions of one slice. Every list has one entry per role, and each sub-role counts as one.
@@ -51,6 +55,7 @@ impl RunningSlice {
         let serves: Vec<bool> = self.revisions.iter().map(|r| self.serves(r)).collect();
         let is_settled = self.is_settled();
         let growing = self.growing_revisions(&serves, is_settled);
+        let completion = Completion::find(self);
         let mut sizes: Vec<Vec<Option<StoppedSize>>> = vec![Vec::new(); self.revisions.len()];
         for (role, desired) in self.desired.iter().enumerate() {
             let current: Vec<u64> = self.counts(role).map(|counts| counts.replicas).collect();
@@ -60,7 +65,10 @@ impl RunningSlice {
                 }
                 Some(_) | None => current.clone(),
             };
-            let next = self.grown(role, next, &growing, &serves);
+            let next = match &completion {
+                Some(completion) if completion.adds(role) => completion.replicas(role),
+                Some(_) | None => self.grown(role, next, &growing, &serves),
+            };
             let is_final = is_settled && next == current;
             for ((revision, sizes), replicas) in zip(zip(&self.revisions, &mut sizes), next) {
                 sizes.push(revision.role(role).map(|_| StoppedSize {

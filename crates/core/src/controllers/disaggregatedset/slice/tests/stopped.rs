@@ -173,3 +173,69 @@ fn paused_slice_returns_from_0_replicas_on_the_old_revision() {
     let model = SliceModel::desired([4, 2]).old(none()).target(none());
     assert_eq!(paused(model), [4, 2, 0, 0]);
 }
+
+/// Returns the replicas of a stalled slice once it has been scaled, the target's last.
+fn stalled(model: SliceModel) -> Vec<u64> {
+    let mut slice = stopped(model, SliceStop::DeadlineExceeded);
+    let before = slice.children.clone();
+    let mut history = Vec::new();
+    for _ in 0..5 {
+        history.push(replicas_after_reconcile(&mut slice));
+        // No group becomes ready.
+        for (child, before) in std::iter::zip(&mut slice.children, &before) {
+            let ready = before.counts.unwrap().ready.min(child.replicas);
+            child.counts.as_mut().unwrap().set_ready(ready);
+        }
+    }
+    assert_eq!(history[3], history[4]);
+    history.remove(4)
+}
+
+#[test]
+fn old_revision_gets_the_role_that_was_scaled_up_from_0() {
+    for (case, engines, target, expected) in [
+        ("router", 1, replicas([1, 1]).ready([0, 1]), [1, 1, 1, 0]),
+        ("both", 1, replicas([1, 1]), [1, 1, 1, 0]),
+        ("some", 4, replicas([1, 2]).ready([0, 2]), [1, 4, 1, 0]),
+        ("engines", 4, replicas([1, 4]).ready([1, 0]), [1, 3, 1, 1]),
+        ("no room", 1, replicas([1, 1]).ready([1, 0]), [1, 0, 1, 1]),
+        ("nothing", 1, ready([1, 1]), [1, 0, 1, 1]),
+    ] {
+        let model = SliceModel::desired([1, engines])
+            .max_surges([1, 0])
+            .max_unavailables([0, 1])
+            .old(ready([1, 0]).baseline([1, 0]));
+        assert_eq!(stalled(model.target(target)), expected, "{case}");
+    }
+}
+
+#[test]
+fn old_revision_gets_back_the_role_that_the_rollout_has_retired() {
+    let (old, broken_router) = (|| ready([1, 0]), || replicas([1, 1]).ready([0, 1]));
+    let slice = |engine_surge| {
+        SliceModel::desired([1, 1])
+            .max_surges([1, engine_surge])
+            .max_unavailables([0, 1])
+    };
+    for (case, model, old, target, expected) in [
+        ("moved", slice(0), old(), broken_router(), [1, 1, 1, 0]),
+        ("loading", slice(0), old(), replicas([1, 1]), [1, 0, 1, 1]),
+        ("surge", slice(1), old(), replicas([1, 1]), [1, 1, 1, 1]),
+        (
+            "broken as well",
+            slice(0),
+            replicas([1, 0]),
+            broken_router(),
+            [1, 0, 1, 1],
+        ),
+        (
+            "rollback",
+            slice(0).rollback(),
+            old(),
+            broken_router(),
+            [1, 0, 1, 1],
+        ),
+    ] {
+        assert_eq!(stalled(model.old(old).target(target)), expected, "{case}");
+    }
+}

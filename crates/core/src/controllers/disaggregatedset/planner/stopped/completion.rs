@@ -1,0 +1,128 @@
+//! Gives an old revision the roles that it lacks, if a stopped rollout has no complete revision.
+//!
+//! For example, an old router serves next to a broken new one. The only engine is in the target,
+//! because it was scaled up from 0 during the rollout, or because `maxUnavailable` let the old one
+//! go. No request can be answered until the engine runs in the old revision.
+
+use std::iter::zip;
+
+use super::{RunningRevision, RunningSlice};
+
+/// An old revision that would serve if it had groups of its *empty* roles: those with desired
+/// replicas of which it has a child, but no group.
+pub(super) struct Completion<'a> {
+    slice: &'a RunningSlice,
+    /// The position of the old revision.
+    index: usize,
+    old: &'a RunningRevision,
+    empty_roles: Vec<usize>,
+}
+
+impl<'a> Completion<'a> {
+    /// Picks the longest-running revision that can be completed, unless one is complete. After a
+    /// rollback there is none, because the user has rejected the revisions after the target.
+    pub fn find(slice: &'a RunningSlice) -> Option<Self> {
+        let is_complete = |revision: &RunningRevision| {
+            slice.serves(revision) && empty_roles(slice, revision).is_empty()
+        };
+        if !slice.is_settled() || slice.revisions.iter().any(is_complete) {
+            return None;
+        }
+        zip(0.., &slice.revisions)
+            .take_while(|(_, revision)| !revision.is_target)
+            .map(|(index, old)| Self {
+                slice,
+                index,
+                old,
+                empty_roles: empty_roles(slice, old),
+            })
+            .find(|it| it.other_roles_are_ready() && it.fits_max_surge())
+    }
+
+    /// Checks whether the old revision gets groups of `role`.
+    pub fn adds(&self, role: usize) -> bool {
+        self.empty_roles.contains(&role)
+    }
+
+    /// Returns the next replicas of an empty role in each revision.
+    ///
+    /// The target shrinks first, and the old revision grows in the next reconcile. So `maxSurge`
+    /// holds if a write fails, and the old groups find room on a full cluster.
+    pub fn replicas(&self, role: usize) -> Vec<u64> {
+        let has_shrunk = |role: &usize| self.target_replicas(*role) == self.kept(*role);
+        let may_grow = self.empty_roles.iter().all(has_shrunk);
+        let mut replicas = Vec::new();
+        for (index, revision) in self.slice.revisions.iter().enumerate() {
+            replicas.push(if revision.is_target {
+                self.kept(role)
+            } else if index == self.index && may_grow {
+                self.slice.missing_groups(role).max(1)
+            } else {
+                revision.role(role).unwrap_or_default().replicas
+            });
+        }
+        replicas
+    }
+
+    /// Checks whether the old revision still runs, and lacks nothing but its empty roles.
+    fn other_roles_are_ready(&self) -> bool {
+        let required = self.slice.required_roles(self.old);
+        let mut others = required.filter(|role| !self.adds(*role)).peekable();
+        others.peek().is_some()
+            && others.all(|role| {
+                let counts = self.old.role(role).unwrap_or_default();
+                counts.ready.min(counts.replicas) > 0
+            })
+    }
+
+    /// Checks whether each empty role can have an old group next to those that the target keeps.
+    fn fits_max_surge(&self) -> bool {
+        self.empty_roles.iter().all(|&role| {
+            let desired = self.slice.desired.get(role).copied().flatten().unwrap_or(0);
+            let surge = self.slice.limits.get(role).map_or(0, |it| it.max_surge);
+            let total: u64 = self.slice.counts(role).map(|it| it.replicas).sum();
+            total - self.target_replicas(role) + self.kept(role) < desired + surge
+        })
+    }
+
+    /// Returns the groups of an empty role that stay in the target.
+    fn kept(&self, role: usize) -> u64 {
+        let Some(target) = self.target() else {
+            return 0;
+        };
+        let counts = target.role(role).unwrap_or_default();
+        // That other role shows when the target has recovered, so this one needs no group for it.
+        let fails_elsewhere = self.slice.required_roles(target).any(|other| {
+            let counts = target.role(other).unwrap_or_default();
+            !self.adds(other) && counts.replicas > 0 && counts.ready == 0
+        });
+        // A scale-up from 0 would have gone to the old revision if it had come after the stop.
+        let is_scale_up = self.old.role(role).unwrap_or_default().baseline() == 0;
+        if fails_elsewhere && (is_scale_up || counts.committed > 0) {
+            0
+        } else if is_scale_up {
+            counts.replicas.min(1)
+        } else {
+            // The groups may be loading, and the rest of the target may only be waiting for them.
+            counts.replicas
+        }
+    }
+
+    fn target(&self) -> Option<&'a RunningRevision> {
+        self.slice.revisions.iter().find(|it| it.is_target)
+    }
+
+    fn target_replicas(&self, role: usize) -> u64 {
+        let counts = self.target().and_then(|target| target.role(role));
+        counts.map_or(0, |counts| counts.replicas)
+    }
+}
+
+fn empty_roles(slice: &RunningSlice, revision: &RunningRevision) -> Vec<usize> {
+    zip(0.., zip(&slice.desired, &revision.roles))
+        .filter(|(_, (desired, counts))| {
+            **desired > Some(0) && counts.is_some_and(|counts| counts.replicas == 0)
+        })
+        .map(|(role, _)| role)
+        .collect()
+}
