@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::kubelet::is_condition_true;
 use super::label;
-use super::scheduler::{is_live, node_name};
+use super::scheduler::{node_name, takes_room};
 use crate::apiserver::{Key, Kind, Store};
 
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
@@ -34,7 +34,7 @@ fn meets_pod_affinity(store: &Store, key: &Key, pod: &Value, node: &str) -> bool
     };
     let others = || {
         let pods = store.list(Kind::Pod);
-        pods.filter(move |(other, pod)| *other != key && is_live(pod))
+        pods.filter(move |(other, pod)| *other != key && takes_room(pod))
             .filter_map(|(_, pod)| Some((&**pod, node_name(pod)?)))
     };
     let is_same_domain = |term: &Value, peer_node: &str| {

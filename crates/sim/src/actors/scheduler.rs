@@ -43,7 +43,13 @@ struct Node<'a> {
     free: i64,
 }
 
-/// Returns whether a pod is in a non-terminal phase and therefore needs capacity.
+/// Returns whether a pod counts against its node and a quota. One that only a finalizer keeps does
+/// not, because a kubelet reports a terminal phase once the containers have exited.
+pub fn takes_room(pod: &Value) -> bool {
+    is_live(pod) && pod["metadata"]["deletionGracePeriodSeconds"] != 0
+}
+
+/// Returns whether a pod is in a non-terminal phase.
 pub fn is_live(pod: &Value) -> bool {
     let phase = &pod["status"]["phase"];
     phase != "Failed" && phase != "Succeeded"
@@ -276,7 +282,7 @@ fn nodes<'a>(store: &'a Store, reservations: &Reservations) -> Vec<Node<'a>> {
     let taken = |name: &str| {
         let pods = store.list(Kind::Pod).filter(|(_, pod)| {
             let assigned_node = node_name(pod).or_else(|| reservations.reserved_node(pod));
-            is_live(pod) && assigned_node == Some(name)
+            takes_room(pod) && assigned_node == Some(name)
         });
         i64::try_from(pods.count()).unwrap_or(i64::MAX)
     };
