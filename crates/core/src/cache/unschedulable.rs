@@ -5,6 +5,7 @@ use std::sync::Arc;
 use lws_api::names::label;
 
 use super::change::Delta;
+use super::pods::group_of;
 use super::{Cache, Triggers};
 use crate::model::state::yields;
 use crate::model::{Lws, Pod};
@@ -43,6 +44,11 @@ impl Cache {
                 triggers.lws.insert(lws.key().clone());
                 if has_moved && yields::deadline(lws).is_some() {
                     triggers.add_capacity(lws.key());
+                }
+                // The groups on lost nodes stay while this pod shows that there is no room.
+                if pod.is_unschedulable() && !new.is_some_and(Pod::is_unschedulable) {
+                    let lost = self.pods_on_lost_nodes(lws.key());
+                    triggers.groups.extend(lost.map(|pod| group_of(pod)));
                 }
             }
         }

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
+use lws_api::names::label;
 use lws_api::template::PodTemplate;
 
 use crate::cache::{Cache, RoleScope};
@@ -22,6 +23,9 @@ pub enum PoolState {
     NoOtherNode,
     /// The pods have lost several nodes, and most of the pool is lost.
     MostlyLost,
+    /// Another group already found no room before the node was lost. A replacement would find none
+    /// either, and the two could divide the nodes so that neither serves when the node returns.
+    Full,
 }
 
 impl Default for PoolState {
@@ -35,7 +39,7 @@ impl PoolState {
     pub(super) fn usable_since(self) -> Option<Timestamp> {
         match self {
             Self::Usable(since) => Some(since),
-            Self::NoOtherNode | Self::MostlyLost => None,
+            Self::NoOtherNode | Self::MostlyLost | Self::Full => None,
         }
     }
 }
@@ -53,6 +57,12 @@ impl NodePools {
     pub(super) fn observe(lws: &Lws, cache: &Cache) -> Self {
         if lws.spec.failure_policy.is_none() || cache.are_most_nodes_lost() {
             return Self::default();
+        }
+        if is_full(lws, cache) {
+            return Self {
+                leaders: PoolState::Full,
+                workers: PoolState::Full,
+            };
         }
         let (mut of_leaders, mut of_workers) = (NodesByName::new(), NodesByName::new());
         for set in RoleScope::of(lws, cache).sets {
@@ -89,6 +99,34 @@ impl NodePools {
             self.workers
         }
     }
+}
+
+/// Returns whether each pod of `lws` on a lost node has a peer of its revision that was already
+/// unschedulable when that node was lost. A later one may be the replacement of another lost group,
+/// and recoveries must not wait for each other.
+fn is_full(lws: &Lws, cache: &Cache) -> bool {
+    let mut waiting_since: BTreeMap<&str, Timestamp> = BTreeMap::new();
+    for pod in cache.pods_of(lws.key()) {
+        if let Some(since) = pod.unschedulable_since
+            && pod.is_unschedulable()
+            && cache.is_member(lws, pod)
+        {
+            let earliest = waiting_since
+                .entry(pod.meta.label(label::REVISION))
+                .or_insert(since);
+            *earliest = since.min(*earliest);
+        }
+    }
+    let mut lost = cache
+        .pods_on_lost_nodes(lws.key())
+        .filter(|pod| !pod.meta.is_terminating())
+        .peekable();
+    lost.peek().is_some()
+        && lost.all(|pod| {
+            let lost_since = cache.node(&pod.node).and_then(|it| it.state.lost_since());
+            let since = waiting_since.get(pod.meta.label(label::REVISION));
+            since.is_some_and(|since| Some(*since) < lost_since)
+        })
 }
 
 type NodesByName<'a> = BTreeMap<&'a str, &'a Node>;

@@ -80,6 +80,14 @@ pub fn all() -> Vec<Example> {
             events: vec![(1, Outage(1, 45))],
             ..ordinal_set(seed)
         }),
+        ("group_stays_on_a_lost_node_of_a_full_cluster", |_| Story {
+            is_hash: true,
+            replicas: vec![1],
+            size: 3,
+            policies: json!({"failurePolicy": {}}),
+            events: vec![(1, Scale(2)), (30, Outage(2, 45))],
+            ..Story::default()
+        }),
         ("surge_leader_in_a_small_rack_stops_no_rollout", |seed| {
             Story {
                 is_hash: seed % 2 == 1,

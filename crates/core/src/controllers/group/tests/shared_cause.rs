@@ -13,7 +13,7 @@ use crate::cache::Triggers;
 use crate::model::Kind;
 use crate::model::state::UnreadyRecord;
 use crate::plan::RecordedFailure;
-use crate::testing::{CacheExt, disaggregated_set, key, lws, node, owner};
+use crate::testing::{CacheExt, disaggregated_set, key, leader, lws, node, owner};
 
 /// Reports which of the containers `c` and `log` are unready. As the kubelet does, this changes the
 /// time of a condition only with its status.
@@ -399,6 +399,41 @@ fn group_leaves_its_lost_nodes_only_if_it_has_somewhere_to_go() {
         fixture.reconcile("x-0");
         let is_deleted = fixture.is_terminating(Kind::Pod, "x-0");
         assert_eq!(is_deleted, moves, "{lost} / {spare} / {cordoned}");
+    }
+}
+
+#[test]
+fn group_stays_while_a_peer_has_been_unschedulable_since_before_the_loss() {
+    for (since, revision, stays) in [
+        (-1, REVISION, true),
+        (1, REVISION, false),
+        (-1, "new", false),
+    ] {
+        let mut fixture = on_gpu_pool();
+        let owner = fixture.pod("x-0")["metadata"]["ownerReferences"].clone();
+        let peer = leader("x", 1)
+            .revision(revision)
+            .patch(json!({"metadata": {"ownerReferences": owner}}))
+            .phase("Pending")
+            .condition(json!({
+                "type": "PodScheduled",
+                "status": "False",
+                "reason": "Unschedulable",
+                "lastTransitionTime": time(since),
+            }));
+        fixture.cache.put(peer.clone());
+        set_gpu_node(&mut fixture, "x-0-1", "Unknown", 0);
+        fixture.now_seconds = 100;
+        fixture.reconcile("x-0");
+        assert_eq!(
+            fixture.is_terminating(Kind::Pod, "x-0"),
+            !stays,
+            "{since} {revision}"
+        );
+        if stays {
+            assert!(fixture.cache.delete(peer).groups.contains(&key("x-0")));
+            assert_eq!(fixture.reconcile("x-0").writes(), recreation("x-0-1"));
+        }
     }
 }
 

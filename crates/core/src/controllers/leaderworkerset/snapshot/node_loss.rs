@@ -122,6 +122,11 @@ impl NodeLoss {
                               until Kubernetes evicts them.";
                 return ConditionDetail::new(NODE_LOST, format!("{problem} {effect} {remedy}"));
             }
+            PoolState::Full => {
+                let effect = "Another group already lacks nodes, so their groups stay until there \
+                              is room or Kubernetes evicts them.";
+                return ConditionDetail::new(NODE_LOST, format!("{problem} {effect} {remedy}"));
+            }
             PoolState::Usable(_) => {}
         }
         let template = &lws.spec.leader_worker_template;
@@ -166,6 +171,7 @@ mod tests {
         for (pool, reason, text) in [
             (PoolState::MostlyLost, "MostNodesLost", "Most nodes that"),
             (PoolState::NoOtherNode, NODE_LOST, "No other node that"),
+            (PoolState::Full, NODE_LOST, "already lacks nodes"),
         ] {
             let loss = NodeLoss {
                 nodes: ["lost".into()].into(),
