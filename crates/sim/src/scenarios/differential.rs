@@ -66,19 +66,30 @@ fn is_intended(
     outcome: &Outcome,
     control: &Outcome,
 ) -> bool {
+    let keeps_surge = outcome.is_rolling && (1..=story.surge_pods()).contains(&outcome.extra_pods);
+    // `maxUnavailable: 0` makes a rollout wait for room. The control gets that room by losing a
+    // group to an eviction.
+    let waits_for_room = outcome.is_rolling
+        && outcome.extra_pods <= story.surge_pods()
+        && story.limits.1 == 0
+        && !story.has_room_for_surge()
+        && outcome.serving_groups >= control.serving_groups;
     match regression {
-        // A budget keeps a group that serves while another one is down, and has nowhere to go.
+        // A budget keeps a group that serves while another one is down, and has nowhere to go. In
+        // the user's own budget, a surge group can be that other one.
         Regression::DrainWaits => {
-            outcome.lacks_groups
-                && control.lacks_groups
-                && outcome.idle_drains.is_subset(&control.waiting_drains)
+            let is_budget_used = (outcome.lacks_groups && control.lacks_groups)
+                || (story.has_own_budget && keeps_surge);
+            is_budget_used && outcome.idle_drains.is_subset(&control.waiting_drains)
+        }
+        Regression::RolloutWaits | Regression::MorePodsHaveNodes => waits_for_room,
+        // A rollout that cannot finish keeps its surge next to the old groups that were saved.
+        Regression::ExtraPodsStay => {
+            waits_for_room || (keeps_surge && outcome.serving_groups > control.serving_groups)
         }
         // Nothing tells whether a lost node will return, so a Hash group leaves it after
         // `nodeLost.afterSeconds`.
         Regression::NeedlessRestart => story.is_hash && story.loses_node(),
-        Regression::RolloutWaits
-        | Regression::FewerGroupsServe
-        | Regression::MorePodsHaveNodes
-        | Regression::ExtraPodsStay => false,
+        Regression::FewerGroupsServe => false,
     }
 }

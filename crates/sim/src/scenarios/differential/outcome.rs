@@ -20,13 +20,15 @@ pub struct Outcome {
     pub idle_drains: BTreeSet<&'static str>,
     /// Fewer groups serve than the set asks for.
     pub lacks_groups: bool,
-    serving_groups: i64,
+    pub serving_groups: i64,
+    /// A pod has another image than the last one.
+    pub is_rolling: bool,
     /// All desired groups serve, and have the last image.
     is_rolled_out: bool,
     /// The pods on nodes, apart from the nodes of `waiting_drains`.
     placed_pods: usize,
     /// The pods beyond those of the desired groups, with or without nodes.
-    extra_pods: i64,
+    pub extra_pods: i64,
     /// The groups that were deleted after they had served.
     restarts: usize,
     /// How many of those the manager deleted outside a rollout or a scale-down.
@@ -85,7 +87,8 @@ impl Outcome {
         // A terminating pod stays on a lost node, but uses nothing that others could.
         let pods = || objects(world, Kind::Pod).filter(|pod| is_live(pod) && !is_terminating(pod));
         let serving_groups = count_serving(pods(), &desired);
-        let updated = pods().filter(|pod| str_at(pod, IMAGE) == Some(story.final_image()));
+        let is_updated = |pod: &Value| str_at(pod, IMAGE) == Some(story.final_image());
+        let updated = pods().filter(|pod| is_updated(pod));
         let waiting_drains = world.unfinished_drains().clone();
         let nodes = pods().filter_map(node_name);
         let serving: BTreeSet<_> = serving_leaders(pods()).map(group_of).collect();
@@ -97,6 +100,7 @@ impl Outcome {
             idle_drains,
             lacks_groups: serving_groups < total,
             serving_groups,
+            is_rolling: !pods().all(is_updated),
             is_rolled_out: count_serving(updated, &desired) == total,
             placed_pods: nodes.filter(|node| !waiting_drains.contains(node)).count(),
             extra_pods: (pods().count() as i64 - total * story.size).max(0),

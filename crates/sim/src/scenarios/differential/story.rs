@@ -215,6 +215,22 @@ impl Story {
             .any(|it| matches!(it, Incident::Outage(..)))
     }
 
+    /// Returns the pods that `maxSurge` lets a rollout add.
+    pub fn surge_pods(&self) -> i64 {
+        self.limits.0 * self.size * self.slices * self.replicas.len() as i64
+    }
+
+    /// Returns whether the cluster has room for those pods until the end.
+    pub fn has_room_for_surge(&self) -> bool {
+        let takes_room = |incident: &Incident| {
+            matches!(
+                incident,
+                Incident::Drain(_, None) | Incident::Outage(..) | Incident::Scale(_)
+            )
+        };
+        self.spare_pods >= self.surge_pods() && !self.incidents().any(takes_room)
+    }
+
     pub fn final_image(&self) -> &'static str {
         let mut image = "v1";
         for incident in self.incidents() {
