@@ -82,10 +82,14 @@ fn random(rng: &mut Rng, has_moves: bool) -> Case {
     // A leader that gets a node at once makes the cluster look as if it had room for its workers.
     let looks_spacious =
         set.role_policies["startupPolicy"] == "LeaderReady" && (spare_pods > 0 || termination <= 2);
-    // Without surge, a rollout finishes if every role may give up a group. So it must with surge.
+    let may_block_groups = looks_spacious || incidents.iter().any(|it| it.may_block_groups());
+    // No group yields for a quota.
+    let has_yields = set.role_policies["capacityPolicy"].is_object() && !has_quota;
+    // Without surge, a rollout finishes if its end state fits, and every role may give up a group.
+    // So it must with surge.
     let must_finish = set.roles.iter().all(|role| role.max_unavailable > 0)
-        && !looks_spacious
-        && !incidents.iter().any(|incident| incident.may_block_groups());
+        && !incidents.contains(&Incident::ScaleUp)
+        && (has_yields || !may_block_groups);
     if !must_finish {
         case = case.then(if has_quota {
             // The manager retries a rejected pod indefinitely, so the cluster would not settle.

@@ -18,7 +18,7 @@ use crate::runner::simulate;
 const CONTROL_SCHEDULES: u64 = 40;
 
 pub fn scenarios() -> Vec<Scenario> {
-    let mut scenarios = vec![Scenario::random("random", [40, 2_000], |rng| {
+    let mut scenarios = vec![Scenario::random("random", [200, 2_000], |rng| {
         compared(Story::random(rng))
     })];
     for (name, story) in examples::all() {
