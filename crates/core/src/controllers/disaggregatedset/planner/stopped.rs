@@ -20,6 +20,8 @@ pub struct RunningSlice {
     pub limits: Vec<RunningLimits>,
     /// The revisions that have children, longest-running first.
     pub revisions: Vec<RunningRevision>,
+    /// The progress deadline has passed, so the target counts as broken.
+    pub is_stalled: bool,
 }
 
 /// The rollout limits of one role of a [`RunningSlice`].

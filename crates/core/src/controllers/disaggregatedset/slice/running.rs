@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::leaves::{self, RolloutLeaf};
 use super::revisions::{ByRole, Revisions};
-use super::state::{ChildSummary, Slice};
+use super::state::{ChildSummary, Slice, SliceStop};
 use crate::controllers::disaggregatedset::planner::{RunningLimits, RunningRevision, RunningSlice};
 use crate::controllers::disaggregatedset::targets::LeafKey;
 
@@ -85,6 +85,7 @@ pub(super) fn count(
         limits: leaves.iter().map(limit).collect(),
         desired: leaves.iter().map(desired).collect(),
         revisions: running,
+        is_stalled: slice.stop == Some(SliceStop::DeadlineExceeded),
     })
 }
 

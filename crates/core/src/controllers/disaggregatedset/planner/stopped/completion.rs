@@ -78,15 +78,29 @@ impl<'a> Completion<'a> {
     /// Checks whether each empty role can have an old group next to those that the target keeps.
     fn fits_max_surge(&self) -> bool {
         self.empty_roles.iter().all(|&role| {
-            let desired = self.slice.desired.get(role).copied().flatten().unwrap_or(0);
-            let surge = self.slice.limits.get(role).map_or(0, |it| it.max_surge);
             let total: u64 = self.slice.counts(role).map(|it| it.replicas).sum();
-            total - self.target_replicas(role) + self.kept(role) < desired + surge
+            total - self.target_replicas(role) + self.kept(role) < self.ceiling(role)
         })
+    }
+
+    fn ceiling(&self, role: usize) -> u64 {
+        let desired = self.slice.desired.get(role).copied().flatten().unwrap_or(0);
+        desired + self.slice.limits.get(role).map_or(0, |it| it.max_surge)
     }
 
     /// Returns the groups of an empty role that stay in the target.
     fn kept(&self, role: usize) -> u64 {
+        let needed = self.needed_by_broken_target(role);
+        if self.slice.is_stalled {
+            return needed;
+        }
+        // The target may only be restarting a group, so it makes room for no more than one.
+        let room = self.ceiling(role).saturating_sub(1);
+        needed.max(self.target_replicas(role).min(room))
+    }
+
+    /// Returns the groups of an empty role without which the target could not recover.
+    fn needed_by_broken_target(&self, role: usize) -> u64 {
         let Some(target) = self.target() else {
             return 0;
         };

@@ -210,6 +210,18 @@ fn old_revision_gets_the_role_that_was_scaled_up_from_0() {
 }
 
 #[test]
+fn paused_target_gives_up_at_most_one_group_while_its_router_is_down() {
+    for (engine_surge, expected) in [(0, [1, 0, 1, 7]), (1, [1, 1, 1, 8])] {
+        let model = SliceModel::desired([1, 8])
+            .max_surges([1, engine_surge])
+            .max_unavailables([0, 1])
+            .old(ready([1, 0]).baseline([1, 0]))
+            .target(replicas([1, 8]).ready([0, 8]));
+        assert_eq!(paused(model), expected, "{engine_surge}");
+    }
+}
+
+#[test]
 fn old_revision_gets_back_the_role_that_the_rollout_has_retired() {
     let (old, broken_router) = (|| ready([1, 0]), || replicas([1, 1]).ready([0, 1]));
     let slice = |engine_surge| {
