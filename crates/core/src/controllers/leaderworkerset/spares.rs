@@ -89,8 +89,10 @@ fn requested(moves: &Moves, limits: RolloutLimits, now: Timestamp) -> u32 {
     if moves.is_rolling {
         return 0;
     }
-    let placed = count(moves.groups.iter().filter(|group| group.is_placed));
-    let placed_spares = placed.saturating_sub(moves.desired);
+    // An exhausted group has no nodes, but still fills one of the desired places.
+    let groups = moves.groups.iter();
+    let settled = groups.filter(|group| group.is_placed || group.leader.is_exhausted());
+    let placed_spares = count(settled).saturating_sub(moves.desired);
     let marked = moves
         .marked(now)
         .filter(|group| !group.leader.meta.is_terminating() && group.index < Some(moves.desired));

@@ -75,6 +75,7 @@ fn spare_without_nodes_is_requested_only_while_its_eviction_waits_and_no_other_g
         (movable(2), "ready@0 evicted pending", 0),
         (movable(2), "ready@0 loading pending", 1),
         (movable(2), "ready@0 exhausted pending", 1),
+        (movable(2), "ready@-100 exhausted ready", 1),
         (movable(2).max_surge(2), "ready@-100 ready@0 pending", 1),
         (movable(2).max_surge(2), "ready@-100 ready@0 loading", 2),
         // Only a spare can end this drain.
@@ -89,15 +90,16 @@ fn spare_without_nodes_is_requested_only_while_its_eviction_waits_and_no_other_g
 }
 
 #[test]
-fn spare_leaves_the_room_to_a_group_of_another_role() {
+fn spare_leaves_the_room_to_another_role_that_uses_the_same_nodes() {
     let child = |set: Builder<Lws>| {
         set.label(ds_label::NAME, "ds")
             .controlled_by("DisaggregatedSet", "ds", "ds-uid")
     };
-    for (replicas, expected) in [(0, 1), (1, 0)] {
+    let elsewhere = json!({"leaderWorkerTemplate": {"workerTemplate": {"spec": {"nodeSelector": {"pool": "gpu"}}}}});
+    for (replicas, spec, expected) in [(0, json!({}), 1), (1, json!({}), 0), (1, elsewhere, 1)] {
         let set = child(movable(1)).build();
         let mut cache = cluster(&set, 0, "ready@0");
-        cache.put(child(lws("peer").replicas(replicas)));
+        cache.put(child(lws("peer").replicas(replicas).spec(spec)));
         let limits = RolloutLimits::from_spec(&set.spec).unwrap();
         let moves = Moves::observe(&set, &cache);
         assert_eq!(for_ordinal(&moves, limits, NOW), expected, "{replicas}");
