@@ -70,7 +70,10 @@ fn leaving_slices<'a>(lws: &'a Lws, cache: &'a Cache) -> Vec<Vec<&'a Lws>> {
         if answers(&sets, cache) {
             // An outage is worth it only if no pod stays behind and keeps the slice in its domain.
             let is_last = down + 1 == total;
-            if down >= limit || (is_last && !staying.is_empty()) {
+            if down >= limit
+                || (is_last && !staying.is_empty())
+                || !has_room_elsewhere(&sets, cache)
+            {
                 continue;
             }
             down += 1;
@@ -85,6 +88,13 @@ fn is_stranded(set: &Lws, cache: &Cache) -> bool {
     cache.unschedulable_groups(set).next().is_some()
         && whole_groups(set, cache) < unsigned(set.spec.replicas())
         && ties_groups(set)
+}
+
+/// Returns whether a node has room for a pod of a slice, but is in another domain. Otherwise, the
+/// groups that leave would find no nodes either.
+fn has_room_elsewhere(slice: &[&Lws], cache: &Cache) -> bool {
+    let mut pods = slice.iter().flat_map(|&set| cache.pods_of(set.key()));
+    pods.any(|pod| pod.is_constrained_by_other_pods())
 }
 
 /// Returns whether a revision of a slice has a whole group of each of its roles.

@@ -1,7 +1,8 @@
 //! The budgets of groups that pod affinity ties to each other.
 //!
 //! A slice is written as the groups of its roles `p` and `d`, such as `"?c w"`. A group is whole on
-//! a schedulable node (`w`), whole on a cordoned node (`c`), loading (`l`) or unschedulable (`?`).
+//! a schedulable node (`w`), whole on a cordoned node (`c`), loading (`l`), or unschedulable with
+//! (`?`) or without (`!`) room in another domain.
 
 use std::iter::zip;
 
@@ -45,6 +46,7 @@ fn group(set: &str, index: u32, state: char) -> Builder<Pod> {
         _ => pod.phase("Pending").condition(json!({
             "type": "PodScheduled", "status": "False", "reason": "Unschedulable",
             "lastTransitionTime": at(0),
+            "message": if state == '?' { "didn't match pod affinity rules" } else { "Insufficient" },
         })),
     }
 }
@@ -119,6 +121,7 @@ fn budget_releases_the_cordoned_groups_of_one_stranded_slice_at_a_time() {
         ("one is down", &["?c c", "cc ?"], "p1-0 p1-1"),
         ("one returns", &["ll l", "?c c"], ""),
         ("only slice", &["?c c"], "d0-0 p0-1"),
+        ("no room elsewhere", &["!c c"], ""),
         ("part of the only slice", &["?c w"], ""),
     ] {
         let cache = with_slices(slices, &json!({}));
