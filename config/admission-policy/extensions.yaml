@@ -38,7 +38,7 @@ spec:
     expression: >-
       {
         'disruptionPolicy': dyn({'maxUnavailable': 1}),
-        'failurePolicy': dyn({'nodeLost': {'afterSeconds': 60}})
+        'failurePolicy': dyn({'nodeLost': {}})
       }
   - name: extensions
     expression: >-

@@ -89,8 +89,8 @@ fn enabled(seconds: i32) -> Option<i32> {
 pub struct NodeLostPolicy {
     /// Seconds that a node may be not Ready or deleted before the groups with a pod on it are
     /// recreated. This does not count toward maxGroupRestarts. Defaults to 30, or to 0 with
-    /// restartPolicy None. 0 disables it. If unset, an Ordinal group stays until its Node is
-    /// deleted, unless forceDeleteAfterSeconds can free the names of its pods.
+    /// restartPolicy None. 0 disables it. If unset, a group that has not failed stays while it
+    /// cannot be replaced, as an Ordinal one cannot without forceDeleteAfterSeconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub after_seconds: Option<i32>,

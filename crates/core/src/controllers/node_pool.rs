@@ -4,7 +4,7 @@
 //! the cluster as a whole looks healthy. Their pods keep running, and are worth more than
 //! replacements that cannot be scheduled.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use lws_api::names::label;
@@ -104,11 +104,30 @@ impl NodePools {
 /// Returns whether each pod of `lws` on a lost node has a peer of its revision that was already
 /// unschedulable when that node was lost. A later one may be the replacement of another lost group,
 /// and recoveries must not wait for each other.
+///
+/// This is only an estimate, so it does not overrule an `afterSeconds` that the user has set.
 fn is_full(lws: &Lws, cache: &Cache) -> bool {
+    let node_lost = lws
+        .spec
+        .failure_policy
+        .as_ref()
+        .and_then(|it| it.node_lost.as_ref());
+    let lost: Vec<_> = cache
+        .pods_on_lost_nodes(lws.key())
+        .filter(|pod| !pod.meta.is_terminating())
+        .collect();
+    if lost.is_empty() || node_lost.is_some_and(|it| it.after_seconds.is_some()) {
+        return false;
+    }
+    let lost_groups: BTreeSet<&str> = lost
+        .iter()
+        .map(|pod| pod.meta.label(label::GROUP_INDEX))
+        .collect();
     let mut waiting_since: BTreeMap<&str, Timestamp> = BTreeMap::new();
     for pod in cache.pods_of(lws.key()) {
         if let Some(since) = pod.unschedulable_since
             && pod.is_unschedulable()
+            && !lost_groups.contains(pod.meta.label(label::GROUP_INDEX))
             && cache.is_member(lws, pod)
         {
             let earliest = waiting_since
@@ -117,16 +136,11 @@ fn is_full(lws: &Lws, cache: &Cache) -> bool {
             *earliest = since.min(*earliest);
         }
     }
-    let mut lost = cache
-        .pods_on_lost_nodes(lws.key())
-        .filter(|pod| !pod.meta.is_terminating())
-        .peekable();
-    lost.peek().is_some()
-        && lost.all(|pod| {
-            let lost_since = cache.node(&pod.node).and_then(|it| it.state.lost_since());
-            let since = waiting_since.get(pod.meta.label(label::REVISION));
-            since.is_some_and(|since| Some(*since) < lost_since)
-        })
+    lost.iter().all(|pod| {
+        let lost_since = cache.node(&pod.node).and_then(|it| it.state.lost_since());
+        let since = waiting_since.get(pod.meta.label(label::REVISION));
+        since.is_some_and(|since| Some(*since) < lost_since)
+    })
 }
 
 type NodesByName<'a> = BTreeMap<&'a str, &'a Node>;

@@ -404,12 +404,15 @@ fn group_leaves_its_lost_nodes_only_if_it_has_somewhere_to_go() {
 
 #[test]
 fn group_stays_while_a_peer_has_been_unschedulable_since_before_the_loss() {
-    for (since, revision, stays) in [
-        (-1, REVISION, true),
-        (1, REVISION, false),
-        (-1, "new", false),
+    for (since, revision, after_seconds, stays) in [
+        (-1, REVISION, None, true),
+        (1, REVISION, None, false),
+        (-1, "new", None, false),
+        (-1, REVISION, Some(30), false),
     ] {
         let mut fixture = on_gpu_pool();
+        let node_lost = json!({"afterSeconds": after_seconds, "forceDeleteAfterSeconds": 30});
+        fixture.edit_spec(json!({"failurePolicy": {"nodeLost": node_lost}}));
         let owner = fixture.pod("x-0")["metadata"]["ownerReferences"].clone();
         let peer = leader("x", 1)
             .revision(revision)

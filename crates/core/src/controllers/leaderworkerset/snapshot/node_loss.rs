@@ -130,15 +130,16 @@ impl NodeLoss {
             PoolState::Usable(_) => {}
         }
         let template = &lws.spec.leader_worker_template;
-        let is_automatic = lws.spec.failure_policy.as_ref().is_some_and(|policy| {
-            policy.node_lost_after_seconds(template).is_some()
-                && policy.force_delete_after_seconds().is_some()
-        });
-        let hint = if is_automatic {
-            ""
-        } else {
-            ". To recover automatically, set afterSeconds and forceDeleteAfterSeconds in \
-             failurePolicy.nodeLost"
+        let hint = match &lws.spec.failure_policy {
+            Some(policy) if policy.node_lost_after_seconds(template).is_none() => {
+                ". To recover automatically, set afterSeconds and forceDeleteAfterSeconds in \
+                 failurePolicy.nodeLost"
+            }
+            Some(policy) if policy.force_delete_after_seconds().is_some() => "",
+            Some(_) | None => {
+                ". An Ordinal group cannot be replaced until then, unless you set \
+                 failurePolicy.nodeLost.forceDeleteAfterSeconds"
+            }
         };
         ConditionDetail::new(NODE_LOST, format!("{problem} {remedy}{hint}"))
     }
