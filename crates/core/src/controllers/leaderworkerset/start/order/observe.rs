@@ -304,7 +304,7 @@ impl NewGroups {
                 Placement::Ended | Placement::Gated => {}
                 Placement::Placed | Placement::Queued => counts.placed += 1,
                 // Waiting for this group would leave room unused that the next one can take.
-                Placement::Unschedulable if is_stranded(group) => {}
+                Placement::Unschedulable if is_confined(group) => {}
                 Placement::AwaitingLeader => awaiting_leader += 1,
                 Placement::Preempting
                 | Placement::OverQuota
@@ -328,9 +328,9 @@ impl NewGroups {
     }
 }
 
-/// Returns whether an unschedulable group is *stranded*: its bound pods keep the others from room
+/// Returns whether an unschedulable group is *confined*: its bound pods keep the others from room
 /// that a new group could use. Without a bound pod, it has the same choice of nodes as the next.
-fn is_stranded(group: &Members) -> bool {
+fn is_confined(group: &Members) -> bool {
     // Exclusive placement ties the workers by a node selector, which the scheduler checks first.
     if state::exclusive_topology(&group.leader.meta).is_some() {
         return group.leader.is_bound();
