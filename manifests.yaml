@@ -422,9 +422,9 @@ spec:
                                     or deleted before the groups with a pod on it
                                     are recreated. This does not count toward maxGroupRestarts.
                                     Defaults to 30, or to 0 with restartPolicy None.
-                                    0 disables it. If unset, an Ordinal group stays
-                                    until its Node is deleted, unless forceDeleteAfterSeconds
-                                    can free the names of its pods.
+                                    0 disables it. If unset, a group that has not
+                                    failed stays while it cannot be replaced, as an
+                                    Ordinal one cannot without forceDeleteAfterSeconds.
                                   format: int32
                                   maximum: 2147483647
                                   minimum: 0
@@ -9816,9 +9816,9 @@ spec:
                         description: Seconds that a node may be not Ready or deleted
                           before the groups with a pod on it are recreated. This does
                           not count toward maxGroupRestarts. Defaults to 30, or to
-                          0 with restartPolicy None. 0 disables it. If unset, an Ordinal
-                          group stays until its Node is deleted, unless forceDeleteAfterSeconds
-                          can free the names of its pods.
+                          0 with restartPolicy None. 0 disables it. If unset, a group
+                          that has not failed stays while it cannot be replaced, as
+                          an Ordinal one cannot without forceDeleteAfterSeconds.
                         format: int32
                         maximum: 2147483647
                         minimum: 0
