@@ -196,7 +196,7 @@ enum Tie {
 }
 
 /// Three groups fill three racks, and the first new leader takes the only node of a fourth.
-async fn passes_a_stranded_group(ctx: &TestContext, (identity, tie): (&str, Tie)) -> Result<()> {
+async fn passes_a_confined_group(ctx: &TestContext, (identity, tie): (&str, Tie)) -> Result<()> {
     let manifest = |groups: i64, image: &str| -> Value {
         let lws = LwsBuilder::new("llm", groups, 2)
             .identity(identity)
@@ -248,7 +248,7 @@ async fn rollout_passes_a_group_that_cannot_use_the_freed_room() -> Result<()> {
     for tie in [Tie::Affinity, Tie::AffinityInRole, Tie::ExclusiveSubgroup] {
         cases.extend([("Ordinal", tie), ("Hash", tie)]);
     }
-    on_shared_cluster(async |ctx| ctx.for_every_case(6, cases, passes_a_stranded_group).await).await
+    on_shared_cluster(async |ctx| ctx.for_every_case(6, cases, passes_a_confined_group).await).await
 }
 
 async fn fix_rolls_out(ctx: &TestContext, rollout: Rollout) -> Result<()> {
