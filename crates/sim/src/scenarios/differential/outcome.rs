@@ -6,6 +6,7 @@ use lws_api::names::ds_label;
 use lws_core::plan::Reason;
 
 use super::story::Story;
+use crate::actors::restarts;
 use crate::actors::scheduler::{is_live, node_name};
 use crate::invariants::objects::{group_of, group_size, starts_deletion};
 use crate::invariants::updated::IMAGE;
@@ -31,7 +32,7 @@ pub struct Outcome {
     pub extra_pods: i64,
     /// The groups that were deleted after they had served.
     restarts: usize,
-    /// How many of those the manager deleted outside a rollout or a scale-down.
+    /// How many of those the manager deleted without a crash, a rollout or a scale-down.
     recreations: usize,
     /// The sum of the time for which each group has served.
     serving_seconds: f64,
@@ -135,8 +136,13 @@ impl Outcome {
                 let is_planned = [Reason::GroupBlocksRollout, Reason::GroupScaledDown]
                     .iter()
                     .any(|planned| reason == Some(planned.as_str()));
+                let mut members = pods
+                    .values()
+                    .filter(|pod| group_of(pod) == group_of(&commit.object));
+                let has_crashed = members.any(|pod| restarts(pod) > 0);
                 self.restarts += 1;
-                self.recreations += usize::from(is_by_manager(commit) && !is_planned);
+                self.recreations +=
+                    usize::from(is_by_manager(commit) && !is_planned && !has_crashed);
             }
         }
     }

@@ -20,7 +20,7 @@ pub(crate) fn movable(replicas: u32) -> Builder<Lws> {
 
 /// Caches `set` with a leader for each word of `groups`, oldest first. A word is a state, which may
 /// be followed by the second of a mark: `ready@-30` was marked 30 seconds ago. An `unready` leader
-/// has been so for long, and a `loading` one got its node 99 seconds ago.
+/// has been so for long, and a `loading` one was created 99 seconds ago.
 pub(crate) fn cluster(set: &Lws, spares: u32, groups: &str) -> Cache {
     let mut cache = Cache::default();
     cache.put(set.clone());
@@ -40,7 +40,8 @@ pub(crate) fn cluster(set: &Lws, spares: u32, groups: &str) -> Cache {
             "gated" => pod.gated(),
             "unschedulable" => pod.condition(scheduled("False", "Unschedulable", -100)),
             "just-unschedulable" => pod.condition(scheduled("False", "Unschedulable", -99)),
-            "loading" => pod.on_node("n").condition(scheduled("True", "", -99)),
+            "loading" => pod.on_node("n").created_at(at(-99)),
+            "placed-late" => pod.on_node("n").condition(scheduled("True", "", 1)),
             "ready" => pod.on_node("n").ready_since(at(-600)),
             "just-ready" => pod.on_node("n").ready_since(NOW),
             "evicted" => pod.on_node("n").ready_since(at(-600)).terminating(),

@@ -137,8 +137,9 @@ fn ordinal_spare_with_nodes_stays_until_the_evicted_index_is_available_or_overdu
         (1, 1, "pending unready", 1),
         (1, 1, "just-unschedulable ready", 1),
         (1, 1, "unschedulable ready", 0),
-        // An index that gets its nodes late has the whole wait to load.
         (1, 1, "loading ready", 1),
+        // An index that gets its nodes late has the whole wait to load.
+        (1, 1, "placed-late ready", 1),
         (1, 1, "unready ready", 0),
         (1, 1, "exhausted ready", 0),
         (1, 1, "just-ready ready", 1),
