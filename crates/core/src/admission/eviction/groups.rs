@@ -79,9 +79,20 @@ fn has_failed(leader: &Pod) -> bool {
     leader.is_recreate_pending() || leader.is_exhausted() || RecordedFailure::read(leader).is_some()
 }
 
-fn whole_groups<'a>(lws: &'a Lws, cache: &'a Cache) -> impl Iterator<Item = &'a Arc<Pod>> {
+/// Returns the leaders of the groups that are [whole](is_whole).
+pub(super) fn whole_groups<'a>(
+    lws: &'a Lws,
+    cache: &'a Cache,
+) -> impl Iterator<Item = &'a Arc<Pod>> {
     let leaders = cache.leaders_of(lws.key());
     leaders.filter(move |leader| is_whole(lws, leader, cache))
+}
+
+/// Returns whether one revision of a slice has a whole group of each of its `roles`.
+pub(super) fn answers(roles: &[&Lws], cache: &Cache) -> bool {
+    roles
+        .iter()
+        .all(|role| whole_groups(role, cache).next().is_some())
 }
 
 /// The effect of a group's eviction on the ability of its DisaggregatedSet to answer, which takes a
@@ -108,13 +119,9 @@ impl SliceLoss {
                     .push(child);
             }
         }
-        let answers = |roles: &[&Lws]| {
-            roles
-                .iter()
-                .all(|role| whole_groups(role, cache).next().is_some())
-        };
         let own = slice_and_revision(lws);
-        if !slices.remove(&own).is_some_and(|roles| answers(&roles))
+        let own_roles = slices.remove(&own);
+        if !own_roles.is_some_and(|roles| answers(&roles, cache))
             || whole_groups(lws, cache).any(|other| other.meta.uid != leader.meta.uid)
             || Limit::of(lws, cache).is_some_and(|limit| limit.min_available == 0)
         {
@@ -126,7 +133,7 @@ impl SliceLoss {
                 .filter(|leader| leader.is_exhausted());
             role.has_been_available() && unsigned(role.spec.replicas()) > count(exhausted)
         };
-        match slices.iter().rfind(|(_, roles)| answers(roles)) {
+        match slices.iter().rfind(|(_, roles)| answers(roles, cache)) {
             Some((other, _)) if *other < own => Self::Highest,
             None if slices.values().any(|roles| roles.iter().all(will_return)) => Self::Last,
             Some(_) | None => Self::Acceptable,

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use lws_api::names::ds_label;
 
-use super::groups::{is_whole, max_unavailable};
+use super::groups::{answers, max_unavailable, whole_groups};
 use crate::cache::Cache;
 use crate::model::numbers::{count, unsigned};
 use crate::model::{Lws, Pod};
@@ -54,7 +54,10 @@ fn leaving_slices<'a>(lws: &'a Lws, cache: &'a Cache) -> Vec<Vec<&'a Lws>> {
         slices.entry(slice).or_default().push(set);
     }
     let total = count(slices.values());
-    let mut down = count(slices.values().filter(|sets| !answers(sets, cache)));
+    let answering = slices
+        .values()
+        .filter(|sets| any_revision_answers(sets, cache));
+    let mut down = total.saturating_sub(count(answering));
 
     let mut leaving = Vec::new();
     for sets in slices.into_values() {
@@ -67,7 +70,7 @@ fn leaving_slices<'a>(lws: &'a Lws, cache: &'a Cache) -> Vec<Vec<&'a Lws>> {
             continue;
         }
         // The limit counts slices here. A slice that is down already has nothing to lose.
-        if answers(&sets, cache) {
+        if any_revision_answers(&sets, cache) {
             // An outage is worth it only if no pod stays behind and keeps the slice in its domain.
             let is_last = down + 1 == total;
             if down >= limit
@@ -86,7 +89,7 @@ fn leaving_slices<'a>(lws: &'a Lws, cache: &'a Cache) -> Vec<Vec<&'a Lws>> {
 /// Returns whether `set` is tied to a domain, and lacks a node for a group that is not a spare.
 fn is_stranded(set: &Lws, cache: &Cache) -> bool {
     cache.unschedulable_groups(set).next().is_some()
-        && whole_groups(set, cache) < unsigned(set.spec.replicas())
+        && count(whole_groups(set, cache)) < unsigned(set.spec.replicas())
         && ties_groups(set)
 }
 
@@ -98,18 +101,13 @@ fn has_room_elsewhere(slice: &[&Lws], cache: &Cache) -> bool {
 }
 
 /// Returns whether a revision of a slice has a whole group of each of its roles.
-fn answers(slice: &[&Lws], cache: &Cache) -> bool {
-    let mut revisions: BTreeMap<&str, bool> = BTreeMap::new();
-    for set in slice.iter().filter(|set| set.full_size() > 0) {
+fn any_revision_answers(slice: &[&Lws], cache: &Cache) -> bool {
+    let mut revisions: BTreeMap<&str, Vec<&Lws>> = BTreeMap::new();
+    for &set in slice.iter().filter(|set| set.full_size() > 0) {
         let revision = set.meta.label(ds_label::REVISION);
-        *revisions.entry(revision).or_insert(true) &= whole_groups(set, cache) > 0;
+        revisions.entry(revision).or_default().push(set);
     }
-    revisions.into_values().any(|is_complete| is_complete)
-}
-
-fn whole_groups(set: &Lws, cache: &Cache) -> u32 {
-    let leaders = cache.leaders_of(set.key());
-    count(leaders.filter(|leader| is_whole(set, leader, cache)))
+    revisions.values().any(|roles| answers(roles, cache))
 }
 
 fn is_drained(pod: &Pod, cache: &Cache) -> bool {
