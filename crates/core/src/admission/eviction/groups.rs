@@ -48,7 +48,7 @@ impl Limit {
 pub(crate) fn is_evictable(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
     lws.spec.disruption_policy.is_some()
         && is_whole(lws, leader, cache)
-        && Limit::of(lws, cache).is_some_and(|limit| limit.min_available < limit.desired)
+        && max_unavailable(lws, cache) > 0
 }
 
 /// Returns the number of groups that the `disruptionPolicy` lets go at a time.
