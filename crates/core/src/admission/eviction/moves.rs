@@ -59,6 +59,8 @@ pub(crate) struct MovableGroup {
     pub available_at: Option<Timestamp>,
     /// It has all the nodes that it needs for now.
     pub is_placed: bool,
+    /// It [is settled](is_settled).
+    pub is_settled: bool,
     /// The time from which it is *overdue*: it is not whole, and its start has made no progress for
     /// `waitForReplacementSeconds`. `None` if it is whole, or has yet to ask for room.
     pub overdue_at: Option<Timestamp>,
@@ -126,6 +128,7 @@ impl Moves {
                 marked_at: state::eviction_requested_at(&leader.meta),
                 available_at,
                 is_placed: is_placed(lws, &members),
+                is_settled: is_settled(lws, &members),
                 overdue_at,
             });
         }
@@ -238,14 +241,19 @@ fn is_placed(lws: &Lws, group: &Members) -> bool {
     )
 }
 
-/// Returns whether a desired group of `lws` asks for room, or is about to. An exhausted group never
-/// does.
+/// Returns whether a group fills its place without asking for room. An exhausted group does,
+/// although it has no nodes.
+fn is_settled(lws: &Lws, group: &Members) -> bool {
+    group.leader.is_exhausted() || is_placed(lws, group)
+}
+
+/// Returns whether a desired group of `lws` asks for room, or is about to.
 fn lacks_nodes(lws: &Lws, cache: &Cache) -> bool {
     let desired = unsigned(lws.spec.replicas());
     let settled = cache
         .leaders_of(lws.key())
         .filter(|leader| cache.is_member(lws, leader) && index_of(lws, leader) < Some(desired))
-        .filter(|leader| leader.is_exhausted() || is_placed(lws, &cache.members(leader)));
+        .filter(|leader| is_settled(lws, &cache.members(leader)));
     count(settled) < desired
 }
 

@@ -89,9 +89,7 @@ fn requested(moves: &Moves, limits: RolloutLimits, now: Timestamp) -> u32 {
     if moves.is_rolling {
         return 0;
     }
-    // An exhausted group has no nodes, but still fills one of the desired places.
-    let groups = moves.groups.iter();
-    let settled = groups.filter(|group| group.is_placed || group.leader.is_exhausted());
+    let settled = moves.groups.iter().filter(|group| group.is_settled);
     let placed_spares = count(settled).saturating_sub(moves.desired);
     let marked = moves
         .marked(now)
