@@ -221,8 +221,11 @@ impl Moves {
         let marks = self.marked(now).filter_map(|group| group.marked_at);
         let ages = [self.wait, self.wait + self.expiry_delay()];
         let ends = marks.flat_map(|time| ages.map(|age| time.checked_add(age)));
-        let groups = self.groups.iter().filter(|_| self.spares > 0);
-        let overdue = groups.filter_map(|group| group.overdue_at);
+        // An overdue group matters only for the decision to keep a spare.
+        if self.spares == 0 {
+            return until_next(ends.flatten(), now);
+        }
+        let overdue = self.groups.iter().filter_map(|group| group.overdue_at);
         until_next(ends.flatten().chain(overdue), now)
     }
 }
