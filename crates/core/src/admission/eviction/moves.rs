@@ -269,7 +269,7 @@ fn competes_for_nodes(lws: &Lws, other: &Lws) -> bool {
         let resources: Vec<String> = requests.extended().map(|(name, _)| name.into()).collect();
         (template.spec_field("nodeSelector"), resources)
     };
-    demand(lws) == demand(other)
+    lws.key() == other.key() || demand(lws) == demand(other)
 }
 
 /// Returns the last time at which a pod of a group was created, or got its answer from the
