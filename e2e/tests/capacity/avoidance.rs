@@ -18,7 +18,7 @@ use super::fixtures::TIMEOUT;
 
 const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";
 
-/// What the bad node does to one member of the group.
+/// The effect of the bad node on one member of the group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fault {
     CrashWorker,

@@ -23,7 +23,7 @@ const UNEQUAL_ROLES: Roles = &[(5, 2, 1), (3, 4, 1)];
 /// An image whose pods never become ready.
 const BROKEN: &str = "nginx:broken";
 
-/// What leaves no room for another pod.
+/// The limit that leaves no room for another pod.
 #[derive(Clone, Copy, Debug)]
 enum Full {
     Nodes,
@@ -187,7 +187,7 @@ async fn every_rollout_finishes_under_a_full_quota() -> Result<()> {
     all_finish(matrix(Full::GpuQuota)).await
 }
 
-/// What keeps the pods of a group in one rack.
+/// The constraint that keeps the pods of a group in one rack.
 #[derive(Clone, Copy, Debug)]
 enum Tie {
     Affinity,

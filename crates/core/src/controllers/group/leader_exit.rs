@@ -20,7 +20,7 @@ use crate::model::{Pod, Uid};
 /// example, leaves it without one.
 const REPLACEMENT_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
 
-/// What the exit of the previous Ordinal leader means for its replacement.
+/// The effect of the previous Ordinal leader's exit on its replacement.
 pub(super) enum Inherited<'a> {
     /// The replacement takes over the failure. It is exhausted, or waits for the backoff behind its
     /// gate and is then recreated too, so that the next backoff starts with the next attempt.

@@ -8,7 +8,7 @@ use crate::model::Meta;
 
 const DELAYED: &str = "delayed";
 
-/// What the statuses of its pods do not tell about a group whose deadline is running.
+/// The state of a group's running deadline, which the statuses of its pods do not show.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UnreadyRecord {
     /// The start of the deadline.

@@ -1,4 +1,4 @@
-//! What a user has at the end of a story, and the ways in which that can be worse than the control.
+//! The outcome of a story for the user, and the ways in which it can be worse than the control.
 
 use std::collections::{BTreeMap, BTreeSet};
 

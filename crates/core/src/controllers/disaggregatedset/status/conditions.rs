@@ -31,7 +31,7 @@ type DsCondition = Option<(&'static str, ConditionDetail)>;
 /// `ReplicaFailure` are then True. Once the progress deadline passes, `overdue` and `stalled` are
 /// set as well: `Progressing` becomes False, and `Stalled` replaces `Reconciling`.
 pub(super) struct DsHealth {
-    /// What the rollout waits for. `None` means that it is complete.
+    /// The reason for which the rollout waits. `None` means that it is complete.
     pending: Option<ConditionDetail>,
     /// A write of this controller, or of a target child's controller, failed.
     failure: Option<ConditionDetail>,

@@ -25,7 +25,7 @@ enum Rank {
 const LEADERS: [Rank; 2] = [Rank::OrdinalLeader, Rank::HashLeader];
 const RANKS: [Rank; 3] = [Rank::Worker, Rank::OrdinalLeader, Rank::HashLeader];
 
-/// What has become of the group.
+/// The state of the group after the failure.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Outcome {
     Uncounted,
