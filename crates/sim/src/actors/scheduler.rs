@@ -200,7 +200,8 @@ pub(super) fn priority(pod: &Value) -> i64 {
     number(pod, "/spec/priority")
 }
 
-pub(super) fn is_unschedulable(pod: &Value) -> bool {
+/// Returns whether the scheduler has reported that no node fits a pod.
+pub fn is_unschedulable(pod: &Value) -> bool {
     reported_failure(pod).is_some()
 }
 

@@ -15,7 +15,7 @@ use crate::actors::eviction::EVICTION;
 use crate::actors::kubelet::is_condition_true;
 use crate::actors::node_autoscaler::{is_disrupted, is_drifted};
 use crate::actors::preemption::PREEMPTION;
-use crate::actors::scheduler::pods_on;
+use crate::actors::scheduler::{is_unschedulable, node_name, pods_on};
 use crate::actors::{label, number};
 use crate::apiserver::{Commit, Key, Kind, Store, str_at};
 
@@ -45,17 +45,35 @@ pub fn check_commit(store: &Store, commit: &Commit) -> Result<(), Violation> {
     Ok(())
 }
 
-/// Returns whether a pod is tied to a slice that has already lost another group. The slice then
-/// counts as one disruption.
+/// Returns whether a pod's group is drained from a slice that is tied to a domain, and has lost
+/// another group that finds no node. The slice then counts as one disruption.
+///
+/// The budget still releases the group after a cordon is lifted or a pod is scheduled, for as long
+/// as the manager is down or its cache is stale. So both conditions may have held earlier.
 fn leaves_with_its_slice(store: &Store, pod: &Value) -> bool {
     let affinity = pod["spec"]["affinity"]["podAffinity"].to_string();
-    let is_in_slice = |other: &Value| label(other, ds_label::SLICE) == label(pod, ds_label::SLICE);
-    let mut lost = store
-        .list(Kind::Pod)
-        .map(|(_, other)| &**other)
-        .filter(|other| label(other, ds_label::NAME) == label(pod, ds_label::NAME))
-        .filter(|other| group_of(other) != group_of(pod) && !is_serving(other));
-    affinity.contains(ds_label::SLICE) && lost.any(is_in_slice)
+    let is_in_slice = |other: &Value| {
+        [ds_label::NAME, ds_label::SLICE]
+            .iter()
+            .all(|name| label(other, name) == label(pod, name))
+    };
+    let has_lost_group = store.list(Kind::Pod).any(|(_, other)| {
+        is_in_slice(other) && group_of(other) != group_of(pod) && !is_serving(other)
+    });
+    if !affinity.contains(ds_label::SLICE) || !has_lost_group {
+        return false;
+    }
+    let writes = |kind: Kind| store.log().iter().filter(move |it| it.key.kind == kind);
+    let cordoned: BTreeSet<&str> = writes(Kind::Node)
+        .filter(|it| it.object["spec"]["unschedulable"] == true || is_disrupted(&it.object))
+        .map(|it| &*it.key.name)
+        .collect();
+    let was_drained = writes(Kind::Pod).any(|it| {
+        group_of(&it.object) == group_of(pod)
+            && node_name(&it.object).is_some_and(|node| cordoned.contains(node))
+    });
+    was_drained
+        && writes(Kind::Pod).any(|it| is_in_slice(&it.object) && is_unschedulable(&it.object))
 }
 
 /// Checks that only a policy that can spare no group keeps a drain from ending. `drained` holds the
