@@ -74,12 +74,17 @@ fn check_pending_group_kept(
     leader: &Pod,
     steps: &[Step],
 ) -> Result<(), Violation> {
+    // A leader takes over the failure of its predecessor, unless its revision is a new one.
+    let inherits_failure = snapshot.failed_leader.as_ref().is_some_and(|failed| {
+        failed.meta.controller_ref == leader.meta.controller_ref
+            && failed.meta.label(label::REVISION) == leader.meta.label(label::REVISION)
+    });
     // With `failurePolicy`, the manager annotates the leader before it deletes it. The startup and
     // unready deadlines apply to pending groups too.
     let recreates = |step: &Step| match (step.reason, &step.intent) {
         (Reason::GroupFailed, Intent::Delete { .. }) => true,
         (Reason::FailureRecorded, Intent::Patch { body, .. }) => {
-            !body.to_string().contains("Deadline")
+            !inherits_failure && !body.to_string().contains("Deadline")
         }
         _ => false,
     };
@@ -89,7 +94,6 @@ fn check_pending_group_kept(
     });
     let is_decided = leader.is_recreate_pending()
         || leader.is_terminal()
-        || snapshot.failed_leader.is_some()
         || snapshot.tombstones.iter().any(|it| it.rejections >= 3)
         || !leader.meta.annotation(annotation::GROUP_FAILURE).is_empty()
         || leader
