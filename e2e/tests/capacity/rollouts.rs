@@ -197,12 +197,19 @@ enum Tie {
 
 /// Three groups fill three racks, and the first new leader takes the only node of a fourth.
 async fn passes_a_confined_group(ctx: &TestContext, (identity, tie): (&str, Tie)) -> Result<()> {
+    // The scheduler would otherwise pick at random between that node and a rack that a later leader
+    // finds free. Only a `capacityPolicy` moves a group out of the small rack.
+    let elsewhere = json!({"key": "rack", "operator": "NotIn", "values": ["small"]});
+    let preferred = json!([{"weight": 100, "preference": {"matchExpressions": [elsewhere]}}]);
+    let affinity =
+        json!({"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": preferred}});
     let manifest = |groups: i64, image: &str| -> Value {
         let lws = LwsBuilder::new("llm", groups, 2)
             .identity(identity)
             .max_surge(1)
             .max_unavailable(1)
             .pod(pod(ctx, image, 1))
+            .pod(json!({"spec": {"affinity": affinity}}))
             .pod(json!({"metadata": {"annotations": {DELETE_AFTER: "4s"}}}));
         match tie {
             Tie::Affinity => with_rack_affinity(lws).json(),
