@@ -9,6 +9,7 @@ use super::pods::group_of;
 use super::{Cache, Triggers};
 use crate::model::state::yields;
 use crate::model::{Lws, Pod};
+use crate::resources::requests::Requests;
 
 impl Cache {
     /// Returns the leaders of the groups of a LeaderWorkerSet that have an
@@ -26,6 +27,19 @@ impl Cache {
     /// Returns whether a LeaderWorkerSet has unschedulable pods or a record of yields.
     pub fn lacks_room(&self, lws: &Lws) -> bool {
         lws.status.yields.is_some() || self.pods.unschedulable.get(lws.key()).next().is_some()
+    }
+
+    /// Returns `lws` and those of its [peers](Self::peers_of) whose workers have the same node
+    /// selector and extended resources. Pending GPU engines say nothing about the room for a router.
+    pub(crate) fn competing_peers_of<'a>(&'a self, lws: &'a Lws) -> impl Iterator<Item = &'a Lws> {
+        let demand = |set: &Lws| {
+            let template = &set.spec.leader_worker_template.worker_template;
+            let requests = Requests::for_pod(template);
+            let resources: Vec<String> = requests.extended().map(|(name, _)| name.into()).collect();
+            (template.spec_field("nodeSelector"), resources)
+        };
+        self.peers_of(lws)
+            .filter(move |peer| peer.key() == lws.key() || demand(peer) == demand(lws))
     }
 
     /// Triggers a LeaderWorkerSet that lacks room, or just did, if the placement of a pod changed.
@@ -47,8 +61,10 @@ impl Cache {
                 }
                 // The groups on lost nodes stay while this pod shows that there is no room.
                 if pod.is_unschedulable() && !new.is_some_and(Pod::is_unschedulable) {
-                    let lost = self.pods_on_lost_nodes(lws.key());
-                    triggers.groups.extend(lost.map(|pod| group_of(pod)));
+                    for peer in self.peers_of(lws) {
+                        let lost = self.pods_on_lost_nodes(peer.key());
+                        triggers.groups.extend(lost.map(|pod| group_of(pod)));
+                    }
                 }
             }
         }

@@ -58,7 +58,7 @@ impl NodePools {
         if lws.spec.failure_policy.is_none() || cache.are_most_nodes_lost() {
             return Self::default();
         }
-        if is_full(lws, cache) {
+        if !has_explicit_delay(lws) && is_full(lws, cache) {
             return Self {
                 leaders: PoolState::Full,
                 workers: PoolState::Full,
@@ -66,11 +66,7 @@ impl NodePools {
         }
         let (mut of_leaders, mut of_workers) = (NodesByName::new(), NodesByName::new());
         for set in RoleScope::of(lws, cache).sets {
-            for pod in cache.pods_on_lost_nodes(set.key()) {
-                // A terminating pod stays until its node returns, and has nothing left to lose.
-                if pod.meta.is_terminating() || !cache.is_member(set, pod) {
-                    continue;
-                }
+            for pod in lost_pods(set, cache) {
                 let Some(node) = cache.node(&pod.node) else {
                     continue;
                 };
@@ -101,45 +97,43 @@ impl NodePools {
     }
 }
 
-/// Returns whether each pod of `lws` on a lost node has a peer of its revision that was already
-/// unschedulable when that node was lost. A later one may be the replacement of another lost group,
-/// and recoveries must not wait for each other.
-///
-/// This is only an estimate, so it does not overrule an `afterSeconds` that the user has set.
+/// Returns the members of `set` that are on lost nodes. A terminating pod does not count: it stays
+/// until its node returns, and has nothing left to lose.
+fn lost_pods<'a>(set: &'a Lws, cache: &'a Cache) -> impl Iterator<Item = &'a Pod> {
+    cache
+        .pods_on_lost_nodes(set.key())
+        .map(|pod| &**pod)
+        .filter(move |pod| !pod.meta.is_terminating() && cache.is_member(set, pod))
+}
+
+/// Returns whether the user has set `nodeLost.afterSeconds`. The group then leaves its lost node
+/// even if its replacement is expected to wait.
+pub(super) fn has_explicit_delay(lws: &Lws) -> bool {
+    let policy = lws.spec.failure_policy.as_ref();
+    let node_lost = policy.and_then(|it| it.node_lost.as_ref());
+    node_lost.is_some_and(|it| it.after_seconds.is_some())
+}
+
+/// Returns whether a group that competes for the nodes of `lws` was unschedulable before any of
+/// them was lost. A later one may be the replacement of another lost group, and recoveries must not
+/// wait for each other.
 fn is_full(lws: &Lws, cache: &Cache) -> bool {
-    let node_lost = lws
-        .spec
-        .failure_policy
-        .as_ref()
-        .and_then(|it| it.node_lost.as_ref());
-    let lost: Vec<_> = cache
-        .pods_on_lost_nodes(lws.key())
-        .filter(|pod| !pod.meta.is_terminating())
-        .collect();
-    if lost.is_empty() || node_lost.is_some_and(|it| it.after_seconds.is_some()) {
+    let first_loss = lost_pods(lws, cache)
+        .map(|pod| cache.node(&pod.node)?.state.lost_since())
+        .min();
+    let Some(Some(first_loss)) = first_loss else {
         return false;
-    }
-    let lost_groups: BTreeSet<&str> = lost
-        .iter()
-        .map(|pod| pod.meta.label(label::GROUP_INDEX))
-        .collect();
-    let mut waiting_since: BTreeMap<&str, Timestamp> = BTreeMap::new();
-    for pod in cache.pods_of(lws.key()) {
-        if let Some(since) = pod.unschedulable_since
-            && pod.is_unschedulable()
-            && !lost_groups.contains(pod.meta.label(label::GROUP_INDEX))
-            && cache.is_member(lws, pod)
-        {
-            let earliest = waiting_since
-                .entry(pod.meta.label(label::REVISION))
-                .or_insert(since);
-            *earliest = since.min(*earliest);
-        }
-    }
-    lost.iter().all(|pod| {
-        let lost_since = cache.node(&pod.node).and_then(|it| it.state.lost_since());
-        let since = waiting_since.get(pod.meta.label(label::REVISION));
-        since.is_some_and(|since| Some(*since) < lost_since)
+    };
+    cache.competing_peers_of(lws).any(|set| {
+        let lost_groups: BTreeSet<&str> = lost_pods(set, cache)
+            .map(|pod| pod.meta.label(label::GROUP_INDEX))
+            .collect();
+        cache.pods_of(set.key()).any(|pod| {
+            pod.is_unschedulable()
+                && pod.unschedulable_since.is_some_and(|it| it < first_loss)
+                && !lost_groups.contains(pod.meta.label(label::GROUP_INDEX))
+                && cache.is_member(set, pod)
+        })
     })
 }
 

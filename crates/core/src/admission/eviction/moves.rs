@@ -21,7 +21,6 @@ use crate::cache::{Cache, RoleScope};
 use crate::model::availability::until_next;
 use crate::model::numbers::{count, unsigned};
 use crate::model::{IgnoredContainers, Lws, Members, Meta, Placement, Pod, clock, state};
-use crate::resources::requests::Requests;
 use crate::status::conditions::{STALLED, UPDATE_IN_PROGRESS, find_true};
 
 /// A mark outlasts the wait by at least this time, so that a retry finds the wait over. Clients
@@ -145,8 +144,8 @@ impl Moves {
             depends_on_spare: is_marked && max_unavailable(lws, cache) == 0,
             lacks_nodes: is_marked
                 && cache
-                    .peers_of(lws)
-                    .any(|set| lacks_nodes(set, cache) && competes_for_nodes(lws, set)),
+                    .competing_peers_of(lws)
+                    .any(|set| lacks_nodes(set, cache)),
             desired,
             spares,
             groups,
@@ -258,18 +257,6 @@ fn lacks_nodes(lws: &Lws, cache: &Cache) -> bool {
         .filter(|leader| cache.is_member(lws, leader) && index_of(lws, leader) < Some(desired))
         .filter(|leader| is_settled(lws, &cache.members(leader)));
     count(settled) < desired
-}
-
-/// Returns whether the workers of two sets have the same node selector and extended resources. A
-/// pending group of GPU engines must not keep a router from its move.
-fn competes_for_nodes(lws: &Lws, other: &Lws) -> bool {
-    let demand = |set: &Lws| {
-        let template = &set.spec.leader_worker_template.worker_template;
-        let requests = Requests::for_pod(template);
-        let resources: Vec<String> = requests.extended().map(|(name, _)| name.into()).collect();
-        (template.spec_field("nodeSelector"), resources)
-    };
-    lws.key() == other.key() || demand(lws) == demand(other)
 }
 
 /// Returns the last time at which a pod of a group was created, or got its answer from the

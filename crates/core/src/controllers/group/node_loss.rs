@@ -16,6 +16,7 @@ use lws_api::leaderworkerset::GroupIdentity;
 use super::context::{GroupContext, Timers};
 use super::snapshot::{GroupSnapshot, was_worker_of};
 use super::steps;
+use crate::controllers::node_pool::has_explicit_delay;
 use crate::controllers::removal::{Removal, verify_node};
 use crate::model::membership::{is_leader, is_worker};
 use crate::model::{FOREGROUND_FINALIZER, Lws, NodeState, Phase, Pod, StatefulSet};
@@ -170,8 +171,7 @@ pub(super) fn lost_member<'a>(
 /// Returns whether a group that has not failed may leave its lost node. Unless the user has set
 /// `afterSeconds`, a group that cannot be replaced stays, and serves again when the node returns.
 fn may_leave(lws: &Lws, lost: LostPod<'_>) -> bool {
-    let node_lost = policy(lws).and_then(|policy| policy.node_lost.as_ref());
-    node_lost.is_some_and(|it| it.after_seconds.is_some()) || !lost.blocks_replacement(lws)
+    has_explicit_delay(lws) || !lost.blocks_replacement(lws)
 }
 
 /// Returns whether a pod has waited for its node as long as `afterSeconds` requires.

@@ -88,6 +88,22 @@ pub fn all() -> Vec<Example> {
             events: vec![(1, Scale(2)), (30, Outage(2, 45))],
             ..Story::default()
         }),
+        ("group_stays_on_a_lost_node_beside_a_pending_role", |seed| {
+            Story {
+                is_hash: true,
+                replicas: if seed % 2 == 0 { vec![2, 1] } else { vec![3] },
+                limits: (1, 0),
+                pods_per_node: 2,
+                spare_pods: 1,
+                policies: json!({"failurePolicy": {}}),
+                events: vec![
+                    (100, Rollout(BROKEN)),
+                    (100, Drain(1, None)),
+                    (10, Outage(2, 45)),
+                ],
+                ..Story::default()
+            }
+        }),
         ("surge_leader_in_a_small_rack_stops_no_rollout", |seed| {
             Story {
                 is_hash: seed % 2 == 1,

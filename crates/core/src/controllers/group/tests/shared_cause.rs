@@ -407,7 +407,7 @@ fn group_stays_while_a_peer_has_been_unschedulable_since_before_the_loss() {
     for (since, revision, after_seconds, stays) in [
         (-1, REVISION, None, true),
         (1, REVISION, None, false),
-        (-1, "new", None, false),
+        (-1, "new", None, true),
         (-1, REVISION, Some(30), false),
     ] {
         let mut fixture = on_gpu_pool();
@@ -436,6 +436,38 @@ fn group_stays_while_a_peer_has_been_unschedulable_since_before_the_loss() {
         if stays {
             assert!(fixture.cache.delete(peer).groups.contains(&key("x-0")));
             assert_eq!(fixture.reconcile("x-0").writes(), recreation("x-0-1"));
+        }
+    }
+}
+
+#[test]
+fn group_stays_for_another_role_only_if_that_needs_the_same_nodes() {
+    for (pool, stays) in [("gpu", true), ("cpu", false)] {
+        let mut fixture = on_gpu_pool();
+        let node_lost = json!({"afterSeconds": null, "forceDeleteAfterSeconds": 30});
+        fixture.edit_spec(json!({"failurePolicy": {"nodeLost": node_lost}}));
+        fixture.add(disaggregated_set("llm"));
+        let child = json!({
+            "labels": {ds_label::NAME: "llm"},
+            "ownerReferences": owner("DisaggregatedSet", "llm", "llm-uid"),
+        });
+        fixture.edit(Kind::LeaderWorkerSet, "x", json!({"metadata": child}));
+        let template = json!({"workerTemplate": {"spec": {"nodeSelector": {"pool": pool}}}});
+        let spec = json!({"spec": {"leaderWorkerTemplate": template}});
+        fixture.add(lws("y").replicas(1).metadata(child).patch(spec));
+        let peer = leader("y", 0).phase("Pending").condition(json!({
+            "type": "PodScheduled",
+            "status": "False",
+            "reason": "Unschedulable",
+            "lastTransitionTime": time(-1),
+        }));
+        fixture.cache.put(peer.clone());
+        set_gpu_node(&mut fixture, "x-0-1", "Unknown", 0);
+        fixture.now_seconds = 100;
+        fixture.reconcile("x-0");
+        assert_eq!(fixture.is_terminating(Kind::Pod, "x-0"), !stays, "{pool}");
+        if stays {
+            assert!(fixture.cache.delete(peer).groups.contains(&key("x-0")));
         }
     }
 }
