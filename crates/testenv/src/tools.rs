@@ -61,6 +61,8 @@ pub enum Tool {
     Kueue,
     /// Karpenter with its KWOK provider.
     Karpenter,
+    /// Volcano's scheduler.
+    Volcano,
     /// cert-manager's controllers and CA injector.
     CertManager,
     /// mdBook, which builds the documentation.
@@ -102,6 +104,7 @@ impl Tool {
             Self::NodeNetwork => "node-network",
             Self::Kueue => "kueue",
             Self::Karpenter => "karpenter",
+            Self::Volcano => "vc-scheduler",
             Self::CertManager => "cert-manager",
             Self::Mdbook => "mdbook",
             Self::Lychee => "lychee",
@@ -154,6 +157,11 @@ impl Tool {
                 "karpenter",
                 "sigs.k8s.io/karpenter",
                 "sigs.k8s.io/karpenter/kwok",
+            ),
+            Self::Volcano => Module::new(
+                "volcano",
+                "volcano.sh/volcano",
+                "volcano.sh/volcano/cmd/scheduler",
             ),
             Self::CertManager => {
                 Module::new("cert-manager", "github.com/cert-manager/cert-manager", ".")
@@ -410,6 +418,7 @@ mod tests {
             Tool::Glua,
             Tool::Kueue,
             Tool::Karpenter,
+            Tool::Volcano,
             Tool::CertManager,
         ];
         for tool in Tool::CLUSTER.into_iter().chain(Tool::NODE).chain(others) {
