@@ -36,6 +36,7 @@ mod object;
 mod scrape;
 mod state;
 mod tls;
+mod volcano;
 mod xtask;
 
 pub use background::BackgroundCommand;
@@ -56,4 +57,5 @@ pub use object::{Kind, Object};
 pub use scrape::{Scraper, documented_metrics, scrape};
 pub use state::{Change, GroupStep, NamespaceState, RoleCounts, Verb};
 pub use tls::{connect_insecure, served_certificate};
+pub use volcano::{Volcano, VolcanoPool};
 pub use xtask::build_xtask;

@@ -18,6 +18,7 @@ mod gang {
     mod kueue;
     mod unavailable;
     mod volcano;
+    mod volcano_scheduler;
 }
 
 mod operations {

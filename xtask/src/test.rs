@@ -118,6 +118,8 @@ enum Suite {
     Disruption,
     /// Admission of groups by a real Kueue.
     Kueue,
+    /// Gangs, queues and priority with Volcano's real scheduler.
+    Volcano,
     /// Drift and consolidation by a real Karpenter. Needs a network namespace.
     Karpenter,
     /// Installation with cert-manager, including a certificate renewal.
@@ -307,6 +309,10 @@ impl Suite {
             Self::Kueue => report.step("Kueue", |report| {
                 Tools::ensure_one(Tool::Kueue, Progress::Lines)?;
                 on_dedicated_clusters(report, version, &["--ignored", "kueue::"])
+            }),
+            Self::Volcano => report.step("Volcano", |report| {
+                Tools::ensure_one(Tool::Volcano, Progress::Lines)?;
+                on_dedicated_clusters(report, version, &["--ignored", "volcano_scheduler::"])
             }),
             Self::Karpenter => report.step("Karpenter", |report| {
                 // Nothing can be downloaded from within the namespace.

@@ -1,7 +1,7 @@
-//! Gang scheduling with the Volcano provider.
+//! The PodGroups that the Volcano provider writes.
 //!
-//! Volcano itself does not run. The test installs a PodGroup CRD and checks the objects that
-//! Volcano would read, while kube-scheduler binds the pods.
+//! The test installs a PodGroup CRD and checks the objects that Volcano would read, while
+//! kube-scheduler binds the pods. The tests in `volcano_scheduler.rs` run Volcano's scheduler.
 //!
 //! Fixtures and terms are defined in [`lws_e2e`].
 
@@ -71,7 +71,7 @@ fn creation_version(ctx: &TestContext, stateful_set: &str) -> u64 {
 }
 
 /// Grants the manager the permissions that `config/components/volcano` adds.
-async fn allow_pod_groups(ctx: &TestContext) -> Result<()> {
+pub(super) async fn allow_pod_groups(ctx: &TestContext) -> Result<()> {
     let patch = concat!(
         "--patch-file=",
         env!("CARGO_MANIFEST_DIR"),
@@ -81,7 +81,7 @@ async fn allow_pod_groups(ctx: &TestContext) -> Result<()> {
     Ok(())
 }
 
-fn volcano_config() -> Value {
+pub(super) fn volcano_config() -> Value {
     json!({
         "featureGates": {"WorkloadAwareScheduling": true},
         "gangSchedulingManagement": {"schedulerProvider": "volcano"},

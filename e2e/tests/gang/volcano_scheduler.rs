@@ -1,0 +1,307 @@
+//! Gangs that Volcano's real scheduler places, with its default configuration.
+//!
+//! Each scenario runs for every [`Case`]. A group has 2 pods, and each node fits one pod.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
+
+use std::collections::BTreeSet;
+
+use anyhow::{Context, Result, ensure};
+use lws_api::names::annotation;
+use lws_e2e::{
+    Kind, LwsBuilder, NamespaceState, Object, Shape, TestContext, Volcano, VolcanoPool,
+    on_own_cluster, wait_for,
+};
+use serde_json::{Value, json};
+
+use super::volcano::{allow_pod_groups, volcano_config};
+
+/// The pods of a group.
+const SIZE: usize = 2;
+/// The images before and after a rollout.
+const OLD: &str = "nginx:1.27";
+const NEW: &str = "nginx:1.28";
+/// A PriorityClass above the default priority.
+const HIGH_PRIORITY: &str = "high";
+/// The number of cases that run concurrently on one cluster.
+const AT_ONCE: usize = 6;
+
+/// A shape, and one of the two ways in which its groups get PodGroups.
+#[derive(Clone, Copy, Debug)]
+struct Case {
+    shape: Shape,
+    /// Whether the set has `spec.scheduling: {}`, or relies on the provider alone.
+    has_scheduling: bool,
+}
+
+impl Case {
+    fn all() -> impl Iterator<Item = Self> {
+        Shape::ALL.into_iter().flat_map(|shape| {
+            [false, true].map(|has_scheduling| Self {
+                shape,
+                has_scheduling,
+            })
+        })
+    }
+
+    fn build(self, lws: LwsBuilder) -> Value {
+        if self.has_scheduling {
+            self.shape.build(lws.spec(json!({"scheduling": {}})))
+        } else {
+            self.shape.build(lws)
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Limits {
+    Default,
+    /// `maxSurge: 1` and `maxUnavailable: 1`.
+    Surge,
+}
+
+#[tokio::test]
+#[ignore = "suite volcano: Volcano takes minutes to build"]
+async fn whole_groups_are_placed_by_queue_and_priority() -> Result<()> {
+    on_own_cluster("volcano-place", async |ctx| {
+        let _volcano = start_volcano(ctx).await?;
+        ctx.kubectl(&["create", "priorityclass", HIGH_PRIORITY, "--value=1000"])
+            .await?;
+        // A failed scenario does not keep the others from running.
+        let gang = for_all_cases(ctx, group_that_half_fits_gets_no_node).await;
+        let queue = for_all_cases(ctx, queue_capability_holds_a_group_back).await;
+        let priority = for_all_cases(ctx, higher_priority_gets_the_freed_room).await;
+        gang.and(queue).and(priority)
+    })
+    .await
+}
+
+#[tokio::test]
+#[ignore = "suite volcano: Volcano takes minutes to build"]
+async fn gangs_are_recreated_updated_and_deleted_on_a_full_cluster() -> Result<()> {
+    on_own_cluster("volcano-full", async |ctx| {
+        let _volcano = start_volcano(ctx).await?;
+        // A failed scenario does not keep the others from running.
+        let crash = for_all_cases(ctx, crash_recreates_one_group).await;
+        let deletion = for_all_cases(ctx, deletion_leaves_no_pod_group).await;
+        let rollouts =
+            Case::all().flat_map(|case| [(case, Limits::Default), (case, Limits::Surge)]);
+        let rollout = ctx.for_every_case(AT_ONCE, rollouts, rollout_ends).await;
+        crash.and(deletion).and(rollout)
+    })
+    .await
+}
+
+async fn group_that_half_fits_gets_no_node(ctx: &TestContext, case: Case) -> Result<()> {
+    let pool = VolcanoPool::create(ctx, SIZE + SIZE / 2).await?;
+    ctx.create(case.build(set(&pool, "llm", 2, OLD))).await?;
+    ensure_one_serves_and_one_waits(ctx).await?;
+
+    // So far, `minResources` has kept the second PodGroup from being admitted. Once the cluster
+    // seems to have room, only `minMember` keeps its pods off the free node.
+    pool.add_unusable_node(SIZE).await?;
+    wait_for("Volcano has admitted the waiting PodGroup", async || {
+        let groups = pool.pod_groups().await?;
+        let is_admitted = |group: &Object| group.str_at("/status/phase") == "Inqueue";
+        Ok(groups.iter().any(is_admitted))
+    })
+    .await?;
+    ensure_one_serves_and_one_waits(ctx).await?;
+
+    // As a control, a pod of the same group takes the free node once the group is no gang.
+    for group in pool.pod_groups().await? {
+        let object = format!("podgroups.scheduling.volcano.sh/{}", group.name());
+        ctx.set_field(&object, "/spec/minMember", json!(1)).await?;
+    }
+    ctx.wait_for("half of the second group has a node", |state| {
+        count_placed_pods(state) == SIZE + SIZE / 2
+    })
+    .await
+}
+
+async fn queue_capability_holds_a_group_back(ctx: &TestContext, case: Case) -> Result<()> {
+    let pool = VolcanoPool::create(ctx, 2 * SIZE).await?;
+    pool.limit_queue(SIZE).await?;
+    let mut queued = case.build(set(&pool, "llm", 2, OLD));
+    queued["metadata"]["annotations"] = json!({annotation::VOLCANO_QUEUE_NAME: ctx.namespace()});
+    ctx.create(queued).await?;
+    ensure_one_serves_and_one_waits(ctx).await?;
+    pool.limit_queue(2 * SIZE).await?;
+    wait_for_groups(ctx, 2, 0).await
+}
+
+async fn higher_priority_gets_the_freed_room(ctx: &TestContext, case: Case) -> Result<()> {
+    let pool = VolcanoPool::create(ctx, SIZE).await?;
+    ctx.create(case.build(set(&pool, "first", 1, OLD))).await?;
+    wait_for_groups(ctx, 1, 0).await?;
+    // At equal priority, Volcano prefers the older PodGroup and then the lower name. Both rules
+    // favor `batch`.
+    ctx.create(case.build(set(&pool, "batch", 1, OLD))).await?;
+    wait_for_groups(ctx, 1, 1).await?;
+    let class = json!({"spec": {"priorityClassName": HIGH_PRIORITY}});
+    ctx.create(case.build(set(&pool, "urgent", 1, OLD).pod(class)))
+        .await?;
+    wait_for_groups(ctx, 1, 2).await?;
+
+    ctx.delete(case.shape.kind(), "first").await?;
+    ctx.wait_for("another set serves", |state| {
+        let groups = state.serving_groups();
+        groups.iter().any(|it| !it[0].name().starts_with("first"))
+    })
+    .await?;
+    let state = ctx.state();
+    let mut placed = state.versions(Kind::Pod).filter(|pod| has_node(pod));
+    ensure!(
+        !placed.any(|pod| pod.name().starts_with("batch")),
+        "the set with the lower priority got a node"
+    );
+    Ok(())
+}
+
+async fn crash_recreates_one_group(ctx: &TestContext, case: Case) -> Result<()> {
+    let pool = VolcanoPool::create(ctx, 2 * SIZE).await?;
+    ctx.create(case.build(set(&pool, "llm", 2, OLD))).await?;
+    wait_for_only(ctx, OLD, 2).await?;
+    let (worker, crashed, other) = {
+        let state = ctx.state();
+        let groups = state.serving_groups();
+        let worker = groups[0].iter().find(|pod| !pod.is_leader());
+        (
+            worker.context("the group has no worker")?.name().to_owned(),
+            uids(groups[0].iter().copied()),
+            uids(groups[1].iter().copied()),
+        )
+    };
+    ctx.restart_container(&worker, "c").await?;
+    ctx.wait_for("the crashed group is replaced", |state| {
+        state.serving_groups().len() == 2 && uids(state.all(Kind::Pod)).is_disjoint(&crashed)
+    })
+    .await?;
+    ctx.wait_for_steady_state().await?;
+
+    let state = ctx.state();
+    let serving = uids(state.serving_groups().into_iter().flatten());
+    ensure!(serving.is_superset(&other), "the other group was recreated");
+    let leaders = uids(state.versions(Kind::Pod).filter(|pod| pod.is_leader())).len();
+    ensure!(leaders == 3, "{leaders} leaders were created instead of 3");
+    Ok(())
+}
+
+async fn deletion_leaves_no_pod_group(ctx: &TestContext, case: Case) -> Result<()> {
+    let pool = VolcanoPool::create(ctx, SIZE).await?;
+    ctx.create(case.build(set(&pool, "llm", 2, OLD))).await?;
+    wait_for_groups(ctx, 1, 1).await?;
+    let count = pool.pod_groups().await?.len();
+    ensure!(count == 2, "2 groups have {count} PodGroups");
+    ctx.delete(case.shape.kind(), "llm").await?;
+    ctx.wait_for("no pod is left", |state| state.all(Kind::Pod).count() == 0)
+        .await?;
+    wait_for("no PodGroup is left", async || {
+        Ok(pool.pod_groups().await?.is_empty())
+    })
+    .await
+}
+
+async fn rollout_ends(ctx: &TestContext, (case, limits): (Case, Limits)) -> Result<()> {
+    const GROUPS: usize = 4;
+    let pool = VolcanoPool::create(ctx, GROUPS * SIZE).await?;
+    let manifest = |image: &str| {
+        let lws = set(&pool, "llm", GROUPS, image);
+        case.build(match limits {
+            Limits::Default => lws,
+            Limits::Surge => lws.max_surge(1).max_unavailable(1),
+        })
+    };
+    ctx.apply(manifest(OLD)).await?;
+    wait_for_only(ctx, OLD, GROUPS).await?;
+    let since = ctx.history_position();
+    ctx.apply(manifest(NEW)).await?;
+    wait_for_only(ctx, NEW, GROUPS).await?;
+
+    // `maxUnavailable` applies to each role.
+    let unavailable = match case.shape {
+        Shape::Ordinal | Shape::Hash => 1,
+        Shape::Disaggregated => 2,
+    };
+    let fewest = ctx.state().fewest_whole_groups(since, |_| true);
+    ensure!(
+        fewest >= GROUPS - unavailable,
+        "only {fewest} groups served"
+    );
+    wait_for("only the new groups have PodGroups", async || {
+        Ok(pool.pod_groups().await?.len() == GROUPS)
+    })
+    .await
+}
+
+/// Starts Volcano, and restarts the manager with the Volcano provider.
+async fn start_volcano(ctx: &TestContext) -> Result<Volcano> {
+    ctx.env().terminate_manager()?;
+    allow_pod_groups(ctx).await?;
+    let volcano = Volcano::start(ctx).await?;
+    ctx.env().start_manager_configured(volcano_config())?;
+    Ok(volcano)
+}
+
+async fn for_all_cases(
+    ctx: &TestContext,
+    scenario: impl AsyncFn(&TestContext, Case) -> Result<()>,
+) -> Result<()> {
+    ctx.for_every_case(AT_ONCE, Case::all(), scenario).await
+}
+
+fn set(pool: &VolcanoPool<'_>, name: &str, groups: usize, image: &str) -> LwsBuilder {
+    LwsBuilder::new(name, groups as i64, SIZE as i64).pod(pool.pod(image))
+}
+
+fn uids<'a>(pods: impl Iterator<Item = &'a Object>) -> BTreeSet<String> {
+    pods.map(|pod| pod.uid().to_owned()).collect()
+}
+
+fn has_node(pod: &Object) -> bool {
+    !pod.str_at("/spec/nodeName").is_empty()
+}
+
+/// Returns whether Volcano has seen a pod, and has left it without a node.
+fn is_waiting(pod: &Object) -> bool {
+    let condition = pod.condition_entry("PodScheduled");
+    condition.is_some_and(|it| it["status"] == "False" && it["reason"] != "SchedulingGated")
+}
+
+/// Waits until `serving` groups serve, and Volcano has seen all pods of `waiting` other groups.
+async fn wait_for_groups(ctx: &TestContext, serving: usize, waiting: usize) -> Result<()> {
+    let description = format!("{serving} groups serve and {waiting} wait for Volcano");
+    ctx.wait_for(&description, |state| {
+        let pods = state.all(Kind::Pod).filter(|pod| is_waiting(pod));
+        state.serving_groups().len() == serving && pods.count() == waiting * SIZE
+    })
+    .await
+}
+
+/// Waits until one group serves and another waits. Fails if any further pod ever had a node.
+async fn ensure_one_serves_and_one_waits(ctx: &TestContext) -> Result<()> {
+    wait_for_groups(ctx, 1, 1).await?;
+    ctx.wait_for_steady_state().await?;
+    let placed = count_placed_pods(&ctx.state());
+    ensure!(placed == SIZE, "{placed} pods got a node instead of {SIZE}");
+    Ok(())
+}
+
+/// Counts the pods that have ever had a node.
+fn count_placed_pods(state: &NamespaceState) -> usize {
+    uids(state.versions(Kind::Pod).filter(|pod| has_node(pod))).len()
+}
+
+/// Waits until all sets are available, and have `groups` groups in total, which run `image`.
+async fn wait_for_only(ctx: &TestContext, image: &str, groups: usize) -> Result<()> {
+    let description = format!("the sets are available with {groups} groups of {image}");
+    ctx.wait_for(&description, |state| {
+        let names = |kind| state.all(kind).map(Object::name);
+        state.serving_groups().len() == groups
+            && state.all(Kind::Pod).count() == groups * SIZE
+            && state.all(Kind::Pod).all(|pod| pod.image() == image)
+            && names(Kind::Lws).all(|lws| state.is_available(lws))
+            && names(Kind::DisaggregatedSet).all(|ds| state.is_ds_available(ds))
+    })
+    .await
+}
