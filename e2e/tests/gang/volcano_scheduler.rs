@@ -7,11 +7,12 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, ensure};
-use lws_api::names::annotation;
+use lws_api::names::{annotation, ds_label};
 use lws_e2e::{
     Kind, LwsBuilder, NamespaceState, Object, Shape, TestContext, Volcano, VolcanoPool,
     on_own_cluster, wait_for,
 };
+use lws_testenv::DELETE_AFTER;
 use serde_json::{Value, json};
 
 use super::volcano::{allow_pod_groups, volcano_config};
@@ -24,41 +25,55 @@ const NEW: &str = "nginx:1.28";
 /// A PriorityClass above the default priority.
 const HIGH_PRIORITY: &str = "high";
 /// The number of cases that run concurrently on one cluster.
-const AT_ONCE: usize = 6;
+const AT_ONCE: usize = 8;
 
-/// A shape, and one of the two ways in which its groups get PodGroups.
+/// A kind of set, and one of the two ways in which its groups get PodGroups.
 #[derive(Clone, Copy, Debug)]
 struct Case {
     shape: Shape,
+    /// Whether the roles of a DisaggregatedSet have Ordinal instead of Hash identity.
+    has_ordinal_roles: bool,
     /// Whether the set has `spec.scheduling: {}`, or relies on the provider alone.
     has_scheduling: bool,
 }
 
 impl Case {
     fn all() -> impl Iterator<Item = Self> {
-        Shape::ALL.into_iter().flat_map(|shape| {
-            [false, true].map(|has_scheduling| Self {
-                shape,
-                has_scheduling,
+        let sets = Shape::ALL.map(|shape| (shape, false)).into_iter();
+        sets.chain([(Shape::Disaggregated, true)])
+            .flat_map(|(shape, has_ordinal_roles)| {
+                [false, true].map(|has_scheduling| Self {
+                    shape,
+                    has_ordinal_roles,
+                    has_scheduling,
+                })
             })
-        })
     }
 
-    fn build(self, lws: LwsBuilder) -> Value {
+    fn build(self, mut lws: LwsBuilder) -> Value {
         if self.has_scheduling {
-            self.shape.build(lws.spec(json!({"scheduling": {}})))
-        } else {
-            self.shape.build(lws)
+            lws = lws.spec(json!({"scheduling": {}}));
         }
+        let mut set = self.shape.build(lws);
+        if self.has_ordinal_roles {
+            for role in set["spec"]["roles"].as_array_mut().into_iter().flatten() {
+                role["spec"]["groupIdentity"] = json!("Ordinal");
+            }
+        }
+        set
     }
 }
 
-#[derive(Clone, Copy, Debug)]
-enum Limits {
-    Default,
-    /// `maxSurge: 1` and `maxUnavailable: 1`.
-    Surge,
-}
+/// `maxSurge`, `maxUnavailable` and `startupPolicy`.
+type Rollout = (u32, u32, &'static str);
+
+const ROLLOUTS: [Rollout; 5] = [
+    (0, 1, "LeaderCreated"),
+    (0, 2, "LeaderCreated"),
+    (1, 1, "LeaderCreated"),
+    (2, 2, "LeaderCreated"),
+    (1, 1, "LeaderReady"),
+];
 
 #[tokio::test]
 #[ignore = "suite volcano: Volcano takes minutes to build"]
@@ -78,16 +93,28 @@ async fn whole_groups_are_placed_by_queue_and_priority() -> Result<()> {
 
 #[tokio::test]
 #[ignore = "suite volcano: Volcano takes minutes to build"]
-async fn gangs_are_recreated_updated_and_deleted_on_a_full_cluster() -> Result<()> {
+async fn gangs_are_recreated_and_deleted_on_a_full_cluster() -> Result<()> {
     on_own_cluster("volcano-full", async |ctx| {
         let _volcano = start_volcano(ctx).await?;
         // A failed scenario does not keep the others from running.
         let crash = for_all_cases(ctx, crash_recreates_one_group).await;
         let deletion = for_all_cases(ctx, deletion_leaves_no_pod_group).await;
-        let rollouts =
-            Case::all().flat_map(|case| [(case, Limits::Default), (case, Limits::Surge)]);
-        let rollout = ctx.for_every_case(AT_ONCE, rollouts, rollout_ends).await;
-        crash.and(deletion).and(rollout)
+        crash.and(deletion)
+    })
+    .await
+}
+
+#[tokio::test]
+#[ignore = "suite volcano: Volcano takes minutes to build"]
+async fn rollouts_end_on_a_full_cluster() -> Result<()> {
+    on_own_cluster("volcano-rollout", async |ctx| {
+        let _volcano = start_volcano(ctx).await?;
+        // Admission rejects `spec.scheduling` together with `LeaderReady`.
+        let rollouts = Case::all()
+            .flat_map(|case| ROLLOUTS.map(|rollout| (case, rollout)))
+            .filter(|(case, (.., startup))| !(case.has_scheduling && *startup == "LeaderReady"));
+        ctx.for_every_case(2 * AT_ONCE, rollouts, rollout_ends)
+            .await
     })
     .await
 }
@@ -120,7 +147,9 @@ async fn group_that_half_fits_gets_no_node(ctx: &TestContext, case: Case) -> Res
 }
 
 async fn queue_capability_holds_a_group_back(ctx: &TestContext, case: Case) -> Result<()> {
-    let pool = VolcanoPool::create(ctx, 2 * SIZE).await?;
+    // With several queues, Volcano gives each slightly less than all of a resource. The node to
+    // spare leaves the capability as the only limit.
+    let pool = VolcanoPool::create(ctx, 2 * SIZE + 1).await?;
     pool.limit_queue(SIZE).await?;
     let mut queued = case.build(set(&pool, "llm", 2, OLD));
     queued["metadata"]["annotations"] = json!({annotation::VOLCANO_QUEUE_NAME: ctx.namespace()});
@@ -202,15 +231,17 @@ async fn deletion_leaves_no_pod_group(ctx: &TestContext, case: Case) -> Result<(
     .await
 }
 
-async fn rollout_ends(ctx: &TestContext, (case, limits): (Case, Limits)) -> Result<()> {
+async fn rollout_ends(ctx: &TestContext, (case, rollout): (Case, Rollout)) -> Result<()> {
     const GROUPS: usize = 4;
     let pool = VolcanoPool::create(ctx, GROUPS * SIZE).await?;
+    let (surge, unavailable, startup) = rollout;
     let manifest = |image: &str| {
-        let lws = set(&pool, "llm", GROUPS, image);
-        case.build(match limits {
-            Limits::Default => lws,
-            Limits::Surge => lws.max_surge(1).max_unavailable(1),
-        })
+        let lws = set(&pool, "llm", GROUPS, image)
+            .max_surge(surge)
+            .max_unavailable(unavailable)
+            .spec(json!({"startupPolicy": startup}))
+            .pod(json!({"metadata": {"annotations": {DELETE_AFTER: "2s"}}}));
+        case.build(lws)
     };
     ctx.apply(manifest(OLD)).await?;
     wait_for_only(ctx, OLD, GROUPS).await?;
@@ -219,15 +250,18 @@ async fn rollout_ends(ctx: &TestContext, (case, limits): (Case, Limits)) -> Resu
     wait_for_only(ctx, NEW, GROUPS).await?;
 
     // `maxUnavailable` applies to each role.
-    let unavailable = match case.shape {
-        Shape::Ordinal | Shape::Hash => 1,
-        Shape::Disaggregated => 2,
+    let roles: &[_] = match case.shape {
+        Shape::Ordinal | Shape::Hash => &[None],
+        Shape::Disaggregated => &[Some("prefill"), Some("decode")],
     };
-    let fewest = ctx.state().fewest_whole_groups(since, |_| true);
-    ensure!(
-        fewest >= GROUPS - unavailable,
-        "only {fewest} groups served"
-    );
+    for role in roles {
+        let is_in_role = |pod: &Object| pod.label(ds_label::ROLE) == *role;
+        let fewest = ctx.state().fewest_whole_groups(since, is_in_role);
+        ensure!(
+            fewest >= GROUPS / roles.len() - unavailable as usize,
+            "only {fewest} groups of {role:?} served"
+        );
+    }
     wait_for("only the new groups have PodGroups", async || {
         Ok(pool.pod_groups().await?.len() == GROUPS)
     })
