@@ -9,7 +9,7 @@ use lws_testenv::{DELETE_AFTER, MANUAL_STATUS};
 use serde_json::{Value, json};
 
 use super::fixtures::{
-    NEW, OLD, ensure_nodes_kept, is_new, pod, wait_for_only, with_rack_affinity,
+    NEW, OLD, TIMEOUT, ensure_nodes_kept, is_new, pod, wait_for_only, with_rack_affinity,
 };
 
 /// The groups, pods per group and GPUs per pod of each role. One role is a LeaderWorkerSet, and two
@@ -256,6 +256,43 @@ async fn rollout_passes_a_group_that_cannot_use_the_freed_room() -> Result<()> {
         cases.extend([("Ordinal", tie), ("Hash", tie)]);
     }
     on_shared_cluster(async |ctx| ctx.for_every_case(6, cases, passes_a_confined_group).await).await
+}
+
+/// Two engines of 4 GPUs become four of 2. The new routers have nodes, but no engine to be ready.
+async fn makes_room_beside_routers(ctx: &TestContext, identity: &str) -> Result<()> {
+    let manifest = |groups: i64, gpus: u32, image: &str| -> Value {
+        let role = LwsBuilder::new("llm", groups, 1).identity(identity);
+        let engine = role.clone().pod(pod(ctx, image, gpus));
+        let mut router = role.pod(json!({"spec": {"containers": [{"name": "c", "image": image}]}}));
+        if image == NEW {
+            router = router.manual_readiness();
+        }
+        DsBuilder::new("llm", &[])
+            .role("router", json!({"spec": router.json()["spec"]}))
+            .role("engine", json!({"spec": engine.json()["spec"]}))
+            .into()
+    };
+    ctx.add_gpu_nodes("a", 1, 8).await?;
+    ctx.apply(manifest(2, 4, OLD)).await?;
+    wait_for_only(ctx, OLD, 4).await?;
+    ctx.apply(manifest(4, 2, NEW)).await?;
+    ctx.wait_for_within(TIMEOUT, "a new engine is ready", |state| {
+        state
+            .all(Kind::Pod)
+            .any(|pod| is_new(pod) && pod.is_ready())
+    })
+    .await?;
+    ctx.wait_for_event("Warning", "MakingRoom", "").await
+}
+
+#[tokio::test]
+#[ignore = "suite capacity: waits a minute for room"]
+async fn rollout_makes_room_for_engines_that_its_routers_wait_for() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.for_every_case(2, ["Ordinal", "Hash"], makes_room_beside_routers)
+            .await
+    })
+    .await
 }
 
 async fn fix_rolls_out(ctx: &TestContext, rollout: Rollout) -> Result<()> {

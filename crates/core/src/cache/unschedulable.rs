@@ -9,7 +9,7 @@ use super::pods::group_of;
 use super::{Cache, Triggers};
 use crate::model::state::yields;
 use crate::model::{Lws, Pod};
-use crate::resources::requests::Requests;
+use crate::resources::requests::compete_for_nodes;
 
 impl Cache {
     /// Returns the leaders of the groups of a LeaderWorkerSet that have an
@@ -29,17 +29,11 @@ impl Cache {
         lws.status.yields.is_some() || self.pods.unschedulable.get(lws.key()).next().is_some()
     }
 
-    /// Returns `lws` and those of its [peers](Self::peers_of) whose workers have the same node
-    /// selector and extended resources. Pending GPU engines say nothing about the room for a router.
+    /// Returns `lws` and those of its [peers](Self::peers_of) that [compete](compete_for_nodes)
+    /// with it.
     pub(crate) fn competing_peers_of<'a>(&'a self, lws: &'a Lws) -> impl Iterator<Item = &'a Lws> {
-        let demand = |set: &Lws| {
-            let template = &set.spec.leader_worker_template.worker_template;
-            let requests = Requests::for_pod(template);
-            let resources: Vec<String> = requests.extended().map(|(name, _)| name.into()).collect();
-            (template.spec_field("nodeSelector"), resources)
-        };
         self.peers_of(lws)
-            .filter(move |peer| peer.key() == lws.key() || demand(peer) == demand(lws))
+            .filter(move |peer| peer.key() == lws.key() || compete_for_nodes(&peer.spec, &lws.spec))
     }
 
     /// Triggers a LeaderWorkerSet that lacks room, or just did, if the placement of a pod changed.

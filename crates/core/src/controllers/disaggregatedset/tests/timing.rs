@@ -3,13 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use lws_api::names::ds_annotation;
 use serde_json::{Value, json};
 
 use super::fixture::{built_child, labeled_group, nginx, patched, snapshot};
 use super::reconcile::{HASH, Ready, planned, rolling};
 use crate::controllers::disaggregatedset::timing::is_soaking;
 use crate::controllers::disaggregatedset::{DsSnapshot, plan, plan_status};
-use crate::model::{Ds, Phase};
+use crate::model::{Ds, Phase, Placement};
 use crate::plan::outcome::Outcome;
 use crate::plan::{Reason, Step};
 use crate::status::conditions::find_true;
@@ -117,6 +118,41 @@ fn retirement_exceeds_max_unavailable_once_pods_are_unschedulable_for_a_minute()
         let steps = plan(&observed, at(second)).plan.steps;
         let retires = steps.iter().any(|step| step.reason == Reason::ChildRolled);
         assert_eq!(retires, expected, "after {second}s");
+    }
+}
+
+/// The role `prefill` stands for a router: it has nodes, but is not ready without `decode`.
+#[test]
+fn room_is_made_although_a_role_on_other_nodes_waits_for_the_starved_one() {
+    for (decode_nodes, ready_decode_groups, makes_room) in [
+        (json!({"pool": "gpu"}), 0, true),
+        (json!({"pool": "gpu"}), 1, false),
+        (Value::Null, 0, false),
+    ] {
+        let ds = nginx(json!({"replicas": 4}), json!({"replicas": 4}));
+        let mut observed = rolling(&ds, [Ready { old: 2, new: 2 }, Ready { old: 2, new: 2 }]);
+        for child in &mut observed.children.list {
+            let observation = observed.observations.get_mut(child.name()).unwrap();
+            let observation = observation.as_mut().unwrap();
+            if child.revision() != HASH {
+                let annotations = json!({ds_annotation::INITIAL_REPLICAS: "2"});
+                *child = patched(child, json!({"metadata": {"annotations": annotations}}));
+            } else if child.role() == "prefill" {
+                for group in &mut observation.groups {
+                    group.is_ready = false;
+                }
+            } else {
+                let template = json!({"workerTemplate": {"spec": {"nodeSelector": decode_nodes}}});
+                *child = patched(child, json!({"spec": {"leaderWorkerTemplate": template}}));
+                observation.unschedulable_since = Some(at(0));
+                for group in observation.groups.iter_mut().skip(ready_decode_groups) {
+                    (group.is_ready, group.placement) = (false, Placement::Unschedulable);
+                }
+            }
+        }
+        let steps = plan(&observed, at(60)).plan.steps;
+        let retires = steps.iter().any(|step| step.reason == Reason::ChildRolled);
+        assert_eq!(retires, makes_room, "{decode_nodes} {ready_decode_groups}");
     }
 }
 

@@ -23,7 +23,7 @@ use crate::controllers::disaggregatedset::targets::RoleTarget;
 use crate::controllers::disaggregatedset::timing::{is_overdue, is_slice_soaking, is_soaking};
 use crate::model::Placement;
 use crate::plan::batch::CreateBatch;
-use crate::resources::requests::Requests;
+use crate::resources::requests::{Requests, compete_for_nodes};
 
 /// The time for which a pod must be unschedulable before a rollout may exceed `maxUnavailable`.
 const UNSCHEDULABLE_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
@@ -187,19 +187,14 @@ fn summarize(snapshot: &DsSnapshot, child: &DsChild, now: Timestamp) -> ChildSum
         .flat_map(|observed| &observed.groups)
         .filter(|group| group.placement != Placement::Ended)
         .filter(|group| !group.is_ready || is_soaking(snapshot, child, group, now))
-        .partition(|group| {
-            matches!(
-                group.placement,
-                Placement::Placed | Placement::AwaitingLeader
-            )
-        });
+        .partition(|group| has_nodes(group.placement));
     ChildSummary {
         counts,
         is_deletion_blocked: snapshot.claims.block_deletion(child),
         is_unscheduled: known.is_some_and(Observation::is_unscheduled),
         has_unschedulable_pod: unschedulable_since
             .is_some_and(|since| now.duration_since(since) >= UNSCHEDULABLE_TIMEOUT),
-        has_loading_group: !loading.is_empty(),
+        has_loading_group: !loading.is_empty() && !may_wait_for_starved_role(snapshot, child),
         has_partial_group: waiting
             .iter()
             .any(|group| group.occupies_capacity(exceeds_quota)),
@@ -209,6 +204,29 @@ fn summarize(snapshot: &DsSnapshot, child: &DsChild, now: Timestamp) -> ChildSum
         sub_role_state: sub_role_state(snapshot, child, now),
         ..ChildSummary::new(child)
     }
+}
+
+/// Checks whether a group has all the nodes that it needs for now.
+fn has_nodes(placement: Placement) -> bool {
+    matches!(placement, Placement::Placed | Placement::AwaitingLeader)
+}
+
+/// Checks whether the unready groups of `child` may depend on a role of their revision that has no
+/// room for any group. A router is ready only once it has engines, so a rollout that waited for it
+/// would never make room for them.
+///
+/// A child that competes with that role is worth the wait. It may have taken the role's room, and
+/// is then withdrawn once it is ready, which costs no old group.
+fn may_wait_for_starved_role(snapshot: &DsSnapshot, child: &DsChild) -> bool {
+    let is_starved = |role: &Observation| {
+        role.unschedulable_since.is_some()
+            && !role.groups.iter().any(|group| has_nodes(group.placement))
+    };
+    snapshot.children.in_slice(child.slice).any(|other| {
+        other.revision() == child.revision()
+            && snapshot.observation(other).is_some_and(is_starved)
+            && !compete_for_nodes(&child.lws.spec, &other.lws.spec)
+    })
 }
 
 /// Reads the sub-role state of `child`. Returns `None` if it neither has nor needs any.
