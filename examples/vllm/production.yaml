@@ -45,6 +45,7 @@ spec:
           - --master-addr=$(LWS_LEADER_ADDRESS)
           env:
           - {name: HF_HOME, value: /weights}
+          - {name: VLLM_CACHE_ROOT, value: /weights/vllm-cache}
           - name: HF_TOKEN
             valueFrom: {secretKeyRef: {name: hf-token, key: token}}
           ports:
@@ -100,6 +101,7 @@ spec:
           - --master-addr=$(LWS_LEADER_ADDRESS)
           env:
           - {name: HF_HOME, value: /weights}
+          - {name: VLLM_CACHE_ROOT, value: /weights/vllm-cache}
           - name: HF_TOKEN
             valueFrom: {secretKeyRef: {name: hf-token, key: token}}
           lifecycle:
@@ -120,8 +122,8 @@ spec:
         - {name: weights, persistentVolumeClaim: {claimName: vllm-weights}}
         - {name: scripts, configMap: {name: vllm-scripts}}
 ---
-# Keeps the model, so that a new group does not download it again. If your default StorageClass
-# does not support ReadWriteMany, set storageClassName.
+# Keeps the model and vLLM's compile cache, so that a new group neither downloads nor compiles again.
+# If your default StorageClass does not support ReadWriteMany, set storageClassName.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:

@@ -1,4 +1,5 @@
-# vLLM on Ray. The leader is the head node and waits until all workers have joined.
+# vLLM on Ray. The leader is the head node and waits until all workers have joined. vLLM's image
+# lacks Ray, so each pod installs it. For production, build an image with a pinned version.
 # Only applied to a cluster with fake nodes; not run with the real model server.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
@@ -14,12 +15,14 @@ spec:
       spec:
         containers:
         - name: vllm
-          image: vllm/vllm-openai:v0.10.2
+          image: vllm/vllm-openai:v0.28.0
           command: [sh, -c]
           args:
           - >-
-            bash /vllm-workspace/examples/online_serving/multi-node-serving.sh leader --ray_cluster_size=$(LWS_GROUP_SIZE);
-            vllm serve meta-llama/Llama-3.1-405B-Instruct --port 8080 --tensor-parallel-size 8 --pipeline-parallel-size 2
+            pip install "ray[cgraph]" &&
+            bash /vllm-workspace/examples/ray_serving/multi-node-serving.sh leader --ray_cluster_size=$(LWS_GROUP_SIZE);
+            vllm serve meta-llama/Llama-3.1-405B-Instruct --port 8080 --distributed-executor-backend ray
+            --tensor-parallel-size 8 --pipeline-parallel-size $(LWS_GROUP_SIZE)
           env:
           - name: HF_TOKEN
             valueFrom: {secretKeyRef: {name: hf-token, key: token}}
@@ -41,10 +44,12 @@ spec:
       spec:
         containers:
         - name: vllm
-          image: vllm/vllm-openai:v0.10.2
+          image: vllm/vllm-openai:v0.28.0
           command: [sh, -c]
           args:
-          - bash /vllm-workspace/examples/online_serving/multi-node-serving.sh worker --ray_address=$(LWS_LEADER_ADDRESS)
+          - >-
+            pip install "ray[cgraph]" &&
+            bash /vllm-workspace/examples/ray_serving/multi-node-serving.sh worker --ray_address=$(LWS_LEADER_ADDRESS)
           env:
           - name: HF_TOKEN
             valueFrom: {secretKeyRef: {name: hf-token, key: token}}

@@ -20,13 +20,14 @@ spec:
           cloud.google.com/gke-tpu-topology: 4x4
         containers:
         - name: vllm
-          image: vllm/vllm-tpu:v0.10.2
+          image: vllm/vllm-tpu:v0.28.0
           command: [sh, -c]
           args:
           - >-
-            bash /workspace/vllm/examples/online_serving/multi-node-serving.sh leader --ray_cluster_size=$(LWS_GROUP_SIZE);
+            bash /workspace/vllm/examples/ray_serving/multi-node-serving.sh leader --ray_cluster_size=$(LWS_GROUP_SIZE);
             vllm serve meta-llama/Llama-3.1-70B-Instruct --port 8000 --tensor-parallel-size 16 --distributed-executor-backend ray
           env:
+          - {name: TPU_MULTIHOST_BACKEND, value: ray}
           - name: HF_TOKEN
             valueFrom: {secretKeyRef: {name: hf-token, key: token}}
           ports:
@@ -43,11 +44,12 @@ spec:
           cloud.google.com/gke-tpu-topology: 4x4
         containers:
         - name: vllm
-          image: vllm/vllm-tpu:v0.10.2
+          image: vllm/vllm-tpu:v0.28.0
           command: [sh, -c]
           args:
-          - bash /workspace/vllm/examples/online_serving/multi-node-serving.sh worker --ray_address=$(LWS_LEADER_ADDRESS)
+          - bash /workspace/vllm/examples/ray_serving/multi-node-serving.sh worker --ray_address=$(LWS_LEADER_ADDRESS)
           env:
+          - {name: TPU_MULTIHOST_BACKEND, value: ray}
           - name: HF_TOKEN
             valueFrom: {secretKeyRef: {name: hf-token, key: token}}
           resources:
