@@ -52,7 +52,11 @@ const WITH_VOLUME_CLAIMS: [(&str, &str, usize); 2] = [
 const TWO_ROLES: &[&str] = &["decode", "prefill"];
 /// DisaggregatedSets with their roles.
 const DISAGGREGATED: [(&str, &str, &[&str]); 6] = [
-    ("vllm/prefill-decode.yaml", "vllm-pd", TWO_ROLES),
+    (
+        "vllm/prefill-decode.yaml",
+        "vllm-pd",
+        &["decode", "prefill", "router"],
+    ),
     (
         "disaggregated/external-scaling.yaml",
         "autoscaled",
@@ -260,8 +264,8 @@ async fn inference_servers_receive_size_rank_and_leader_address() -> Result<()> 
     .await
 }
 
-/// Creates a volume for the claim of `vllm/production.yaml`, named after the test's namespace.
-async fn provision_weights(ctx: &TestContext) -> Result<()> {
+/// Creates a volume for a claim of the vLLM examples, named after the test's namespace.
+async fn provision_weights(ctx: &TestContext, claim: &str) -> Result<()> {
     let volume = json!({
         "apiVersion": "v1",
         "kind": "PersistentVolume",
@@ -269,7 +273,7 @@ async fn provision_weights(ctx: &TestContext) -> Result<()> {
         "spec": {
             "accessModes": ["ReadWriteMany"],
             "capacity": {"storage": "1Ti"},
-            "claimRef": {"namespace": ctx.namespace(), "name": "vllm-weights"},
+            "claimRef": {"namespace": ctx.namespace(), "name": claim},
             "hostPath": {"path": "/weights"},
         },
     });
@@ -291,7 +295,7 @@ async fn lws_examples_become_available() -> Result<()> {
         for (file, set) in CONCURRENT {
             delete(ctx, file, set).await?;
         }
-        provision_weights(ctx).await?;
+        provision_weights(ctx, "vllm-weights").await?;
         for (file, set) in SEQUENTIAL {
             apply(ctx, file).await?;
             ctx.wait_for_available(set).await?;
@@ -360,6 +364,7 @@ fn check_roles(state: &NamespaceState, set: &str, roles: &[&str]) -> Result<()> 
 #[tokio::test]
 async fn ds_examples_become_available() -> Result<()> {
     on_shared_cluster(async |ctx| {
+        provision_weights(ctx, "vllm-pd-weights").await?;
         for (file, ..) in DISAGGREGATED {
             apply(ctx, file).await?;
         }
