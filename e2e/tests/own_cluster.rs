@@ -33,6 +33,7 @@ mod operations {
     mod manager_restart;
     mod metrics;
     mod migration;
+    mod prefill_decode;
     mod rbac;
     mod real_node;
     mod steady_state;

@@ -18,6 +18,7 @@ use crate::demo::uids::Uids;
 use crate::repository;
 
 mod eviction;
+mod prefill_decode;
 mod rollout;
 mod uids;
 mod vllm;
@@ -26,6 +27,7 @@ const EXAMPLES: &str = "Examples:
   cargo xtask demo                      on a local cluster; stays up until Ctrl-C
   cargo xtask demo --exit               exits after the last step
   cargo xtask demo --vllm               real vLLM recovers from a killed process
+  cargo xtask demo --prefill-decode     real prefill and decode roll out under traffic
   cargo xtask demo --context kind-kind  on an existing cluster
 
 Without --kubeconfig or --context, the demo ignores KUBECONFIG and starts a local cluster. On an
@@ -53,6 +55,9 @@ pub struct Arguments {
     /// Serve a small model with real vLLM on CPUs. Needs root on Linux, and installs about 4 GB.
     #[arg(long, conflicts_with_all = ["kubeconfig", "context", "webhook_host"])]
     vllm: bool,
+    /// Like --vllm, but with a DisaggregatedSet: prefill, decode and a router.
+    #[arg(long, conflicts_with_all = ["vllm", "kubeconfig", "context", "webhook_host"])]
+    prefill_decode: bool,
     /// Use the cluster of this kubeconfig instead of a local one.
     #[arg(long, value_name = "FILE")]
     kubeconfig: Option<PathBuf>,
@@ -78,6 +83,8 @@ pub fn run(arguments: &Arguments) -> Result<()> {
     let interrupt = Interrupt::on_signal()?;
     let outcome = if arguments.vllm {
         vllm::run(arguments, &interrupt)
+    } else if arguments.prefill_decode {
+        prefill_decode::run(arguments, &interrupt)
     } else if arguments.uses_existing_cluster() {
         on_existing_cluster(arguments, &interrupt)
     } else {

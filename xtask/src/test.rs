@@ -108,6 +108,8 @@ enum Suite {
     Image,
     /// Real vLLM during rollouts, evictions and process failures. Needs root on Linux.
     Vllm,
+    /// A DisaggregatedSet of real vLLM engines and routers under traffic. Needs root on Linux.
+    PrefillDecode,
     /// Leader election while managers and the API server are killed or paused.
     Failover,
     /// Large rollouts, and the manager's memory with a tenant's large objects. Compiles Kubernetes.
@@ -261,7 +263,7 @@ impl Suite {
                 on_dedicated_clusters(report, version, &skip(&SMOKE_TESTS))
             }),
             Self::RealNode => report.step("real node", |report| {
-                prepare_real_node(Progress::Lines)?;
+                prepare_real_node(newest, Progress::Lines)?;
                 on_dedicated_clusters(report, newest, &["--ignored", "real_node::"])
             }),
             Self::Image => report.step("image", |report| {
@@ -269,8 +271,14 @@ impl Suite {
                 on_dedicated_clusters(report, newest, &["--ignored", "operations::image::"])
             }),
             Self::Vllm => report.step("vLLM", |report| {
-                Vllm::prepare(Progress::Lines)?;
-                on_dedicated_clusters(report, newest, &["--ignored", "vllm::"])
+                Vllm::prepare(version, Progress::Lines)?;
+                on_dedicated_clusters(report, version, &["--ignored", "vllm::"])
+            }),
+            Self::PrefillDecode => report.step("prefill and decode", |report| {
+                Vllm::prepare(version, Progress::Lines)?;
+                // The tests take turns, and print their progress and the client's retries.
+                let filter = ["--ignored", "prefill_decode::", "--no-capture"];
+                on_dedicated_clusters(report, version, &filter)
             }),
             Self::Failover => report.step("failover", |report| {
                 on_dedicated_clusters(report, version, &["--ignored", "leader_election::"])
@@ -429,7 +437,12 @@ mod tests {
 
     #[test]
     fn workflows_run_every_suite_that_needs_no_root() {
-        let need_root = [Suite::RealNode, Suite::Image, Suite::Vllm];
+        let need_root = [
+            Suite::RealNode,
+            Suite::Image,
+            Suite::Vllm,
+            Suite::PrefillDecode,
+        ];
         let workflows = [
             ".github/workflows/ci.yaml",
             ".github/workflows/nightly.yaml",

@@ -15,6 +15,7 @@ use serde_json::json;
 
 use crate::cache::Cache;
 use crate::cluster::Cluster;
+use crate::kubernetes::Kubernetes;
 use crate::node::{self, Packages, prepare_real_node};
 use crate::progress::Progress;
 use crate::workspace::{cargo, workspace_root};
@@ -58,7 +59,7 @@ impl ImageTools {
 
     /// Checks that this machine can run a real node, and downloads whatever is missing.
     pub fn ensure(progress: Progress) -> Result<Self> {
-        prepare_real_node(progress)?;
+        prepare_real_node(Kubernetes::default(), progress)?;
         let cache = Cache::from_env()?;
         let packages = Packages::IMAGE_TOOLS.ensure(&cache, progress)?;
         let compiler = Packages::COMPILER.ensure(&cache, progress)?;

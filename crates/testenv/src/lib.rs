@@ -63,5 +63,5 @@ pub use progress::Progress;
 pub use release::ReleaseBuild;
 pub use target::Target;
 pub use tools::{Tool, Tools, run_logged};
-pub use vllm::{Recovery, Stream, Vllm};
+pub use vllm::{PrefillDecode, PromptTokens, Recovery, Stream, Traffic, Vllm};
 pub use workspace::{build_binaries, cargo, clear_package_env, name_in_checkout, workspace_root};

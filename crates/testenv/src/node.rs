@@ -20,6 +20,7 @@ use anyhow::{Context, Result, ensure};
 use crate::cache::Cache;
 use crate::files;
 use crate::interrupt::Interrupt;
+use crate::kubernetes::Kubernetes;
 use crate::layout::{Layout, Ports};
 use crate::process::{self, ProcessId};
 use crate::progress::Progress;
@@ -76,10 +77,10 @@ pub fn can_run_containers() -> Result<()> {
 }
 
 /// Checks the machine and installs the missing binaries and packages of a real node.
-pub fn prepare_real_node(progress: Progress) -> Result<()> {
+pub fn prepare_real_node(version: Kubernetes, progress: Progress) -> Result<()> {
     can_run_containers()?;
     let cache = Cache::from_env()?;
-    Tools::ensure_node(&cache, progress)?;
+    Tools::ensure_node(&cache, version, progress)?;
     Packages::RUNTIME.ensure(&cache, progress).map(drop)
 }
 
@@ -111,9 +112,8 @@ impl<'a> Node<'a> {
         cache: &Cache,
         progress: Progress,
     ) -> Result<Self> {
-        can_run_containers()?;
-        Tools::ensure_node(cache, progress)?;
-        let runtime = Packages::RUNTIME.ensure(cache, progress)?;
+        prepare_real_node(tools.version(), progress)?;
+        let runtime = Packages::RUNTIME.dir(cache);
         Ok(Self {
             layout,
             tools,

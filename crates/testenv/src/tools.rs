@@ -120,6 +120,7 @@ impl Tool {
             (Self::Mdbook | Self::Lychee | Self::Actionlint | Self::CargoDeny, _) => self.name(),
             (Self::Etcd, PREBUILT) => "etcd",
             (Self::Kubectl, PREBUILT) => "kubernetes-client",
+            (Self::Kubelet, PREBUILT) => "kubernetes-node",
             (Self::ApiServer | Self::ControllerManager | Self::Scheduler, PREBUILT) => {
                 "kubernetes-server"
             }
@@ -278,8 +279,12 @@ impl Tools {
     }
 
     /// Installs the missing binaries of a real node.
-    pub(crate) fn ensure_node(cache: &Cache, progress: Progress) -> Result<()> {
-        Self::new(cache, Kubernetes::default())?.install(&Tool::NODE, progress)
+    pub(crate) fn ensure_node(
+        cache: &Cache,
+        version: Kubernetes,
+        progress: Progress,
+    ) -> Result<()> {
+        Self::new(cache, version)?.install(&Tool::NODE, progress)
     }
 
     /// Installs one tool if it is missing and returns its path.
@@ -314,6 +319,10 @@ impl Tools {
             Some(package) => Ok(package.binary(&self.cache, tool.name())),
             None => tool.module(self.version)?.binary(&self.cache, tool.name()),
         }
+    }
+
+    pub(crate) fn version(&self) -> Kubernetes {
+        self.version
     }
 
     /// Returns a string that changes whenever the source of a cluster binary does.

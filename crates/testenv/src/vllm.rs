@@ -3,9 +3,12 @@
 
 mod install;
 mod overlay;
+mod prefill_decode;
 mod stream;
+mod traffic;
 
 use std::path::PathBuf;
+use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -15,15 +18,20 @@ use crate::cache::Cache;
 use crate::cluster::Options;
 use crate::env::TestEnv;
 use crate::installation::Certificates;
+use crate::kubernetes::Kubernetes;
 use crate::manager::{Manager, ManagerOptions};
 use crate::node::{Image, Packages, prepare_real_node};
 use crate::progress::Progress;
 use crate::workspace::workspace_root;
 
+pub use prefill_decode::{PrefillDecode, PromptTokens};
 pub use stream::Stream;
+pub use traffic::Traffic;
 
 /// The timeout of a wait. A group starts in under a minute, but needs several on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(900);
+/// The pause between the polls of a long wait. Each starts kubectl, which competes with the engines.
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// The length of a response that nearly fills the context window of 2,048 tokens.
 const LONG_RESPONSE_TOKENS: u32 = 1900;
 /// A Python script that sends the signal named by its argument to the pod's rank.
@@ -31,7 +39,7 @@ const SIGNAL_RANK: &str = "import psutil, signal, sys
 [rank] = [p for p in psutil.process_iter() if p.name().startswith('VLLM::Worker')]
 rank.send_signal(signal.Signals[sys.argv[1]])";
 
-/// A temporary cluster with a real node and a manager, for a LeaderWorkerSet named `vllm`.
+/// A temporary cluster with a real node and a manager, for one example at a time.
 pub struct Vllm {
     env: TestEnv,
     installation: PathBuf,
@@ -50,18 +58,18 @@ impl Vllm {
     /// Installs the missing parts of the node, vLLM and the model, and returns vLLM's directory.
     ///
     /// Fails before any download unless this process is root on x86-64 Linux.
-    pub fn prepare(progress: Progress) -> Result<PathBuf> {
+    pub fn prepare(version: Kubernetes, progress: Progress) -> Result<PathBuf> {
         ensure!(
             cfg!(target_arch = "x86_64") && rustix::process::geteuid().is_root(),
             "running vLLM on a local node needs root on x86-64 Linux"
         );
-        prepare_real_node(progress)?;
+        prepare_real_node(version, progress)?;
         install::ensure(&Cache::from_env()?, progress)
     }
 
     /// Starts the cluster and the manager. The real node is the only node, regardless of `options`.
     pub fn start(mut options: Options, manager: ManagerOptions) -> Result<Self> {
-        let installation = Self::prepare(options.progress)?;
+        let installation = Self::prepare(options.kubernetes, options.progress)?;
         let system = Packages::VLLM.ensure(&Cache::from_env()?, options.progress)?;
         options.nodes = 0;
         options.real_node = true;
@@ -87,12 +95,28 @@ impl Vllm {
     /// Returns the objects of a file in `examples/vllm`, adapted to CPUs. The first one is the
     /// LeaderWorkerSet.
     pub fn example(&self, file: &str, replicas: usize) -> Result<Vec<Value>> {
+        let (mut lws, others) = self.adapt(file)?;
+        *overlay::field(&mut lws, "/spec/replicas")? = json!(replicas);
+        Ok([vec![lws], others].concat())
+    }
+
+    /// Returns the set of an example, adapted to CPUs, and its other objects.
+    fn adapt(&self, file: &str) -> Result<(Value, Vec<Value>)> {
         let path = workspace_root().join("examples/vllm").join(file);
-        let mut objects = self.env.target().render(&path)?;
-        let lws = objects.first_mut().context("the example is empty")?;
-        overlay::apply(lws, &self.installation)?;
-        *overlay::field(lws, "/spec/replicas")? = json!(replicas);
-        Ok(objects)
+        let mut objects = self.env.target().render(&path)?.into_iter();
+        let mut set = objects.next().context("the example is empty")?;
+        overlay::apply(&mut set, &self.installation)?;
+        Ok((set, objects.collect()))
+    }
+
+    /// Prints the pods, the events and the end of each pod's log.
+    pub fn print_diagnostics(&self) {
+        let logs = "logs --prefix --tail=40 --selector=leaderworkerset.sigs.k8s.io/name";
+        for line in ["get pods -owide", "events", logs] {
+            let arguments: Vec<_> = line.split(' ').collect();
+            let output = self.env.target().kubectl(&arguments);
+            println!("{}", output.unwrap_or_default());
+        }
     }
 
     /// Polls `condition`. Fails on a timeout or an interrupt, or if the manager exits.
@@ -108,10 +132,12 @@ impl Vllm {
         })
     }
 
-    /// Returns the `host:port` of each ready endpoint in the EndpointSlices of the Service.
+    /// Returns the `host:port` of each ready endpoint in the EndpointSlices of the example's
+    /// Service. The node has no kube-proxy, so clients connect to these.
     pub fn endpoints(&self) -> Result<Vec<String>> {
+        let selector = "-lkubernetes.io/service-name!=kubernetes,!service.kubernetes.io/headless";
         self.query(
-            &["endpointslices", "-lkubernetes.io/service-name=vllm-leader"],
+            &["endpointslices", selector],
             "{{$ports := .ports}}{{range .endpoints}}{{if .conditions.ready}}\
              {{index .addresses 0}}:{{(index $ports 0).port}} {{end}}{{end}}",
         )
@@ -157,6 +183,18 @@ impl Vllm {
         self.chat(endpoint, "Tell a story.", tokens, true)
     }
 
+    /// Returns the number of tokens that an endpoint generates in about `duration`.
+    pub fn tokens_in(&self, duration: Duration) -> Result<u32> {
+        const SAMPLE: u32 = 16;
+        let mut stream = self.generate(&self.wait_for_endpoint()?, SAMPLE)?;
+        stream.next_text()?;
+        let start = Instant::now();
+        stream.finish()?;
+        let per_token = (start.elapsed() / SAMPLE).as_micros().max(1);
+        let tokens = u32::try_from(duration.as_micros() / per_token).unwrap_or(u32::MAX);
+        Ok(tokens.clamp(SAMPLE, LONG_RESPONSE_TOKENS))
+    }
+
     /// Requests a completion. With `ignore_eos`, it continues past the end-of-sequence token.
     fn chat(&self, endpoint: &str, prompt: &str, tokens: u32, ignore_eos: bool) -> Result<Stream> {
         let request = json!({
@@ -169,21 +207,27 @@ impl Vllm {
         Stream::open(self.env.cluster(), endpoint, &request)
     }
 
+    /// Sends `signal`, such as `SIGKILL`, to the process that runs the model in a pod.
+    pub fn signal_rank(&self, pod: &str, signal: &str) -> Result<()> {
+        let arguments = ["exec", pod, "--", "python3", "-c", SIGNAL_RANK, signal];
+        self.env.target().kubectl(&arguments).map(drop)
+    }
+
+    /// Requests the eviction of a pod until it is allowed, as `kubectl drain` does.
+    pub fn evict(&self, pod: &str) -> Result<()> {
+        self.wait_until("the eviction is allowed", || {
+            thread::sleep(POLL_INTERVAL);
+            Ok(self.env.target().try_evict(pod)?.is_none())
+        })
+    }
+
     /// Sends `signal`, such as `SIGKILL`, to rank 1 of the only group while a stream is in flight.
     /// Waits until the group has recovered, and reports each stage to `progress`.
     pub fn fail_rank(&self, signal: &str, progress: Progress) -> Result<Recovery> {
         let mut in_flight = self.generate(&self.wait_for_endpoint()?, LONG_RESPONSE_TOKENS)?;
         in_flight.next_text()?;
         let old = self.pods()?;
-        self.env.target().kubectl(&[
-            "exec",
-            "vllm-0-1",
-            "--",
-            "python3",
-            "-c",
-            SIGNAL_RANK,
-            signal,
-        ])?;
+        self.signal_rank("vllm-0-1", signal)?;
 
         let start = Instant::now();
         let report = |stage: &str| {

@@ -3,11 +3,11 @@
 //! Starting a group takes most of the time, so consecutive steps share their groups.
 
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use lws_e2e::{build_manager, run_exclusively};
-use lws_testenv::{ManagerOptions, Options, Progress, Vllm, name_in_checkout};
+use lws_testenv::{ManagerOptions, Options, Progress, Tools, Vllm, name_in_checkout};
 use serde_json::{Value, json};
 
 /// The duration of a streamed response. It outlasts the leader's `preStop` sleep, so that vLLM has
@@ -16,26 +16,22 @@ const STREAM_DURATION: Duration = Duration::from_secs(30);
 /// The client's pause between short requests.
 const REQUEST_INTERVAL: Duration = Duration::from_secs(2);
 
-async fn with_vllm(test: fn(&Vllm) -> Result<()>) -> Result<()> {
+pub(super) async fn with_vllm(test: fn(&Vllm) -> Result<()>) -> Result<()> {
     run_exclusively(move || {
-        let options = Options::new(&name_in_checkout("e2e-vllm"));
+        let options = Options {
+            kubernetes: Tools::version_under_test()?,
+            ..Options::new(&name_in_checkout("e2e-vllm"))
+        };
         let vllm = Vllm::start(options, ManagerOptions::new(&build_manager()?))?;
-        test(&vllm).inspect_err(|_| print_diagnostics(&vllm))?;
+        test(&vllm).inspect_err(|_| vllm.print_diagnostics())?;
         vllm.env().check_rbac(0)
     })
     .await
 }
 
-fn kubectl(vllm: &Vllm, arguments: &str) -> Result<String> {
+pub(super) fn kubectl(vllm: &Vllm, arguments: &str) -> Result<String> {
     let arguments: Vec<_> = arguments.split(' ').collect();
     vllm.env().target().kubectl(&arguments)
-}
-
-fn print_diagnostics(vllm: &Vllm) {
-    let logs = "logs --prefix --tail=40 --selector=leaderworkerset.sigs.k8s.io/name";
-    for arguments in ["get pods", "events", logs] {
-        println!("{}", kubectl(vllm, arguments).unwrap_or_default());
-    }
 }
 
 fn recent_failures(vllm: &Vllm) -> Result<Vec<Value>> {
@@ -46,7 +42,7 @@ fn recent_failures(vllm: &Vllm) -> Result<Vec<Value>> {
         .unwrap_or_default())
 }
 
-fn check_answer(vllm: &Vllm) -> Result<()> {
+pub(super) fn check_answer(vllm: &Vllm) -> Result<()> {
     let answer = vllm.ask("What is the capital of France?")?.finish()?;
     ensure!(answer.contains("Paris"), "wrong answer: {answer:?}");
     Ok(())
@@ -66,17 +62,6 @@ fn extend_shutdown_timeout(lws: &mut Value) {
     *timeout.expect("the example must set --shutdown-timeout") = json!("--shutdown-timeout=300");
 }
 
-/// Returns the number of tokens that a group generates in about [`STREAM_DURATION`].
-fn stream_length(vllm: &Vllm) -> Result<u32> {
-    const SAMPLE: u32 = 16;
-    let mut stream = vllm.generate(&vllm.wait_for_endpoint()?, SAMPLE)?;
-    stream.next_text()?;
-    let start = Instant::now();
-    stream.finish()?;
-    let tokens = STREAM_DURATION.div_duration_f64(start.elapsed() / SAMPLE);
-    Ok((tokens as u32).clamp(SAMPLE, 1900))
-}
-
 /// Runs `disrupt` under traffic until `groups` groups serve, of which `kept` are the old ones.
 ///
 /// Each group has a long stream in flight when the disruption starts, and a client keeps sending
@@ -87,7 +72,7 @@ fn check_serving_during(
     disrupt: impl FnOnce() -> Result<()> + Send,
 ) -> Result<()> {
     let old = vllm.pods()?;
-    let tokens = stream_length(vllm)?;
+    let tokens = vllm.tokens_in(STREAM_DURATION)?;
     thread::scope(|scope| {
         let mut tasks = Vec::new();
         for endpoint in vllm.endpoints()? {
@@ -131,10 +116,7 @@ struct Expected {
 
 /// Evicts group 0 without a cordon, and waits until it has returned and the spare group is gone.
 fn move_only_group(vllm: &Vllm) -> Result<()> {
-    vllm.wait_until("the eviction is allowed", || {
-        thread::sleep(REQUEST_INTERVAL);
-        Ok(vllm.env().target().try_evict("vllm-0")?.is_none())
-    })?;
+    vllm.evict("vllm-0")?;
     vllm.wait_until("the spare group is gone", || {
         thread::sleep(REQUEST_INTERVAL);
         Ok(!kubectl(vllm, "get pods -oname")?.contains("vllm-1"))

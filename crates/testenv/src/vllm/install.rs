@@ -1,4 +1,4 @@
-//! Installs Python, PyTorch, vLLM and a small model into one directory of the cache.
+//! Installs Python, PyTorch, vLLM, its router and a small model into one directory of the cache.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -25,16 +25,15 @@ const REQUIREMENTS: &str = include_str!("requirements.txt");
 /// A vLLM plugin that implements the CPU operations that are missing from vLLM's PyPI package.
 const KERNELS: &str = include_str!("torch_kernels.py");
 const ENTRY_POINTS: &str = "[vllm.general_plugins]\ntorch_kernels = torch_kernels:register\n";
-const LAUNCHER: &str = "#!/usr/bin/env python3
-from vllm.entrypoints.cli.main import main
-
-if __name__ == '__main__':
-    main()
-";
+/// The launchers that pip generates name their interpreter by a path that does not exist in a pod.
+const LAUNCHERS: [(&str, &str); 2] = [
+    ("bin/vllm", include_str!("launch_vllm.py")),
+    ("bin/vllm-router", include_str!("launch_router.py")),
+];
 
 /// Returns the directory of the installation, creating it if necessary.
 pub(super) fn ensure(cache: &Cache, progress: Progress) -> Result<PathBuf> {
-    let inputs = format!("{MODEL} {CONDA_PACKAGES:?} {REQUIREMENTS} {KERNELS}");
+    let inputs = format!("{MODEL} {CONDA_PACKAGES:?} {REQUIREMENTS} {KERNELS} {LAUNCHERS:?}");
     let dir = cache.binaries(&format!("vllm-{:.12}", hex::encode(Sha256::digest(inputs))));
     files::create_once(&dir, |prefix| {
         progress.report(&format!("installing about 4 GB into {}", dir.display()));
@@ -80,6 +79,8 @@ fn install(cache: &Cache, prefix: &Path, progress: Progress) -> Result<()> {
         "Name: torch_kernels\nVersion: 0\n",
     )?;
     files::write(&plugin.join("entry_points.txt"), ENTRY_POINTS)?;
-    // The generated launcher names its interpreter by a path that does not exist in a pod.
-    files::write(&prefix.join("bin/vllm"), LAUNCHER)
+    for (path, script) in LAUNCHERS {
+        files::write(&prefix.join(path), script)?;
+    }
+    Ok(())
 }

@@ -16,40 +16,56 @@ const FLAGS: [&str; 8] = [
     "--max-model-len=2048",
     "--max-num-batched-tokens=128",
     "--max-num-seqs=4",
-    "--kv-cache-memory-bytes=128M",
+    "--kv-cache-memory-bytes=256M",
     "-cc.custom_ops+=none",
 ];
-const ENV: [(&str, &str); 7] = [
+const ENV: [(&str, &str); 8] = [
     ("PATH", "/opt/vllm/bin:/usr/bin:/bin"),
     ("HF_HUB_OFFLINE", "1"),
     ("OMP_NUM_THREADS", "1"),
     ("TORCH_COMPILE_DISABLE", "1"),
+    ("UCX_TLS", "tcp"),
     ("VLLM_CPU_OMP_THREADS_BIND", "nobind"),
     ("VLLM_NO_USAGE_STATS", "1"),
     ("VLLM_TARGET_DEVICE", "cpu"),
 ];
 
-/// Makes both pod templates of `lws` run the vLLM that is installed in `installation`.
-pub(super) fn apply(lws: &mut Value, installation: &Path) -> Result<()> {
-    for template in ["leaderTemplate", "workerTemplate"] {
-        let pod = field(lws, &format!("/spec/leaderWorkerTemplate/{template}/spec"))?;
-        // The node has no storage provisioner, and the model is part of the installation.
-        for volume in list(pod, "/volumes")? {
-            if volume.get("persistentVolumeClaim").is_some() {
-                *volume = json!({"name": volume["name"], "emptyDir": {}});
-            }
+/// Makes all pod templates of a LeaderWorkerSet or DisaggregatedSet run the programs that are
+/// installed in `installation`.
+pub(super) fn apply(set: &mut Value, installation: &Path) -> Result<()> {
+    if set.pointer("/spec/roles").is_some() {
+        return list(set, "/spec/roles")?
+            .iter_mut()
+            .try_for_each(|role| apply(role, installation));
+    }
+    let group = field(set, "/spec/leaderWorkerTemplate")?;
+    for template in ["/leaderTemplate/spec", "/workerTemplate/spec"] {
+        if let Some(pod) = group.pointer_mut(template) {
+            adapt_pod(pod, installation)?;
         }
-        list(pod, "/volumes")?.push(json!({"name": "vllm", "hostPath": {"path": installation}}));
+    }
+    Ok(())
+}
 
-        let container = field(pod, "/containers/0")?;
-        *field(container, "/image")? = json!(IMAGE);
+fn adapt_pod(pod: &mut Value, installation: &Path) -> Result<()> {
+    // The node has no storage provisioner. Its `/run` is shared by the pods, and ends with it.
+    for volume in list(pod, "/volumes")? {
+        if volume.get("persistentVolumeClaim").is_some() {
+            let shared = json!({"path": "/run/weights", "type": "DirectoryOrCreate"});
+            *volume = json!({"name": volume["name"], "hostPath": shared});
+        }
+    }
+    list(pod, "/volumes")?.push(json!({"name": "vllm", "hostPath": {"path": installation}}));
+
+    let container = field(pod, "/containers/0")?;
+    *field(container, "/image")? = json!(IMAGE);
+    *field(container, "/resources")? = json!({});
+    list(container, "/env")?.extend(ENV.map(|(name, value)| json!({"name": name, "value": value})));
+    // The mount is writable so that Python caches bytecode for later starts.
+    list(container, "/volumeMounts")?.push(json!({"name": "vllm", "mountPath": "/opt/vllm"}));
+    if *field(container, "/command/0")? == "vllm" {
         *field(container, "/command/2")? = json!("/opt/vllm/model");
-        *field(container, "/resources")? = json!({});
         list(container, "/args")?.extend(FLAGS.map(Value::from));
-        list(container, "/env")?
-            .extend(ENV.map(|(name, value)| json!({"name": name, "value": value})));
-        // The mount is writable so that Python caches bytecode for later starts.
-        list(container, "/volumeMounts")?.push(json!({"name": "vllm", "mountPath": "/opt/vllm"}));
     }
     Ok(())
 }
@@ -59,7 +75,11 @@ pub(super) fn field<'a>(object: &'a mut Value, pointer: &str) -> Result<&'a mut 
     field.with_context(|| format!("the example has no {pointer}"))
 }
 
-fn list<'a>(object: &'a mut Value, pointer: &str) -> Result<&'a mut Vec<Value>> {
-    let list = field(object, pointer)?.as_array_mut();
-    list.with_context(|| format!("{pointer} is not a list"))
+/// Returns the list at `pointer`, which is added if only its last key is missing.
+pub(super) fn list<'a>(object: &'a mut Value, pointer: &str) -> Result<&'a mut Vec<Value>> {
+    let (parent, key) = pointer.rsplit_once('/').unwrap_or_default();
+    field(object, parent)?
+        .as_object_mut()
+        .and_then(|fields| fields.entry(key).or_insert(json!([])).as_array_mut())
+        .with_context(|| format!("{pointer} is not a list"))
 }

@@ -8,11 +8,25 @@ use serde_json::Value;
 
 use crate::cluster::Cluster;
 
+/// curl's exit code if it could not connect.
+const COULD_NOT_CONNECT: i32 = 7;
+
 /// A response in flight. Dropping it cancels the request.
 #[derive(Debug)]
 pub struct Stream {
     curl: Child,
     events: BufReader<ChildStdout>,
+    /// The latest event.
+    event: Event,
+}
+
+#[derive(Debug, Default)]
+struct Event {
+    /// The ID of the response.
+    id: String,
+    text: String,
+    /// The model has finished the response.
+    is_last: bool,
 }
 
 impl Stream {
@@ -30,19 +44,38 @@ impl Stream {
             .spawn()
             .context("failed to start nsenter")?;
         let events = BufReader::new(curl.stdout.take().context("stdout is not a pipe")?);
-        Ok(Self { curl, events })
+        Ok(Self {
+            curl,
+            events,
+            event: Event::default(),
+        })
+    }
+
+    /// Returns the ID of the response, which is empty until its first text has been read.
+    pub(super) fn id(&self) -> &str {
+        &self.event.id
     }
 
     /// Returns the next piece of text, or `None` after the last one.
     ///
-    /// Fails if the request failed, the server aborted it, or the stream was truncated.
+    /// Fails if the request failed, the server aborted it, or the stream was truncated. If the
+    /// server never saw the request, the error is [`io::ErrorKind::ConnectionRefused`].
     pub fn next_text(&mut self) -> Result<Option<String>> {
         for line in (&mut self.events).lines() {
             match line?.strip_prefix("data: ") {
-                Some("[DONE]") => return Ok(None),
-                Some(event) => return parse_event(event).map(Some),
+                Some("[DONE]") if self.event.is_last => return Ok(None),
+                // vLLM reports no error if it fails before the first token, as when it cannot read
+                // the KV cache.
+                Some("[DONE]") => bail!("vLLM ended the stream early, without a reason"),
+                Some(data) => {
+                    self.event = parse_event(data)?;
+                    return Ok(Some(self.event.text.clone()));
+                }
                 None => {}
             }
+        }
+        if self.curl.wait()?.code() == Some(COULD_NOT_CONNECT) {
+            return Err(io::Error::from(io::ErrorKind::ConnectionRefused).into());
         }
         let stderr = self.curl.stderr.as_mut().context("stderr is not a pipe")?;
         bail!(
@@ -64,8 +97,8 @@ impl Drop for Stream {
     }
 }
 
-/// Returns the text of an event. vLLM reports errors and aborts in a stream that ends normally.
-fn parse_event(data: &str) -> Result<String> {
+/// Parses an event. vLLM reports errors and aborts in a stream that ends normally.
+fn parse_event(data: &str) -> Result<Event> {
     let event: Value = serde_json::from_str(data).context("invalid event")?;
     let string = |pointer| event.pointer(pointer).and_then(Value::as_str);
     let finish_reason = string("/choices/0/finish_reason");
@@ -73,9 +106,12 @@ fn parse_event(data: &str) -> Result<String> {
         event.get("error").is_none() && matches!(finish_reason, None | Some("stop" | "length")),
         "vLLM ended the stream early: {data}"
     );
-    Ok(string("/choices/0/delta/content")
-        .unwrap_or_default()
-        .to_owned())
+    let owned = |pointer| string(pointer).unwrap_or_default().to_owned();
+    Ok(Event {
+        id: owned("/id"),
+        text: owned("/choices/0/delta/content"),
+        is_last: finish_reason.is_some(),
+    })
 }
 
 #[cfg(test)]
@@ -91,7 +127,8 @@ mod tests {
             (r#"{"error": {"code": 500}}"#, None),
             (r#"{"choices": ["#, None),
         ] {
-            assert_eq!(parse_event(event).ok().as_deref(), expected, "{event}");
+            let text = parse_event(event).ok().map(|event| event.text);
+            assert_eq!(text.as_deref(), expected, "{event}");
         }
     }
 }

@@ -39,6 +39,10 @@ def start_worker(_nodes):
 
 def register():
     from vllm import _custom_ops as ops, envs
+    from vllm.platforms.cpu import CpuPlatform
+
+    # With NIXL, every engine would otherwise bind itself to the same core.
+    CpuPlatform.discover_numa_topology = classmethod(lambda _: [])
 
     # Forking imports vLLM once per pod instead of once per process.
     envs.VLLM_WORKER_MULTIPROC_METHOD = "fork"
