@@ -5,6 +5,7 @@
 //! Fixtures and terms are defined in [`lws_e2e`].
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use lws_api::names::{annotation, ds_label};
@@ -26,6 +27,8 @@ const NEW: &str = "nginx:1.28";
 const HIGH_PRIORITY: &str = "high";
 /// The number of cases that run concurrently on one cluster.
 const AT_ONCE: usize = 8;
+/// A rollout waits for several of Volcano's cycles per group, and many share two cores.
+const ROLLOUT_TIMEOUT: Duration = Duration::from_secs(240);
 
 /// A kind of set, and one of the two ways in which its groups get PodGroups.
 #[derive(Clone, Copy, Debug)]
@@ -113,8 +116,7 @@ async fn rollouts_end_on_a_full_cluster() -> Result<()> {
         let rollouts = Case::all()
             .flat_map(|case| ROLLOUTS.map(|rollout| (case, rollout)))
             .filter(|(case, (.., startup))| !(case.has_scheduling && *startup == "LeaderReady"));
-        ctx.for_every_case(2 * AT_ONCE, rollouts, rollout_ends)
-            .await
+        ctx.for_every_case(AT_ONCE, rollouts, rollout_ends).await
     })
     .await
 }
@@ -329,7 +331,7 @@ fn count_placed_pods(state: &NamespaceState) -> usize {
 /// Waits until all sets are available, and have `groups` groups in total, which run `image`.
 async fn wait_for_only(ctx: &TestContext, image: &str, groups: usize) -> Result<()> {
     let description = format!("the sets are available with {groups} groups of {image}");
-    ctx.wait_for(&description, |state| {
+    ctx.wait_for_within(ROLLOUT_TIMEOUT, &description, |state| {
         let names = |kind| state.all(kind).map(Object::name);
         state.serving_groups().len() == groups
             && state.all(Kind::Pod).count() == groups * SIZE
