@@ -241,6 +241,12 @@ impl Pod {
         self.is_unschedulable() && reasons.iter().any(|it| self.scheduler_message.contains(it))
     }
 
+    /// Returns whether Volcano has seen the pod, but has not looked for a node, typically because
+    /// its queue has not admitted the PodGroup. Volcano says so only in its message.
+    pub fn is_held_by_volcano(&self) -> bool {
+        self.is_unschedulable() && self.scheduler_message.starts_with("pod group is not ready")
+    }
+
     /// Returns whether the pod is `Running` and `Ready`.
     pub fn is_running_and_ready(&self) -> bool {
         self.phase == Phase::Running && self.ready

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 
 use super::GroupView;
 use crate::model::numbers::count;
-use crate::model::{Lws, Pod};
+use crate::model::{Lws, Pod, state};
 
 /// How far a group is on its way to its nodes. The first variant that applies is the one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,7 +20,7 @@ pub enum Placement {
     Placed,
     /// The leader has a node, and `startupPolicy: LeaderReady` delays the workers.
     AwaitingLeader,
-    /// A pod has the scheduling gate of another program, such as Kueue, or all pods wait for
+    /// A pod has the scheduling gate of another program, such as Kueue, or the group waits for
     /// Volcano. Such a queue chooses the next group itself.
     Queued,
     /// A pod has preempted others, which may take minutes to exit.
@@ -51,7 +51,7 @@ impl Members {
     /// Returns the placement of this group of `lws`.
     pub fn placement(&self, lws: &Lws) -> Placement {
         let view = GroupView::of_leader(&self.leader);
-        let lacks_pods = self.leader.group_size() > Some(count(self.pods()));
+        let lacks_pods = self.lacks_pods();
         if !view.is_active() || self.leader.is_exhausted() {
             Placement::Ended
         } else if self.leader.is_gated() {
@@ -63,9 +63,7 @@ impl Members {
             && view.waits_for_leader(lws.spec.startup_policy())
         {
             Placement::AwaitingLeader
-        } else if self.pods().any(Pod::has_foreign_gate)
-            || (!lacks_pods && !self.leader.volcano_group().is_empty())
-        {
+        } else if self.pods().any(Pod::has_foreign_gate) || self.waits_for_volcano(lws) {
             Placement::Queued
         } else if self.pods().any(|pod| !pod.nominated_node.is_empty()) {
             Placement::Preempting
@@ -76,6 +74,25 @@ impl Members {
         } else {
             Placement::Scheduling
         }
+    }
+
+    fn lacks_pods(&self) -> bool {
+        self.leader.group_size() > Some(count(self.pods()))
+    }
+
+    /// Returns whether Volcano decides when this unplaced group of `lws` gets its nodes.
+    fn waits_for_volcano(&self, lws: &Lws) -> bool {
+        if self.leader.volcano_group().is_empty() {
+            return false;
+        }
+        if !self.lacks_pods() {
+            return true;
+        }
+        // If the workers follow their leader, Volcano admits the group as a whole, but then places
+        // the leader alone.
+        let is_leader_first = state::exclusive_topology(&self.leader.meta).is_some()
+            || GroupView::of_leader(&self.leader).waits_for_leader(lws.spec.startup_policy());
+        is_leader_first && self.leader.is_held_by_volcano()
     }
 
     /// Returns the time at which the last pod was bound, or `None` if one is missing or unbound.

@@ -131,6 +131,32 @@ fn group_waits_neither_for_one_in_an_exclusive_domain_nor_for_volcano() {
     }
 }
 
+/// Volcano reserves room for the gated group, so it would never admit the one that is waited for.
+#[test]
+fn group_does_not_wait_for_a_leader_that_volcano_has_not_admitted() {
+    let not_admitted = "pod group is not ready, 1 Pending, 1 minAvailable";
+    let no_node = "0/8 nodes are unavailable: 8 Insufficient nvidia.com/gpu.";
+    for (startup, topology, message, expected) in [
+        ("LeaderReady", "", not_admitted, "3"),
+        ("LeaderCreated", "rack", not_admitted, "3"),
+        // The gang is only the leader, so two leaders could take each other's room.
+        ("LeaderReady", "", no_node, ""),
+        // The workers are about to be created, and may need the rest of a quota.
+        ("LeaderCreated", "", not_admitted, ""),
+    ] {
+        let set = set("a", 1, 1).spec(json!({"startupPolicy": startup}));
+        let mut cache = cluster(set, "O O O g u");
+        let leader = owned_leader("a", 4)
+            .annotation(annotation::VOLCANO_GROUP_NAME, "a-4")
+            .annotation(annotation::EXCLUSIVE_TOPOLOGY, topology);
+        cache.put(leader.condition(json!({
+            "type": "PodScheduled", "status": "False", "reason": "Unschedulable",
+            "message": message, "lastTransitionTime": NOW,
+        })));
+        assert_eq!(started(&cache), expected, "{startup} {topology} {message}");
+    }
+}
+
 #[test]
 fn no_group_waits_for_one_whose_bound_pods_keep_it_from_free_room() {
     for (surge, groups, expected) in [
