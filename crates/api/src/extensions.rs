@@ -105,7 +105,7 @@ mod tests {
             let fields = &schema["properties"]["spec"]["properties"];
             for (name, field) in fields.as_object().unwrap() {
                 let description = field["description"].as_str().unwrap_or_default();
-                if description.contains("(extension") {
+                if description.contains("(alpha extension)") {
                     documented.insert(name.clone());
                 }
             }

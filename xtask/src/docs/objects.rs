@@ -28,7 +28,7 @@ pub fn diagram() -> Result<String> {
     let title = "The objects of a LeaderWorkerSet with two groups of three pods";
     let width = tree.depth() * COLUMN_STEP - (COLUMN_STEP - WIDTH) + 2 * MARGIN;
     let mut svg = Svg::new(title, width, tree.rows() * ROW_STEP + 2 * MARGIN);
-    tree.draw(MARGIN, MARGIN + 8, &mut svg);
+    tree.draw(MARGIN, MARGIN + 8, false, &mut svg);
     Ok(svg.finish())
 }
 
@@ -80,22 +80,35 @@ impl Node {
         self.kind == "Pod" && !self.children.is_empty()
     }
 
-    fn draw(&self, x: u32, y: u32, svg: &mut Svg) {
+    /// Returns the text above the name: the kind, with "Leader" or "Worker" where one applies.
+    fn caption(&self, is_below_leader: bool) -> &str {
+        match (self.kind.as_str(), is_below_leader) {
+            ("StatefulSet", false) => "Leader StatefulSet",
+            ("StatefulSet", true) => "Worker StatefulSet",
+            ("Pod", false) => "Leader pod",
+            ("Pod", true) => "Worker pod",
+            (kind, _) => kind,
+        }
+    }
+
+    fn draw(&self, x: u32, y: u32, is_below_leader: bool, svg: &mut Svg) {
         if self.is_leader() {
             let width = self.depth() * COLUMN_STEP - (COLUMN_STEP - WIDTH) + 16;
             svg.frame(x - 8, y - 8, width, self.rows() * ROW_STEP - 6);
             let group = self.name.rsplit('-').next().unwrap_or_default();
             svg.text(x, y + HEIGHT + 22, &format!("group {group}"), "small");
         }
+        let is_in_group = is_below_leader || self.is_leader();
         let mut row = y;
         for node in &self.children {
             svg.link(
                 (x + WIDTH, y + HEIGHT / 2),
                 (x + COLUMN_STEP, row + HEIGHT / 2),
             );
-            node.draw(x + COLUMN_STEP, row, svg);
+            node.draw(x + COLUMN_STEP, row, is_in_group, svg);
             row += node.rows() * ROW_STEP;
         }
-        svg.card(x, y, (WIDTH, HEIGHT), &self.kind, &self.name);
+        let caption = self.caption(is_below_leader);
+        svg.card(x, y, (WIDTH, HEIGHT), caption, &self.name);
     }
 }

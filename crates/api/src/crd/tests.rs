@@ -5,6 +5,7 @@ use k8s_openapi::api::core::v1::{PersistentVolumeClaimSpec, PodSpec};
 use schemars::JsonSchema;
 
 use super::*;
+use crate::extensions::EXTENSIONS;
 use crate::messages;
 
 mod limits;
@@ -316,6 +317,24 @@ fn all_fields_except_embedded_templates_have_descriptions() {
                 assert!(!text.contains('\n'), "{file} {path}: {text}");
             }
         });
+    }
+}
+
+/// `kubectl explain` shows a nested field without the description of its parent.
+#[test]
+fn extensions_and_their_nested_fields_say_that_they_are_alpha() {
+    for file in [LWS, DS] {
+        walk(
+            &schema(file)["properties"]["spec"],
+            "",
+            &mut |path, schema| {
+                let is_extension = path.split('.').any(|name| EXTENSIONS.contains(&name));
+                if is_extension && !path.ends_with("[]") {
+                    let description = schema["description"].as_str().unwrap_or_default();
+                    assert!(description.contains("(alpha extension)"), "{file} {path}");
+                }
+            },
+        );
     }
 }
 
