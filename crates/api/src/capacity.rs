@@ -13,14 +13,14 @@ use crate::schema::is_zero;
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CapacityPolicy {
-    /// Seconds that a group may occupy nodes while one of its pods is unschedulable. It can then be
-    /// recreated, so that another such group in the namespace gets the nodes. Set it above the time
-    /// to provision a node. Defaults to 300. 0 disables it.
+    /// Seconds that a group may occupy nodes while one of its pods is unschedulable
+    /// (alpha extension). It can then be recreated, so that another such group in the namespace
+    /// gets the nodes. Set it above the time to provision a node. Defaults to 300. 0 disables it.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub scheduling_deadline_seconds: Option<i32>,
-    /// Makes new pods prefer other nodes to one on which groups keep failing. Enabled by default.
-    /// Set afterFailures to 0 to disable it.
+    /// Makes new pods prefer other nodes to one on which groups keep failing (alpha extension).
+    /// Enabled by default. Set afterFailures to 0 to disable it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub avoid_nodes: Option<AvoidNodes>,
 }
@@ -48,12 +48,12 @@ impl CapacityPolicy {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct AvoidNodes {
-    /// Number of failures that must begin on a node within forSeconds. Defaults to 2. 0 disables
-    /// avoidNodes.
+    /// Number of failures that must begin on a node within forSeconds (alpha extension). Defaults
+    /// to 2. 0 disables avoidNodes.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = MAX_AFTER_FAILURES))]
     pub after_failures: Option<i32>,
-    /// Seconds for which a failure counts against its node. Defaults to 1800.
+    /// Seconds for which a failure counts against its node (alpha extension). Defaults to 1800.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub for_seconds: Option<i32>,

@@ -34,7 +34,7 @@ use crate::schema::{conditions, empty_as_absent, is_zero, remove_description, ru
     status = "DisaggregatedSetStatus",
     derive = "Default",
     derive = "PartialEq",
-    doc = "A DisaggregatedSet runs the roles of one service, such as prefill and decode, as LeaderWorkerSets that are rolled out together. Fields marked as an extension do not exist in upstream, the kubernetes-sigs/lws project.",
+    doc = "A DisaggregatedSet runs the roles of one service, such as prefill and decode, as LeaderWorkerSets that are rolled out together. Fields marked as an alpha extension do not exist in upstream, the kubernetes-sigs/lws project, and can change in a minor release of lws.",
     printcolumn(name = "Ready", type_ = "integer", json_path = ".status.readyReplicas"),
     printcolumn(
         name = "Desired",
@@ -95,7 +95,7 @@ pub struct DisaggregatedSetSpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 100), extend("default" = 1))]
     pub slices: Option<i32>,
-    /// Number of slices (copies of all roles) that a rollout updates at a time (extension): a
+    /// Number of slices (copies of all roles) that a rollout updates at a time (alpha extension): a
     /// number, or a percentage of slices (rounded down, at least 1). Defaults to all slices.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_concurrent_slice_updates: Option<IntOrString>,
@@ -106,18 +106,19 @@ pub struct DisaggregatedSetSpec {
     /// applies to existing slices at their next rollout.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub placement_policy: Option<PlacementPolicy>,
-    /// Seconds that all pods of a group must be ready before it counts as available (extension).
-    /// A role's spec can override it. Defaults to 0.
+    /// Seconds that all pods of a group must be ready before it counts as available
+    /// (alpha extension). A role's spec can override it. Defaults to 0.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub min_ready_seconds: Option<i32>,
     /// Seconds without progress after which a rollout is reported by the Stalled condition
-    /// (extension). It is not rolled back. A role's spec can override it. Unlimited if unset.
+    /// (alpha extension). It is not rolled back. A role's spec can override it. Unlimited if unset.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub progress_deadline_seconds: Option<i32>,
     /// Number of unused revisions (earlier versions of the roles' templates) to keep for a rollback
-    /// (extension). If roles override it, the highest limit of any role applies. Defaults to 0.
+    /// (alpha extension). If roles override it, the highest limit of any role applies. Defaults to
+    /// 0.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub revision_history_limit: Option<i32>,
@@ -381,8 +382,8 @@ pub struct ScalingPolicy {
     #[schemars(extend("default" = "Deferred"))]
     pub scale_down_during_rollout: Option<ScaleDownPolicy>,
     /// Deferred (default) adds the groups of a raised replica count at the pace of the rollout, as
-    /// new groups become ready. Immediate adds them at once, with the new templates (newer than
-    /// upstream v1.0.0).
+    /// new groups become ready. Immediate adds them at once, with the new templates (alpha, newer
+    /// than upstream v1.0.0).
     #[serde(
         deserialize_with = "empty_as_absent",
         skip_serializing_if = "Option::is_none"
@@ -390,9 +391,10 @@ pub struct ScalingPolicy {
     #[schemars(extend("default" = "Deferred"))]
     pub scale_up_during_rollout: Option<ScaleUpPolicy>,
     /// Seconds for which replica changes of a role's sub-roles are collected and then applied
-    /// together, so that groups move between them without a restart (newer than upstream v1.0.0).
-    /// Applies to roles with several sub-roles of which at least one is External, but not during a
-    /// rollout or when a sub-role is scaled up from 0. Defaults to 2; 0 disables the delay.
+    /// together, so that groups move between them without a restart (alpha, newer than upstream
+    /// v1.0.0). Applies to roles with several sub-roles of which at least one is External, but not
+    /// during a rollout or when a sub-role is scaled up from 0. Defaults to 2; 0 disables the
+    /// delay.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 60), extend("default" = 2))]
     pub sub_role_scale_delay_seconds: Option<i32>,
@@ -464,39 +466,40 @@ pub struct DisaggregatedSetStatus {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub role_statuses: Vec<RoleStatus>,
-    /// Desired number of groups of all roles (extension).
+    /// Desired number of groups of all roles (alpha extension).
     #[serde(skip_serializing_if = "is_zero")]
     #[schemars(extend("default" = 0))]
     pub desired_replicas: i32,
-    /// Number of ready groups of all roles (extension).
+    /// Number of ready groups of all roles (alpha extension).
     #[serde(skip_serializing_if = "is_zero")]
     #[schemars(extend("default" = 0))]
     pub ready_replicas: i32,
-    /// Number of groups of all roles that use the templates in the spec (extension).
+    /// Number of groups of all roles that use the templates in the spec (alpha extension).
     #[serde(skip_serializing_if = "is_zero")]
     #[schemars(extend("default" = 0))]
     pub updated_replicas: i32,
     /// Ready and desired groups of each role for display, such as "prefill=2/2,decode=3/4"
-    /// (extension).
+    /// (alpha extension).
     #[serde(skip_serializing_if = "String::is_empty")]
     pub role_summary: String,
     /// Indexes of the slices (copies of all roles) that wait for others before their update begins
-    /// (extension).
+    /// (alpha extension).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
     pub waiting_slices: Vec<i32>,
-    /// Progress of the latest rollout, if progressDeadlineSeconds is set (extension).
+    /// Progress of the latest rollout, if progressDeadlineSeconds is set (alpha extension).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rollout_progress: Option<RolloutProgress>,
-    /// Present while the dry run of the template in the spec fails (extension).
+    /// Present while the dry run of the template in the spec fails (alpha extension).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dry_run_failure: Option<DryRunFailure>,
-    /// Nodes that the new pods of all roles avoid because of capacityPolicy.avoidNodes (extension).
+    /// Nodes that the new pods of all roles avoid because of capacityPolicy.avoidNodes
+    /// (alpha extension).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = MAX_NODE_FAILURES), extend("x-kubernetes-list-type" = "atomic"))]
     pub avoided_nodes: Vec<String>,
     /// Failures that count against a node, by the UID of the rejected pod or of the crashed group's
-    /// leader (extension).
+    /// leader (alpha extension).
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub node_failures: BTreeMap<String, NodeFailure>,
     /// Conditions of type Available, Progressing, SubRolesAssigned, MinimumReplicasAvailable (newer

@@ -17,30 +17,32 @@ pub const MAX_RECENT_FAILURES: usize = 10;
 #[serde(rename_all = "camelCase", default)]
 pub struct FailurePolicy {
     /// Termination grace period for all pods of a group that fails because a container restarted,
-    /// if shorter than their own. Rollouts, scale-downs and evictions keep the full period.
-    /// Defaults to 2. 0 disables it, so that the pods keep their own period.
+    /// if shorter than their own (alpha extension). Rollouts, scale-downs and evictions keep the
+    /// full period. Defaults to 2. 0 disables it, so that the pods keep their own period.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub crash_grace_period_seconds: Option<i32>,
     /// Seconds that a group may take to become ready, counted from when all its pods are bound to
-    /// nodes. The group is then recreated, in sequence with others that are late too. Unlimited if
-    /// unset.
+    /// nodes (alpha extension). The group is then recreated, in sequence with others that are late
+    /// too. Unlimited if unset.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub startup_deadline_seconds: Option<i32>,
-    /// Seconds that a pod may be unready after its group was ready once. The group is then
-    /// recreated, in sequence with others that are unready too. Defaults to 120. 0 disables it.
+    /// Seconds that a pod may be unready after its group was ready once (alpha extension). The
+    /// group is then recreated, in sequence with others that are unready too. Defaults to 120. 0
+    /// disables it.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub unready_deadline_seconds: Option<i32>,
-    /// Response when a node that runs a pod of the group is lost: its Ready condition is not True.
-    /// By default, the group is recreated after 30 seconds, if it can be replaced without that
-    /// node.
+    /// Response when a node that runs a pod of the group is lost (alpha extension): its Ready
+    /// condition is not True. By default, the group is recreated after 30 seconds, if it can be
+    /// replaced without that node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node_lost: Option<NodeLostPolicy>,
-    /// Actions for container restarts and pod deletions. Each failure gets the action of the first
-    /// matching rule, or else RecreateGroup. If several are observed together, the first of these
-    /// actions applies: FailGroup, RecreateGroup, RecreateGroupAndIgnoreMaxRestarts, Ignore.
+    /// Actions for container restarts and pod deletions (alpha extension). Each failure gets the
+    /// action of the first matching rule, or else RecreateGroup. If several are observed together,
+    /// the first of these actions applies: FailGroup, RecreateGroup,
+    /// RecreateGroupAndIgnoreMaxRestarts, Ignore.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 20), extend("x-kubernetes-list-type" = "atomic"))]
     pub rules: Vec<FailureRule>,
@@ -88,15 +90,15 @@ fn enabled(seconds: i32) -> Option<i32> {
 #[serde(rename_all = "camelCase", default)]
 pub struct NodeLostPolicy {
     /// Seconds that a node may be not Ready or deleted before the groups with a pod on it are
-    /// recreated. This does not count toward maxGroupRestarts. Defaults to 30, or to 0 with
-    /// restartPolicy None. 0 disables it. If unset, a group that has not failed stays while it
-    /// cannot be replaced, as an Ordinal one cannot without forceDeleteAfterSeconds.
+    /// recreated (alpha extension). This does not count toward maxGroupRestarts. Defaults to 30, or
+    /// to 0 with restartPolicy None. 0 disables it. If unset, a group that has not failed stays
+    /// while it cannot be replaced, as an Ordinal one cannot without forceDeleteAfterSeconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub after_seconds: Option<i32>,
     /// Seconds after the end of its grace period at which a terminating pod is force-deleted if its
-    /// node is unreachable (Ready is Unknown). Its containers may still be running. Disabled if
-    /// unset.
+    /// node is unreachable (alpha extension): Ready is Unknown. The pod's containers may still be
+    /// running. Disabled if unset.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub force_delete_after_seconds: Option<i32>,
@@ -107,15 +109,16 @@ pub struct NodeLostPolicy {
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("required" = ["action"]))]
 pub struct FailureRule {
-    /// Ignore leaves a container restart to the kubelet. RecreateGroupAndIgnoreMaxRestarts and
-    /// RecreateGroup recreate the group, and only the latter counts toward maxGroupRestarts.
-    /// FailGroup stops the group as if it had exceeded maxGroupRestarts.
+    /// Response to the failure (alpha extension). Ignore leaves a container restart to the kubelet.
+    /// RecreateGroupAndIgnoreMaxRestarts and RecreateGroup recreate the group, and only the latter
+    /// counts toward maxGroupRestarts. FailGroup stops the group as if it had exceeded
+    /// maxGroupRestarts.
     #[serde(
         deserialize_with = "empty_as_absent",
         skip_serializing_if = "Option::is_none"
     )]
     pub action: Option<FailureAction>,
-    /// Containers or init containers that the rule applies to. Defaults to all.
+    /// Containers or init containers that the rule applies to (alpha extension). Defaults to all.
     #[serde(skip_serializing_if = "Packed::is_empty")]
     #[schemars(
         length(max = 32),
@@ -123,11 +126,12 @@ pub struct FailureRule {
         extend("x-kubernetes-list-type" = "set")
     )]
     pub container_names: Packed<Vec<String>>,
-    /// Exit codes of a restarted container that the rule applies to. Defaults to all.
+    /// Exit codes of a restarted container that the rule applies to (alpha extension). Defaults to
+    /// all.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub on_exit_codes: Option<ExitCodes>,
-    /// Applies the rule to a pod that has at least one of these conditions. Cannot be combined with
-    /// containerNames or onExitCodes.
+    /// Applies the rule to a pod that has at least one of these conditions (alpha extension).
+    /// Cannot be combined with containerNames or onExitCodes.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 20), extend("x-kubernetes-list-type" = "atomic"))]
     pub on_pod_conditions: Vec<PodConditionPattern>,
@@ -155,13 +159,14 @@ pub enum FailureAction {
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("required" = ["operator", "values"]))]
 pub struct ExitCodes {
-    /// In matches the listed exit codes. NotIn matches all others except 0.
+    /// Relation between the exit code and the values (alpha extension). In matches the listed exit
+    /// codes. NotIn matches all others except 0.
     #[serde(
         deserialize_with = "empty_as_absent",
         skip_serializing_if = "Option::is_none"
     )]
     pub operator: Option<ExitCodeOperator>,
-    /// Exit codes.
+    /// Exit codes (alpha extension).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(
         length(min = 1, max = 255),
@@ -186,11 +191,11 @@ pub enum ExitCodeOperator {
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("required" = ["type"]))]
 pub struct PodConditionPattern {
-    /// Type of the condition, such as DisruptionTarget.
+    /// Type of the condition, such as DisruptionTarget (alpha extension).
     #[serde(rename = "type", skip_serializing_if = "String::is_empty")]
     #[schemars(length(min = 1, max = 316))]
     pub type_: String,
-    /// Status of the condition. Defaults to True.
+    /// Status of the condition (alpha extension). Defaults to True.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("enum" = ["True", "False", "Unknown"]))]
     pub status: Option<String>,

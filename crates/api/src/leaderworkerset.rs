@@ -50,7 +50,7 @@ use crate::template::{ClaimTemplate, PodTemplate};
     status = "LeaderWorkerSetStatus",
     derive = "Default",
     derive = "PartialEq",
-    doc = "A LeaderWorkerSet runs groups of pods, each group with one leader and zero or more workers, and scales, updates and restarts each group as a whole. Fields marked as an extension do not exist in upstream, the kubernetes-sigs/lws project.",
+    doc = "A LeaderWorkerSet runs groups of pods, each group with one leader and zero or more workers, and scales, updates and restarts each group as a whole. Fields marked as an alpha extension do not exist in upstream, the kubernetes-sigs/lws project, and can change in a minor release of lws.",
     scale(
         spec_replicas_path = ".spec.replicas",
         status_replicas_path = ".status.replicas",
@@ -169,36 +169,37 @@ pub struct LeaderWorkerSetSpec {
     )]
     #[schemars(extend("default" = "Sequential"))]
     pub pod_termination_policy: Option<PodTerminationPolicy>,
-    /// Gives each group or subgroup its own topology domain, such as a rack (newer than upstream
-    /// v1.0.0). A change starts a rollout.
+    /// Gives each group or subgroup its own topology domain, such as a rack (alpha, newer than
+    /// upstream v1.0.0). A change starts a rollout.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub placement_policy: Option<GroupPlacement>,
-    /// Detection of failed groups and the response to them (extension). A change applies to running
-    /// groups without a rollout. An empty object enables the defaults of its fields.
+    /// Detection of failed groups and the response to them (alpha extension). A change applies to
+    /// running groups without a rollout. An empty object enables the defaults of its fields.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failure_policy: Option<FailurePolicy>,
     /// Limits how many groups evictions, such as those of a node drain, can disrupt at once
-    /// (extension). The controller creates a PodDisruptionBudget for it. In a DisaggregatedSet, it
-    /// counts the role's groups in all slices. An empty object allows one group at a time.
+    /// (alpha extension). The controller creates a PodDisruptionBudget for it. In a
+    /// DisaggregatedSet, it counts the role's groups in all slices. An empty object allows one
+    /// group at a time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disruption_policy: Option<DisruptionPolicy>,
-    /// Placement of groups on a cluster that is full or has faulty nodes (extension). A change
-    /// applies without a rollout. An empty object enables the defaults of its fields.
+    /// Placement of groups on a cluster that is full or has faulty nodes (alpha extension). A
+    /// change applies without a rollout. An empty object enables the defaults of its fields.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub capacity_policy: Option<CapacityPolicy>,
-    /// Seconds that all pods of a group must be ready before it counts as available (extension).
-    /// Defaults to 0.
+    /// Seconds that all pods of a group must be ready before it counts as available
+    /// (alpha extension). Defaults to 0.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub min_ready_seconds: Option<i32>,
     /// Seconds without progress after which a rollout is reported by the Stalled condition
-    /// (extension). It is not rolled back, but replaces no further group until its new groups are
-    /// available. Unlimited if unset.
+    /// (alpha extension). It is not rolled back, but replaces no further group until its new groups
+    /// are available. Unlimited if unset.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub progress_deadline_seconds: Option<i32>,
     /// Number of unused revisions (earlier versions of leaderWorkerTemplate) to keep for a rollback
-    /// (extension). Defaults to 0.
+    /// (alpha extension). Defaults to 0.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub revision_history_limit: Option<i32>,
@@ -566,18 +567,20 @@ impl RestartBackoff {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct DisruptionPolicy {
-    /// Maximum unavailable groups after an eviction: a number, or a percentage of replicas (rounded
-    /// up). Cannot be combined with minAvailable. Defaults to 1 if neither is set. 100% allows
-    /// every eviction. A slice that can leave its topology domain only as a whole counts as one.
+    /// Maximum unavailable groups after an eviction (alpha extension): a number, or a percentage of
+    /// replicas (rounded up). Cannot be combined with minAvailable. Defaults to 1 if neither is
+    /// set. 100% allows every eviction. A slice that can leave its topology domain only as a whole
+    /// counts as one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_unavailable: Option<IntOrString>,
-    /// Minimum available groups after an eviction: a number, or a percentage of replicas (rounded
-    /// up). Cannot be combined with maxUnavailable.
+    /// Minimum available groups after an eviction (alpha extension): a number, or a percentage of
+    /// replicas (rounded up). Cannot be combined with maxUnavailable.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub min_available: Option<IntOrString>,
     /// Maximum seconds for which the eviction of a ready group is refused while a spare group
-    /// starts in its place. Set it above the time to provision nodes and load the model, and below
-    /// the timeout of the drain. By default, a group is replaced only after its eviction.
+    /// starts in its place (alpha extension). Set it above the time to provision nodes and load the
+    /// model, and below the timeout of the drain. By default, a group is replaced only after its
+    /// eviction.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub wait_for_replacement_seconds: Option<i32>,
@@ -658,7 +661,7 @@ pub struct LeaderWorkerSetStatus {
     #[serde(skip_serializing_if = "is_zero")]
     #[schemars(extend("default" = 0))]
     pub ready_replicas: i32,
-    /// Number of groups that have been ready for minReadySeconds (extension).
+    /// Number of groups that have been ready for minReadySeconds (alpha extension).
     #[serde(skip_serializing_if = "is_zero")]
     #[schemars(extend("default" = 0))]
     pub available_replicas: i32,
@@ -675,37 +678,37 @@ pub struct LeaderWorkerSetStatus {
     /// Most recent generation observed by the controller.
     #[serde(skip_serializing_if = "is_zero")]
     pub observed_generation: i64,
-    /// Latest failures of groups, newest first (extension).
+    /// Latest failures of groups, newest first (alpha extension).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = MAX_RECENT_FAILURES), extend("x-kubernetes-list-type" = "atomic"))]
     pub recent_failures: Vec<RecentFailure>,
     /// Nodes that new pods avoid because of capacityPolicy.avoidNodes. For a role of a
-    /// DisaggregatedSet, they are in the status of that object (extension).
+    /// DisaggregatedSet, they are in the status of that object (alpha extension).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = MAX_NODE_FAILURES), extend("x-kubernetes-list-type" = "atomic"))]
     pub avoided_nodes: Vec<String>,
     /// Failures that count against a node, by the UID of the rejected pod or of the crashed group's
-    /// leader (extension).
+    /// leader (alpha extension).
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub node_failures: BTreeMap<String, NodeFailure>,
     /// Revisions that have or recently had an available group, if capacityPolicy.avoidNodes is on.
-    /// Only their failures count against a node (extension).
+    /// Only their failures count against a node (alpha extension).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = MAX_WORKING_REVISIONS), extend("x-kubernetes-list-type" = "atomic"))]
     pub working_revisions: Vec<String>,
     /// Keys of the terminating groups that get no replacement, as after a scale-down, with
-    /// groupIdentity Hash. No new leader waits for them (extension).
+    /// groupIdentity Hash. No new leader waits for them (alpha extension).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = MAX_UNREPLACED_GROUPS), extend("x-kubernetes-list-type" = "atomic"))]
     pub unreplaced_groups: Vec<String>,
-    /// Progress of the latest rollout, if progressDeadlineSeconds is set (extension).
+    /// Progress of the latest rollout, if progressDeadlineSeconds is set (alpha extension).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rollout_progress: Option<RolloutProgress>,
-    /// Present while the dry run of the template in the spec fails (extension).
+    /// Present while the dry run of the template in the spec fails (alpha extension).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dry_run_failure: Option<DryRunFailure>,
     /// Groups that gave up their nodes because of capacityPolicy.schedulingDeadlineSeconds
-    /// (extension).
+    /// (alpha extension).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub yields: Option<YieldStatus>,
 }

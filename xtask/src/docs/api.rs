@@ -9,6 +9,7 @@ Generated from the CRDs by `cargo xtask docs`. `[]` denotes the items of a list.
 are **bold**. See [events.md](events.md) for conditions, [names.md](names.md) for labels,
 annotations and environment variables, and
 [How it works](../concepts/overview.md#revisions-and-rollouts) for the changes that restart groups.
+[Extensions](compatibility.md#extensions) explains what *alpha extension* means.
 ";
 
 /// Fields that are documented elsewhere and not expanded, with the type name to show.

@@ -324,17 +324,13 @@ fn all_fields_except_embedded_templates_have_descriptions() {
 #[test]
 fn extensions_and_their_nested_fields_say_that_they_are_alpha() {
     for file in [LWS, DS] {
-        walk(
-            &schema(file)["properties"]["spec"],
-            "",
-            &mut |path, schema| {
-                let is_extension = path.split('.').any(|name| EXTENSIONS.contains(&name));
-                if is_extension && !path.ends_with("[]") {
-                    let description = schema["description"].as_str().unwrap_or_default();
-                    assert!(description.contains("(alpha extension)"), "{file} {path}");
-                }
-            },
-        );
+        walk(&schema(file), "", &mut |path, schema| {
+            let is_extension = path.split('.').any(|name| EXTENSIONS.contains(&name));
+            if is_extension && !path.ends_with("[]") {
+                let description = schema["description"].as_str().unwrap_or_default();
+                assert!(description.contains("(alpha extension)"), "{file} {path}");
+            }
+        });
     }
 }
 
