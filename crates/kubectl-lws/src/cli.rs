@@ -160,6 +160,14 @@ mod tests {
             "kubectl-lws rollout undo llm --field-manager m",
             "kubectl-lws recover llm --field-manager m",
             "kubectl-lws recover llm 1",
+            "kubectl-lws recover dset/llm 1 --role decode",
+            "kubectl-lws logs dset/llm --role decode/long --since 1h30m",
+            "kubectl-lws logs llm --since-time 2026-01-01T00:00:00+02:00",
+            "kubectl-lws rollout undo --dry-run llm",
+            "kubectl-lws rollout undo llm --dry-run=none",
+            "kubectl-lws rollout undo llm --dry-run=server",
+            "kubectl-lws --request-timeout 5 status --watch",
+            "kubectl-lws version --client -o json --request-timeout=1m",
             "kubectl-lws validate -f -",
             "kubectl-lws validate -f x.yaml -f dir",
             "kubectl-lws doctor --system-namespace x",
@@ -182,6 +190,12 @@ mod tests {
             "kubectl-lws rollout restart llm --as=",
             "kubectl-lws logs llm -f -p",
             "kubectl-lws logs llm --tail -2",
+            "kubectl-lws logs llm --since 5",
+            "kubectl-lws logs llm --since-time 2026-01-01",
+            "kubectl-lws logs llm --since 1h --since-time 2026-01-01T00:00:00Z",
+            "kubectl-lws rollout undo llm --dry-run=yes",
+            "kubectl-lws rollout undo llm --dry-run=",
+            "kubectl-lws status --request-timeout=-1",
         ] {
             assert!(parse(line).is_err(), "{line}");
         }
@@ -201,6 +215,9 @@ mod tests {
             ("rollout status llm --ti", "--timeout\t"),
             ("rollout u", "undo\t"),
             ("logs llm --pre", "--previous\t"),
+            ("rollout undo llm --dry-run=s", "server\t"),
+            ("status --output=j", "json\t"),
+            ("status --req", "--request-timeout\t"),
             ("validate ", ":4\n"),
             ("nothing", ":4\n"),
         ] {

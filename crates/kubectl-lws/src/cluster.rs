@@ -2,6 +2,7 @@
 
 use std::fmt::Debug;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use clap::builder::NonEmptyStringValueParser;
@@ -15,7 +16,7 @@ use lws_api::names::{ds_label, label};
 use lws_core::model::decode::Lenient;
 use serde::de::DeserializeOwned;
 
-use crate::objects;
+use crate::{objects, request_timeout};
 
 /// Flags that every command takes.
 #[derive(clap::Args, Clone, Debug, Default)]
@@ -36,6 +37,10 @@ pub struct Connection {
     /// Group to impersonate. Can be repeated.
     #[arg(long, global = true, value_name = "GROUP")]
     as_group: Vec<String>,
+    /// Time limit for each request, such as 30s. Unlimited if omitted or 0. A watch or a followed
+    /// log only has to start within it.
+    #[arg(long, global = true, value_name = "DURATION", value_parser = request_timeout::parse)]
+    request_timeout: Option<Duration>,
 }
 
 /// A client and the selected namespace.
@@ -90,6 +95,7 @@ impl Connection {
         }
         let namespace = config.default_namespace.clone();
         let client = Client::try_from(config).context("cannot create the API client")?;
+        let client = request_timeout::apply(client, self.request_timeout.unwrap_or_default());
         Ok(Cluster { client, namespace })
     }
 

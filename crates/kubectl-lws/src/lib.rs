@@ -8,6 +8,7 @@ mod cli;
 mod cluster;
 mod completion;
 mod doctor;
+mod duration;
 #[cfg(test)]
 mod examples;
 #[cfg(test)]
@@ -19,6 +20,7 @@ mod objects;
 mod output;
 mod preview;
 mod recover;
+mod request_timeout;
 mod rollout;
 pub mod schema;
 mod status;

@@ -27,7 +27,7 @@ use crate::cluster::{Cluster, Connection, Kind};
 use crate::names::{self, ObjectName, Selection};
 use crate::output::{self, Colors};
 use crate::update::{Update, WriteOptions, update};
-use crate::{objects, watch};
+use crate::{duration, objects, watch};
 
 /// How long the status may report more ready groups than the pods show before it counts as stale.
 const STALE_AFTER: Duration = Duration::from_secs(5);
@@ -148,18 +148,13 @@ pub async fn run(connection: &Connection, command: &Command, colors: Colors) -> 
     Ok(ExitCode::SUCCESS)
 }
 
-/// Parses a timeout. As in kubectl, zero needs no unit and means no limit.
-///
-/// `kube::core::Duration` panics on `1h-5m` and on overflow, and reads an empty string as zero.
+/// Parses a timeout. As in kubectl, zero means no limit.
 fn parse_timeout(text: &str) -> Result<Duration, String> {
-    if text == "0" {
+    let timeout = duration::parse(text)?;
+    if timeout.is_zero() {
         return Ok(Duration::MAX);
     }
-    match text.parse::<jiff::SignedDuration>().map(Duration::try_from) {
-        Ok(Ok(Duration::ZERO)) => Ok(Duration::MAX),
-        Ok(Ok(timeout)) => Ok(timeout),
-        Ok(Err(_)) | Err(_) => Err("expected a duration such as 90s or 10m".to_owned()),
-    }
+    Ok(timeout)
 }
 
 /// The state of a rollout, with the message to print.

@@ -2,10 +2,10 @@
 //!
 //! Fixtures and terms are defined in [`lws_e2e`].
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use lws_e2e::{
     BackgroundCommand, DsBuilder, Kind, LwsBuilder, TestContext, on_shared_cluster, plugin_command,
-    wait_for,
+    unrelated_workload, wait_for,
 };
 use serde_json::{Value, json};
 
@@ -71,6 +71,14 @@ async fn check_history_and_undo(
     fails(ctx, "rollout undo demo --to-revision -1", "invalid value").await?;
     fails(ctx, "rollout undo demo missing", "not found").await?;
     succeeds(ctx, "rollout undo demo --to-revision 3", "unchanged").await?;
+    for (flag, note) in [
+        ("--dry-run", "dry run"),
+        ("--dry-run=server", "server dry run"),
+    ] {
+        let expected = format!("demo rolled back to revision 2 ({note})\n--- current\n");
+        let diff = succeeds(ctx, &format!("rollout undo {flag} demo"), &expected).await?;
+        assert!(diff.contains("app:2") && !diff.contains("app:1"), "{diff}");
+    }
     assert_eq!(spec(ctx, kind, "demo").await?, specs[2]);
 
     for (flag, number) in [("", 2), ("--to-revision 1", 1)] {
@@ -117,11 +125,17 @@ async fn names_and_selectors_find_both_kinds() -> Result<()> {
         fails(ctx, "logs llm 7", "group 7 not found").await?;
         fails(ctx, "logs llm 0 -c other", "choose from c").await?;
         fails(ctx, "logs llm -f --max-log-requests=1", "2 containers").await?;
+        let line = "logs llm --role decode -f --max-log-requests=0";
+        fails(ctx, line, "cannot follow 1 containers").await?;
+        fails(ctx, "logs llm --role x", "choose from decode, prefill").await?;
+        let offered = ctx.completions(&["logs", "llm", "--role", ""]).await?;
+        assert!(offered.starts_with("decode\nprefill\n"), "{offered}");
 
         for name in ["llm", "other"] {
             ctx.create_and_wait(LwsBuilder::new(name, 1, 1)).await?;
         }
         fails(ctx, "rollout restart llm", "use lws/llm or dset/llm").await?;
+        fails(ctx, "recover llm", "use lws/llm or dset/llm").await?;
         assert!(
             ctx.completions(&["logs", "dset/"])
                 .await?
@@ -149,6 +163,71 @@ async fn names_and_selectors_find_both_kinds() -> Result<()> {
         succeeds(ctx, "rollout restart -l a=b", expected).await?;
         assert_eq!(spec(ctx, Kind::Lws, "other").await?, before);
         Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn recover_finds_the_exhausted_group_of_a_ds() -> Result<()> {
+    for identity in ["Ordinal", "Hash"] {
+        let limit = json!({"maxGroupRestarts": 0});
+        let role = json!({"spec": {"groupIdentity": identity, "leaderWorkerTemplate": limit}});
+        on_shared_cluster(async |ctx| {
+            ctx.create_ds_and_wait(ds("llm").each_role(role.clone()))
+                .await?;
+            let child = ctx.state().children_of_role("llm", "decode")[0]
+                .name()
+                .to_owned();
+            ctx.wait_for_pods(&child, 1).await?;
+            let pods = ctx.state().pod_uids(&child);
+            let (leader, uid) = pods.first_key_value().context("no leader")?;
+            ctx.restart_container(leader, "c").await?;
+            ctx.wait_for("the group is exhausted", |state| {
+                state
+                    .find(Kind::Pod, leader)
+                    .is_some_and(|pod| pod.is_terminating())
+            })
+            .await?;
+
+            succeeds(ctx, "recover llm --role prefill", "no group").await?;
+            succeeds(ctx, "recover llm", &format!("of {child} is recovered")).await?;
+            ctx.wait_for("the exhausted leader is gone", |state| {
+                state.pods_of(&child).all(|pod| pod.uid() != uid.as_str())
+            })
+            .await
+        })
+        .await?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn version_reports_the_manager_if_it_is_found() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let client = concat!("Client Version: v", env!("CARGO_PKG_VERSION"), "\n");
+        let line = format!("version --system-namespace {}", ctx.namespace());
+        assert_eq!(succeeds(ctx, &line, "").await?, client);
+        // The manager runs as a local process, but the plugin reads its image from this.
+        ctx.create(unrelated_workload("Deployment", "lws-controller-manager"))
+            .await?;
+        succeeds(ctx, &line, "\nManager Version: 1.27\n").await?;
+        for flag in ["--client", "--context=missing"] {
+            assert_eq!(succeeds(ctx, &format!("{line} {flag}"), "").await?, client);
+        }
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn request_timeout_applies_unless_it_is_zero() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.create(LwsBuilder::new("demo", 0, 1)).await?;
+        for timeout in ["0", "60", "1m"] {
+            succeeds(ctx, &format!("status --request-timeout {timeout}"), "demo").await?;
+        }
+        fails(ctx, "status --request-timeout 1ns", "timed out after 1ns").await?;
+        fails(ctx, "status missing --request-timeout 60", "not found").await
     })
     .await
 }

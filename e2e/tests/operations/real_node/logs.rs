@@ -50,6 +50,18 @@ pub fn check(cluster: &Cluster, image: &str) -> Result<()> {
         logs(cluster, &[leaders, "-c", "side", "--tail=1"])?,
         "[log-0/side] last \u{fffd}\n[log-1/side] last \u{fffd}\n"
     );
+    for (flag, lines) in [
+        ("--since=1h", 4),
+        ("--since=0", 4),
+        ("--since-time=2000-01-01T00:00:00Z", 4),
+        ("--since-time=2200-01-01T00:00:00Z", 0),
+    ] {
+        let log = logs(cluster, &["1", flag])?;
+        assert_eq!(log.lines().count(), lines, "{flag}");
+    }
+    wait_for("every line is older than --since", || {
+        Ok(logs(cluster, &["1", "--since=500ms"])?.is_empty())
+    })?;
 
     let mut follow =
         BackgroundCommand::start(plugin_command(cluster)?.args(["logs", "log", "1", "-f"]))?;
