@@ -5,10 +5,12 @@ mod select;
 use std::collections::BTreeSet;
 use std::pin::pin;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use futures::channel::mpsc;
 use futures::{AsyncBufReadExt, StreamExt, TryStreamExt};
+use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::api::{Api, LogParams};
@@ -19,13 +21,14 @@ use self::select::{Filter, Source};
 use crate::cluster::{Cluster, Connection, Kind};
 use crate::names::{NameArg, ObjectName, parse_selector};
 use crate::output::{Colors, Style};
-use crate::{objects, output, watch};
+use crate::{duration, objects, output, watch};
 
 /// Arguments of `kubectl lws logs`.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:
   kubectl lws logs llm 1                    Print the logs of group 1
   kubectl lws logs llm 1 -f                 Follow them, even if the group is recreated
+  kubectl lws logs llm 1 --since 10m        Print those of the last 10 minutes
   kubectl lws logs llm -c vllm --tail 20    Print the last lines of one container in all groups
   kubectl lws logs dset/llm -l disaggregatedset.x-k8s.io/role=decode")]
 pub struct Arguments {
@@ -45,12 +48,53 @@ pub struct Arguments {
         value_parser = clap::value_parser!(i64).range(-1..)
     )]
     tail: i64,
+    /// Print only lines newer than a duration, such as 5s, 2m or 3h. Defaults to all lines.
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
+    since: Option<Duration>,
+    /// Print only lines after an RFC 3339 time, such as 2026-01-31T08:00:00Z.
+    #[arg(long, value_name = "TIME", conflicts_with = "since", value_parser = parse_time)]
+    since_time: Option<Timestamp>,
     /// Include a timestamp on each line.
     #[arg(long)]
     timestamps: bool,
     /// Maximum number of containers to follow.
     #[arg(long, value_name = "N", default_value_t = 100)]
     max_log_requests: usize,
+}
+
+/// Parses an RFC 3339 time. Like kubectl, it drops fractions of a second.
+fn parse_time(text: &str) -> Result<Timestamp, &'static str> {
+    text.parse::<Timestamp>()
+        .and_then(|time| Timestamp::from_second(time.as_second()))
+        .map_err(|_| "expected an RFC 3339 time such as 2026-01-31T08:00:00Z")
+}
+
+impl Arguments {
+    /// Returns the parameters for the log of `container`. `--tail` and `--since` apply only to the
+    /// initial containers, so that `--follow` misses no line of one that starts later.
+    fn log_params(&self, container: &str, is_initial: bool) -> LogParams {
+        let mut params = LogParams {
+            container: Some(container.to_owned()),
+            follow: self.follow,
+            previous: self.filter.previous,
+            since_time: self.since_time,
+            timestamps: self.timestamps,
+            ..LogParams::default()
+        };
+        if !is_initial {
+            return params;
+        }
+        if self.tail >= 0 {
+            params.tail_lines = Some(self.tail);
+        }
+        if let Some(since) = self.since
+            && !since.is_zero()
+        {
+            // The API accepts only whole seconds, and rejects 0.
+            params.since_seconds = i64::try_from(since.as_nanos().div_ceil(1_000_000_000)).ok();
+        }
+        params
+    }
 }
 
 /// Prints the selected logs. The exit code is 1 if any of them was unreadable.
@@ -136,7 +180,6 @@ impl Logs<'_> {
     }
 
     /// Streams the logs of the selected containers, including those that start or restart later.
-    /// `--tail` applies only to the `initial` ones.
     async fn follow(&self, initial: &[Source]) -> Result<()> {
         let Arguments {
             filter,
@@ -173,8 +216,8 @@ impl Logs<'_> {
 
     /// Prints one log and returns whether it was readable. An unreadable log is only a warning, so
     /// that a pending pod or an unreachable node does not hide the rest of the group.
-    async fn print(&self, source: &Source, with_tail: bool) -> Result<bool> {
-        let copied = self.copy(source, with_tail).await;
+    async fn print(&self, source: &Source, is_initial: bool) -> Result<bool> {
+        let copied = self.copy(source, is_initial).await;
         let Err(error) = copied.with_context(|| format!("cannot read the log of {source}")) else {
             return Ok(true);
         };
@@ -187,24 +230,12 @@ impl Logs<'_> {
         Ok(false)
     }
 
-    async fn copy(&self, source: &Source, with_tail: bool) -> Result<()> {
+    async fn copy(&self, source: &Source, is_initial: bool) -> Result<()> {
         ensure!(source.has_started, "the container has not started");
         let Self {
             cluster, arguments, ..
         } = self;
-        let tail_lines = if with_tail && arguments.tail >= 0 {
-            Some(arguments.tail)
-        } else {
-            None
-        };
-        let params = LogParams {
-            container: Some(source.container.clone()),
-            follow: arguments.follow,
-            previous: arguments.filter.previous,
-            tail_lines,
-            timestamps: arguments.timestamps,
-            ..LogParams::default()
-        };
+        let params = arguments.log_params(&source.container, is_initial);
         let pods: Api<Pod> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
         let mut log = pin!(pods.log_stream(&source.pod, &params).await?);
         // A long line wraps to the start of a row, where only the color tells it from a prefix.
@@ -250,7 +281,30 @@ fn without_colors(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use clap::{Args, Command, FromArgMatches};
+
     use super::*;
+
+    #[test]
+    fn flags_limit_the_lines_of_a_log() {
+        let time = Some("2026-01-01T08:00:00Z".parse::<Timestamp>().unwrap());
+        let since_time = "--since-time=2026-01-01T10:00:00.9+02:00";
+        for (flags, is_initial, expected) in [
+            ("--since=1h30m --tail=3", true, (Some(5400), None, Some(3))),
+            ("--since=1h30m --tail=3", false, (None, None, None)),
+            ("--since=1ms", true, (Some(1), None, None)),
+            ("--since=0s", true, (None, None, None)),
+            (since_time, true, (None, time, None)),
+            (since_time, false, (None, time, None)),
+        ] {
+            let line = ["logs", "llm"].into_iter().chain(flags.split(' '));
+            let matches = Arguments::augment_args(Command::new("logs")).get_matches_from(line);
+            let arguments = Arguments::from_arg_matches(&matches).unwrap();
+            let params = arguments.log_params("c", is_initial);
+            let limits = (params.since_seconds, params.since_time, params.tail_lines);
+            assert_eq!(limits, expected, "{flags}");
+        }
+    }
 
     #[test]
     fn log_cannot_forge_the_prefix_of_another_pod() {
