@@ -10,7 +10,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Result;
-use clap::{Command, FromArgMatches};
+use clap::{ArgMatches, Command, FromArgMatches};
 use clap_complete::{ArgValueCandidates, CompletionCandidate};
 use k8s_openapi::api::core::v1::Namespace;
 use kube::api::{Api, ListParams, PartialObjectMeta};
@@ -22,6 +22,8 @@ use lws_core::model::decode::Lenient;
 use serde::de::DeserializeOwned;
 
 use crate::cluster::{Cluster, Connection, Kind};
+use crate::members;
+use crate::names::NameArg;
 
 const NAME: &str = "kubectl_complete-lws";
 /// Keeps an unreachable cluster from freezing the shell.
@@ -34,18 +36,23 @@ pub fn is_requested(program: &OsStr) -> bool {
 
 /// Returns one line per candidate for the last argument, followed by a Cobra directive.
 pub fn lines(command: Command, args: Vec<OsString>) -> Result<String> {
-    let connection = parse_connection(command.clone(), &args);
+    let typed = parse_typed(command.clone(), &args);
     let last = args.len().saturating_sub(1);
     let dir = std::env::current_dir().ok();
-    let mut command = with_names(command, &connection);
+    let mut command = with_names(command, &typed);
     // Like kubectl, offer flags only after a dash.
     let is_flag = |word: &OsStr| word.to_string_lossy().starts_with('-');
     let begins_flag = args.last().is_some_and(|word| is_flag(word));
+    let flag = args
+        .last()
+        .map(|word| flag_prefix(word))
+        .unwrap_or_default();
     let mut found = clap_complete::engine::complete(&mut command, args, last, dir.as_deref())?;
     found.retain(|candidate| begins_flag || !is_flag(candidate.get_value()));
     let mut text = String::new();
     for candidate in found.iter().filter(|candidate| !candidate.is_hide_set()) {
-        text.push_str(&candidate.get_value().to_string_lossy());
+        let value = candidate.get_value().to_string_lossy();
+        text.push_str(value.strip_prefix(flag.as_str()).unwrap_or(&value));
         if let Some(help) = candidate.get_help() {
             text.push_str(&format!("\t{help}"));
         }
@@ -57,21 +64,46 @@ pub fn lines(command: Command, args: Vec<OsString>) -> Result<String> {
     Ok(text)
 }
 
-/// Extracts the connection flags from an incomplete command line.
-fn parse_connection(command: Command, args: &[OsString]) -> Connection {
-    command
-        .ignore_errors(true)
-        .try_get_matches_from(args)
-        .and_then(|matches| Connection::from_arg_matches(&matches))
-        .unwrap_or_default()
+/// Returns the `--flag=` at the start of `word`, or an empty string. kubectl's shell scripts keep
+/// that part of the word, so a candidate must not repeat it.
+fn flag_prefix(word: &OsStr) -> String {
+    match word.to_string_lossy().split_once('=') {
+        Some((flag, _)) if flag.starts_with('-') => format!("{flag}="),
+        Some(_) | None => String::new(),
+    }
 }
 
-/// Adds dynamic completion of object, namespace and context names.
-fn with_names(command: Command, connection: &Connection) -> Command {
+/// The arguments of an incomplete command line that determine the candidates.
+#[derive(Clone, Default)]
+struct Typed {
+    connection: Connection,
+    name: Option<NameArg>,
+}
+
+fn parse_typed(command: Command, args: &[OsString]) -> Typed {
+    let Ok(matches) = command.ignore_errors(true).try_get_matches_from(args) else {
+        return Typed::default();
+    };
+    Typed {
+        connection: Connection::from_arg_matches(&matches).unwrap_or_default(),
+        name: typed_name(&matches),
+    }
+}
+
+fn typed_name(matches: &ArgMatches) -> Option<NameArg> {
+    let (_, command) = matches.subcommand()?;
+    command.try_get_one::<NameArg>("name").ok()?.cloned()
+}
+
+/// Adds dynamic completion of object, role, namespace and context names.
+fn with_names(command: Command, typed: &Typed) -> Command {
     let command = command.mut_args(|argument| {
-        let connection = connection.clone();
+        let Typed { connection, name } = typed.clone();
         match argument.get_id().as_str() {
             "name" => argument.add(ArgValueCandidates::new(move || object_names(&connection))),
+            "role" => argument.add(ArgValueCandidates::new(move || {
+                roles(&connection, name.as_ref())
+            })),
             "namespace" | "system_namespace" => {
                 argument.add(ArgValueCandidates::new(move || namespaces(&connection)))
             }
@@ -79,7 +111,7 @@ fn with_names(command: Command, connection: &Connection) -> Command {
             _ => argument,
         }
     });
-    command.mut_subcommands(|command| with_names(command, connection))
+    command.mut_subcommands(|command| with_names(command, typed))
 }
 
 /// Offers `KIND/NAME` for every object, and `NAME` unless both kinds have an object of that name.
@@ -101,6 +133,20 @@ fn object_names(connection: &Connection) -> Vec<CompletionCandidate> {
         .collect()
 }
 
+/// Offers the roles and sub-roles of the DisaggregatedSet `name`.
+fn roles(connection: &Connection, name: Option<&NameArg>) -> Vec<CompletionCandidate> {
+    let Some(name) = name else {
+        return Vec::new();
+    };
+    let roles = read(async {
+        let cluster = connection.connect().await?;
+        let name = name.resolve(&cluster).await?;
+        let ds = cluster.api::<DisaggregatedSet>().get(&name.name).await?;
+        Ok(Vec::from_iter(members::role_names(&ds.object)))
+    });
+    roles.into_iter().map(CompletionCandidate::new).collect()
+}
+
 fn namespaces(connection: &Connection) -> Vec<CompletionCandidate> {
     let names = names::<Namespace>(connection, |cluster| Api::all(cluster.client));
     names.into_iter().map(CompletionCandidate::new).collect()
@@ -115,22 +161,30 @@ fn contexts() -> Vec<CompletionCandidate> {
         .collect()
 }
 
-/// Lists object names. Errors are ignored, because printing them would garble the prompt.
-#[tokio::main(flavor = "current_thread")]
-async fn names<K>(
+/// Lists object names.
+fn names<K>(
     connection: &Connection,
     api: fn(Cluster) -> Api<Lenient<PartialObjectMeta<K>>>,
 ) -> Vec<String>
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
 {
-    let listed = async {
+    read(async {
         let cluster = connection.connect().await?;
         let objects = api(cluster).list(&ListParams::default()).await?;
-        anyhow::Ok(objects.items)
-    };
-    match tokio::time::timeout(LIST_TIMEOUT, listed).await {
-        Ok(Ok(objects)) => objects.iter().map(|object| object.name_any()).collect(),
+        Ok(objects
+            .items
+            .iter()
+            .map(|object| object.name_any())
+            .collect())
+    })
+}
+
+/// Reads names from the cluster. Errors are ignored, because printing them would garble the prompt.
+#[tokio::main(flavor = "current_thread")]
+async fn read(names: impl Future<Output = Result<Vec<String>>>) -> Vec<String> {
+    match tokio::time::timeout(LIST_TIMEOUT, names).await {
+        Ok(Ok(names)) => names,
         Ok(Err(_)) | Err(_) => Vec::new(),
     }
 }

@@ -15,6 +15,7 @@ mod examples;
 mod fixtures;
 mod logs;
 mod manifest;
+mod members;
 mod names;
 mod objects;
 mod output;

@@ -12,16 +12,13 @@ use futures::channel::mpsc;
 use futures::{AsyncBufReadExt, StreamExt, TryStreamExt};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
-use kube::ResourceExt;
 use kube::api::{Api, LogParams};
-use lws_api::leaderworkerset::LeaderWorkerSet;
-use lws_api::names::label;
 
 use self::select::{Filter, Source};
-use crate::cluster::{Cluster, Connection, Kind};
+use crate::cluster::{Cluster, Connection};
 use crate::names::{NameArg, ObjectName, parse_selector};
 use crate::output::{Colors, Style};
-use crate::{duration, objects, output, watch};
+use crate::{duration, members, output, watch};
 
 /// Arguments of `kubectl lws logs`.
 #[derive(clap::Args)]
@@ -30,12 +27,15 @@ use crate::{duration, objects, output, watch};
   kubectl lws logs llm 1 -f                 Follow them, even if the group is recreated
   kubectl lws logs llm 1 --since 10m        Print those of the last 10 minutes
   kubectl lws logs llm -c vllm --tail 20    Print the last lines of one container in all groups
-  kubectl lws logs dset/llm -l disaggregatedset.x-k8s.io/role=decode")]
+  kubectl lws logs dset/llm --role decode   Print the logs of one role")]
 pub struct Arguments {
     /// NAME, lws/NAME or dset/NAME.
     name: NameArg,
     #[command(flatten)]
     filter: Filter,
+    /// Include only this ROLE or ROLE/SUB-ROLE of a DisaggregatedSet.
+    #[arg(long)]
+    role: Option<String>,
     /// Include only pods with these labels.
     #[arg(short = 'l', long, value_parser = parse_selector)]
     selector: Option<String>,
@@ -139,44 +139,11 @@ struct Logs<'a> {
 }
 
 impl Logs<'_> {
-    /// Lists the pods of the object's groups that match the label selector.
+    /// Lists the selected pods. It fails once the object is deleted, which ends `--follow`.
     async fn pods(&self) -> Result<Vec<Pod>> {
-        let Self {
-            cluster,
-            name,
-            arguments,
-            ..
-        } = self;
-        let (api, mut selector) = (cluster.api::<LeaderWorkerSet>(), name.selector());
-        let failed = || format!("cannot read {name}");
-        let owners = match name.kind {
-            Kind::LeaderWorkerSet => vec![api.get(&name.name).await.with_context(failed)?.object],
-            Kind::DisaggregatedSet => {
-                // This ends `--follow` once the DisaggregatedSet is deleted.
-                cluster
-                    .dynamic_api(name.kind)
-                    .get(&name.name)
-                    .await
-                    .with_context(failed)?;
-                cluster.list(&selector).await?
-            }
-        };
-        if let Some(labels) = &arguments.selector {
-            selector = format!("{selector},{labels}");
-        }
-        let mut pods = cluster
-            .list::<Pod>(&selector)
-            .await
-            .context("cannot list pods")?;
-        // Anyone can copy the labels, so each pod must also fit a group of its LeaderWorkerSet.
-        let mut members = Vec::new();
-        for lws in &owners {
-            let is_labeled =
-                |pod: &mut Pod| pod.labels().get(label::NAME) == lws.metadata.name.as_ref();
-            let labeled = pods.extract_if(.., is_labeled).collect();
-            members.extend(objects::members(lws, labeled));
-        }
-        Ok(members)
+        let role = self.arguments.role.as_deref();
+        let labels = self.arguments.selector.as_deref();
+        members::list(&self.cluster, &self.name, role, labels).await
     }
 
     /// Streams the logs of the selected containers, including those that start or restart later.
