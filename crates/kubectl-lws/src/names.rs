@@ -73,7 +73,7 @@ impl NameArg {
     /// Finds the object. Fails if it does not exist, or if the argument has no kind and matches
     /// both a LeaderWorkerSet and a DisaggregatedSet.
     pub async fn resolve(&self, cluster: &Cluster) -> Result<ObjectName> {
-        let found = self.resolve_preferring_lws(cluster).await?;
+        let found = self.find_first(cluster).await?;
         if self.kind.is_none() && found.kind == Kind::LeaderWorkerSet {
             let name = &self.name;
             match self.exists(cluster, Kind::DisaggregatedSet).await {
@@ -85,9 +85,8 @@ impl NameArg {
         Ok(found)
     }
 
-    /// Finds the object for a command that supports only LeaderWorkerSets. A DisaggregatedSet is
-    /// still returned, so that the command can explain what to do.
-    pub async fn resolve_preferring_lws(&self, cluster: &Cluster) -> Result<ObjectName> {
+    /// Finds the LeaderWorkerSet that the argument matches, or else the DisaggregatedSet.
+    async fn find_first(&self, cluster: &Cluster) -> Result<ObjectName> {
         let kinds = self.kind.map_or(Kind::ALL.to_vec(), |kind| vec![kind]);
         let (mut missing, mut denied) = (Vec::new(), None);
         let failed = || format!("cannot read {}", self.name);

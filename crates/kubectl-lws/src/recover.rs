@@ -4,65 +4,60 @@
 
 use std::process::ExitCode;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::api::Patch;
-use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::label;
 use lws_core::model::{Meta, state};
 use serde_json::{Value, json};
 
-use crate::cluster::{Connection, Kind};
+use crate::cluster::Connection;
 use crate::names::NameArg;
-use crate::objects;
-use crate::output;
 use crate::update::WriteOptions;
+use crate::{members, objects, output};
 
 /// Arguments of `kubectl lws recover`.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:
-  kubectl lws recover llm        Recover all groups that exceeded maxGroupRestarts
-  kubectl lws recover llm 1      Recover only group 1
+  kubectl lws recover llm                       Recover all groups that exceeded maxGroupRestarts
+  kubectl lws recover llm 1                     Recover only group 1
+  kubectl lws recover dset/llm --role decode    Recover those of one role
 
 Recovery resets the restart count and removes the failed pods, so inspect them first.")]
 pub struct Arguments {
-    /// NAME or lws/NAME.
+    /// NAME, lws/NAME or dset/NAME.
     name: NameArg,
     /// Group index or key as shown by `kubectl lws status`, or the name of the leader pod.
     group: Option<String>,
+    /// Recover only groups of this ROLE or ROLE/SUB-ROLE of a DisaggregatedSet.
+    #[arg(long)]
+    role: Option<String>,
     #[command(flatten)]
     write: WriteOptions,
 }
 
 /// Requests the recovery of the named group, or of all exhausted groups.
 pub async fn run(connection: &Connection, arguments: &Arguments) -> Result<ExitCode> {
-    let Arguments { name, group, write } = arguments;
+    let Arguments {
+        name,
+        group,
+        role,
+        write,
+    } = arguments;
     let cluster = connection.connect().await?;
-    let name = name.resolve_preferring_lws(&cluster).await?;
-    if name.kind == Kind::DisaggregatedSet {
-        bail!(
-            "specify the LeaderWorkerSet of the role: kubectl get lws -l {} -n {}",
-            name.selector(),
-            cluster.namespace
-        );
-    }
-    let pods = cluster.api::<Pod>();
-    let selector = format!("{}={},{}=0", label::NAME, name.name, label::WORKER_INDEX);
-    let leaders = cluster
-        .list::<Pod>(&selector)
-        .await
-        .context("cannot list leader pods")?;
-    let lws = cluster
-        .api::<LeaderWorkerSet>()
-        .get(&name.name)
-        .await
-        .with_context(|| format!("cannot read {name}"))?;
-    let leaders = objects::members(&lws.object, leaders);
+    let name = name.resolve(&cluster).await?;
+    let only_leaders = format!("{}=0", label::WORKER_INDEX);
+    let leaders = members::list(&cluster, &name, role.as_deref(), Some(&only_leaders)).await?;
     let selected = select_leaders(&leaders, group.as_deref()).map_err(anyhow::Error::msg)?;
     if selected.is_empty() {
-        output::print_line(&format!("no group of {} needs recovery", name.name))?;
+        let scope = match role {
+            Some(role) => format!("role {role} of {}", name.name),
+            None => name.name.clone(),
+        };
+        output::print_line(&format!("no group of {scope} needs recovery"))?;
     }
+    let pods = cluster.api::<Pod>();
     for leader in selected {
         let patch = Patch::Merge(recovery_patch(leader));
         pods.patch(&leader.name_any(), &write.patch_params(), &patch)
@@ -70,8 +65,8 @@ pub async fn run(connection: &Connection, arguments: &Arguments) -> Result<ExitC
             .context("cannot annotate the leader pod")?;
         output::print_line(&format!(
             "group {} of {} is recovered",
-            group_index(leader),
-            name.name
+            label_value(leader, label::GROUP_INDEX),
+            label_value(leader, label::NAME)
         ))?;
     }
     Ok(ExitCode::SUCCESS)
@@ -80,30 +75,41 @@ pub async fn run(connection: &Connection, arguments: &Arguments) -> Result<ExitC
 /// Selects the leader pods to annotate.
 ///
 /// # Errors
-/// Fails if `group` does not exist or has not exhausted its restart limit.
+/// Fails unless `group` matches exactly one exhausted group. In a DisaggregatedSet, every role,
+/// slice and revision has its own group 0.
 pub fn select_leaders<'a>(leaders: &'a [Pod], group: Option<&str>) -> Result<Vec<&'a Pod>, String> {
     let is_exhausted = |leader: &&Pod| state::is_exhausted(&Meta::filtered(&leader.metadata));
     let Some(group) = group else {
         return Ok(leaders.iter().filter(is_exhausted).collect());
     };
-    let is_match = |leader: &&Pod| objects::is_in_group(leader, group);
-    let Some(leader) = leaders.iter().find(is_match) else {
-        return Err(format!("group {group} not found"));
-    };
-    if !is_exhausted(&leader) {
-        let name = leader.name_any();
-        return Err(format!(
-            "the restart limit of group {group} is not exhausted; to recreate the group, delete its leader pod {name}"
-        ));
+    let (exhausted, others): (Vec<&Pod>, Vec<&Pod>) = leaders
+        .iter()
+        .filter(|leader| objects::is_in_group(leader, group))
+        .partition(is_exhausted);
+    match (exhausted.as_slice(), others.as_slice()) {
+        ([leader], _) => Ok(vec![*leader]),
+        ([], []) => Err(format!("group {group} not found")),
+        ([], [leader]) => Err(format!(
+            "the restart limit of group {group} is not exhausted; to recreate the group, delete its leader pod {}",
+            leader.name_any()
+        )),
+        ([], _) => Err(format!(
+            "no group {group} has exhausted its restart limit; their leader pods are {}",
+            names(&others)
+        )),
+        _ => Err(format!(
+            "group {group} is ambiguous; name one of these leader pods instead: {}",
+            names(&exhausted)
+        )),
     }
-    Ok(vec![leader])
 }
 
-fn group_index(leader: &Pod) -> &str {
-    leader
-        .labels()
-        .get(label::GROUP_INDEX)
-        .map_or("", String::as_str)
+fn names(leaders: &[&Pod]) -> String {
+    Vec::from_iter(leaders.iter().copied().map(Pod::name_any)).join(", ")
+}
+
+fn label_value<'a>(leader: &'a Pod, key: &str) -> &'a str {
+    leader.labels().get(key).map_or("", String::as_str)
 }
 
 /// Builds the patch. The UID makes it fail on a replacement pod with the same name.
@@ -162,6 +168,26 @@ mod tests {
                 found,
                 "{group}"
             );
+        }
+    }
+
+    #[test]
+    fn index_that_several_roles_share_must_match_one_exhausted_group() {
+        for (exhausted, group, expected) in [
+            ([false, true], "0", Ok("decode-0")),
+            ([true, true], "decode-0", Ok("decode-0")),
+            ([true, true], "0", Err("instead: prefill-0, decode-0")),
+            ([false, false], "0", Err("no group 0 has exhausted")),
+            ([false, true], "prefill-0", Err("is not exhausted")),
+        ] {
+            let mut leaders = exhausted.map(|exhausted| leader("0", exhausted));
+            leaders[0].metadata.name = Some("prefill-0".to_owned());
+            leaders[1].metadata.name = Some("decode-0".to_owned());
+            let selected = select_leaders(&leaders, Some(group));
+            match expected {
+                Ok(name) => assert_eq!(names(&selected.unwrap()), name),
+                Err(part) => assert!(selected.unwrap_err().contains(part), "{part}"),
+            }
         }
     }
 
