@@ -26,7 +26,7 @@ use self::pause::PauseState;
 use crate::cluster::{Cluster, Connection, Kind};
 use crate::names::{self, ObjectName, Selection};
 use crate::output::{self, Colors};
-use crate::update::{Update, WriteOptions, update};
+use crate::update::{DryRun, Update, WriteOptions, update};
 use crate::{duration, objects, watch};
 
 /// How long the status may report more ready groups than the pods show before it counts as stale.
@@ -38,6 +38,7 @@ const STALE_AFTER: Duration = Duration::from_secs(5);
   kubectl lws rollout status llm --timeout 10m
   kubectl lws rollout history llm
   kubectl lws rollout undo dset/llm
+  kubectl lws rollout undo llm --dry-run=server
   kubectl lws rollout restart -l app=llm
   kubectl lws rollout pause llm
   kubectl lws rollout resume llm")]
@@ -70,6 +71,12 @@ pub enum Command {
             value_parser = clap::value_parser!(i64).range(0..)
         )]
         to_revision: i64,
+        /// Show the change without making it. Without a value, it means client.
+        #[arg(
+            long, value_name = "STRATEGY", value_enum, default_value_t,
+            num_args = 0..=1, require_equals = true, default_missing_value = "client"
+        )]
+        dry_run: DryRun,
     },
     /// Recreate all groups, following the rollout strategy.
     Restart {
@@ -121,18 +128,24 @@ pub async fn run(connection: &Connection, command: &Command, colors: Colors) -> 
             selection,
             write,
             to_revision,
+            dry_run,
         } => {
-            let plan =
-                async |name: &ObjectName| history::fetch(cluster, name).await?.undo(*to_revision);
-            update(cluster, selection, write, "roll back", plan).await?;
+            let plan = async |name: &ObjectName| {
+                let history = history::fetch(cluster, name).await?;
+                match dry_run {
+                    DryRun::None => history.undo(*to_revision),
+                    DryRun::Client | DryRun::Server => history.undo_with_diff(*to_revision, colors),
+                }
+            };
+            update(cluster, selection, write, *dry_run, "roll back", plan).await?;
         }
         Command::Restart { selection, write } => {
             let plan = async |name: &ObjectName| plan_restart(cluster, name).await;
-            update(cluster, selection, write, "restart", plan).await?;
+            update(cluster, selection, write, DryRun::None, "restart", plan).await?;
         }
         Command::Pause { selection, write } => {
             let plan = async |name: &ObjectName| PauseState::fetch(cluster, name).await?.pause();
-            update(cluster, selection, write, "pause", plan).await?;
+            update(cluster, selection, write, DryRun::None, "pause", plan).await?;
         }
         Command::Resume {
             selection,
@@ -142,7 +155,7 @@ pub async fn run(connection: &Connection, command: &Command, colors: Colors) -> 
             let plan = async |name: &ObjectName| {
                 PauseState::fetch(cluster, name).await?.resume(*partition)
             };
-            update(cluster, selection, write, "resume", plan).await?;
+            update(cluster, selection, write, DryRun::None, "resume", plan).await?;
         }
     }
     Ok(ExitCode::SUCCESS)
@@ -379,6 +392,7 @@ async fn plan_restart(cluster: &Cluster, name: &ObjectName) -> Result<Update> {
     Ok(Update {
         patch: Some(Patch::Merge(patch)),
         summary: "restarted".to_owned(),
+        details: String::new(),
     })
 }
 

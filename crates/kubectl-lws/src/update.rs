@@ -18,6 +18,33 @@ pub struct Update {
     pub patch: Option<Patch<Value>>,
     /// The result to print after the object's name, such as "restarted".
     pub summary: String,
+    /// Lines to print below the summary, such as the diff of a dry run.
+    pub details: String,
+}
+
+/// The value of `--dry-run`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
+pub enum DryRun {
+    /// Make the change.
+    #[default]
+    #[value(alias = "false")]
+    None,
+    /// Print the change without sending it.
+    #[value(alias = "true")]
+    Client,
+    /// Also have the API server check the change, without storing it.
+    Server,
+}
+
+impl DryRun {
+    /// Returns what kubectl appends to the result of a command.
+    fn suffix(self) -> &'static str {
+        match self {
+            Self::None => "",
+            Self::Client => " (dry run)",
+            Self::Server => " (server dry run)",
+        }
+    }
 }
 
 /// The flags of every command that writes.
@@ -44,6 +71,7 @@ pub async fn update(
     cluster: &Cluster,
     selection: &Selection,
     write: &WriteOptions,
+    dry_run: DryRun,
     verb: &str,
     plan: impl AsyncFn(&ObjectName) -> Result<Update>,
 ) -> Result<()> {
@@ -52,31 +80,37 @@ pub async fn update(
     for name in selection.resolve(cluster, &Kind::ALL).await? {
         updates.push((plan(&name).await.with_context(|| failed(&name))?, name));
     }
-    // The first update needs no dry run: if it is denied, nothing has been changed yet.
-    let dry_run = write.patch_params().dry_run();
-    for (update, name) in updates.iter().skip(1) {
-        apply(cluster, name, update.clone(), &dry_run, &plan)
-            .await
-            .with_context(|| failed(name))?;
+    let (store, check) = (write.patch_params(), write.patch_params().dry_run());
+    if dry_run == DryRun::None {
+        // The first update needs no check: if it is denied, nothing has been changed yet.
+        for (update, name) in updates.iter().skip(1) {
+            apply(cluster, name, update.clone(), &check, &plan)
+                .await
+                .with_context(|| failed(name))?;
+        }
     }
     for (update, name) in updates {
-        let summary = apply(cluster, &name, update, &write.patch_params(), &plan)
-            .await
-            .with_context(|| failed(&name))?;
-        let kind = name.kind.to_string().to_lowercase();
-        output::print_line(&format!("{kind}/{} {summary}", name.name))?;
+        let applied = match dry_run {
+            DryRun::None => apply(cluster, &name, update, &store, &plan).await,
+            DryRun::Server => apply(cluster, &name, update, &check, &plan).await,
+            DryRun::Client => Ok(update),
+        };
+        let update = applied.with_context(|| failed(&name))?;
+        let (kind, suffix) = (name.kind.to_string().to_lowercase(), dry_run.suffix());
+        output::print_line(&format!("{kind}/{} {}{suffix}", name.name, update.summary))?;
+        output::print(&update.details)?;
     }
     Ok(())
 }
 
-/// Applies an update, planning it again after a conflict, and returns its summary.
+/// Applies an update, planning it again after a conflict, and returns the last plan.
 async fn apply(
     cluster: &Cluster,
     name: &ObjectName,
     mut update: Update,
     params: &PatchParams,
     plan: &impl AsyncFn(&ObjectName) -> Result<Update>,
-) -> Result<String> {
+) -> Result<Update> {
     let (api, mut retries) = (cluster.dynamic_api(name.kind), 0);
     while let Some(patch) = update.patch.take() {
         match api.patch(&name.name, params, &patch).await {
@@ -88,5 +122,5 @@ async fn apply(
             Err(error) => return Err(error.into()),
         }
     }
-    Ok(update.summary)
+    Ok(update)
 }

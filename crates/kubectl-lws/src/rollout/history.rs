@@ -89,14 +89,7 @@ pub async fn run(cluster: &Cluster, arguments: &Arguments, colors: Colors) -> Re
 impl History {
     /// Plans a rollback to revision `number`, or to the previous revision if it is 0.
     pub fn undo(&self, number: i64) -> Result<Update> {
-        let entry = match number {
-            0 => self
-                .entries
-                .iter()
-                .rfind(|entry| !entry.is_current)
-                .with_context(|| format!("there is no previous revision; {LIMIT_HINT}"))?,
-            number => self.find(number)?,
-        };
+        let entry = self.undo_target(number)?;
         let number = entry.revision;
         if entry.is_current {
             let mut summary = format!("unchanged: revision {number} is already current");
@@ -106,6 +99,7 @@ impl History {
             return Ok(Update {
                 patch: None,
                 summary,
+                details: String::new(),
             });
         }
         let patch = Some(entry.undo.clone().map_err(anyhow::Error::msg)?);
@@ -119,7 +113,31 @@ impl History {
                 self.partition
             );
         }
-        Ok(Update { patch, summary })
+        Ok(Update {
+            patch,
+            summary,
+            details: String::new(),
+        })
+    }
+
+    /// Plans a rollback like [`Self::undo`], and shows how it changes the templates.
+    pub fn undo_with_diff(&self, number: i64, colors: Colors) -> Result<Update> {
+        let mut update = self.undo(number)?;
+        if update.patch.is_some() {
+            let target = self.undo_target(number)?.revision;
+            update.details = self.diff(None, Some(target), colors)?;
+        }
+        Ok(update)
+    }
+
+    fn undo_target(&self, number: i64) -> Result<&Entry> {
+        if number != 0 {
+            return self.find(number);
+        }
+        self.entries
+            .iter()
+            .rfind(|entry| !entry.is_current)
+            .with_context(|| format!("there is no previous revision; {LIMIT_HINT}"))
     }
 
     fn find(&self, number: i64) -> Result<&Entry> {
@@ -148,7 +166,7 @@ impl History {
 
     fn render(&self, arguments: &Arguments, colors: Colors) -> Result<String> {
         match (arguments.diff, arguments.revision) {
-            (Some(from), to) => self.diff(from, to, colors),
+            (Some(from), to) => self.diff(Some(from), to, colors),
             (None, Some(number)) => {
                 let templates = self.templates(Some(number))?;
                 let yaml = output::yaml(&templates)?;
@@ -176,16 +194,20 @@ impl History {
         table.render(colors)
     }
 
-    fn diff(&self, from: i64, to: Option<i64>, colors: Colors) -> Result<String> {
-        let old = serde_saphyr::to_string(&self.templates(Some(from))?)?;
+    /// Compares two revisions. `None` stands for the current spec.
+    fn diff(&self, from: Option<i64>, to: Option<i64>, colors: Colors) -> Result<String> {
+        let old = serde_saphyr::to_string(&self.templates(from)?)?;
         let new = serde_saphyr::to_string(&self.templates(to)?)?;
         if old == new {
             return Ok("No differences.\n".to_owned());
         }
-        let to = to.map_or("current".to_owned(), |number| format!("revision {number}"));
+        let title = |number: Option<i64>| match number {
+            Some(number) => format!("revision {number}"),
+            None => "current".to_owned(),
+        };
         let diff = TextDiff::from_lines(&old, &new)
             .unified_diff()
-            .header(&format!("revision {from}"), &to)
+            .header(&title(from), &title(to))
             .to_string();
         let lines = diff.lines().map(|line| {
             let style = match line.chars().next() {
@@ -261,6 +283,19 @@ mod tests {
     }
 
     #[test]
+    fn dry_run_of_undo_shows_the_change_from_the_current_spec() {
+        let history = history(&[1, 2, 3], 3);
+        let details = |number| {
+            let update = history.undo_with_diff(number, Colors::default());
+            update.unwrap().details
+        };
+        let diff =
+            "--- current\n+++ revision 2\n@@ -1,2 +1,2 @@\n-image: v3\n+image: v2\n size: 2\n";
+        assert_eq!(details(0), diff);
+        assert_eq!(details(3), "");
+    }
+
+    #[test]
     fn undo_explains_a_missing_revision() {
         let error = |numbers: &[i64], requested| {
             history(numbers, 4).undo(requested).unwrap_err().to_string()
@@ -296,7 +331,7 @@ mod tests {
         let mut history = history(&[1], 2);
         history.entries[0].templates = Ok(json!({"decode": role("v1"), "prefill": role("v1")}));
         history.live = json!({"decode": role("v1"), "prefill": role("v2")});
-        let diff = history.diff(1, None, Colors::default()).unwrap();
+        let diff = history.diff(Some(1), None, Colors::default()).unwrap();
         assert!(diff.contains(" @@ prefill:\n"), "{diff}");
     }
 
@@ -310,14 +345,17 @@ mod tests {
         assert_eq!(history.table(colors), table);
         let diff =
             "--- revision 1\n+++ current\n@@ -1,2 +1,2 @@\n-image: v1\n+image: v3\n size: 2\n";
-        assert_eq!(history.diff(1, None, colors).unwrap(), diff);
+        assert_eq!(history.diff(Some(1), None, colors).unwrap(), diff);
         assert!(
             history
-                .diff(1, Some(2), colors)
+                .diff(Some(1), Some(2), colors)
                 .unwrap()
                 .contains("+image: v2")
         );
-        assert_eq!(history.diff(3, None, colors).unwrap(), "No differences.\n");
-        assert!(history.diff(1, Some(9), colors).is_err());
+        assert_eq!(
+            history.diff(Some(3), None, colors).unwrap(),
+            "No differences.\n"
+        );
+        assert!(history.diff(Some(1), Some(9), colors).is_err());
     }
 }

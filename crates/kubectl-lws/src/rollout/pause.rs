@@ -136,6 +136,7 @@ impl PauseState {
         Update {
             patch: Some(Patch::Merge(patch)),
             summary,
+            details: String::new(),
         }
     }
 }
