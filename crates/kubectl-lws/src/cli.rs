@@ -9,7 +9,7 @@ use clap_complete::Shell;
 
 use crate::cluster::Connection;
 use crate::output::{self, Colors};
-use crate::{completion, doctor, logs, preview, recover, rollout, status, validate};
+use crate::{completion, doctor, logs, preview, recover, rollout, status, validate, version};
 
 const EXAMPLES: &str = "Examples:
   kubectl lws status llm               Show groups and pods, and why they are not ready
@@ -48,6 +48,8 @@ enum Command {
     Validate(validate::Arguments),
     /// Check the installation in the cluster.
     Doctor(doctor::Arguments),
+    /// Print the versions of the plugin and the manager.
+    Version(version::Arguments),
     /// Print a shell completion script.
     Completion(Completion),
 }
@@ -113,6 +115,7 @@ async fn execute(arguments: Arguments) -> Result<ExitCode> {
         Command::Recover(arguments) => recover::run(&connection, &arguments).await,
         Command::Validate(arguments) => validate::run(&arguments),
         Command::Doctor(arguments) => doctor::run(&connection, &arguments, colors).await,
+        Command::Version(arguments) => version::run(&connection, &arguments).await,
         Command::Completion(Completion { shell }) => {
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut Arguments::command(), "kubectl-lws", &mut script);

@@ -24,6 +24,7 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 
+pub use self::installation::manager;
 use self::outcome::{Check, CheckStatus};
 use crate::cluster::Connection;
 use crate::output::{self, Cell, Colors, Format, Style, Table};

@@ -27,6 +27,7 @@ pub mod schema;
 mod status;
 mod update;
 mod validate;
+mod version;
 mod watch;
 
 pub use cli::run;

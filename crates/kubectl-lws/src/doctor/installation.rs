@@ -146,7 +146,7 @@ pub async fn gather(cluster: &Cluster, namespace: &str) -> Installation {
 
 /// Finds the manager's Deployment. Its name depends on the Helm release, but that of the Secret
 /// which it mounts does not.
-async fn manager(client: &Client, namespace: &str) -> Lookup<Deployment> {
+pub async fn manager(client: &Client, namespace: &str) -> Lookup<Deployment> {
     if let Some(manager) = get(&Api::namespaced(client.clone(), namespace), DEPLOYMENT).await? {
         return Ok(Some(manager));
     }
