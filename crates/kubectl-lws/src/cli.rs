@@ -193,6 +193,7 @@ mod tests {
             "kubectl-lws rollout restart llm --as=",
             "kubectl-lws logs llm -f -p",
             "kubectl-lws logs llm --tail -2",
+            "kubectl-lws recover dset/llm --role decode/long",
             "kubectl-lws logs llm --since 5",
             "kubectl-lws logs llm --since-time 2026-01-01",
             "kubectl-lws logs llm --since 1h --since-time 2026-01-01T00:00:00Z",

@@ -102,6 +102,11 @@ fn with_names(command: Command, typed: &Typed) -> Command {
         match argument.get_id().as_str() {
             "name" => argument.add(ArgValueCandidates::new(move || object_names(&connection))),
             "role" => argument.add(ArgValueCandidates::new(move || {
+                let mut roles = roles(&connection, name.as_ref());
+                roles.retain(|role| !role.get_value().to_string_lossy().contains('/'));
+                roles
+            })),
+            "role_or_sub_role" => argument.add(ArgValueCandidates::new(move || {
                 roles(&connection, name.as_ref())
             })),
             "namespace" | "system_namespace" => {

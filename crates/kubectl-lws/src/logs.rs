@@ -34,7 +34,7 @@ pub struct Arguments {
     #[command(flatten)]
     filter: Filter,
     /// Include only this ROLE or ROLE/SUB-ROLE of a DisaggregatedSet.
-    #[arg(long)]
+    #[arg(id = "role_or_sub_role", long = "role", value_name = "ROLE")]
     role: Option<String>,
     /// Include only pods with these labels.
     #[arg(short = 'l', long, value_parser = parse_selector)]

@@ -30,11 +30,21 @@ pub struct Arguments {
     name: NameArg,
     /// Group index or key as shown by `kubectl lws status`, or the name of the leader pod.
     group: Option<String>,
-    /// Recover only groups of this ROLE or ROLE/SUB-ROLE of a DisaggregatedSet.
-    #[arg(long)]
+    /// Recover only groups of this role of a DisaggregatedSet.
+    #[arg(long, value_parser = parse_role)]
     role: Option<String>,
     #[command(flatten)]
     write: WriteOptions,
+}
+
+/// Rejects a sub-role. An exhausted group is terminating, so it may have lost that label.
+fn parse_role(text: &str) -> Result<String, String> {
+    match text.split_once('/') {
+        Some((role, _)) => Err(format!(
+            "groups cannot be recovered by sub-role; use --role {role}"
+        )),
+        None => Ok(text.to_owned()),
+    }
 }
 
 /// Requests the recovery of the named group, or of all exhausted groups.
