@@ -2,6 +2,8 @@
 # their Service and the certificates have fixed names, so a cluster can have only one installation.
 nameOverride: ""
 fullnameOverride: ""
+# Labels for every object and pod of the release. They must not change the chart's own labels.
+commonLabels: {}
 
 # Creates the metrics Service, a ServiceMonitor and a Role. Requires the Prometheus Operator.
 enablePrometheus: false
@@ -28,6 +30,10 @@ enableCertManager: false
 
 # All replicas serve webhooks. Only the elected leader reconciles.
 replicaCount: 2
+deploymentAnnotations: {}
+# The Deployment's strategy. With hostNetwork, it defaults to maxSurge: 0 and maxUnavailable: 1.
+strategy: {}
+revisionHistoryLimit: null
 # The manager's PodDisruptionBudget. Applies only if replicaCount is greater than 1.
 pdb:
   enabled: true
@@ -52,6 +58,8 @@ image:
     digest: ""
     pullPolicy: IfNotPresent
 
+# They must not change the labels of the Deployment's selector.
+podLabels: {}
 podAnnotations: {}
 podSecurityContext:
   runAsNonRoot: true
@@ -64,6 +72,8 @@ securityContext:
   seccompProfile:
     type: RuntimeDefault
 serviceAccount:
+  # If false, the ServiceAccount must exist. The chart still grants it the manager's permissions.
+  create: true
   # Defaults to the name of the Deployment.
   name: ""
   annotations: {}
@@ -71,7 +81,7 @@ serviceAccount:
 service:
   # Type of the metrics Service.
   type: ClusterIP
-  # Container port of the webhooks, which is informational. They listen on config.webhook.port.
+  # The port on which the manager serves the webhooks.
   port: 9443
 webhook:
   # Does not apply to the eviction webhook, whose timeout is 5 seconds.
@@ -86,6 +96,12 @@ rbac:
   aggregateToEdit: true
   # Grants the permissions for Workloads and PodGroups even if schedulerProvider is not kubernetes.
   gangScheduling: true
+
+# For clusters whose API server cannot reach the pod network. See "Host network" in README.md.
+hostNetwork: false
+# Defaults to ClusterFirstWithHostNet with hostNetwork.
+dnsPolicy: ""
+dnsConfig: {}
 
 # Restricts ingress to the manager. Both lists contain NetworkPolicy peers.
 networkPolicy:
@@ -108,12 +124,18 @@ nodeSelector: {}
 tolerations: []
 # Defaults to a preferred anti-affinity that spreads the replicas over nodes.
 affinity: {}
+# A constraint without a labelSelector selects the manager's pods.
+topologySpreadConstraints: []
 
 # Log verbosity. Level 2 logs the actions of each reconcile.
 logLevel: 2
 # Additional command-line arguments for the manager. Set feature gates in featureGates, which also
 # adjusts the permissions and webhooks.
 extraArgs: []
+# For example, [{name: HTTPS_PROXY, value: "http://proxy:3128"}].
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
 
 # Set schedulerProvider to volcano or kubernetes to enable gang scheduling.
 gangSchedulingManagement: {}
@@ -126,5 +148,6 @@ computeDomainManagement:
 # - ClaimDeletion: false removes the permission to delete PersistentVolumeClaims.
 featureGates: {}
 # Merged into the generated configuration file. Fields set here take precedence over all other
-# values but enableCertManager.
-config: {}
+# values but enableCertManager. It has no default, so that the chart can reject an empty `config:`.
+# config:
+#   clientConnection: {qps: 1000}

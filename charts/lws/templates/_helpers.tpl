@@ -1,3 +1,8 @@
+{{- /*
+Any value can be absent: `null` removes its default, and `helm upgrade --reuse-values` replaces
+values.yaml with that of the installed chart. So the templates repeat the defaults that they need.
+*/}}
+
 {{- define "lws.name" -}}
 {{- default .Chart.Name .Values.nameOverride | trunc 63 | trimSuffix "-" }}
 {{- end }}
@@ -19,6 +24,14 @@
 {{- end }}
 
 {{- define "lws.labels" -}}
+{{- include "lws.chartLabels" . }}
+{{- $own := merge (include "lws.chartLabels" . | fromYaml) (include "lws.selectorLabels" . | fromYaml) }}
+{{- with include "lws.addedLabels" (list . "commonLabels" $own) | fromJson }}
+{{ toYaml . }}
+{{- end }}
+{{- end }}
+
+{{- define "lws.chartLabels" -}}
 helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | trunc 63 | trimSuffix "-" }}
 app.kubernetes.io/name: {{ include "lws.name" . }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
@@ -31,7 +44,55 @@ app.kubernetes.io/name: {{ include "lws.name" . }}
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 
+{{- /*
+Takes the root context, the name of a value with labels, and the labels that the chart sets in the
+same place. Returns the other labels of that value as JSON, and fails if it changes one of those.
+*/}}
+{{- define "lws.addedLabels" -}}
+{{- $name := index . 1 }}
+{{- $labels := include "lws.strings" (index (first .).Values $name) | fromJson }}
+{{- range $label, $value := last . }}
+{{- if ne (dig $label $value $labels) $value }}
+{{- fail (printf "%s must not change the label %s, which the chart sets to %q" $name $label $value) }}
+{{- end }}
+{{- $_ := unset $labels $label }}
+{{- end }}
+{{- toJson $labels }}
+{{- end }}
+
+{{- /* Converts a number or a boolean, which --set makes of text such as 1 or true, to a string. */}}
+{{- define "lws.string" -}}
+{{- ternary . (toJson .) (kindIs "string" .) }}
+{{- end }}
+
+{{- /* Returns labels or annotations as JSON, with strings for values and without the null ones. */}}
+{{- define "lws.strings" -}}
+{{- $strings := dict }}
+{{- range $key, $value := . }}
+{{- if not (kindIs "invalid" $value) }}
+{{- $_ := set $strings $key (include "lws.string" $value) }}
+{{- end }}
+{{- end }}
+{{- toJson $strings }}
+{{- end }}
+
+{{- /* Returns a map as JSON, without the nulls that Helm keeps if they remove no default. */}}
+{{- define "lws.withoutNulls" -}}
+{{- $kept := dict }}
+{{- range $key, $value := . }}
+{{- if kindIs "map" $value }}
+{{- $_ := set $kept $key (include "lws.withoutNulls" $value | fromJson) }}
+{{- else if not (kindIs "invalid" $value) }}
+{{- $_ := set $kept $key $value }}
+{{- end }}
+{{- end }}
+{{- toJson $kept }}
+{{- end }}
+
 {{- define "lws.config" -}}
+{{- if and (hasKey .Values "config") (not (kindIs "map" .Values.config)) }}
+{{- fail "config must be a map; if you pass a saved configuration, check that it is not empty" }}
+{{- end }}
 {{- $config := dict
   "apiVersion" "config.lws.x-k8s.io/v1"
   "kind" "Configuration"
@@ -43,34 +104,37 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- $_ := set $config.leaderElection $field $value }}
 {{- end }}
 {{- end }}
-{{- with .Values.gangSchedulingManagement }}
-{{- $_ := set $config "gangSchedulingManagement" (deepCopy .) }}
+{{- $port := (.Values.service).port | default 9443 | int }}
+{{- if ne $port 9443 }}
+{{- $_ := set $config "webhook" (dict "port" $port) }}
 {{- end }}
-{{- with .Values.featureGates }}
-{{- $_ := set $config "featureGates" (deepCopy .) }}
+{{- with (.Values.gangSchedulingManagement).schedulerProvider }}
+{{- $_ := set $config "gangSchedulingManagement" (dict "schedulerProvider" .) }}
 {{- end }}
-{{- if not (kindIs "map" .Values.config) }}
-{{- fail "config must be a map; if you pass a saved configuration, check that it is not empty" }}
+{{- with include "lws.withoutNulls" .Values.featureGates | fromJson }}
+{{- $_ := set $config "featureGates" . }}
 {{- end }}
-{{- $config = mergeOverwrite $config (deepCopy .Values.config) }}
+{{- $config = mergeOverwrite $config (include "lws.withoutNulls" .Values.config | fromJson) }}
 {{- /* Otherwise, cert-manager and the manager would both write the Secret. */}}
 {{- if .Values.enableCertManager }}
 {{- $_ := set $config.internalCertManagement "enable" false }}
 {{- end }}
-{{- range $gate, $value := $config.featureGates }}
-{{- if kindIs "string" $value }}
-{{- fail (printf "featureGates.%s must be a boolean; use --set, not --set-string" $gate) }}
-{{- end }}
+{{- if not (has ($config.leaderElection.resourceNamespace | default "") (list "" .Release.Namespace)) }}
+{{- fail "leaderElection.resourceNamespace must be the namespace of the release, or empty" }}
 {{- end }}
 {{- toYaml $config }}
 {{- end }}
 
 {{- define "lws.namespaceSelector" -}}
-{{- with .Values.webhook.namespaces }}
+{{- with (.Values.webhook).namespaces }}
   namespaceSelector:
     matchExpressions:
     - {key: kubernetes.io/metadata.name, operator: In, values: {{ toStrings . | toJson }}}
 {{- end }}
+{{- end }}
+
+{{- define "lws.webhookTimeout" -}}
+{{- (.Values.webhook).timeoutSeconds | default 10 }}
 {{- end }}
 
 {{- define "lws.image" -}}
@@ -78,12 +142,12 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- if $image.digest }}
 {{- printf "%s@%s" $image.repository $image.digest }}
 {{- else }}
-{{- printf "%s:%v" $image.repository (default .Chart.AppVersion $image.tag) }}
+{{- printf "%s:%s" $image.repository (default .Chart.AppVersion $image.tag | include "lws.string") }}
 {{- end }}
 {{- end }}
 
 {{- define "lws.serviceAccount" -}}
-{{- .Values.serviceAccount.name | default (printf "%s-controller-manager" (include "lws.fullname" .)) }}
+{{- (.Values.serviceAccount).name | default (printf "%s-controller-manager" (include "lws.fullname" .)) }}
 {{- end }}
 
 {{- define "lws.subject" -}}
@@ -141,18 +205,32 @@ with the user's values even if that puts a request above its limit.
 {{- end }}
 
 {{- /* The ports on which the manager listens. A flag overrides the configuration file. */}}
+{{- define "lws.webhookPort" -}}
+{{- include "lws.config" . | fromYaml | dig "webhook" "port" 9443 }}
+{{- end }}
+
 {{- define "lws.healthPort" -}}
-{{- include "lws.port" (list . "health-probe-bind-address" (dig "health" "healthProbeBindAddress" "" .Values.config) 8081) }}
+{{- include "lws.port" (list . "health-probe-bind-address" (include "lws.config" . | fromYaml | dig "health" "healthProbeBindAddress" "") 8081) }}
 {{- end }}
 
 {{- define "lws.metricsPort" -}}
-{{- include "lws.port" (list . "metrics-bind-address" (dig "metrics" "bindAddress" "" .Values.config) 8443) }}
+{{- include "lws.port" (list . "metrics-bind-address" (include "lws.config" . | fromYaml | dig "metrics" "bindAddress" "") 8443) }}
 {{- end }}
 
-{{- /* Takes the root context, the name of a flag, the configured address and the default port. */}}
+{{- /*
+Takes the root context, the name of a flag, the configured address and the default port. The result
+is empty for the address 0, which disables the server.
+*/}}
 {{- define "lws.port" -}}
 {{- $arguments := join " " (index . 0).Values.extraArgs }}
 {{- $flag := regexFindAll (printf "-%s[= ][^ ]+" (index . 1)) $arguments -1 | last }}
 {{- $address := $flag | default (index . 2) | toString }}
+{{- if not (regexMatch "(^|[= ])0$" $address) }}
 {{- regexFind ":[1-9][0-9]*$" $address | trimPrefix ":" | default (index . 3) }}
+{{- end }}
+{{- end }}
+
+{{- /* Takes the configured name of a probe's endpoint, in which the leading slash is optional. */}}
+{{- define "lws.probePath" -}}
+/{{ regexReplaceAll "^/+" . "" }}
 {{- end }}

@@ -17,7 +17,7 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels:
     {{- $defaults := set (include "lws.labels" . | fromYaml) "control-plane" "controller-manager" }}
-    {{- mergeOverwrite $defaults (.Values.prometheusRule.extraLabels | default dict) | toYaml | nindent 4 }}
+    {{- mergeOverwrite $defaults (include "lws.strings" .Values.prometheusRule.extraLabels | fromJson) | toYaml | nindent 4 }}
 spec:
   {{- $guide := "docs/troubleshooting/alerts.md" }}
   {{- ($rules | replace $guide (.Values.prometheusRule.runbookURL | default $guide) | fromYaml).spec | toYaml | nindent 2 }}
@@ -31,10 +31,8 @@ metadata:
   name: {{ include "lws.fullname" . }}-dashboard
   namespace: {{ .Values.grafanaDashboard.namespace | default .Release.Namespace }}
   labels:
-    {{- include "lws.labels" . | nindent 4 }}
-    {{- range $label, $value := .Values.grafanaDashboard.labels }}
-    {{ $label }}: {{ $value | quote }}
-    {{- end }}
+    {{- $defaults := include "lws.labels" . | fromYaml }}
+    {{- mergeOverwrite $defaults (include "lws.strings" .Values.grafanaDashboard.labels | fromJson) | toYaml | nindent 4 }}
 data:
   {{- /* The sidecar writes the keys of all ConfigMaps into one directory. */}}
   lws.json: |

@@ -1,4 +1,4 @@
-{{- if .Values.webhook.namespaces }}
+{{- if (.Values.webhook).namespaces }}
 # Without the webhooks, pods would start without their group's labels and environment variables. So
 # no set or group pod can be created in a namespace that the webhooks skip.
 apiVersion: admissionregistration.k8s.io/v1

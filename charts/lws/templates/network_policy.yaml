@@ -1,6 +1,8 @@
-{{- /* The value is absent after `helm upgrade --reuse-values` from an older chart. */}}
 {{- $policy := .Values.networkPolicy | default dict }}
 {{- if $policy.enabled }}
+{{- if .Values.hostNetwork }}
+{{- fail "networkPolicy.enabled must be false with hostNetwork, because most network plugins apply no NetworkPolicy to such pods" }}
+{{- end }}
 {{- if not $policy.webhookFrom }}
 {{- fail "networkPolicy.webhookFrom must list the peers from which the API server connects" }}
 {{- end }}
@@ -19,11 +21,11 @@ spec:
   policyTypes: [Ingress]
   ingress:
   - ports:
-    - port: {{ dig "webhook" "port" 9443 .Values.config }}
+    - port: {{ include "lws.webhookPort" . }}
       protocol: TCP
     from:
       {{- toYaml $policy.webhookFrom | nindent 6 }}
-  {{- with $policy.metricsFrom }}
+  {{- with and (include "lws.metricsPort" .) $policy.metricsFrom }}
   - ports:
     - port: {{ include "lws.metricsPort" $ }}
       protocol: TCP

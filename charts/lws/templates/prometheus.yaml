@@ -8,12 +8,12 @@ metadata:
     {{- include "lws.labels" . | nindent 4 }}
     control-plane: controller-manager
 spec:
-  type: {{ .Values.service.type }}
+  type: {{ (.Values.service).type | default "ClusterIP" }}
   ports:
   - name: https
     port: 8443
     protocol: TCP
-    targetPort: {{ include "lws.metricsPort" . }}
+    targetPort: {{ include "lws.metricsPort" . | required "metrics.bindAddress must not be 0 with enablePrometheus" }}
   selector:
     {{- include "lws.selectorLabels" . | nindent 4 }}
 ---
@@ -24,7 +24,7 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels:
     {{- $defaults := set (include "lws.labels" . | fromYaml) "control-plane" "controller-manager" }}
-    {{- mergeOverwrite $defaults (.Values.serviceMonitor.extraLabels | default dict) | toYaml | nindent 4 }}
+    {{- mergeOverwrite $defaults (include "lws.strings" (.Values.serviceMonitor).extraLabels | fromJson) | toYaml | nindent 4 }}
 spec:
   endpoints:
   - path: /metrics

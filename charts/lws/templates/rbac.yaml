@@ -1,4 +1,6 @@
 {{- /* The rules are in _rbac_rules.tpl, which is generated from config/. */}}
+{{- $account := include "lws.withoutNulls" .Values.serviceAccount | fromJson }}
+{{- if dig "create" true $account }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -6,13 +8,16 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels:
     {{- include "lws.labels" . | nindent 4 }}
-  {{- with .Values.serviceAccount.annotations }}
+  {{- with include "lws.strings" $account.annotations | fromJson }}
   annotations:
     {{- toYaml . | nindent 4 }}
   {{- end }}
 {{- with .Values.imagePullSecrets }}
 imagePullSecrets:
   {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- else if $account.annotations }}
+{{- fail "serviceAccount.annotations must be empty if serviceAccount.create is false" }}
 {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -30,7 +35,7 @@ rules:
 {{- if dig "DisruptionPolicy" true $gates }}
 {{ include "lws.rules.disruptionPolicy" . }}
 {{- end }}
-{{- if or (dig "gangScheduling" true (.Values.rbac | default dict)) (eq ($gang.schedulerProvider | default "") "kubernetes") }}
+{{- if or (dig "gangScheduling" true (include "lws.withoutNulls" .Values.rbac | fromJson)) (eq ($gang.schedulerProvider | default "") "kubernetes") }}
 {{ include "lws.rules.gangs" . }}
 {{- end }}
 {{ include "lws.rules.manager" . }}

@@ -23,7 +23,7 @@ metadata:
   name: {{ include "lws.fullname" . }}-leaderworkerset-editor-role
   labels:
     {{- include "lws.labels" . | nindent 4 }}
-    rbac.authorization.k8s.io/aggregate-to-edit: {{ dig "aggregateToEdit" true (.Values.rbac | default dict) | quote }}
+    rbac.authorization.k8s.io/aggregate-to-edit: {{ dig "aggregateToEdit" true (include "lws.withoutNulls" .Values.rbac | fromJson) | quote }}
 rules:
 - apiGroups: [leaderworkerset.x-k8s.io]
   resources: [leaderworkersets]
@@ -77,7 +77,7 @@ metadata:
   name: {{ include "lws.fullname" . }}-disaggregatedset-editor-role
   labels:
     {{- include "lws.labels" . | nindent 4 }}
-    rbac.authorization.k8s.io/aggregate-to-edit: {{ dig "aggregateToEdit" true (.Values.rbac | default dict) | quote }}
+    rbac.authorization.k8s.io/aggregate-to-edit: {{ dig "aggregateToEdit" true (include "lws.withoutNulls" .Values.rbac | fromJson) | quote }}
 rules:
 - apiGroups: [disaggregatedset.x-k8s.io]
   resources: [disaggregatedsets, disaggregatedsetrolescalers]

@@ -21,7 +21,7 @@ webhooks:
   rules:
   - {apiGroups: [leaderworkerset.x-k8s.io], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [leaderworkersets], scope: '*'}
   sideEffects: None
-  timeoutSeconds: {{ .Values.webhook.timeoutSeconds }}
+  timeoutSeconds: {{ include "lws.webhookTimeout" . }}
   {{- include "lws.namespaceSelector" . }}
 # Puts back the controller's annotations if an update omits them. It fails open, because replicas of
 # an earlier version do not serve it during an upgrade.
@@ -37,7 +37,7 @@ webhooks:
   rules:
   - {apiGroups: [disaggregatedset.x-k8s.io], apiVersions: [v1], operations: [UPDATE], resources: [disaggregatedsets], scope: '*'}
   sideEffects: None
-  timeoutSeconds: {{ .Values.webhook.timeoutSeconds }}
+  timeoutSeconds: {{ include "lws.webhookTimeout" . }}
   {{- include "lws.namespaceSelector" . }}
 - name: mpod.kb.io
   admissionReviewVersions: [v1]
@@ -53,7 +53,7 @@ webhooks:
   rules:
   - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods], scope: '*'}
   sideEffects: None
-  timeoutSeconds: {{ .Values.webhook.timeoutSeconds }}
+  timeoutSeconds: {{ include "lws.webhookTimeout" . }}
   {{- include "lws.namespaceSelector" . }}
 # Raises the partition when a client edits the pod template of a leader StatefulSet, and keeps other
 # webhooks from changing a pod template when the controller scales. It must also match updates that
@@ -76,7 +76,7 @@ webhooks:
   rules:
   - {apiGroups: [apps], apiVersions: [v1], operations: [UPDATE], resources: [statefulsets, deployments], scope: '*'}
   sideEffects: None
-  timeoutSeconds: {{ .Values.webhook.timeoutSeconds }}
+  timeoutSeconds: {{ include "lws.webhookTimeout" . }}
   {{- include "lws.namespaceSelector" . }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -101,7 +101,7 @@ webhooks:
   rules:
   - {apiGroups: [leaderworkerset.x-k8s.io], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [leaderworkersets], scope: '*'}
   sideEffects: None
-  timeoutSeconds: {{ .Values.webhook.timeoutSeconds }}
+  timeoutSeconds: {{ include "lws.webhookTimeout" . }}
   {{- include "lws.namespaceSelector" . }}
 - name: vdisaggregatedset.kb.io
   admissionReviewVersions: [v1]
@@ -114,7 +114,7 @@ webhooks:
   rules:
   - {apiGroups: [disaggregatedset.x-k8s.io], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [disaggregatedsets], scope: '*'}
   sideEffects: None
-  timeoutSeconds: {{ .Values.webhook.timeoutSeconds }}
+  timeoutSeconds: {{ include "lws.webhookTimeout" . }}
   {{- include "lws.namespaceSelector" . }}
 # Denies changes to pod templates that would replace groups outside the rollout limits. It fails
 # closed, because no pod of a group can be created while the manager is down.
@@ -152,7 +152,7 @@ webhooks:
   rules:
   - {apiGroups: [apps], apiVersions: [v1], operations: [UPDATE], resources: [statefulsets, deployments], scope: '*'}
   sideEffects: None
-  timeoutSeconds: {{ .Values.webhook.timeoutSeconds }}
+  timeoutSeconds: {{ include "lws.webhookTimeout" . }}
   {{- include "lws.namespaceSelector" . }}
 {{- if include "lws.config" . | fromYaml | dig "featureGates" dict | default dict | dig "DisruptionPolicy" true }}
 # Evicts the leader in place of a worker if spec.disruptionPolicy is set. It receives all
@@ -168,7 +168,7 @@ webhooks:
   - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods/eviction], scope: '*'}
   sideEffects: NoneOnDryRun
   timeoutSeconds: 5
-  {{- if or .Values.webhook.namespaces .Values.webhook.evictionsInKubeSystem }}
+  {{- if or (.Values.webhook).namespaces (.Values.webhook).evictionsInKubeSystem }}
   {{- include "lws.namespaceSelector" . }}
   {{- else }}
   namespaceSelector:
@@ -188,6 +188,6 @@ spec:
   ports:
   - port: 443
     protocol: TCP
-    targetPort: {{ dig "webhook" "port" 9443 .Values.config }}
+    targetPort: {{ include "lws.webhookPort" . }}
   selector:
     {{- include "lws.selectorLabels" . | nindent 4 }}

@@ -183,12 +183,6 @@ fn numeric_image_tag_is_rendered_as_text() {
 }
 
 #[test]
-#[should_panic = "featureGates.DisruptionPolicy must be a boolean"]
-fn feature_gate_that_is_a_string_is_rejected() {
-    chart_with(r#"featureGates.DisruptionPolicy="false""#);
-}
-
-#[test]
 #[should_panic = "config must be a map"]
 fn empty_saved_configuration_is_rejected() {
     chart_with("config=null");
@@ -260,6 +254,20 @@ service.port=9444 | containers/0/ports/0/containerPort | 9444
 resources={"limits":{"memory":"2Gi"}} | containers/0/resources/limits | {"memory":"2Gi"}
 logLevel=5 | containers/0/args/1 | "--zap-log-level=5"
 extraArgs=["--pod-concurrency=32"] | containers/0/args/2 | "--pod-concurrency=32"
+extraArgs=["--pod-concurrency",32] | containers/0/args/3 | "32"
+image.manager.tag=20260101 | containers/0/image | "localhost/lws:20260101"
+nodeSelector={"a":true,"b":null} | nodeSelector | {"a":"true"}
+extraEnv=[{"name":"A","value":1},{"name":"B","valueFrom":{"fieldRef":{}}}] | containers/0/env | [{"name":"A","value":"1"},{"name":"B","valueFrom":{"fieldRef":{}}}]
+extraVolumes=[{"name":"v"}] | volumes/2 | {"name":"v"}
+extraVolumeMounts=[{"name":"v"}] | containers/0/volumeMounts/2 | {"name":"v"}
+topologySpreadConstraints=[{"maxSkew":1}] | topologySpreadConstraints/0/labelSelector/matchLabels/control-plane | "controller-manager"
+topologySpreadConstraints=[{"labelSelector":{"matchLabels":{"a":"b"}}}] | topologySpreadConstraints | [{"labelSelector":{"matchLabels":{"a":"b"}}}]
+hostNetwork=true,dnsPolicy="Default" | dnsPolicy | "Default"
+dnsConfig={"searches":["a"]} | dnsConfig | {"searches":["a"]}
+config.webhook.port=9444 | containers/0/ports/0/containerPort | 9444
+config.health.readinessEndpointName="ready" | containers/0/readinessProbe/httpGet/path | "/ready"
+config.health.livenessEndpointName="/live" | containers/0/livenessProbe/httpGet/path | "/live"
+enableCertManager=true,config.webhook.certDir="/certs" | containers/0/volumeMounts/1/mountPath | "/certs"
 "#;
 
 #[test]
@@ -323,6 +331,79 @@ fn pod_annotations_are_merged_with_the_defaults() {
         "manager"
     );
     assert_eq!(annotations["a"], "b");
+}
+
+#[test]
+fn added_labels_leave_the_selector_unchanged() {
+    let documents = template(
+        "lws",
+        &[
+            "--set=commonLabels.team=ml,commonLabels.tier=1,podLabels.tier=2,podLabels.mesh=false",
+            "--set=podLabels.control-plane=controller-manager,enablePrometheus=true",
+            "--set=prometheusRule.enabled=true,grafanaDashboard.enabled=true",
+        ],
+    );
+    for document in &documents.0 {
+        assert_eq!(document["metadata"]["labels"]["tier"], "1", "{document}");
+    }
+    let selector = &default_chart().get("Deployment", DEPLOYMENT)["spec"]["selector"];
+    let deployment = documents.get("Deployment", DEPLOYMENT);
+    assert_eq!(&deployment["spec"]["selector"], selector);
+    let mut labels = selector["matchLabels"].clone();
+    for (label, value) in [("team", "ml"), ("tier", "2"), ("mesh", "false")] {
+        labels[label] = json!(value);
+    }
+    assert_eq!(documents.pod()["metadata"]["labels"], labels);
+}
+
+#[test]
+fn configures_the_annotations_strategy_and_history_of_the_deployment() {
+    let values = "--set=deploymentAnnotations.a=true,revisionHistoryLimit=0,\
+                  strategy.type=Recreate,hostNetwork=true";
+    let documents = template("lws", &[values]);
+    let deployment = documents.get("Deployment", DEPLOYMENT);
+    assert_eq!(deployment["metadata"]["annotations"], json!({"a": "true"}));
+    assert_eq!(deployment["spec"]["revisionHistoryLimit"], 0);
+    assert_eq!(deployment["spec"]["strategy"], json!({"type": "Recreate"}));
+}
+
+#[test]
+fn host_network_reserves_every_port_and_updates_without_a_spare_node() {
+    let ports = |documents: &Documents| -> Value {
+        let ports = documents.container()["ports"].as_array().unwrap().iter();
+        ports.map(|port| port["containerPort"].clone()).collect()
+    };
+    let documents = chart_with("hostNetwork=true");
+    let spec = &documents.pod()["spec"];
+    assert_eq!(spec["hostNetwork"], true);
+    assert_eq!(spec["dnsPolicy"], "ClusterFirstWithHostNet");
+    assert_eq!(ports(&documents), json!([9443, 8443, 8081]));
+    assert_eq!(
+        documents.get("Deployment", DEPLOYMENT)["spec"]["strategy"]["rollingUpdate"],
+        json!({"maxSurge": 0, "maxUnavailable": 1})
+    );
+    let documents = chart_with(r#"hostNetwork=true,config.metrics.bindAddress="0""#);
+    assert_eq!(ports(&documents), json!([9443, 8081]));
+}
+
+#[test]
+fn service_port_moves_the_webhooks() {
+    let values = r#"service.port=9444,networkPolicy={"enabled":true,"webhookFrom":[{}]}"#;
+    let documents = chart_with(values);
+    assert_eq!(documents.config()["webhook"], json!({"port": 9444}));
+    let service = documents.get("Service", "lws-webhook-service");
+    assert_eq!(service["spec"]["ports"][0]["targetPort"], 9444);
+    let policy = documents.get("NetworkPolicy", DEPLOYMENT);
+    assert_eq!(policy["spec"]["ingress"][0]["ports"][0]["port"], 9444);
+}
+
+#[test]
+fn existing_service_account_gets_the_permissions() {
+    let documents = chart_with(r#"serviceAccount={"create":false,"name":"own"}"#);
+    assert!(documents.find("ServiceAccount", "own").is_none());
+    assert_eq!(documents.pod()["spec"]["serviceAccountName"], "own");
+    let binding = documents.get("ClusterRoleBinding", "lws-manager-rolebinding");
+    assert_eq!(binding["subjects"][0]["name"], "own");
 }
 
 #[test]

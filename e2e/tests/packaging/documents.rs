@@ -110,10 +110,17 @@ pub fn kustomize(dir: &Path) -> Documents {
 
 /// Renders the chart in the namespace `lws-system`.
 pub fn template(release: &str, arguments: &[&str]) -> Documents {
+    try_template(Path::new("charts/lws"), release, arguments)
+        .unwrap_or_else(|message| panic!("{arguments:?}: {message}"))
+}
+
+/// Renders any chart in the namespace `lws-system`, or returns Helm's error message.
+pub fn try_template(chart: &Path, release: &str, arguments: &[&str]) -> Result<Documents, String> {
     let mut command = Command::new(tool(Tool::Helm));
-    command.args(["template", release, "charts/lws", "--namespace=lws-system"]);
-    command.args(["--kube-version=1.37.0"]).args(arguments);
-    Documents::parse(&run(command.current_dir(workspace_root())))
+    command.args(["template", release]).arg(chart);
+    command.args(["--namespace=lws-system", "--kube-version=1.37.0"]);
+    command.args(arguments).current_dir(workspace_root());
+    try_run(&mut command).map(|text| Documents::parse(&text))
 }
 
 /// Renders the release `lws` with one `--set-json` value.
@@ -134,13 +141,20 @@ pub fn tool(tool: Tool) -> PathBuf {
 
 /// Runs a command and returns its stdout. Panics if it fails.
 pub fn run(command: &mut Command) -> String {
+    try_run(command).unwrap_or_else(|message| panic!("{command:?}: {message}"))
+}
+
+/// Runs a command and returns its stdout, or its stderr if it fails.
+fn try_run(command: &mut Command) -> Result<String, String> {
     // Isolate the command from the user's Helm plugins and cluster.
     let output = command
         .env("HELM_NO_PLUGINS", "1")
         .env_remove("KUBECONFIG")
         .output();
     let output = output.unwrap_or_else(|error| panic!("{command:?}: {error}"));
-    let message = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{command:?}: {message}");
-    String::from_utf8(output.stdout).expect("text")
+    if output.status.success() {
+        Ok(String::from_utf8(output.stdout).expect("text"))
+    } else {
+        Err(String::from_utf8_lossy(&output.stderr).into_owned())
+    }
 }

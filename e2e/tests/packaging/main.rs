@@ -3,6 +3,7 @@
 mod cert_manager;
 mod chart;
 mod chart_parity;
+mod chart_values;
 mod deploy;
 mod documents;
 mod image;
