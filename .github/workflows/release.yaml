@@ -27,7 +27,7 @@ jobs:
       run: grep --fixed-strings --line-regexp "version = \"${TAG#v}\"" Cargo.toml
     - name: Build the artifacts, with the name of the published image
       run: |
-        sed -i "s|localhost/lws|${IMAGE:?}|" config/manager/kustomization.yaml charts/lws/values.yaml
+        sed -i "s|localhost/lws|${IMAGE:?}|" config/manager/kustomization.yaml charts/lws/{values.yaml,README.md}
         cargo xtask release "${TAG#v}" --output dist \
           --download-url "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/releases/download/$TAG"
     - name: Build the image

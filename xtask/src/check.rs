@@ -81,7 +81,13 @@ fn dependency_features() -> Result<()> {
 /// result changes without a commit.
 fn links() -> Result<()> {
     let options = ["--offline", "--include-fragments", "--no-progress"];
-    let pages = ["*.md", "docs/**/*.md", "e2e/**/*.md", "examples/**/*.md"];
+    let pages = [
+        "*.md",
+        "docs/**/*.md",
+        "charts/**/*.md",
+        "e2e/**/*.md",
+        "examples/**/*.md",
+    ];
     run_tool(Tool::Lychee, &[&options[..], &pages].concat())
 }
 
