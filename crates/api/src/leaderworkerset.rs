@@ -408,7 +408,6 @@ impl LeaderWorkerTemplate {
 /// Strategy for replacing groups when the template changes.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase", default)]
-#[schemars(extend("required" = ["type"]))]
 pub struct RolloutStrategy {
     /// Type of the rollout. Only RollingUpdate is supported.
     #[serde(
@@ -457,13 +456,13 @@ pub struct RollingUpdateConfiguration {
 /// Network identity of the pods.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase", default)]
-#[schemars(extend("required" = ["subdomainPolicy"]))]
 pub struct NetworkConfig {
     /// Shared creates one headless Service for all groups. UniquePerReplica creates one per group.
     #[serde(
         deserialize_with = "empty_as_absent",
         skip_serializing_if = "Option::is_none"
     )]
+    #[schemars(extend("default" = "Shared"))]
     pub subdomain_policy: Option<SubdomainPolicy>,
 }
 

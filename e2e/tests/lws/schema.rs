@@ -4,7 +4,7 @@
 
 use anyhow::Result;
 use kube::api::{Patch, PatchParams};
-use lws_e2e::{Kind, LwsBuilder, on_shared_cluster};
+use lws_e2e::{DsBuilder, Kind, LwsBuilder, on_shared_cluster};
 use serde_json::{Value, json};
 
 const CONTAINER: &str = "/spec/leaderWorkerTemplate/workerTemplate/spec/containers/0";
@@ -106,6 +106,27 @@ async fn absent_protocol_is_tcp() -> Result<()> {
             .dry_run_create(container(json!({"ports": [{"containerPort": 80}]})))
             .await?;
         assert_eq!(stored.at(CONTAINER)["ports"][0]["protocol"], "TCP");
+        Ok(())
+    })
+    .await
+}
+
+/// kubectl validates the items of a `List` itself, against a schema without defaults.
+#[tokio::test]
+async fn items_of_a_list_can_omit_fields_with_defaults() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let spec = json!({
+            "rolloutStrategy": {"rollingUpdateConfiguration": {"maxSurge": 1}},
+            "networkConfig": {},
+        });
+        let ds = DsBuilder::new("llm", &[("a", 1)]).each_role(json!({"spec": spec}));
+        let lws = LwsBuilder::new("demo", 0, 1).spec(spec);
+        let list =
+            json!({"apiVersion": "v1", "kind": "List", "items": [lws.json(), Value::from(ds)]});
+        let arguments = ["-n", ctx.namespace(), "create", "--dry-run=server", "-f-"];
+        let target = ctx.env().target();
+        let output = target.kubectl_with(&arguments, &list.to_string())?;
+        assert_eq!(output.matches("created").count(), 2, "{output}");
         Ok(())
     })
     .await

@@ -167,6 +167,19 @@ fn only_ds_requires_a_spec() {
     assert_eq!(schema(SCALER)["required"], Value::Null);
 }
 
+/// kubectl validates the items of a `List` itself, and applies no defaults before it does.
+#[test]
+fn no_field_with_a_default_is_required() {
+    for file in [LWS, DS, SCALER] {
+        walk(&schema(file), "", &mut |path, schema| {
+            for name in schema["required"].as_array().into_iter().flatten() {
+                let field = &schema["properties"][name.as_str().unwrap()];
+                assert_eq!(field.get("default"), None, "{file} {path} {name}");
+            }
+        });
+    }
+}
+
 #[test]
 fn template_lists_keep_their_map_keys() {
     let schema = schema(LWS);

@@ -30,7 +30,7 @@ fn lws_fields_have_limits_and_defaults() {
         ),
         (
             "spec.networkConfig.subdomainPolicy",
-            json!({"type": "string", "enum": ["Shared", "UniquePerReplica"]}),
+            json!({"type": "string", "default": "Shared", "enum": ["Shared", "UniquePerReplica"]}),
         ),
         (
             "spec.rolloutStrategy.type",
@@ -132,8 +132,8 @@ fn lws_declares_required_fields_and_list_types() {
             "spec.leaderWorkerTemplate.workerTemplate.spec",
             json!(["containers"]),
         ),
-        ("spec.rolloutStrategy", json!(["type"])),
-        ("spec.networkConfig", json!(["subdomainPolicy"])),
+        ("spec.rolloutStrategy", Value::Null),
+        ("spec.networkConfig", Value::Null),
         (
             "spec.scheduling.schedulingConstraints.topology[]",
             json!(["key"]),
