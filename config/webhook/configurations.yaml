@@ -17,8 +17,9 @@ webhooks:
   rules:
   - {apiGroups: [leaderworkerset.x-k8s.io], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [leaderworkersets], scope: '*'}
   sideEffects: None
-# Puts back the controller's annotations if an update omits them. It fails open, because replicas of
-# an earlier version do not serve it during an upgrade.
+# Puts back the controller's annotations if an update omits them, and the objects that server-side
+# apply empties. It fails open, because replicas of an earlier version do not serve it during an
+# upgrade.
 - name: mdisaggregatedset.kb.io
   admissionReviewVersions: [v1]
   clientConfig:

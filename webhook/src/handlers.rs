@@ -9,7 +9,9 @@ use kube::core::admission::{
 use kube::core::{DynamicObject, Status};
 use lws_api::json_size::JsonSize;
 use lws_core::admission::template_edit::ObjectUpdate;
-use lws_core::admission::{compute_domain, disaggregatedset, lws, pod, requester, write_back};
+use lws_core::admission::{
+    compute_domain, disaggregatedset, emptied, lws, pod, requester, write_back,
+};
 use lws_core::controllers::leaderworkerset::LeaderDenial;
 use lws_core::model::{Capabilities, Node, ObjectKey, decode};
 use serde::Deserialize;
@@ -170,13 +172,21 @@ impl Webhook {
         let patch = match self {
             Self::MutateLws | Self::MutateDs => {
                 // The stored state, the templates and the defaults are in different fields, so
-                // their patches are independent.
+                // their patches are independent. The spec with emptied objects goes before the
+                // last two, which change parts of it.
                 let restored = match old {
                     Some(old) => write_back::restore_state(object, old, field_manager),
                     None => write_back::RestoredState::default(),
                 };
                 response.warnings = restored.warning.map(|warning| vec![warning]);
                 let mut patch = restored.patch;
+                if let Some(kept) = old.and_then(|old| emptied::keep_objects(object, old)) {
+                    patch.0.push(kept.operation);
+                    for warning in kept.warnings.iter().take(MAX_WARNINGS) {
+                        let warnings = response.warnings.get_or_insert_default();
+                        warnings.push(truncate(warning));
+                    }
+                }
                 if let Some(update) = update {
                     patch.0.extend(update.mutate_set());
                 }

@@ -8,6 +8,7 @@
 pub mod compute_domain;
 pub mod disabled;
 pub mod disaggregatedset;
+pub mod emptied;
 pub mod eviction;
 #[cfg(test)]
 pub(crate) mod fixture;

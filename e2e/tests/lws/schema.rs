@@ -166,6 +166,75 @@ async fn lists_merge_by_their_keys() -> Result<()> {
     .await
 }
 
+/// Builds a LeaderWorkerSet and a DisaggregatedSet without groups from a merge patch of the spec.
+/// Returns each with the pointer to that spec.
+fn sets_with(spec: &Value) -> [(Value, &'static str); 2] {
+    let lws = LwsBuilder::new("demo", 0, 1).spec(spec.clone());
+    let ds = DsBuilder::new("llm", &[("a", 0), ("b", 0)]).role("b", json!({"spec": spec}));
+    [(lws.into(), "/spec"), (ds.into(), "/spec/roles/1/spec")]
+}
+
+#[tokio::test]
+async fn server_side_apply_can_empty_an_object_and_remove_it() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let volumes = |empty_dir: Value| {
+            let pod = json!({"spec": {"volumes": [{"name": "v", "emptyDir": empty_dir}]}});
+            json!({"workerTemplate": pod})
+        };
+        let filled = json!({
+            "disruptionPolicy": {"waitForReplacementSeconds": 900},
+            "failurePolicy": {"nodeLost": {"forceDeleteAfterSeconds": 30}},
+            "capacityPolicy": {"avoidNodes": {"afterFailures": 3}},
+            "leaderWorkerTemplate": volumes(json!({"medium": "Memory"})),
+        });
+        let emptied = json!({
+            "disruptionPolicy": {},
+            "failurePolicy": {"nodeLost": {}},
+            "capacityPolicy": {},
+            "leaderWorkerTemplate": volumes(json!({})),
+        });
+        let removed = json!({});
+        for spec in [&filled, &emptied, &emptied, &removed, &filled, &removed] {
+            for (set, pointer) in sets_with(spec) {
+                let stored = ctx.apply(set).await?;
+                for field in [
+                    "/disruptionPolicy",
+                    "/failurePolicy",
+                    "/capacityPolicy",
+                    "/leaderWorkerTemplate/workerTemplate/spec/volumes",
+                ] {
+                    let actual = stored.at(pointer).pointer(field);
+                    assert_eq!(actual, spec.pointer(field), "{pointer}{field}");
+                }
+            }
+        }
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn null_removes_a_policy_and_never_adds_one() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let lws = LwsBuilder::new("demo", 0, 1);
+        let policy = json!({"disruptionPolicy": {"maxUnavailable": 2}});
+        ctx.create(lws.clone().spec(policy)).await?;
+        let patch = json!({"disruptionPolicy": null});
+        let stored = ctx.patch_spec("demo", patch).await?;
+        assert_eq!(stored["spec"].get("disruptionPolicy"), None);
+
+        // Server-side apply either rejects the null or prunes it.
+        let mut manifest = lws.json();
+        manifest["spec"]["disruptionPolicy"] = Value::Null;
+        match ctx.apply(manifest).await {
+            Ok(stored) => assert_eq!(stored["spec"].get("disruptionPolicy"), None),
+            Err(error) => assert!(format!("{error:#}").contains("spec.disruptionPolicy")),
+        }
+        Ok(())
+    })
+    .await
+}
+
 #[tokio::test]
 async fn client_side_and_server_side_apply_can_be_mixed() -> Result<()> {
     on_shared_cluster(async |ctx| {

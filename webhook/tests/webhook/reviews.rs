@@ -7,6 +7,7 @@ use crate::client::TestServer;
 pub const REQUEST_UID: &str = "request-uid";
 const MUTATE_LWS: &str = "/mutate-leaderworkerset-x-k8s-io-v1-leaderworkerset";
 pub const VALIDATE_LWS: &str = "/validate-leaderworkerset-x-k8s-io-v1-leaderworkerset";
+const MUTATE_DS: &str = "/mutate-disaggregatedset-x-k8s-io-v1-disaggregatedset";
 const VALIDATE_DS: &str = "/validate-disaggregatedset-x-k8s-io-v1-disaggregatedset";
 pub const MUTATE_POD: &str = "/mutate--v1-pod";
 const VALIDATE_POD: &str = "/validate--v1-pod";
@@ -128,6 +129,35 @@ async fn mutations_are_json_patches() {
         json!({"name": "LWS_LEADER_ADDRESS", "value": "demo-0.demo.tenant"}),
         "namespace of the request"
     );
+}
+
+#[tokio::test]
+async fn policy_that_server_side_apply_empties_is_kept() {
+    let server = TestServer::start().await;
+    let set = |policy: Value| {
+        let mut object = lws(json!({}));
+        object["spec"]["disruptionPolicy"] = policy;
+        object
+    };
+    let ds =
+        |policy: Value| json!({"spec": {"roles": [{"name": "a", "spec": set(policy)["spec"]}]}});
+    let policy = || json!({"waitForReplacementSeconds": 900});
+    for (path, object, old, spec) in [
+        (MUTATE_LWS, set(Value::Null), set(policy()), "/spec"),
+        (
+            MUTATE_DS,
+            ds(Value::Null),
+            ds(policy()),
+            "/spec/roles/0/spec",
+        ),
+    ] {
+        let response = admit(&server, path, &review("UPDATE", &object, &old)).await;
+        let stored = patched(&response, &object);
+        assert_eq!(stored.pointer(spec).unwrap()["disruptionPolicy"], json!({}));
+        let is_defaulted = stored["spec"]["networkConfig"].is_object();
+        assert_eq!(is_defaulted, path == MUTATE_LWS);
+        assert_eq!(response["warnings"].as_array().unwrap().len(), 1);
+    }
 }
 
 #[tokio::test]
