@@ -13,6 +13,7 @@ pub mod eviction;
 #[cfg(test)]
 pub(crate) mod fixture;
 pub mod formats;
+mod key_domains;
 pub mod lws;
 mod object;
 mod pause;

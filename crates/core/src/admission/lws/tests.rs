@@ -4,6 +4,7 @@ mod capacity_policy;
 mod claims;
 mod defaults;
 mod failure_policy;
+mod key_domains;
 mod metadata;
 mod pods;
 mod properties;

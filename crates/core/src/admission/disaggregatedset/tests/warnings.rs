@@ -58,3 +58,21 @@ fn warns_of_settings_without_effect() {
         assert_warns(&ds_with(ds, role), None, text);
     }
 }
+
+#[test]
+fn warns_of_a_key_with_a_similar_domain() {
+    let annotated =
+        json!({"metadata": {"annotations": {"disaggregatedset.sigs.k8s.io/paused": "true"}}});
+    let in_template = json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": annotated}}});
+    for (ds, role, path) in [
+        (annotated.clone(), json!({}), "metadata.annotations: "),
+        (json!({}), annotated, "spec.roles[0].metadata.annotations: "),
+        (
+            json!({}),
+            in_template,
+            ".workerTemplate.metadata.annotations: ",
+        ),
+    ] {
+        assert_warns(&ds_with(ds, role), None, path);
+    }
+}
