@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 
 use lws_api::failure::{FailureAction, FailureRule};
 use lws_api::leaderworkerset::GroupIdentity;
-use lws_api::template::ContainerRef;
+use lws_api::template::{ContainerRef, PodTemplate};
+use serde_json::Value;
 
-use super::view::LwsView;
+use super::view::{LwsView, TEMPLATE_PATH};
 use crate::admission::formats::{is_dns1123_label, is_qualified_name};
 use crate::model::ErrorList;
 
@@ -49,6 +50,13 @@ pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
              once its node returns or is removed"
         ));
     }
+    if let Some(deadline) = policy.startup_deadline_seconds {
+        if let Some(leader) = &lws.template().leader_template {
+            check_startup_probes("leaderTemplate", leader, deadline, errors);
+        }
+        let worker = &lws.template().worker_template;
+        check_startup_probes("workerTemplate", worker, deadline, errors);
+    }
     let containers: Vec<_> = lws
         .pod_templates()
         .into_iter()
@@ -64,6 +72,38 @@ pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
         check_requirements(&path, rule, errors);
         check_names(&path, rule, &names, errors);
     }
+}
+
+/// Warns of each startup probe that would still wait for its container when the group is recreated.
+fn check_startup_probes(field: &str, pod: &PodTemplate, deadline: i32, errors: &mut ErrorList) {
+    for (list, containers) in [
+        ("initContainers", pod.init_containers()),
+        ("containers", pod.containers()),
+    ] {
+        for (index, container) in containers.iter().enumerate() {
+            if let Some(allowed) = startup_probe_seconds(container)
+                && allowed > i64::from(deadline)
+            {
+                errors.warn(format!(
+                    "{TEMPLATE_PATH}.{field}.spec.{list}[{index}].startupProbe allows {allowed} \
+                     seconds, but {PATH}.startupDeadlineSeconds recreates the group after \
+                     {deadline}; raise the deadline or lower failureThreshold"
+                ));
+            }
+        }
+    }
+}
+
+/// Returns how long the kubelet lets a container with a startup probe take to start.
+fn startup_probe_seconds(container: &Value) -> Option<i64> {
+    let probe = container.get("startupProbe")?.as_object()?;
+    // Kubernetes applies its default to a field that is 0, too.
+    let setting = |name: &str, default: i64| match probe.get(name).and_then(Value::as_i64) {
+        None | Some(0) => default,
+        Some(value) => value,
+    };
+    let probing = setting("periodSeconds", 10).saturating_mul(setting("failureThreshold", 3));
+    Some(probing.saturating_add(setting("initialDelaySeconds", 0)))
 }
 
 fn check_requirements(path: &str, rule: &FailureRule, errors: &mut ErrorList) {

@@ -76,3 +76,13 @@ fn warns_of_a_key_with_a_similar_domain() {
         assert_warns(&ds_with(ds, role), None, path);
     }
 }
+
+#[test]
+fn warns_of_a_startup_probe_that_outlasts_the_startup_deadline() {
+    let container = json!({"name": "c", "startupProbe": {"failureThreshold": 7}});
+    let object = role(json!({"spec": {
+        "failurePolicy": {"startupDeadlineSeconds": 60},
+        "leaderWorkerTemplate": {"workerTemplate": {"spec": {"containers": [container]}}},
+    }}));
+    assert_warns(&object, None, "startupProbe allows 70 seconds");
+}

@@ -75,6 +75,49 @@ fn progress_deadline_below_the_startup_deadline_warns() {
 }
 
 #[test]
+fn startup_probe_that_outlasts_the_startup_deadline_warns() {
+    for (probe, deadline, expected) in [
+        (
+            json!({"periodSeconds": 2, "failureThreshold": 30}),
+            Some(60),
+            0,
+        ),
+        (
+            json!({"periodSeconds": 2, "failureThreshold": 31}),
+            Some(60),
+            1,
+        ),
+        (json!({"failureThreshold": 7}), Some(60), 1),
+        (
+            json!({"failureThreshold": 7, "periodSeconds": 0}),
+            Some(60),
+            1,
+        ),
+        (json!({"initialDelaySeconds": 30}), Some(60), 0),
+        (json!({"initialDelaySeconds": 31}), Some(60), 1),
+        (json!({"periodSeconds": i64::MAX}), Some(60), 1),
+        (json!({"failureThreshold": 1000}), None, 0),
+        (Value::Null, Some(1), 0),
+    ] {
+        for (template, list) in [
+            ("leaderTemplate", "containers"),
+            ("workerTemplate", "containers"),
+            ("workerTemplate", "initContainers"),
+        ] {
+            let pod = json!({"spec": {list: [{"name": "slow", "startupProbe": probe}]}});
+            let object = spec(json!({
+                "failurePolicy": {"startupDeadlineSeconds": deadline},
+                "leaderWorkerTemplate": {template: pod},
+            }));
+            let result = validate(&object, None, &Capabilities::default());
+            assert_eq!(result.warnings().len(), expected, "{probe} {template}");
+            let path = format!("spec.leaderWorkerTemplate.{template}.spec.{list}[0].startupProbe");
+            assert!(result.warnings().iter().all(|it| it.starts_with(&path)));
+        }
+    }
+}
+
+#[test]
 fn empty_policies_stay_empty_and_cause_no_error_or_warning() {
     for restart_policy in ["None", "RecreateGroupOnPodRestart"] {
         for policy in ["failurePolicy", "disruptionPolicy", "capacityPolicy"] {
