@@ -40,14 +40,16 @@ pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
             );
         }
     }
+    // By default, a group that cannot be replaced keeps its pods. Only an explicit value stops it.
     if let Some(node_lost) = &policy.node_lost
         && node_lost.after_seconds > Some(0)
         && node_lost.force_delete_after_seconds.is_none()
         && lws.spec.group_identity() == GroupIdentity::Ordinal
     {
         errors.warn(format!(
-            "{PATH}.nodeLost: without forceDeleteAfterSeconds, an Ordinal group is replaced only \
-             once its node returns or is removed"
+            "{PATH}.nodeLost.afterSeconds stops an Ordinal group that cannot be replaced until its \
+             node returns or is removed; set forceDeleteAfterSeconds, or omit afterSeconds to keep \
+             the group until then"
         ));
     }
     if let Some(deadline) = policy.startup_deadline_seconds {

@@ -61,6 +61,8 @@ fn ordinal_node_loss_without_force_deletion_warns() {
             spec(json!({"groupIdentity": identity, "failurePolicy": {"nodeLost": policy}}));
         let result = validate(&object, None, &Capabilities::default());
         assert_eq!(result.warnings().len(), expected, "{identity} {force:?}");
+        let names_the_field = |warning: &String| warning.contains("omit afterSeconds");
+        assert!(result.warnings().iter().all(names_the_field));
     }
 }
 
