@@ -65,9 +65,6 @@ fn check_level<'a>(
         .annotation(key)
         .filter(|value| !value.is_empty());
     if let Some(value) = annotated {
-        errors.warn(format!(
-            "annotation {key} is deprecated; use {path} (newer than v1.0.0)"
-        ));
         check_topology_key(&annotation_path(key), value, errors);
     }
     if let Some(topology) = topology {

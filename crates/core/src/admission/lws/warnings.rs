@@ -43,7 +43,7 @@ fn check_placement(spec: &LeaderWorkerSetSpec, errors: &mut ErrorList) {
         if is_annotated(leader) || is_annotated(worker) {
             errors.warn(format!(
                 "annotation {EXCLUSIVE_TOPOLOGY} of a pod template does not place workers with \
-                 their leader; use spec.placementPolicy"
+                 their leader; move it to the metadata of the LeaderWorkerSet or role"
             ));
         }
         return;

@@ -42,8 +42,7 @@ fn placement_keys_must_be_valid_and_consistent() {
             expected.as_slice(),
             "{policy} {annotated}"
         );
-        let warnings = validate(&manifest, None, &native()).warnings().len();
-        assert_eq!(warnings, usize::from(!annotated.is_empty()));
+        assert!(validate(&manifest, None, &native()).warnings().is_empty());
     }
     assert_eq!(
         create(&spec(json!({"placementPolicy": subgroup("host")}))),
