@@ -100,7 +100,7 @@ pub(crate) fn colocation_topology(lws: &Lws, leader: &Pod) -> Option<String> {
     let labels = MemberLabels::of(lws);
     let selects_own_group = |term: &PodAffinityTerm| {
         let mut keys = term.match_label_keys.iter().flatten();
-        if keys.any(|key| key == label::GROUP_KEY || key == label::GROUP_INDEX) {
+        if keys.any(|key| identifies_group(lws, key)) {
             return true;
         }
         let selector = term.label_selector.clone().map(PodSelector);
@@ -113,17 +113,28 @@ pub(crate) fn colocation_topology(lws: &Lws, leader: &Pod) -> Option<String> {
 /// the topology domain of the others.
 pub(crate) fn ties_groups(lws: &Lws) -> bool {
     let (templates, labels) = (&lws.spec.leader_worker_template, MemberLabels::of(lws));
-    let group_keys = [label::GROUP_KEY, label::GROUP_INDEX, label::SUBGROUP_KEY];
     let has_tie = |template: &PodTemplate, is_leader: bool| {
         affinity_terms(template).into_iter().flatten().any(|term| {
             let mut keys = term.match_label_keys.iter().flatten();
-            let is_within_group = keys.any(|key| group_keys.contains(&key.as_str()));
+            let is_within_group =
+                keys.any(|key| identifies_group(lws, key) || key == label::SUBGROUP_KEY);
             let selector = term.label_selector.map(PodSelector);
             !is_within_group
                 && selector.is_some_and(|it| it.matches(|key| labels.of_new_pod(is_leader, key)))
         })
     };
     has_tie(templates.leader_template(), true) || has_tie(&templates.worker_template, false)
+}
+
+/// Returns whether the pods of each group of `lws` share a value of the label `key` that its other
+/// groups do not have.
+fn identifies_group(lws: &Lws, key: &str) -> bool {
+    match key {
+        label::GROUP_KEY | label::GROUP_INDEX => true,
+        // Otherwise, all groups of a slice share the ComputeDomain.
+        label::COMPUTE_DOMAIN => state::compute_domain::is_per_group(&lws.meta),
+        _ => false,
+    }
 }
 
 /// Decodes the required pod affinity terms of a template.

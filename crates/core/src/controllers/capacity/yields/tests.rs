@@ -267,6 +267,25 @@ fn group_leaves_a_rack_only_if_its_affinity_is_to_its_own_pods() {
 }
 
 #[test]
+fn group_leaves_a_rack_only_if_its_compute_domain_is_its_own() {
+    let keys = [label::COMPUTE_DOMAIN];
+    let term = json!({"topologyKey": "rack", "labelSelector": {}, "matchLabelKeys": keys});
+    let affinity =
+        json!({"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}});
+    let template = json!({"workerTemplate": {"spec": {"affinity": affinity}}});
+    let tied = || set("a").spec(json!({"leaderWorkerTemplate": template}));
+    let own = tied().annotation(annotation::AUTO_COMPUTE_DOMAIN, "enabled");
+    let of_slice = role(tied());
+    for (set, yields) in [(own, true), (of_slice, false)] {
+        let mut namespace = Namespace::of(set, &[1, 3]);
+        namespace.cache.put(node("n").label("rack", "r1"));
+        assert_eq!(namespace.reconcile(OVERDUE) == ["a-0"], yields);
+        let avoided = namespace.status("a").unwrap_or_default().avoided_domains;
+        assert_eq!(avoided == ["r1"], yields);
+    }
+}
+
+#[test]
 fn role_without_a_whole_group_yields_last() {
     for (prefill, decode, expected) in [
         (vec![3, 2], vec![1], "prefill-1"),

@@ -6,7 +6,7 @@
 
 use std::iter::zip;
 
-use lws_api::names::{ds_label, label};
+use lws_api::names::{annotation, ds_label, label};
 use serde_json::{Value, json};
 
 use crate::admission::eviction::{EvictionDecision, EvictionRequest, decide};
@@ -158,6 +158,20 @@ fn groups_of_a_leader_worker_set_are_released_only_if_they_attract_each_other() 
         add(&mut cache, set("x", "?c", &json!({}), &term), "?c");
         let budgets = DisruptionBudgets::for_lws(cache.lws(&key("x")).unwrap(), &cache);
         assert_eq!(left_out(&specs(budgets, 2)), expected, "{term}");
+    }
+}
+
+#[test]
+fn affinity_to_a_compute_domain_of_their_own_does_not_release_groups() {
+    let keys = [label::COMPUTE_DOMAIN];
+    let term = json!({"topologyKey": "rack", "labelSelector": {}, "matchLabelKeys": keys});
+    for (own_domains, expected) in [("enabled", ""), ("disabled", "x-1")] {
+        let mut cache = Cache::default();
+        let groups = set("x", "?c", &json!({}), &term)
+            .annotation(annotation::AUTO_COMPUTE_DOMAIN, own_domains);
+        add(&mut cache, groups, "?c");
+        let budgets = DisruptionBudgets::for_lws(cache.lws(&key("x")).unwrap(), &cache);
+        assert_eq!(left_out(&specs(budgets, 2)), expected, "{own_domains}");
     }
 }
 
