@@ -1,8 +1,8 @@
 //! `kubectl lws doctor`: checks the installation.
 //!
 //! [`installation`] inspects the cluster with reads and dry runs, and [`checks`] evaluates the
-//! results. [`watches`], [`stored`], [`disabled`] and [`switch_back`] read and evaluate their own
-//! objects.
+//! results. [`watches`], [`stored`], [`rollout_defaults`], [`disabled`] and [`switch_back`] read
+//! and evaluate their own objects.
 
 mod checks;
 mod compute_domains;
@@ -12,6 +12,7 @@ mod gang;
 mod installation;
 mod outcome;
 mod permissions;
+mod rollout_defaults;
 mod stored;
 mod switch_back;
 mod watches;
@@ -63,6 +64,7 @@ pub async fn run(
     let mut checks = checks::checks(&installation);
     checks.extend(watches::checks(&cluster, &arguments.system_namespace).await);
     checks.extend(stored::checks(&cluster).await);
+    checks.extend(rollout_defaults::checks(&cluster).await);
     checks.extend(disabled::checks(&cluster, &installation).await);
     if arguments.switch_back {
         checks.extend(switch_back::checks(&cluster).await);

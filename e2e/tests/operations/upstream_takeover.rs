@@ -226,6 +226,11 @@ async fn ds_takeover_restarts_no_pod() -> Result<()> {
                 );
             }
         }
+        // The recorded roles have no rolloutStrategy, so they surged under upstream.
+        let report = ctx.plugin(&["doctor"]).await?.stdout;
+        let finding = "golden/nginx-disagg: a rollout of prefill, decode stops a group";
+        assert!(report.contains(finding), "{report}");
+
         let template = "/spec/roles/0/spec/leaderWorkerTemplate/workerTemplate";
         let image = format!("{template}/spec/containers/0/image");
         ctx.set_field("dset/nginx-disagg", &image, json!("nginx:1.28"))

@@ -1,0 +1,102 @@
+//! Finds the DisaggregatedSets whose rollouts change with a switch from upstream v0.9 or v0.10.
+//!
+//! Those versions roll out a role without a `rollingUpdateConfiguration` with `maxSurge: 1` and
+//! `maxUnavailable: 0`. The CRD of v1.0.0, like that of this version, has the opposite defaults.
+
+use kube::ResourceExt;
+use kube::api::{ApiResource, DynamicObject, ListParams};
+use lws_api::disaggregatedset::DisaggregatedSet;
+use lws_api::extensions::specs;
+use lws_core::model::{Meta, state};
+use serde_json::Value;
+
+use super::outcome::Check;
+use super::stored;
+use crate::cluster::Cluster;
+
+const AREA: &str = "rollout defaults";
+const ADVICE: &str = "to keep serving, set maxSurge: 1 and maxUnavailable: 0 in each role's \
+    rolloutStrategy.rollingUpdateConfiguration; this restarts no pod";
+
+/// Returns one warning for each such set.
+pub async fn checks(cluster: &Cluster) -> Vec<Check> {
+    let resource = ApiResource::erase::<DisaggregatedSet>(&());
+    match stored::list(cluster, &resource, &ListParams::default()).await {
+        Ok(sets) => sets.iter().filter_map(|ds| check(&ds.object)).collect(),
+        Err(error) => vec![Check::unreadable(AREA, &error.to_string())],
+    }
+}
+
+fn check(ds: &DynamicObject) -> Option<Check> {
+    // Later versions, and lws from the set's first rollout on, name the version of their hash.
+    if state::has_hash_version(&Meta::all(&ds.metadata)) {
+        return None;
+    }
+    let mut roles = Vec::new();
+    for (role, spec) in specs(ds.data.get("spec")?) {
+        if let Some(role) = role
+            && has_default_limits(spec)
+        {
+            roles.push(role);
+        }
+    }
+    if roles.is_empty() {
+        return None;
+    }
+    let found = format!(
+        "DisaggregatedSet {}/{}: a rollout of {} stops a group before it starts one, which is an \
+         outage for a single group; upstream v0.9 and v0.10 surge by default",
+        ds.namespace().unwrap_or_default(),
+        ds.name_any(),
+        roles.join(", ")
+    );
+    Some(Check::warning(AREA, found).advise(ADVICE))
+}
+
+/// Returns whether the limits of a role are absent or equal to their defaults. Once the new CRD is
+/// installed, the API server fills in the defaults whenever the set is read.
+fn has_default_limits(spec: &Value) -> bool {
+    let Some(limits) = spec.pointer("/rolloutStrategy/rollingUpdateConfiguration") else {
+        return true;
+    };
+    let limit = |name: &str| limits.get(name).and_then(Value::as_i64);
+    limit("maxSurge") == Some(0) && limit("maxUnavailable") == Some(1)
+}
+
+#[cfg(test)]
+mod tests {
+    use lws_api::names::ds_annotation::REVISION_HASH_VERSION;
+    use serde_json::json;
+
+    use super::*;
+    use crate::fixtures::from_json;
+
+    #[test]
+    fn warns_of_roles_from_early_upstream_versions_that_stop_surging() {
+        let limits = |surge: i64, unavailable: i64| {
+            let limits = json!({"maxSurge": surge, "maxUnavailable": unavailable});
+            json!({"rolloutStrategy": {"rollingUpdateConfiguration": limits}})
+        };
+        let (early, later) = (json!({}), json!({REVISION_HASH_VERSION: "v2"}));
+        for (annotations, spec, warns) in [
+            (&early, json!({}), true),
+            (
+                &early,
+                json!({"rolloutStrategy": {"type": "RollingUpdate"}}),
+                true,
+            ),
+            (&early, limits(0, 1), true),
+            (&early, limits(1, 0), false),
+            (&early, limits(0, 2), false),
+            (&later, limits(0, 1), false),
+        ] {
+            let roles = json!([{"name": "prefill", "spec": limits(1, 0)}, {"name": "decode", "spec": spec}]);
+            let metadata = json!({"namespace": "a", "name": "llm", "annotations": annotations});
+            let ds: DynamicObject =
+                from_json(json!({"metadata": metadata, "spec": {"roles": roles}}));
+            let warning = check(&ds);
+            assert_eq!(warning.is_some(), warns, "{annotations} {spec}");
+            assert!(warning.is_none_or(|it| it.found.contains("a/llm: a rollout of decode stops")));
+        }
+    }
+}
