@@ -14,6 +14,7 @@ use super::leader_workload::overruled;
 use super::output::{GroupStatusInput, LwsPlan, LwsStatusInput};
 use super::restart_counts::CountsChange;
 use super::snapshot::LwsSnapshot;
+use super::start::WaitReason;
 use super::steps::{LEFTOVER_REQUEUE_DELAY, lower_deletion_cost, write_restart_counts};
 use super::stop::parking::Parking;
 use super::template::template_check::TemplateVerdict;
@@ -42,11 +43,13 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
         });
     }
     if lws.unsupported.is_undecodable() {
-        return LwsPlan::without_status(report_undecodable(lws, now));
+        let mut plan = report_undecodable(lws, now);
+        report_gated_leaders(snapshot, &WaitReason::InvalidSpec, &mut plan, now);
+        return LwsPlan::without_status(plan);
     }
     let context = match LwsContext::new(snapshot) {
         Ok(context) => context,
-        Err(blocked) => return LwsPlan::without_status(wait(blocked)),
+        Err(blocked) => return LwsPlan::without_status(wait(snapshot, blocked, now)),
     };
 
     // Decide the next rollout step, and whether the template of the spec may be used.
@@ -211,18 +214,31 @@ fn warnings(snapshot: &LwsSnapshot, verdict: &LwsVerdict<'_>) -> Vec<String> {
 }
 
 /// Returns a plan without writes that tries again later.
-fn wait(blocked: Blocked) -> Plan {
-    match blocked {
-        Blocked::Leftover => Plan {
-            requeue_after: Some(LEFTOVER_REQUEUE_DELAY),
-            ..Plan::default()
-        },
+fn wait(snapshot: &LwsSnapshot, blocked: Blocked, now: Timestamp) -> Plan {
+    let mut plan = Plan::default();
+    let reason = match blocked {
+        Blocked::Leftover => {
+            plan.requeue(LEFTOVER_REQUEUE_DELAY);
+            WaitReason::WorkloadTerminating
+        }
         // Guessing the limits could take down more groups than the user allows.
-        Blocked::InvalidLimit(error) => Plan {
-            errors: vec![PlanError::new(error.to_string())],
-            ..Plan::default()
-        },
-    }
+        Blocked::InvalidLimit(error) => {
+            plan.errors.push(PlanError::new(error.to_string()));
+            WaitReason::InvalidSpec
+        }
+    };
+    report_gated_leaders(snapshot, &reason, &mut plan, now);
+    plan
+}
+
+/// Reports why a reconcile that is blocked removes no gate.
+fn report_gated_leaders(
+    snapshot: &LwsSnapshot,
+    reason: &WaitReason,
+    plan: &mut Plan,
+    now: Timestamp,
+) {
+    start::writes::emit(snapshot, &start::all_wait(snapshot, reason), plan, now);
 }
 
 /// Returns the delay until a group becomes available, or the deadline of a move or rollout passes.

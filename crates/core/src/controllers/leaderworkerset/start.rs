@@ -2,7 +2,8 @@
 //!
 //! Every leader is created with a scheduling gate, and gets neither a node nor workers until the
 //! LeaderWorkerSet (LWS) controller removes that gate. [`WaitReason`] lists all reasons for which
-//! the gate stays, and [`decide`] applies them.
+//! the gate stays in a set that is not being deleted. [`decide`] applies them, and [`all_wait`]
+//! applies those that block the whole reconcile.
 //!
 //! The group controller cannot decide this, because groups are reconciled concurrently and could
 //! each take the same room. Reconciles of one LWS are serialized, and each waits until the cache
@@ -49,6 +50,10 @@ pub(crate) enum Start {
 /// A reason for which a leader keeps its gate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum WaitReason {
+    /// The spec cannot be decoded or has an invalid rollout limit, which blocks the reconcile.
+    InvalidSpec,
+    /// The leader workload is terminating or awaits garbage collection, which blocks the reconcile.
+    WorkloadTerminating,
     /// The set has no place for the group, so Kubernetes is about to delete the leader. With Hash
     /// identity, an [exhausted](Pod::is_exhausted) group can also keep the place.
     Surplus,
@@ -72,6 +77,8 @@ pub(crate) enum WaitReason {
     ComputeDomain(AwaitedDomain),
     /// Other groups of the rollout go first, so that they do not divide the room that it frees.
     Order(OrderLimit),
+    /// The leader could start, but this reconcile already removes [`STARTS_PER_REVISION`] gates.
+    BatchLimit,
 }
 
 /// The gated leaders of a set with the decision about each, in the order in which they may start.
@@ -84,9 +91,12 @@ pub(crate) type Starts<'a> = Vec<(&'a Arc<Pod>, Start)>;
 pub(super) fn decide<'a>(snapshot: &LwsSnapshot, places: Starts<'a>) -> Starts<'a> {
     let gates = &snapshot.gates;
     let mut order = gates.order.clone();
+    let mut batches: BTreeMap<&str, usize> = BTreeMap::new();
     let mut starts = Starts::new();
     for (leader, place) in places {
         let uid = &leader.meta.uid;
+        let revision = leader.meta.label(label::REVISION);
+        let batch_size = batches.entry(revision).or_default();
         let start = if let Start::Wait(reason) = place {
             Start::Wait(reason)
         } else if !snapshot.owns_leader(leader) || gates.with_orphaned_workers.contains(uid) {
@@ -101,7 +111,10 @@ pub(super) fn decide<'a>(snapshot: &LwsSnapshot, places: Starts<'a>) -> Starts<'
             && let Err(limit) = order.try_start(leader)
         {
             Start::Wait(WaitReason::Order(limit))
+        } else if *batch_size >= STARTS_PER_REVISION {
+            Start::Wait(WaitReason::BatchLimit)
         } else {
+            *batch_size += 1;
             Start::Now
         };
         starts.push((leader, start));
@@ -109,19 +122,23 @@ pub(super) fn decide<'a>(snapshot: &LwsSnapshot, places: Starts<'a>) -> Starts<'
     starts
 }
 
+/// Makes every gated leader wait for `reason`.
+pub(super) fn all_wait<'a>(snapshot: &'a LwsSnapshot, reason: &WaitReason) -> Starts<'a> {
+    snapshot
+        .leaders
+        .iter()
+        .filter(|leader| LeaderState::from_pod(leader) == LeaderState::Gated)
+        .map(|leader| (leader, Start::Wait(reason.clone())))
+        .collect()
+}
+
 /// Returns the leaders whose gates this reconcile removes.
 pub(crate) fn starting<'a>(starts: &Starts<'a>) -> Vec<&'a Arc<Pod>> {
-    let mut by_revision: BTreeMap<&str, usize> = BTreeMap::new();
-    let mut leaders = Vec::new();
-    for (leader, start) in starts {
-        let revision = leader.meta.label(label::REVISION);
-        let count = by_revision.entry(revision).or_default();
-        if *start == Start::Now && *count < STARTS_PER_REVISION {
-            *count += 1;
-            leaders.push(*leader);
-        }
-    }
-    leaders
+    starts
+        .iter()
+        .filter(|(_, start)| *start == Start::Now)
+        .map(|(leader, _)| *leader)
+        .collect()
 }
 
 /// Returns whether the index of each gated Ordinal leader is free.
@@ -162,6 +179,10 @@ pub(super) fn ordinal_places(snapshot: &LwsSnapshot, now: Timestamp) -> Starts<'
 impl fmt::Display for WaitReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::InvalidSpec => f.write_str("until the spec of its set is valid"),
+            Self::WorkloadTerminating => {
+                f.write_str("until the old StatefulSet or Deployment of its set is gone")
+            }
             Self::Surplus => f.write_str(
                 "because its revision needs no further group, or an exhausted group has its place",
             ),
@@ -188,6 +209,7 @@ impl fmt::Display for WaitReason {
                 "until more new groups of role {role} have their nodes, so that it does not take \
                  their room"
             ),
+            Self::BatchLimit => f.write_str("for the next batch of starts"),
         }
     }
 }

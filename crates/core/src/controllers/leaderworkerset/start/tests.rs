@@ -4,9 +4,11 @@
 //! |---|---|
 //! | `O` | Old, with all its nodes |
 //! | `o` | Old, and gated |
+//! | `T` | Old, and its leader is terminating |
 //! | `_` | Old, and its leader has yet to be recreated |
 //! | `-` | New, and its leader has yet to be created |
 //! | `g` | New, and gated |
+//! | `G` | New, and gated by a queue too |
 //! | `bbu` | New, with one letter for each existing pod, leader first |
 //!
 //! A pod is bound (`b`), unschedulable (`u`), preempting (`p`), lacks a volume (`v`), is kept from
@@ -17,6 +19,7 @@ mod order;
 mod reasons;
 
 use lws_api::leaderworkerset::GroupIdentity;
+use lws_api::names::REPLACEMENT_GATE;
 use serde_json::{Value, json};
 
 use crate::cache::Cache;
@@ -51,9 +54,10 @@ fn add(cache: &mut Cache, set: Builder<Lws>, groups: &str) {
     let name = &*set.key().name.clone();
     let is_hash = set.spec.group_identity() == GroupIdentity::Hash;
     let words: Vec<&str> = groups.split_whitespace().collect();
-    let is_old = |word: &str| ["O", "o", "_"].contains(&word);
-    let all = i64::try_from(words.len()).unwrap();
-    let old = i64::try_from(words.iter().filter(|word| is_old(word)).count()).unwrap();
+    let is_old = |word: &str| ["O", "o", "_", "T"].contains(&word);
+    let replicas: Vec<&str> = words.iter().copied().filter(|word| *word != "T").collect();
+    let all = i64::try_from(replicas.len()).unwrap();
+    let old = i64::try_from(replicas.iter().filter(|word| is_old(word)).count()).unwrap();
     if is_hash {
         cache.put(
             deployment(name)
@@ -118,6 +122,8 @@ fn in_state(pod: Builder<Pod>, letter: char) -> Builder<Pod> {
     };
     match letter {
         'g' => pod.gated(),
+        'G' => pod.scheduling_gates(&[REPLACEMENT_GATE, "example.com/queue"]),
+        'T' => pod.terminating(),
         'b' => pod.on_node("node"),
         'u' => pod.condition(unschedulable("12 Insufficient nvidia.com/gpu")),
         'v' => pod.condition(unschedulable(

@@ -31,7 +31,9 @@ pub(crate) fn emit(snapshot: &LwsSnapshot, starts: &Starts<'_>, plan: &mut Plan,
             .push(admit(lws, leader, now).on_error(OnError::Continue));
     }
     let waiting = starts.iter().filter_map(|(leader, start)| match start {
-        Start::Now => None,
+        // The next batch follows within a second. An event would add a request for nearly every
+        // group of a large set.
+        Start::Now | Start::Wait(WaitReason::BatchLimit) => None,
         Start::Wait(reason) => Some((leader, reason)),
     });
     for (leader, reason) in waiting.take(BATCH_SIZE) {

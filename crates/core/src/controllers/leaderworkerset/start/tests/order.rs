@@ -41,6 +41,36 @@ fn new_groups_take_the_freed_room_and_then_start_one_at_a_time() {
 }
 
 #[test]
+fn leader_with_a_foreign_gate_neither_waits_for_the_order_nor_takes_freed_room() {
+    for (groups, expected) in [("O O O G bbu", "3"), ("O O O G g", "3 4")] {
+        for set in both_identities(set("a", 1, 1)) {
+            let cache = cluster(set.clone(), groups);
+            assert_eq!(started(&cache), expected, "{groups} {set:?}");
+        }
+    }
+}
+
+/// The worked example of `docs/design/rollouts.md`.
+#[test]
+fn hash_leader_waits_for_a_terminating_group_and_then_for_the_order() {
+    let (terminating, order) = ("for 1 terminating group", "until an earlier new group");
+    for (groups, expected, wait) in [
+        ("O O O T g g", "4", Some(terminating)),
+        ("O O O bbu g", "", Some(order)),
+        ("O O O bbb g", "4", None),
+        ("O O T bbb uuu g", "", Some(terminating)),
+        ("O O bbb bbb g", "4", None),
+    ] {
+        let plan = planned(&cluster(set("a", 1, 1).hash_identity(), groups), 5);
+        assert_eq!(written(&plan, Reason::GateRemoved), expected, "{groups}");
+        if let Some(wait) = wait {
+            let is_reported = plan.events.iter().any(|event| event.note.contains(wait));
+            assert!(is_reported, "{groups}: {:?}", plan.events);
+        }
+    }
+}
+
+#[test]
 fn large_set_starts_in_batches_so_that_its_status_stays_current() {
     for (running, expected) in [(0, 10), (10, 10), (20, 5)] {
         let groups = "bbb ".repeat(running) + &"g ".repeat(25 - running);

@@ -3,6 +3,7 @@
 use lws_api::names::annotation;
 
 use super::*;
+use crate::model::unsupported::Unsupported;
 use crate::testing::{StepExt, secs, service};
 
 fn only_group() -> Builder<Lws> {
@@ -129,6 +130,40 @@ fn only_a_wait_of_some_seconds_is_reported() {
             admissions
         );
     }
+}
+
+#[test]
+fn wait_for_the_next_batch_is_not_reported() {
+    let cache = cluster(set("a", 0, 1).replicas(25), &"g ".repeat(25));
+    let plan = planned(&cache, 60);
+    assert_eq!(events(&plan), Vec::<String>::new());
+    assert_eq!(plan.requeue_after, Some(secs(1)));
+}
+
+#[test]
+fn leader_waits_while_the_spec_is_invalid() {
+    let expected = "GroupWaiting: Leader pod a-0 waits until the spec of its set is valid";
+    assert_waits(
+        &cluster(only_group().max_unavailable("some"), "g"),
+        expected,
+    );
+
+    let mut undecodable = only_group().build();
+    undecodable.unsupported = Unsupported::undecodable("invalid type");
+    let mut cache = cluster(only_group(), "g");
+    cache.put(undecodable);
+    assert_waits(&cache, expected);
+}
+
+#[test]
+fn leader_waits_while_the_leader_workload_is_deleted() {
+    let mut cache = cluster(only_group(), "g");
+    cache.put(leader_sts("a").revision("new").replicas(1).terminating());
+    assert_eq!(events(&planned(&cache, 4)), Vec::<String>::new());
+    assert_waits(
+        &cache,
+        "GroupWaiting: Leader pod a-0 waits until the old StatefulSet or Deployment",
+    );
 }
 
 fn with_yields(yields: Value) -> Builder<Lws> {
