@@ -5,7 +5,6 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::leaderworkerset::LeaderWorkerTemplate;
 use crate::packed::Packed;
 use crate::schema::{empty_as_absent, remove_description};
 
@@ -64,24 +63,13 @@ impl FailurePolicy {
         enabled(self.unready_deadline_seconds.unwrap_or(120))
     }
 
-    /// Returns `nodeLost.afterSeconds` for the groups of `template`, or `None` if it is disabled.
-    ///
-    /// The default is 30, except for groups that are meant to outlive the loss of a pod.
-    pub fn node_lost_after_seconds(&self, template: &LeaderWorkerTemplate) -> Option<i32> {
-        match self.node_lost.as_ref().and_then(|lost| lost.after_seconds) {
-            Some(seconds) => enabled(seconds),
-            None if template.recreates_groups() => Some(30),
-            None => None,
-        }
-    }
-
     /// Returns `nodeLost.forceDeleteAfterSeconds`, which has no default.
     pub fn force_delete_after_seconds(&self) -> Option<i32> {
         self.node_lost.as_ref()?.force_delete_after_seconds
     }
 }
 
-fn enabled(seconds: i32) -> Option<i32> {
+pub(crate) fn enabled(seconds: i32) -> Option<i32> {
     if seconds > 0 { Some(seconds) } else { None }
 }
 

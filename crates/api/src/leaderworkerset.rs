@@ -29,7 +29,7 @@ use crate::capacity::{
     AvoidNodes, CapacityPolicy, MAX_NODE_FAILURES, MAX_WORKING_REVISIONS, NodeFailure, YieldStatus,
 };
 use crate::dry_run::DryRunFailure;
-use crate::failure::{FailurePolicy, MAX_RECENT_FAILURES, RecentFailure};
+use crate::failure::{FailurePolicy, MAX_RECENT_FAILURES, RecentFailure, enabled};
 use crate::names::annotation::{EXCLUSIVE_TOPOLOGY, SUBGROUP_EXCLUSIVE_TOPOLOGY};
 use crate::placement::GroupPlacement;
 use crate::progress::RolloutProgress;
@@ -402,6 +402,19 @@ impl LeaderWorkerTemplate {
     /// Returns the volume claim templates, if any.
     pub fn claim_templates(&self) -> &[ClaimTemplate] {
         self.volume_claim_templates.as_deref().unwrap_or_default()
+    }
+}
+
+impl FailurePolicy {
+    /// Returns `nodeLost.afterSeconds` for the groups of `template`, or `None` if it is disabled.
+    ///
+    /// The default is 30, except for groups that are meant to outlive the loss of a pod.
+    pub fn node_lost_after_seconds(&self, template: &LeaderWorkerTemplate) -> Option<i32> {
+        match self.node_lost.as_ref().and_then(|lost| lost.after_seconds) {
+            Some(seconds) => enabled(seconds),
+            None if template.recreates_groups() => Some(30),
+            None => None,
+        }
     }
 }
 
