@@ -2,8 +2,7 @@
 
 use lws_sim::actors::user::UserAction;
 use lws_sim::apiserver::{Kind, str_at};
-use lws_sim::runner;
-use lws_sim::world::Setup;
+use lws_sim::world::{Setup, simulate};
 use serde_json::{Value, json};
 
 fn main() -> Result<(), String> {
@@ -11,7 +10,7 @@ fn main() -> Result<(), String> {
         user_actions: vec![UserAction::Apply(Default::default())],
         ..Setup::default()
     };
-    let (world, outcome) = runner::simulate(&setup);
+    let (world, outcome) = simulate(&setup);
     outcome.map_err(|violation| format!("{violation:?}"))?;
     let infrastructure = [Kind::Node, Kind::Namespace, Kind::Lease];
     let objects = world

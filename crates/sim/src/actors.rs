@@ -13,7 +13,6 @@ pub mod ds_user;
 pub mod eviction;
 pub mod external_edits;
 pub mod garbage;
-pub mod go_client;
 pub mod kubelet;
 pub mod namespace;
 pub mod node_autoscaler;
@@ -29,7 +28,7 @@ mod workload;
 
 use serde_json::Value;
 
-use crate::apiserver::{Deletion, Key, Response, Store, api, value_at};
+use crate::apiserver::{Deletion, Key, Kind, Response, Store, api, value_at};
 
 /// A request of a Kubernetes controller.
 #[derive(Clone, Debug)]
@@ -68,6 +67,11 @@ impl Write {
     }
 }
 
+/// Returns the key of an object in the `default` namespace.
+pub fn key(kind: Kind, name: &str) -> Key {
+    Key::new(kind, "default", name)
+}
+
 /// Returns the UID of an object.
 pub fn uid(object: &Value) -> &str {
     object["metadata"]["uid"].as_str().unwrap_or_default()
@@ -103,6 +107,28 @@ pub fn number(object: &Value, pointer: &str) -> i64 {
     value_at(object, pointer)
         .and_then(Value::as_i64)
         .unwrap_or_default()
+}
+
+/// Returns whether a pod counts against its node and a quota. One that only a finalizer keeps does
+/// not, because a kubelet reports a terminal phase once the containers have exited.
+pub fn takes_room(pod: &Value) -> bool {
+    is_live(pod) && pod["metadata"]["deletionGracePeriodSeconds"] != 0
+}
+
+/// Returns whether a pod is in a non-terminal phase.
+pub fn is_live(pod: &Value) -> bool {
+    let phase = &pod["status"]["phase"];
+    phase != "Failed" && phase != "Succeeded"
+}
+
+/// Returns whether a pod has a scheduling gate.
+pub fn is_gated(pod: &Value) -> bool {
+    pod["spec"]["schedulingGates"].get(0).is_some()
+}
+
+/// Returns the node that a pod is bound to.
+pub fn node_name(pod: &Value) -> Option<&str> {
+    pod["spec"]["nodeName"].as_str()
 }
 
 /// Returns whether a pod is Running and Ready.

@@ -7,6 +7,7 @@
 pub mod api;
 mod apply;
 mod defaults;
+pub mod foreign_webhook;
 pub mod gang;
 mod kind;
 mod validate;
@@ -20,7 +21,7 @@ use lws_core::model::Capabilities;
 use lws_core::plan::outcome::{ErrorKind, Failure};
 use serde_json::{Map, Value, json};
 
-use crate::actors::external_edits::ForeignWebhook;
+use self::foreign_webhook::ForeignWebhook;
 
 /// Finalizer of an object that waits for its dependents.
 pub const FOREGROUND: &str = "foregroundDeletion";
@@ -583,6 +584,11 @@ pub fn finalizers(object: &Value) -> Vec<&str> {
         .flatten()
         .filter_map(Value::as_str)
         .collect()
+}
+
+/// Iterates over a JSON array. Any other value counts as empty.
+pub fn elements(array: &Value) -> impl Iterator<Item = &Value> {
+    array.as_array().into_iter().flatten()
 }
 
 /// Returns the string at a JSON pointer.

@@ -5,6 +5,7 @@
 //!
 //! | Module | Purpose |
 //! |---|---|
+//! | [`go_client`] | encodes objects as the Go types of Kubernetes and upstream do |
 //! | [`apiserver`] | stores objects and runs admission |
 //! | [`actors`] | models the Kubernetes controllers, the kubelet and users |
 //! | [`mutants`] | injects bugs to show that the invariants detect them |
@@ -27,6 +28,7 @@ pub mod conformance;
 pub mod direct;
 pub mod exhaustive;
 pub mod fingerprint;
+pub mod go_client;
 pub mod invariants;
 pub mod level;
 pub mod mutants;

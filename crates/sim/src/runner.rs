@@ -12,23 +12,13 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant};
 use std::{env, thread};
 
-use crate::invariants::{Invariant, Violation};
+use crate::invariants::Invariant;
 use crate::level;
 use crate::scenarios::{self, Case, Scenario};
-use crate::world::{Faults, Setup, World};
+use crate::world::{Faults, Setup, World, simulate};
 
 /// The number of failures after which a scenario's remaining seeds are skipped.
 const MAX_FAILURES: usize = 2;
-
-/// Runs a setup until it converges or violates an invariant.
-pub fn simulate(setup: &Setup) -> (World, Result<(), Violation>) {
-    let mut world = World::new(setup.clone());
-    let result = world.run().and_then(|()| world.check_converged());
-    if setup.trace {
-        println!("{}\n{result:?}", world.last_commits(usize::MAX));
-    }
-    (world, result)
-}
 
 /// Runs the scenarios of a suite that the environment selects, by default all of them.
 ///

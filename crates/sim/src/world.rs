@@ -416,6 +416,16 @@ impl World {
     }
 }
 
+/// Runs a setup until it converges or violates an invariant.
+pub fn simulate(setup: &Setup) -> (World, Result<(), Violation>) {
+    let mut world = World::new(setup.clone());
+    let result = world.run().and_then(|()| world.check_converged());
+    if setup.trace {
+        println!("{}\n{result:?}", world.last_commits(usize::MAX));
+    }
+    (world, result)
+}
+
 /// Converts virtual time to the API server's wall clock, which starts on 2026-01-01.
 fn wall_time(now: Duration) -> Timestamp {
     let start = Timestamp::from_second(1_767_225_600).unwrap_or_default();

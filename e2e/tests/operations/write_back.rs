@@ -12,7 +12,7 @@ use lws_api::names::{GROUP_READY, annotation, ds_annotation, ds_label};
 use lws_e2e::{
     DsBuilder, Kind, LwsBuilder, NamespaceState, Object, TestContext, on_shared_cluster, wait_for,
 };
-use lws_sim::actors::go_client;
+use lws_sim::go_client;
 use lws_testenv::{Tools, workspace_root};
 use serde_json::{Value, json};
 

@@ -14,8 +14,7 @@ use serde_json::{Value, json};
 use crate::actors::kubelet::{self, Event};
 use crate::actors::workload::{controller_ref, ordinal};
 use crate::actors::{controller, is_ready, label, number, owners, uid};
-use crate::apiserver::{Deletion, Key, Kind, Store, is_terminating, str_at};
-use crate::invariants::objects::elements;
+use crate::apiserver::{Deletion, Key, Kind, Store, elements, is_terminating, str_at};
 
 const CLIENT: &str = "child-controller";
 

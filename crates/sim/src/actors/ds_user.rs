@@ -13,7 +13,6 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::actors::kubelet::BROKEN;
-use crate::actors::user;
 use crate::actors::{annotation, number, uid};
 use crate::apiserver::{Key, Kind, Store, is_terminating, str_at};
 use crate::random::Rng;
@@ -23,7 +22,7 @@ pub const NAME: &str = "demo";
 
 /// Returns the key of that DisaggregatedSet.
 pub fn key() -> Key {
-    user::key(Kind::DisaggregatedSet, NAME)
+    super::key(Kind::DisaggregatedSet, NAME)
 }
 
 /// A role with single-pod groups.
@@ -201,7 +200,7 @@ impl DsEdit {
             }
             Self::Scale(role, replicas) => {
                 let name = roles.get(index(*role))?["name"].as_str()?;
-                let scaler = user::key(Kind::RoleScaler, &format!("{NAME}-{name}"));
+                let scaler = super::key(Kind::RoleScaler, &format!("{NAME}-{name}"));
                 return Some((scaler, json!({"spec": {"replicas": replicas}})));
             }
             Self::Limits(role, surge, unavailable) => {

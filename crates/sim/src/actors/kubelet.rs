@@ -3,8 +3,7 @@
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
-use super::scheduler::is_gated;
-use super::{Write, annotation, is_leader, is_ready, label, restarts};
+use super::{Write, annotation, is_gated, is_leader, is_ready, label, restarts};
 use crate::apiserver::{Key, is_terminating, str_at};
 
 /// Image whose container never becomes ready.

@@ -4,8 +4,7 @@
 use serde_json::Value;
 
 use super::kubelet::is_condition_true;
-use super::label;
-use super::scheduler::{node_name, takes_room};
+use super::{label, node_name, takes_room};
 use crate::apiserver::{Key, Kind, Store};
 
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::{Write, label, number, placement, uid};
+pub use super::{is_gated, is_live, node_name, takes_room};
 use crate::apiserver::gang::PROTECTION_FINALIZER;
 use crate::apiserver::{Key, Kind, Store, finalizers, is_terminating, str_at, value_at};
 
@@ -41,28 +42,6 @@ struct Node<'a> {
     name: &'a str,
     object: &'a Value,
     free: i64,
-}
-
-/// Returns whether a pod counts against its node and a quota. One that only a finalizer keeps does
-/// not, because a kubelet reports a terminal phase once the containers have exited.
-pub fn takes_room(pod: &Value) -> bool {
-    is_live(pod) && pod["metadata"]["deletionGracePeriodSeconds"] != 0
-}
-
-/// Returns whether a pod is in a non-terminal phase.
-pub fn is_live(pod: &Value) -> bool {
-    let phase = &pod["status"]["phase"];
-    phase != "Failed" && phase != "Succeeded"
-}
-
-/// Returns whether a pod has a scheduling gate.
-pub fn is_gated(pod: &Value) -> bool {
-    pod["spec"]["schedulingGates"].get(0).is_some()
-}
-
-/// Returns the node that a pod is bound to.
-pub fn node_name(pod: &Value) -> Option<&str> {
-    pod["spec"]["nodeName"].as_str()
 }
 
 /// Returns the pods that are bound to a node.

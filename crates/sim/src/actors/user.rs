@@ -4,8 +4,10 @@ use lws_api::names::annotation as names;
 use serde_json::{Value, json};
 
 use super::ds_user::DsEdit;
-use super::external_edits::{ChildEdit, ForeignWebhook};
+use super::external_edits::ChildEdit;
+pub use super::key;
 use super::kubelet::{Event, UNREADY_LABEL};
+use crate::apiserver::foreign_webhook::ForeignWebhook;
 use crate::apiserver::{Cascade, Key, Kind};
 use crate::random::Rng;
 
@@ -100,7 +102,7 @@ pub enum UserAction {
     Patch(Key, Value),
     /// Patches an object through the admission webhooks.
     AdmittedPatch(Key, Value),
-    /// Reads a set and writes it back, as a [client with upstream's types](super::go_client) does.
+    /// Reads a set and writes it back, as a [client with upstream's types](crate::go_client) does.
     WriteBack(Key),
     /// Edits the children through the admission webhooks, which may deny some of the edits.
     EditChildren(ChildEdit),
@@ -191,11 +193,6 @@ pub enum PodFault {
     SidecarUp,
     /// Sets the annotation that restarts a group that has exceeded `maxGroupRestarts`.
     Recover,
-}
-
-/// Returns the key of an object in the `default` namespace.
-pub fn key(kind: Kind, name: &str) -> Key {
-    Key::new(kind, "default", name)
 }
 
 /// Returns the key of the LeaderWorkerSet that scenarios use.

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::Kind;
-use crate::actors::go_client::encode;
+use crate::go_client::encode;
 
 /// Applies the defaults of a kind.
 pub fn fill(kind: Kind, object: &mut Value) {

@@ -4,6 +4,7 @@ use lws_api::names::{REPLACEMENT_GATE, annotation as annotations, label as label
 use serde_json::Value;
 
 use crate::actors::{annotation, controller, is_ready, label};
+pub use crate::apiserver::elements;
 use crate::apiserver::{Change, Commit, Key, Kind, Store, is_terminating};
 
 /// Returns whether a replica of `lws-manager` made the write.
@@ -27,11 +28,6 @@ pub fn lws_of<'a>(store: &'a Store, pod: &Commit) -> Option<&'a Value> {
 /// Returns the UID in an object's controller reference.
 pub fn controller_uid(object: &Value) -> Option<&str> {
     controller(object)?["uid"].as_str()
-}
-
-/// Iterates over a JSON array. Any other value counts as empty.
-pub fn elements(array: &Value) -> impl Iterator<Item = &Value> {
-    array.as_array().into_iter().flatten()
 }
 
 /// Returns whether a pod is ready and not terminating.

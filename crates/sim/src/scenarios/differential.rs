@@ -11,7 +11,7 @@ mod story;
 use self::outcome::{Outcome, Regression};
 use self::story::Story;
 use super::prelude::*;
-use crate::runner::simulate;
+use crate::world::simulate;
 
 /// The number of schedules of the control that must agree, because one can be lucky. All of them
 /// run only for a story that fails.

@@ -8,8 +8,9 @@
 use super::generators::unreliable_manager;
 use super::prelude::*;
 use super::rollouts::{random_spec, start};
-use crate::actors::external_edits::{ChildEdit, ForeignWebhook, Rewrite};
+use crate::actors::external_edits::ChildEdit;
 use crate::actors::kubelet::is_condition_true;
+use crate::apiserver::foreign_webhook::{ForeignWebhook, Rewrite};
 
 const SEEDS: [u64; 2] = [24, 240];
 

@@ -5,7 +5,7 @@
 
 use super::ds::{apply_spec, with_first_role};
 use super::prelude::*;
-use crate::actors::go_client::add_zero_values;
+use crate::go_client::add_zero_values;
 
 pub fn scenarios() -> Vec<Scenario> {
     vec![

@@ -11,10 +11,9 @@ use super::{NODES, World, wall_time};
 use crate::actors::capacity::Capacity;
 use crate::actors::kubelet::Event;
 use crate::actors::user::UserAction;
-use crate::actors::{
-    Write, controller, go_client, kubelet, label, node_autoscaler, number, uid, user,
-};
+use crate::actors::{Write, controller, kubelet, label, node_autoscaler, number, uid, user};
 use crate::apiserver::{Cascade, Deletion, Key, Kind, api, str_at};
+use crate::go_client;
 
 impl World {
     /// Performs a write as the client named `by`.

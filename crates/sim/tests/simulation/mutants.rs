@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use lws_sim::invariants::Invariant::{self, *};
 use lws_sim::mutants::Mutant::{self, *};
 use lws_sim::mutants::Mutation;
-use lws_sim::{runner, scenarios};
+use lws_sim::scenarios;
+use lws_sim::world::simulate;
 use strum::IntoEnumIterator;
 
 /// Each mutant, the invariant that it violates, and a scenario in which it does.
@@ -96,12 +97,12 @@ fn every_mutant_violates_its_invariant() {
             let original = scenario.case(*seed).setup;
             let mut mutated = original.clone();
             mutated.mutation = Mutation(Some(*mutant));
-            let Err(violation) = runner::simulate(&mutated).1 else {
+            let Err(violation) = simulate(&mutated).1 else {
                 return false;
             };
             others.insert(format!("{violation:?}"));
             // A run that also fails without the mutant proves nothing.
-            violation.invariant == *invariant && runner::simulate(&original).1.is_ok()
+            violation.invariant == *invariant && simulate(&original).1.is_ok()
         });
         match seed {
             Some(seed) => println!("{mutant:?} violates {invariant:?} in {name}:{seed}"),

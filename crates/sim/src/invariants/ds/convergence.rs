@@ -8,10 +8,10 @@ use lws_api::names::{ds_annotation as annotations, ds_label as labels, label as 
 use serde_json::Value;
 
 use super::history::{self, History};
-use crate::actors::go_client::encode;
 use crate::actors::kubelet::{BROKEN, is_condition_true};
 use crate::actors::{annotation, controller, ds_user, is_leader, is_ready, label, number, uid};
 use crate::apiserver::{Key, Kind, Store, is_terminating, str_at};
+use crate::go_client::encode;
 use crate::invariants::objects::{controller_uid, elements, is_serving};
 use crate::invariants::{Invariant, Violation};
 
