@@ -1,7 +1,7 @@
 //! Runs reconciles, and supplies their I/O: requests, events, logs and metrics.
 //!
 //! Each reconcile has its own blocking thread. The operating system preempts a slow planner,
-//! whereas on an async worker it would stall every other task.
+//! whereas on a Tokio thread it would stall every other task.
 
 mod create_failures;
 mod memory;

@@ -33,7 +33,7 @@ use crate::metrics::Metrics;
 /// Maximum number of events that wait to be posted.
 const CAPACITY: usize = 2048;
 /// Maximum number of concurrent posts.
-const WORKERS: usize = 8;
+const CONCURRENT_POSTS: usize = 8;
 const POST_TIMEOUT: Duration = Duration::from_secs(10);
 /// The retries span about 30 s, which covers a restart of the API server.
 const MIN_BACKOFF: Duration = Duration::from_secs(1);
@@ -57,7 +57,7 @@ impl EventRecorder {
         Self(Arc::new(Shared {
             started: Instant::now(),
             correlator: Mutex::default(),
-            queue: Mutex::new(FairQueue::new(WORKERS)),
+            queue: Mutex::new(FairQueue::new(CONCURRENT_POSTS)),
             changed: Notify::new(),
             metrics,
         }))
@@ -507,10 +507,10 @@ mod tests {
         let start = Instant::now();
         flood(0..CAPACITY);
         let mut hanging = Vec::new();
-        for _ in 1..WORKERS {
+        for _ in 1..CONCURRENT_POSTS {
             hanging.push(server.next_request().await);
         }
-        flood(CAPACITY..CAPACITY + WORKERS);
+        flood(CAPACITY..CAPACITY + CONCURRENT_POSTS);
         recorder.send(normal_event("other"));
         let (_, _, sent) = respond_with(&mut server, 201).await;
         assert_eq!(sent["note"], "other");

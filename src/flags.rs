@@ -336,7 +336,7 @@ mod tests {
             "--feature-gates=ClaimDeletion=false",
             "--feature-gates=DisruptionPolicy=false",
         ];
-        let disabled = crate::scheduling::configured(&with_overrides("", &flags)).disabled;
+        let disabled = crate::discovery::configured(&with_overrides("", &flags)).disabled;
         assert!(disabled.claim_deletion && disabled.disruption_policy);
     }
 

@@ -25,6 +25,7 @@ use crate::api_writer::ApiWriter;
 use crate::client::{ClientError, Clients};
 use crate::config::{ConfigError, Configuration, FeatureGates};
 use crate::controller::Context;
+use crate::discovery::Discovery;
 use crate::events::{EventRecorder, EventSink};
 use crate::fence::Fence;
 use crate::flags::{Concurrency, Flags};
@@ -33,12 +34,11 @@ use crate::leader_election::{Election, ElectionMetrics, LeaseError};
 use crate::limiter::Limiter;
 use crate::metrics::{Authorizer, Metrics, MetricsError, MetricsServer};
 use crate::runtime::SharedRuntime;
-use crate::scheduling::Discovery;
 use crate::webhooks::{WebhookError, Webhooks, cert_source};
-use crate::{client, config, controller, health, listen, scheduling, signals, version, watches};
+use crate::{client, config, controller, discovery, health, listen, signals, version, watches};
 
-/// Async workers per Tokio runtime, regardless of the CPU count. Heavy work uses blocking threads,
-/// and a second worker would cost about 10% more CPU, because Tokio wakes it to steal short tasks.
+/// Threads per Tokio runtime, regardless of the CPU count. Heavy work uses blocking threads, and a
+/// second thread would cost about 10% more CPU, because Tokio wakes it to steal short tasks.
 const WORKER_THREADS: usize = 1;
 /// Leaves room for deeply nested templates, which are processed recursively.
 const STACK_SIZE: usize = 8 << 20;
@@ -237,8 +237,8 @@ impl Manager {
         let Concurrency { lws, pod, ds } = concurrency;
         let runtime = Arc::new(SharedRuntime::new(lws.get(), pod.get(), ds.get()));
         metrics.register_runtime(&runtime);
-        let capabilities = scheduling::configured(configuration);
-        scheduling::log(capabilities);
+        let capabilities = discovery::configured(configuration);
+        discovery::log(capabilities);
         let start_discovery = Discovery::start(capabilities, clients, &runtime, &recorder);
         // Watches are spawned on the current Tokio runtime.
         let discovery = TokioContext::new(start_discovery, controllers.clone()).await;

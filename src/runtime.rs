@@ -79,17 +79,18 @@ pub struct SharedRuntime {
 }
 
 impl SharedRuntime {
-    /// Creates a runtime with the given number of workers for each controller. It reconciles
-    /// nothing until this manager wins the leader election.
+    /// Creates a runtime with the given number of concurrent reconciles for each controller. It
+    /// reconciles nothing until this manager wins the leader election.
     pub fn new(lws: usize, group: usize, ds: usize) -> Self {
-        let workers = |controller| match controller {
-            // Each worker for ComputeDomains can have a page of pods in memory, so there are few.
+        let concurrency = |controller| match controller {
+            // Each reconcile of a ComputeDomain can have a page of pods in memory, so few run at
+            // once.
             Controller::LeaderWorkerSet | Controller::Capacity | Controller::ComputeDomain => lws,
             Controller::Group => group,
             Controller::DisaggregatedSet => ds,
         };
         let config = Config {
-            workers: Controller::ALL.map(|it| (it, workers(it))).into(),
+            concurrency: Controller::ALL.map(|it| (it, concurrency(it))).into(),
             cooldown: COOLDOWN,
             resync_period: Some(RESYNC_PERIOD),
         };
@@ -129,7 +130,7 @@ impl SharedRuntime {
         }
     }
 
-    /// Waits for keys to reconcile, and returns all that have a free worker. Cancel safe.
+    /// Waits for keys to reconcile, and returns all that may run now. Cancel safe.
     pub async fn get(&self) -> Vec<(Controller, WorkItem<ObjectKey>)> {
         loop {
             let items = self.try_get();

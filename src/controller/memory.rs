@@ -1,7 +1,7 @@
 //! Limits the memory of the reconciles that run in one namespace.
 //!
 //! A reconcile holds several unpacked copies of its templates until its last request is answered.
-//! Without a limit, one large set would multiply that by the number of workers.
+//! Without a limit, one large set would multiply that by the number of concurrent reconciles.
 
 use std::sync::Arc;
 

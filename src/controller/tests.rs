@@ -24,8 +24,8 @@ struct Fixture {
 }
 
 impl Fixture {
-    fn start(workers: usize, reconcile: impl Fn(&ObjectKey) + Send + Sync + 'static) -> Self {
-        let runtime = Arc::new(SharedRuntime::new(workers, 1, 1));
+    fn start(concurrency: usize, reconcile: impl Fn(&ObjectKey) + Send + Sync + 'static) -> Self {
+        let runtime = Arc::new(SharedRuntime::new(concurrency, 1, 1));
         runtime.update(Runtime::start_leading);
         let (metrics, shutdown) = (Arc::new(Metrics::new().unwrap()), CancellationToken::new());
         metrics.register_runtime(&runtime);
@@ -77,7 +77,7 @@ async fn blocked_reconciles_delay_only_their_namespace_and_shutdown() {
         }
     });
     fixture.enqueue("slow", 1000);
-    // Let the slow namespace take all the workers that it can get.
+    // Let the slow namespace start as many reconciles as it may.
     tokio::task::yield_now().await;
     fixture.enqueue("other", 3);
     for expected in ["other/0", "other/1", "other/2"] {

@@ -230,7 +230,7 @@ fn export_queues(register: Registrar<'_>, runtime: &Runtime, now: Duration) -> R
         "Items waiting for a worker",
         &["name", "controller", "priority"],
     )?;
-    let workers = register.gauges(
+    let concurrency = register.gauges(
         "controller_runtime_max_concurrent_reconciles",
         "Maximum concurrent reconciles",
         &["controller"],
@@ -251,9 +251,9 @@ fn export_queues(register: Registrar<'_>, runtime: &Runtime, now: Duration) -> R
         depth
             .with_label_values(&[name, name, "0"])
             .set(to_i64(queue.depth()));
-        workers
+        concurrency
             .with_label_values(&[name])
-            .set(to_i64(queue.workers()));
+            .set(to_i64(queue.concurrency()));
         adds.with_label_values(&labels).inc_by(counts.adds);
         retries.with_label_values(&labels).inc_by(counts.retries);
         let ages = || queue.running().map(|(_, since)| now.saturating_sub(since));

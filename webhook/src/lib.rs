@@ -7,16 +7,16 @@
 #![deny(missing_docs)]
 
 mod body;
-mod capacity;
 pub mod certs;
 mod eviction;
+mod handler_limits;
 mod handlers;
 mod metrics;
 mod probe;
+mod reservations;
 mod routes;
 mod server;
 mod tls;
-mod workers;
 
 pub use eviction::Evictions;
 pub use handlers::PodPolicy;

@@ -1,8 +1,8 @@
 //! Routes admission requests. Each one is buffered, queued and then passed to its handler.
 //!
-//! Memory is bounded at every stage: by a [`CapacityPool`] of bytes while a request is read or
-//! queued, by a [`Workers`] permit while it is handled, and by the pool again until the response is
-//! written.
+//! Memory is bounded at every stage: by a [`ReservationPool`] of bytes while a request is read or
+//! queued, by a [`HandlerLimits`] permit while it is handled, and by the pool again until the
+//! response is written.
 
 use std::sync::Arc;
 
@@ -19,14 +19,14 @@ use tokio_util::sync::CancellationToken;
 use tracing::{error, info};
 
 use crate::body::BodyReader;
-use crate::capacity::{CapacityPool, Owner, Reservation};
+use crate::handler_limits::HandlerLimits;
 use crate::handlers::{
     PodPolicy, PolicyLookup, Webhook, bad_request, encode, internal_error, overloaded,
     status_response,
 };
 use crate::metrics::Metrics;
+use crate::reservations::{Owner, Reservation, ReservationPool};
 use crate::server::Peer;
-use crate::workers::Workers;
 
 const JSON: &str = "application/json";
 /// Total size of all buffered request and response bodies.
@@ -42,8 +42,8 @@ pub struct Admission {
     capabilities: watch::Receiver<Capabilities>,
     policy_of: Arc<PolicyLookup>,
     metrics: Metrics,
-    buffers: Arc<CapacityPool>,
-    workers: Workers,
+    buffers: Arc<ReservationPool>,
+    handler_limits: HandlerLimits,
 }
 
 impl Admission {
@@ -64,8 +64,8 @@ impl Admission {
             capabilities,
             policy_of: Arc::new(policy_of),
             metrics,
-            buffers: CapacityPool::new(BUFFER_BYTES),
-            workers: Workers::new(),
+            buffers: ReservationPool::new(BUFFER_BYTES),
+            handler_limits: HandlerLimits::new(),
         }
     }
 
@@ -126,8 +126,9 @@ impl Admission {
         json_response(encode(status_response(uid, status)).into())
     }
 
-    /// Buffers the body, waits for a worker and runs the handler. Until it has a worker, the
-    /// request can be evicted from the [`CapacityPool`] by another, and then fails as overloaded.
+    /// Buffers the body, waits for a permit and runs the handler. Until it has a permit, the
+    /// request can be evicted from the [`ReservationPool`] by another, and then fails as
+    /// overloaded.
     async fn process(
         &self,
         webhook: Webhook,
@@ -149,7 +150,7 @@ impl Admission {
                 .ok_or_else(overloaded)?;
             let body = reader.read_to_end().await?;
             let permit = self
-                .workers
+                .handler_limits
                 .acquire(namespace, &body)
                 .await
                 .ok_or_else(overloaded)?;
@@ -200,7 +201,7 @@ pub(crate) fn json_response(body: Bytes) -> Response {
     ([(header::CONTENT_TYPE, JSON)], body).into_response()
 }
 
-/// A response body that counts against the [`CapacityPool`] until hyper has written it.
+/// A response body that counts against the [`ReservationPool`] until hyper has written it.
 struct ReservedBytes {
     bytes: Vec<u8>,
     _reservation: Reservation,

@@ -24,8 +24,8 @@ use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
 use tracing::{debug, info, warn};
 
-use crate::capacity::{CapacityPool, Owner, Reservation};
 use crate::certs::CertStore;
+use crate::reservations::{Owner, Reservation, ReservationPool};
 use crate::tls::Tls;
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -58,7 +58,7 @@ pub struct Server {
     listener: TcpListener,
     acceptor: Option<TlsAcceptor>,
     router: Router,
-    connections: Arc<CapacityPool>,
+    connections: Arc<ReservationPool>,
 }
 
 impl Server {
@@ -71,7 +71,7 @@ impl Server {
             listener,
             acceptor: None,
             router,
-            connections: CapacityPool::new(max_connections),
+            connections: ReservationPool::new(max_connections),
         }
     }
 

@@ -15,10 +15,10 @@ use serde_json::Value;
 /// The time of every reconcile.
 pub const NOW: Timestamp = Timestamp::UNIX_EPOCH;
 
-/// Creates a runtime with one worker for each controller.
+/// Creates a runtime that runs one reconcile of each controller at a time.
 pub fn runtime() -> Runtime {
     Runtime::new(Config {
-        workers: Controller::ALL.map(|controller| (controller, 1)).into(),
+        concurrency: Controller::ALL.map(|controller| (controller, 1)).into(),
         cooldown: COOLDOWN,
         resync_period: Some(Duration::from_secs(10 * 60 * 60)),
     })

@@ -66,8 +66,8 @@ pub struct ManagerState {
 }
 
 impl ManagerState {
-    /// Creates a replica that has just started, with four workers per controller. `mutation` is the
-    /// injected bug, if any, and `cooldown` the minimum interval between two reconciles of a
+    /// Creates a replica that has just started, with a concurrency of 4 per controller. `mutation`
+    /// is the injected bug, if any, and `cooldown` the minimum interval between two reconciles of a
     /// LeaderWorkerSet.
     pub fn new(
         mutation: Mutation,
@@ -80,7 +80,7 @@ impl ManagerState {
             is_shutting_down: false,
             candidate: None,
             runtime: Runtime::new(Config {
-                workers: controllers
+                concurrency: controllers
                     .iter()
                     .map(|controller| (*controller, 4))
                     .collect(),

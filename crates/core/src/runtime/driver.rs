@@ -61,7 +61,7 @@ impl Controller {
 #[derive(Clone, Debug)]
 pub struct Config {
     /// The controllers to run, each with its maximum number of concurrent reconciles.
-    pub workers: Vec<(Controller, usize)>,
+    pub concurrency: Vec<(Controller, usize)>,
     /// The minimum time between two reconciles of one LeaderWorkerSet or namespace. Every group
     /// triggers a reconcile whose cost grows with the number of groups, so bursts are coalesced.
     pub cooldown: Duration,
@@ -108,9 +108,9 @@ fn set_state<T>(states: &mut ObjectState<T>, meta: &Meta, state: Option<T>) {
 /// The *active* manager, normally the Lease holder, reconciles. The others are *standbys*: they
 /// maintain the cache, so that they can take over at once, but enqueue nothing.
 ///
-/// Watches call [`apply_event`](Self::apply_event) and [`apply_list`](Self::apply_list). A worker
-/// calls [`get`](Self::get) and [`observe`](Self::observe), runs a [`Reconcile`](super::Reconcile),
-/// and calls [`done`](Self::done).
+/// Watches call [`apply_event`](Self::apply_event) and [`apply_list`](Self::apply_list). A
+/// reconcile thread calls [`get`](Self::get) and [`observe`](Self::observe), runs a
+/// [`Reconcile`](super::Reconcile), and calls [`done`](Self::done).
 #[derive(Clone, Debug)]
 pub struct Runtime {
     cache: Cache,
@@ -134,13 +134,16 @@ pub struct Runtime {
 impl Runtime {
     /// Creates a standby runtime with an empty cache.
     pub fn new(config: Config) -> Self {
-        let queues = config.workers.into_iter().map(|(controller, workers)| {
-            let state = ControllerQueue {
-                queue: WorkQueue::new(workers),
-                expectations: Expectations::default(),
-            };
-            (controller, state)
-        });
+        let queues = config
+            .concurrency
+            .into_iter()
+            .map(|(controller, concurrency)| {
+                let state = ControllerQueue {
+                    queue: WorkQueue::new(concurrency),
+                    expectations: Expectations::default(),
+                };
+                (controller, state)
+            });
         Self {
             cache: Cache::default(),
             queues: queues.collect(),
@@ -282,7 +285,7 @@ impl Runtime {
         }
     }
 
-    /// Returns the next key that has a free worker and whose earlier writes are in the cache.
+    /// Returns the next key that may run and whose earlier writes are in the cache.
     pub fn get(&mut self, controller: Controller, now: Duration) -> Option<Dequeued> {
         let state = self.queues.get_mut(&controller)?;
         loop {
@@ -326,8 +329,8 @@ impl Runtime {
         }))
     }
 
-    /// Frees the worker of `key` and schedules its next reconcile. `jitter` is a random number
-    /// from 0 to 1.
+    /// Ends the reconcile of `key` and schedules the next one. `jitter` is a random number from 0
+    /// to 1.
     pub fn done(
         &mut self,
         controller: Controller,

@@ -1,4 +1,4 @@
-//! A queue that shares a fixed number of workers between namespaces.
+//! A queue that shares a concurrency limit between namespaces.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use crate::plan::events::correlator::CorrelatedEvent;
 
 /// An item that belongs to a namespace.
 pub trait Namespaced {
-    /// Returns the namespace whose share of the workers the item uses.
+    /// Returns the namespace whose share of the concurrency limit the item uses.
     fn namespace(&self) -> &str;
 }
 
@@ -27,11 +27,11 @@ impl Namespaced for CorrelatedEvent {
 /// A queue that is FIFO within a namespace and fair between namespaces.
 ///
 /// The namespace with the fewest running items goes first, and ties alternate, so a backlog delays
-/// only its own namespace. The last free worker is reserved for a namespace that has none, so the
-/// slow items of one namespace cannot occupy all workers, unless there is only one.
+/// only its own namespace. A namespace with a running item may not start the last one that the
+/// limit allows, so its slow items cannot block the others, unless the limit is 1.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FairQueue<T> {
-    workers: usize,
+    concurrency: usize,
     waiting: BTreeMap<Arc<str>, VecDeque<T>>,
     /// The keys of `waiting`, least recently served first.
     rotation: VecDeque<Arc<str>>,
@@ -40,10 +40,10 @@ pub struct FairQueue<T> {
 }
 
 impl<T: Namespaced> FairQueue<T> {
-    /// Creates a queue that lets up to `workers` items run concurrently, and at least one.
-    pub fn new(workers: usize) -> Self {
+    /// Creates a queue that lets up to `concurrency` items run concurrently, and at least one.
+    pub fn new(concurrency: usize) -> Self {
         Self {
-            workers: workers.max(1),
+            concurrency: concurrency.max(1),
             waiting: BTreeMap::new(),
             rotation: VecDeque::new(),
             running: BTreeMap::new(),
@@ -63,7 +63,7 @@ impl<T: Namespaced> FairQueue<T> {
         }
     }
 
-    /// Returns the next item that may run. It occupies a worker until [`Self::done`].
+    /// Returns the next item that may run. It counts as running until [`Self::done`].
     pub fn pop(&mut self) -> Option<T> {
         let namespace = self.rotation.remove(self.next_position()?)?;
         let items = self.waiting.get_mut(&namespace)?;
@@ -78,7 +78,7 @@ impl<T: Namespaced> FairQueue<T> {
         Some(item)
     }
 
-    /// Frees the worker of an item that [`Self::pop`] returned.
+    /// Marks an item that [`Self::pop`] returned as finished.
     pub fn done(&mut self, item: &T) {
         match self.running.get_mut(item.namespace()) {
             Some(count) if *count > 1 => *count -= 1,
@@ -111,12 +111,12 @@ impl<T: Namespaced> FairQueue<T> {
     }
 
     /// Returns the maximum number of running items.
-    pub fn workers(&self) -> usize {
-        self.workers
+    pub fn concurrency(&self) -> usize {
+        self.concurrency
     }
 
     fn next_position(&self) -> Option<usize> {
-        let free = self.workers.saturating_sub(self.running.values().sum());
+        let free = self.concurrency.saturating_sub(self.running.values().sum());
         // One of the first `running.len() + 1` namespaces has no running item, so the search can
         // stop there.
         let candidates = self.rotation.iter().take(self.running.len() + 1);
@@ -126,7 +126,7 @@ impl<T: Namespaced> FairQueue<T> {
             .min_by_key(|(_, running)| *running)?;
         match free {
             0 => None,
-            // The last worker is reserved for a namespace that has none.
+            // The last item within the limit is reserved for a namespace that runs none.
             1 if running > 0 => None,
             _ => Some(position),
         }
@@ -144,8 +144,8 @@ mod tests {
     }
 
     /// Creates a queue from items of the form `namespace/name`.
-    fn queue(workers: usize, items: &[&'static str]) -> FairQueue<&'static str> {
-        let mut queue = FairQueue::new(workers);
+    fn queue(concurrency: usize, items: &[&'static str]) -> FairQueue<&'static str> {
+        let mut queue = FairQueue::new(concurrency);
         for &item in items {
             queue.push(item);
         }

@@ -102,12 +102,12 @@ impl ReconcileResult {
     }
 }
 
-/// A key that a worker has taken from the queue, with the time that it waited.
+/// A key that was taken from the queue, with the time that it waited.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WorkItem<K> {
-    /// The key to reconcile, which occupies a worker until it is done or deferred.
+    /// The key to reconcile, which counts as running until it is done or deferred.
     pub key: K,
-    /// The time that the key waited for a worker.
+    /// The time that the key waited in the queue.
     pub waited: Duration,
 }
 
@@ -164,11 +164,11 @@ pub struct WorkQueue<K> {
 }
 
 impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
-    /// Creates a queue for up to `workers` concurrent reconciles, and at least one.
-    pub fn new(workers: usize) -> Self {
+    /// Creates a queue for up to `concurrency` concurrent reconciles, and at least one.
+    pub fn new(concurrency: usize) -> Self {
         Self {
             entries: BTreeMap::new(),
-            ready: FairQueue::new(workers),
+            ready: FairQueue::new(concurrency),
             timers: BTreeSet::new(),
             counts: QueueCounters::default(),
         }
@@ -210,7 +210,7 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
         }
     }
 
-    /// Returns the next ready key for which a worker is free.
+    /// Returns the next ready key that the concurrency limit allows.
     pub fn get(&mut self, now: Duration) -> Option<WorkItem<K>> {
         self.fire_timers(now);
         let key = self.ready.pop()?;
@@ -313,8 +313,8 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
     }
 
     /// Returns the maximum number of concurrent reconciles.
-    pub fn workers(&self) -> usize {
-        self.ready.workers()
+    pub fn concurrency(&self) -> usize {
+        self.ready.concurrency()
     }
 
     /// Returns the cumulative counters.

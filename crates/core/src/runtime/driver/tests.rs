@@ -29,7 +29,7 @@ fn update(runtime: &mut Runtime, lws: Lws, now: Duration) {
 /// Returns a runtime that has cached one LeaderWorkerSet and does not lead.
 fn standby() -> Runtime {
     let mut runtime = Runtime::new(Config {
-        workers: Controller::ALL.map(|controller| (controller, 1)).into(),
+        concurrency: Controller::ALL.map(|controller| (controller, 1)).into(),
         cooldown: COOLDOWN,
         resync_period: Some(secs(600)),
     });

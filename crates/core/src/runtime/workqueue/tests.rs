@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::plan::outcome::Failure;
 
-const MANY_WORKERS: usize = 9;
+const HIGH_CONCURRENCY: usize = 9;
 
 impl Namespaced for u8 {
     fn namespace(&self) -> &str {
@@ -34,15 +34,15 @@ fn get(queue: &mut WorkQueue<&'static str>, now: Duration) -> Option<&'static st
 }
 
 /// Returns a queue whose key `x` was dequeued at time 0.
-fn reconciling(workers: usize) -> WorkQueue<&'static str> {
-    let mut queue = WorkQueue::new(workers);
+fn reconciling(concurrency: usize) -> WorkQueue<&'static str> {
+    let mut queue = WorkQueue::new(concurrency);
     queue.add("x", ms(0));
     assert_eq!(get(&mut queue, ms(0)), Some("x"));
     queue
 }
 
 fn assert_holds_no_state(queue: &WorkQueue<&'static str>) {
-    let mut empty = WorkQueue::new(queue.workers());
+    let mut empty = WorkQueue::new(queue.concurrency());
     empty.counts = queue.counts;
     assert_eq!(*queue, empty);
 }
@@ -62,7 +62,7 @@ fn delay(
 
 #[test]
 fn failures_before_the_retry_is_due_do_not_extend_the_backoff() {
-    let mut queue = WorkQueue::new(MANY_WORKERS);
+    let mut queue = WorkQueue::new(HIGH_CONCURRENCY);
     let rejected = failed(ErrorKind::Rejected);
     queue.add("x", ms(0));
     for millis in 0..20 {
@@ -79,7 +79,7 @@ fn failures_before_the_retry_is_due_do_not_extend_the_backoff() {
 
 #[test]
 fn keys_are_deduplicated_and_returned_in_order() {
-    let mut queue = WorkQueue::new(MANY_WORKERS);
+    let mut queue = WorkQueue::new(HIGH_CONCURRENCY);
     for key in ["b", "a", "b", "c", "a"] {
         queue.add(key, ms(0));
     }
@@ -91,7 +91,7 @@ fn keys_are_deduplicated_and_returned_in_order() {
 
 #[test]
 fn trigger_during_a_reconcile_causes_another() {
-    let mut queue = reconciling(MANY_WORKERS);
+    let mut queue = reconciling(HIGH_CONCURRENCY);
     queue.add("x", ms(1));
     queue.add("x", ms(2));
     // A key never runs concurrently.
@@ -159,7 +159,7 @@ fn concurrency_is_limited() {
     assert_eq!(get(&mut queue, ms(1)), Some("c"));
     let mut queue = WorkQueue::new(0);
     queue.add("a", ms(0));
-    // There is at least one worker.
+    // The concurrency is at least 1.
     assert_eq!(get(&mut queue, ms(0)), Some("a"));
 }
 
@@ -319,7 +319,7 @@ fn remove_clears_timer_and_backoff() {
 fn triggers_within_the_minimum_time_between_reconciles_are_merged() {
     for cooldown in [0, 200] {
         let duration = ms(cooldown);
-        let mut queue = reconciling(MANY_WORKERS);
+        let mut queue = reconciling(HIGH_CONCURRENCY);
         queue.add("x", ms(1));
         queue.cooldown(&"x", duration, ms(10));
         queue.done(&"x", &ReconcileResult::default(), ms(10), 0.0);
@@ -342,7 +342,7 @@ fn triggers_within_the_minimum_time_between_reconciles_are_merged() {
 
 #[test]
 fn remove_keeps_a_trigger_that_waits_for_the_minimum_time_between_reconciles() {
-    let mut queue = reconciling(MANY_WORKERS);
+    let mut queue = reconciling(HIGH_CONCURRENCY);
     queue.cooldown(&"x", ms(100), ms(0));
     queue.done(&"x", &ReconcileResult::default(), ms(0), 0.0);
     queue.add("x", ms(5));
@@ -455,13 +455,13 @@ fn apply(queue: &mut WorkQueue<u8>, model: &mut Model, event: Event) {
 proptest! {
     #[test]
     fn keys_never_run_concurrently_and_are_never_lost(
-        workers in 1..4usize,
+        concurrency in 1..4usize,
         events in prop::collection::vec(event(), 0..80),
     ) {
-        let (mut queue, mut model) = (WorkQueue::new(workers), Model::default());
+        let (mut queue, mut model) = (WorkQueue::new(concurrency), Model::default());
         for event in events {
             apply(&mut queue, &mut model, event);
-            prop_assert!(model.running.len() <= workers);
+            prop_assert!(model.running.len() <= concurrency);
             prop_assert_eq!(queue.running().count(), model.running.len());
         }
         // Once reconciles succeed and time passes, every pending key is returned.
@@ -484,6 +484,6 @@ proptest! {
         for key in 0..5 {
             queue.remove(&key);
         }
-        prop_assert_eq!(queue.clone(), WorkQueue { counts: queue.counts(), ..WorkQueue::new(workers) });
+        prop_assert_eq!(queue.clone(), WorkQueue { counts: queue.counts(), ..WorkQueue::new(concurrency) });
     }
 }

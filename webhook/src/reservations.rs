@@ -1,6 +1,6 @@
 //! Shares a fixed number of connections or buffered bytes between untrusted clients.
 //!
-//! With a plain semaphore, whichever client fills it first blocks all others. A [`CapacityPool`]
+//! With a plain semaphore, whichever client fills it first blocks all others. A [`ReservationPool`]
 //! instead makes room by cancelling ("evicting") reservations of the client that uses the most.
 
 use std::collections::BTreeMap;
@@ -21,7 +21,7 @@ pub(crate) struct Owner {
 
 /// A shared number of connections or bytes.
 #[derive(Debug)]
-pub(crate) struct CapacityPool {
+pub(crate) struct ReservationPool {
     capacity: usize,
     /// Enforces the capacity while evicted holders are still freeing their resources.
     permits: Arc<Semaphore>,
@@ -44,15 +44,15 @@ struct Entry {
     evicted: CancellationToken,
 }
 
-/// A share of a [`CapacityPool`], freed on drop.
+/// A share of a [`ReservationPool`], freed on drop.
 #[derive(Debug)]
 pub(crate) struct Reservation {
-    pool: Arc<CapacityPool>,
+    pool: Arc<ReservationPool>,
     id: u64,
     permit: Option<OwnedSemaphorePermit>,
 }
 
-impl CapacityPool {
+impl ReservationPool {
     pub(crate) fn new(capacity: usize) -> Arc<Self> {
         Arc::new(Self {
             capacity,
@@ -176,7 +176,7 @@ mod tests {
             ([(1, "a"), (1, "b"), (1, "b")], 1, 2),
             ([(1, "a"), (2, "b"), (2, "c")], 2, 1),
         ] {
-            let pool = CapacityPool::new(3);
+            let pool = ReservationPool::new(3);
             let mut held = Vec::new();
             for (host, namespace) in holders {
                 let token = CancellationToken::new();

@@ -8,9 +8,9 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// Maximum concurrent handlers for small requests, for large requests, and per namespace.
-const SMALL_WORKERS: usize = 6;
-const LARGE_WORKERS: usize = 1;
-const WORKERS_PER_NAMESPACE: usize = 2;
+const MAX_SMALL_HANDLERS: usize = 6;
+const MAX_LARGE_HANDLERS: usize = 1;
+const MAX_HANDLERS_PER_NAMESPACE: usize = 2;
 /// Maximum body size of a small request. Scanning this much does not stall an async thread.
 const MAX_SMALL_BODY_BYTES: usize = 256 << 10;
 const MAX_SMALL_PARSED_BYTES: usize = 1 << 20;
@@ -20,17 +20,17 @@ const MAX_SMALL_PARSED_BYTES: usize = 1 << 20;
 /// Large requests have their own queue, so ordinary requests of other namespaces never wait for
 /// them.
 #[derive(Debug)]
-pub(crate) struct Workers {
+pub(crate) struct HandlerLimits {
     small: Arc<Semaphore>,
     large: Arc<Semaphore>,
     namespaces: Mutex<HashMap<String, Weak<Semaphore>>>,
 }
 
-impl Workers {
+impl HandlerLimits {
     pub(crate) fn new() -> Self {
         Self {
-            small: Arc::new(Semaphore::new(SMALL_WORKERS)),
-            large: Arc::new(Semaphore::new(LARGE_WORKERS)),
+            small: Arc::new(Semaphore::new(MAX_SMALL_HANDLERS)),
+            large: Arc::new(Semaphore::new(MAX_LARGE_HANDLERS)),
             namespaces: Mutex::default(),
         }
     }
@@ -56,7 +56,7 @@ impl Workers {
             return semaphore;
         }
         namespaces.retain(|_, semaphore| semaphore.strong_count() > 0);
-        let semaphore = Arc::new(Semaphore::new(WORKERS_PER_NAMESPACE));
+        let semaphore = Arc::new(Semaphore::new(MAX_HANDLERS_PER_NAMESPACE));
         namespaces.insert(namespace.to_owned(), Arc::downgrade(&semaphore));
         semaphore
     }
@@ -73,19 +73,24 @@ mod tests {
         // A short body that is large once it is parsed.
         let dense = br#"{"a":1},"#.repeat(5_000);
         for (body, expected) in [
-            (b"{}".as_slice(), WORKERS_PER_NAMESPACE),
-            (&dense, LARGE_WORKERS),
+            (b"{}".as_slice(), MAX_HANDLERS_PER_NAMESPACE),
+            (&dense, MAX_LARGE_HANDLERS),
         ] {
-            let workers = Workers::new();
+            let handler_limits = HandlerLimits::new();
             let mut backlog: Vec<_> = (0..20)
-                .map(|_| Box::pin(workers.acquire("busy", body)))
+                .map(|_| Box::pin(handler_limits.acquire("busy", body)))
                 .collect();
             let running: Vec<_> = backlog
                 .iter_mut()
                 .filter_map(|request| request.now_or_never())
                 .collect();
             assert_eq!(running.len(), expected);
-            assert!(workers.acquire("other", b"{}").now_or_never().is_some());
+            assert!(
+                handler_limits
+                    .acquire("other", b"{}")
+                    .now_or_never()
+                    .is_some()
+            );
         }
     }
 }
