@@ -18,9 +18,9 @@
 //! 6. `recreate` takes the group down, through the shared module `removal`.
 //!
 //! `rules` selects the action of `failurePolicy` for a failure, and `exhausted` handles a group
-//! that may not be recreated. A group that keeps its pods gets its `upkeep`, which includes its
-//! `children` and its `readiness_gate`. `lingering` finishes a deletion that a finalizer of another
-//! program stalls. `snapshot`, `context`, `failure` and `steps` hold what these modules share. See
+//! that may not be recreated. `sync` updates a group that keeps its pods, including its `children`
+//! and its `readiness_gate`. `lingering` finishes a deletion that a finalizer of another program
+//! stalls. `snapshot`, `context`, `failure` and `steps` hold what these modules share. See
 //! `docs/design/failure-handling.md`.
 
 mod blame;
@@ -41,7 +41,7 @@ mod respond;
 mod rules;
 mod snapshot;
 mod steps;
-mod upkeep;
+mod sync;
 mod verdict;
 
 #[cfg(test)]

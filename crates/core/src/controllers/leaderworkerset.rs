@@ -42,7 +42,7 @@ pub mod template;
 mod verdict;
 
 pub use leader_workload::missing_pods::MissingPods;
-pub use leader_workload::{Applied, Overruled, TemplateHashes};
+pub use leader_workload::{Applied, MutatedField, TemplateHashes};
 pub use output::LwsPlan;
 pub use reconcile::plan;
 pub use snapshot::{CreateFailure, LwsSnapshot, ReportedWrite, observe};

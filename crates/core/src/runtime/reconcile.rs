@@ -70,7 +70,7 @@ impl Observed {
                 sizes.extend(children.map(|child| child.lws.unpacked_bytes()));
             }
             Snapshot::Capacity(snapshot) => {
-                let groups = snapshot.contestants.iter().flat_map(|set| &set.pending);
+                let groups = snapshot.pending_sets.iter().flat_map(|set| &set.pending);
                 let revisions = groups.flat_map(|group| &group.revision);
                 sizes.extend(revisions.map(|it| it.data.unpacked_bytes()));
             }

@@ -66,8 +66,8 @@ pub(super) fn requeue_after(log: &FailureLog, now: Timestamp) -> Option<Duration
     until_next(ends, now)
 }
 
-/// Returns the stored failures that still count, as far as there is room for them. The limit for
-/// each node keeps one that fails continuously from displacing the others.
+/// Returns the stored failures that still count, as far as there is room for them. Each node has
+/// its own limit, so that a node that keeps failing does not displace the others.
 fn retained(log: &FailureLog, now: Timestamp) -> BTreeMap<String, NodeFailure> {
     let mut retained = BTreeMap::new();
     let Some(period) = log.policies.iter().map(AvoidNodes::period).max() else {

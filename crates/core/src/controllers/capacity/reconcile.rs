@@ -21,7 +21,7 @@ pub fn plan(snapshot: &CapacitySnapshot, now: Timestamp) -> Plan {
     let verdict = verdict::decide(snapshot, now);
 
     let mut plan = Plan::default();
-    for set in &snapshot.contestants {
+    for set in &snapshot.pending_sets {
         let status = yields::next_status(snapshot, set, &verdict, now);
         if status != set.lws.status.yields {
             plan.steps.push(write_yields(&set.lws, status.as_ref()));
@@ -38,7 +38,8 @@ pub fn plan(snapshot: &CapacitySnapshot, now: Timestamp) -> Plan {
     {
         plan.requeue(until.duration_since(now).unsigned_abs());
     }
-    // These come last, because they change the resource version that the writes above require.
+    // Node failures are written last, because that changes the resource version that the writes of
+    // `status.yields` require.
     for log in &snapshot.failure_logs {
         plan.steps.extend(avoided_nodes::update(log, now));
         if let Some(delay) = avoided_nodes::requeue_after(log, now) {

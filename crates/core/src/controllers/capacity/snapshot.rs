@@ -16,7 +16,7 @@ use crate::model::{Lws, Placement, Pod};
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CapacitySnapshot {
     /// The sets that take part in yielding and lack room.
-    pub contestants: Vec<Contestant>,
+    pub pending_sets: Vec<PendingSet>,
     /// The sets that no longer take part, but still have `status.yields`.
     pub opted_out: Vec<Arc<Lws>>,
     /// The last time at which a group of a set that takes part was completely bound. It is observed
@@ -29,12 +29,12 @@ pub struct CapacitySnapshot {
     pub failure_logs: Vec<FailureLog>,
 }
 
-/// A LeaderWorkerSet whose groups take part in yielding.
+/// A LeaderWorkerSet that takes part in yielding and lacks room for its groups.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Contestant {
+pub struct PendingSet {
     pub lws: Arc<Lws>,
     pub pending: Vec<PendingGroup>,
-    /// Whether the set runs a role of a DisaggregatedSet, and none of its groups is bound
+    /// Whether the set is a child of a DisaggregatedSet, and none of its groups is bound
     /// completely.
     pub is_starved_role: bool,
     /// Whether the desired groups and all others, such as surge groups, exist and are bound.
@@ -66,13 +66,13 @@ pub fn observe(namespace: &str, cache: &Cache) -> Option<CapacitySnapshot> {
         .leader_worker_sets_in(namespace)
         .partition(|lws| yields::deadline(lws).is_some());
     for lws in participants.iter().filter(|lws| cache.lacks_room(lws)) {
-        snapshot.contestants.push(Contestant::observe(lws, cache));
+        snapshot.pending_sets.push(PendingSet::observe(lws, cache));
     }
     for lws in others.into_iter().filter(|lws| lws.status.yields.is_some()) {
         snapshot.opted_out.push(lws.clone());
     }
     if snapshot
-        .contestants
+        .pending_sets
         .iter()
         .any(|set| !set.stages.is_empty())
     {
@@ -83,7 +83,7 @@ pub fn observe(namespace: &str, cache: &Cache) -> Option<CapacitySnapshot> {
     (snapshot != CapacitySnapshot::default()).then_some(snapshot)
 }
 
-impl Contestant {
+impl PendingSet {
     fn observe(lws: &Arc<Lws>, cache: &Cache) -> Self {
         let pending = pending_groups(lws, cache);
         let yielded = yields::read(lws).into_iter().flat_map(|it| &it.groups);

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use lws_api::capacity::MAX_YIELDED_GROUPS;
 use lws_api::leaderworkerset::GroupIdentity;
 
-use super::snapshot::{CapacitySnapshot, Contestant, YieldStage};
+use super::snapshot::{CapacitySnapshot, PendingSet, YieldStage};
 use crate::controllers::pending_groups::{ExtendedRequests, PendingGroup, Share};
 use crate::model::state::{self, yields};
 use crate::model::{Lws, Pod, Uid};
@@ -43,20 +43,22 @@ pub(super) struct Choice<'a> {
 
 /// Decides the next step from stored objects alone, so a new manager continues the round.
 pub(super) fn decide(snapshot: &CapacitySnapshot, now: Timestamp) -> YieldVerdict<'_> {
-    let sets = &snapshot.contestants;
+    let sets = &snapshot.pending_sets;
 
     // One group yields at a time, because its room may be enough for all others.
-    if let Some(until) = unfinished_yield(snapshot, now) {
+    if let Some(until) = yield_awaited_until(snapshot, now) {
         return YieldVerdict::Wait { until };
     }
 
-    // Groups that start together reach their deadlines moments apart. Waiting for the last of them
-    // keeps that accident from choosing the one that yields.
+    // Groups that start together reach their deadlines moments apart. The choice waits for the last
+    // of them, so that it does not depend on which deadline happened to come first.
     let (competitors, later): (Vec<_>, Vec<_>) = partial_groups(sets, now)
         .into_iter()
         .partition(|it| it.deadline <= after(now, settle_time(it.set)));
-    let Some(choice) = makes_room(&competitors).or_else(|| leaves_domain(&competitors)) else {
-        if let Some(until) = unfinished_start(snapshot, now) {
+    let Some(choice) =
+        choose_for_competitor(&competitors).or_else(|| choose_for_topology(&competitors))
+    else {
+        if let Some(until) = start_awaited_until(snapshot, now) {
             return YieldVerdict::Wait { until };
         }
         let deadlines = later.iter().map(|group| group.deadline);
@@ -70,15 +72,15 @@ pub(super) fn decide(snapshot: &CapacitySnapshot, now: Timestamp) -> YieldVerdic
 
     // While the scheduler is binding pods, such as to new nodes, no yield may be needed at all.
     let deadlines = competitors.iter().map(|group| group.deadline);
-    match deadlines.chain(quiet_at(sets, now)).max() {
+    match deadlines.chain(settle_ends(sets, now)).max() {
         Some(until) if until > now => YieldVerdict::Wait { until },
         _ => YieldVerdict::Yield(choice),
     }
 }
 
 /// Returns the time until which an earlier yield is waited for, or `None` if all have finished.
-fn unfinished_yield(snapshot: &CapacitySnapshot, now: Timestamp) -> Option<Timestamp> {
-    let sets = &snapshot.contestants;
+fn yield_awaited_until(snapshot: &CapacitySnapshot, now: Timestamp) -> Option<Timestamp> {
+    let sets = &snapshot.pending_sets;
     let last_binding = last_binding(snapshot);
     let is_room_wanted = is_room_wanted(sets);
     let mut ends = Vec::new();
@@ -111,7 +113,7 @@ fn unfinished_yield(snapshot: &CapacitySnapshot, now: Timestamp) -> Option<Times
 /// Returns the last time at which a pod of a set that takes part was bound.
 fn last_binding(snapshot: &CapacitySnapshot) -> Option<Timestamp> {
     snapshot
-        .contestants
+        .pending_sets
         .iter()
         .flat_map(|set| &set.pending)
         .flat_map(|group| group.members.pods())
@@ -127,8 +129,8 @@ fn last_binding(snapshot: &CapacitySnapshot) -> Option<Timestamp> {
 /// With `startupPolicy: LeaderReady`, such a group becomes partial only once its leader is ready.
 /// If the round ended before that, the ungated leaders could take the room of every later yield
 /// too, and no group would ever be completed.
-fn unfinished_start(snapshot: &CapacitySnapshot, now: Timestamp) -> Option<Timestamp> {
-    let sets = &snapshot.contestants;
+fn start_awaited_until(snapshot: &CapacitySnapshot, now: Timestamp) -> Option<Timestamp> {
+    let sets = &snapshot.pending_sets;
     if snapshot.last_start? < round_start(sets, now)? || !is_room_wanted(sets) {
         return None;
     }
@@ -139,20 +141,20 @@ fn unfinished_start(snapshot: &CapacitySnapshot, now: Timestamp) -> Option<Times
 }
 
 /// Returns the time of the first yield of the current round, or `None` if no round is open.
-fn round_start(sets: &[Contestant], now: Timestamp) -> Option<Timestamp> {
+fn round_start(sets: &[PendingSet], now: Timestamp) -> Option<Timestamp> {
     sets.iter()
         .flat_map(|set| set.in_round(now))
         .filter_map(|(group, _)| Some(group.time.as_ref()?.0))
         .min()
 }
 
-fn is_room_wanted(sets: &[Contestant]) -> bool {
+fn is_room_wanted(sets: &[PendingSet]) -> bool {
     sets.iter().any(|set| !set.pending.is_empty())
 }
 
 /// Returns, for each recent binding of a pod in a pending group, when the scheduler has had time
 /// for the rest of that group.
-fn quiet_at(sets: &[Contestant], now: Timestamp) -> Vec<Timestamp> {
+fn settle_ends(sets: &[PendingSet], now: Timestamp) -> Vec<Timestamp> {
     let mut times = Vec::new();
     for set in sets {
         let pods = set.pending.iter().flat_map(|group| group.members.pods());
@@ -166,25 +168,26 @@ fn quiet_at(sets: &[Contestant], now: Timestamp) -> Vec<Timestamp> {
 
 /// A partial group of a set that takes part in yielding.
 struct Competitor<'a> {
-    set: &'a Contestant,
+    set: &'a PendingSet,
     group: &'a PendingGroup,
-    /// The time from which it competes.
+    /// The time from which the group competes.
     deadline: Timestamp,
-    /// Whether its set is neither in backoff nor has too many gated replacements.
+    /// False if the set is in backoff or has too many gated replacements.
     can_yield: bool,
-    shares: BTreeMap<Pool<'a>, Share>,
+    shares: BTreeMap<Resource<'a>, Share>,
 }
 
-/// Something that groups compete for.
+/// A resource that groups compete for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Pool<'a> {
+enum Resource<'a> {
     /// An extended resource, such as `nvidia.com/gpu`.
-    Resource(String),
-    /// The places for the pods of one [`family`], if they request no extended resource.
+    Extended(String),
+    /// Room for pods that request no extended resource. They compete only with the pods of the same
+    /// [`top_level_owner`].
     Pods(&'a Uid),
 }
 
-fn partial_groups(sets: &[Contestant], now: Timestamp) -> Vec<Competitor<'_>> {
+fn partial_groups(sets: &[PendingSet], now: Timestamp) -> Vec<Competitor<'_>> {
     let round_start = round_start(sets, now);
     let mut competitors = Vec::new();
     for set in sets {
@@ -206,7 +209,7 @@ fn partial_groups(sets: &[Contestant], now: Timestamp) -> Vec<Competitor<'_>> {
                     group,
                     deadline,
                     can_yield,
-                    shares: pools(&set.lws, group, resources),
+                    shares: resource_shares(&set.lws, group, resources),
                 });
             }
         }
@@ -219,7 +222,7 @@ fn partial_groups(sets: &[Contestant], now: Timestamp) -> Vec<Competitor<'_>> {
 /// During a round, the time that a group waited without any node counts too. If it takes part of
 /// the freed room, the gated replacements would otherwise wait for another whole deadline.
 fn deadline(
-    set: &Contestant,
+    set: &PendingSet,
     group: &PendingGroup,
     round_start: Option<Timestamp>,
 ) -> Option<Timestamp> {
@@ -233,7 +236,8 @@ fn deadline(
             let bindings = members.pods().filter_map(|it| it.conditions.scheduled_at());
             bindings.min().unwrap_or(unschedulable).max(unschedulable)
         }
-        // Its workers may be new, and the binding has erased how long the leader waited.
+        // A leader that was bound during the round has waited since its creation. Its conditions no
+        // longer show that, and its workers may be new.
         Some(round_start) if leader.conditions.scheduled_at() >= Some(round_start) => {
             leader.meta.creation_timestamp.unwrap_or(unschedulable)
         }
@@ -242,27 +246,27 @@ fn deadline(
     Some(after(start, yields::deadline(&set.lws)?))
 }
 
-fn pools<'a>(
+fn resource_shares<'a>(
     lws: &'a Lws,
     group: &PendingGroup,
     resources: BTreeMap<String, Share>,
-) -> BTreeMap<Pool<'a>, Share> {
+) -> BTreeMap<Resource<'a>, Share> {
     // No pod of another group can enter an exclusive group's domain, so a yield of another group
     // frees nothing that it could use.
     if group.domain.is_some() && state::exclusive_topology(&group.members.leader.meta).is_some() {
         return BTreeMap::new();
     }
     if resources.is_empty() {
-        return BTreeMap::from([(Pool::Pods(family(lws)), group.share(1, 1))]);
+        return BTreeMap::from([(Resource::Pods(top_level_owner(lws)), group.share(1, 1))]);
     }
     resources
         .into_iter()
-        .map(|(name, share)| (Pool::Resource(name), share))
+        .map(|(name, share)| (Resource::Extended(name), share))
         .collect()
 }
 
 /// Returns the UID of the DisaggregatedSet that controls `lws`, or else its own.
-fn family(lws: &Lws) -> &Uid {
+fn top_level_owner(lws: &Lws) -> &Uid {
     match &lws.meta.controller_ref {
         Some(owner) if lws.meta.ds_key().is_some() => &owner.uid,
         _ => &lws.meta.uid,
@@ -271,7 +275,7 @@ fn family(lws: &Lws) -> &Uid {
 
 /// Chooses a group that is tied to a topology domain. Its leader was placed without regard to the
 /// workers, so it yields even without a competitor.
-fn leaves_domain<'a>(competitors: &[Competitor<'a>]) -> Option<Choice<'a>> {
+fn choose_for_topology<'a>(competitors: &[Competitor<'a>]) -> Option<Choice<'a>> {
     let chosen = competitors
         .iter()
         .filter(|it| it.can_yield && it.group.domain.is_some())
@@ -283,33 +287,34 @@ fn leaves_domain<'a>(competitors: &[Competitor<'a>]) -> Option<Choice<'a>> {
     })
 }
 
-/// Chooses a group in the first pool whose competitors together occupy enough to complete one.
-fn makes_room<'a>(competitors: &[Competitor<'a>]) -> Option<Choice<'a>> {
-    let mut pools: BTreeMap<&Pool<'a>, Vec<Stake<'_, 'a>>> = BTreeMap::new();
+/// Chooses a group that yields to a competitor. It uses the first resource of which the partial
+/// groups together occupy enough to complete one of them.
+fn choose_for_competitor<'a>(competitors: &[Competitor<'a>]) -> Option<Choice<'a>> {
+    let mut by_resource: BTreeMap<&Resource<'a>, Vec<GroupShare<'_, 'a>>> = BTreeMap::new();
     for competitor in competitors {
-        for (pool, share) in &competitor.shares {
-            pools.entry(pool).or_default().push(Stake {
+        for (resource, share) in &competitor.shares {
+            by_resource.entry(resource).or_default().push(GroupShare {
                 competitor,
                 share: *share,
             });
         }
     }
-    pools.values().find_map(|stakes| choose(stakes))
+    by_resource.values().find_map(|shares| choose(shares))
 }
 
-/// The share of one competitor in one pool.
-struct Stake<'c, 'a> {
+/// The amount of one resource that one competitor occupies and lacks.
+struct GroupShare<'c, 'a> {
     competitor: &'c Competitor<'a>,
     share: Share,
 }
 
-impl<'a> Stake<'_, 'a> {
+impl<'a> GroupShare<'_, 'a> {
     fn leader(&self) -> &'a Pod {
         &self.competitor.group.members.leader
     }
 
     /// Returns the amount that a yield would free.
-    fn offer(&self) -> u64 {
+    fn freeable(&self) -> u64 {
         if self.competitor.can_yield {
             self.share.occupied
         } else {
@@ -317,7 +322,8 @@ impl<'a> Stake<'_, 'a> {
         }
     }
 
-    /// Orders groups by what their deletion loses. A younger one has pulled less of its images.
+    /// Orders groups by the cost of deleting them. Of equal groups the younger one costs less,
+    /// because it has pulled less of its images.
     fn cost(&self) -> impl Ord + use<'a> {
         let leader = self.leader();
         let age = Reverse((leader.meta.creation_timestamp, leader.key()));
@@ -329,93 +335,99 @@ impl<'a> Stake<'_, 'a> {
 ///
 /// For example, four groups of 3 pods occupy 2, 2, 1 and 1 nodes. One of the last two yields. If
 /// its node completes the first group, the two that remain occupy 2 and 1, and the last yields too.
-fn choose<'a>(stakes: &[Stake<'_, 'a>]) -> Option<Choice<'a>> {
-    let offered = stakes.iter().map(Stake::offer).fold(0, u64::saturating_add);
-    let mut completable: Vec<_> = stakes
+fn choose<'a>(shares: &[GroupShare<'_, 'a>]) -> Option<Choice<'a>> {
+    let freeable = shares
         .iter()
-        .filter(|it| (1..=offered.saturating_sub(it.offer())).contains(&it.share.missing))
+        .map(GroupShare::freeable)
+        .fold(0, u64::saturating_add);
+    let mut completable: Vec<_> = shares
+        .iter()
+        .filter(|it| (1..=freeable.saturating_sub(it.freeable())).contains(&it.share.missing))
         .collect();
     completable.sort_by_key(|it| it.share.missing);
-    let protected = protected(stakes);
-    let mut donors: Vec<_> = stakes.iter().filter(|it| it.offer() > 0).collect();
-    donors.sort_by_key(|it| (protected.contains(&it.leader().meta.uid), it.cost()));
-    donors.iter().find_map(|cheapest| {
-        let donor = highest_index(cheapest, &donors);
+    let yielding_last = yielding_last(shares);
+    let mut candidates: Vec<_> = shares.iter().filter(|it| it.freeable() > 0).collect();
+    candidates.sort_by_key(|it| (yielding_last.contains(&it.leader().meta.uid), it.cost()));
+    candidates.iter().find_map(|cheapest| {
+        let candidate = highest_index(cheapest, &candidates);
         let mut leaders = completable.iter().map(|it| it.leader());
-        let competitor = leaders.find(|leader| leader.meta.uid != donor.leader().meta.uid)?;
+        let competitor = leaders.find(|leader| leader.meta.uid != candidate.leader().meta.uid)?;
         Some(Choice {
-            set: &donor.competitor.set.lws,
-            group: donor.competitor.group,
+            set: &candidate.competitor.set.lws,
+            group: candidate.competitor.group,
             competitor: Some(competitor),
         })
     })
 }
 
-/// Returns the donor with the highest index in the set of `donor`, or `donor` with Hash identity.
+/// Returns the candidate with the highest index in the set of `candidate`, or `candidate` with Hash
+/// identity.
 ///
 /// A scale-down removes the highest indexes, so the groups that serve should be the lowest.
 fn highest_index<'s, 'c, 'a>(
-    donor: &'s Stake<'c, 'a>,
-    donors: &[&'s Stake<'c, 'a>],
-) -> &'s Stake<'c, 'a> {
-    let set = &donor.competitor.set.lws;
+    candidate: &'s GroupShare<'c, 'a>,
+    candidates: &[&'s GroupShare<'c, 'a>],
+) -> &'s GroupShare<'c, 'a> {
+    let set = &candidate.competitor.set.lws;
     if set.spec.group_identity() == GroupIdentity::Hash {
-        return donor;
+        return candidate;
     }
-    donors
+    candidates
         .iter()
         .filter(|other| other.competitor.set.lws.meta.uid == set.meta.uid)
         .max_by_key(|other| other.leader().meta.group_index())
-        .unwrap_or(&donor)
+        .unwrap_or(&candidate)
 }
 
-/// How much a DisaggregatedSet needs a group. It serves only if every role has a whole one.
+/// How much a DisaggregatedSet needs a partial group. The set serves only if every role has a whole
+/// group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Need {
-    /// The role has a whole group, or the set is no role.
+    /// The role has a whole group, or the set is not part of a DisaggregatedSet.
     Extra,
-    /// The role has none, but another of its groups is more advanced.
+    /// The role has no whole group, but another of its groups is closer to being placed.
     Fallback,
-    /// The most advanced group of a role that has no whole one.
+    /// The role has no whole group, and this group is the closest to being placed.
     First,
 }
 
 /// Returns the leaders of the groups that yield last, because their DisaggregatedSet can give up
 /// one that it needs less.
-fn protected<'a>(stakes: &[Stake<'_, 'a>]) -> BTreeSet<&'a Uid> {
-    let mut most_advanced: BTreeMap<&Uid, &Stake<'_, 'a>> = BTreeMap::new();
-    for stake in stakes.iter().filter(|it| it.competitor.set.is_starved_role) {
-        let role = &stake.competitor.set.lws.meta.uid;
-        let best = most_advanced.entry(role).or_insert(stake);
-        if stake.cost() > best.cost() {
-            *best = stake;
+fn yielding_last<'a>(shares: &[GroupShare<'_, 'a>]) -> BTreeSet<&'a Uid> {
+    let mut most_advanced: BTreeMap<&Uid, &GroupShare<'_, 'a>> = BTreeMap::new();
+    for group in shares.iter().filter(|it| it.competitor.set.is_starved_role) {
+        let role = &group.competitor.set.lws.meta.uid;
+        let best = most_advanced.entry(role).or_insert(group);
+        if group.cost() > best.cost() {
+            *best = group;
         }
     }
-    let need = |stake: &Stake<'_, 'a>| match most_advanced.get(&stake.competitor.set.lws.meta.uid) {
-        None => Need::Extra,
-        Some(best) if best.leader().meta.uid == stake.leader().meta.uid => Need::First,
-        Some(_) => Need::Fallback,
-    };
+    let need =
+        |group: &GroupShare<'_, 'a>| match most_advanced.get(&group.competitor.set.lws.meta.uid) {
+            None => Need::Extra,
+            Some(best) if best.leader().meta.uid == group.leader().meta.uid => Need::First,
+            Some(_) => Need::Fallback,
+        };
     let mut least_needed: BTreeMap<&Uid, Need> = BTreeMap::new();
-    for donor in stakes.iter().filter(|it| it.offer() > 0) {
+    for candidate in shares.iter().filter(|it| it.freeable() > 0) {
         let least = least_needed
-            .entry(family(&donor.competitor.set.lws))
+            .entry(top_level_owner(&candidate.competitor.set.lws))
             .or_insert(Need::First);
-        *least = need(donor).min(*least);
+        *least = need(candidate).min(*least);
     }
     let mut leaders = BTreeSet::new();
-    for stake in stakes {
-        if let Some(least) = least_needed.get(family(&stake.competitor.set.lws))
-            && need(stake) > *least
+    for group in shares {
+        if let Some(least) = least_needed.get(top_level_owner(&group.competitor.set.lws))
+            && need(group) > *least
         {
-            leaders.insert(&stake.leader().meta.uid);
+            leaders.insert(&group.leader().meta.uid);
         }
     }
     leaders
 }
 
 /// Returns [`SETTLE_TIME`], or the deadline of `set` if that is shorter.
-fn settle_time(set: &Contestant) -> Duration {
+fn settle_time(set: &PendingSet) -> Duration {
     yields::deadline(&set.lws).map_or(SETTLE_TIME, |deadline| deadline.min(SETTLE_TIME))
 }
 

@@ -14,14 +14,14 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use lws_api::capacity::{MAX_AVOIDED_DOMAINS, YieldStatus, YieldedGroup};
 use lws_api::names::label;
 
-use super::snapshot::{CapacitySnapshot, Contestant, YieldStage};
+use super::snapshot::{CapacitySnapshot, PendingSet, YieldStage};
 use super::verdict::{Choice, YieldVerdict};
 use crate::model::state::{UidBinding, yields};
 
 /// Returns the next `status.yields` of the set `own`.
 pub(super) fn next_status(
     snapshot: &CapacitySnapshot,
-    own: &Contestant,
+    own: &PendingSet,
     verdict: &YieldVerdict<'_>,
     now: Timestamp,
 ) -> Option<YieldStatus> {
@@ -50,12 +50,13 @@ pub(super) fn next_status(
 }
 
 /// Returns the entries that still apply, with the time at which each group had left its nodes.
-fn groups_in_round(own: &Contestant, now: Timestamp) -> Vec<YieldedGroup> {
+fn groups_in_round(own: &PendingSet, now: Timestamp) -> Vec<YieldedGroup> {
     let mut groups = Vec::new();
     for (stored, stage) in own.in_round(now) {
         let mut group = stored.clone();
         if stage != YieldStage::Vacated {
-            // One of its own pending workers can take a freed node before it is deleted.
+            // The time is reset, because a pending worker of the group can still take a freed node
+            // before that worker is deleted.
             group.vacated_time = None;
         } else if group.vacated_time.is_none() {
             group.vacated_time = Some(stored_time(now));

@@ -41,7 +41,7 @@ pub(super) struct KeyedGroup {
     key: String,
     pub members: Vec<Arc<Pod>>,
     /// The pods that only copy the labels. Kubernetes counts them all the same.
-    strays: Vec<Arc<Pod>>,
+    non_members: Vec<Arc<Pod>>,
     ignored: IgnoredContainers,
     /// The group is [released](crate::admission::eviction::stranded), so it counts as gone.
     is_released: bool,
@@ -72,7 +72,7 @@ impl Scope {
                 if cache.is_member(lws, pod) {
                     group.members.push(pod.clone());
                 } else {
-                    group.strays.push(pod.clone());
+                    group.non_members.push(pod.clone());
                 }
             }
         }
@@ -225,7 +225,7 @@ impl KeyedGroup {
     /// Returns how many of its selected pods can be healthy while the group is not whole. This
     /// *reserve* is usually the number of its workers.
     fn reserve(&self, members: SelectedMembers) -> u32 {
-        let pods = self.members.iter().chain(&self.strays);
+        let pods = self.members.iter().chain(&self.non_members);
         let healthy = count(pods.filter(|pod| members.includes(pod) && is_healthy(pod)));
         if self.is_whole() {
             return healthy.saturating_sub(1);

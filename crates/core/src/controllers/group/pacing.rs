@@ -30,7 +30,7 @@ pub struct PacingSnapshot {
     groups: u32,
     /// The start of the same deadline in another group and the leader of that group. If any group
     /// precedes this one in the queue, it is such a group.
-    rival: Option<(Timestamp, ObjectKey)>,
+    other_group: Option<(Timestamp, ObjectKey)>,
     /// The time of the last recreation for that deadline. The age of the youngest leader cannot
     /// stand in for it, because a scale-up or a crash loop would then keep a hung group waiting.
     last_recreation: Option<Timestamp>,
@@ -76,7 +76,7 @@ impl PacingSnapshot {
         }
         let leaders = sets.iter().flat_map(|set| cache.leaders_of(set.key()));
         let seconds = |seconds: i32| SignedDuration::from_secs(seconds.into());
-        let rival = if was_ready {
+        let other_group = if was_ready {
             sets.iter()
                 .flat_map(|set| unready_groups(set, cache))
                 .filter(|(_, other)| other != leader.key())
@@ -87,7 +87,7 @@ impl PacingSnapshot {
         };
         Some(Self {
             groups,
-            rival,
+            other_group,
             last_recreation: sets
                 .iter()
                 .filter_map(|set| last_recreation(set, reason, cache))
@@ -132,7 +132,7 @@ impl PacingSnapshot {
             && elapsed.abs() < interval
         {
             interval.saturating_sub(elapsed)
-        } else if let Some((since, other)) = &self.rival
+        } else if let Some((since, other)) = &self.other_group
             && (*since, other) < (unready_since, leader.key())
         {
             interval

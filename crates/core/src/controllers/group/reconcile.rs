@@ -78,7 +78,7 @@ pub fn plan(snapshot: &GroupSnapshot, now: Timestamp) -> GroupPlan {
     let stalled = lingering::stalled_deletions(snapshot, &mut timers);
     let failure = recent_failure(snapshot, &verdict, now);
     let creates_workers_for = match &verdict {
-        GroupVerdict::Keep(group, upkeep) if upkeep.children.creates_workers() => {
+        GroupVerdict::Keep(group, sync) if sync.children.creates_workers() => {
             Some(group.leader.meta.uid.clone())
         }
         _ => None,
@@ -147,7 +147,7 @@ fn emit(snapshot: &GroupSnapshot, verdict: GroupVerdict<'_>, now: Timestamp, pla
         GroupVerdict::Recreate(group, removal) => {
             plan.steps.extend(removal.steps(group.lws, &[group.leader]));
         }
-        GroupVerdict::Keep(group, upkeep) => upkeep.emit(&group, now, plan),
+        GroupVerdict::Keep(group, sync) => sync.emit(&group, now, plan),
     }
 }
 

@@ -13,7 +13,7 @@ use super::failure::{FailureKind, PodFailure};
 use super::leader_exit::{self, Inherited};
 use super::respond::{self, Response};
 use super::snapshot::GroupSnapshot;
-use super::upkeep::{self, Upkeep};
+use super::sync::{self, GroupSync};
 use super::{detect, node_loss, rejection};
 use crate::controllers::removal::Removal;
 use crate::model::membership::is_leader;
@@ -54,7 +54,7 @@ pub(super) enum GroupVerdict<'a> {
     /// The group is recreated regardless of the restart limit and the backoff.
     Recreate(GroupContext<'a>, Removal<'a>),
     /// The group keeps its pods, and gets the objects that it lacks.
-    Keep(GroupContext<'a>, Box<Upkeep<'a>>),
+    Keep(GroupContext<'a>, Box<GroupSync<'a>>),
 }
 
 /// A verdict, and the tombstones that need no further attention once it is carried out.
@@ -177,10 +177,10 @@ pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> As
 fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'a> {
     // 1. A Hash leader has exited for good, and that is not a failure for case 4. Only one that its
     //    kubelet rejected has a backoff.
-    let revised = GroupContext::new(group.snapshot, group.lws, group.leader).at_revision();
+    let at_own_revision = GroupContext::new(group.snapshot, group.lws, group.leader).at_revision();
     if group.leader.is_terminal()
         && group.lws.spec.group_identity() == GroupIdentity::Hash
-        && !revised.as_ref().is_ok_and(|group| {
+        && !at_own_revision.as_ref().is_ok_and(|group| {
             leader_exit::is_workload_failure(group, group.leader)
                 && leader_exit::is_replacement_gated(group)
         })
@@ -192,7 +192,7 @@ fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'
         let cause = PodFailure::new(group.leader, FailureKind::Terminal).cause();
         return GroupVerdict::Recreate(group, Removal::LeaderExited(cause)).handling(tombstones);
     }
-    let group = match revised {
+    let group = match at_own_revision {
         Ok(group) => group,
         Err(error) => return GroupVerdict::Invalid(vec![error]).keeping_tombstones(),
     };
@@ -267,9 +267,9 @@ fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'
     if detection.needs_recheck {
         timers.requeue(RECHECK_INTERVAL);
     }
-    let unready = upkeep::unready_record(&group, delayed_since, timers.now);
-    let upkeep = upkeep::assess(&group, children, unready, detection.postponed);
-    GroupVerdict::Keep(group, Box::new(upkeep)).handling(handled)
+    let unready = sync::unready_record(&group, delayed_since, timers.now);
+    let sync = sync::assess(&group, children, unready, detection.postponed);
+    GroupVerdict::Keep(group, Box::new(sync)).handling(handled)
 }
 
 /// Returns the yield that the status of the LeaderWorkerSet asks for, unless the group has found

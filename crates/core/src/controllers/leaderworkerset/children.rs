@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::context::LwsContext;
 use super::events;
 use super::leader_workload::LeaderWorkload;
-use super::leader_workload::verdict::{Assist, WorkloadChange, WorkloadVerdict};
+use super::leader_workload::verdict::{Workaround, WorkloadChange, WorkloadVerdict};
 use super::steps::{LEFTOVER_REQUEUE_DELAY, report_blocked};
 use super::template::revisions::RevisionObject;
 use crate::controllers::claim_retention::RetentionPolicy;
@@ -73,18 +73,18 @@ pub(super) fn write_workload(
     ensure_service(context, plan);
 }
 
-/// Builds the steps of an [`Assist`].
-pub(super) fn assist_steps(lws: &Lws, assist: &Assist<'_>) -> Vec<Step> {
-    let steps = match assist {
+/// Builds the steps of a [`Workaround`].
+pub(super) fn workaround_steps(lws: &Lws, workaround: &Workaround<'_>) -> Vec<Step> {
+    let steps = match workaround {
         // Server-side apply cannot remove `rollingUpdate` if another field manager shares it, such
         // as the tool that restored the StatefulSet from a backup.
-        Assist::SwitchToOnDelete(sts) => {
+        Workaround::SwitchToOnDelete(sts) => {
             let intent = Intent::patch_unchanged(Kind::StatefulSet, &sts.meta, on_delete_patch());
             vec![Step::new(Reason::GroupBlocksRollout, intent)]
         }
-        Assist::ReplaceLeaders(sts, leaders) => Removal::BlocksRollout(sts).steps(lws, leaders),
-        Assist::RemoveLeaders(sts, leaders) => Removal::ScaledDown(sts).steps(lws, leaders),
-        Assist::ShrinkReplicaSet(replica_set, replicas) => {
+        Workaround::ReplaceLeaders(sts, leaders) => Removal::BlocksRollout(sts).steps(lws, leaders),
+        Workaround::RemoveLeaders(sts, leaders) => Removal::ScaledDown(sts).steps(lws, leaders),
+        Workaround::ShrinkReplicaSet(replica_set, replicas) => {
             let body = json!({"spec": {"replicas": replicas}});
             let intent = Intent::patch_unchanged(Kind::ReplicaSet, &replica_set.meta, body);
             let step = Step::new(Reason::ReplicaSetIdle, intent);

@@ -2,7 +2,7 @@
 
 pub(super) mod create_retry;
 pub(super) mod missing_pods;
-pub(super) mod overruled;
+pub(super) mod mutated_write;
 pub(super) mod verdict;
 
 use jiff::Timestamp;
@@ -30,7 +30,7 @@ pub struct Applied {
     /// The hash of the pod template in the response, as in [`TemplateHashes::stored`].
     pub template_hash: u64,
     /// The part of the apply that did not take effect, if any.
-    pub overruled: Option<Overruled>,
+    pub overruled: Option<MutatedField>,
 }
 
 /// The hashes of the desired and the stored pod template. They are valid only within one process.
@@ -44,7 +44,7 @@ pub struct TemplateHashes {
 
 /// A field for which admission stored another value than the controller wrote.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Overruled {
+pub struct MutatedField {
     /// The JSON pointer to the field in the leader workload.
     pub field: &'static str,
     /// The explanation for the user, with both values.

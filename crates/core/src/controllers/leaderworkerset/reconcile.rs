@@ -10,7 +10,7 @@ use lws_api::leaderworkerset::GroupIdentity;
 
 use super::context::{Blocked, LwsContext};
 use super::hash::verdict::HashRollout;
-use super::leader_workload::overruled;
+use super::leader_workload::mutated_write;
 use super::output::{GroupStatusInput, LwsPlan, LwsStatusInput};
 use super::restart_counts::CountsChange;
 use super::snapshot::LwsSnapshot;
@@ -104,7 +104,7 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
 
     let delays = [
         next_timer(snapshot, now),
-        overruled::requeue_delay(&context, now),
+        mutated_write::requeue_delay(&context, now),
     ];
     let mut plan = Plan {
         requeue_after: delays.into_iter().flatten().min(),
@@ -158,10 +158,10 @@ fn emit(context: &LwsContext<'_>, verdict: LwsVerdict<'_>, plan: &mut Plan, now:
             plan.requeue(delay);
         }
     }
-    let mut assists = Vec::new();
+    let mut workarounds = Vec::new();
     if let Some(workload) = verdict.workload {
-        for assist in &workload.assists {
-            assists.extend(children::assist_steps(context.lws, assist));
+        for workaround in &workload.workarounds {
+            workarounds.extend(children::workaround_steps(context.lws, workaround));
         }
         for leader in &workload.unneeded_spares {
             plan.steps.extend(lower_deletion_cost(leader));
@@ -173,7 +173,7 @@ fn emit(context: &LwsContext<'_>, verdict: LwsVerdict<'_>, plan: &mut Plan, now:
         retry.mark_worker_sets(plan);
     }
     // These come last, because a failed guard skips all later steps.
-    plan.steps.extend(assists);
+    plan.steps.extend(workarounds);
 }
 
 /// Returns the one step of a reconcile that fails if the cached LWS is stale, and then skips the

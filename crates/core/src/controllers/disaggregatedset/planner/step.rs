@@ -106,13 +106,13 @@ pub(super) fn fallback(rollout: &SliceRollout, active: usize) -> Option<ReplicaS
     let strict = Bounds::new(rollout, Some(active));
     let relaxed = fallback_bounds(strict.clone());
     // The roles that are not stuck keep their floors, unless the others cannot retire without them.
-    let mut sparing = relaxed.clone();
-    for (row, strict) in zip(&mut sparing.rows, &strict.rows) {
+    let mut relaxed_if_stuck = relaxed.clone();
+    for (row, strict) in zip(&mut relaxed_if_stuck.rows, &strict.rows) {
         if !row.is_surge_stuck() {
             row.floor = strict.floor;
         }
     }
-    for bounds in [sparing, relaxed] {
+    for bounds in [relaxed_if_stuck, relaxed] {
         let old = retire::next_replicas(rollout, &bounds);
         if frees_capacity(&bounds, &old) {
             return retire_active(&bounds, StepKind::Fallback, active, old);

@@ -49,7 +49,7 @@ pub struct SliceTurns {
     /// The slices that wait for their turn, in the order in which they will get it.
     pub queue: Vec<usize>,
     /// The slice and the old revision from which a stopped slice copies the children that it lacks.
-    pub model: Option<(usize, Arc<str>)>,
+    pub copy_source: Option<(usize, Arc<str>)>,
 }
 
 impl SliceTurns {
@@ -59,21 +59,21 @@ impl SliceTurns {
             return Self::default();
         }
         let first_created = first_created(slices);
-        let standings: Vec<SliceStanding> = slices
+        let all_progress: Vec<SliceProgress> = slices
             .iter()
-            .map(|slice| SliceStanding::new(slice, &first_created))
+            .map(|slice| SliceProgress::new(slice, &first_created))
             .collect();
-        let model = model(slices, &standings, &first_created);
+        let copy_source = copy_source(slices, &all_progress, &first_created);
         let queue = if pacing.is_paused {
             Vec::new()
         } else {
-            queue(&standings, pacing)
+            queue(&all_progress, pacing)
         };
 
-        let target_serves = standings.iter().any(|slice| slice.target_serves);
+        let target_serves = all_progress.iter().any(|slice| slice.target_serves);
         let mut stops = BTreeMap::new();
-        for (index, slice) in standings.iter().enumerate() {
-            if slice.has_nothing_to_replace() || (slice.is_empty() && model.is_none()) {
+        for (index, slice) in all_progress.iter().enumerate() {
+            if slice.has_nothing_to_replace() || (slice.is_empty() && copy_source.is_none()) {
                 continue;
             }
             let stop = if pacing.is_paused {
@@ -90,13 +90,13 @@ impl SliceTurns {
         Self {
             stops,
             queue,
-            model,
+            copy_source,
         }
     }
 }
 
 /// How far one slice is in the rollout.
-struct SliceStanding {
+struct SliceProgress {
     /// It has a child of the target revision.
     has_begun: bool,
     /// It lacks a child of the target revision.
@@ -119,7 +119,7 @@ struct SliceStanding {
     target_serves: bool,
 }
 
-impl SliceStanding {
+impl SliceProgress {
     fn new(slice: &Slice, first_created: &FirstCreated<'_>) -> Self {
         let revisions = Revisions::new(slice);
         let by_age = running::by_age(slice, &revisions);
@@ -197,8 +197,8 @@ impl SliceStanding {
 }
 
 /// Returns the slices that must wait before they begin, in the order in which they will.
-fn queue(slices: &[SliceStanding], pacing: SlicePacing) -> Vec<usize> {
-    let mut candidates: Vec<(usize, &SliceStanding)> = slices
+fn queue(slices: &[SliceProgress], pacing: SlicePacing) -> Vec<usize> {
+    let mut candidates: Vec<(usize, &SliceProgress)> = slices
         .iter()
         .enumerate()
         .filter(|(_, slice)| slice.needs_turn())
@@ -255,19 +255,19 @@ fn first_created(slices: &[Slice]) -> FirstCreated<'_> {
 
 /// Picks the longest-running revision that serves, or else the longest-running one, in the slice
 /// that has most of its children. Returns `None` if that is the target.
-fn model(
+fn copy_source(
     slices: &[Slice],
-    standings: &[SliceStanding],
+    all_progress: &[SliceProgress],
     first_created: &FirstCreated<'_>,
 ) -> Option<(usize, Arc<str>)> {
     let mut candidates = Vec::new();
-    for (index, (slice, standing)) in zip(slices, standings).enumerate() {
+    for (index, (slice, progress)) in zip(slices, all_progress).enumerate() {
         let mut sizes: BTreeMap<&Arc<str>, usize> = BTreeMap::new();
         for child in slice.children.iter().filter(|child| !child.is_terminating) {
             *sizes.entry(&child.revision).or_default() += 1;
         }
         for (revision, children) in sizes {
-            let serving = standing.serving.as_ref();
+            let serving = progress.serving.as_ref();
             let is_down = serving.is_some_and(|serving| !serving.contains(revision));
             let created = first_created.get(revision).copied().flatten();
             let is_target = *revision == slice.revision;

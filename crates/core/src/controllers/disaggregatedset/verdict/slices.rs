@@ -99,13 +99,13 @@ pub(super) fn decide<'a>(
             // A role without desired replicas keeps those that it has.
             slice
                 .roles
-                .retain(|role| !counts_other_groups(snapshot, index, role));
+                .retain(|role| !changes_group_size(snapshot, index, role));
         }
         let creations = SliceCreations::decide(snapshot, index, &slice, &mut batch);
         let mut copies = Vec::new();
         if slice.stop.is_some()
-            && let Some((model, revision)) = &turns.model
-            && let Some(&from) = indexes.get(*model)
+            && let Some((source, revision)) = &turns.copy_source
+            && let Some(&from) = indexes.get(*source)
         {
             copies = copies::decide(snapshot, revision, from, index, &mut batch);
         }
@@ -148,7 +148,7 @@ fn pacing(snapshot: &DsSnapshot, now: Timestamp) -> SlicePacing {
 ///
 /// From 1 group with 4 GPUs to 2 groups with 2, a waiting slice would otherwise double its GPUs,
 /// and take the room that the updating slice frees. In reverse, it would lose half its capacity.
-fn counts_other_groups(snapshot: &DsSnapshot, slice: u32, role: &RoleTarget) -> bool {
+fn changes_group_size(snapshot: &DsSnapshot, slice: u32, role: &RoleTarget) -> bool {
     let Some(spec) = snapshot
         .role(&role.role)
         .and_then(|role| role.spec.as_ref())

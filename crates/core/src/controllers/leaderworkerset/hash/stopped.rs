@@ -25,8 +25,8 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::controllers::leaderworkerset::context::LwsContext;
-use crate::controllers::leaderworkerset::leader_workload::overruled;
-use crate::controllers::leaderworkerset::leader_workload::verdict::Assist;
+use crate::controllers::leaderworkerset::leader_workload::mutated_write;
+use crate::controllers::leaderworkerset::leader_workload::verdict::Workaround;
 use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::leaderworkerset::stop::NewGroups;
@@ -61,7 +61,7 @@ impl<'a> HashStop<'a> {
             .map(|replica_set| (replica_set, ReplicaSetShare::of(replica_set, context)))
             .collect();
         // A Deployment that a policy keeps from being paused would undo every correction.
-        let scaling = if overruled::last(context).is_some() {
+        let scaling = if mutated_write::last(context).is_some() {
             Scaling::to(limits.desired_replicas)
         } else {
             let shares: Vec<_> = replica_sets.iter().map(|(_, share)| *share).collect();
@@ -98,10 +98,10 @@ impl<'a> HashStop<'a> {
     }
 
     /// Returns the new size of an idle ReplicaSet, if one has too many replicas.
-    pub fn shrink(&self) -> Option<Assist<'a>> {
+    pub fn shrink(&self) -> Option<Workaround<'a>> {
         let Shrink { position, replicas } = self.scaling.shrink?;
         let (replica_set, _) = self.replica_sets.get(position)?;
-        Some(Assist::ShrinkReplicaSet(replica_set, replicas))
+        Some(Workaround::ShrinkReplicaSet(replica_set, replicas))
     }
 }
 

@@ -141,7 +141,7 @@ impl<'a> HashRollout<'a> {
             // During a rollout, the limits decide how many old groups the Deployment removes.
             removes_groups: scales_down || was_paused || self.baseline.is_some(),
             unneeded_spares: self.spares.unneeded.clone(),
-            assists: Vec::from_iter(self.stop.as_ref().and_then(HashStop::shrink)),
+            workarounds: Vec::from_iter(self.stop.as_ref().and_then(HashStop::shrink)),
             ..assess_workload(context, desired, template, now)
         }
     }

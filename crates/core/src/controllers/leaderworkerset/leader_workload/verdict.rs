@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::overruled::{self, Controls};
+use super::mutated_write::{self, RolloutFields};
 use super::{Applied, LeaderWorkload, TemplateHashes, WorkloadOwnership};
 use crate::controllers::claim_retention::RetentionPolicy;
 use crate::controllers::leaderworkerset::context::LwsContext;
@@ -26,11 +26,11 @@ pub(crate) struct WorkloadVerdict<'a> {
     pub removes_groups: bool,
     /// The Hash leaders that get a low deletion cost before the write scales them down.
     pub unneeded_spares: Vec<&'a Pod>,
-    pub assists: Vec<Assist<'a>>,
+    pub workarounds: Vec<Workaround<'a>>,
 }
 
 /// A step that the controller of the workload would not take by itself.
-pub(crate) enum Assist<'a> {
+pub(crate) enum Workaround<'a> {
     /// The StatefulSet gets the strategy `OnDelete`, under which a leader below the partition is
     /// recreated from the new template.
     SwitchToOnDelete(&'a StatefulSet),
@@ -64,9 +64,9 @@ impl WorkloadVerdict<'_> {
             WorkloadChange::Apply(_) => self.removes_groups || context.revision.template_changed,
         };
         for_write
-            || self.assists.iter().any(|assist| match assist {
-                Assist::ReplaceLeaders(..) | Assist::ShrinkReplicaSet(..) => true,
-                Assist::SwitchToOnDelete(_) | Assist::RemoveLeaders(..) => false,
+            || self.workarounds.iter().any(|workaround| match workaround {
+                Workaround::ReplaceLeaders(..) | Workaround::ShrinkReplicaSet(..) => true,
+                Workaround::SwitchToOnDelete(_) | Workaround::RemoveLeaders(..) => false,
             })
     }
 }
@@ -98,7 +98,7 @@ pub(crate) fn assess_workload<'a>(
     let change = match context.workload {
         WorkloadOwnership::Owned(workload)
             if workload.is_unchanged_since(context.snapshot.applied.as_ref(), desired_hash)
-                && !overruled::is_retry_due(context, now) =>
+                && !mutated_write::is_retry_due(context, now) =>
         {
             WorkloadChange::Unchanged
         }
@@ -120,7 +120,7 @@ pub(crate) fn assess_workload<'a>(
             }
             _ => None,
         },
-        controls: Controls::of(&desired),
+        rollout_fields: RolloutFields::of(&desired),
     };
     if let WorkloadChange::Apply(workload) = &change {
         template.prepare_apply(context, *workload, &mut desired);
@@ -135,7 +135,7 @@ pub(crate) fn assess_workload<'a>(
         on_update: Vec::new(),
         removes_groups: false,
         unneeded_spares: Vec::new(),
-        assists: Vec::new(),
+        workarounds: Vec::new(),
     }
 }
 
@@ -148,7 +148,7 @@ pub(crate) struct WorkloadWrite {
     desired_template: u64,
     /// The hash of the stored pod template, if the write leaves it as it is.
     kept_template: Option<u64>,
-    controls: Controls,
+    rollout_fields: RolloutFields,
 }
 
 impl WorkloadWrite {
@@ -165,7 +165,7 @@ impl WorkloadWrite {
             generation: stored.meta.generation,
             metadata_hash: stored.metadata_hash,
             template_hash: hash(template_of(response)),
-            overruled: self.controls.overruled_in(response, now),
+            overruled: self.rollout_fields.first_mutated_in(response, now),
         };
         let templates = TemplateHashes {
             desired: self.desired_template,

@@ -10,9 +10,9 @@ use super::rollout::{self, GroupStates, RolloutStep, StsState, stopped};
 use super::status::OrdinalStatusInput;
 use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::controllers::leaderworkerset::leader_workload::create_retry::CreateRetry;
-use crate::controllers::leaderworkerset::leader_workload::overruled::{self, UPDATE_STRATEGY};
+use crate::controllers::leaderworkerset::leader_workload::mutated_write::{self, UPDATE_STRATEGY};
 use crate::controllers::leaderworkerset::leader_workload::verdict::{
-    Assist, WorkloadChange, WorkloadVerdict, assess_workload,
+    Workaround, WorkloadChange, WorkloadVerdict, assess_workload,
 };
 use crate::controllers::leaderworkerset::leader_workload::{
     WorkloadOwnership, record_baseline, record_spares,
@@ -134,7 +134,7 @@ impl<'a> OrdinalRollout<'a> {
         if let Some(cause) = self.stop {
             cause.record(&mut desired);
         }
-        // The server-side apply only preserves `OnDelete`. The switch itself is an `Assist`.
+        // The server-side apply only preserves `OnDelete`. The switch itself is a `Workaround`.
         if next.on_delete && self.sts.is_some_and(|sts| sts.on_delete) {
             json_patch::merge(&mut desired, &on_delete_patch());
         }
@@ -149,8 +149,8 @@ impl<'a> OrdinalRollout<'a> {
             }),
             // Until the StatefulSet has this step, it would recreate a leader from the old
             // template.
-            assists: match (&verdict.change, self.sts) {
-                (WorkloadChange::Unchanged, Some(sts)) => self.assists(context, sts, retry),
+            workarounds: match (&verdict.change, self.sts) {
+                (WorkloadChange::Unchanged, Some(sts)) => self.workarounds(context, sts, retry),
                 _ => Vec::new(),
             },
             ..verdict
@@ -160,8 +160,8 @@ impl<'a> OrdinalRollout<'a> {
     /// Returns whether the last write took effect as far as deleting a leader depends on it. If a
     /// policy forces `OnDelete`, a deleted leader still returns on the new template.
     fn is_step_in_effect(&self, context: &LwsContext<'_>) -> bool {
-        overruled::last(context).is_none_or(|overruled| {
-            overruled.field == UPDATE_STRATEGY && self.sts.is_some_and(|sts| sts.on_delete)
+        mutated_write::last(context).is_none_or(|mutated| {
+            mutated.field == UPDATE_STRATEGY && self.sts.is_some_and(|sts| sts.on_delete)
         })
     }
 
@@ -169,26 +169,26 @@ impl<'a> OrdinalRollout<'a> {
     ///
     /// That controller waits while leaders are unready or cannot be created, even if they need the
     /// resources of old or scaled-down groups. It also never updates a leader below the partition.
-    fn assists(
+    fn workarounds(
         &self,
         context: &LwsContext<'a>,
         sts: &'a StatefulSet,
         retry: Option<&CreateRetry<'a>>,
-    ) -> Vec<Assist<'a>> {
-        let mut assists = Vec::new();
+    ) -> Vec<Workaround<'a>> {
+        let mut workarounds = Vec::new();
         if self.stop.is_none() && sts.is_observed() && self.is_step_in_effect(context) {
             if self.next.on_delete && !sts.on_delete {
-                return vec![Assist::SwitchToOnDelete(sts)];
+                return vec![Workaround::SwitchToOnDelete(sts)];
             }
             let blocked = self.blocked_groups(context, sts);
             if !blocked.is_empty() {
-                assists.push(Assist::ReplaceLeaders(sts, blocked));
+                workarounds.push(Workaround::ReplaceLeaders(sts, blocked));
             }
         }
         if let Some((sts, surplus)) = retry.and_then(|retry| retry.surplus.clone()) {
-            assists.push(Assist::RemoveLeaders(sts, surplus));
+            workarounds.push(Workaround::RemoveLeaders(sts, surplus));
         }
-        assists
+        workarounds
     }
 
     /// Returns the leaders of the old groups that the controller has to delete itself.

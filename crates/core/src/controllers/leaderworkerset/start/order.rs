@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use self::observe::{NewGroups, NewTemplate};
+use self::observe::{NewTemplate, StartedGroups};
 use crate::cache::Cache;
 use crate::model::{Lws, Placement, Pod};
 use crate::plan::denial::START_ORDER_DENIAL;
@@ -32,7 +32,7 @@ pub struct StartOrder {
     /// The Ordinal indexes below this one had a group before the rollout, and so have volumes.
     pub reused_indexes: u32,
     /// The new groups that are past the gate.
-    started: NewGroups,
+    started: StartedGroups,
     /// The PodGroups of those that lack nodes.
     pending_gangs: BTreeSet<Box<str>>,
     /// In a DisaggregatedSet, the most groups that may be past the gate, and the role that sets
@@ -60,7 +60,7 @@ impl StartOrder {
         let completes_gang = leader
             .gang()
             .is_some_and(|gang| self.pending_gangs.contains(gang));
-        if !completes_gang && !self.passes_groups_without_volumes(leader) {
+        if !completes_gang && !self.may_overtake_groups_without_volumes(leader) {
             self.check_next()?;
         }
         self.started.pending += 1;
@@ -89,7 +89,7 @@ impl StartOrder {
 
     /// Ordinal groups differ in their volumes. If a surge index gets none, or the volumes of a
     /// group tie it to other nodes, waiting for that group would leave the freed room unused.
-    fn passes_groups_without_volumes(&self, leader: &Pod) -> bool {
+    fn may_overtake_groups_without_volumes(&self, leader: &Pod) -> bool {
         // The freed room is for the replaced indexes. The child of a DisaggregatedSet has none, so
         // any of its groups may take that room.
         let is_entitled = match self.reused_indexes {

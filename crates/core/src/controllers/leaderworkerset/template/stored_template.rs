@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use super::derived_fields::{default_pull_policies, mirror_service_account};
 use crate::controllers::leaderworkerset::context::LwsContext;
-use crate::controllers::leaderworkerset::leader_workload::overruled;
+use crate::controllers::leaderworkerset::leader_workload::mutated_write;
 use crate::controllers::leaderworkerset::leader_workload::{
     LeaderWorkload, TemplateHashes, includes,
 };
@@ -63,7 +63,7 @@ impl TemplateWrite {
             stored: stored_hash(context, workload),
         };
         let is_settled = context.snapshot.settled_templates == Some(hashes)
-            && !overruled::is_retry_due(context, now);
+            && !mutated_write::is_retry_due(context, now);
         if !is_settled {
             let stored = &packed.unpack();
             if context.revision.template_changed
@@ -76,7 +76,7 @@ impl TemplateWrite {
                 return Self::Complete;
             }
         }
-        if is_keeping_denied(context, workload) {
+        if was_last_write_denied(context, workload) {
             return Self::Complete;
         }
         Self::Keep
@@ -172,7 +172,7 @@ pub(crate) fn stored_hash(context: &LwsContext<'_>, workload: LeaderWorkload<'_>
 /// A policy that is newer than the template may insist on its mutation. It gets its way once per
 /// generation of the spec, because a webhook that changes every write would otherwise cause a loop.
 /// A denial for an earlier generation does not count: the user may have removed its cause.
-fn is_keeping_denied(context: &LwsContext<'_>, workload: LeaderWorkload<'_>) -> bool {
+fn was_last_write_denied(context: &LwsContext<'_>, workload: LeaderWorkload<'_>) -> bool {
     let Some(reported) = &context.snapshot.reported_write else {
         return false;
     };

@@ -12,7 +12,7 @@ use super::fixture::{
     running, two_ready_groups,
 };
 use super::rollouts::{applied, set_entry};
-use crate::controllers::leaderworkerset::{LwsSnapshot, Overruled, plan, plan_status};
+use crate::controllers::leaderworkerset::{LwsSnapshot, MutatedField, plan, plan_status};
 use crate::plan::executor::{Executor, Request};
 use crate::plan::outcome::ErrorKind;
 use crate::testing::{NOW, default_lws, demo_with, failure};
@@ -299,8 +299,8 @@ fn write_without_effect_is_reported_and_repeated_after_a_delay() {
     assert_eq!(retry.condition("ReplicaFailure"), None);
 }
 
-fn overruled(mut snapshot: LwsSnapshot, field: &'static str) -> LwsSnapshot {
-    snapshot.applied.as_mut().unwrap().overruled = Some(Overruled {
+fn with_mutated_field(mut snapshot: LwsSnapshot, field: &'static str) -> LwsSnapshot {
+    snapshot.applied.as_mut().unwrap().overruled = Some(MutatedField {
         field,
         message: String::new(),
         at: NOW,
@@ -312,13 +312,13 @@ fn overruled(mut snapshot: LwsSnapshot, field: &'static str) -> LwsSnapshot {
 fn forced_strategy_costs_no_requests_while_the_set_is_available() {
     let steady = applied(converged(two_ready_groups(default_lws())));
     for (field, writes) in [("/spec/updateStrategy/type", 0), ("/spec/replicas", 1)] {
-        let result = reconcile_at(&overruled(steady.clone(), field), 60, |_| None);
+        let result = reconcile_at(&with_mutated_field(steady.clone(), field), 60, |_| None);
         assert_eq!(result.writes_to("StatefulSet").len(), writes, "{field}");
     }
 }
 
 #[test]
-fn leader_is_not_deleted_if_an_overruled_write_would_bring_it_back_outdated() {
+fn leader_is_not_deleted_if_a_mutated_write_would_bring_it_back_outdated() {
     let strategy = "/spec/updateStrategy/type";
     let partition = "/spec/updateStrategy/rollingUpdate/partition";
     for (field, on_delete, deletions) in [
@@ -329,7 +329,7 @@ fn leader_is_not_deleted_if_an_overruled_write_would_bring_it_back_outdated() {
     ] {
         let mut snapshot = running(default_lws(), Replicas(2).partition(1), "oo");
         change_leader_sts(&mut snapshot, |sts| sts.on_delete = on_delete);
-        let result = reconcile(&overruled(applied(snapshot), field));
+        let result = reconcile(&with_mutated_field(applied(snapshot), field));
         assert_eq!(result.writes_to("Pod").len(), deletions, "{field}");
     }
 }

@@ -120,7 +120,7 @@ fn pause_stops_every_slice_that_has_something_to_replace() {
     let turns = SliceTurns::decide(&slices("updated ready trial old down empty"), pacing);
     let expected: BTreeMap<_, _> = (1..=5).map(|index| (index, SliceStop::Paused)).collect();
     assert_eq!(turns.stops, expected);
-    assert_eq!(turns.model, Some((1, "1".into())));
+    assert_eq!(turns.copy_source, Some((1, "1".into())));
 }
 
 #[test]

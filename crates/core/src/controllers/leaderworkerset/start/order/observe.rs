@@ -35,7 +35,7 @@ impl StartOrder {
         Some(Self {
             freed: scope.freed,
             reused_indexes: scope.reused_indexes,
-            started: NewGroups::count(lws, &groups),
+            started: StartedGroups::count(lws, &groups),
             pending_gangs: groups
                 .iter()
                 .filter(|group| !group.leader.is_gated() && group.placed_at().is_none())
@@ -140,7 +140,7 @@ impl Scope {
             reused_indexes: 0,
             role_limit: other_roles
                 .filter_map(|other| {
-                    let limit = limit_beside(child, other, cache)?;
+                    let limit = limit_from_role(child, other, cache)?;
                     Some((limit, other.meta.label(ds_label::ROLE).into()))
                 })
                 .min(),
@@ -168,14 +168,14 @@ fn has_target_revision(child: &Lws, cache: &Cache) -> bool {
 /// as much, and old roles are scaled down in proportion. So `child` may reach the fraction that the
 /// other role frees next. For example, 2 of 8 new prefill groups are placed, with
 /// `maxUnavailable: 2`. Prefill frees 4/8 next, so 2 of 4 decode groups may start.
-fn limit_beside(child: &Lws, other: &Lws, cache: &Cache) -> Option<u32> {
+fn limit_from_role(child: &Lws, other: &Lws, cache: &Cache) -> Option<u32> {
     // A role that has all its groups needs no room, and may be waiting for `child` to catch up.
     if other.status.ready_replicas >= other.spec.replicas() {
         return None;
     }
     let template = NewTemplate::observe(other, cache);
     let groups = template.map_or_else(Vec::new, |template| template.groups(other, cache));
-    let placed = NewGroups::count(other, &groups).placed;
+    let placed = StartedGroups::count(other, &groups).placed;
     // Nothing more is freed until the revision serves, for which each role needs one group.
     if placed == 0 {
         return Some(1);
@@ -286,7 +286,7 @@ impl NewTemplate {
 
 /// The numbers of a rollout's new groups that are past the gate.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(super) struct NewGroups {
+pub(super) struct StartedGroups {
     /// Those that no other group has to wait for.
     pub placed: u32,
     /// Those that ask for room.
@@ -295,7 +295,7 @@ pub(super) struct NewGroups {
     pub lacking_volumes: u32,
 }
 
-impl NewGroups {
+impl StartedGroups {
     fn count(lws: &Lws, groups: &[Members]) -> Self {
         let mut counts = Self::default();
         let mut awaiting_leader = 0;

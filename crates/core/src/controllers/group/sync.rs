@@ -15,10 +15,10 @@ use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::{Plan, Reason, Step};
 
 /// The changes to a group that keeps its pods, in the order of the writes.
-pub(super) struct Upkeep<'a> {
+pub(super) struct GroupSync<'a> {
     pub children: GroupChildren<'a>,
     gates: Option<GateUpdate<'a>>,
-    record: Option<DueRecord<'a>>,
+    record: Option<MissingAnnotation<'a>>,
     /// Whether all pods are ready for the first time, which ends the startup deadline.
     completes_startup: bool,
     /// The record that the leader should have.
@@ -28,7 +28,7 @@ pub(super) struct Upkeep<'a> {
 }
 
 /// An annotation that later failure detection relies on, and that is not stored yet.
-enum DueRecord<'a> {
+enum MissingAnnotation<'a> {
     /// The leader's [`WorkerRecord`], which reveals a worker that is replaced while no manager is
     /// watching.
     Workers { pods: Vec<&'a Pod>, started: bool },
@@ -45,7 +45,7 @@ pub(super) fn assess<'a>(
     children: GroupChildren<'a>,
     unready: Option<UnreadyRecord>,
     has_postponed_failure: bool,
-) -> Upkeep<'a> {
+) -> GroupSync<'a> {
     let gates = match children.workers {
         // The gates may wait for the next reconcile, but not for the end of an obstacle.
         Workers::Unprepared(_) if children.has_changes() => None,
@@ -59,7 +59,7 @@ pub(super) fn assess<'a>(
     } else {
         unrecorded_restarts(group).or_else(|| unrecorded_workers(group))
     };
-    Upkeep {
+    GroupSync {
         children,
         gates,
         record,
@@ -70,7 +70,7 @@ pub(super) fn assess<'a>(
 }
 
 /// Returns the workers of a complete group that has no [`WorkerRecord`] yet.
-fn unrecorded_workers<'a>(group: &GroupContext<'a>) -> Option<DueRecord<'a>> {
+fn unrecorded_workers<'a>(group: &GroupContext<'a>) -> Option<MissingAnnotation<'a>> {
     if !group.recreates_on_failure() || WorkerRecord::read(&group.leader.meta).is_some() {
         return None;
     }
@@ -86,11 +86,11 @@ fn unrecorded_workers<'a>(group: &GroupContext<'a>) -> Option<DueRecord<'a>> {
     if !started && group.waits_for_start() {
         return None;
     }
-    Some(DueRecord::Workers { pods, started })
+    Some(MissingAnnotation::Workers { pods, started })
 }
 
 /// Returns the restarts that are no failures and that their pods do not list yet.
-fn unrecorded_restarts<'a>(group: &GroupContext<'a>) -> Option<DueRecord<'a>> {
+fn unrecorded_restarts<'a>(group: &GroupContext<'a>) -> Option<MissingAnnotation<'a>> {
     let restarts: Vec<_> = group
         .members()
         .filter_map(|pod| Some((pod, rules::newly_ignored(group, pod)?)))
@@ -98,7 +98,7 @@ fn unrecorded_restarts<'a>(group: &GroupContext<'a>) -> Option<DueRecord<'a>> {
     if restarts.is_empty() {
         return None;
     }
-    Some(DueRecord::IgnoredRestarts(restarts))
+    Some(MissingAnnotation::IgnoredRestarts(restarts))
 }
 
 /// Returns whether a group with a deadline is ready and not yet marked as having been ready.
@@ -125,7 +125,7 @@ pub(super) fn unready_record(
     Some(UnreadyRecord { since, is_delayed })
 }
 
-impl Upkeep<'_> {
+impl GroupSync<'_> {
     /// Adds the writes, events and errors.
     pub(super) fn emit(self, group: &GroupContext<'_>, now: Timestamp, plan: &mut Plan) {
         let leader = group.leader;
@@ -137,10 +137,10 @@ impl Upkeep<'_> {
             plan.steps.extend(gates.steps(now));
         }
         match self.record {
-            Some(DueRecord::Workers { pods, started }) => {
+            Some(MissingAnnotation::Workers { pods, started }) => {
                 plan.steps.push(record_workers(leader, &pods, started));
             }
-            Some(DueRecord::IgnoredRestarts(restarts)) => {
+            Some(MissingAnnotation::IgnoredRestarts(restarts)) => {
                 for (pod, restart) in restarts {
                     plan.steps.push(record_ignored(group, pod, restart));
                 }

@@ -6,18 +6,18 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::Overruled;
+use super::MutatedField;
 use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::status::conditions::{AVAILABLE, find_true};
 
-/// Delay before an overruled write is repeated. No watch reports that the webhook was fixed.
+/// Delay before a mutated write is repeated. No watch reports that the webhook was fixed.
 const RETRY_DELAY: Duration = Duration::from_secs(30);
 
 const REPLICAS: &str = "/spec/replicas";
 /// The update strategy of a StatefulSet.
 pub(crate) const UPDATE_STRATEGY: &str = "/spec/updateStrategy/type";
 /// The fields through which the controller scales and rolls out, the most important first.
-const CONTROLS: [&str; 9] = [
+const ROLLOUT_FIELDS: [&str; 9] = [
     "/spec/template/metadata/labels/leaderworkerset.sigs.k8s.io~1template-revision-hash",
     "/metadata/labels/leaderworkerset.sigs.k8s.io~1template-revision-hash",
     REPLICAS,
@@ -31,26 +31,30 @@ const CONTROLS: [&str; 9] = [
 
 /// The values that a write gives to the fields that control scaling and rollouts.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Controls(Vec<(&'static str, Value)>);
+pub(crate) struct RolloutFields(Vec<(&'static str, Value)>);
 
-impl Controls {
-    /// Reads them from the desired leader workload.
+impl RolloutFields {
+    /// Reads the values from the desired leader workload.
     pub(crate) fn of(desired: &Value) -> Self {
-        let values = CONTROLS
+        let values = ROLLOUT_FIELDS
             .into_iter()
             .filter_map(|field| Some((field, desired.pointer(field)?.clone())));
         Self(values.collect())
     }
 
     /// Returns the first field that has another value in `response`, the object as it was stored.
-    pub(crate) fn overruled_in(&self, response: &Value, now: Timestamp) -> Option<Overruled> {
+    pub(crate) fn first_mutated_in(
+        &self,
+        response: &Value,
+        now: Timestamp,
+    ) -> Option<MutatedField> {
         let stored = |field| response.pointer(field).unwrap_or(&Value::Null);
         let (field, written) = self
             .0
             .iter()
             .find(|(field, written)| stored(field) != written)?;
         let path = field.trim_start_matches('/').replace('/', ".");
-        Some(Overruled {
+        Some(MutatedField {
             field,
             message: format!(
                 "a mutating webhook or policy changed {} from {written} to {}",
@@ -62,20 +66,20 @@ impl Controls {
     }
 }
 
-/// Returns how the last write was overruled, if it was.
-pub(crate) fn last<'a>(context: &LwsContext<'a>) -> Option<&'a Overruled> {
+/// Returns the field that admission mutated in the last write, if there is one.
+pub(crate) fn last<'a>(context: &LwsContext<'a>) -> Option<&'a MutatedField> {
     context.snapshot.applied.as_ref()?.overruled.as_ref()
 }
 
 /// Returns the time until the last write is repeated, or `None` if it needs no retry.
 pub(crate) fn retry_delay(context: &LwsContext<'_>, now: Timestamp) -> Option<Duration> {
-    let overruled = last(context)?;
+    let mutated = last(context)?;
     // A policy may force a strategy for good, and steady state must cost no requests.
     let is_available = find_true(&context.lws.status.conditions, AVAILABLE).is_some();
-    if is_available && overruled.field != REPLICAS {
+    if is_available && mutated.field != REPLICAS {
         return None;
     }
-    let elapsed = Duration::try_from(now.duration_since(overruled.at)).unwrap_or_default();
+    let elapsed = Duration::try_from(now.duration_since(mutated.at)).unwrap_or_default();
     Some(RETRY_DELAY.saturating_sub(elapsed))
 }
 
@@ -87,6 +91,6 @@ pub(crate) fn is_retry_due(context: &LwsContext<'_>, now: Timestamp) -> bool {
 /// Returns the delay after which the LeaderWorkerSet has to be reconciled for a retry.
 pub(crate) fn requeue_delay(context: &LwsContext<'_>, now: Timestamp) -> Option<Duration> {
     let delay = retry_delay(context, now)?;
-    // A retry that is due is part of this reconcile, and may be overruled too.
+    // A retry that is due is part of this reconcile, and may be mutated too.
     Some(if delay.is_zero() { RETRY_DELAY } else { delay })
 }
