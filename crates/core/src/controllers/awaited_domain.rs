@@ -99,7 +99,7 @@ impl fmt::Display for AwaitedDomain {
     }
 }
 
-/// Returns the state that keeps the pods of a set out of a domain, if any.
+/// Returns why the pods of a set cannot join a domain, or `None` if they can.
 fn unusable(key: &ObjectKey, (set, uid): (&str, &Uid), cache: &Cache) -> Option<DomainState> {
     if !cache.has_listed_compute_domains() {
         return Some(DomainState::Unknown);
@@ -119,8 +119,8 @@ fn unusable(key: &ObjectKey, (set, uid): (&str, &Uid), cache: &Cache) -> Option<
     None
 }
 
-/// Returns the name and UID of the set that owns the slice domain of `child`. An orphaned child
-/// stands in for its DisaggregatedSet.
+/// Returns the name and UID of the set that owns the slice domain of `child`. For an orphaned
+/// child, the UID is that of the child itself.
 pub(super) fn slice_owner(child: &Lws) -> (&str, &Uid) {
     let uid = match child.meta.controller_of_kind(Kind::DisaggregatedSet) {
         Some(ds) => &ds.uid,

@@ -175,8 +175,9 @@ impl DisruptionBudgets {
 
     /// Classifies the budget of `scope`, which is to have this `name`.
     ///
-    /// An orphan or a leftover also selects the pods, so those come first: either would pass for a
-    /// user's budget. Users' budgets come before the owned one, which is then deleted.
+    /// Orphans and leftovers are checked first, because they also select the pods and would be
+    /// mistaken for a user's budget. If users' budgets select every pod, they take precedence over
+    /// the owned budget, which is then deleted.
     fn coverage<'a>(&'a self, name: &str, scope: &'a Scope) -> Coverage<'a> {
         let same_name = self.others.iter().find(|pdb| *pdb.meta.key.name == *name);
         if let Some(pdb) = same_name {
@@ -218,7 +219,8 @@ impl DisruptionBudgets {
             };
             let coverage = self.coverage(name, scope);
             // A pod that two budgets select cannot be evicted, whereas one that none selects is
-            // unprotected. So the budgets of the slices go only once their replacement exists.
+            // unprotected. So the per-slice budgets of earlier builds are deleted only once their
+            // replacement exists.
             if !matches!(coverage, Coverage::Owned(..) | Coverage::UserProvided(_)) {
                 needed.extend(self.slice_budgets(scope));
             }
@@ -282,8 +284,8 @@ impl DisruptionBudgets {
                 (pdb, adopt(kind, &pdb.meta, vec![owner]))
             }
             PdbWrite::Update(pdb, spec) => {
-                // The pod events that call for an update also change the budget's status, so a
-                // resourceVersion would conflict most of the time.
+                // The patch requires no resourceVersion. It would conflict most of the time,
+                // because the pod events that cause an update also change the budget's status.
                 let precondition = Precondition::same_object(&pdb.meta);
                 let body = disruption_budget::patch(&pdb.spec.unpack(), &spec);
                 let intent = Intent::patch(Target::of(kind, &pdb.meta), precondition, body);

@@ -1,4 +1,4 @@
-//! Decides whether the groups on lost nodes have somewhere to go.
+//! Decides whether the groups on lost nodes could be scheduled on other nodes.
 //!
 //! Accelerator nodes are often a minority that shares a network, so they can all be cut off while
 //! the cluster as a whole looks healthy. Their pods keep running, and are worth more than
@@ -23,8 +23,9 @@ pub enum PoolState {
     NoOtherNode,
     /// The pods have lost several nodes, and most of the pool is lost.
     MostlyLost,
-    /// Another group already found no room before the node was lost. A replacement would find none
-    /// either, and the two could divide the nodes so that neither serves when the node returns.
+    /// Another group already found no room before the node was lost. A replacement would be
+    /// unschedulable too. When the node returns, the two groups could each get part of the nodes,
+    /// so that neither serves.
     Full,
 }
 
@@ -52,8 +53,8 @@ pub struct NodePools {
 }
 
 impl NodePools {
-    /// Visits all pods of the [scope](RoleScope) and all nodes, so it is only for a set that has
-    /// lost a node.
+    /// Assesses both pools. This visits all nodes and all pods of the [scope](RoleScope), so call
+    /// it only for a set that has lost a node.
     pub(super) fn observe(lws: &Lws, cache: &Cache) -> Self {
         if lws.spec.failure_policy.is_none() || cache.are_most_nodes_lost() {
             return Self::default();
@@ -98,7 +99,7 @@ impl NodePools {
 }
 
 /// Returns the members of `set` that are on lost nodes. A terminating pod does not count: it stays
-/// until its node returns, and has nothing left to lose.
+/// until its node returns, and no longer serves.
 fn lost_pods<'a>(set: &'a Lws, cache: &'a Cache) -> impl Iterator<Item = &'a Pod> {
     cache
         .pods_on_lost_nodes(set.key())
@@ -115,8 +116,8 @@ pub(super) fn has_explicit_delay(lws: &Lws) -> bool {
 }
 
 /// Returns whether a group that competes for the nodes of `lws` was unschedulable before any of
-/// them was lost. A later one may be the replacement of another lost group, and recoveries must not
-/// wait for each other.
+/// them was lost. A group that became unschedulable later does not count: it may replace another
+/// lost group, and recoveries must not wait for each other.
 fn is_full(lws: &Lws, cache: &Cache) -> bool {
     let first_loss = lost_pods(lws, cache)
         .map(|pod| cache.node(&pod.node)?.state.lost_since())

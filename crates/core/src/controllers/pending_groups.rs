@@ -29,8 +29,7 @@ pub struct PendingGroup {
 }
 
 impl PendingGroup {
-    /// Returns the group's share of something of which the leader needs `leader` and each worker
-    /// `worker`.
+    /// Returns the group's share of a resource. `leader` and `worker` are the requests of one pod.
     pub fn share(&self, leader: u64, worker: u64) -> Share {
         let size = u64::from(self.members.leader.group_size().unwrap_or(1));
         let total = leader.saturating_add(worker.saturating_mul(size.saturating_sub(1)));

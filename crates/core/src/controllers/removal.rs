@@ -4,7 +4,7 @@
 //! creates a new leader. [`Removal`] lists the reasons and who decides each. [`Removal::rule`] is
 //! the table of how each is carried out.
 //!
-//! A leader also goes without a deletion by lws, which never counts as a restart:
+//! Others can delete a leader too, which never counts as a restart:
 //!
 //! - The StatefulSet and ReplicaSet controllers delete leaders in rollouts and scale-downs.
 //! - With a `disruptionPolicy`, `admission::eviction` evicts the leader in place of a worker.
@@ -78,13 +78,14 @@ struct Rule<'a> {
     record: Record,
 }
 
-/// A fact from the cache that is checked against the API server, because a stale cache could hide
-/// that a deletion has lost its reason.
+/// A cached fact that is checked against the API server before a deletion. With a stale cache, the
+/// reason for the deletion may no longer apply.
 #[derive(Clone, Copy)]
 enum Guard<'a> {
     /// The LeaderWorkerSet has not changed.
     SetUnchanged,
-    /// Its `failurePolicy` has not changed. Other changes, such as an autoscaler's, do not matter.
+    /// The set's `failurePolicy` has not changed. Other changes, such as an autoscaler's, do not
+    /// matter.
     FailurePolicyUnchanged,
     /// The leader StatefulSet has not changed, and so has the same template and replicas.
     WorkloadUnchanged(&'a StatefulSet),
@@ -120,7 +121,7 @@ enum Record {
 impl Removal<'_> {
     fn rule(&self) -> Rule<'_> {
         match self {
-            // A failure stays one, however stale the cache is.
+            // No guard is needed, because the pod has failed even if the cache is stale.
             Self::PodFailed(cause) => Rule {
                 guards: vec![],
                 deletion: Deletion::WithWorkers,
@@ -198,7 +199,8 @@ impl Removal<'_> {
                 deletion: Deletion::Force,
                 record: Record::Logged(Reason::PodUnreachable),
             },
-            // An unchanged leader is not orphaning its dependents, which this would override.
+            // The leader must be unchanged, because this deletion would override a later request to
+            // orphan its dependents.
             Self::WorkerStsLingers => Rule {
                 guards: vec![],
                 deletion: Deletion::IfUnchanged,
@@ -329,7 +331,7 @@ impl Removal<'_> {
                 let note = format!("Force-deleted pod {name} on {state} node {}", pod.node);
                 warning("PodForceDeleted", note)
             }
-            // These only finish what an earlier event has reported.
+            // These deletions get no event, because an earlier event has reported their cause.
             Self::ScaledDown(_) | Self::WorkerStsLingers => None,
         }
     }

@@ -112,9 +112,9 @@ pub(super) fn restore(lws: &Lws, revision: &Revision) -> Result<LeaderWorkerSetS
 
 /// Returns the `placementPolicy` of a revision.
 ///
-/// Revisions written by upstream v1.0.0 do not record it. It is then read from `leader`, the
-/// annotations of a leader or leader template of that revision, so that a migration restarts
-/// nothing. Without them, the live placement is assumed.
+/// Revisions written by upstream v1.0.0 do not record it. The policy is then read from `leader`,
+/// the annotations of a leader or leader template of that revision, so that a migration restarts
+/// nothing. Without those annotations, the live placement is assumed.
 pub(super) fn placement_of(
     lws: &Lws,
     revision: &Revision,

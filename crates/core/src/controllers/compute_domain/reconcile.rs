@@ -106,8 +106,8 @@ impl DomainSnapshot {
             DomainVerdict::Create(demand) => plan.steps.push(create(&self.key, demand)),
             DomainVerdict::Delete(domain) => {
                 // The driver disconnects the pods as soon as the deletion starts, whatever the
-                // finalizers. The cache may not show a pod of the set yet, and has none of other
-                // workloads, so the API server is asked too.
+                // finalizers. So the API server is asked for pods too: the cache may lack a new pod
+                // of the set, and it holds no pods of other workloads.
                 let target = Target::of(Kind::ComputeDomain, &domain.meta);
                 for intent in [
                     Intent::verify(target.clone(), Requirement::NoPodInDomain),

@@ -80,7 +80,8 @@ fn decide_by_role(rollout: &SliceRollout) -> Result<RolloutDecision, Violation> 
     };
     check(rollout, &step)?;
 
-    // So far sub-roles were independent, but the retirement of one can take the groups of another.
+    // The step treats sub-roles as independent. It is adjusted here, because the retirement of one
+    // sub-role can remove the groups of another.
     let step = match sub_roles::assess(rollout, &step) {
         SubRoleRetirement::Safe | SubRoleRetirement::Unavoidable => {
             return Ok(RolloutDecision::Step(step));

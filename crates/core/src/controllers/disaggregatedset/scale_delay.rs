@@ -116,11 +116,12 @@ fn has_delayable_change(role: &DesiredRole, applied: &SubRoleCounts) -> bool {
         .iter()
         .filter_map(|leaf| Some((leaf.key.sub_role.clone()?, leaf.replicas?)))
         .collect();
-    // No group can serve the requests for such a sub-role in the meantime.
+    // A scale-up from 0 is not delayed, because no group could serve that sub-role meanwhile.
     let scales_from_zero = desired
         .iter()
         .any(|(name, count)| count > 0 && applied.get(name) == 0);
-    // Its groups cannot be kept, because the spec no longer has a place for them.
+    // The removal of a sub-role is not delayed, because the spec no longer has a place for its
+    // groups.
     let removes_sub_role = applied.iter().any(|(name, _)| !desired.contains(name));
     let is_changed = desired
         .iter()

@@ -85,12 +85,13 @@ impl Scalers {
 /// Returns the initial replicas of a new scaler. `scaler` looks up `spec.replicas` of the scaler
 /// that a leaf had before the latest edit.
 ///
-/// A running role keeps its size, even if it is renamed, and so does one whose scaler is at 0. A
-/// new role starts at 1, because a HorizontalPodAutoscaler does not scale up from 0.
+/// A running role keeps its size, even if it is renamed or its scaler is at 0. A new role starts at
+/// 1, because a HorizontalPodAutoscaler does not scale up from 0.
 ///
 /// For example, `decode` has 6 groups, and one edit renames it to `generate` and makes it
-/// `External`. The scaler of `generate` starts at 6. Admission denies an edit in which it could
-/// replace several scalers, but two edits can be observed as one. It then gets the largest size.
+/// `External`. The scaler of `generate` starts at 6. Admission denies an edit in which a new scaler
+/// could replace several old ones, but two edits can be observed as one. The new scaler then gets
+/// the largest of their sizes.
 pub fn initial_replicas(
     ds: &Ds,
     children: &DsChildren,

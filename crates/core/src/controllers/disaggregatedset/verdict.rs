@@ -66,7 +66,7 @@ pub(super) fn assess(snapshot: &DsSnapshot, now: Timestamp) -> DsVerdict<'_> {
     if snapshot.ds.meta.is_terminating() {
         return DsVerdict::Terminating;
     }
-    // Not even an adoption is safe, because it compares specs.
+    // An undecodable spec blocks even an adoption, because that compares specs.
     if has_undecodable_spec(snapshot) {
         return DsVerdict::StatusOnly(DsDecisions::new(snapshot, now));
     }

@@ -40,7 +40,7 @@ pub(super) struct KeyedGroup {
     /// The `group-key` label, which is empty on pods that were created by hand.
     key: String,
     pub members: Vec<Arc<Pod>>,
-    /// The pods that only copy the labels. Kubernetes counts them all the same.
+    /// The pods that only copy the labels. A PodDisruptionBudget counts them like members.
     non_members: Vec<Arc<Pod>>,
     ignored: IgnoredContainers,
     /// The group is [released](crate::admission::eviction::stranded), so it counts as gone.
@@ -124,8 +124,9 @@ impl Scope {
             .filter_map(KeyedGroup::listable_key)
             .collect();
         let expects_groups = missing > 0 || !self.groups.iter().all(KeyedGroup::is_whole);
-        // An open budget has no reserve for the groups to come, so each of their workers would add
-        // a disruption if it were selected.
+        // While the budget allows an eviction and more groups are expected, it selects only the
+        // whole groups. It has no reserve for the others, so each of their workers would allow one
+        // more disruption.
         let groups = if is_open
             && min_groups > 0
             && expects_groups
@@ -134,7 +135,8 @@ impl Scope {
         {
             SelectedGroups::Only(whole)
         } else {
-            // A ceded group comes first, because a pod that two budgets select cannot be evicted.
+            // The groups of a user's budget are excluded first, because a pod that two budgets
+            // select cannot be evicted.
             let ceded = self.groups.iter().filter(|group| is_ceded(group));
             let obstructing = self
                 .groups
@@ -154,8 +156,8 @@ impl Scope {
                 needed_groups = needed_groups.saturating_sub(1);
             }
         }
-        // A closed budget anticipates the groups that are about to be created. It then needs no
-        // update while they start.
+        // A budget that allows no eviction also reserves the pods of the groups that are about to
+        // be created, so that it needs no update while they start.
         if !is_open {
             reserve = reserve.saturating_add(missing.saturating_mul(reserve_of_new_group));
         }
@@ -181,13 +183,15 @@ impl Scope {
         if group.is_whole() {
             return false;
         }
-        // Each pod that it lacks would use up the disruption of a whole group.
+        // In an open budget, each pod that the group lacks would use up the disruption that is
+        // meant for a whole group.
         if is_open {
             return group.reserve(members) > 0;
         }
-        // A closed budget refuses to evict its healthy pods. That matters only if their eviction is
-        // not turned into that of a leader which the `group-ready` gate keeps unready. If only
-        // workers are selected, a user's budget may keep even that leader.
+        // A closed budget refuses to evict the healthy pods of the group. That blocks nothing if
+        // the webhook evicts the leader in their place, and the `group-ready` gate keeps that
+        // leader unready. If the budget selects only workers, a user's budget may refuse to evict
+        // the leader too.
         let recreates_groups = |lws: &Arc<Lws>| lws.spec.leader_worker_template.recreates_groups();
         if members == SelectedMembers::Workers || !self.sets.iter().all(recreates_groups) {
             return group.members.iter().any(|pod| is_healthy(pod));
@@ -237,7 +241,8 @@ impl KeyedGroup {
     /// it is not released and does not wait to be recreated after a backoff.
     ///
     /// A worker may be unready because of an ignored container. Its leader stays ready then, so a
-    /// budget that took the group for unavailable would let no group go, not even this one.
+    /// budget that counted the group as unavailable would allow no eviction, not even of this
+    /// group.
     fn is_whole(&self) -> bool {
         let pods: Vec<&Pod> = self.members.iter().map(Arc::as_ref).collect();
         self.leader().is_some_and(|leader| {

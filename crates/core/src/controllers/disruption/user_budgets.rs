@@ -55,7 +55,7 @@ impl<'a> UserBudgets<'a> {
             }
         }
 
-        // Without leaders or without workers, the answer is about the ones that will be created.
+        // If no leader or no worker exists yet, the labels of a future one are matched instead.
         let mut selects_all = |is_leader: bool| {
             let pods = || scope.members().filter(|pod| pod.is_leader() == is_leader);
             if pods().next().is_some() {

@@ -29,10 +29,11 @@ pub(super) fn record(group: &GroupContext<'_>, now: Timestamp) -> Option<Step> {
     Some(Step::new(Reason::NodeBlamed, intent).on_error(OnError::Tolerate))
 }
 
-/// Decides whether the log lacks a crash of this group.
+/// Returns the crash of this group that has yet to be added to the log, if there is one.
 fn assess<'a>(group: &GroupContext<'a>) -> Option<(&'a FailureLog, NodeFailure)> {
     let (log, leader) = (group.snapshot.failure_log.as_ref()?, group.leader);
-    // The first reconcile that saw the failure has judged it. Since then, more pods have crashed.
+    // Only the first reconcile that sees a failure blames a node, because later ones also see the
+    // crashes that it has caused.
     if log.failures.contains_key(leader.meta.uid.as_str())
         || leader.is_recreate_pending()
         || RecordedFailure::read(leader).is_some()
@@ -51,8 +52,8 @@ fn assess<'a>(group: &GroupContext<'a>) -> Option<(&'a FailureLog, NodeFailure)>
     Some((log, new_failure(pod, reason)))
 }
 
-/// Returns whether a member was deleted, evicted or rejected, is on a lost node or finds none. That
-/// explains the crashes of the others.
+/// Returns whether a member was deleted, evicted or rejected, is on a lost node or is
+/// unschedulable. The other pods then crash because of that member, and not because of their nodes.
 fn lacks_a_peer(group: &GroupContext<'_>) -> bool {
     let (snapshot, leader) = (group.snapshot, &group.leader.meta);
     let is_absent = |pod: &Pod| {
@@ -78,7 +79,7 @@ fn have_peers_started(group: &GroupContext<'_>, crashed: &Pod) -> bool {
         return true;
     }
     // `RecreateGroupAfterStart` postpones an early crash until the peers have started, so only the
-    // record tells that the start came first.
+    // worker record shows whether they had started before the crash.
     if group.waits_for_start() {
         return WorkerRecord::read(&group.leader.meta).is_some_and(|record| record.started);
     }

@@ -32,7 +32,7 @@ pub(super) struct Detection<'a> {
     pub is_only_evicted: bool,
     /// Whether a failure does not count because the group has not started.
     pub postponed: bool,
-    /// Whether such a failure will count once the group has started.
+    /// Whether a postponed failure will count once the group has started.
     pub needs_recheck: bool,
     /// The pod UIDs of tombstones that require no action and can be dropped.
     pub handled_tombstones: Vec<Uid>,
@@ -62,7 +62,8 @@ pub(super) fn detect<'a>(group: &GroupContext<'a>) -> Detection<'a> {
         detection.failed = Some(PodFailure::new(group.leader, FailureKind::RecreatePending));
         return detection;
     }
-    // The crashes of the workers are the consequence. An Ordinal leader is left to its StatefulSet.
+    // An exited Hash leader is the failure, even if its workers have crashed since. An exited
+    // Ordinal leader is deleted by its StatefulSet.
     if group.leader.is_terminal() && group.lws.spec.group_identity() == GroupIdentity::Hash {
         detection.failed = Some(leader_exit::failure(group, group.leader));
         return detection;
@@ -82,8 +83,8 @@ pub(super) fn detect<'a>(group: &GroupContext<'a>) -> Detection<'a> {
         }
     }
 
-    // A newly elected manager can still hold tombstones from before the group started. All are that
-    // old if the workers that were recorded at the start still exist.
+    // A newly elected manager can still hold tombstones from before the group started. They are
+    // ignored if the workers that were recorded at the start still exist.
     let deleted_before_start = group.waits_for_start() && has_started && !has_lost_worker;
     let has_backoff = group
         .lws
@@ -96,8 +97,9 @@ pub(super) fn detect<'a>(group: &GroupContext<'a>) -> Detection<'a> {
         if deleted_before_start || !belongs_to_group(group, tombstone) {
             detection.handled_tombstones.push(pod.meta.uid.clone());
         } else if pod.is_rejected && has_backoff && group.waits_for_start() && record.is_none() {
-            // A group whose worker is rejected every time would never start, and never back off.
-            // The tombstone is kept, so that the next one continues its count.
+            // Repeated rejections of a worker fail the group before its start, or it would neither
+            // start nor back off. The tombstone is kept, so that the next rejection continues its
+            // count.
             if tombstone.rejections >= REJECTIONS_BEFORE_START {
                 failures.push(deletion(group, pod));
             }
@@ -125,7 +127,8 @@ pub(super) fn detect<'a>(group: &GroupContext<'a>) -> Detection<'a> {
                 ..PodFailure::new(group.leader, FailureKind::WorkerLost)
             }];
         } else if failures.is_empty() {
-            // The record tells neither which worker was lost nor why, so other evidence is better.
+            // The worker record is the last resort, because it shows neither which worker was lost
+            // nor why.
             failures.push(PodFailure::new(group.leader, FailureKind::WorkerLost));
         }
     }
@@ -133,8 +136,9 @@ pub(super) fn detect<'a>(group: &GroupContext<'a>) -> Detection<'a> {
     detection
 }
 
-/// Returns whether a lost worker counts as evicted under a `disruptionPolicy`, and the crashes
-/// among `failures` as the consequence. An eviction that no manager watched leaves no other trace.
+/// Returns whether a lost worker is assumed to have been evicted, which would explain the crashes
+/// among `failures`. This applies under a `disruptionPolicy`, because an eviction that no manager
+/// watched leaves no other trace.
 fn may_be_unseen_eviction(group: &GroupContext<'_>, failures: &[PodFailure<'_>]) -> bool {
     group.lws.spec.disruption_policy.is_some()
         && failures

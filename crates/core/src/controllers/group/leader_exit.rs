@@ -1,7 +1,7 @@
-//! Treats a leader that has *exited*, and so is Failed or Succeeded, like a worker that has.
+//! Handles a leader that has *exited* (its phase is Failed or Succeeded) like a failed worker.
 //!
-//! That is usually an eviction by the kubelet, for example for the size limit of an `emptyDir`. A
-//! ReplicaSet keeps such a leader, so a Hash group fails as any other does. A StatefulSet deletes
+//! The usual cause is an eviction by the kubelet, for example for the size limit of an `emptyDir`.
+//! A ReplicaSet keeps such a leader, so a Hash group fails as any other does. A StatefulSet deletes
 //! it at once, so the gated replacement of an Ordinal leader inherits the failure from a tombstone.
 
 use jiff::SignedDuration;
@@ -50,8 +50,8 @@ pub(super) fn failure<'a>(group: &GroupContext<'_>, leader: &'a Pod) -> PodFailu
     }
 }
 
-/// Returns whether the replacement of a Hash leader waits while that leader stays. A pod with a
-/// node name cannot be gated, so failed replacements would pile up.
+/// Returns whether the replacement of an exited Hash leader gets a scheduling gate. A pod with
+/// `nodeName` cannot have one, so failed replacements would pile up during a backoff.
 pub(super) fn is_replacement_gated(group: &GroupContext<'_>) -> bool {
     let template = group.lws.spec.leader_worker_template.leader_template();
     template.spec_field("nodeName").is_none_or(|it| it == "")
@@ -63,7 +63,7 @@ pub(super) fn inherited<'a>(group: &GroupContext<'a>, timers: &Timers) -> Option
     let previous = predecessor(group.snapshot)?;
     let (revision, index) = (group.leader.meta.label(label::REVISION), group.index());
     let is_rejection = previous.is_rejected && group.recreates_on_failure();
-    // A new revision may well be the remedy.
+    // A leader of another revision inherits nothing, because that revision may fix the failure.
     if previous.meta.label(label::REVISION) != revision
         || !(is_rejection || is_workload_failure(group, previous))
     {
@@ -106,8 +106,8 @@ pub(super) fn predecessor_entry(snapshot: &GroupSnapshot) -> Option<RecentFailur
     Some(status_entry(failure.pod, &failure.cause(), time))
 }
 
-/// Returns the UID of the failed leader if its tombstone has served its purpose: the failure
-/// `is_reported` in this reconcile, or no replacement has come.
+/// Returns the UID of the failed leader if its tombstone can be dropped: the failure `is_reported`
+/// in this reconcile, or no replacement has come.
 pub(super) fn handled_leader(
     snapshot: &GroupSnapshot,
     is_reported: bool,

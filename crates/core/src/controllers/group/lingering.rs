@@ -2,8 +2,8 @@
 //! StatefulSet.
 //!
 //! The propagation policy of a DELETE replaces that of an earlier one, even if the object is
-//! already terminating. A second deletion can so start or end the garbage collector's wait, and
-//! leaves the other program's finalizer in place.
+//! already terminating. A second deletion can therefore start or end the garbage collector's wait,
+//! and leaves the other program's finalizer in place.
 
 use std::time::Duration;
 
@@ -15,7 +15,8 @@ use crate::model::{FOREGROUND_FINALIZER, Kind, Lws, Pod, StatefulSet};
 use crate::plan::ownership::is_worker_sts;
 use crate::plan::{OnError, Reason, Step};
 
-/// The interval at which endangered claims are checked again. No change of theirs triggers a group.
+/// The interval at which a StatefulSet that still owns claims is checked again. A change of a claim
+/// triggers no reconcile of the group.
 const CLAIMS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A terminating object that is deleted again, with the other propagation policy.
@@ -23,7 +24,7 @@ pub(super) enum StalledDeletion<'a> {
     /// A StatefulSet that was deleted in the background. Its pods would run until it is gone.
     Workers(&'a StatefulSet),
     /// A Hash leader that was deleted in the foreground. It would remain until its StatefulSet is
-    /// gone, and block a replacement that needs the name of neither.
+    /// gone, and block its replacement, which does not need either name.
     Leader(&'a Lws, &'a Pod),
 }
 

@@ -66,8 +66,8 @@ impl<'a> LostPod<'a> {
             || claims.any(|claim| !Requirement::SharedClaim.is_met_by(Some(&claim.to_value())))
     }
 
-    /// Returns the time since which the node is lost. That of a deletion is `now` for the first
-    /// reconcile that finds it.
+    /// Returns the time since which the node is lost. For a deleted node, that is the time of the
+    /// first reconcile that found the deletion.
     fn since(self, snapshot: &GroupSnapshot, now: Timestamp) -> Timestamp {
         snapshot.lost_nodes.since(self.pod).unwrap_or(now)
     }
@@ -77,8 +77,8 @@ impl<'a> LostPod<'a> {
     /// In a graceful shutdown, that report is the only sign until the pod's containers have exited.
     /// By the time that the pod gets the condition `DisruptionTarget`, its peers have crashed.
     ///
-    /// A pod that tolerates the node's taints can be scheduled there afterwards. If that one
-    /// counted too, its group could crash forever without a backoff or a limit.
+    /// A pod that tolerates the node's taints can be scheduled there afterwards. Such a pod does
+    /// not count, or its group could crash forever without a backoff or a limit.
     fn is_interrupted_by_kubelet(self) -> bool {
         let NodeState::NotReady(since) = self.node else {
             return false;
@@ -189,7 +189,8 @@ fn has_waited(
     let since = lost.since(snapshot, timers.now);
     let start = lost.pod.meta.creation_timestamp.unwrap_or(since).max(since);
     let delay = after.max(start.duration_since(since));
-    // A deleted node takes its pods with it, and only pending ones make an autoscaler replace it.
+    // The state of the pool does not matter for a deleted node. Its pods cannot return, and a node
+    // autoscaler replaces the node only for pending pods.
     if lost.node == NodeState::Deleted {
         return lost.is_overdue(snapshot, start, delay, timers);
     }
@@ -288,7 +289,7 @@ fn unreachable_pod<'a>(
     }
     // Kubernetes force-deletes the pods of a deleted node too, but only about a minute later. No
     // kubelet uses their grace period, and the replacement waits for them. Like any force deletion,
-    // this is not a default.
+    // this one must be enabled, here by setting `nodeLost`.
     if lost.node == NodeState::Deleted
         && policy.node_lost.is_some()
         && let Some(delay) = policy.node_lost_after_seconds(&lws.spec.leader_worker_template)

@@ -20,7 +20,8 @@ use crate::model::state::recent_failures::{STARTUP_DEADLINE_EXCEEDED, UNREADY_DE
 use crate::model::{GroupView, IgnoredContainers, Lws, ObjectKey, Pod, state};
 use crate::plan::RecordedFailure;
 
-/// The number of periods over which the recreation of all groups is spread, if there are as many.
+/// The number of periods over which the recreations are spread. With fewer groups than that, one
+/// group is recreated in each period.
 const PERIODS: u32 = 4;
 
 /// The state of the other groups, which determines when this one may be recreated.
@@ -28,17 +29,17 @@ const PERIODS: u32 = 4;
 pub struct PacingSnapshot {
     /// The desired number of groups.
     groups: u32,
-    /// The start of the same deadline in another group and the leader of that group. If any group
-    /// precedes this one in the queue, it is such a group.
+    /// Another group with the same deadline: the start of its deadline, and its leader. If any
+    /// groups precede this one in the queue, this is one of them.
     other_group: Option<(Timestamp, ObjectKey)>,
     /// The time of the last recreation for that deadline. The age of the youngest leader cannot
     /// stand in for it, because a scale-up or a crash loop would then keep a hung group waiting.
     last_recreation: Option<Timestamp>,
     /// The creation time of the youngest group that has become ready.
     latest_start: Option<Timestamp>,
-    /// The startup deadline if there is none.
+    /// `unreadyDeadlineSeconds`, or the startup deadline if that is disabled.
     unready_deadline: SignedDuration,
-    /// Zero if there is none.
+    /// `startupDeadlineSeconds`, or zero if it is not set.
     startup_deadline: SignedDuration,
 }
 
@@ -204,7 +205,8 @@ fn earlier_start(
     None
 }
 
-/// Returns `None` while the worker StatefulSet has yet to create a pod.
+/// Returns the start of a group's startup deadline, or `None` while its worker StatefulSet has yet
+/// to create a pod.
 fn starting_since(lws: &Lws, leader: &Arc<Pod>, cache: &Cache) -> Option<Timestamp> {
     let group = cache.members(leader);
     if cache.worker_sts_of(leader).is_some()
@@ -229,7 +231,8 @@ fn has_startup_deadline(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
         && (!lacks_workers || spec.startup_policy() == StartupPolicy::LeaderReady)
 }
 
-/// A failure is first recorded on the leader, and is a recent failure once that leader is deleted.
+/// Returns when a group was last recreated for `reason`. A failure is recorded on the leader at
+/// first, and in `status.recentFailures` once that leader is deleted.
 fn last_recreation(lws: &Lws, reason: &str, cache: &Cache) -> Option<Timestamp> {
     let recorded = cache
         .leaders_of(lws.key())

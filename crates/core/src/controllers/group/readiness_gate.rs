@@ -26,8 +26,9 @@ pub(super) enum GateUpdate<'a> {
     },
 }
 
-/// The cached object that makes a group unready. A manager that has just started may see it as it
-/// was before it became ready, and must not take a serving group out of its Services for that.
+/// The cached object that makes a group unready. It is confirmed before a gate closes, because a
+/// manager that has just started may have a stale copy, and must not take a serving group out of
+/// its Services.
 pub(super) enum Unreadiness<'a> {
     Pod(&'a Pod),
     Node(LostPod<'a>),

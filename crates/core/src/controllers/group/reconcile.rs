@@ -140,7 +140,7 @@ fn emit(snapshot: &GroupSnapshot, verdict: GroupVerdict<'_>, now: Timestamp, pla
             plan.steps.push(respond::store_counts(&group, &counts));
         }
         GroupVerdict::Respond(group, response) => emit_response(&group, response, now, plan),
-        // The leader can exit during the backoff after a crash.
+        // A leader can exit during the backoff after a crash, so the crash grace period may apply.
         GroupVerdict::Recreate(group, removal @ Removal::LeaderExited(_)) => {
             plan.steps.extend(recreate::after_failure(&group, &removal));
         }

@@ -1,4 +1,4 @@
-//! Makes `restartBackoff` hold while a kubelet [rejects](Pod::is_rejected) every new pod.
+//! Enforces `restartBackoff` while a kubelet [rejects](Pod::is_rejected) every new pod.
 //!
 //! Kubernetes replaces a rejected pod at once, and the scheduler tends to pick the same node again.
 //! The controller ends that loop differently for each kind of pod:
@@ -6,8 +6,8 @@
 //! | Rejected pod | Kubernetes | During the backoff |
 //! |---|---|---|
 //! | Worker | Deletes and recreates it | The worker StatefulSet is deleted |
-//! | Hash leader | Keeps it, and creates a gated replacement | It stays, and keeps that gate |
-//! | Ordinal leader | Deletes it, and creates a gated replacement | That one has its failure |
+//! | Hash leader | Keeps it, and creates a gated replacement | It stays, and the replacement stays gated |
+//! | Ordinal leader | Deletes it, and creates a gated replacement | The replacement inherits the failure |
 //!
 //! A rejected leader has not run, and does not count as a restart. [`leader_exit`] passes the
 //! failure of an Ordinal leader on.

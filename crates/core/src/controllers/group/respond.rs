@@ -33,7 +33,7 @@ pub(super) enum Response {
         /// The restart counts including this restart, unless they stay as they are.
         counts: Option<RestartCounts>,
     },
-    /// The group is too young, and is marked for recreation after `wait`.
+    /// The backoff has not ended, so the group is marked for recreation after `wait`.
     StartBackoff {
         cause: PodFailureCause,
         /// How often the group has been recreated.

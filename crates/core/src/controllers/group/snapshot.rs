@@ -53,7 +53,7 @@ pub struct GroupSnapshot {
     pub pods_with_index: Vec<Arc<Pod>>,
     /// The StatefulSet with the name of the group's worker StatefulSet, regardless of its owner.
     pub worker_sts: Option<Arc<StatefulSet>>,
-    /// Whether deleting that StatefulSet could delete a PersistentVolumeClaim.
+    /// Whether deleting `worker_sts` could delete a PersistentVolumeClaim.
     pub endangers_claims: bool,
     /// How often this leader's worker StatefulSet was deleted, and when it was last created.
     pub deleted_worker_sts: Option<WorkerStsDeletions>,
@@ -62,7 +62,7 @@ pub struct GroupSnapshot {
     pub pods_with_worker_names: Vec<(u32, Arc<Pod>)>,
     /// The StatefulSets that control any of the pods above.
     pub controllers: Vec<Arc<StatefulSet>>,
-    /// The terminating ones among them whose dependents could include a PersistentVolumeClaim.
+    /// The terminating `controllers` whose dependents could include a PersistentVolumeClaim.
     pub terminating_with_claims: Vec<Uid>,
     /// The Service named after the leader's subdomain.
     pub service: Option<Arc<Service>>,
@@ -72,7 +72,7 @@ pub struct GroupSnapshot {
     pub lost_nodes: LostNodes,
     /// The last time at which the node of a pod became ready.
     pub nodes_ready_since: Option<Timestamp>,
-    /// Whether the pods on lost nodes have somewhere to go.
+    /// Whether the pods on lost nodes could be scheduled on other nodes.
     pub pools: NodePools,
     /// The other groups, if this one may be recreated for a deadline.
     pub pacing: Option<PacingSnapshot>,
@@ -154,7 +154,7 @@ fn observe_leader(leader: &Arc<Pod>, cache: &Cache, snapshot: &mut GroupSnapshot
     if let Some(lws_key) = leader.meta.lws_key() {
         let index = leader.meta.label(label::GROUP_INDEX);
         snapshot.pods_with_index = cache.pods_with_index(&lws_key, index).cloned().collect();
-        // Only the finalization of such a group depends on the other groups.
+        // The other leaders are needed only to finalize an exhausted Hash group.
         if leader.is_exhausted() && leader.is_hash() {
             snapshot.leaders = cache.leaders_of(&lws_key).cloned().collect();
         }
@@ -275,8 +275,8 @@ impl GroupSnapshot {
     }
 
     /// Returns whether `pod` descends from a workload that is not one of `lws`, whatever its name
-    /// and labels. A pod whose controller is gone does not, because it holds a name that the group
-    /// needs.
+    /// and labels. A pod whose controller is gone is not foreign, because it holds a name that the
+    /// group needs.
     pub(super) fn has_foreign_controller(&self, lws: &Lws, pod: &Pod) -> bool {
         let owner = pod.meta.controller_ref.as_ref();
         if !pod.is_leader()

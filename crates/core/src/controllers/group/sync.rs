@@ -21,7 +21,7 @@ pub(super) struct GroupSync<'a> {
     record: Option<MissingAnnotation<'a>>,
     /// Whether all pods are ready for the first time, which ends the startup deadline.
     completes_startup: bool,
-    /// The record that the leader should have.
+    /// The [`UnreadyRecord`] that the leader should have.
     unready: Option<UnreadyRecord>,
     /// Whether a pod has failed that does not count yet, because the group has not started.
     has_postponed_failure: bool,
@@ -47,13 +47,14 @@ pub(super) fn assess<'a>(
     has_postponed_failure: bool,
 ) -> GroupSync<'a> {
     let gates = match children.workers {
-        // The gates may wait for the next reconcile, but not for the end of an obstacle.
+        // The readiness gates are left to the reconcile that a change of the children triggers.
+        // Without such a change they are updated now, because the obstacle may last.
         Workers::Unprepared(_) if children.has_changes() => None,
         _ => readiness_gate::assess(group, children.creates_workers()),
     };
     // Restarts are recorded with a resourceVersion precondition, which an earlier write could
-    // invalidate. The workers wait for them, because init retries are no longer forgiven once the
-    // start is recorded.
+    // invalidate. The worker record is written after them, because init retries are no longer
+    // forgiven once the start is recorded.
     let record = if children.has_changes() || gates.is_some() {
         None
     } else {
@@ -89,7 +90,7 @@ fn unrecorded_workers<'a>(group: &GroupContext<'a>) -> Option<MissingAnnotation<
     Some(MissingAnnotation::Workers { pods, started })
 }
 
-/// Returns the restarts that are no failures and that their pods do not list yet.
+/// Returns the ignored restarts that are not yet recorded on their pods.
 fn unrecorded_restarts<'a>(group: &GroupContext<'a>) -> Option<MissingAnnotation<'a>> {
     let restarts: Vec<_> = group
         .members()

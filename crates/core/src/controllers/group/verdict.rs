@@ -36,7 +36,7 @@ pub(super) enum GroupVerdict<'a> {
     Wait,
     /// Stored objects are malformed, and the group is left as it is.
     Invalid(Vec<PlanError>),
-    /// The group is going away, and this controller has a part in that.
+    /// The group is being deleted, and this controller stops its workers or removes finalizers.
     TearDown {
         /// The StatefulSet to delete now, ahead of the garbage collector, and the reason for that.
         workers: Option<(&'a StatefulSet, Reason)>,
@@ -138,7 +138,8 @@ pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> As
     // The group is already being replaced or removed, so its failures are not counted.
     if leader.meta.is_terminating() {
         let workers = workers_to_stop(snapshot, leader, is_parallel(lws));
-        // The LeaderWorkerSet controller first takes the claims away from their StatefulSet.
+        // The deletion waits until the LeaderWorkerSet controller has removed the StatefulSet from
+        // the owners of its claims.
         if workers.is_some() && snapshot.endangers_claims {
             timers.requeue(OWNERSHIP_INTERVAL);
             return GroupVerdict::Wait.handling(all_tombstones());
@@ -299,8 +300,8 @@ fn assess_failure<'a>(
     timers: &mut Timers,
 ) -> Assessment<'a> {
     // Under a failure policy, the response can take many writes that destroy the evidence, so the
-    // failure is stored first. So is an eviction, which would count as a restart after a backoff. A
-    // pending recreation is already stored.
+    // failure is stored first. An eviction is stored too, or it would count as a restart after a
+    // backoff. A pending recreation is already stored.
     let needs_record =
         group.failure_policy().is_some() || failure.action != FailureAction::default();
     if needs_record && failure.kind != FailureKind::RecreatePending {

@@ -167,8 +167,8 @@ fn ensure_service(context: &LwsContext<'_>, plan: &mut Plan) {
     let Some(service) = &context.snapshot.service else {
         return create_service(context, plan);
     };
-    // A DisaggregatedSet takes the Service over just before it deletes this child, and returns it
-    // to a new child of the same name.
+    // A Service that the DisaggregatedSet controls is left alone. The DisaggregatedSet takes it
+    // over just before it deletes this child, and returns it to a new child of the same name.
     let ds = lws.meta.controller_of_kind(Kind::DisaggregatedSet);
     if ds.is_some_and(|ds| service.meta.is_controlled_by(&ds.uid)) {
         return;

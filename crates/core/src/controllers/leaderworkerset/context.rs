@@ -33,7 +33,7 @@ pub(crate) struct LwsContext<'a> {
     pub defers_template: bool,
     /// Set if `lws` holds an old revision because its rollout is [parked](super::stop::parking).
     pub parked_by: Option<StopCause>,
-    /// The start of the names of the ComputeDomains of `revision`, if its groups get any.
+    /// The name prefix of the ComputeDomains of `revision`, if its groups get any.
     domain_prefix: Option<String>,
 }
 
@@ -132,7 +132,7 @@ impl<'a> LwsContext<'a> {
     }
 
     /// Returns the [baseline](LeaderWorkload::baseline) to keep while a rollout waits for a valid
-    /// template. Replicas that were added together with the rejected one do not count against
+    /// template. Replicas that were added together with a rejected template do not count against
     /// `maxUnavailable` until they are ready.
     pub fn pending_baseline(&self) -> Option<u32> {
         if !self.reports_rejection() {

@@ -117,7 +117,8 @@ impl LeaderWorkload<'_> {
     /// Returns whether the stored pod template matches `template`, ignoring server defaults. An
     /// unknown template is assumed to match, which avoids a needless rollout.
     pub fn matches_template(&self, template: &Value) -> bool {
-        // The stored template may have more fields, but nothing else adds these.
+        // The stored template may have additional fields, but only this controller adds these
+        // annotations.
         let annotations = template.pointer("/metadata/annotations");
         for key in OPTIONAL_ANNOTATIONS {
             let is_desired = annotations.is_some_and(|desired| desired.get(key).is_some());

@@ -29,7 +29,8 @@ use crate::resources::service::shared_selector;
 #[derive(Default)]
 pub(super) struct Corrections {
     pub steps: Vec<Step>,
-    /// Objects change their owner, which a deleted LWS must not become.
+    /// The steps give objects a new owner, so the LWS must be checked: it may just have been
+    /// deleted.
     pub needs_current_spec: bool,
 }
 

@@ -112,7 +112,7 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
         ..Plan::default()
     };
     emit(effective, verdict, &mut plan, now);
-    // These dry runs come last, because a failed one skips all later steps.
+    // The dry runs of a rejected template come last, because a failed one skips all later steps.
     if let TemplateVerdict::KeepPrevious { retries: true, .. } = template {
         template_check::dry_run(&context, &mut plan);
     }
@@ -130,8 +130,8 @@ fn emit(context: &LwsContext<'_>, verdict: LwsVerdict<'_>, plan: &mut Plan, now:
         children::report_deferred_template(context, plan);
     }
 
-    // Gates come as early as they can, so that a failed group is replaced even if a later write
-    // keeps failing.
+    // Gates are removed as early as possible, so that a failed group is replaced even if a later
+    // write keeps failing.
     let spec_check = spec_check(context, &verdict);
     if verdict.counts.precedes_starts {
         plan.steps.extend(spec_check);
@@ -172,7 +172,7 @@ fn emit(context: &LwsContext<'_>, verdict: LwsVerdict<'_>, plan: &mut Plan, now:
     if let Some(retry) = &verdict.retry {
         retry.mark_worker_sets(plan);
     }
-    // These come last, because a failed guard skips all later steps.
+    // The workarounds come last, because a failed guard skips all later steps.
     plan.steps.extend(workarounds);
 }
 

@@ -11,8 +11,8 @@ use crate::model::state::RestartCounts;
 #[derive(Default)]
 pub(super) struct CountsVerdict {
     pub change: CountsChange,
-    /// A Hash leader that starts now depends on the counts. The cached LWS may lack one that the
-    /// group controller has just stored, and the group would then start with a count of 0.
+    /// The counts must be checked before a Hash leader starts. The cached LWS may lack a count that
+    /// the group controller has just stored, and the group would then start with a count of 0.
     pub precedes_starts: bool,
     pub warnings: Vec<String>,
 }

@@ -80,8 +80,8 @@ pub struct LwsSnapshot {
     pub revisions: Vec<Arc<Revision>>,
     /// The last server-side apply of the leader workload. Set by the `runtime` module.
     pub applied: Option<Applied>,
-    /// The leader templates that were last found or made to agree, whatever their differences.
-    /// Unlike `applied`, this outlasts a failed write. Set by the `runtime` module.
+    /// The last pair of desired and stored leader templates that needed no further write, even if
+    /// they differ. Unlike `applied`, this outlasts a failed write. Set by the `runtime` module.
     pub settled_templates: Option<TemplateHashes>,
     /// The failed write that this manager last reported. Set by the `runtime` module.
     pub reported_write: Option<ReportedWrite>,

@@ -17,7 +17,8 @@ use crate::model::numbers::count;
 pub(super) struct HashSpares<'a> {
     /// The replicas that are added to the Deployment.
     pub replicas: u32,
-    /// How many of those may start. The others only replace an evicted leader in its ReplicaSet.
+    /// How many of the added replicas may start. The others only replace an evicted leader in its
+    /// ReplicaSet.
     pub slots: u32,
     /// The spares that are withdrawn, which the ReplicaSet should remove before any older group.
     pub unneeded: Vec<&'a Pod>,
@@ -55,8 +56,8 @@ pub(super) fn for_hash(moves: &Moves, limits: RolloutLimits, now: Timestamp) -> 
 
 /// Returns the indexes to add to a StatefulSet without a rollout.
 ///
-/// A spare stands in for an index that is on its way back. It does not if it has no nodes, or if
-/// the index is overdue, because the spare may then hold the very room that the index needs.
+/// A spare stays while an evicted group is being recreated. It is removed if it has no nodes, or if
+/// that group is overdue, because the spare may then occupy the nodes that the group needs.
 pub(super) fn for_ordinal(moves: &Moves, limits: RolloutLimits, now: Timestamp) -> u32 {
     let not_awaited = moves.groups.iter().filter(|group| {
         group.index < Some(moves.desired) && (group.is_available(now) || group.is_overdue(now))
@@ -79,8 +80,8 @@ pub(super) fn for_ordinal(moves: &Moves, limits: RolloutLimits, now: Timestamp) 
         .max(keeping(&|group| group.is_available(now)))
 }
 
-/// Counts the spares for the groups that have yet to be evicted. An Ordinal spare gets none,
-/// because the index that it stands in for replaces it.
+/// Counts the spares for the groups that have yet to be evicted. An Ordinal spare gets no spare of
+/// its own, because the recreated group replaces it.
 ///
 /// A spare that lacks nodes takes room and quota from other groups, and counts as unavailable in a
 /// user's own budget. So it is requested only while an eviction waits for it, and every desired
@@ -100,7 +101,8 @@ fn requested(moves: &Moves, limits: RolloutLimits, now: Timestamp) -> u32 {
             || moves
                 .time_left(group, now)
                 .is_some_and(|it| it.is_positive());
-        // The oldest marks have the spares that are placed.
+        // The spares that already have nodes count for the groups whose eviction was requested
+        // first.
         if spares < placed_spares || (is_waiting && !moves.lacks_nodes) {
             spares += 1;
         }

@@ -31,11 +31,12 @@ use crate::plan::RecordedFailure;
 
 /// The number of gates that one reconcile removes from the leaders of one revision.
 ///
-/// Each takes a request, while the groups that have already started keep the API server busy. The
-/// status and any edit of the spec wait for them all.
+/// Each gate takes a request, while the groups that have already started keep the API server busy.
+/// Without a limit, the status and any edit of the spec would wait for all those requests.
 ///
-/// An admission policy can keep denying the updates of one revision's leaders. With a shared limit,
-/// they would fill every batch, and no group of a corrected template could start.
+/// Each revision has its own limit, because an admission policy can keep denying the updates of one
+/// revision's leaders. With a shared limit, those leaders would fill every batch, and no group of a
+/// corrected template could start.
 const STARTS_PER_REVISION: usize = 10;
 
 /// The decision about one gated leader.
@@ -61,8 +62,8 @@ pub(crate) enum WaitReason {
     RestartBackoff,
     /// The previous group has yielded, and its replacement would take the same nodes back.
     Yielded,
-    /// The replaced group still has its nodes, so the new one would need a second set. With Hash
-    /// identity, this applies under `groupReplacementPolicy: PostTermination`.
+    /// The replaced group still has its nodes, so the new group would need additional ones. With
+    /// Hash identity, this applies under `groupReplacementPolicy: PostTermination`.
     OldGroupTerminating { groups: usize },
     /// A stopped Hash rollout is being scaled, and the leader's ReplicaSet may be about to shrink.
     ReplicaSetScaling,
@@ -165,8 +166,9 @@ pub(super) fn ordinal_places(snapshot: &LwsSnapshot, now: Timestamp) -> Starts<'
         };
         places.push((leader, place));
     }
-    // A rollout replaces the highest index first, so that one may already have served. Added
-    // indexes follow from the lowest up, because a scale-down removes the highest.
+    // Existing indexes start from the highest down, because a rollout updates the highest first,
+    // and it may already have served. Added indexes follow from the lowest up, because a scale-down
+    // removes the highest.
     let reused = gates.order.as_ref().map_or(0, |order| order.reused_indexes);
     places.sort_by_key(|(leader, _)| match leader.meta.group_index() {
         Some(index) if index < reused => Some(reused - 1 - index),

@@ -42,9 +42,9 @@ impl StopCause {
         if !is_overdue {
             return None;
         }
-        // The deadline also passes while the controller cannot write. Without a failing group,
-        // nothing could recover and end the stop, so the stop needs one to begin. It then outlasts
-        // a scale-down that removes that group.
+        // The deadline also passes while the controller cannot write. So a stop begins only if a
+        // new group is failing, because only the recovery of such a group ends it. The stop
+        // continues if a scale-down removes that group.
         let is_failing = match new.requested {
             0 => was_stalled,
             requested => new.available < requested,

@@ -122,8 +122,9 @@ impl RoleBounds {
         self.old_replicas + self.target.replicas
     }
 
-    /// Checks whether the role is starved although it has freed room for another group, or has no
-    /// group yet, without which the target cannot serve.
+    /// Checks whether other roles must leave room for this one. That is the case if its new pods
+    /// are unschedulable, and it has either freed the room for them or has no new group yet,
+    /// without which the target cannot serve.
     ///
     /// A role with `maxUnavailable: 0` relies on added capacity for that first group. It may be
     /// waiting for a node of its own pool, which no other role could give it.
@@ -216,7 +217,8 @@ fn add_old_revision(rows: &mut [RoleBounds], revision: &[ReplicaCounts], is_acti
 /// Sets the ceilings, and the excess above them.
 ///
 /// A role that shrinks from 8 to 4 groups already occupies the capacity for 8, so its ceiling is
-/// `8 + maxSurge`. It is `4 + maxSurge` only if that capacity is wanted back during the rollout.
+/// `8 + maxSurge`. The ceiling is `4 + maxSurge` only if that capacity must be freed during the
+/// rollout.
 fn set_ceilings(rows: &mut [RoleBounds], policy: ScaleDownPolicy) {
     let is_immediate = policy == ScaleDownPolicy::Immediate;
     let some_role_grows = rows.iter().any(|row| row.role.desired > row.old_size);

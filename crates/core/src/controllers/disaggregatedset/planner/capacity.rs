@@ -3,7 +3,8 @@
 //! Surge and a scale-up add groups before old ones go. On a full cluster they can take the room
 //! that another role has freed for itself, or wait for room that only their own old groups occupy.
 //! A rollout *in place* has neither problem: each role keeps the smaller of its old and its new
-//! size until its old groups are gone. The steps here move a starved rollout towards that one.
+//! size until its old groups are gone. If new pods are unschedulable, the steps here move the
+//! rollout towards those sizes.
 
 use super::bounds::{Bounds, RoleBounds};
 use super::state::{ReplicaStep, SliceRollout, StepKind};
@@ -31,8 +32,9 @@ pub(super) fn make_room(rollout: &SliceRollout, active: usize) -> Option<Replica
     {
         return Some(step(bounds.active_replicas(), target));
     }
-    // This differs from an ordinary retirement only if a role grows. With 1 old group and 2
-    // desired, the floor was 1, although each new group may need half of what the old one occupies.
+    // Retire down to the in-place floors, which are lower than the ordinary ones only if a role
+    // grows. For example, with 1 old group and 2 desired, the ordinary floor of 1 keeps the old
+    // group, although each new group may need half of its nodes.
     let old = retire::next_replicas(rollout, &bounds);
     if old == bounds.active_replicas() {
         return None;
@@ -73,7 +75,8 @@ fn retire_replaced_group(bounds: &Bounds) -> Option<Vec<u64>> {
     None
 }
 
-/// Returns the size to which a role of the target shrinks, to give up room that another is owed.
+/// Returns the size to which a role of the target shrinks, to free room for a role that is
+/// [owed room](RoleBounds::is_owed_room).
 ///
 /// Groups that are pending occupy nothing. They stay, so that a node autoscaler sees them.
 pub(super) fn withdrawn(bounds: &Bounds, row: &RoleBounds) -> u64 {

@@ -56,7 +56,7 @@ enum Strictness {
     Full,
     /// The limits that users set, but not the window or the purpose of a fallback. Delaying one
     /// sub-role lets the others leave the window, and shrinking one can free the capacity that
-    /// another needs. Rejecting either would stall the rollout.
+    /// another needs. Rejecting such a step would stall the rollout.
     UserLimits,
 }
 

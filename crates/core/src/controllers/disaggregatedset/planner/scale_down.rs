@@ -30,7 +30,7 @@ pub(super) fn towards(
     within(&Bounds::for_target(rollout), bounds, goal)
 }
 
-/// Is like [`towards`], with the floors of `as_active`, which is based on [`Bounds::for_target`].
+/// Like [`towards`], but with the floors of `as_active`, which is based on [`Bounds::for_target`].
 pub(super) fn within(
     as_active: &Bounds,
     bounds: &Bounds,

@@ -66,7 +66,8 @@ pub(super) fn immediate_replicas(bounds: &Bounds, row: &RoleBounds) -> u64 {
         return 0;
     }
     let missing = row.role.desired.saturating_sub(row.old_replicas);
-    // On a full cluster, they must not take the room without which the rollout cannot finish.
+    // On a full cluster, the added groups must not take the room that another role needs to finish
+    // the rollout.
     missing.min(capacity::growth_limit(bounds, row).unwrap_or(u64::MAX))
 }
 

@@ -34,8 +34,9 @@ pub struct SliceRollout {
 }
 
 impl SliceRollout {
-    /// Checks whether waiting helps only if the cluster grows. Until every write has been observed,
-    /// a role may seem to have fewer groups than it has.
+    /// Checks whether the rollout cannot advance by waiting, unless the cluster grows: no group is
+    /// loading, no pod is exiting, and every write has been observed. Before a write is observed, a
+    /// role may seem to have fewer groups than it has.
     pub(super) fn is_at_standstill(&self) -> bool {
         let targets = self.roles.iter().map(|role| &role.target);
         let mut counts = self.old.iter().flatten().chain(targets);

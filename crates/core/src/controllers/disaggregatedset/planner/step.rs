@@ -100,7 +100,7 @@ pub(super) fn bootstrap(rollout: &SliceRollout, active: usize) -> Option<Replica
 /// fallbacks do not lower them further while the slice serves.
 pub(super) fn fallback(rollout: &SliceRollout, active: usize) -> Option<ReplicaStep> {
     if rollout.has_exiting_pod {
-        // The room that it frees may be enough.
+        // Wait for the terminating pod, because the room that it frees may be enough.
         return None;
     }
     let strict = Bounds::new(rollout, Some(active));

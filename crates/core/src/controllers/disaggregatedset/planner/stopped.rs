@@ -1,8 +1,8 @@
 //! Scales a slice whose rollout is stopped.
 //!
 //! No group is replaced, so the replicas change only as far as the desired size requires. Growth
-//! goes to a revision that serves, and a scale-down removes the groups that serve last. If no
-//! revision has all roles, `completion.rs` moves the missing ones to an old revision.
+//! goes to a revision that serves, and a scale-down first removes the groups that do not serve. If
+//! no revision has all roles, `completion.rs` moves the missing ones to an old revision.
 
 mod completion;
 
@@ -89,8 +89,8 @@ impl RunningSlice {
         let Some(&Some(desired)) = self.desired.get(role) else {
             return counts.initial;
         };
-        // A target that was scaled to 0 keeps a baseline of 0 until it gets a group. That tells it
-        // from one whose rollout is about to begin.
+        // A target that was scaled to 0 keeps a baseline of 0 until it gets a group. That
+        // distinguishes it from a target whose rollout is about to begin.
         if revision.is_target && (desired == 0 || counts.baseline() == 0) {
             return 0;
         }
@@ -100,8 +100,9 @@ impl RunningSlice {
             // A baseline would make the revision depend on a role that it never ran.
             0
         } else {
-            // On a full cluster, a rollout makes room down to the old size. A
-            // size that the role has never reached would leave it none to make.
+            // The baseline rises only to a size that the role has reached. On a full cluster, a
+            // rollout makes room based on the old size, and would assume capacity that the role
+            // never had.
             self.counts(role).map(|counts| counts.committed).sum()
         };
         let baseline = counts.initial.max(reached.min(desired));
@@ -135,7 +136,8 @@ impl RunningSlice {
 
     /// Returns the positions of the revisions that may get more groups, in the order of preference.
     fn growing_revisions(&self, serves: &[bool], is_settled: bool) -> Vec<usize> {
-        // The preferred revision may turn out to serve in a moment.
+        // No revision grows until the last write has been observed, because the preferred revision
+        // may turn out to serve.
         if !is_settled && serves.first() != Some(&true) {
             return Vec::new();
         }

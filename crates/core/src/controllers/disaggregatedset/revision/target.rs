@@ -19,8 +19,8 @@ use crate::status::conditions::{RECONCILING, STALLED, find_true};
 /// A revision has a name, and is identified by the content hash of its roles. A new one gets the
 /// name that upstream (the Go controller) would give it, so that upstream can take over again. If
 /// existing children match the roles, their revision is *adopted* as the target whatever its name,
-/// so that a migration from upstream restarts no pod. Neither does a client that writes the same
-/// roles in another form, for example without zero values.
+/// so that a migration from upstream restarts no pod. For the same reason, no pod restarts if a
+/// client writes the same roles in another form, for example without zero values.
 ///
 /// For example, upstream labeled the children `69150551`, and their roles have the content hash
 /// `907fa611`. The first reconcile finds no child with that hash, finds that the children match,

@@ -56,8 +56,9 @@ pub(super) fn count(
         .flat_map(|role| &role.leaves)
         .map(|leaf| (&leaf.key, leaf.replicas))
         .collect();
-    // A stopped rollout has no end to which a scale-down could be deferred. Only an autoscaler's
-    // scale-down to 0 is, because it would let a broken revision complete without any group.
+    // A scale-down applies at once, because a stopped rollout may never end. Only an autoscaler's
+    // scale-down to 0 is deferred, because it would let a broken revision complete without any
+    // group.
     let desired = |leaf: &RolloutLeaf<'_>| {
         let replicas = *in_spec.get(&leaf.key)?;
         Some(replicas.max(leaf.desired.min(1)))

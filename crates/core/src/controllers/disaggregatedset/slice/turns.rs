@@ -95,7 +95,7 @@ impl SliceTurns {
     }
 }
 
-/// How far one slice is in the rollout.
+/// The progress of one slice in the rollout.
 struct SliceProgress {
     /// It has a child of the target revision.
     has_begun: bool,
@@ -174,8 +174,9 @@ impl SliceProgress {
         !self.has_begun && self.old_revisions > 0
     }
 
-    /// Checks whether the slice counts against `maxConcurrentSliceUpdates`. An updated slice does
-    /// while it cannot serve, or a revision that fails late would take one slice after another.
+    /// Checks whether the slice counts against `maxConcurrentSliceUpdates`. An updated slice counts
+    /// while it cannot serve. Otherwise a revision that fails late would take down one slice after
+    /// another.
     fn uses_turn(&self) -> bool {
         !self.needs_turn() && (self.old_revisions > 0 || !self.target_serves)
     }
@@ -185,8 +186,9 @@ impl SliceProgress {
         self.has_begun && (self.old_revisions == 0 || (!self.has_old_groups && self.target_serves))
     }
 
-    /// Checks whether the target itself may be why the slice makes no progress. One that serves in
-    /// some slice and only lacks room is not, and would never get that room if it were stopped.
+    /// Checks whether the target itself may be why the slice makes no progress. A target that
+    /// serves in some slice and only lacks room is not broken, and would never get that room if it
+    /// were stopped.
     fn may_be_broken(&self, target_serves: bool) -> bool {
         self.lacks_children || (self.is_starting && !(self.is_starved && target_serves))
     }
@@ -203,7 +205,7 @@ fn queue(slices: &[SliceProgress], pacing: SlicePacing) -> Vec<usize> {
         .enumerate()
         .filter(|(_, slice)| slice.needs_turn())
         .collect();
-    // Slices that have nothing to lose come first, then those of an interrupted rollout.
+    // Slices that do not serve come first, then those of an interrupted rollout.
     candidates.sort_by_key(|(_, slice)| (!slice.is_down(), slice.old_revisions == 1));
 
     let is_starting = slices.iter().any(|slice| slice.is_starting);
@@ -222,11 +224,13 @@ fn queue(slices: &[SliceProgress], pacing: SlicePacing) -> Vec<usize> {
         } else if slice.is_rollback
             && (target_serves || slice.is_down() || !slice.may_go_down || intact > 1)
         {
-            // Only the last slice that serves waits, until the restored revision serves elsewhere.
+            // A rollback begins without a turn. Only the last slice that serves waits, until the
+            // restored revision serves elsewhere.
             true
         } else if slice.is_down() && (target_serves || !is_starting) {
-            // Not while the target is on trial: if it is broken, a slice that has only lost a pod
-            // would give up the revision with which it recovers.
+            // A slice that does not serve begins without a turn, unless the target is still
+            // starting and serves nowhere. The target may then be broken, and a slice that has only
+            // lost a pod would give up the revision with which it can recover.
             true
         } else {
             free > 0
@@ -253,8 +257,9 @@ fn first_created(slices: &[Slice]) -> FirstCreated<'_> {
     times
 }
 
-/// Picks the longest-running revision that serves, or else the longest-running one, in the slice
-/// that has most of its children. Returns `None` if that is the target.
+/// Picks the slice and revision from which missing children are copied: the longest-running
+/// revision that serves, or else the longest-running one, in the slice that has most of its
+/// children. Returns `None` if that is the target.
 fn copy_source(
     slices: &[Slice],
     all_progress: &[SliceProgress],

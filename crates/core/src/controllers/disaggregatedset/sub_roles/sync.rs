@@ -103,7 +103,7 @@ pub fn sync(state: &SubRoleState, request: &SyncRequest) -> Result<SyncResult, S
         .is_some_and(SubRoleCounts::is_empty)
     {
         let plan = Some(SubRoleCounts::removal_plan(state.replicas));
-        // Every plan of a Hash child has a floor, and this one removes no group.
+        // Every plan of a Hash child has a floor. Here it is empty, because no group is removed.
         let ready_floor = if state.is_hash {
             Some(SubRoleCounts::default())
         } else {

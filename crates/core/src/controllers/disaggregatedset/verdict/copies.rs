@@ -41,7 +41,7 @@ pub(super) fn decide(
     for original in snapshot.children.in_slice(from) {
         let is_copied = original.revision() == revision
             && !original.is_terminating()
-            // The cache lacks the values that this version does not know.
+            // A child with unsupported values cannot be copied, because the cache lacks them.
             && !original.lws.unsupported.blocks_rollout()
             && !existing()
                 .any(|child| child.revision() == revision && child.role() == original.role());

@@ -63,7 +63,8 @@ impl<'a> SliceCreations<'a> {
                 .filter(|role| !is_created(role))
                 .cloned()
                 .collect(),
-            // A deferred rollout is announced later, and one with a rejected template already was.
+            // A deferred rollout is announced later. A rollout with a rejected template was
+            // announced by an earlier reconcile.
             suppresses_start_event: self.is_deferred || templates.rejection().is_some(),
         }
     }

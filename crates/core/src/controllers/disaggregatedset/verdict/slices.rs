@@ -96,7 +96,7 @@ pub(super) fn decide<'a>(
     for (position, (&index, mut slice)) in zip(&indexes, observed).enumerate() {
         slice.stop = turns.stops.get(&position).copied();
         if turns.queue.contains(&position) && !pacing.is_overdue {
-            // A role without desired replicas keeps those that it has.
+            // A role that is left out of the desired roles keeps its current replicas.
             slice
                 .roles
                 .retain(|role| !changes_group_size(snapshot, index, role));
@@ -144,10 +144,12 @@ fn pacing(snapshot: &DsSnapshot, now: Timestamp) -> SlicePacing {
     }
 }
 
-/// Checks whether the new replicas of `role` count groups of another size than a slice runs.
+/// Checks whether the spec changes both the replicas of `role` and the size or requests of its
+/// groups, compared with a slice.
 ///
-/// From 1 group with 4 GPUs to 2 groups with 2, a waiting slice would otherwise double its GPUs,
-/// and take the room that the updating slice frees. In reverse, it would lose half its capacity.
+/// A waiting slice does not apply such replicas to its old groups. For example, from 1 group with 4
+/// GPUs to 2 groups with 2, the slice would double its GPUs, and take the room that the updating
+/// slice frees. In reverse, it would lose half its capacity.
 fn changes_group_size(snapshot: &DsSnapshot, slice: u32, role: &RoleTarget) -> bool {
     let Some(spec) = snapshot
         .role(&role.role)
@@ -215,8 +217,8 @@ fn has_nodes(placement: Placement) -> bool {
 /// room for any group. A router is ready only once it has engines, so a rollout that waited for it
 /// would never make room for them.
 ///
-/// A child that competes with that role is worth the wait. It may have taken the role's room, and
-/// is then withdrawn once it is ready, which costs no old group.
+/// The rollout does wait for a child that competes with that role for nodes. The child may have
+/// taken the role's room, and is then scaled down once it is ready, which costs no old group.
 fn may_wait_for_starved_role(snapshot: &DsSnapshot, child: &DsChild) -> bool {
     let is_starved = |role: &Observation| {
         role.unschedulable_since.is_some()

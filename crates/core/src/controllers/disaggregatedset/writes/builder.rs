@@ -28,8 +28,8 @@ pub(crate) struct DsWrites<'a> {
 
 /// The effect that the writes of a reconcile would have if the cached DisaggregatedSet were stale.
 ///
-/// After a change of leader, the cache can hold the children of a newer spec or scaler than the
-/// cached one, and they would be deleted, retired or reverted.
+/// After a failover of the manager, the cache can hold the children of a newer spec or scaler than
+/// the cached one, and they would be deleted, retired or reverted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum StaleSpecRisk {
     /// The writes only create objects, which takes nothing away.

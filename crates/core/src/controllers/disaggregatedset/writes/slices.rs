@@ -63,7 +63,8 @@ impl<'a> DsWrites<'a> {
                             continue;
                         };
                         if templates.precedes(child) {
-                            // These are not part of the batch: if one fails, no slice may continue.
+                            // The dry runs are not part of the batch: if one fails, no slice may
+                            // continue.
                             slice.others.extend(self.dry_runs(slices));
                         }
                         slice.push_creation(self.create_child(&child.name, &child.body));

@@ -20,7 +20,7 @@ const MAX_RECREATE_DELAY: Duration = Duration::from_secs(300);
 
 /// The state of a group's worker StatefulSet.
 pub(in crate::controllers::group) enum Workers {
-    /// The Service, a PodGroup or the leader's scheduling gate is in the way.
+    /// The Service, a PodGroup or the leader's scheduling gate is not ready for the workers.
     Unprepared(Obstacle),
     /// The prerequisites are met, but the StatefulSet cannot be created yet.
     Blocked(Obstacle),
@@ -175,8 +175,8 @@ fn assess_existing(
     }
 }
 
-/// Returns whether the workers of `sts` wait in another gang than their leader. Workers that were
-/// scheduled all the same do not wait.
+/// Returns whether the workers of `sts` wait in another gang than their leader. It is false once a
+/// worker has been scheduled.
 fn waits_in_another_gang(group: &GroupContext<'_>, sts: &StatefulSet) -> bool {
     let snapshot = group.snapshot;
     let has_scheduled_worker = snapshot

@@ -82,12 +82,12 @@ pub(super) fn restored_groups(
     if ready.clone().any(|leader| is_old(leader, revision_key)) {
         return None;
     }
-    // A failed surge group can have the room of the only restored group.
+    // A failed surge group can occupy the nodes or quota that the only restored group needs.
     let mut pending = snapshot.pending.iter();
     let needs_room = snapshot.lws.exceeds_quota()
         || pending.any(|group| !is_old(&group.members.leader, revision_key));
     match ready.count().saturating_sub(unconfirmed) {
-        // Nothing shows that the restored revision works, and it can still show that.
+        // The floor stays until a restored group is available, unless that group lacks room.
         0 if !needs_room => None,
         available => u32::try_from(available).ok(),
     }

@@ -46,11 +46,13 @@ pub(super) fn places<'a>(
 ) -> Starts<'a> {
     let (gated, in_backoff) = gated_leaders(input.pods);
     let ranked = with_slots(input, gated);
-    // Leaders of a ReplicaSet are interchangeable, so each group that gets a replacement delays
-    // one from the end of the queue. The others, such as those of a scale-up, need not wait.
+    // Leaders of a ReplicaSet are interchangeable, so each terminating group that gets a
+    // replacement keeps one leader at the end of the queue gated. The other leaders, such as those
+    // of a scale-up, need not wait.
     let groups = blocking_groups(input);
     let free = ranked.len().saturating_sub(groups);
-    // So does each group that has yielded, but it spares the recovery of an old group if it can.
+    // A group that has yielded keeps one leader gated. It picks a new-revision leader first, so
+    // that an old group can still recover.
     let mut yielded = Vec::from_iter((0..free).rev());
     yielded.sort_by_key(|rank| matches!(ranked.get(*rank), Some((_, Slot::Old))));
     yielded.truncate(gated_replacements(input));
@@ -87,10 +89,11 @@ enum Slot {
     None,
 }
 
-/// Returns the gated leaders by age, and apart from them those that replace an exited leader.
+/// Returns the gated leaders that are queued, oldest first, and those that wait for the backoff of
+/// an exited leader.
 ///
-/// That is the newest leader of the same ReplicaSet. In the queue, it would shield another leader
-/// from a terminating group.
+/// The replacement of an exited leader is the newest leader of the same ReplicaSet. It is not
+/// queued, or a terminating group would block it instead of a leader that could otherwise start.
 fn gated_leaders(pods: &[Arc<Pod>]) -> (Vec<&Arc<Pod>>, Vec<&Arc<Pod>>) {
     let mut gated: Vec<_> = leaders(pods)
         .filter(|leader| LeaderState::from_pod(leader) == LeaderState::Gated)
@@ -161,7 +164,7 @@ fn leaders(pods: &[Arc<Pod>]) -> impl Iterator<Item = &Arc<Pod>> {
     pods.iter().filter(|pod| pod.is_leader())
 }
 
-/// Returns whether the leader is Failed or Succeeded and still stays, for its backoff.
+/// Returns whether the leader is Failed or Succeeded, and is kept until its backoff ends.
 fn stays_after_exit(leader: &Pod) -> bool {
     leader.is_terminal() && LeaderState::from_pod(leader) == LeaderState::Admitted
 }
@@ -187,9 +190,10 @@ fn blocking_groups(input: &ReplacementInput<'_>) -> usize {
 /// Returns the keys of the terminating groups that get no replacement, in a set that has `places`
 /// for groups. They block no leader.
 ///
-/// The result has to be stored. After a scale-down from 3 groups to 1, the remaining one may fail.
-/// Once its pods are gone, nothing else shows that its replacement does not replace one of the
-/// other two.
+/// The result is stored in the status, because it cannot be derived later. For example, a set is
+/// scaled from 3 groups to 1, and the remaining group fails. Once its pods are gone, its
+/// replacement would seem to replace one of the two groups that are still terminating, and would
+/// wait for it.
 pub(super) fn unreplaced_groups(input: &ReplacementInput<'_>, places: usize) -> Vec<String> {
     if input.policy == GroupReplacementPolicy::Immediate {
         return Vec::new();
@@ -203,7 +207,7 @@ pub(super) fn unreplaced_groups(input: &ReplacementInput<'_>, places: usize) -> 
             && !leader.is_terminal()
     });
     let vacancies = places.saturating_sub(admitted.count());
-    // The vacancies are those of the groups that have failed, or else of the last to be deleted.
+    // The groups that have failed get a replacement first, and then those that were deleted last.
     others.sort_by_cached_key(|(_, members)| {
         let has_failed = members
             .iter()

@@ -60,7 +60,8 @@ impl<'a> HashStop<'a> {
             .into_iter()
             .map(|replica_set| (replica_set, ReplicaSetShare::of(replica_set, context)))
             .collect();
-        // A Deployment that a policy keeps from being paused would undo every correction.
+        // No ReplicaSet is shrunk if admission mutated the last write. The Deployment may then not
+        // be paused, and would undo every correction.
         let scaling = if mutated_write::last(context).is_some() {
             Scaling::to(limits.desired_replicas)
         } else {
@@ -265,7 +266,8 @@ impl Scaling {
             idle_limit: stored.idle_limit,
             ..Self::to(stored.replicas)
         };
-        // If two changes overlapped, Kubernetes could distribute the second by the old sizes.
+        // Wait until Kubernetes has distributed the previous change, or it could distribute the
+        // next one by the old sizes.
         if !stored.is_settled {
             return waiting;
         }
@@ -279,8 +281,9 @@ impl Scaling {
 }
 
 impl Shrink {
-    /// Returns the [`canary`] to its size before a scale-up, unless it would get the replicas back
-    /// as the largest ReplicaSet. It keeps its ready groups.
+    /// Shrinks the [`canary`] to the size that it had before a scale-up, but keeps its ready
+    /// groups. Returns `None` if it would then be the largest ReplicaSet, and get the replicas
+    /// back.
     fn of_canary(shares: &[ReplicaSetShare], limit: u32) -> Option<Self> {
         let (position, new) = canary(shares)?;
         let replicas = limit.max(new.ready);
@@ -306,7 +309,8 @@ impl Shrink {
             .find(|(_, share)| share.is_idle())?;
         Some(Self {
             position,
-            // It would get the replicas back if it were still the largest.
+            // The ReplicaSet must end up smaller than one that serves, because Kubernetes gives the
+            // freed replicas to the largest.
             replicas: idle
                 .replicas
                 .saturating_sub(excess)

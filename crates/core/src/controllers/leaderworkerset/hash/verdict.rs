@@ -61,7 +61,8 @@ impl<'a> HashRollout<'a> {
     /// Returns the next `status.unreplacedGroups`.
     pub fn unreplaced_groups(&self, context: &LwsContext<'_>, now: Timestamp) -> Vec<String> {
         let mut input = self.replacement_input(context, now);
-        // The leaders of a scale-up or a rollout take the place of groups that are still leaving.
+        // After a scale-up or a new template, the terminating groups may get a replacement after
+        // all, so the stored list is discarded.
         let deployment = context.snapshot.deployment.as_ref();
         let grows = deployment.is_some_and(|stored| context.lws.spec.replicas() > stored.replicas);
         if grows || context.revision.template_changed {
@@ -114,7 +115,7 @@ impl<'a> HashRollout<'a> {
         }
     }
 
-    /// Returns the Deployment with those [parameters](Self::parameters).
+    /// Returns the Deployment with the next [parameters](Self::parameters).
     pub fn workload(
         &self,
         context: &LwsContext<'a>,

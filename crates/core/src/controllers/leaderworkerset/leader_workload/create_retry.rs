@@ -1,4 +1,4 @@
-//! Helps the StatefulSet and ReplicaSet controllers along while they cannot create pods.
+//! Makes the StatefulSet and ReplicaSet controllers retry the creation of rejected pods.
 //!
 //! After a rejected pod, they back off for up to 1000 seconds, and they do not notice that a
 //! ResourceQuota has room again. Any change of their object ends that wait.
@@ -18,7 +18,7 @@ use crate::status::conditions::{FAILED_CREATE, REPLICA_FAILURE, find_true};
 
 /// Seconds between retries in a rollout, in which old groups free capacity step by step.
 const ROLLOUT_INTERVAL: u32 = 10;
-/// Seconds between retries otherwise.
+/// Seconds between retries outside a rollout.
 const INTERVAL: u32 = 60;
 /// The number of StatefulSets above which the interval grows, to bound the rate of requests.
 const WORKLOADS_PER_INTERVAL: usize = 10;
@@ -31,8 +31,9 @@ pub(crate) struct CreateRetry<'a> {
     until_next: Duration,
     lacks_leaders: bool,
     worker_sets: Vec<&'a StatefulSet>,
-    /// The leader StatefulSet with the leaders above its replicas, if there are any. Its controller
-    /// deletes none of them while it fails to create one, although that one may need their quota.
+    /// The leader StatefulSet with the leaders above its replicas, if there are any. The
+    /// StatefulSet controller does not delete them while it fails to create a leader, although that
+    /// leader may need their quota.
     pub surplus: Option<(&'a StatefulSet, Vec<&'a Pod>)>,
 }
 

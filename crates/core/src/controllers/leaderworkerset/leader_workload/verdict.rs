@@ -29,7 +29,8 @@ pub(crate) struct WorkloadVerdict<'a> {
     pub workarounds: Vec<Workaround<'a>>,
 }
 
-/// A step that the controller of the workload would not take by itself.
+/// A write that the StatefulSet or Deployment controller would not make by itself, although the
+/// rollout or scaling needs it.
 pub(crate) enum Workaround<'a> {
     /// The StatefulSet gets the strategy `OnDelete`, under which a leader below the partition is
     /// recreated from the new template.
@@ -169,7 +170,8 @@ impl WorkloadWrite {
         };
         let templates = TemplateHashes {
             desired: self.desired_template,
-            // If a write that kept the template returns another one, that has yet to be checked.
+            // If the write was meant to keep the template, the hash from before the write is
+            // recorded. A template that a webhook has changed is then checked again.
             stored: self.kept_template.unwrap_or(applied.template_hash),
         };
         (applied, templates)

@@ -163,7 +163,7 @@ pub fn replaceable(limits: RolloutLimits, applied: RolloutStep, groups: &GroupSt
     indexes
 }
 
-/// Returns the baseline.
+/// Returns the baseline: the number of groups before the rollout.
 ///
 /// An LWS can be scaled up while the user's partition pauses its rollout. The baseline grows with
 /// it. Otherwise resuming would replace all the added groups at the same time.
@@ -270,10 +270,10 @@ impl Rollout<'_> {
         }
     }
 
-    /// Returns whether a rollout with `maxUnavailable: 0` does without surge, to replace old groups
-    /// that do not serve in their own room.
+    /// Returns whether a rollout with `maxUnavailable: 0` runs no surge groups for now, so that
+    /// unready old groups are replaced on their own nodes.
     ///
-    /// A surge group must not get that room: once it served, it could never give it back to the
+    /// A surge group must not get those nodes: once it served, it could never give them back to the
     /// last desired group. So the surge returns only when the desired groups are ready.
     fn replaces_in_place(self, current: StsState) -> bool {
         let desired = self.limits.desired_replicas;
@@ -291,7 +291,8 @@ impl Rollout<'_> {
             }) > 0
     }
 
-    /// Returns the floor of the kept count. Without surge, one unready group at a time may go.
+    /// Returns the floor of the kept count. Without surge, one unready group at a time may be
+    /// replaced.
     fn min_kept(self) -> u32 {
         if self.replicas == self.limits.desired_replicas {
             self.floor.min(self.replicas.saturating_sub(1))
@@ -343,7 +344,8 @@ impl Rollout<'_> {
 
     /// Lowers the partition as far as the serving and kept counts allow.
     ///
-    /// It does not rise, because updated leaders below it would restart on the old template.
+    /// The partition never rises, because updated leaders below it would restart on the old
+    /// template.
     fn next_partition(self, current: u32, is_rollback: bool) -> u32 {
         // Failures can push a count below the floor. Steps that do not lower it further are still
         // allowed, so that a broken revision can be replaced.

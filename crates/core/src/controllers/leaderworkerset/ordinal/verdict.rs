@@ -54,7 +54,8 @@ impl<'a> OrdinalRollout<'a> {
         let replicas = current.map_or(limits.desired_replicas, |current| current.replicas);
         let states = groups::states(&groups, replicas);
         let changed = revision.template_changed;
-        // The StatefulSet still knows the old revision while no group of it exists.
+        // A rollout can be in progress without any old group, which only the revisions in the
+        // StatefulSet's status show.
         let is_rolling = changed
             || states.values().any(|group| !group.is_updated)
             || sts.is_some_and(|sts| !sts.has_one_revision());
@@ -111,7 +112,8 @@ impl<'a> OrdinalRollout<'a> {
         let leaders = context.leader_template(pod_group);
         let template = TemplateWrite::decide(context, &leader_sts::template(&leaders), now);
         let next = match self.current {
-            // Like a new template, a restored one must expose no group in the same write.
+            // A write that restores the template raises the partition, as for a new template, so
+            // that it replaces no group.
             Some(current) if template.restores() => RolloutStep {
                 partition: self.next.partition.max(current.replicas),
                 ..self.next
@@ -147,8 +149,8 @@ impl<'a> OrdinalRollout<'a> {
             removes_groups: self.current.is_some_and(|current| {
                 next.replicas < current.replicas || next.partition < current.partition
             }),
-            // Until the StatefulSet has this step, it would recreate a leader from the old
-            // template.
+            // Workarounds wait until the StatefulSet has this step, or it would recreate a deleted
+            // leader from the old template.
             workarounds: match (&verdict.change, self.sts) {
                 (WorkloadChange::Unchanged, Some(sts)) => self.workarounds(context, sts, retry),
                 _ => Vec::new(),
@@ -157,7 +159,7 @@ impl<'a> OrdinalRollout<'a> {
         }
     }
 
-    /// Returns whether the last write took effect as far as deleting a leader depends on it. If a
+    /// Returns whether enough of the last write took effect that a leader can be deleted. If a
     /// policy forces `OnDelete`, a deleted leader still returns on the new template.
     fn is_step_in_effect(&self, context: &LwsContext<'_>) -> bool {
         mutated_write::last(context).is_none_or(|mutated| {

@@ -16,14 +16,15 @@ use crate::resources::worker_sts::worker_sts_name;
 /// The state that determines whether gated leaders can start. Each set holds leader UIDs.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct GateSnapshot {
-    /// Their per-group Service exists.
+    /// The leaders whose per-group Service exists.
     pub(crate) with_service: BTreeSet<Uid>,
-    /// Workers of an earlier leader with their index exist, or a StatefulSet that can create some.
+    /// The leaders whose index still has workers of an earlier leader, or a StatefulSet that can
+    /// create some.
     pub(crate) with_old_workers: BTreeSet<Uid>,
-    /// Their worker StatefulSet has yet to be adopted or deleted.
+    /// The leaders whose worker StatefulSet has yet to be adopted or deleted.
     pub(crate) with_orphaned_workers: BTreeSet<Uid>,
-    /// The previous leader has failed, and the group controller has yet to apply `failurePolicy`,
-    /// `maxGroupRestarts` and `restartBackoff`.
+    /// The leaders whose predecessor has failed, while the group controller has yet to apply
+    /// `failurePolicy`, `maxGroupRestarts` and `restartBackoff`.
     pub(crate) after_failure: BTreeSet<Uid>,
     /// The order of the rollout, if there is one.
     pub order: Option<StartOrder>,
@@ -66,7 +67,8 @@ fn has_own_service(leader: &Pod, cache: &Cache) -> bool {
     })
 }
 
-/// The cache keeps the tombstone of a leader only if it failed before its deletion.
+/// Returns whether the previous leader has failed. The cache keeps the tombstone of a leader only
+/// if it failed before its deletion.
 fn follows_failure(leader: &Pod, cache: &Cache) -> bool {
     let group = cache.group(leader.key());
     group.is_some_and(|group| group.tombstones().any(|deleted| deleted.pod.is_leader()))

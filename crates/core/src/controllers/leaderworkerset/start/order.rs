@@ -25,7 +25,7 @@ use crate::plan::denial::START_ORDER_DENIAL;
 #[derive(Clone, Debug, PartialEq)]
 pub struct StartOrder {
     template: NewTemplate,
-    /// The old groups that the rollout has removed so far. A scale-up adds nothing, so its groups
+    /// The old groups that the rollout has removed so far. A scale-up frees no room, so its groups
     /// start one after another, unless the partition is reached or `scaleUpDuringRollout` is
     /// `Immediate`.
     freed: u32,
@@ -33,7 +33,7 @@ pub struct StartOrder {
     pub reused_indexes: u32,
     /// The new groups that are past the gate.
     started: StartedGroups,
-    /// The PodGroups of those that lack nodes.
+    /// The PodGroups of the started groups that lack nodes.
     pending_gangs: BTreeSet<Box<str>>,
     /// In a DisaggregatedSet, the most groups that may be past the gate, and the role that sets
     /// that limit.
@@ -52,7 +52,8 @@ pub enum OrderLimit {
 impl StartOrder {
     /// Counts the group of `leader` as started, or returns the limit that it must wait for.
     pub fn try_start(&mut self, leader: &Pod) -> Result<(), OrderLimit> {
-        // An old leader brings back a group that has served. A queue admits whole groups itself.
+        // Two kinds of leader skip the order. One with an old template restores a group that has
+        // already served. One with a foreign gate waits for a queue, which admits whole groups.
         if !self.template.describes(leader) || leader.has_foreign_gate() {
             return Ok(());
         }
@@ -70,12 +71,13 @@ impl StartOrder {
 
     /// Checks whether one more new group may ask for room.
     fn check_next(&self) -> Result<(), OrderLimit> {
-        // The room exists. That includes the room of a new group that has failed.
+        // Each old group that was removed makes room for one new group. A new group that has failed
+        // is not counted, so the next one gets its room.
         if self.started.total() < self.freed {
             return Ok(());
         }
         // One more group may look for spare room. If it finds none, it gets the room that is freed
-        // next, which two such groups could divide.
+        // next. A second pending group could take part of that room, so it waits.
         if self.started.pending > 0 {
             return Err(OrderLimit::EarlierGroup);
         }
@@ -87,11 +89,12 @@ impl StartOrder {
         }
     }
 
-    /// Ordinal groups differ in their volumes. If a surge index gets none, or the volumes of a
-    /// group tie it to other nodes, waiting for that group would leave the freed room unused.
+    /// Returns whether `leader` may take freed room ahead of groups that cannot use it because of
+    /// their volumes. A surge index may get no volume, or a group's volumes may tie it to other
+    /// nodes. Waiting for such a group would leave the room unused.
     fn may_overtake_groups_without_volumes(&self, leader: &Pod) -> bool {
-        // The freed room is for the replaced indexes. The child of a DisaggregatedSet has none, so
-        // any of its groups may take that room.
+        // The freed room is for the replaced indexes. The child of a DisaggregatedSet replaces no
+        // index, so any of its groups may take that room.
         let is_entitled = match self.reused_indexes {
             0 => !leader.is_hash(),
             reused => leader

@@ -50,7 +50,8 @@ impl Parking {
     }
 }
 
-/// Returns the key of the revision to return on, or `None` while the set has and keeps groups.
+/// Returns the key of the revision that the next scale-up uses, or `None` while the set has and
+/// keeps groups.
 fn revision_to_keep<'a>(context: &LwsContext<'a>) -> Option<&'a str> {
     let (snapshot, workload) = (context.snapshot, context.workload.owned()?);
     let stored = workload.meta.label(label::REVISION);

@@ -54,8 +54,9 @@ pub(crate) fn prefix_of(
     prefix(&snapshot.lws, running)
 }
 
-/// Returns the prefix for a set that requests domains. That in the annotations of its `running`
-/// leaders stays, because a set that has adopted them has another UID, and must not restart them.
+/// Returns the prefix for a set that requests domains. The prefix in the annotations of the
+/// `running` leaders is kept: a set that has adopted them has another UID, and a new prefix would
+/// restart them.
 pub(crate) fn prefix(lws: &Lws, running: Option<&CompactMap>) -> Option<String> {
     if let Some(annotations) = running
         && let Some(stored) = compute_domain::prefix(annotations)

@@ -24,8 +24,8 @@ const SERVICE_ACCOUNT: [&str; 2] = ["serviceAccountName", "serviceAccount"];
 /// Sets each omitted pull policy of `template` to its default, unless the image has the same
 /// default in the `previous` template.
 ///
-/// In that case the stored policy stays, even if another controller has left one that is not the
-/// default, so that a rollback finds it unchanged.
+/// If the default is the same, the stored policy stays, even if another controller has left one
+/// that is not the default, so that a rollback finds it unchanged.
 pub(super) fn default_pull_policies(previous: &Value, template: &mut Value) {
     for (list, holder, image, policy) in IMAGES {
         let default_of = |item: &Value| {

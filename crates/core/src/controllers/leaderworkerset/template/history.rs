@@ -62,7 +62,8 @@ pub fn entries(
         .filter_map(entry)
         .collect();
     entries.sort_by_key(|entry| entry.revision.number);
-    // A request for ComputeDomains that no revision records is dormant, and is no difference.
+    // A request for ComputeDomains that no revision records is dormant, so it is ignored in the
+    // comparison.
     let has_same_domains =
         |entry: &LwsHistoryEntry| entry.revision.has_compute_domains() == is_per_group(&lws.meta);
     if entries

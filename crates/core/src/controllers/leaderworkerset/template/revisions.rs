@@ -237,9 +237,10 @@ impl DesiredData {
 /// A rollout waits for unready updated groups before it replaces further old ones, because the new
 /// revision may be broken. After a failed rollout is undone, the old groups are the broken ones.
 /// They would stay for as long as a restored group is unready, and that group may be waiting for
-/// their resources. So they do not wait if only the restored revision has ready groups. It needs at
-/// least one: otherwise it may be the broken revision, and the old groups may only be restarting.
-/// The exception is a restored group that finds no room to show that it works.
+/// their resources. So the rollout does not wait if only the restored revision has ready groups.
+/// That revision needs at least one ready group: otherwise it may be the broken one, and the old
+/// groups may only be restarting. The exception is a restored group that finds no room to show that
+/// it works.
 ///
 /// For example, with revisions A, B and C created in that order, a return to A from leaders of B
 /// and C is a rollback. A return to B is not one while a leader of A remains.

@@ -37,7 +37,7 @@ pub(crate) enum TemplateWrite {
     Revert,
     /// Add what the stored template lacks, and accept what mutating webhooks make of the result.
     Complete,
-    /// Leave it as it is. Our webhook undoes what other webhooks do to it.
+    /// Keep the stored template. Our webhook undoes the changes that other webhooks make to it.
     Keep,
 }
 
@@ -56,8 +56,8 @@ impl TemplateWrite {
         if context.lws.unsupported.blocks_rollout() {
             return Self::Keep;
         }
-        // Whatever differs after the controller's own write is the work of a webhook. Writing again
-        // would never end.
+        // A difference that remains after the controller's own write comes from a webhook. It is
+        // accepted, because writing again would cause a loop.
         let hashes = TemplateHashes {
             desired: hash(Some(desired)),
             stored: stored_hash(context, workload),
@@ -169,9 +169,10 @@ pub(crate) fn stored_hash(context: &LwsContext<'_>, workload: LeaderWorkload<'_>
 
 /// Returns whether admission denied the last write, possibly because it kept the template.
 ///
-/// A policy that is newer than the template may insist on its mutation. It gets its way once per
-/// generation of the spec, because a webhook that changes every write would otherwise cause a loop.
-/// A denial for an earlier generation does not count: the user may have removed its cause.
+/// An admission policy that is newer than the template may deny every write that lacks its
+/// mutation. The mutation is accepted only once per generation of the spec, because a webhook that
+/// changes every write would otherwise cause a loop. A denial for an earlier generation does not
+/// count: the user may have removed its cause.
 fn was_last_write_denied(context: &LwsContext<'_>, workload: LeaderWorkload<'_>) -> bool {
     let Some(reported) = &context.snapshot.reported_write else {
         return false;

@@ -117,7 +117,8 @@ pub(crate) fn with_template_of(snapshot: &LwsSnapshot, key: &str) -> Option<LwsS
         }
         GroupIdentity::Hash => *limits = stored_limits(snapshot.deployment.as_deref()?)?,
     }
-    // The workload would otherwise inherit the rejected request, which would make it dormant.
+    // The request for ComputeDomains is reverted too. If the workload inherited it from the
+    // rejected template, the request would become dormant.
     let has_domains = revision.has_compute_domains()
         || (workload.meta.label(label::REVISION) == key && is_per_group(workload.meta));
     Some(LwsSnapshot {

@@ -105,7 +105,8 @@ impl<'a> Completion<'a> {
             return 0;
         };
         let counts = target.role(role).unwrap_or_default();
-        // That other role shows when the target has recovered, so this one needs no group for it.
+        // If another role of the target fails, that role shows when the target has recovered, so
+        // this role needs no group for that.
         let fails_elsewhere = self.slice.required_roles(target).any(|other| {
             let counts = target.role(other).unwrap_or_default();
             !self.adds(other) && counts.replicas > 0 && counts.ready == 0

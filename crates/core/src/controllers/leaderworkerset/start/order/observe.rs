@@ -90,7 +90,7 @@ impl Scope {
         let (workload, has_surge_indexes) = match identity {
             GroupIdentity::Ordinal => {
                 let sts = cache.stateful_set(lws.key())?;
-                // A move is no rollout, so its spares must not delay the recovery of a group.
+                // A move is not a rollout, so its spares must not delay the recovery of a group.
                 let is_move = state::spare_replicas(&sts.meta) > 0;
                 (&sts.meta, !is_move && sts.replicas > lws.spec.replicas())
             }
@@ -102,7 +102,8 @@ impl Scope {
         }
         let size = match state::rollout_baseline(workload) {
             Some(baseline) if old > limits.user_partition => baseline.min(limits.desired_replicas),
-            // The partition can keep a rollout here for days, and a scale-up must not wait.
+            // A rollout can stay at its partition for days, so the groups of a scale-up then start
+            // at once.
             _ => limits.desired_replicas,
         };
         Some(Self {
@@ -162,7 +163,8 @@ fn has_target_revision(child: &Lws, cache: &Cache) -> bool {
         .is_some_and(|latest| state::content_hash(&latest.meta) == Some(hash))
 }
 
-/// Returns how many groups of `child` may be past the gate beside the `other` role of its revision.
+/// Returns how many groups of `child` may be past the gate without taking the room of the `other`
+/// role of its revision.
 ///
 /// A pending group takes whichever room is freed next. That does no harm if its own role can free
 /// as much, and old roles are scaled down in proportion. So `child` may reach the fraction that the
@@ -287,11 +289,11 @@ impl NewTemplate {
 /// The numbers of a rollout's new groups that are past the gate.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) struct StartedGroups {
-    /// Those that no other group has to wait for.
+    /// The groups that no other group has to wait for, usually because they have their nodes.
     pub placed: u32,
-    /// Those that ask for room.
+    /// The groups that still need nodes.
     pub pending: u32,
-    /// The pending ones that a volume keeps from a node.
+    /// The pending groups that are unschedulable because of a volume.
     pub lacking_volumes: u32,
 }
 
@@ -328,8 +330,9 @@ impl StartedGroups {
     }
 }
 
-/// Returns whether an unschedulable group is *confined*: its bound pods keep the others from room
-/// that a new group could use. Without a bound pod, it has the same choice of nodes as the next.
+/// Returns whether an unschedulable group is *confined*: its bound pods restrict the nodes for its
+/// other pods, so a new group could use nodes that this one cannot. A group without a bound pod has
+/// the same choice of nodes as a new one.
 fn is_confined(group: &Members) -> bool {
     // Exclusive placement ties the workers by a node selector, which the scheduler checks first.
     if state::exclusive_topology(&group.leader.meta).is_some() {
@@ -356,7 +359,8 @@ fn had_spare_room(lws: &Lws, groups: &[Members]) -> bool {
     groups.iter().any(is_immediate) && leader_needs_worker_room(lws)
 }
 
-/// A leader without the accelerators of its workers finds a node on a full cluster too.
+/// Returns whether the leader requests every extended resource that the workers do. Otherwise it
+/// finds a node on a full cluster too, and its binding says nothing about spare room.
 fn leader_needs_worker_room(lws: &Lws) -> bool {
     let template = &lws.spec.leader_worker_template;
     let leader = Requests::for_pod(template.leader_template());
