@@ -19,7 +19,7 @@ use crate::controllers::disaggregatedset::slice::{
     ChildSummary, Slice, SlicePacing, SliceTurns, planner_input,
 };
 use crate::controllers::disaggregatedset::sub_roles::{self, SubRoleState};
-use crate::controllers::disaggregatedset::targets::{LeafKey, RoleTarget};
+use crate::controllers::disaggregatedset::targets::{RoleTarget, ScalingUnit};
 use crate::controllers::disaggregatedset::{scalers, targets};
 use crate::model::{Ds, Lws};
 use crate::resources::child_lws::{ChildLimits, ChildLws, child_lws};
@@ -47,7 +47,7 @@ pub struct SlicePreview {
     /// Index of the slice.
     pub slice: u32,
     /// The roles and sub-roles, in the order that all counts use.
-    pub roles: Vec<LeafKey>,
+    pub roles: Vec<ScalingUnit>,
     /// The predicted change.
     pub outcome: SliceOutcome,
     /// Its position, from 0, among the slices that wait for their turn. `None` if it does not wait.
@@ -90,18 +90,18 @@ pub enum SliceOutcome {
 pub fn preview(
     ds: &Ds,
     children: &DsChildren,
-    scaler: impl Fn(&LeafKey) -> Option<i32>,
+    scaler: impl Fn(&ScalingUnit) -> Option<i32>,
 ) -> Result<Vec<SlicePreview>, SlicePreviewError> {
     let effective = without_ineffective_request(ds, children, &[], true);
     let ds = effective.as_ref().unwrap_or(ds);
     let revision = TargetRevision::resolve(ds, children).revision;
-    let initial = |leaf: &_| {
+    let initial = |unit: &_| {
         i32::try_from(scalers::initial_replicas(
-            ds, children, &revision, leaf, &scaler,
+            ds, children, &revision, unit, &scaler,
         ))
         .ok()
     };
-    let roles = resolved(ds, |leaf| scaler(leaf).or_else(|| initial(leaf)))?;
+    let roles = resolved(ds, |unit| scaler(unit).or_else(|| initial(unit)))?;
     let desired = u32::try_from(ds.spec.slices()).unwrap_or_default();
     // The creation of a DisaggregatedSet is not simulated, so only its slices count towards the
     // limit.
@@ -137,14 +137,14 @@ pub fn preview_from_steady_state(
     let before = resolved(old, |_| Some(1))?;
     let running = first_slice(old, &current, &before);
     let target = TargetRevision::resolve(new, &running).revision;
-    let scaler = |leaf: &LeafKey| {
-        let mut leaves = before.iter().flat_map(|role| &role.leaves);
-        let found = leaves.find(|found| found.is_external && found.key == *leaf)?;
+    let scaler = |unit: &ScalingUnit| {
+        let mut units = before.iter().flat_map(|role| &role.units);
+        let found = units.find(|found| found.is_external && found.key == *unit)?;
         i32::try_from(found.replicas).ok()
     };
-    let after = resolved(new, |leaf| {
+    let after = resolved(new, |unit| {
         i32::try_from(scalers::initial_replicas(
-            new, &running, &target, leaf, scaler,
+            new, &running, &target, unit, scaler,
         ))
         .ok()
     })?;
@@ -242,7 +242,7 @@ fn first_slice(ds: &Ds, current: &TargetRevision, targets: &[RoleTarget]) -> DsC
 /// Resolves the desired replicas and rollout limits of each role.
 fn resolved(
     ds: &Ds,
-    scaler: impl Fn(&LeafKey) -> Option<i32>,
+    scaler: impl Fn(&ScalingUnit) -> Option<i32>,
 ) -> Result<Vec<RoleTarget>, SlicePreviewError> {
     let desired = targets::desired_roles(&ds.spec, scaler);
     targets::targets(&ds.spec, &desired)
@@ -345,17 +345,17 @@ fn preview_slice(index: u32, desired: u32, slice: &Slice) -> SlicePreview {
 
 /// Returns the roles and sub-roles with their current and desired replicas. Those of the spec come
 /// first, followed by the removed ones.
-fn replica_changes(slice: &Slice) -> (Vec<LeafKey>, Vec<u64>, Vec<u64>) {
-    let mut present: BTreeMap<LeafKey, u64> = BTreeMap::new();
+fn replica_changes(slice: &Slice) -> (Vec<ScalingUnit>, Vec<u64>, Vec<u64>) {
+    let mut present: BTreeMap<ScalingUnit, u64> = BTreeMap::new();
     for child in slice.children.iter().filter(|child| !child.is_terminating) {
-        for (key, groups) in child.replicas_by_leaf() {
+        for (key, groups) in child.replicas_by_unit() {
             *present.entry(key).or_default() += groups;
         }
     }
     let mut changes = Vec::new();
-    for leaf in slice.roles.iter().flat_map(|role| &role.leaves) {
-        let groups = present.remove(&leaf.key).unwrap_or_default();
-        changes.push((leaf.key.clone(), groups, leaf.replicas));
+    for unit in slice.roles.iter().flat_map(|role| &role.units) {
+        let groups = present.remove(&unit.key).unwrap_or_default();
+        changes.push((unit.key.clone(), groups, unit.replicas));
     }
     changes.extend(present.into_iter().map(|(key, groups)| (key, groups, 0)));
     changes.into_iter().collect()
@@ -551,7 +551,11 @@ mod tests {
     fn previews_each_sub_role() {
         let old = with_sub_roles(json!({}));
         let previews = preview_from_steady_state(&old, &with_sub_roles(new_image())).unwrap();
-        let roles: Vec<String> = previews[0].roles.iter().map(LeafKey::to_string).collect();
+        let roles: Vec<String> = previews[0]
+            .roles
+            .iter()
+            .map(ScalingUnit::to_string)
+            .collect();
         assert_eq!(roles, ["prefill", "decode/long", "decode/short"]);
         assert_rolled(&previews, &[1, 1, 1]);
         assert_eq!(outcomes(&old, &old), [SliceOutcome::Unchanged]);

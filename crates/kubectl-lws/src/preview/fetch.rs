@@ -14,8 +14,8 @@ use lws_api::names::{ds_label, label};
 use lws_api::rolescaler::DisaggregatedSetRoleScaler;
 use lws_core::cache::{Cache, Change};
 use lws_core::controllers::disaggregatedset::children::DsChildren;
-use lws_core::controllers::disaggregatedset::scalers::leaf_key;
-use lws_core::controllers::disaggregatedset::targets::LeafKey;
+use lws_core::controllers::disaggregatedset::scalers::scaling_unit;
+use lws_core::controllers::disaggregatedset::targets::ScalingUnit;
 use lws_core::controllers::leaderworkerset::{LwsSnapshot, observe};
 use lws_core::model::decode::Lenient;
 use lws_core::model::{Lws, RoleScaler, Uid, wire};
@@ -50,7 +50,7 @@ pub enum Running {
     Slices {
         children: DsChildren,
         /// The replicas in each DisaggregatedSetRoleScaler, by the role or sub-role that it scales.
-        scalers: BTreeMap<LeafKey, i32>,
+        scalers: BTreeMap<ScalingUnit, i32>,
     },
 }
 
@@ -205,7 +205,7 @@ async fn slices(cluster: &Cluster, ds: &ObjectMeta) -> Result<Running> {
         .await?
     {
         let scaler = RoleScaler::from(scaler);
-        scalers.insert(leaf_key(&scaler), scaler.replicas);
+        scalers.insert(scaling_unit(&scaler), scaler.replicas);
     }
     Ok(Running::Slices { children, scalers })
 }

@@ -59,7 +59,7 @@ fn warn_of_split_or_merge(
     old: &DisaggregatedSetSpec,
     errors: &mut ErrorList,
 ) {
-    let (before, after) = (leaf_names(old), leaf_names(spec));
+    let (before, after) = (unit_names(old), unit_names(spec));
     let removed = before.difference(&after).count();
     let added = after.difference(&before).count();
     if removed > 0 && added > 0 && removed != added && templates(spec) != templates(old) {
@@ -71,7 +71,7 @@ fn warn_of_split_or_merge(
 }
 
 /// Returns the names of the sub-roles, and of the roles that have none.
-fn leaf_names(spec: &DisaggregatedSetSpec) -> BTreeSet<(&str, &str)> {
+fn unit_names(spec: &DisaggregatedSetSpec) -> BTreeSet<(&str, &str)> {
     let mut names = BTreeSet::new();
     for role in &spec.roles {
         if !role.has_sub_roles() {

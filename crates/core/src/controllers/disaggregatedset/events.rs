@@ -4,7 +4,7 @@ use lws_api::disaggregatedset::DisaggregatedSetStatus;
 use lws_api::names::{ds_annotation, ds_label};
 
 use super::children::DsChild;
-use super::targets::LeafKey;
+use super::targets::ScalingUnit;
 use crate::model::{Ds, Kind, RoleScaler, Target};
 use crate::plan::events::{Action, Event, Reference};
 use crate::status::progress::DEADLINE_EXCEEDED;
@@ -121,8 +121,8 @@ pub(super) fn deleted_retired(ds: &Ds, child: &DsChild) -> Event {
     Event::normal(ds, "LWSDeleted", Action::Delete, message)
 }
 
-pub(super) fn scaler_created(ds: &Ds, name: &str, leaf: &LeafKey) -> Event {
-    let message = format!("Created DisaggregatedSetRoleScaler {name} for role {leaf}");
+pub(super) fn scaler_created(ds: &Ds, name: &str, unit: &ScalingUnit) -> Event {
+    let message = format!("Created DisaggregatedSetRoleScaler {name} for role {unit}");
     Event::normal(ds, "ScalerCreated", Action::Create, message)
 }
 
@@ -132,8 +132,8 @@ pub(super) fn scaler_not_created(ds: &Ds, name: &str) -> Event {
     Event::warning(ds, "ScalerCreateFailed", Action::Create, message)
 }
 
-pub(super) fn scaler_deleted(ds: &Ds, name: &str, leaf: &LeafKey) -> Event {
-    let message = format!("Deleted DisaggregatedSetRoleScaler {name} of role {leaf}");
+pub(super) fn scaler_deleted(ds: &Ds, name: &str, unit: &ScalingUnit) -> Event {
+    let message = format!("Deleted DisaggregatedSetRoleScaler {name} of role {unit}");
     Event::normal(ds, "ScalerDeleted", Action::Delete, message)
 }
 

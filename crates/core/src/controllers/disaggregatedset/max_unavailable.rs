@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::children::{DsChild, DsChildren};
 use super::sub_roles;
-use super::targets::{LeafKey, RoleLimits, RoleTarget};
+use super::targets::{RoleLimits, RoleTarget, ScalingUnit};
 use crate::model::{Ds, state};
 
 /// The effective `maxUnavailable` by `role` or `role/subRole`.
@@ -23,14 +23,14 @@ impl MaxUnavailable {
         Self(
             roles
                 .iter()
-                .flat_map(|role| &role.leaves)
-                .map(|leaf| (leaf.key.to_string(), leaf.limits.max_unavailable))
+                .flat_map(|role| &role.units)
+                .map(|unit| (unit.key.to_string(), unit.limits.max_unavailable))
                 .collect(),
         )
     }
 
     /// Returns the rollout limits of a removed role or sub-role.
-    pub fn limits(&self, key: &LeafKey) -> RoleLimits {
+    pub fn limits(&self, key: &ScalingUnit) -> RoleLimits {
         let recorded = self.0.get(&key.to_string()).copied();
         recorded.map_or(RoleLimits::DEFAULT, |unavailable| RoleLimits {
             max_surge: 0,

@@ -74,9 +74,9 @@ impl ScaleDelays {
                 && now < delay.ends_at
             {
                 role.replicas = Some(delay.counts.sum());
-                for leaf in &mut role.leaves {
-                    let name = leaf.key.sub_role.as_deref().unwrap_or_default();
-                    leaf.replicas = Some(delay.counts.get(name));
+                for unit in &mut role.units {
+                    let name = unit.key.sub_role.as_deref().unwrap_or_default();
+                    unit.replicas = Some(delay.counts.get(name));
                 }
             }
         }
@@ -108,13 +108,13 @@ fn applied_counts(children: &[&DsChild], role: &str) -> Option<SubRoleCounts> {
 
 /// Checks whether `role` asks for other replicas than the `applied` ones, and can wait for them.
 fn has_delayable_change(role: &DesiredRole, applied: &SubRoleCounts) -> bool {
-    let leaves = &role.leaves;
-    if role.replicas.is_none() || leaves.len() < 2 || !leaves.iter().any(|leaf| leaf.is_external) {
+    let units = &role.units;
+    if role.replicas.is_none() || units.len() < 2 || !units.iter().any(|unit| unit.is_external) {
         return false;
     }
-    let desired: SubRoleCounts = leaves
+    let desired: SubRoleCounts = units
         .iter()
-        .filter_map(|leaf| Some((leaf.key.sub_role.clone()?, leaf.replicas?)))
+        .filter_map(|unit| Some((unit.key.sub_role.clone()?, unit.replicas?)))
         .collect();
     // A scale-up from 0 is not delayed, because no group could serve that sub-role meanwhile.
     let scales_from_zero = desired

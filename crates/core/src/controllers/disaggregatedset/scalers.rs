@@ -10,7 +10,7 @@ use lws_api::disaggregatedset::{Role, ScalingMode};
 
 use super::children::{DsChild, DsChildren};
 use super::sub_roles::{self, SubRoleCounts, distribute};
-use super::targets::{LeafKey, external_leaves};
+use super::targets::{ScalingUnit, external_units};
 use crate::model::rename::{RoleContent, has_scaler, previous_names};
 use crate::model::{Ds, RoleScaler};
 use crate::resources::role_scaler::name;
@@ -18,25 +18,25 @@ use crate::resources::role_scaler::name;
 /// The scalers that a DisaggregatedSet controls, excluding terminating ones.
 ///
 /// A *scaler* is a DisaggregatedSetRoleScaler: the object through whose `/scale` subresource an
-/// autoscaler sets the replicas of one [leaf](LeafKey).
+/// autoscaler sets the replicas of one [unit](ScalingUnit).
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Scalers {
-    usable: BTreeMap<LeafKey, Arc<RoleScaler>>,
+    usable: BTreeMap<ScalingUnit, Arc<RoleScaler>>,
     obsolete: Vec<Arc<RoleScaler>>,
 }
 
 impl Scalers {
     /// Sorts the scalers in `found` into usable and obsolete ones. If several have the labels of
-    /// one leaf, the first is used.
+    /// one unit, the first is used.
     pub fn new(ds: &Ds, found: &[Arc<RoleScaler>]) -> Self {
         let mut scalers = Self::default();
         let owned = found.iter().filter(|scaler| {
             scaler.meta.is_controlled_by(&ds.meta.uid) && !scaler.meta.is_terminating()
         });
-        let leaves = external_leaves(&ds.spec);
+        let units = external_units(&ds.spec);
         for scaler in owned {
-            let key = leaf_key(scaler);
-            if leaves.contains(&key) {
+            let key = scaling_unit(scaler);
+            if units.contains(&key) {
                 scalers.usable.entry(key).or_insert_with(|| scaler.clone());
             } else {
                 scalers.obsolete.push(scaler.clone());
@@ -46,21 +46,21 @@ impl Scalers {
     }
 
     /// Lists the scalers whose role or sub-role is externally scaled.
-    pub fn usable(&self) -> impl Iterator<Item = (&LeafKey, &Arc<RoleScaler>)> {
+    pub fn usable(&self) -> impl Iterator<Item = (&ScalingUnit, &Arc<RoleScaler>)> {
         self.usable.iter()
     }
 
-    /// Returns `spec.replicas` of the scaler for `leaf`, if there is one.
-    pub fn replicas(&self, leaf: &LeafKey) -> Option<i32> {
-        self.usable.get(leaf).map(|scaler| scaler.replicas)
+    /// Returns `spec.replicas` of the scaler for `unit`, if there is one.
+    pub fn replicas(&self, unit: &ScalingUnit) -> Option<i32> {
+        self.usable.get(unit).map(|scaler| scaler.replicas)
     }
 
-    /// Like [`Self::replicas`], but also for a leaf whose scaler is [obsolete](Self::obsolete).
-    pub fn last_replicas(&self, leaf: &LeafKey) -> Option<i32> {
+    /// Like [`Self::replicas`], but also for a unit whose scaler is [obsolete](Self::obsolete).
+    pub fn last_replicas(&self, unit: &ScalingUnit) -> Option<i32> {
         let mut obsolete = self.obsolete.iter();
-        match obsolete.find(|scaler| leaf_key(scaler) == *leaf) {
+        match obsolete.find(|scaler| scaling_unit(scaler) == *unit) {
             Some(scaler) => Some(scaler.replicas),
-            None => self.replicas(leaf),
+            None => self.replicas(unit),
         }
     }
 
@@ -70,20 +70,20 @@ impl Scalers {
     }
 
     /// Lists the scalers to create and their names, in spec order.
-    pub fn missing(&self, ds: &Ds) -> Vec<(LeafKey, String)> {
-        external_leaves(&ds.spec)
+    pub fn missing(&self, ds: &Ds) -> Vec<(ScalingUnit, String)> {
+        external_units(&ds.spec)
             .into_iter()
-            .filter(|leaf| !self.usable.contains_key(leaf))
-            .map(|leaf| {
-                let name = name(&ds.key().name, &leaf.role, leaf.sub_role.as_deref());
-                (leaf, name)
+            .filter(|unit| !self.usable.contains_key(unit))
+            .map(|unit| {
+                let name = name(&ds.key().name, &unit.role, unit.sub_role.as_deref());
+                (unit, name)
             })
             .collect()
     }
 }
 
 /// Returns the initial replicas of a new scaler. `scaler` looks up `spec.replicas` of the scaler
-/// that a leaf had before the latest edit.
+/// that a unit had before the latest edit.
 ///
 /// A running role keeps its size, even if it is renamed or its scaler is at 0. A new role starts at
 /// 1, because a HorizontalPodAutoscaler does not scale up from 0.
@@ -96,24 +96,24 @@ pub fn initial_replicas(
     ds: &Ds,
     children: &DsChildren,
     revision: &str,
-    leaf: &LeafKey,
-    scaler: impl Fn(&LeafKey) -> Option<i32>,
+    unit: &ScalingUnit,
+    scaler: impl Fn(&ScalingUnit) -> Option<i32>,
 ) -> u32 {
     // Older revisions may still have the names from before an earlier rename.
     let newest = newest(&children.list).map(DsChild::revision);
     let running: BTreeMap<_, _> = children
         .list
         .iter()
-        .filter(|child| Some(child.revision()) == newest || child.role() == &*leaf.role)
+        .filter(|child| Some(child.revision()) == newest || child.role() == &*unit.role)
         .map(|child| (child.role(), Some(RoleContent::new(&child.lws.spec))))
         .collect();
     let previous = |name: &str| PreviousRole::new(name, children, &scaler);
     let desired = RoleContent::of_roles(&ds.spec);
     let is_scaled = |name: &str| has_scaler(&ds.spec, name) || !previous(name).scalers.is_empty();
-    let role = ds.spec.roles.iter().find(|role| role.name == *leaf.role);
+    let role = ds.spec.roles.iter().find(|role| role.name == *unit.role);
     let size = |name: &str| {
         let previous = previous(name);
-        if let (Some(role), Some(sub_role)) = (role, leaf.sub_role.as_deref()) {
+        if let (Some(role), Some(sub_role)) = (role, unit.sub_role.as_deref()) {
             return initial_sub_role_replicas(role, &previous, revision, sub_role);
         }
         if let Some(scaled) = previous.scalers.get(&None) {
@@ -121,12 +121,12 @@ pub fn initial_replicas(
         }
         match current_size(&previous.children, revision) {
             // Under a new name, nothing shows that the role's autoscaler can scale up from 0.
-            Some(size) if name == &*leaf.role => size,
+            Some(size) if name == &*unit.role => size,
             Some(size) => size.max(1),
             None => 1,
         }
     };
-    let names = previous_names(&leaf.role, &running, &desired, is_scaled);
+    let names = previous_names(&unit.role, &running, &desired, is_scaled);
     names.into_iter().map(size).max().unwrap_or(1)
 }
 
@@ -139,28 +139,28 @@ struct PreviousRole<'a> {
 }
 
 impl<'a> PreviousRole<'a> {
-    fn new(name: &str, all: &'a DsChildren, scaler: impl Fn(&LeafKey) -> Option<i32>) -> Self {
+    fn new(name: &str, all: &'a DsChildren, scaler: impl Fn(&ScalingUnit) -> Option<i32>) -> Self {
         let children: Vec<&DsChild> = all
             .list
             .iter()
             .filter(|child| child.role() == name)
             .collect();
-        let mut leaves = vec![LeafKey::new(name, None)];
+        let mut units = vec![ScalingUnit::new(name, None)];
         for counts in children
             .iter()
             .filter_map(|child| sub_roles::recorded_replicas(child))
         {
-            leaves.extend(
+            units.extend(
                 counts
                     .iter()
-                    .map(|(sub_role, _)| LeafKey::new(name, Some(&**sub_role))),
+                    .map(|(sub_role, _)| ScalingUnit::new(name, Some(&**sub_role))),
             );
         }
-        let scalers = leaves
+        let scalers = units
             .into_iter()
-            .filter_map(|leaf| {
-                let replicas = u32::try_from(scaler(&leaf)?).ok()?;
-                Some((leaf.sub_role, replicas))
+            .filter_map(|unit| {
+                let replicas = u32::try_from(scaler(&unit)?).ok()?;
+                Some((unit.sub_role, replicas))
             })
             .collect();
         Self { children, scalers }
@@ -285,10 +285,10 @@ fn initial_split(role: &Role, size: u32, sub_role: &str) -> u32 {
 }
 
 /// Returns the role and sub-role in a scaler's labels.
-pub fn leaf_key(scaler: &RoleScaler) -> LeafKey {
+pub fn scaling_unit(scaler: &RoleScaler) -> ScalingUnit {
     match scaler.target() {
-        (role, "") => LeafKey::new(role, None),
-        (role, sub_role) => LeafKey::new(role, Some(sub_role)),
+        (role, "") => ScalingUnit::new(role, None),
+        (role, sub_role) => ScalingUnit::new(role, Some(sub_role)),
     }
 }
 
@@ -336,10 +336,10 @@ mod tests {
         let missing = scalers.missing(&ds);
         let missing: Vec<_> = missing
             .iter()
-            .map(|(leaf, name)| format!("{leaf} {name}"))
+            .map(|(unit, name)| format!("{unit} {name}"))
             .collect();
         assert_eq!(missing, ["a pd-a", "c/x pd-c-x"]);
-        assert_eq!(scalers.replicas(&LeafKey::new("c", Some("y"))), Some(5));
+        assert_eq!(scalers.replicas(&ScalingUnit::new("c", Some("y"))), Some(5));
         assert!(scalers.obsolete().is_empty());
     }
 
@@ -360,8 +360,8 @@ mod tests {
     }
 
     fn initial(children: Vec<DsChild>, role: &str, sub_role: Option<&str>) -> u32 {
-        let leaf = LeafKey::new(role, sub_role);
-        initial_replicas(&sample_ds(), &owned(children), "new", &leaf, |_| None)
+        let unit = ScalingUnit::new(role, sub_role);
+        initial_replicas(&sample_ds(), &owned(children), "new", &unit, |_| None)
     }
 
     #[test]
@@ -411,9 +411,9 @@ mod tests {
         let found = [scaler("pd", "was-a", "", 4), scaler("pd", "c", "was-x", 5)];
         let scalers = Scalers::new(&ds, &found);
         let initial = |role, sub_role| {
-            let leaf = LeafKey::new(role, sub_role);
-            initial_replicas(&ds, &children, "new", &leaf, |leaf| {
-                scalers.last_replicas(leaf)
+            let unit = ScalingUnit::new(role, sub_role);
+            initial_replicas(&ds, &children, "new", &unit, |unit| {
+                scalers.last_replicas(unit)
             })
         };
         assert_eq!((initial("a", None), initial("c", Some("x"))), (4, 5));
@@ -434,9 +434,9 @@ mod tests {
         let children = owned(children.into());
         let scalers = Scalers::new(&new, &[scaler("pd", "a", "", 3)]);
         for (role, expected) in [("q", 3), ("p", 1)] {
-            let leaf = LeafKey::new(role, None);
-            let actual = initial_replicas(&new, &children, "new", &leaf, |leaf| {
-                scalers.last_replicas(leaf)
+            let unit = ScalingUnit::new(role, None);
+            let actual = initial_replicas(&new, &children, "new", &unit, |unit| {
+                scalers.last_replicas(unit)
             });
             assert_eq!(actual, expected, "{role}");
         }
@@ -458,11 +458,14 @@ mod tests {
                 child("pd", 0, "old", c, patch),
             ]);
             let scalers = Scalers::new(&ds, &[scaler("pd", a, "", 0), scaler("pd", c, x, 0)]);
-            for leaf in [LeafKey::new("a", None), LeafKey::new("c", Some("x"))] {
-                let actual = initial_replicas(&ds, &children, "new", &leaf, |leaf| {
-                    scalers.last_replicas(leaf)
+            for unit in [
+                ScalingUnit::new("a", None),
+                ScalingUnit::new("c", Some("x")),
+            ] {
+                let actual = initial_replicas(&ds, &children, "new", &unit, |unit| {
+                    scalers.last_replicas(unit)
                 });
-                assert_eq!(actual, 0, "{leaf} after {a} and {c}/{x}");
+                assert_eq!(actual, 0, "{unit} after {a} and {c}/{x}");
             }
         }
     }

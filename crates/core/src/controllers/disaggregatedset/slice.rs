@@ -5,7 +5,6 @@
 
 mod actions;
 mod creation;
-mod leaves;
 mod revisions;
 mod rollout;
 mod running;
@@ -14,6 +13,7 @@ mod state;
 mod stopped;
 mod sync;
 mod turns;
+mod units;
 
 pub use self::actions::{
     MissingChild, Scale, SliceAction, SliceError, SliceEvent, SlicePlan, SliceVerdict,
@@ -23,7 +23,7 @@ use self::revisions::Revisions;
 pub use self::state::{ChildSummary, Slice, SliceStop};
 pub use self::turns::{SlicePacing, SliceTurns};
 use super::planner::SliceRollout;
-use super::targets::LeafKey;
+use super::targets::ScalingUnit;
 
 /// Lists the children of the target revision that the slice lacks, in spec order.
 pub fn missing_children(slice: &Slice) -> Vec<MissingChild> {
@@ -44,11 +44,11 @@ pub fn plan(slice: &Slice, deferred: &DeferredCreations) -> SlicePlan {
 }
 
 /// Returns the planner's roles and its input, which is `None` while readiness is unknown.
-pub(crate) fn planner_input(slice: &Slice) -> (Vec<LeafKey>, Option<SliceRollout>) {
+pub(crate) fn planner_input(slice: &Slice) -> (Vec<ScalingUnit>, Option<SliceRollout>) {
     let revisions = Revisions::new(slice);
-    let leaves = leaves::list(slice, &revisions);
-    let rollout = leaves::planner_input(slice, &revisions, &leaves);
-    (leaves.into_iter().map(|leaf| leaf.key).collect(), rollout)
+    let units = units::list(slice, &revisions);
+    let rollout = units::planner_input(slice, &revisions, &units);
+    (units.into_iter().map(|unit| unit.key).collect(), rollout)
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use super::readiness::{self, Observation};
 use super::revision::{TargetRevision, without_ineffective_request};
 use super::scale_delay::ScaleDelays;
 use super::services::DsServices;
-use super::targets::external_leaves;
+use super::targets::external_units;
 use crate::cache::Cache;
 use crate::controllers::disruption::DisruptionBudgets;
 use crate::model::{DomainSupport, Ds, Lws, ObjectKey, Revision, RoleScaler, state};
@@ -227,9 +227,9 @@ fn name_conflicts(snapshot: &DsSnapshot) -> BTreeMap<Arc<str>, Arc<Lws>> {
 
 fn scalers_by_name(ds: &Ds, cache: &Cache) -> BTreeMap<Arc<str>, Arc<RoleScaler>> {
     let key = ds.key();
-    external_leaves(&ds.spec)
+    external_units(&ds.spec)
         .iter()
-        .map(|leaf| role_scaler::name(&key.name, &leaf.role, leaf.sub_role.as_deref()))
+        .map(|unit| role_scaler::name(&key.name, &unit.role, unit.sub_role.as_deref()))
         .filter_map(|name| cache.scaler(&key.sibling(&name)))
         .map(|scaler| (scaler.key().name.clone(), scaler.clone()))
         .collect()

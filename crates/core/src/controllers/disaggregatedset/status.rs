@@ -38,8 +38,8 @@ pub fn plan_status(
         return Vec::new();
     }
     let mut steps = Vec::new();
-    for (leaf, scaler) in status_input.scalers.usable() {
-        steps.extend(scaler::status_step(snapshot, leaf, scaler, now));
+    for (unit, scaler) in status_input.scalers.usable() {
+        steps.extend(scaler::status_step(snapshot, unit, scaler, now));
     }
 
     let failure = failure::replica_failure(snapshot, plan, status_input, outcome);

@@ -10,17 +10,17 @@ use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use super::sub_roles::SubRoleCounts;
 use crate::model::{IntOrPercent, Round};
 
-/// The name of a *leaf*, the unit that has a replica count: a sub-role, or a role without
+/// A *scaling unit* is what has its own replica count: a sub-role, or a role without
 /// sub-roles. Displayed as `role[/subRole]`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct LeafKey {
+pub struct ScalingUnit {
     /// The name of the role in the spec.
     pub role: Arc<str>,
     /// The sub-role; `None` if the role has none.
     pub sub_role: Option<Arc<str>>,
 }
 
-impl LeafKey {
+impl ScalingUnit {
     pub(crate) fn new(role: &str, sub_role: Option<&str>) -> Self {
         Self {
             role: role.into(),
@@ -29,7 +29,7 @@ impl LeafKey {
     }
 }
 
-impl fmt::Display for LeafKey {
+impl fmt::Display for ScalingUnit {
     fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.sub_role {
             Some(sub_role) => write!(to, "{}/{sub_role}", self.role),
@@ -45,17 +45,17 @@ impl fmt::Display for LeafKey {
 pub struct DesiredRole {
     /// The name of the role in the spec.
     pub role: Arc<str>,
-    /// The sum over its leaves; `None` if unresolved.
+    /// The sum over its units; `None` if unresolved.
     pub replicas: Option<u64>,
-    /// Its leaves, in the order of the spec.
-    pub leaves: Vec<DesiredLeaf>,
+    /// Its units, in the order of the spec.
+    pub units: Vec<DesiredUnit>,
 }
 
-/// The desired replicas of a leaf per slice, which may be [unresolved](DesiredRole).
+/// The desired replicas of a unit per slice, which may be [unresolved](DesiredRole).
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DesiredLeaf {
+pub struct DesiredUnit {
     /// The sub-role, or the role if it has none, that the count belongs to.
-    pub key: LeafKey,
+    pub key: ScalingUnit,
     /// Groups per slice; `None` if unresolved.
     pub replicas: Option<u64>,
     /// The count comes from a scaler.
@@ -67,27 +67,27 @@ pub struct DesiredLeaf {
 pub struct RoleTarget {
     /// The name of the role in the spec.
     pub role: Arc<str>,
-    /// Groups per slice: the sum over its leaves.
+    /// Groups per slice: the sum over its units.
     pub replicas: u64,
     /// The sub-roles in spec order, or one entry for the role itself.
-    pub leaves: Vec<LeafTarget>,
+    pub units: Vec<UnitTarget>,
 }
 
 impl RoleTarget {
     /// Returns the replicas per sub-role, which is empty for a role without sub-roles.
     pub fn sub_role_counts(&self) -> SubRoleCounts {
-        self.leaves
+        self.units
             .iter()
-            .filter_map(|leaf| Some((leaf.key.sub_role.clone()?, leaf.replicas)))
+            .filter_map(|unit| Some((unit.key.sub_role.clone()?, unit.replicas)))
             .collect()
     }
 }
 
-/// A leaf with resolved replicas and rollout limits.
+/// A unit with resolved replicas and rollout limits.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LeafTarget {
+pub struct UnitTarget {
     /// The sub-role, or the role if it has none, that the count belongs to.
-    pub key: LeafKey,
+    pub key: ScalingUnit,
     /// Groups per slice.
     pub replicas: u64,
     /// The count comes from a scaler.
@@ -116,7 +116,7 @@ impl RoleLimits {
 
     /// Resolves the limits of a role. Percentages refer to `replicas`.
     pub fn resolve(spec: Option<&LeaderWorkerSetSpec>, replicas: u64) -> Self {
-        Self::resolve_leaf(spec, None, replicas)
+        Self::resolve_unit(spec, None, replicas)
     }
 
     /// Resolves limits that a sub-role may override individually. Malformed values count as 0.
@@ -124,7 +124,7 @@ impl RoleLimits {
     /// As for a Deployment, `maxSurge` rounds up and `maxUnavailable` down: 25% of 6 replicas gives
     /// 2 and 1. With `maxSurge: 0`, 25% of 3 replicas gives two limits of 0, and so
     /// [`Self::DEFAULT`].
-    pub fn resolve_leaf(
+    pub fn resolve_unit(
         spec: Option<&LeaderWorkerSetSpec>,
         sub_role: Option<&SubRole>,
         replicas: u64,
@@ -155,39 +155,39 @@ impl RoleLimits {
     }
 }
 
-/// Lists the externally scaled leaves in spec order.
-pub fn external_leaves(spec: &DisaggregatedSetSpec) -> Vec<LeafKey> {
+/// Lists the externally scaled units in spec order.
+pub fn external_units(spec: &DisaggregatedSetSpec) -> Vec<ScalingUnit> {
     spec.roles
         .iter()
-        .flat_map(leaves)
+        .flat_map(units)
         .filter(|(_, source)| *source == ReplicaSource::Scaler)
         .map(|(key, _)| key)
         .collect()
 }
 
-/// Returns the desired replicas of each role. `scaler` looks up `spec.replicas` of a leaf's scaler.
+/// Returns the desired replicas of each role. `scaler` looks up `spec.replicas` of a unit's scaler.
 pub fn desired_roles(
     spec: &DisaggregatedSetSpec,
-    scaler: impl Fn(&LeafKey) -> Option<i32>,
+    scaler: impl Fn(&ScalingUnit) -> Option<i32>,
 ) -> Vec<DesiredRole> {
-    let resolve_leaf = |(key, source): (LeafKey, ReplicaSource)| {
+    let resolve_unit = |(key, source): (ScalingUnit, ReplicaSource)| {
         let replicas = match source {
             ReplicaSource::Spec(replicas) => Some(replicas),
             ReplicaSource::Scaler => scaler(&key),
         };
-        DesiredLeaf {
+        DesiredUnit {
             key,
             replicas: replicas.and_then(|replicas| u64::try_from(replicas).ok()),
             is_external: source == ReplicaSource::Scaler,
         }
     };
     let resolve_role = |role: &Role| {
-        let leaves: Vec<DesiredLeaf> = leaves(role).into_iter().map(resolve_leaf).collect();
-        let sum: Option<u64> = leaves.iter().map(|leaf| leaf.replicas).sum();
+        let units: Vec<DesiredUnit> = units(role).into_iter().map(resolve_unit).collect();
+        let sum: Option<u64> = units.iter().map(|unit| unit.replicas).sum();
         DesiredRole {
             role: role.name.as_str().into(),
             replicas: sum.filter(|sum| i32::try_from(*sum).is_ok()),
-            leaves,
+            units,
         }
     };
     spec.roles.iter().map(resolve_role).collect()
@@ -207,27 +207,27 @@ pub fn unresolved(desired: &[DesiredRole]) -> Vec<Arc<str>> {
 pub fn targets(spec: &DisaggregatedSetSpec, desired: &[DesiredRole]) -> Option<Vec<RoleTarget>> {
     let mut targets = Vec::new();
     for (role, desired) in spec.roles.iter().zip(desired) {
-        let mut leaves = Vec::new();
-        for (index, leaf) in desired.leaves.iter().enumerate() {
-            let replicas = leaf.replicas?;
+        let mut units = Vec::new();
+        for (index, unit) in desired.units.iter().enumerate() {
+            let replicas = unit.replicas?;
             let sub_role = role.sub_roles().get(index);
-            leaves.push(LeafTarget {
-                key: leaf.key.clone(),
+            units.push(UnitTarget {
+                key: unit.key.clone(),
                 replicas,
-                is_external: leaf.is_external,
-                limits: RoleLimits::resolve_leaf(role.spec.as_ref(), sub_role, replicas),
+                is_external: unit.is_external,
+                limits: RoleLimits::resolve_unit(role.spec.as_ref(), sub_role, replicas),
             });
         }
         targets.push(RoleTarget {
             role: desired.role.clone(),
             replicas: desired.replicas?,
-            leaves,
+            units,
         });
     }
     Some(targets)
 }
 
-/// The source of a leaf's replica count.
+/// The source of a unit's replica count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ReplicaSource {
     Spec(i32),
@@ -243,17 +243,17 @@ impl ReplicaSource {
     }
 }
 
-fn leaves(role: &Role) -> Vec<(LeafKey, ReplicaSource)> {
+fn units(role: &Role) -> Vec<(ScalingUnit, ReplicaSource)> {
     if !role.has_sub_roles() {
         let replicas = role.spec.as_ref().map_or(1, LeaderWorkerSetSpec::replicas);
         let source = ReplicaSource::new(role.scaling_mode(), replicas);
-        return vec![(LeafKey::new(&role.name, None), source)];
+        return vec![(ScalingUnit::new(&role.name, None), source)];
     }
-    let leaf = |sub_role: &SubRole| {
+    let unit = |sub_role: &SubRole| {
         let source = ReplicaSource::new(sub_role.scaling_mode(), sub_role.replicas());
-        (LeafKey::new(&role.name, Some(&sub_role.name)), source)
+        (ScalingUnit::new(&role.name, Some(&sub_role.name)), source)
     };
-    role.sub_roles().iter().map(leaf).collect()
+    role.sub_roles().iter().map(unit).collect()
 }
 
 #[cfg(test)]

@@ -118,7 +118,7 @@ fn observe_rollout(snapshot: &DsSnapshot, is_complete: bool) -> ObservedRollout 
 /// not from the children, so that scaling is known before any of its effects.
 fn desired_groups(snapshot: &DsSnapshot) -> u32 {
     let scalers = Scalers::new(&snapshot.ds, &snapshot.scalers);
-    let per_slice: u64 = desired_roles(&snapshot.ds.spec, |leaf| scalers.replicas(leaf))
+    let per_slice: u64 = desired_roles(&snapshot.ds.spec, |unit| scalers.replicas(unit))
         .iter()
         .filter_map(|role| role.replicas)
         .sum();

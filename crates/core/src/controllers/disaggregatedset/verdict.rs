@@ -17,7 +17,7 @@ pub(super) use self::template_check::DsTemplateCheck;
 use super::scale_delay::ScaleDelays;
 use super::scalers::Scalers;
 use super::snapshot::DsSnapshot;
-use super::targets::{self, DesiredRole, LeafKey, RoleTarget};
+use super::targets::{self, DesiredRole, RoleTarget, ScalingUnit};
 
 /// The action to take on a DisaggregatedSet in this reconcile.
 pub(super) enum DsVerdict<'a> {
@@ -52,7 +52,7 @@ pub(super) struct DsDecisions<'a> {
 /// The action for an externally scaled role or sub-role that has no usable scaler.
 pub(super) enum MissingScaler {
     Create {
-        leaf: LeafKey,
+        unit: ScalingUnit,
         name: String,
     },
     /// An obsolete scaler has the name, and is deleted first.
@@ -87,7 +87,7 @@ impl<'a> DsDecisions<'a> {
     fn new(snapshot: &'a DsSnapshot, now: Timestamp) -> Self {
         let ds = &snapshot.ds;
         let scalers = Scalers::new(ds, &snapshot.scalers);
-        let desired = targets::desired_roles(&ds.spec, |leaf| scalers.replicas(leaf));
+        let desired = targets::desired_roles(&ds.spec, |unit| scalers.replicas(unit));
         let children: Vec<_> = snapshot.target_children().collect();
         let is_rollout = snapshot.has_old_children();
         let scale_delays = snapshot
@@ -158,8 +158,8 @@ fn missing_scalers(snapshot: &DsSnapshot, scalers: &Scalers) -> Vec<MissingScale
         .missing(&snapshot.ds)
         .into_iter()
         .map(
-            |(leaf, name)| match snapshot.scalers_by_name.get(name.as_str()) {
-                None => MissingScaler::Create { leaf, name },
+            |(unit, name)| match snapshot.scalers_by_name.get(name.as_str()) {
+                None => MissingScaler::Create { unit, name },
                 Some(found) if scalers.obsolete().contains(found) => MissingScaler::AwaitsDeletion,
                 Some(_) => MissingScaler::NameTaken(name),
             },

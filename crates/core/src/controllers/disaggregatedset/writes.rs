@@ -15,7 +15,7 @@ pub(super) use self::builder::DsWrites;
 use self::builder::create_owned;
 use super::max_unavailable::MaxUnavailable;
 use super::scalers::Scalers;
-use super::targets::{DesiredRole, LeafKey, RoleTarget};
+use super::targets::{DesiredRole, RoleTarget, ScalingUnit};
 use super::verdict::{DsOrphans, MissingScaler};
 use super::{events, revision, scalers};
 use crate::controllers::disruption::PdbWrite;
@@ -174,8 +174,8 @@ impl DsWrites<'_> {
         }
         for scaler in missing {
             match scaler {
-                MissingScaler::Create { leaf, name } => {
-                    self.push_creation(self.create_scaler(scalers, leaf, name))
+                MissingScaler::Create { unit, name } => {
+                    self.push_creation(self.create_scaler(scalers, unit, name))
                 }
                 MissingScaler::AwaitsDeletion => {}
                 MissingScaler::NameTaken(name) => {
@@ -187,28 +187,28 @@ impl DsWrites<'_> {
     }
 
     fn remove_scaler(&self, scaler: &RoleScaler) -> Step {
-        let leaf = scalers::leaf_key(scaler);
+        let unit = scalers::scaling_unit(scaler);
         let intent = Intent::delete_unchanged(Kind::RoleScaler, &scaler.meta);
-        let event = events::scaler_deleted(self.ds(), &scaler.key().name, &leaf);
+        let event = events::scaler_deleted(self.ds(), &scaler.key().name, &unit);
         Step::new(Reason::ScalerObsolete, intent).event_on_success(event)
     }
 
-    fn create_scaler(&self, existing: &Scalers, leaf: &LeafKey, name: &str) -> Step {
+    fn create_scaler(&self, existing: &Scalers, unit: &ScalingUnit, name: &str) -> Step {
         let (ds, snapshot) = (self.ds(), self.snapshot);
         let replicas = scalers::initial_replicas(
             ds,
             &snapshot.children,
             &snapshot.target.revision,
-            leaf,
-            |leaf| existing.last_replicas(leaf),
+            unit,
+            |unit| existing.last_replicas(unit),
         );
         let body =
-            resources::role_scaler::role_scaler(ds, &leaf.role, leaf.sub_role.as_deref(), replicas);
+            resources::role_scaler::role_scaler(ds, &unit.role, unit.sub_role.as_deref(), replicas);
         let foreign = events::foreign_scaler(ds, name);
         let intent = create_owned(ds, Kind::RoleScaler, name, body, foreign);
         Step::new(Reason::ScalerMissing, intent)
             .purpose(Purpose::DsCreate)
-            .event_on_success(events::scaler_created(ds, name, leaf))
+            .event_on_success(events::scaler_created(ds, name, unit))
             .event_on_failure(events::scaler_not_created(ds, name))
             .on_error(OnError::SkipToStatus)
     }

@@ -30,7 +30,7 @@ pub struct Applied {
     /// The hash of the pod template in the response, as in [`TemplateHashes::stored`].
     pub template_hash: u64,
     /// The part of the apply that did not take effect, if any.
-    pub overruled: Option<MutatedField>,
+    pub mutated_field: Option<MutatedField>,
 }
 
 /// The hashes of the desired and the stored pod template. They are valid only within one process.

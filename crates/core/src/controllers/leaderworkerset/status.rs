@@ -87,7 +87,11 @@ pub fn plan_status(
     }
     failed_writes.extend_from_slice(&results.failed_writes);
     let (applied, settled_templates) = last_applied(snapshot, status_input, results.workload, now);
-    failed_writes.extend(overruled_write(snapshot, status_input, applied.as_ref()));
+    failed_writes.extend(mutated_write_failure(
+        snapshot,
+        status_input,
+        applied.as_ref(),
+    ));
     let reported_write = health::write_to_report(snapshot, &failed_writes);
     health::diagnose(
         &mut summary,
@@ -333,12 +337,12 @@ fn last_applied(
 }
 
 /// Returns the last write of the leader workload as a failure, if it did not take effect.
-fn overruled_write(
+fn mutated_write_failure(
     snapshot: &LwsSnapshot,
     status_input: &LwsStatusInput,
     applied: Option<&Applied>,
 ) -> Option<FailedWrite> {
-    let overruled = applied?.overruled.as_ref()?;
+    let mutated_field = applied?.mutated_field.as_ref()?;
     let kind = match status_input.group_input {
         GroupStatusInput::Ordinal(_) => Kind::StatefulSet,
         GroupStatusInput::Hash(_) => Kind::Deployment,
@@ -350,7 +354,7 @@ fn overruled_write(
             is_create: false,
         },
         event: events::leaders_not_updated(&snapshot.lws, kind),
-        error: overruled.message.clone(),
+        error: mutated_field.message.clone(),
         denial: None,
     })
 }

@@ -150,7 +150,7 @@ fn last_apply_is_kept_until_it_is_unknown_or_the_object_is_replaced() {
             generation: 1,
             metadata_hash: 2,
             template_hash: 3,
-            overruled: None,
+            mutated_field: None,
         });
     });
     update(&mut runtime, lws("uid", "2"), secs(1));

@@ -16,7 +16,9 @@ use crate::controllers::disaggregatedset::slice::{
 use crate::controllers::disaggregatedset::sub_roles::{
     LabeledGroup, SubRoleCounts, SubRoleState, SyncStep,
 };
-use crate::controllers::disaggregatedset::targets::{LeafKey, LeafTarget, RoleLimits, RoleTarget};
+use crate::controllers::disaggregatedset::targets::{
+    RoleLimits, RoleTarget, ScalingUnit, UnitTarget,
+};
 
 const ROLE_NAMES: [&str; 4] = ["a", "b", "c", "d"];
 
@@ -50,8 +52,8 @@ impl SliceModel {
             roles.push(RoleTarget {
                 role: name.into(),
                 replicas: role.desired,
-                leaves: vec![LeafTarget {
-                    key: LeafKey::new(name, None),
+                units: vec![UnitTarget {
+                    key: ScalingUnit::new(name, None),
                     replicas: role.desired,
                     is_external: self.external == Some(index),
                     limits: RoleLimits {
@@ -167,12 +169,12 @@ impl Slice {
     /// Gives the role `a` these sub-roles and desired replicas, each with the limits of the role.
     pub(crate) fn with_sub_roles(mut self, desired: &[(&str, u64)]) -> Self {
         let role = &mut self.roles[0];
-        let leaf = |(sub_role, replicas): &(&str, u64)| LeafTarget {
-            key: LeafKey::new("a", Some(sub_role)),
+        let unit = |(sub_role, replicas): &(&str, u64)| UnitTarget {
+            key: ScalingUnit::new("a", Some(sub_role)),
             replicas: *replicas,
-            ..role.leaves[0].clone()
+            ..role.units[0].clone()
         };
-        role.leaves = desired.iter().map(leaf).collect();
+        role.units = desired.iter().map(unit).collect();
         role.replicas = sub_role_counts(desired).sum();
         self
     }

@@ -9,15 +9,15 @@ use super::actions::{
     MissingChild, Scale, SliceAction, SliceError, SliceEvent, SlicePlan, SliceVerdict,
 };
 use super::creation::{self, DeferredCreations};
-use super::leaves::{self, RolloutLeaf};
 use super::revisions::{ByRole, Revisions};
 use super::state::{ChildSummary, Slice};
 use super::sync::{ChildSync, sync_child};
+use super::units::{self, RolloutUnit};
 use crate::controllers::disaggregatedset::planner::{
     self, ReplicaStep, RolloutDecision, SliceRollout, StepKind, Violation,
 };
 use crate::controllers::disaggregatedset::sub_roles::SyncRequest;
-use crate::controllers::disaggregatedset::targets::{LeafKey, RoleTarget};
+use crate::controllers::disaggregatedset::targets::{RoleTarget, ScalingUnit};
 
 /// The message for a rollout that is blocked because a child's readiness is unknown.
 const READINESS_UNKNOWN: &str = "waiting until the readiness of all groups is known";
@@ -46,11 +46,11 @@ pub(super) fn plan(
     revisions: &Revisions<'_>,
     deferred: &DeferredCreations,
 ) -> SlicePlan {
-    let leaves = leaves::list(slice, revisions);
-    let stage = assess(slice, revisions, &leaves);
+    let units = units::list(slice, revisions);
+    let stage = assess(slice, revisions, &units);
     let verdict = stage.verdict(slice);
 
-    let mut writes = RolloutWrites::new(verdict, revisions, &leaves);
+    let mut writes = RolloutWrites::new(verdict, revisions, &units);
     writes.repair_old_baselines();
     match stage {
         RolloutStage::CreateTarget(children) => writes.create_target(children, deferred),
@@ -58,7 +58,7 @@ pub(super) fn plan(
         RolloutStage::TooLarge => {
             writes.errors.push(SliceError::TooLarge {
                 revisions: revisions.old.len(),
-                roles: leaves.len(),
+                roles: units.len(),
             });
             writes.delete_retired();
         }
@@ -79,7 +79,7 @@ pub(super) fn plan(
 fn assess<'a>(
     slice: &'a Slice,
     revisions: &Revisions<'a>,
-    leaves: &[RolloutLeaf<'_>],
+    units: &[RolloutUnit<'_>],
 ) -> RolloutStage<'a> {
     let missing = creation::missing(slice, revisions);
     if !missing.is_empty() {
@@ -88,14 +88,14 @@ fn assess<'a>(
     if revisions.target.values().any(|child| child.is_terminating) {
         return RolloutStage::AwaitDeletion;
     }
-    if leaves::is_too_large(revisions.old.len(), leaves.len()) {
+    if units::is_too_large(revisions.old.len(), units.len()) {
         return RolloutStage::TooLarge;
     }
-    let unsynced = unsynced_children(slice, revisions, leaves);
+    let unsynced = unsynced_children(slice, revisions, units);
     if !unsynced.is_empty() {
         return RolloutStage::SyncSubRoles(unsynced);
     }
-    let Some(rollout) = leaves::planner_input(slice, revisions, leaves) else {
+    let Some(rollout) = units::planner_input(slice, revisions, units) else {
         return RolloutStage::AwaitObservation;
     };
     let decision = planner::decide(&rollout);
@@ -140,18 +140,18 @@ impl RolloutStage<'_> {
 fn unsynced_children<'a>(
     slice: &Slice,
     revisions: &Revisions<'a>,
-    leaves: &[RolloutLeaf<'_>],
+    units: &[RolloutUnit<'_>],
 ) -> Vec<(&'a ChildSummary, ChildSync)> {
     let mut requests = Vec::new();
     for child in revisions.old.iter().flat_map(|old| old.by_role.values()) {
         requests.push((*child, SyncRequest::default()));
     }
-    let desired: Vec<u64> = leaves.iter().map(|leaf| leaf.desired).collect();
+    let desired: Vec<u64> = units.iter().map(|unit| unit.desired).collect();
     for child in revisions.target.values() {
         let in_spec = slice.roles.iter().find(|role| role.role == child.role);
         let request = SyncRequest {
             spec_counts: in_spec.map(RoleTarget::sub_role_counts),
-            baseline: leaves::sub_role_counts(leaves, &child.role, &desired).non_empty(),
+            baseline: units::sub_role_counts(units, &child.role, &desired).non_empty(),
             ..SyncRequest::default()
         };
         requests.push((*child, request));
@@ -167,7 +167,7 @@ fn unsynced_children<'a>(
 struct RolloutWrites<'a> {
     verdict: SliceVerdict,
     revisions: &'a Revisions<'a>,
-    leaves: &'a [RolloutLeaf<'a>],
+    units: &'a [RolloutUnit<'a>],
     /// `initial-replicas` annotations to write, by child name. Scaling a child moves its entry into
     /// the same patch.
     baselines: BTreeMap<Arc<str>, u64>,
@@ -180,20 +180,20 @@ struct RolloutWrites<'a> {
 #[derive(Default)]
 struct RevisionResize {
     actions: Vec<SliceAction>,
-    /// The leaves that change, as `role` or `role/subRole`.
-    leaves: Vec<String>,
+    /// The units that change, as `role` or `role/subRole`.
+    units: Vec<String>,
 }
 
 impl<'a> RolloutWrites<'a> {
     fn new(
         verdict: SliceVerdict,
         revisions: &'a Revisions<'a>,
-        leaves: &'a [RolloutLeaf<'a>],
+        units: &'a [RolloutUnit<'a>],
     ) -> Self {
         Self {
             verdict,
             revisions,
-            leaves,
+            units,
             baselines: BTreeMap::new(),
             actions: Vec::new(),
             events: Vec::new(),
@@ -207,7 +207,7 @@ impl<'a> RolloutWrites<'a> {
             Ok(RolloutDecision::Complete) => self.events.push(SliceEvent::Completed),
             Ok(RolloutDecision::AwaitingReadiness) => {}
             Ok(RolloutDecision::Blocked) => {
-                self.report_blocked(&blocked_message(self.leaves, rollout))
+                self.report_blocked(&blocked_message(self.units, rollout))
             }
             Ok(RolloutDecision::Step(step)) => self.take_step(&step),
             Err(violation) => self.errors.push(violation.into()),
@@ -223,7 +223,7 @@ impl<'a> RolloutWrites<'a> {
             Some(old) => self.resize(&old.by_role, &step.old),
             None => RevisionResize::default(),
         };
-        let in_order = if self.leaves.iter().any(|leaf| leaf.key.sub_role.is_some()) {
+        let in_order = if self.units.iter().any(|unit| unit.key.sub_role.is_some()) {
             // A sub-role retirement takes several reconciles, so growth must not wait for it.
             [growth.actions, retirement.actions]
         } else {
@@ -233,34 +233,34 @@ impl<'a> RolloutWrites<'a> {
 
         match (step.kind, active) {
             (StepKind::Bootstrap, _) => self.events.push(SliceEvent::BootstrapSurge {
-                roles: growth.leaves,
+                roles: growth.units,
             }),
             (StepKind::MakeRoom, _) => self.events.push(SliceEvent::MakingRoom {
-                retired: retirement.leaves,
-                withdrawn: growth.leaves,
+                retired: retirement.units,
+                withdrawn: growth.units,
             }),
             (StepKind::Fallback, Some(old)) => self.events.push(SliceEvent::AvailabilityFallback {
                 revision: old.revision.clone(),
-                roles: retirement.leaves,
+                roles: retirement.units,
             }),
             // The other steps exceed no limit that the user has set.
             _ => {}
         }
     }
 
-    /// Scales the children of one revision to `next`, which has one count per leaf.
+    /// Scales the children of one revision to `next`, which has one count per unit.
     fn resize(&mut self, children: &ByRole<'_>, next: &[u64]) -> RevisionResize {
         let mut resize = RevisionResize::default();
         let mut synced_roles = BTreeSet::new();
-        for (leaf, count) in zip(self.leaves, next) {
-            let LeafKey { role, sub_role } = &leaf.key;
+        for (unit, count) in zip(self.units, next) {
+            let ScalingUnit { role, sub_role } = &unit.key;
             let Some(child) = children.get(role) else {
                 continue;
             };
             if child.replicas_of(sub_role.as_deref()) == *count {
                 continue;
             }
-            resize.leaves.push(leaf.key.to_string());
+            resize.units.push(unit.key.to_string());
             if sub_role.is_none() {
                 resize.actions.push(SliceAction::Update {
                     child: child.name.clone(),
@@ -274,7 +274,7 @@ impl<'a> RolloutWrites<'a> {
             } else if synced_roles.insert(role) {
                 // One action changes all sub-role counts of the child.
                 let request = SyncRequest {
-                    target: Some(leaves::sub_role_counts(self.leaves, role, next)),
+                    target: Some(units::sub_role_counts(self.units, role, next)),
                     ..SyncRequest::default()
                 };
                 if let ChildSync::Write(action) = sync_child(child, &request, true) {
@@ -340,10 +340,10 @@ impl<'a> RolloutWrites<'a> {
                 continue;
             }
             let desired = self
-                .leaves
+                .units
                 .iter()
-                .filter(|leaf| leaf.key.role == child.role)
-                .map(|leaf| leaf.desired)
+                .filter(|unit| unit.key.role == child.role)
+                .map(|unit| unit.desired)
                 .sum();
             if child.initial != Some(desired) {
                 self.baselines.insert(child.name.clone(), desired);
@@ -392,12 +392,12 @@ impl<'a> RolloutWrites<'a> {
 }
 
 /// Describes the target's unready roles as `role: ready/replicas`.
-fn blocked_message(leaves: &[RolloutLeaf<'_>], rollout: &SliceRollout) -> String {
-    let waiting: Vec<String> = zip(leaves, &rollout.roles)
+fn blocked_message(units: &[RolloutUnit<'_>], rollout: &SliceRollout) -> String {
+    let waiting: Vec<String> = zip(units, &rollout.roles)
         .filter(|(_, role)| role.is_starting())
-        .map(|(leaf, role)| {
+        .map(|(unit, role)| {
             let target = role.target;
-            format!("{}: {}/{}", leaf.key, target.committed, target.replicas)
+            format!("{}: {}/{}", unit.key, target.committed, target.replicas)
         })
         .collect();
     if waiting.is_empty() {

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::leaves::{self, RolloutLeaf};
 use super::revisions::{ByRole, Revisions};
 use super::state::{ChildSummary, Slice, SliceStop};
+use super::units::{self, RolloutUnit};
 use crate::controllers::disaggregatedset::planner::{RunningLimits, RunningRevision, RunningSlice};
-use crate::controllers::disaggregatedset::targets::LeafKey;
+use crate::controllers::disaggregatedset::targets::ScalingUnit;
 
 /// The children of one revision that are not terminating.
 pub(super) struct RevisionChildren<'a> {
@@ -45,31 +45,31 @@ pub(super) fn by_age<'a>(slice: &'a Slice, revisions: &Revisions<'a>) -> Vec<Rev
 pub(super) fn count(
     slice: &Slice,
     revisions: &[RevisionChildren<'_>],
-    leaves: &[RolloutLeaf<'_>],
+    units: &[RolloutUnit<'_>],
 ) -> Option<RunningSlice> {
-    if leaves::is_too_large(revisions.len(), leaves.len()) {
+    if units::is_too_large(revisions.len(), units.len()) {
         return None;
     }
-    let in_spec: BTreeMap<&LeafKey, u64> = slice
+    let in_spec: BTreeMap<&ScalingUnit, u64> = slice
         .roles
         .iter()
-        .flat_map(|role| &role.leaves)
-        .map(|leaf| (&leaf.key, leaf.replicas))
+        .flat_map(|role| &role.units)
+        .map(|unit| (&unit.key, unit.replicas))
         .collect();
     // A scale-down applies at once, because a stopped rollout may never end. Only an autoscaler's
     // scale-down to 0 is deferred, because it would let a broken revision complete without any
     // group.
-    let desired = |leaf: &RolloutLeaf<'_>| {
-        let replicas = *in_spec.get(&leaf.key)?;
-        Some(replicas.max(leaf.desired.min(1)))
+    let desired = |unit: &RolloutUnit<'_>| {
+        let replicas = *in_spec.get(&unit.key)?;
+        Some(replicas.max(unit.desired.min(1)))
     };
     let mut running = Vec::new();
     for revision in revisions {
         let mut roles = Vec::new();
-        for leaf in leaves {
-            let sub_role = leaf.key.sub_role.as_deref();
-            roles.push(match revision.by_role.get(&leaf.key.role) {
-                Some(child) if has_leaf(child, sub_role) => Some(child.counts_of(sub_role)?),
+        for unit in units {
+            let sub_role = unit.key.sub_role.as_deref();
+            roles.push(match revision.by_role.get(&unit.key.role) {
+                Some(child) if has_unit(child, sub_role) => Some(child.counts_of(sub_role)?),
                 Some(_) | None => None,
             });
         }
@@ -78,20 +78,20 @@ pub(super) fn count(
             roles,
         });
     }
-    let limit = |leaf: &RolloutLeaf<'_>| RunningLimits {
-        max_surge: leaf.limits.max_surge,
-        max_unavailable: leaf.limits.max_unavailable,
+    let limit = |unit: &RolloutUnit<'_>| RunningLimits {
+        max_surge: unit.limits.max_surge,
+        max_unavailable: unit.limits.max_unavailable,
     };
     Some(RunningSlice {
-        limits: leaves.iter().map(limit).collect(),
-        desired: leaves.iter().map(desired).collect(),
+        limits: units.iter().map(limit).collect(),
+        desired: units.iter().map(desired).collect(),
         revisions: running,
         is_stalled: slice.stop == Some(SliceStop::DeadlineExceeded),
     })
 }
 
 /// Checks whether `child` can have groups of a sub-role, or for `None` groups without one.
-fn has_leaf(child: &ChildSummary, sub_role: Option<&str>) -> bool {
+fn has_unit(child: &ChildSummary, sub_role: Option<&str>) -> bool {
     match sub_role {
         Some(name) => child
             .sub_role_replicas()

@@ -12,7 +12,7 @@ use crate::controllers::disaggregatedset::planner::ReplicaCounts;
 use crate::controllers::disaggregatedset::sub_roles::{
     SubRoleCounts, SubRoleCountsError, SubRoleState,
 };
-use crate::controllers::disaggregatedset::targets::{LeafKey, RoleTarget};
+use crate::controllers::disaggregatedset::targets::{RoleTarget, ScalingUnit};
 use crate::model::state;
 
 /// The desired and observed state of a *slice*: an independent copy of all roles.
@@ -141,8 +141,8 @@ impl ChildSummary {
     }
 
     /// Returns the replicas of each sub-role, or of the role if it has none.
-    pub(crate) fn replicas_by_leaf(&self) -> Vec<(LeafKey, u64)> {
-        let key = |sub_role| LeafKey {
+    pub(crate) fn replicas_by_unit(&self) -> Vec<(ScalingUnit, u64)> {
+        let key = |sub_role| ScalingUnit {
             role: self.role.clone(),
             sub_role,
         };

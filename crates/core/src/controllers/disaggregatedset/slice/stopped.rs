@@ -4,11 +4,11 @@ use std::iter::zip;
 
 use super::actions::{SliceError, SliceEvent, SlicePlan, SliceVerdict};
 use super::creation::{self, DeferredCreations};
-use super::leaves::{self, RolloutLeaf};
 use super::revisions::Revisions;
 use super::running::{self, RevisionChildren};
 use super::state::{ChildSummary, Slice, SliceStop};
 use super::sync::{ChildSync, sync_child};
+use super::units::{self, RolloutUnit};
 use crate::controllers::disaggregatedset::planner::StoppedSize;
 use crate::controllers::disaggregatedset::sub_roles::{SubRoleCounts, SyncRequest};
 use crate::controllers::disaggregatedset::targets::RoleTarget;
@@ -38,21 +38,21 @@ pub(super) fn plan(
     deferred: &DeferredCreations,
     stop: SliceStop,
 ) -> SlicePlan {
-    let leaves = leaves::list(slice, revisions);
+    let units = units::list(slice, revisions);
     let by_age = running::by_age(slice, revisions);
-    if leaves::is_too_large(by_age.len(), leaves.len()) {
+    if units::is_too_large(by_age.len(), units.len()) {
         return SlicePlan {
             verdict: SliceVerdict::TooLarge,
             actions: Vec::new(),
             events: Vec::new(),
             errors: vec![SliceError::TooLarge {
                 revisions: revisions.old.len(),
-                roles: leaves.len(),
+                roles: units.len(),
             }],
         };
     }
     let missing = creation::missing(slice, revisions);
-    let scaling = assess(slice, &by_age, &leaves);
+    let scaling = assess(slice, &by_age, &units);
 
     let mut events = Vec::new();
     let verdict = if !missing.is_empty() {
@@ -99,7 +99,7 @@ pub(super) fn plan(
 fn assess<'a>(
     slice: &Slice,
     revisions: &[RevisionChildren<'a>],
-    leaves: &[RolloutLeaf<'_>],
+    units: &[RolloutUnit<'_>],
 ) -> StoppedScaling<'a> {
     // Readiness per sub-role is reliable only once the labels match the recorded counts.
     let unsynced: Vec<_> = revisions
@@ -109,7 +109,7 @@ fn assess<'a>(
         .filter(|sync| !matches!(sync, ChildSync::NoSubRoles | ChildSync::Converged))
         .map(StoppedChange::SyncSubRoles)
         .collect();
-    let running = match running::count(slice, revisions, leaves) {
+    let running = match running::count(slice, revisions, units) {
         Some(running) if unsynced.is_empty() => running,
         Some(_) | None => {
             return StoppedScaling {
@@ -122,9 +122,9 @@ fn assess<'a>(
     let mut changes = Vec::new();
     for (revision, sizes) in zip(revisions, running.next_sizes()) {
         for &child in revision.by_role.values() {
-            let own: Vec<(&RolloutLeaf<'_>, StoppedSize)> = zip(leaves, &sizes)
-                .filter(|(leaf, _)| leaf.key.role == child.role)
-                .filter_map(|(leaf, size)| Some((leaf, (*size)?)))
+            let own: Vec<(&RolloutUnit<'_>, StoppedSize)> = zip(units, &sizes)
+                .filter(|(unit, _)| unit.key.role == child.role)
+                .filter_map(|(unit, size)| Some((unit, (*size)?)))
                 .collect();
             if child.sub_role_state.is_none() {
                 changes.extend(
@@ -135,7 +135,7 @@ fn assess<'a>(
             }
             let by_sub_role = |count: fn(&StoppedSize) -> u64| -> SubRoleCounts {
                 own.iter()
-                    .filter_map(|(leaf, size)| Some((leaf.key.sub_role.clone()?, count(size))))
+                    .filter_map(|(unit, size)| Some((unit.key.sub_role.clone()?, count(size))))
                     .collect()
             };
             let request = SyncRequest {

@@ -8,10 +8,10 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use lws_api::disaggregatedset::DisaggregatedSetSpec;
 
-use super::leaves;
 use super::revisions::Revisions;
 use super::running;
 use super::state::{Slice, SliceStop};
+use super::units;
 use crate::model::{IntOrPercent, Round};
 
 /// The settings and the state that can stop a rollout. The default stops none.
@@ -123,9 +123,9 @@ impl SliceProgress {
     fn new(slice: &Slice, first_created: &FirstCreated<'_>) -> Self {
         let revisions = Revisions::new(slice);
         let by_age = running::by_age(slice, &revisions);
-        let leaves = leaves::list(slice, &revisions);
+        let units = units::list(slice, &revisions);
         let serving: Option<BTreeSet<Arc<str>>> =
-            running::count(slice, &by_age, &leaves).map(|running| {
+            running::count(slice, &by_age, &units).map(|running| {
                 zip(&by_age, &running.revisions)
                     .filter(|(_, counts)| running.serves(counts))
                     .map(|(children, _)| children.revision.clone())
@@ -142,9 +142,9 @@ impl SliceProgress {
                     .old
                     .iter()
                     .all(|old| first_created.get(old.revision) > target_created),
-            may_go_down: leaves
+            may_go_down: units
                 .iter()
-                .any(|leaf| (1..=leaf.limits.max_unavailable).contains(&leaf.desired)),
+                .any(|unit| (1..=unit.limits.max_unavailable).contains(&unit.desired)),
             is_starved: target().any(|child| child.has_unschedulable_pod)
                 && !target().any(|child| child.has_loading_group),
             has_begun: !revisions.target.is_empty(),

@@ -62,13 +62,13 @@ pub(super) fn role_statuses(
     for (role, target) in zip(desired, targets_or_zero(snapshot, desired)) {
         let mut role_minimum = 0;
         let mut sub_role_statuses = Vec::new();
-        for (leaf, resolved) in zip(&role.leaves, &target.leaves) {
+        for (unit, resolved) in zip(&role.units, &target.units) {
             let minimum = resolved
                 .replicas
                 .saturating_sub(resolved.limits.max_unavailable);
             role_minimum += minimum;
-            if let Some(name) = leaf.key.sub_role.as_deref() {
-                sub_role_statuses.push(entry(&role.role, Some(name), leaf.replicas, minimum));
+            if let Some(name) = unit.key.sub_role.as_deref() {
+                sub_role_statuses.push(entry(&role.role, Some(name), unit.replicas, minimum));
             }
         }
         statuses.push(RoleStatus {
@@ -95,8 +95,8 @@ fn targets_or_zero(snapshot: &DsSnapshot, desired: &[DesiredRole]) -> Vec<RoleTa
     let mut desired = desired.to_vec();
     for role in &mut desired {
         role.replicas.get_or_insert(0);
-        for leaf in &mut role.leaves {
-            leaf.replicas.get_or_insert(0);
+        for unit in &mut role.units {
+            unit.replicas.get_or_insert(0);
         }
     }
     targets::targets(&snapshot.ds.spec, &desired).unwrap_or_default()
@@ -136,8 +136,8 @@ fn serving_children<'a>(
                 .is_some_and(|counts| counts.ready > 0)
         };
         if *revision == snapshot.target.revision {
-            return desired.iter().flat_map(|role| &role.leaves).all(|leaf| {
-                leaf.replicas == Some(0) || has_ready(&leaf.key.role, leaf.key.sub_role.as_deref())
+            return desired.iter().flat_map(|role| &role.units).all(|unit| {
+                unit.replicas == Some(0) || has_ready(&unit.key.role, unit.key.sub_role.as_deref())
             });
         }
         children

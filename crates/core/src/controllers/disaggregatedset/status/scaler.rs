@@ -7,7 +7,7 @@ use lws_api::rolescaler::DisaggregatedSetRoleScalerStatus;
 use super::conditions::put;
 use super::replicas;
 use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
-use crate::controllers::disaggregatedset::targets::LeafKey;
+use crate::controllers::disaggregatedset::targets::ScalingUnit;
 use crate::model::{Kind, RoleScaler, Target};
 use crate::plan::{Intent, OnError, Precondition, Reason, Step};
 use crate::status::conditions::ConditionDetail;
@@ -16,11 +16,11 @@ use crate::status::patch::scaler_status_patch;
 /// Returns the patch of the scaler's status, if that has changed.
 pub(super) fn status_step(
     snapshot: &DsSnapshot,
-    leaf: &LeafKey,
+    unit: &ScalingUnit,
     scaler: &RoleScaler,
     now: Timestamp,
 ) -> Option<Step> {
-    let mut status = scaler_status(snapshot, leaf, scaler, now);
+    let mut status = scaler_status(snapshot, unit, scaler, now);
     let event =
         scaler
             .unsupported
@@ -41,33 +41,33 @@ pub(super) fn status_step(
 /// Computes a scaler's status. `replicas` keeps its value while the groups cannot be read.
 pub(super) fn scaler_status(
     snapshot: &DsSnapshot,
-    leaf: &LeafKey,
+    unit: &ScalingUnit,
     scaler: &RoleScaler,
     now: Timestamp,
 ) -> DisaggregatedSetRoleScalerStatus {
-    let replicas = replicas::existing(snapshot, &leaf.role, leaf.sub_role.as_deref(), now);
+    let replicas = replicas::existing(snapshot, &unit.role, unit.sub_role.as_deref(), now);
     let mut conditions = scaler.status.conditions.clone();
     let detail = ConditionDetail::new("Bound", "Scaler bound to a live DisaggregatedSet role");
     let generation = scaler.meta.generation;
     put(&mut conditions, "Ready", "True", detail, generation, now);
     DisaggregatedSetRoleScalerStatus {
         replicas: replicas.unwrap_or(scaler.status.replicas),
-        selector: selector(&snapshot.ds.key().name, leaf),
+        selector: selector(&snapshot.ds.key().name, unit),
         observed_generation: generation,
         conditions,
     }
 }
 
 /// Selects only leader pods, so that an autoscaler sees one pod per replica.
-pub(super) fn selector(ds: &str, leaf: &LeafKey) -> String {
+pub(super) fn selector(ds: &str, unit: &ScalingUnit) -> String {
     let mut selector = format!(
         "{}={ds},{}={},{}=0",
         ds_label::NAME,
         ds_label::ROLE,
-        leaf.role,
+        unit.role,
         label::WORKER_INDEX
     );
-    if let Some(sub_role) = &leaf.sub_role {
+    if let Some(sub_role) = &unit.sub_role {
         selector.push_str(&format!(",{}={sub_role}", ds_label::SUBROLE));
     }
     selector

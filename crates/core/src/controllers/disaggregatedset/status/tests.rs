@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::scaler::{scaler_status, selector};
 use super::*;
 use crate::controllers::disaggregatedset::children::DsChild;
-use crate::controllers::disaggregatedset::targets::{LeafKey, desired_roles};
+use crate::controllers::disaggregatedset::targets::{ScalingUnit, desired_roles};
 use crate::controllers::disaggregatedset::tests::fixture::{
     child, ds_with, lws, patched, scaler, snapshot,
 };
@@ -246,8 +246,8 @@ fn deleted_child_that_only_another_program_keeps_is_not_counted() {
     meta.finalizers = ["example.com/hold"].into_iter().collect();
     let children = vec![lingering, ready("new", "a", 2)];
     let observed = snapshot(ds_with("pd", spec, json!({})), children);
-    let leaf = LeafKey::new("a", None);
-    let status = scaler_status(&observed, &leaf, &scaler("pd", "a", "", 2), NOW);
+    let unit = ScalingUnit::new("a", None);
+    let status = scaler_status(&observed, &unit, &scaler("pd", "a", "", 2), NOW);
     assert_eq!(status.replicas, 2);
 }
 
@@ -257,8 +257,8 @@ fn scaler_status_counts_all_revisions_and_selects_leaders() {
     let children = vec![ready("old", "a", 1), ready("new", "a", 2)];
     let mut observed = snapshot(ds_with("pd", spec, json!({})), children);
     observed.scalers = vec![scaler("pd", "a", "", 2)];
-    let leaf = LeafKey::new("a", None);
-    let status = scaler_status(&observed, &leaf, &observed.scalers[0], NOW);
+    let unit = ScalingUnit::new("a", None);
+    let status = scaler_status(&observed, &unit, &observed.scalers[0], NOW);
     assert_eq!(status.replicas, 3);
     assert_eq!(
         status.selector,
@@ -267,7 +267,7 @@ fn scaler_status_counts_all_revisions_and_selects_leaders() {
     let found = &status.conditions[0];
     let summary = [&*found.type_, &*found.status, &*found.reason];
     assert_eq!(summary, ["Ready", "True", "Bound"]);
-    let sub_role = LeafKey::new("a", Some("x"));
+    let sub_role = ScalingUnit::new("a", Some("x"));
     assert!(selector("pd", &sub_role).ends_with(
         ",leaderworkerset.sigs.k8s.io/worker-index=0,disaggregatedset.x-k8s.io/subrole=x"
     ));

@@ -14,15 +14,15 @@ fn pair(limits: RoleLimits) -> (u64, u64) {
     (limits.max_surge, limits.max_unavailable)
 }
 
-/// Resolves the desired replicas of a role and its leaves with these scaler values.
+/// Resolves the desired replicas of a role and its units with these scaler values.
 fn resolve(role: Value, scalers: &[(&str, i32)]) -> (Option<u64>, Vec<(String, Option<u64>)>) {
     let scalers: BTreeMap<&str, i32> = scalers.iter().copied().collect();
     let spec = spec(json!([role]));
-    let mut desired = desired_roles(&spec, |leaf| scalers.get(&*leaf.to_string()).copied());
+    let mut desired = desired_roles(&spec, |unit| scalers.get(&*unit.to_string()).copied());
     let role = desired.remove(0);
-    let leaves = role.leaves.iter();
-    let leaves = leaves.map(|leaf| (leaf.key.to_string(), leaf.replicas));
-    (role.replicas, leaves.collect())
+    let units = role.units.iter();
+    let units = units.map(|unit| (unit.key.to_string(), unit.replicas));
+    (role.replicas, units.collect())
 }
 
 #[test]
@@ -54,7 +54,7 @@ fn role_replicas_are_the_sum_of_its_sub_roles() {
     let role = json!({"name": "m", "spec": {"replicas": 9}, "subRoles": [
         {"name": "r", "scaling": {"mode": "External"}}, {"name": "default"}, {"name": "paused", "replicas": 0},
     ]});
-    let leaves = |scaled| {
+    let units = |scaled| {
         vec![
             ("m/r".to_owned(), scaled),
             ("m/default".to_owned(), Some(1)),
@@ -63,13 +63,13 @@ fn role_replicas_are_the_sum_of_its_sub_roles() {
     };
     assert_eq!(
         resolve(role.clone(), &[("m/r", 7)]),
-        (Some(8), leaves(Some(7)))
+        (Some(8), units(Some(7)))
     );
-    assert_eq!(resolve(role.clone(), &[("m", 7)]), (None, leaves(None)));
+    assert_eq!(resolve(role.clone(), &[("m", 7)]), (None, units(None)));
     let max = u64::from(i32::MAX.unsigned_abs());
     assert_eq!(
         resolve(role, &[("m/r", i32::MAX)]),
-        (None, leaves(Some(max)))
+        (None, units(Some(max)))
     );
 }
 
@@ -96,9 +96,9 @@ fn lists_external_roles_and_sub_roles() {
         {"name": "b", "scaling": {"mode": "External"}, "spec": {}},
         {"name": "c", "spec": {}, "subRoles": [{"name": "x"}, {"name": "y", "scaling": {"mode": "External"}}]},
     ]));
-    let keys: Vec<String> = external_leaves(&spec)
+    let keys: Vec<String> = external_units(&spec)
         .iter()
-        .map(LeafKey::to_string)
+        .map(ScalingUnit::to_string)
         .collect();
     assert_eq!(keys, ["b", "c/y"]);
 }
@@ -134,9 +134,9 @@ fn inherited_percentages_refer_to_the_sub_role_size() {
     );
     let targets = targets(&spec, &desired_roles(&spec, |_| None)).unwrap();
     let limits: Vec<(u64, u64)> = targets[0]
-        .leaves
+        .units
         .iter()
-        .map(|leaf| pair(leaf.limits))
+        .map(|unit| pair(unit.limits))
         .collect();
     assert_eq!(limits, [(3, 2), (1, 0)]);
 }
@@ -160,7 +160,7 @@ fn sub_role_inherits_each_limit_separately() {
             "subRoles": [{"name": "other"}, sub_role],
             "spec": {"rolloutStrategy": {"rollingUpdateConfiguration": limits}},
         }]));
-        let actual = targets(&spec, &desired_roles(&spec, |_| None)).unwrap()[0].leaves[1].limits;
+        let actual = targets(&spec, &desired_roles(&spec, |_| None)).unwrap()[0].units[1].limits;
         assert_eq!(pair(actual), expected, "{sub_role}");
     }
 }

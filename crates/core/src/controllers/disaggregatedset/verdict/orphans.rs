@@ -4,7 +4,7 @@
 use lws_api::names::ds_label;
 
 use crate::controllers::disaggregatedset::children::DsChild;
-use crate::controllers::disaggregatedset::scalers::leaf_key;
+use crate::controllers::disaggregatedset::scalers::scaling_unit;
 use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
 use crate::model::RoleScaler;
 use crate::resources::{child_lws, role_scaler};
@@ -35,8 +35,8 @@ impl<'a> DsOrphans<'a> {
             .iter()
             .map(|scaler| &**scaler)
             .filter(|scaler| {
-                let leaf = leaf_key(scaler);
-                let expected = role_scaler::name(name, &leaf.role, leaf.sub_role.as_deref());
+                let unit = scaling_unit(scaler);
+                let expected = role_scaler::name(name, &unit.role, unit.sub_role.as_deref());
                 scaler.meta.is_adoptable() && *scaler.key().name == expected
             })
             .collect();

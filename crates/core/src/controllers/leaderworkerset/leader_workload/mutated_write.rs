@@ -68,7 +68,7 @@ impl RolloutFields {
 
 /// Returns the field that admission mutated in the last write, if there is one.
 pub(crate) fn last<'a>(context: &LwsContext<'a>) -> Option<&'a MutatedField> {
-    context.snapshot.applied.as_ref()?.overruled.as_ref()
+    context.snapshot.applied.as_ref()?.mutated_field.as_ref()
 }
 
 /// Returns the time until the last write is repeated, or `None` if it needs no retry.

@@ -166,7 +166,7 @@ impl WorkloadWrite {
             generation: stored.meta.generation,
             metadata_hash: stored.metadata_hash,
             template_hash: hash(template_of(response)),
-            overruled: self.rollout_fields.first_mutated_in(response, now),
+            mutated_field: self.rollout_fields.first_mutated_in(response, now),
         };
         let templates = TemplateHashes {
             desired: self.desired_template,

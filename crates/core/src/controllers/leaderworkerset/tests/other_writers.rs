@@ -300,7 +300,7 @@ fn write_without_effect_is_reported_and_repeated_after_a_delay() {
 }
 
 fn with_mutated_field(mut snapshot: LwsSnapshot, field: &'static str) -> LwsSnapshot {
-    snapshot.applied.as_mut().unwrap().overruled = Some(MutatedField {
+    snapshot.applied.as_mut().unwrap().mutated_field = Some(MutatedField {
         field,
         message: String::new(),
         at: NOW,

@@ -158,13 +158,13 @@ fn old_revision_retires_with_its_recorded_sub_roles() {
     let whole = surging([4, 1]).with_children();
     let xy = whole.clone().with_sub_roles(TWO_EACH);
     let xz = whole.clone().with_sub_roles(&[("x", 2), ("z", 2)]);
-    let leaves = |child: &ChildSummary| {
-        Vec::from_iter(child.replicas_by_leaf().into_iter().map(|(key, _)| key))
+    let units = |child: &ChildSummary| {
+        Vec::from_iter(child.replicas_by_unit().into_iter().map(|(key, _)| key))
     };
     for (before, after) in [(&xy, &xz), (&xy, &whole), (&whole, &xy)] {
         let mut slice = before.clone();
         slice.converge();
-        let recorded = leaves(slice.child("1-a"));
+        let recorded = units(slice.child("1-a"));
         slice.roles = after.roles.clone();
         roll(&mut slice, |slice| {
             let children = || slice.children.iter().filter(|child| &*child.role == "a");
@@ -173,7 +173,7 @@ fn old_revision_retires_with_its_recorded_sub_roles() {
                 "{slice:?}"
             );
             for old in children().filter(|child| child.revision != slice.revision) {
-                assert_eq!(leaves(old), recorded, "{slice:?}");
+                assert_eq!(units(old), recorded, "{slice:?}");
             }
         });
     }

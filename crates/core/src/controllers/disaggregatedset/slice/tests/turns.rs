@@ -94,7 +94,7 @@ fn rollback_waits_only_if_it_would_stop_the_last_slice_that_serves() {
         let mut slices = slices(states);
         slices[2].child("2-a").created = Some(Timestamp::UNIX_EPOCH);
         for role in slices.iter_mut().flat_map(|slice| &mut slice.roles) {
-            role.leaves[0].limits.max_unavailable = max_unavailable;
+            role.units[0].limits.max_unavailable = max_unavailable;
         }
         let turns = SliceTurns::decide(&slices, at_most(1));
         assert_eq!(turns.queue, waiting, "{states}");
@@ -181,7 +181,7 @@ fn rollout_that_missed_its_deadline_returns_from_0_replicas_on_the_old_revision(
         .with_children();
     for (desired, expected) in [(0, [0, 0]), (0, [0, 0]), (4, [4, 0]), (4, [4, 0])] {
         slice.roles[0].replicas = desired;
-        slice.roles[0].leaves[0].replicas = desired;
+        slice.roles[0].units[0].replicas = desired;
         let turns = SliceTurns::decide(std::slice::from_ref(&slice), pacing);
         slice.stop = turns.stops.get(&0).copied();
         assert_eq!(slice.stop, Some(SliceStop::DeadlineExceeded));

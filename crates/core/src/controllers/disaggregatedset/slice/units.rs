@@ -12,58 +12,58 @@ use crate::controllers::disaggregatedset::planner::{
     ReplicaCounts, RoleState, SharedChild, SliceRollout, deferred_replicas,
 };
 use crate::controllers::disaggregatedset::sub_roles::SubRoleCounts;
-use crate::controllers::disaggregatedset::targets::{LeafKey, LeafTarget, RoleLimits};
+use crate::controllers::disaggregatedset::targets::{RoleLimits, ScalingUnit, UnitTarget};
 
-/// A [leaf](LeafKey) of any revision, which the planner treats as a role.
-pub(super) struct RolloutLeaf<'a> {
-    pub key: LeafKey,
+/// A [unit](ScalingUnit) of any revision, which the planner treats as a role.
+pub(super) struct RolloutUnit<'a> {
+    pub key: ScalingUnit,
     /// Desired replicas; 0 if it was removed from the spec.
     pub desired: u64,
     pub limits: RoleLimits,
-    /// The child of the target revision, if that can have groups of this leaf.
+    /// The child of the target revision, if that can have groups of this unit.
     target: Option<&'a ChildSummary>,
 }
 
 /// Lists the roles of the spec in order, then the removed roles by name. Removed sub-roles follow
 /// the current sub-roles of their role.
-pub(super) fn list<'a>(slice: &Slice, revisions: &Revisions<'a>) -> Vec<RolloutLeaf<'a>> {
+pub(super) fn list<'a>(slice: &Slice, revisions: &Revisions<'a>) -> Vec<RolloutUnit<'a>> {
     let removed = |role: &str, sub_role: Option<&str>, target| {
-        let key = LeafKey::new(role, sub_role);
-        RolloutLeaf {
+        let key = ScalingUnit::new(role, sub_role);
+        RolloutUnit {
             desired: 0,
             limits: slice.max_unavailable.limits(&key),
             key,
             target,
         }
     };
-    let mut leaves = Vec::new();
+    let mut units = Vec::new();
     for role in &slice.roles {
         let target = revisions.target.get(&role.role).copied();
-        leaves.extend(role.leaves.iter().map(|leaf| RolloutLeaf {
-            key: leaf.key.clone(),
-            desired: desired_replicas(slice, revisions, leaf),
-            limits: leaf.limits,
+        units.extend(role.units.iter().map(|unit| RolloutUnit {
+            key: unit.key.clone(),
+            desired: desired_replicas(slice, revisions, unit),
+            limits: unit.limits,
             target,
         }));
         let in_spec = role.sub_role_counts();
         for name in recorded_sub_roles(revisions, &role.role) {
             if !in_spec.contains(name) {
-                leaves.push(removed(&role.role, Some(name), target));
+                units.push(removed(&role.role, Some(name), target));
             }
         }
         if !in_spec.is_empty() && has_old_child_without_sub_roles(revisions, &role.role) {
-            leaves.push(removed(&role.role, None, None));
+            units.push(removed(&role.role, None, None));
         }
     }
     for role in removed_roles(slice, revisions) {
         if has_old_child_without_sub_roles(revisions, role) {
-            leaves.push(removed(role, None, None));
+            units.push(removed(role, None, None));
         }
         for name in recorded_sub_roles(revisions, role) {
-            leaves.push(removed(role, Some(name), None));
+            units.push(removed(role, Some(name), None));
         }
     }
-    leaves
+    units
 }
 
 /// Checks whether a slice would take too long to plan.
@@ -78,24 +78,24 @@ pub(super) fn is_too_large(revisions: usize, roles: usize) -> bool {
 pub(super) fn planner_input(
     slice: &Slice,
     revisions: &Revisions<'_>,
-    leaves: &[RolloutLeaf<'_>],
+    units: &[RolloutUnit<'_>],
 ) -> Option<SliceRollout> {
     let mut old = Vec::new();
     let mut shared_children = Vec::new();
     for (index, revision) in revisions.old.iter().enumerate() {
         let counts =
-            |leaf: &RolloutLeaf<'_>| leaf.counts_in(revision.by_role.get(&leaf.key.role).copied());
-        old.push(leaves.iter().map(counts).collect::<Option<_>>()?);
+            |unit: &RolloutUnit<'_>| unit.counts_in(revision.by_role.get(&unit.key.role).copied());
+        old.push(units.iter().map(counts).collect::<Option<_>>()?);
         for child in revision.by_role.values() {
-            shared_children.extend(shared_child(index, child, leaves));
+            shared_children.extend(shared_child(index, child, units));
         }
     }
     Some(SliceRollout {
         policy: slice.policy,
         scale_up_policy: slice.scale_up_policy,
-        roles: leaves
+        roles: units
             .iter()
-            .map(RolloutLeaf::role_state)
+            .map(RolloutUnit::role_state)
             .collect::<Option<_>>()?,
         old,
         shared_children,
@@ -108,19 +108,19 @@ pub(super) fn planner_input(
     })
 }
 
-/// Extracts the sub-role counts of `role` from `counts`, which is indexed like `leaves`.
+/// Extracts the sub-role counts of `role` from `counts`, which is indexed like `units`.
 pub(super) fn sub_role_counts(
-    leaves: &[RolloutLeaf<'_>],
+    units: &[RolloutUnit<'_>],
     role: &str,
     counts: &[u64],
 ) -> SubRoleCounts {
-    zip(leaves, counts)
-        .filter(|(leaf, _)| *leaf.key.role == *role)
-        .filter_map(|(leaf, count)| Some((leaf.key.sub_role.clone()?, *count)))
+    zip(units, counts)
+        .filter(|(unit, _)| *unit.key.role == *role)
+        .filter_map(|(unit, count)| Some((unit.key.sub_role.clone()?, *count)))
         .collect()
 }
 
-impl RolloutLeaf<'_> {
+impl RolloutUnit<'_> {
     fn role_state(&self) -> Option<RoleState> {
         let target = self.counts_in(self.target)?;
         // Sub-roles share the child, so its unschedulable pod may belong to another one.
@@ -150,23 +150,23 @@ impl RolloutLeaf<'_> {
 fn shared_child(
     revision: usize,
     child: &ChildSummary,
-    leaves: &[RolloutLeaf<'_>],
+    units: &[RolloutUnit<'_>],
 ) -> Option<SharedChild> {
     let state = child.valid_sub_role_state()?;
-    let sub_roles = leaves
+    let sub_roles = units
         .iter()
         .enumerate()
-        .filter(|(_, leaf)| leaf.key.role == child.role)
-        .filter_map(|(index, leaf)| Some((index, leaf.key.sub_role.as_deref()?)));
+        .filter(|(_, unit)| unit.key.role == child.role)
+        .filter_map(|(index, unit)| Some((index, unit.key.sub_role.as_deref()?)));
     Some(state.shared_child(revision, sub_roles))
 }
 
-fn desired_replicas(slice: &Slice, revisions: &Revisions<'_>, leaf: &LeafTarget) -> u64 {
-    if slice.policy == ScaleDownPolicy::Immediate || !leaf.is_external {
-        return leaf.replicas;
+fn desired_replicas(slice: &Slice, revisions: &Revisions<'_>, unit: &UnitTarget) -> u64 {
+    if slice.policy == ScaleDownPolicy::Immediate || !unit.is_external {
+        return unit.replicas;
     }
-    let replicas_in = |by_role: &ByRole<'_>| match by_role.get(&leaf.key.role) {
-        Some(child) => child.replicas_of(leaf.key.sub_role.as_deref()),
+    let replicas_in = |by_role: &ByRole<'_>| match by_role.get(&unit.key.role) {
+        Some(child) => child.replicas_of(unit.key.sub_role.as_deref()),
         None => 0,
     };
     let old = revisions
@@ -174,7 +174,7 @@ fn desired_replicas(slice: &Slice, revisions: &Revisions<'_>, leaf: &LeafTarget)
         .iter()
         .map(|old| replicas_in(&old.by_role))
         .sum();
-    deferred_replicas(leaf.replicas, replicas_in(&revisions.target), old)
+    deferred_replicas(unit.replicas, replicas_in(&revisions.target), old)
 }
 
 /// Returns the roles that only old revisions have.
@@ -190,7 +190,7 @@ fn removed_roles<'a>(slice: &Slice, revisions: &Revisions<'a>) -> BTreeSet<&'a A
     roles
 }
 
-/// Checks whether an old child of `role` has no sub-roles. It retires as a leaf of its own.
+/// Checks whether an old child of `role` has no sub-roles. It retires as a unit of its own.
 fn has_old_child_without_sub_roles(revisions: &Revisions<'_>, role: &Arc<str>) -> bool {
     revisions
         .old
