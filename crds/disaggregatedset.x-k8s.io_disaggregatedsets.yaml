@@ -27,6 +27,9 @@ spec:
     - jsonPath: .status.roleSummary
       name: Roles
       type: string
+    - jsonPath: .status.state
+      name: Status
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -51,8 +54,9 @@ spec:
       openAPIV3Schema:
         description: >-
           A DisaggregatedSet runs the roles of one service, such as prefill and decode,
-          as LeaderWorkerSets that are rolled out together. Fields marked as an extension do
-          not exist in upstream, the kubernetes-sigs/lws project.
+          as LeaderWorkerSets that are rolled out together. Fields marked as an alpha
+          extension do not exist in upstream, the kubernetes-sigs/lws project, and can change in
+          a minor release of lws.
         properties:
           apiVersion:
             description: Group and version of the schema of this object.
@@ -69,12 +73,12 @@ spec:
                 anyOf:
                 - type: integer
                 - type: string
-                description: "Number of slices (copies of all roles) that a rollout updates at a time (extension): a number, or a percentage of slices (rounded down, at least 1). Defaults to all slices."
+                description: "Number of slices (copies of all roles) that a rollout updates at a time (alpha extension): a number, or a percentage of slices (rounded down, at least 1). Defaults to all slices."
                 x-kubernetes-int-or-string: true
               minReadySeconds:
                 description: >-
                   Seconds that all pods of a group must be ready before it counts as available
-                  (extension). A role's spec can override it. Defaults to 0.
+                  (alpha extension). A role's spec can override it. Defaults to 0.
                 format: int32
                 maximum: 2147483647
                 minimum: 0
@@ -104,8 +108,8 @@ spec:
               progressDeadlineSeconds:
                 description: >-
                   Seconds without progress after which a rollout is reported by the Stalled
-                  condition (extension). It is not rolled back. A role's spec can override it. Unlimited
-                  if unset.
+                  condition (alpha extension). It is not rolled back. A role's spec can override it.
+                  Unlimited if unset.
                 format: int32
                 maximum: 2147483647
                 minimum: 1
@@ -113,8 +117,8 @@ spec:
               revisionHistoryLimit:
                 description: >-
                   Number of unused revisions (earlier versions of the roles' templates) to keep
-                  for a rollback (extension). If roles override it, the highest limit of any role
-                  applies. Defaults to 0.
+                  for a rollback (alpha extension). If roles override it, the highest limit of any
+                  role applies. Defaults to 0.
                 format: int32
                 maximum: 2147483647
                 minimum: 0
@@ -175,25 +179,27 @@ spec:
                       properties:
                         capacityPolicy:
                           description: >-
-                            Placement of groups on a cluster that is full or has faulty nodes (extension).
-                            A change applies without a rollout. An empty object enables the defaults of its
-                            fields.
+                            Placement of groups on a cluster that is full or has faulty nodes (alpha
+                            extension). A change applies without a rollout. An empty object enables the defaults of
+                            its fields.
                           properties:
                             avoidNodes:
                               description: >-
-                                Makes new pods prefer other nodes to one on which groups keep failing. Enabled
-                                by default. Set afterFailures to 0 to disable it.
+                                Makes new pods prefer other nodes to one on which groups keep failing (alpha
+                                extension). Enabled by default. Set afterFailures to 0 to disable it.
                               properties:
                                 afterFailures:
                                   description: >-
-                                    Number of failures that must begin on a node within forSeconds. Defaults to 2.
-                                    0 disables avoidNodes.
+                                    Number of failures that must begin on a node within forSeconds (alpha
+                                    extension). Defaults to 2. 0 disables avoidNodes.
                                   format: int32
                                   maximum: 10
                                   minimum: 0
                                   type: integer
                                 forSeconds:
-                                  description: Seconds for which a failure counts against its node. Defaults to 1800.
+                                  description: >-
+                                    Seconds for which a failure counts against its node (alpha extension). Defaults
+                                    to 1800.
                                   format: int32
                                   maximum: 2147483647
                                   minimum: 1
@@ -201,9 +207,10 @@ spec:
                               type: object
                             schedulingDeadlineSeconds:
                               description: >-
-                                Seconds that a group may occupy nodes while one of its pods is unschedulable.
-                                It can then be recreated, so that another such group in the namespace gets the
-                                nodes. Set it above the time to provision a node. Defaults to 300. 0 disables it.
+                                Seconds that a group may occupy nodes while one of its pods is unschedulable
+                                (alpha extension). It can then be recreated, so that another such group in the
+                                namespace gets the nodes. Set it above the time to provision a node. Defaults to 300.
+                                0 disables it.
                               format: int32
                               maximum: 2147483647
                               minimum: 0
@@ -212,28 +219,28 @@ spec:
                         disruptionPolicy:
                           description: >-
                             Limits how many groups evictions, such as those of a node drain, can disrupt at
-                            once (extension). The controller creates a PodDisruptionBudget for it. In a
-                            DisaggregatedSet, it counts the role's groups in all slices. An empty object allows
-                            one group at a time.
+                            once (alpha extension). The controller creates a PodDisruptionBudget for it. In
+                            a DisaggregatedSet, it counts the role's groups in all slices. An empty object
+                            allows one group at a time.
                           properties:
                             maxUnavailable:
                               anyOf:
                               - type: integer
                               - type: string
-                              description: "Maximum unavailable groups after an eviction: a number, or a percentage of replicas (rounded up). Cannot be combined with minAvailable. Defaults to 1 if neither is set. 100% allows every eviction. A slice that can leave its topology domain only as a whole counts as one."
+                              description: "Maximum unavailable groups after an eviction (alpha extension): a number, or a percentage of replicas (rounded up). Cannot be combined with minAvailable. Defaults to 1 if neither is set. 100% allows every eviction. A slice that can leave its topology domain only as a whole counts as one."
                               x-kubernetes-int-or-string: true
                             minAvailable:
                               anyOf:
                               - type: integer
                               - type: string
-                              description: "Minimum available groups after an eviction: a number, or a percentage of replicas (rounded up). Cannot be combined with maxUnavailable."
+                              description: "Minimum available groups after an eviction (alpha extension): a number, or a percentage of replicas (rounded up). Cannot be combined with maxUnavailable."
                               x-kubernetes-int-or-string: true
                             waitForReplacementSeconds:
                               description: >-
                                 Maximum seconds for which the eviction of a ready group is refused while a
-                                spare group starts in its place. Set it above the time to provision nodes and load
-                                the model, and below the timeout of the drain. By default, a group is replaced only
-                                after its eviction.
+                                spare group starts in its place (alpha extension). Set it above the time to provision
+                                nodes and load the model, and below the timeout of the drain. By default, a
+                                group is replaced only after its eviction.
                               format: int32
                               maximum: 2147483647
                               minimum: 1
@@ -241,54 +248,52 @@ spec:
                           type: object
                         failurePolicy:
                           description: >-
-                            Detection of failed groups and the response to them (extension). A change
-                            applies to running groups without a rollout. An empty object enables the defaults of
-                            its fields.
+                            Detection of failed groups and the response to them (alpha extension). A change
+                            applies to running groups without a rollout. An empty object enables the
+                            defaults of its fields.
                           properties:
                             crashGracePeriodSeconds:
                               description: >-
                                 Termination grace period for all pods of a group that fails because a container
-                                restarted, if shorter than their own. Rollouts, scale-downs and evictions keep
-                                the full period. Defaults to 2. 0 disables it, so that the pods keep their own
-                                period.
+                                restarted, if shorter than their own (alpha extension). Rollouts, scale-downs
+                                and evictions keep the full period. Defaults to 2. 0 disables it, so that the pods
+                                keep their own period.
                               format: int32
                               maximum: 2147483647
                               minimum: 0
                               type: integer
                             nodeLost:
-                              description: "Response when a node that runs a pod of the group is lost: its Ready condition is not True. By default, the group is recreated after 30 seconds, if it can be replaced without that node."
+                              description: "Response when a node that runs a pod of the group is lost (alpha extension): its Ready condition is not True. By default, the group is recreated after 30 seconds, if it can be replaced without that node."
                               properties:
                                 afterSeconds:
                                   description: >-
                                     Seconds that a node may be not Ready or deleted before the groups with a pod on
-                                    it are recreated. This does not count toward maxGroupRestarts. Defaults to 30,
-                                    or to 0 with restartPolicy None. 0 disables it. If unset, a group that has not
-                                    failed stays while it cannot be replaced, as an Ordinal one cannot without
-                                    forceDeleteAfterSeconds.
+                                    it are recreated (alpha extension). This does not count toward maxGroupRestarts.
+                                    Defaults to 30, or to 0 with restartPolicy None. 0 disables it. If unset, a
+                                    group that has not failed stays while it cannot be replaced, as an Ordinal one cannot
+                                    without forceDeleteAfterSeconds.
                                   format: int32
                                   maximum: 2147483647
                                   minimum: 0
                                   type: integer
                                 forceDeleteAfterSeconds:
-                                  description: >-
-                                    Seconds after the end of its grace period at which a terminating pod is
-                                    force-deleted if its node is unreachable (Ready is Unknown). Its containers may still be
-                                    running. Disabled if unset.
+                                  description: "Seconds after the end of its grace period at which a terminating pod is force-deleted if its node is unreachable (alpha extension): Ready is Unknown. The pod's containers may still be running. Disabled if unset."
                                   format: int32
                                   maximum: 2147483647
                                   minimum: 0
                                   type: integer
                               type: object
                             rules:
-                              description: "Actions for container restarts and pod deletions. Each failure gets the action of the first matching rule, or else RecreateGroup. If several are observed together, the first of these actions applies: FailGroup, RecreateGroup, RecreateGroupAndIgnoreMaxRestarts, Ignore."
+                              description: "Actions for container restarts and pod deletions (alpha extension). Each failure gets the action of the first matching rule, or else RecreateGroup. If several are observed together, the first of these actions applies: FailGroup, RecreateGroup, RecreateGroupAndIgnoreMaxRestarts, Ignore."
                               items:
                                 description: An action for the failures that meet all requirements of the rule.
                                 properties:
                                   action:
                                     description: >-
-                                      Ignore leaves a container restart to the kubelet.
-                                      RecreateGroupAndIgnoreMaxRestarts and RecreateGroup recreate the group, and only the latter counts toward
-                                      maxGroupRestarts. FailGroup stops the group as if it had exceeded maxGroupRestarts.
+                                      Response to the failure (alpha extension). Ignore leaves a container restart to
+                                      the kubelet. RecreateGroupAndIgnoreMaxRestarts and RecreateGroup recreate the
+                                      group, and only the latter counts toward maxGroupRestarts. FailGroup stops the
+                                      group as if it had exceeded maxGroupRestarts.
                                     enum:
                                     - Ignore
                                     - RecreateGroupAndIgnoreMaxRestarts
@@ -296,7 +301,9 @@ spec:
                                     - FailGroup
                                     type: string
                                   containerNames:
-                                    description: Containers or init containers that the rule applies to. Defaults to all.
+                                    description: >-
+                                      Containers or init containers that the rule applies to (alpha extension).
+                                      Defaults to all.
                                     items:
                                       maxLength: 63
                                       minLength: 1
@@ -305,16 +312,20 @@ spec:
                                     type: array
                                     x-kubernetes-list-type: set
                                   onExitCodes:
-                                    description: Exit codes of a restarted container that the rule applies to. Defaults to all.
+                                    description: >-
+                                      Exit codes of a restarted container that the rule applies to (alpha extension).
+                                      Defaults to all.
                                     properties:
                                       operator:
-                                        description: In matches the listed exit codes. NotIn matches all others except 0.
+                                        description: >-
+                                          Relation between the exit code and the values (alpha extension). In matches the
+                                          listed exit codes. NotIn matches all others except 0.
                                         enum:
                                         - In
                                         - NotIn
                                         type: string
                                       values:
-                                        description: Exit codes.
+                                        description: Exit codes (alpha extension).
                                         items:
                                           format: int32
                                           maximum: 2147483647
@@ -330,20 +341,20 @@ spec:
                                     type: object
                                   onPodConditions:
                                     description: >-
-                                      Applies the rule to a pod that has at least one of these conditions. Cannot be
-                                      combined with containerNames or onExitCodes.
+                                      Applies the rule to a pod that has at least one of these conditions (alpha
+                                      extension). Cannot be combined with containerNames or onExitCodes.
                                     items:
                                       description: A pod condition to match.
                                       properties:
                                         status:
-                                          description: Status of the condition. Defaults to True.
+                                          description: Status of the condition (alpha extension). Defaults to True.
                                           enum:
                                           - "True"
                                           - "False"
                                           - Unknown
                                           type: string
                                         type:
-                                          description: Type of the condition, such as DisruptionTarget.
+                                          description: Type of the condition, such as DisruptionTarget (alpha extension).
                                           maxLength: 316
                                           minLength: 1
                                           type: string
@@ -362,17 +373,17 @@ spec:
                             startupDeadlineSeconds:
                               description: >-
                                 Seconds that a group may take to become ready, counted from when all its pods
-                                are bound to nodes. The group is then recreated, in sequence with others that are
-                                late too. Unlimited if unset.
+                                are bound to nodes (alpha extension). The group is then recreated, in sequence
+                                with others that are late too. Unlimited if unset.
                               format: int32
                               maximum: 2147483647
                               minimum: 1
                               type: integer
                             unreadyDeadlineSeconds:
                               description: >-
-                                Seconds that a pod may be unready after its group was ready once. The group is
-                                then recreated, in sequence with others that are unready too. Defaults to 120. 0
-                                disables it.
+                                Seconds that a pod may be unready after its group was ready once (alpha
+                                extension). The group is then recreated, in sequence with others that are unready too.
+                                Defaults to 120. 0 disables it.
                               format: int32
                               maximum: 2147483647
                               minimum: 0
@@ -8605,7 +8616,7 @@ spec:
                         minReadySeconds:
                           description: >-
                             Seconds that all pods of a group must be ready before it counts as available
-                            (extension). Defaults to 0.
+                            (alpha extension). Defaults to 0.
                           format: int32
                           maximum: 2147483647
                           minimum: 0
@@ -8614,6 +8625,7 @@ spec:
                           description: DNS names of the pods.
                           properties:
                             subdomainPolicy:
+                              default: Shared
                               description: >-
                                 Shared creates one headless Service for all groups. UniquePerReplica creates
                                 one per group.
@@ -8621,13 +8633,11 @@ spec:
                               - Shared
                               - UniquePerReplica
                               type: string
-                          required:
-                          - subdomainPolicy
                           type: object
                         placementPolicy:
                           description: >-
-                            Gives each group or subgroup its own topology domain, such as a rack (newer
-                            than upstream v1.0.0). A change starts a rollout.
+                            Gives each group or subgroup its own topology domain, such as a rack (alpha,
+                            newer than upstream v1.0.0). A change starts a rollout.
                           properties:
                             subGroup:
                               description: >-
@@ -8691,8 +8701,8 @@ spec:
                         progressDeadlineSeconds:
                           description: >-
                             Seconds without progress after which a rollout is reported by the Stalled
-                            condition (extension). It is not rolled back, but replaces no further group until its
-                            new groups are available. Unlimited if unset.
+                            condition (alpha extension). It is not rolled back, but replaces no further group
+                            until its new groups are available. Unlimited if unset.
                           format: int32
                           maximum: 2147483647
                           minimum: 1
@@ -8709,7 +8719,7 @@ spec:
                         revisionHistoryLimit:
                           description: >-
                             Number of unused revisions (earlier versions of leaderWorkerTemplate) to keep
-                            for a rollback (extension). Defaults to 0.
+                            for a rollback (alpha extension). Defaults to 0.
                           format: int32
                           maximum: 2147483647
                           minimum: 0
@@ -8752,8 +8762,6 @@ spec:
                               enum:
                               - RollingUpdate
                               type: string
-                          required:
-                          - type
                           type: object
                         scheduling:
                           description: "Gang scheduling, which binds a set of pods to nodes all together or not at all (alpha). Configure one level: the whole LeaderWorkerSet, each group (replica), or its leader and workers separately. An empty object schedules each group as a gang. Requires the WorkloadAwareScheduling feature gate and gangSchedulingManagement.schedulerProvider in the lws controller's configuration. Immutable."
@@ -9106,7 +9114,7 @@ spec:
                     description: >-
                       Deferred (default) adds the groups of a raised replica count at the pace of the
                       rollout, as new groups become ready. Immediate adds them at once, with the new
-                      templates (newer than upstream v1.0.0).
+                      templates (alpha, newer than upstream v1.0.0).
                     enum:
                     - Deferred
                     - Immediate
@@ -9115,10 +9123,10 @@ spec:
                     default: 2
                     description: >-
                       Seconds for which replica changes of a role's sub-roles are collected and then
-                      applied together, so that groups move between them without a restart (newer than
-                      upstream v1.0.0). Applies to roles with several sub-roles of which at least one
-                      is External, but not during a rollout or when a sub-role is scaled up from 0.
-                      Defaults to 2; 0 disables the delay.
+                      applied together, so that groups move between them without a restart (alpha,
+                      newer than upstream v1.0.0). Applies to roles with several sub-roles of which at
+                      least one is External, but not during a rollout or when a sub-role is scaled up from
+                      0. Defaults to 2; 0 disables the delay.
                     format: int32
                     maximum: 60
                     minimum: 0
@@ -9154,7 +9162,7 @@ spec:
               avoidedNodes:
                 description: >-
                   Nodes that the new pods of all roles avoid because of capacityPolicy.avoidNodes
-                  (extension).
+                  (alpha extension).
                 items:
                   type: string
                 maxItems: 100
@@ -9164,7 +9172,8 @@ spec:
                 description: >-
                   Conditions of type Available, Progressing, SubRolesAssigned,
                   MinimumReplicasAvailable (newer than upstream v1.0.0), Reconciling, Stalled, Paused,
-                  ReplicaFailure, DisruptionProtected, NodeLost and UnsupportedFields.
+                  ReplicaFailure, DisruptionProtected, Moving, NodeLost, PodsFailing, RecreationDelayed and
+                  UnsupportedFields.
                 items:
                   properties:
                     lastTransitionTime:
@@ -9212,12 +9221,12 @@ spec:
                 x-kubernetes-list-type: map
               desiredReplicas:
                 default: 0
-                description: Desired number of groups of all roles (extension).
+                description: Desired number of groups of all roles (alpha extension).
                 format: int32
                 maximum: 2147483647
                 type: integer
               dryRunFailure:
-                description: Present while the dry run of the template in the spec fails (extension).
+                description: Present while the dry run of the template in the spec fails (alpha extension).
                 properties:
                   firstErrorTime:
                     description: Time since which the dry run of a LeaderWorkerSet has had only server errors.
@@ -9252,7 +9261,7 @@ spec:
                   type: object
                 description: >-
                   Failures that count against a node, by the UID of the rejected pod or of the
-                  crashed group's leader (extension).
+                  crashed group's leader (alpha extension).
                 type: object
               observedGeneration:
                 default: 0
@@ -9261,7 +9270,7 @@ spec:
                 type: integer
               readyReplicas:
                 default: 0
-                description: Number of ready groups of all roles (extension).
+                description: Number of ready groups of all roles (alpha extension).
                 format: int32
                 maximum: 2147483647
                 type: integer
@@ -9368,10 +9377,12 @@ spec:
               roleSummary:
                 description: >-
                   Ready and desired groups of each role for display, such as
-                  "prefill=2/2,decode=3/4" (extension).
+                  "prefill=2/2,decode=3/4" (alpha extension).
                 type: string
               rolloutProgress:
-                description: Progress of the latest rollout, if progressDeadlineSeconds is set (extension).
+                description: >-
+                  Progress of the latest rollout, if progressDeadlineSeconds is set (alpha
+                  extension).
                 properties:
                   available:
                     description: >-
@@ -9408,16 +9419,24 @@ spec:
                     description: Opaque identifier of the rollout.
                     type: string
                 type: object
+              state:
+                description: >-
+                  Most urgent fact about the set as one word, such as Available, RollingOut or
+                  NotServing. It is for display, so automation should read the conditions (alpha
+                  extension).
+                type: string
               updatedReplicas:
                 default: 0
-                description: Number of groups of all roles that use the templates in the spec (extension).
+                description: >-
+                  Number of groups of all roles that use the templates in the spec (alpha
+                  extension).
                 format: int32
                 maximum: 2147483647
                 type: integer
               waitingSlices:
                 description: >-
                   Indexes of the slices (copies of all roles) that wait for others before their
-                  update begins (extension).
+                  update begins (alpha extension).
                 items:
                   format: int32
                   maximum: 2147483647

@@ -26,6 +26,9 @@ spec:
       jsonPath: .status.updatedReplicas
       name: Up-to-date
       type: integer
+    - jsonPath: .status.state
+      name: Status
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -55,7 +58,8 @@ spec:
         description: >-
           A LeaderWorkerSet runs groups of pods, each group with one leader and zero or
           more workers, and scales, updates and restarts each group as a whole. Fields
-          marked as an extension do not exist in upstream, the kubernetes-sigs/lws project.
+          marked as an alpha extension do not exist in upstream, the kubernetes-sigs/lws
+          project, and can change in a minor release of lws.
         properties:
           apiVersion:
             description: Group and version of the schema of this object.
@@ -70,25 +74,27 @@ spec:
             properties:
               capacityPolicy:
                 description: >-
-                  Placement of groups on a cluster that is full or has faulty nodes (extension).
-                  A change applies without a rollout. An empty object enables the defaults of its
-                  fields.
+                  Placement of groups on a cluster that is full or has faulty nodes (alpha
+                  extension). A change applies without a rollout. An empty object enables the defaults of
+                  its fields.
                 properties:
                   avoidNodes:
                     description: >-
-                      Makes new pods prefer other nodes to one on which groups keep failing. Enabled
-                      by default. Set afterFailures to 0 to disable it.
+                      Makes new pods prefer other nodes to one on which groups keep failing (alpha
+                      extension). Enabled by default. Set afterFailures to 0 to disable it.
                     properties:
                       afterFailures:
                         description: >-
-                          Number of failures that must begin on a node within forSeconds. Defaults to 2.
-                          0 disables avoidNodes.
+                          Number of failures that must begin on a node within forSeconds (alpha
+                          extension). Defaults to 2. 0 disables avoidNodes.
                         format: int32
                         maximum: 10
                         minimum: 0
                         type: integer
                       forSeconds:
-                        description: Seconds for which a failure counts against its node. Defaults to 1800.
+                        description: >-
+                          Seconds for which a failure counts against its node (alpha extension). Defaults
+                          to 1800.
                         format: int32
                         maximum: 2147483647
                         minimum: 1
@@ -96,9 +102,10 @@ spec:
                     type: object
                   schedulingDeadlineSeconds:
                     description: >-
-                      Seconds that a group may occupy nodes while one of its pods is unschedulable.
-                      It can then be recreated, so that another such group in the namespace gets the
-                      nodes. Set it above the time to provision a node. Defaults to 300. 0 disables it.
+                      Seconds that a group may occupy nodes while one of its pods is unschedulable
+                      (alpha extension). It can then be recreated, so that another such group in the
+                      namespace gets the nodes. Set it above the time to provision a node. Defaults to 300.
+                      0 disables it.
                     format: int32
                     maximum: 2147483647
                     minimum: 0
@@ -107,28 +114,28 @@ spec:
               disruptionPolicy:
                 description: >-
                   Limits how many groups evictions, such as those of a node drain, can disrupt at
-                  once (extension). The controller creates a PodDisruptionBudget for it. In a
-                  DisaggregatedSet, it counts the role's groups in all slices. An empty object allows
-                  one group at a time.
+                  once (alpha extension). The controller creates a PodDisruptionBudget for it. In
+                  a DisaggregatedSet, it counts the role's groups in all slices. An empty object
+                  allows one group at a time.
                 properties:
                   maxUnavailable:
                     anyOf:
                     - type: integer
                     - type: string
-                    description: "Maximum unavailable groups after an eviction: a number, or a percentage of replicas (rounded up). Cannot be combined with minAvailable. Defaults to 1 if neither is set. 100% allows every eviction. A slice that can leave its topology domain only as a whole counts as one."
+                    description: "Maximum unavailable groups after an eviction (alpha extension): a number, or a percentage of replicas (rounded up). Cannot be combined with minAvailable. Defaults to 1 if neither is set. 100% allows every eviction. A slice that can leave its topology domain only as a whole counts as one."
                     x-kubernetes-int-or-string: true
                   minAvailable:
                     anyOf:
                     - type: integer
                     - type: string
-                    description: "Minimum available groups after an eviction: a number, or a percentage of replicas (rounded up). Cannot be combined with maxUnavailable."
+                    description: "Minimum available groups after an eviction (alpha extension): a number, or a percentage of replicas (rounded up). Cannot be combined with maxUnavailable."
                     x-kubernetes-int-or-string: true
                   waitForReplacementSeconds:
                     description: >-
                       Maximum seconds for which the eviction of a ready group is refused while a
-                      spare group starts in its place. Set it above the time to provision nodes and load
-                      the model, and below the timeout of the drain. By default, a group is replaced only
-                      after its eviction.
+                      spare group starts in its place (alpha extension). Set it above the time to provision
+                      nodes and load the model, and below the timeout of the drain. By default, a
+                      group is replaced only after its eviction.
                     format: int32
                     maximum: 2147483647
                     minimum: 1
@@ -136,54 +143,52 @@ spec:
                 type: object
               failurePolicy:
                 description: >-
-                  Detection of failed groups and the response to them (extension). A change
-                  applies to running groups without a rollout. An empty object enables the defaults of
-                  its fields.
+                  Detection of failed groups and the response to them (alpha extension). A change
+                  applies to running groups without a rollout. An empty object enables the
+                  defaults of its fields.
                 properties:
                   crashGracePeriodSeconds:
                     description: >-
                       Termination grace period for all pods of a group that fails because a container
-                      restarted, if shorter than their own. Rollouts, scale-downs and evictions keep
-                      the full period. Defaults to 2. 0 disables it, so that the pods keep their own
-                      period.
+                      restarted, if shorter than their own (alpha extension). Rollouts, scale-downs
+                      and evictions keep the full period. Defaults to 2. 0 disables it, so that the pods
+                      keep their own period.
                     format: int32
                     maximum: 2147483647
                     minimum: 0
                     type: integer
                   nodeLost:
-                    description: "Response when a node that runs a pod of the group is lost: its Ready condition is not True. By default, the group is recreated after 30 seconds, if it can be replaced without that node."
+                    description: "Response when a node that runs a pod of the group is lost (alpha extension): its Ready condition is not True. By default, the group is recreated after 30 seconds, if it can be replaced without that node."
                     properties:
                       afterSeconds:
                         description: >-
                           Seconds that a node may be not Ready or deleted before the groups with a pod on
-                          it are recreated. This does not count toward maxGroupRestarts. Defaults to 30,
-                          or to 0 with restartPolicy None. 0 disables it. If unset, a group that has not
-                          failed stays while it cannot be replaced, as an Ordinal one cannot without
-                          forceDeleteAfterSeconds.
+                          it are recreated (alpha extension). This does not count toward maxGroupRestarts.
+                          Defaults to 30, or to 0 with restartPolicy None. 0 disables it. If unset, a
+                          group that has not failed stays while it cannot be replaced, as an Ordinal one cannot
+                          without forceDeleteAfterSeconds.
                         format: int32
                         maximum: 2147483647
                         minimum: 0
                         type: integer
                       forceDeleteAfterSeconds:
-                        description: >-
-                          Seconds after the end of its grace period at which a terminating pod is
-                          force-deleted if its node is unreachable (Ready is Unknown). Its containers may still be
-                          running. Disabled if unset.
+                        description: "Seconds after the end of its grace period at which a terminating pod is force-deleted if its node is unreachable (alpha extension): Ready is Unknown. The pod's containers may still be running. Disabled if unset."
                         format: int32
                         maximum: 2147483647
                         minimum: 0
                         type: integer
                     type: object
                   rules:
-                    description: "Actions for container restarts and pod deletions. Each failure gets the action of the first matching rule, or else RecreateGroup. If several are observed together, the first of these actions applies: FailGroup, RecreateGroup, RecreateGroupAndIgnoreMaxRestarts, Ignore."
+                    description: "Actions for container restarts and pod deletions (alpha extension). Each failure gets the action of the first matching rule, or else RecreateGroup. If several are observed together, the first of these actions applies: FailGroup, RecreateGroup, RecreateGroupAndIgnoreMaxRestarts, Ignore."
                     items:
                       description: An action for the failures that meet all requirements of the rule.
                       properties:
                         action:
                           description: >-
-                            Ignore leaves a container restart to the kubelet.
-                            RecreateGroupAndIgnoreMaxRestarts and RecreateGroup recreate the group, and only the latter counts toward
-                            maxGroupRestarts. FailGroup stops the group as if it had exceeded maxGroupRestarts.
+                            Response to the failure (alpha extension). Ignore leaves a container restart to
+                            the kubelet. RecreateGroupAndIgnoreMaxRestarts and RecreateGroup recreate the
+                            group, and only the latter counts toward maxGroupRestarts. FailGroup stops the
+                            group as if it had exceeded maxGroupRestarts.
                           enum:
                           - Ignore
                           - RecreateGroupAndIgnoreMaxRestarts
@@ -191,7 +196,9 @@ spec:
                           - FailGroup
                           type: string
                         containerNames:
-                          description: Containers or init containers that the rule applies to. Defaults to all.
+                          description: >-
+                            Containers or init containers that the rule applies to (alpha extension).
+                            Defaults to all.
                           items:
                             maxLength: 63
                             minLength: 1
@@ -200,16 +207,20 @@ spec:
                           type: array
                           x-kubernetes-list-type: set
                         onExitCodes:
-                          description: Exit codes of a restarted container that the rule applies to. Defaults to all.
+                          description: >-
+                            Exit codes of a restarted container that the rule applies to (alpha extension).
+                            Defaults to all.
                           properties:
                             operator:
-                              description: In matches the listed exit codes. NotIn matches all others except 0.
+                              description: >-
+                                Relation between the exit code and the values (alpha extension). In matches the
+                                listed exit codes. NotIn matches all others except 0.
                               enum:
                               - In
                               - NotIn
                               type: string
                             values:
-                              description: Exit codes.
+                              description: Exit codes (alpha extension).
                               items:
                                 format: int32
                                 maximum: 2147483647
@@ -225,20 +236,20 @@ spec:
                           type: object
                         onPodConditions:
                           description: >-
-                            Applies the rule to a pod that has at least one of these conditions. Cannot be
-                            combined with containerNames or onExitCodes.
+                            Applies the rule to a pod that has at least one of these conditions (alpha
+                            extension). Cannot be combined with containerNames or onExitCodes.
                           items:
                             description: A pod condition to match.
                             properties:
                               status:
-                                description: Status of the condition. Defaults to True.
+                                description: Status of the condition (alpha extension). Defaults to True.
                                 enum:
                                 - "True"
                                 - "False"
                                 - Unknown
                                 type: string
                               type:
-                                description: Type of the condition, such as DisruptionTarget.
+                                description: Type of the condition, such as DisruptionTarget (alpha extension).
                                 maxLength: 316
                                 minLength: 1
                                 type: string
@@ -257,17 +268,17 @@ spec:
                   startupDeadlineSeconds:
                     description: >-
                       Seconds that a group may take to become ready, counted from when all its pods
-                      are bound to nodes. The group is then recreated, in sequence with others that are
-                      late too. Unlimited if unset.
+                      are bound to nodes (alpha extension). The group is then recreated, in sequence
+                      with others that are late too. Unlimited if unset.
                     format: int32
                     maximum: 2147483647
                     minimum: 1
                     type: integer
                   unreadyDeadlineSeconds:
                     description: >-
-                      Seconds that a pod may be unready after its group was ready once. The group is
-                      then recreated, in sequence with others that are unready too. Defaults to 120. 0
-                      disables it.
+                      Seconds that a pod may be unready after its group was ready once (alpha
+                      extension). The group is then recreated, in sequence with others that are unready too.
+                      Defaults to 120. 0 disables it.
                     format: int32
                     maximum: 2147483647
                     minimum: 0
@@ -8500,7 +8511,7 @@ spec:
               minReadySeconds:
                 description: >-
                   Seconds that all pods of a group must be ready before it counts as available
-                  (extension). Defaults to 0.
+                  (alpha extension). Defaults to 0.
                 format: int32
                 maximum: 2147483647
                 minimum: 0
@@ -8509,6 +8520,7 @@ spec:
                 description: DNS names of the pods.
                 properties:
                   subdomainPolicy:
+                    default: Shared
                     description: >-
                       Shared creates one headless Service for all groups. UniquePerReplica creates
                       one per group.
@@ -8516,13 +8528,11 @@ spec:
                     - Shared
                     - UniquePerReplica
                     type: string
-                required:
-                - subdomainPolicy
                 type: object
               placementPolicy:
                 description: >-
-                  Gives each group or subgroup its own topology domain, such as a rack (newer
-                  than upstream v1.0.0). A change starts a rollout.
+                  Gives each group or subgroup its own topology domain, such as a rack (alpha,
+                  newer than upstream v1.0.0). A change starts a rollout.
                 properties:
                   subGroup:
                     description: >-
@@ -8586,8 +8596,8 @@ spec:
               progressDeadlineSeconds:
                 description: >-
                   Seconds without progress after which a rollout is reported by the Stalled
-                  condition (extension). It is not rolled back, but replaces no further group until its
-                  new groups are available. Unlimited if unset.
+                  condition (alpha extension). It is not rolled back, but replaces no further group
+                  until its new groups are available. Unlimited if unset.
                 format: int32
                 maximum: 2147483647
                 minimum: 1
@@ -8604,7 +8614,7 @@ spec:
               revisionHistoryLimit:
                 description: >-
                   Number of unused revisions (earlier versions of leaderWorkerTemplate) to keep
-                  for a rollback (extension). Defaults to 0.
+                  for a rollback (alpha extension). Defaults to 0.
                 format: int32
                 maximum: 2147483647
                 minimum: 0
@@ -8647,8 +8657,6 @@ spec:
                     enum:
                     - RollingUpdate
                     type: string
-                required:
-                - type
                 type: object
               scheduling:
                 description: "Gang scheduling, which binds a set of pods to nodes all together or not at all (alpha). Configure one level: the whole LeaderWorkerSet, each group (replica), or its leader and workers separately. An empty object schedules each group as a gang. Requires the WorkloadAwareScheduling feature gate and gangSchedulingManagement.schedulerProvider in the lws controller's configuration. Immutable."
@@ -8925,14 +8933,14 @@ spec:
             properties:
               availableReplicas:
                 default: 0
-                description: Number of groups that have been ready for minReadySeconds (extension).
+                description: Number of groups that have been ready for minReadySeconds (alpha extension).
                 format: int32
                 maximum: 2147483647
                 type: integer
               avoidedNodes:
                 description: >-
                   Nodes that new pods avoid because of capacityPolicy.avoidNodes. For a role of a
-                  DisaggregatedSet, they are in the status of that object (extension).
+                  DisaggregatedSet, they are in the status of that object (alpha extension).
                 items:
                   type: string
                 maxItems: 100
@@ -8942,7 +8950,8 @@ spec:
                 description: >-
                   Conditions of type Available, Progressing, UpdateInProgress, Degraded,
                   Reconciling, Stalled, Paused, ReplicaFailure, QuotaExceeded, DisruptionProtected, Moving,
-                  NodeLost, WorkloadSchedulingCreated and UnsupportedFields.
+                  NodeLost, PodsFailing, RecreationDelayed, WorkloadSchedulingCreated and
+                  UnsupportedFields.
                 items:
                   properties:
                     lastTransitionTime:
@@ -8989,7 +8998,7 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               dryRunFailure:
-                description: Present while the dry run of the template in the spec fails (extension).
+                description: Present while the dry run of the template in the spec fails (alpha extension).
                 properties:
                   firstErrorTime:
                     description: Time since which the dry run of a LeaderWorkerSet has had only server errors.
@@ -9027,7 +9036,7 @@ spec:
                   type: object
                 description: >-
                   Failures that count against a node, by the UID of the rejected pod or of the
-                  crashed group's leader (extension).
+                  crashed group's leader (alpha extension).
                 type: object
               observedGeneration:
                 default: 0
@@ -9041,7 +9050,7 @@ spec:
                 maximum: 2147483647
                 type: integer
               recentFailures:
-                description: Latest failures of groups, newest first (extension).
+                description: Latest failures of groups, newest first (alpha extension).
                 items:
                   description: A failure that caused a group to be recreated or exhausted.
                   properties:
@@ -9063,13 +9072,16 @@ spec:
                       maxLength: 1024
                       type: string
                     node:
-                      description: Node of the pod.
+                      description: Node of the pod. Absent if the leader stands in for an unknown pod of its group.
                       type: string
                     pod:
                       description: Name of the pod that failed.
                       type: string
                     reason:
                       description: CamelCase cause, such as OOMKilled, Deleted or StartupDeadlineExceeded.
+                      type: string
+                    revision:
+                      description: Revision of the group, as in its template-revision-hash label.
                       type: string
                     time:
                       description: Time of the failure.
@@ -9085,7 +9097,9 @@ spec:
                 maximum: 2147483647
                 type: integer
               rolloutProgress:
-                description: Progress of the latest rollout, if progressDeadlineSeconds is set (extension).
+                description: >-
+                  Progress of the latest rollout, if progressDeadlineSeconds is set (alpha
+                  extension).
                 properties:
                   available:
                     description: >-
@@ -9122,10 +9136,16 @@ spec:
                     description: Opaque identifier of the rollout.
                     type: string
                 type: object
+              state:
+                description: >-
+                  Most urgent fact about the set as one word, such as Available, RollingOut or
+                  NotServing. It is for display, so automation should read the conditions (alpha
+                  extension).
+                type: string
               unreplacedGroups:
                 description: >-
                   Keys of the terminating groups that get no replacement, as after a scale-down,
-                  with groupIdentity Hash. No new leader waits for them (extension).
+                  with groupIdentity Hash. No new leader waits for them (alpha extension).
                 items:
                   type: string
                 maxItems: 256
@@ -9140,7 +9160,7 @@ spec:
               workingRevisions:
                 description: >-
                   Revisions that have or recently had an available group, if
-                  capacityPolicy.avoidNodes is on. Only their failures count against a node (extension).
+                  capacityPolicy.avoidNodes is on. Only their failures count against a node (alpha extension).
                 items:
                   type: string
                 maxItems: 10
@@ -9149,7 +9169,7 @@ spec:
               yields:
                 description: >-
                   Groups that gave up their nodes because of
-                  capacityPolicy.schedulingDeadlineSeconds (extension).
+                  capacityPolicy.schedulingDeadlineSeconds (alpha extension).
                 properties:
                   avoidedDomains:
                     description: >-

@@ -47,6 +47,7 @@ use crate::schema::{conditions, empty_as_absent, is_zero, remove_description, ru
         json_path = ".status.updatedReplicas"
     ),
     printcolumn(name = "Roles", type_ = "string", json_path = ".status.roleSummary"),
+    printcolumn(name = "Status", type_ = "string", json_path = ".status.state"),
     printcolumn(
         name = "Age",
         type_ = "date",
@@ -462,6 +463,10 @@ pub struct DisaggregatedSetStatus {
     /// Most recent generation observed by the controller.
     #[serde(skip_serializing_if = "is_zero")]
     pub observed_generation: i64,
+    /// Most urgent fact about the set as one word, such as Available, RollingOut or NotServing. It
+    /// is for display, so automation should read the conditions (alpha extension).
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub state: String,
     /// One entry for each role, in spec order.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
@@ -504,7 +509,7 @@ pub struct DisaggregatedSetStatus {
     pub node_failures: BTreeMap<String, NodeFailure>,
     /// Conditions of type Available, Progressing, SubRolesAssigned, MinimumReplicasAvailable (newer
     /// than upstream v1.0.0), Reconciling, Stalled, Paused, ReplicaFailure, DisruptionProtected,
-    /// NodeLost and UnsupportedFields.
+    /// Moving, NodeLost, PodsFailing, RecreationDelayed and UnsupportedFields.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "conditions")]
     pub conditions: Vec<Condition>,

@@ -196,13 +196,16 @@ pub struct RecentFailure {
     /// Index of the group, or its key with groupIdentity Hash.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub group: String,
+    /// Revision of the group, as in its template-revision-hash label.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub revision: String,
     /// Name of the pod that failed.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub pod: String,
     /// Name of the container, if one terminated.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub container: Option<String>,
-    /// Node of the pod.
+    /// Node of the pod. Absent if the leader stands in for an unknown pod of its group.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
     /// CamelCase cause, such as OOMKilled, Deleted or StartupDeadlineExceeded.

@@ -74,6 +74,7 @@ use crate::template::{ClaimTemplate, PodTemplate};
         json_path = ".status.updatedReplicas",
         description = "Number of up-to-date replicas"
     ),
+    printcolumn(name = "Status", type_ = "string", json_path = ".status.state"),
     printcolumn(
         name = "Age",
         type_ = "date",
@@ -664,11 +665,15 @@ pub const MAX_UNREPLACED_GROUPS: usize = 256;
 #[serde(rename_all = "camelCase", default)]
 pub struct LeaderWorkerSetStatus {
     /// Conditions of type Available, Progressing, UpdateInProgress, Degraded, Reconciling, Stalled,
-    /// Paused, ReplicaFailure, QuotaExceeded, DisruptionProtected, Moving, NodeLost,
-    /// WorkloadSchedulingCreated and UnsupportedFields.
+    /// Paused, ReplicaFailure, QuotaExceeded, DisruptionProtected, Moving, NodeLost, PodsFailing,
+    /// RecreationDelayed, WorkloadSchedulingCreated and UnsupportedFields.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "conditions")]
     pub conditions: Vec<Condition>,
+    /// Most urgent fact about the set as one word, such as Available, RollingOut or NotServing. It
+    /// is for display, so automation should read the conditions (alpha extension).
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub state: String,
     /// Number of groups whose pods are all ready, whether updated or not.
     #[serde(skip_serializing_if = "is_zero")]
     #[schemars(extend("default" = 0))]

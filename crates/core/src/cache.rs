@@ -7,6 +7,7 @@
 //!
 //! Iteration is ordered by name, so plans do not depend on the order of watch events.
 
+mod blocked_pods;
 mod change;
 mod compute_domains;
 mod deleted_worker_sts;
@@ -658,6 +659,7 @@ impl Cache {
             self.trigger_for_budget(&delta, &mut triggers);
             self.trigger_for_pod(&delta, &mut triggers, &mut waiting);
             self.trigger_for_placement(&delta, &mut triggers);
+            triggers.add_for_blocked_pod(&delta);
         }
         self.trigger_waiting(waiting, &mut triggers);
         triggers

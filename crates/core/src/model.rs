@@ -2,6 +2,7 @@
 
 mod accelerators;
 pub mod availability;
+mod blocked_container;
 mod cached_keys;
 mod capabilities;
 pub(crate) mod clock;
@@ -43,6 +44,7 @@ mod volume_claim;
 pub mod wire;
 mod workload_fields;
 
+pub use blocked_container::BlockedContainer;
 pub use capabilities::{
     Capabilities, DisabledFeatures, DomainSupport, SchedulerProvider, ServedKinds,
 };

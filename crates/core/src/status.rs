@@ -1,10 +1,11 @@
 //! The parts of a status that LeaderWorkerSets and DisaggregatedSets have in common: conditions,
-//! the progress deadline, the revision history, the failures of nodes and the dry run of a new
-//! template.
+//! the state as one word, the progress deadline, the revision history, the failures of nodes and
+//! the dry run of a new template.
 
 pub mod conditions;
 pub mod history;
 pub(crate) mod patch;
 pub mod progress;
+pub(crate) mod state;
 pub mod template_check;
 mod unsupported;

@@ -140,7 +140,7 @@ async fn group_leaves_a_small_rack(
     let lws = confine(set(ctx, "llm", 1, 3)).pod(json!({"spec": {"affinity": affinity}}));
     ctx.create(shape.build(lws.clone().spec(json!({"capacityPolicy": null}))))
         .await?;
-    let report = "1 of them occupy room for 2 pod(s) with 2 nvidia.com/gpu";
+    let report = "1 of the groups occupy room for 2 pod(s) with 2 nvidia.com/gpu";
     ctx.wait_for_event("Warning", "GroupUnschedulable", report)
         .await?;
     ctx.wait_for_event(

@@ -42,9 +42,12 @@ async fn sample_creates_the_documented_objects() -> Result<()> {
             .lines()
             .map(|line| line.split_whitespace().collect::<Vec<_>>());
         let header = lines.next().unwrap_or_default();
-        assert_eq!(header, ["NAME", "READY", "DESIRED", "UP-TO-DATE", "AGE"]);
+        assert_eq!(
+            header,
+            ["NAME", "READY", "DESIRED", "UP-TO-DATE", "STATUS", "AGE"]
+        );
         let row = lines.next().unwrap_or_default();
-        assert_eq!(row[..4], [SAMPLE, "2", "2", "2"]);
+        assert_eq!(row[..5], [SAMPLE, "2", "2", "2", "Available"]);
         Ok(())
     })
     .await

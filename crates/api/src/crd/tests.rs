@@ -91,13 +91,14 @@ fn lws_names_and_subresources_match_upstream() {
 }
 
 #[test]
-fn lws_adds_only_wide_columns_to_those_of_upstream() {
+fn lws_adds_its_state_and_wide_columns_to_those_of_upstream() {
     assert_eq!(
         crd(LWS)["spec"]["versions"][0]["additionalPrinterColumns"],
         json!([
             {"name": "Ready", "type": "integer", "jsonPath": ".status.readyReplicas", "description": "Number of ready replicas"},
             {"name": "Desired", "type": "integer", "jsonPath": ".spec.replicas", "description": "Number of desired replicas"},
             {"name": "Up-to-date", "type": "integer", "jsonPath": ".status.updatedReplicas", "description": "Number of up-to-date replicas"},
+            {"name": "Status", "type": "string", "jsonPath": ".status.state"},
             {"name": "Age", "type": "date", "jsonPath": ".metadata.creationTimestamp"},
             {"name": "Available", "type": "integer", "jsonPath": ".status.availableReplicas", "priority": 1},
             {"name": "Size", "type": "integer", "jsonPath": ".spec.leaderWorkerTemplate.size", "priority": 1},
@@ -126,6 +127,7 @@ fn ds_and_scaler_declare_names_columns_and_subresources() {
             {"name": "Desired", "type": "integer", "jsonPath": ".status.desiredReplicas"},
             {"name": "Up-to-date", "type": "integer", "jsonPath": ".status.updatedReplicas"},
             {"name": "Roles", "type": "string", "jsonPath": ".status.roleSummary"},
+            {"name": "Status", "type": "string", "jsonPath": ".status.state"},
             {"name": "Age", "type": "date", "jsonPath": ".metadata.creationTimestamp"},
             {"name": "Slices", "type": "integer", "jsonPath": ".spec.slices", "priority": 1},
             {"name": "Available", "type": "string", "jsonPath": ".status.conditions[?(@.type==\"Available\")].status", "priority": 1},

@@ -24,8 +24,7 @@ use self::moves::{MoveStage, Moves};
 use crate::cache::{Cache, leader_name};
 use crate::model::identity::parse_ordinal;
 use crate::model::{
-    DRAIN_TAINTS, GroupView, Kind, Lws, MemberLabels, Members, Meta, ObjectKey, Pod, Target, Uid,
-    state,
+    DRAIN_TAINTS, GroupView, Kind, Lws, MemberLabels, Members, Meta, ObjectKey, Pod, Uid, state,
 };
 use crate::plan::events::{Action, Event, Reference};
 use crate::plan::ownership::has_foreign_workload;
@@ -325,13 +324,7 @@ pub fn refusal(pod: &ObjectKey, cache: &Cache) -> Option<(Arc<Lws>, Event)> {
                 .selector()
                 .is_some_and(|selector| selector.matches(|key| labels.of_pod(pod, key)))
     })?;
-    let regarding = match lws.meta.controller_of_kind(Kind::DisaggregatedSet) {
-        Some(ds) => Reference {
-            target: Target::new(Kind::DisaggregatedSet, lws.key().sibling(&ds.name)),
-            uid: ds.uid.clone(),
-        },
-        None => Reference::from(&**lws),
-    };
+    let regarding = Reference::parent_of(lws).unwrap_or_else(|| Reference::from(&**lws));
     // The note names no pod, so that all retries of a drain form one series.
     let note = format!(
         "PodDisruptionBudget {} refuses evictions until more groups are ready",

@@ -103,6 +103,7 @@ fn has_same_index_keys(old: &Pod, new: &Pod) -> bool {
         && old.gates == new.gates
         && old.node == new.node
         && old.is_unschedulable() == new.is_unschedulable()
+        && old.is_blocked() == new.is_blocked()
 }
 
 /// All pods and their indexes.
@@ -125,6 +126,8 @@ pub(super) struct Pods {
     pub(super) retained: Index<ObjectKey>,
     /// Groups with an [unschedulable](Pod::is_unschedulable) pod, by LeaderWorkerSet.
     pub(super) unschedulable: Index<ObjectKey>,
+    /// [Blocked](Pod::is_blocked) pods, by LeaderWorkerSet.
+    pub(super) blocked: Index<ObjectKey>,
     /// Pods by node name.
     pub(super) by_node: Index<Box<str>>,
 }
@@ -199,6 +202,9 @@ impl Pods {
         }
         if pod.is_unschedulable() {
             self.unschedulable.edit(edit, &lws_key, &group);
+        }
+        if pod.is_blocked() {
+            self.blocked.edit(edit, &lws_key, pod.key());
         }
         let index = pod.meta.label(label::GROUP_INDEX);
         self.by_group_index

@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 use super::state::compute_domain::is_valid_name;
 use super::state::recent_failures::truncate;
 use super::{
-    FOREGROUND_FINALIZER, Meta, ObjectKey, PartialReadiness, PodConditions, accelerators, state,
-    wire,
+    BlockedContainer, FOREGROUND_FINALIZER, Meta, ObjectKey, PartialReadiness, PodConditions,
+    accelerators, state, wire,
 };
 
 const DEFAULT_GRACE_PERIOD_SECONDS: u32 = 30;
@@ -126,6 +126,8 @@ pub struct Pod {
     pub grace_period_seconds: u32,
     /// The init containers and containers that have restarted.
     pub restarts: Box<[Restart]>,
+    /// The first container that the kubelet fails to start, if there is one.
+    pub blocked_container: Option<Box<BlockedContainer>>,
     /// `status.reason` or the reason of condition `DisruptionTarget`, empty if there is none.
     pub reason: Box<str>,
     /// The start of `status.message`, in which a kubelet says why it has failed the pod. Empty in
@@ -247,6 +249,11 @@ impl Pod {
         self.is_unschedulable() && self.scheduler_message.starts_with("pod group is not ready")
     }
 
+    /// Returns whether the pod is *blocked*: it is meant to run, and has a [`BlockedContainer`].
+    pub fn is_blocked(&self) -> bool {
+        self.blocked_container.is_some() && !self.meta.is_terminating() && !self.is_terminal()
+    }
+
     /// Returns whether the pod is `Running` and `Ready`.
     pub fn is_running_and_ready(&self) -> bool {
         self.phase == Phase::Running && self.ready
@@ -322,6 +329,7 @@ impl From<wire::WirePod> for Pod {
         let disruption = condition("DisruptionTarget").and_then(|c| c.reason.clone());
         Self {
             restarts: restarts(&spec, &status),
+            blocked_container: BlockedContainer::first(&status),
             partial_readiness: PartialReadiness::new(&spec, &status),
             is_rejected: condition("DisruptionTarget").is_none() && is_rejected(&status),
             failure_message: failure_message(&status),

@@ -71,6 +71,8 @@
 //! | Both sets | `status.nodeFailures`, `status.avoidedNodes` | [`node_failures`] | group, capacity | group, capacity, webhook, plugin | No node is avoided |
 //! | Both sets | `status.dryRunFailure`, condition `Stalled` | `status::template_check` | LWS, DS | LWS, DS | The template is not known to be rejected |
 //!
+//! `status.state` is only for display, and no controller reads it back.
+//!
 //! The other conditions are read back by type, status, reason and transition time. A stored message
 //! is copied, or compared with the new one to avoid repeating an event or a status write.
 

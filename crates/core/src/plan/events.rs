@@ -7,6 +7,9 @@ use crate::model::{Kind, Lws, ObjectKey, Pod, Target, Uid};
 /// The maximum length of a note that the API server accepts, in bytes.
 pub const MAX_NOTE_BYTES: usize = 1024;
 
+/// The reason of the warning for each new entry of `status.recentFailures`.
+pub const GROUP_FAILED: &str = "GroupFailed";
+
 /// The severity of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, strum::IntoStaticStr)]
 pub enum EventType {
@@ -81,6 +84,15 @@ impl From<&Pod> for Reference {
 }
 
 impl Reference {
+    /// Returns the DisaggregatedSet that controls `child`, if one does.
+    pub fn parent_of(child: &Lws) -> Option<Self> {
+        let ds = child.meta.controller_of_kind(Kind::DisaggregatedSet)?;
+        Some(Self {
+            target: Target::new(Kind::DisaggregatedSet, child.key().sibling(&ds.name)),
+            uid: ds.uid.clone(),
+        })
+    }
+
     /// Creates a reference to a ControllerRevision.
     pub fn revision(key: ObjectKey, uid: Uid) -> Self {
         Self {

@@ -36,12 +36,22 @@ pub const FAILED_CREATE: &str = "FailedCreate";
 pub const QUOTA_EXCEEDED: &str = "QuotaExceeded";
 /// Pods are on nodes that are not ready.
 pub const NODE_LOST: &str = "NodeLost";
+/// A pod cannot start, or groups keep crashing.
+pub const PODS_FAILING: &str = "PodsFailing";
+/// The reason of [`PODS_FAILING`] if containers keep crashing.
+pub const CRASH_LOOP: &str = "CrashLoop";
+/// The reason of [`PODS_FAILING`] if a kubelet cannot get an image.
+pub const IMAGE_PULL_ERROR: &str = "ImagePullError";
+/// The reason of [`PODS_FAILING`] for any other cause, such as a missing Secret.
+pub const CONTAINER_ERROR: &str = "ContainerError";
 /// Groups have exceeded `unreadyDeadlineSeconds`, and wait in a queue to be recreated.
 pub const RECREATION_DELAYED: &str = "RecreationDelayed";
 /// An eviction waits for a spare group, or the set has yet to return to its size afterwards.
 pub const MOVING: &str = "Moving";
 /// The reason of [`PROGRESSING`] while the scheduler cannot place a pod.
 pub const UNSCHEDULABLE: &str = "GroupUnschedulable";
+/// Ends the advice in a message about unschedulable groups. The scheduler's own message follows.
+pub const SCHEDULER_REPORT: &str = ". The scheduler reports for pod ";
 
 /// The reason and message of a condition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -78,6 +88,11 @@ pub(crate) fn waiting_for(leaders: &[Arc<str>]) -> String {
         }
         _ => format!("; not ready: {}", leaders.join(", ")),
     }
+}
+
+/// Returns the condition of type `kind`, whatever its status.
+pub fn find<'a>(conditions: &'a [Condition], kind: &str) -> Option<&'a Condition> {
+    conditions.iter().find(|condition| condition.type_ == kind)
 }
 
 /// Returns the condition of type `kind` if it is true.

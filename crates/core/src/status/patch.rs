@@ -25,6 +25,7 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
     #[serde(rename_all = "camelCase")]
     struct LwsStatusPatch<'a> {
         conditions: Option<&'a Vec<Condition>>,
+        state: Option<&'a String>,
         rollout_progress: Option<Value>,
         dry_run_failure: Option<Value>,
         ready_replicas: Option<NonZeroI32>,
@@ -40,6 +41,7 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
     }
     let LeaderWorkerSetStatus {
         conditions,
+        state,
         rollout_progress,
         dry_run_failure,
         ready_replicas,
@@ -58,6 +60,7 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
     } = status;
     status_patch(LwsStatusPatch {
         conditions: non_empty(conditions),
+        state: non_empty(state),
         rollout_progress: rollout_progress.as_ref().map(progress_patch),
         dry_run_failure: dry_run_failure.as_ref().map(dry_run_failure_patch),
         ready_replicas: NonZeroI32::new(*ready_replicas),
@@ -78,6 +81,7 @@ pub(crate) fn ds_status_patch(status: &DisaggregatedSetStatus) -> Value {
     #[serde(rename_all = "camelCase")]
     struct DsStatusPatch<'a> {
         observed_generation: Option<NonZeroI64>,
+        state: Option<&'a String>,
         role_statuses: Option<&'a Vec<RoleStatus>>,
         desired_replicas: &'a i32,
         ready_replicas: &'a i32,
@@ -90,6 +94,7 @@ pub(crate) fn ds_status_patch(status: &DisaggregatedSetStatus) -> Value {
     }
     let DisaggregatedSetStatus {
         observed_generation,
+        state,
         role_statuses,
         desired_replicas,
         ready_replicas,
@@ -105,6 +110,7 @@ pub(crate) fn ds_status_patch(status: &DisaggregatedSetStatus) -> Value {
     } = status;
     status_patch(DsStatusPatch {
         observed_generation: NonZeroI64::new(*observed_generation),
+        state: non_empty(state),
         role_statuses: non_empty(role_statuses),
         desired_replicas,
         ready_replicas,

@@ -7,6 +7,7 @@ use super::children::DsChild;
 use super::targets::ScalingUnit;
 use crate::model::{Ds, Kind, RoleScaler, Target};
 use crate::plan::events::{Action, Event, Reference};
+use crate::status::conditions::{NODE_LOST, PODS_FAILING, find_true};
 use crate::status::progress::DEADLINE_EXCEEDED;
 
 impl From<&RoleScaler> for Reference {
@@ -199,6 +200,21 @@ pub(super) fn deadline_exceeded(ds: &Ds, status: &DisaggregatedSetStatus) -> Opt
     }
     let message = new?.message.clone();
     Some(Event::warning(ds, DEADLINE_EXCEEDED, Action::Wait, message))
+}
+
+/// Returns a warning for each problem of a child's pods that `status` is the first to repeat.
+pub(super) fn pod_problems(ds: &Ds, status: &DisaggregatedSetStatus) -> Vec<Event> {
+    let mut events = Vec::new();
+    for kind in [NODE_LOST, PODS_FAILING] {
+        let [old, new] = [&ds.status, status]
+            .map(|status| find_true(&status.conditions, kind).map(|it| &it.message));
+        if let Some(message) = new
+            && old != new
+        {
+            events.push(Event::warning(ds, kind, Action::Wait, message));
+        }
+    }
+    events
 }
 
 pub(super) fn children_ignored(ds: &Ds, names: &[std::sync::Arc<str>]) -> Event {

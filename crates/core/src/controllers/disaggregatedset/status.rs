@@ -80,6 +80,7 @@ fn ds_status(
     let sum = |count: fn(&ReplicaStatus) -> i32| roles().map(count).fold(0, i32::saturating_add);
     let mut status = DisaggregatedSetStatus {
         observed_generation: generation,
+        state: String::new(),
         desired_replicas: sum(|role| role.desired_replicas.unwrap_or(0)),
         ready_replicas: sum(|role| role.ready_replicas),
         updated_replicas: sum(|role| role.updated_replicas),
@@ -95,6 +96,7 @@ fn ds_status(
     let entries = status.entries();
     let health = DsHealth::assess(snapshot, &entries, desired, failure, stalled, now);
     status.conditions = conditions::conditions(snapshot, &entries, &health, now);
+    status.state = conditions::set_state(snapshot, &entries, &status.conditions).to_string();
     status.rollout_progress = health.progress;
     status
 }
@@ -135,6 +137,7 @@ fn ds_status_step(
     let step = Step::new(Reason::StatusDiffers, intent)
         .events_on_success(ignored_policy)
         .events_on_success(event)
+        .events_on_success(events::pod_problems(ds, &status))
         .events_on_success(events::deadline_exceeded(ds, &status));
     Some(step)
 }

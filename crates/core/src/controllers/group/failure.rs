@@ -84,9 +84,14 @@ impl<'a> PodFailure<'a> {
             PodFailureKind::Disrupted(_) => None,
             _ => self.restart.cloned(),
         };
+        let node = match self.kind {
+            // The leader stands in for an unknown worker, so its node is not at fault.
+            FailureKind::WorkerLost => Box::default(),
+            _ => pod.node.clone(),
+        };
         PodFailureCause {
             pod: pod.key().name.clone(),
-            node: pod.node.clone(),
+            node,
             kind,
             container,
             message: pod.failure_message.clone(),
@@ -114,6 +119,7 @@ pub(super) fn status_entry(
     };
     RecentFailure {
         group: leader.meta.label(label::GROUP_INDEX).to_owned(),
+        revision: leader.meta.label(label::REVISION).to_owned(),
         pod: truncate(&cause.pod).to_owned(),
         container: restart.and_then(|restart| text(&restart.container)),
         node: text(&cause.node),

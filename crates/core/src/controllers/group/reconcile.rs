@@ -19,7 +19,7 @@ use super::{
 };
 use crate::cache::Cache;
 use crate::controllers::removal::Removal;
-use crate::model::{Kind, ObjectKey, Uid};
+use crate::model::{EVICTED, Kind, Lws, ObjectKey, Pod, Uid, state};
 use crate::plan::ownership::check_owner;
 use crate::plan::{Plan, PlanError, Reason, RecordedFailure};
 
@@ -214,8 +214,7 @@ fn recent_failure(
     if (leader.meta.is_terminating() || leader.is_terminal())
         && let Some(time) = leader.conditions.disrupted_at()
     {
-        let cause = PodFailure::new(leader, FailureKind::Deleted).cause();
-        return Some(status_entry(leader, &cause, time));
+        return disruption_entry(lws, leader, time);
     }
     // The reconcile that started the backoff has reported the failure.
     if leader.is_recreate_pending() {
@@ -234,6 +233,21 @@ fn recent_failure(
         _ => return None,
     };
     Some(status_entry(leader, &cause, now))
+}
+
+/// Returns the status entry for a leader that was evicted or preempted at `time`, unless that was
+/// planned.
+fn disruption_entry(lws: &Lws, leader: &Pod, time: Timestamp) -> Option<RecentFailure> {
+    let mut cause = PodFailure::new(leader, FailureKind::Deleted).cause();
+    if &*leader.reason == EVICTED && lws.spec.disruption_policy.is_some() {
+        // The condition `Moving` and its events report a move.
+        if state::eviction_requested_at(&leader.meta).is_some() {
+            return None;
+        }
+        // The leader is evicted in place of any worker, so its node may not be the drained one.
+        cause.node = Box::default();
+    }
+    Some(status_entry(leader, &cause, time))
 }
 
 /// Returns an error for each pod that lacks a required label. The rest of the group is still

@@ -48,6 +48,8 @@ pub struct LwsSnapshot {
     pub node_loss: NodeLoss,
     /// The groups that the scheduler cannot place.
     pub pending: Vec<PendingGroup>,
+    /// One of the pods that [are blocked](Pod::is_blocked), if there are any.
+    pub blocked_pod: Option<Arc<Pod>>,
     /// All pods, except those stuck terminating because a node is not ready. Empty unless a leader
     /// with `groupIdentity: Hash` has a scheduling gate, or such a group is terminating.
     pub pods: Vec<Arc<Pod>>,
@@ -145,6 +147,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<LwsSnapshot> {
         pods,
         node_loss,
         pending: pending_groups(&lws, cache),
+        blocked_pod: cache.first_blocked_pod(&lws).cloned(),
         gates: GateSnapshot::observe(&lws, &gated, cache),
         awaited_domains: AwaitedDomain::of_leaders(&lws, &leaders, cache),
         leader_sts: cache.stateful_set(key).cloned(),

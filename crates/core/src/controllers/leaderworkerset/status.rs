@@ -4,6 +4,7 @@
 //! Cleanup requires a reconcile without failures.
 
 mod delayed_recreation;
+mod failing_pods;
 pub(super) mod health;
 mod moves;
 mod results;
@@ -220,6 +221,12 @@ fn desired_status(
     update.other_events.extend(node_lost);
     update.other_events.extend(delayed);
     update.other_events.extend(moving);
+    let status = &mut update.status;
+    let failing = failing_pods::report(snapshot, &status_input.revision_key, status, now);
+    let failed = failing_pods::new_failure_events(lws, &status.recent_failures);
+    status.state = health::set_state(snapshot, summary, &status.conditions).to_string();
+    update.other_events.extend(failed);
+    update.other_events.extend(failing);
     update
 }
 

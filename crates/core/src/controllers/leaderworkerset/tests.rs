@@ -2,6 +2,7 @@
 
 mod blocked;
 mod compute_domains;
+mod failing_pods;
 pub(crate) mod fixture;
 mod full_cluster;
 mod history;

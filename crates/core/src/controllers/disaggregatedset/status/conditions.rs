@@ -15,11 +15,12 @@ use crate::controllers::disaggregatedset::timing;
 use crate::model::state;
 use crate::plan::batch::truncate_messages;
 use crate::status::conditions::{
-    self, AVAILABLE, ConditionDetail, MOVING, NODE_LOST, PAUSED, PROGRESSING, RECONCILING,
-    RECREATION_DELAYED, REPLICA_FAILURE, ROLLOUT_PAUSED, STALLED, UNSCHEDULABLE, find_true,
-    waiting_for,
+    self, AVAILABLE, ConditionDetail, MOVING, NODE_LOST, PAUSED, PODS_FAILING, PROGRESSING,
+    RECONCILING, RECREATION_DELAYED, REPLICA_FAILURE, ROLLOUT_PAUSED, STALLED, UNSCHEDULABLE,
+    find_true, waiting_for,
 };
 use crate::status::progress::exceeded;
+use crate::status::state::{SetFacts, SetState};
 
 /// The status and detail of a condition. `None` removes the condition.
 type DsCondition = Option<(&'static str, ConditionDetail)>;
@@ -121,6 +122,8 @@ pub(super) fn conditions(
     let node_lost = first_condition(snapshot.children.list.iter(), NODE_LOST);
     let delayed = first_condition(snapshot.children.list.iter(), RECREATION_DELAYED);
     let moving = first_condition(snapshot.children.list.iter(), MOVING);
+    // The failure of an old child must not be reported for the rollout that fixes it.
+    let failing = first_condition(snapshot.target_children(), PODS_FAILING);
     let mut conditions = stored.clone();
     for (kind, desired) in [
         (PROGRESSING, health.progressing(stored)),
@@ -131,6 +134,7 @@ pub(super) fn conditions(
         (STALLED, while_true(health.stalled.as_ref())),
         (REPLICA_FAILURE, while_true(health.failure.as_ref())),
         (NODE_LOST, while_true(node_lost.as_ref())),
+        (PODS_FAILING, while_true(failing.as_ref())),
         (RECREATION_DELAYED, while_true(delayed.as_ref())),
         (MOVING, while_true(moving.as_ref())),
         (PAUSED, paused(snapshot)),
@@ -141,6 +145,31 @@ pub(super) fn conditions(
         }
     }
     conditions
+}
+
+/// Returns the state of a set with these role `entries` and `conditions`.
+pub(super) fn set_state(
+    snapshot: &DsSnapshot,
+    entries: &[ReplicaStatus],
+    conditions: &[Condition],
+) -> SetState {
+    let facts = SetFacts {
+        is_scaled_to_zero: entries.iter().all(|it| it.desired_replicas == Some(0)),
+        // A group is available only if its revision has a ready group of every role.
+        is_serving: entries.iter().any(|it| it.available_replicas > 0),
+        is_rolling_out: snapshot.has_old_children(),
+        is_node_lost: snapshot.children.list.iter().any(|child| {
+            let is = |kind| find_true(&child.lws.status.conditions, kind).is_some();
+            is(NODE_LOST) && !is(AVAILABLE)
+        }),
+        is_unschedulable: snapshot.children.list.iter().any(is_unschedulable),
+    };
+    SetState::of(facts, conditions)
+}
+
+fn is_unschedulable(child: &DsChild) -> bool {
+    find_true(&child.lws.status.conditions, PROGRESSING)
+        .is_some_and(|found| found.reason == UNSCHEDULABLE)
 }
 
 fn paused(snapshot: &DsSnapshot) -> DsCondition {
@@ -291,10 +320,7 @@ fn list(
 
 /// Appends the report of a child of the target revision whose pods the scheduler cannot place.
 fn with_unschedulable(detail: ConditionDetail, snapshot: &DsSnapshot) -> ConditionDetail {
-    let blocked = snapshot.target_children().filter(|child| {
-        find_true(&child.lws.status.conditions, PROGRESSING)
-            .is_some_and(|found| found.reason == UNSCHEDULABLE)
-    });
+    let blocked = snapshot.target_children().filter(|it| is_unschedulable(it));
     let Some(report) = first_condition(blocked, PROGRESSING) else {
         return detail;
     };

@@ -17,7 +17,7 @@ use crate::plan::executor::Executor;
 use crate::plan::outcome::{ErrorKind, Failure};
 use crate::status::conditions::{RECONCILING, REPLICA_FAILURE, STALLED, find_true};
 use crate::status::patch::ds_status_patch;
-use crate::testing::{NOW, annotated};
+use crate::testing::{NOW, annotated, parse_conditions};
 
 /// The group counts in the status of a child.
 struct ChildCounts {
@@ -111,6 +111,36 @@ fn condition_summaries(status: &DisaggregatedSetStatus) -> Vec<String> {
         .collect();
     names.sort();
     names
+}
+
+#[test]
+fn set_serves_only_while_a_revision_has_a_ready_group_of_every_role() {
+    let spec = json!({"roles": [role("a", json!({})), role("b", json!({}))]});
+    let was_available = json!({"conditions": parse_conditions("Available=True")});
+    let old = || [ready("old", "a", 1), ready("old", "b", 1)];
+    let unready = |revision, role| sized(0, revision, role, ChildCounts::all(2).ready(0));
+    for (children, expected) in [
+        (vec![], "NotServing"),
+        (
+            vec![ready("new", "a", 2), unready("new", "b")],
+            "NotServing",
+        ),
+        (
+            vec![ready("new", "a", 1), ready("new", "b", 2)],
+            "PartlyAvailable",
+        ),
+        (
+            old().into_iter().chain([unready("new", "a")]).collect(),
+            "RollingOut",
+        ),
+        (
+            vec![ready("new", "a", 2), ready("new", "b", 2)],
+            "Available",
+        ),
+    ] {
+        let status = status(spec.clone(), was_available.clone(), children);
+        assert_eq!(status.state, expected);
+    }
 }
 
 #[test]

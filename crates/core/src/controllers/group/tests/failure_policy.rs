@@ -13,7 +13,8 @@ use super::fixture::{
     unknown_restart_policy,
 };
 use super::node_loss::{one_pod_per_node, set_node};
-use crate::model::Kind;
+use crate::controllers::group::failure::{FailureKind, PodFailure};
+use crate::model::{EVICTED, Kind};
 use crate::plan::{Intent, Reason, RecordedFailure};
 use crate::testing::owner;
 
@@ -273,7 +274,7 @@ fn status_names_the_first_crash_without_a_policy() {
     exit(&mut fixture, "x-0", 6, &[("c", 1)]);
     exit(&mut fixture, "x-0-2", 5, &[("c", 0)]);
     let expected = json!({
-        "group": "0", "pod": "x-0-2", "container": "c", "node": "n", "reason": "Restarted",
+        "group": "0", "revision": "r", "pod": "x-0-2", "container": "c", "node": "n", "reason": "Restarted",
         "exitCode": 0, "message": "bye", "time": time(5).to_string(),
     });
     assert_eq!(json!(fixture.reconcile("x-0").plan.failure), expected);
@@ -302,6 +303,36 @@ fn deleted_leader_is_a_recent_failure_only_if_it_was_disrupted() {
         fixture.reconcile("x-0").plan.failure.unwrap().reason,
         "Test"
     );
+}
+
+#[test]
+fn leader_that_is_evicted_for_its_group_does_not_name_its_node() {
+    for (policy, reason, is_move, expected) in [
+        (Value::Null, EVICTED, false, Some(Some("n"))),
+        (json!({}), "PreemptionByScheduler", true, Some(Some("n"))),
+        (json!({}), EVICTED, false, Some(None)),
+        // A move is no failure.
+        (json!({}), EVICTED, true, None),
+    ] {
+        let mut fixture = Fixture::running(json!({"disruptionPolicy": policy}));
+        if is_move {
+            fixture.annotate("x-0", annotation::EVICTION_REQUESTED, &time(1).to_string());
+        }
+        let disrupted = json!({"type": "DisruptionTarget", "status": "True", "reason": reason,
+            "lastTransitionTime": time(10)});
+        fixture.edit_pod("x-0", json!({"status": {"conditions": [disrupted]}}));
+        fixture.terminate(Kind::Pod, "x-0");
+        let failure = fixture.reconcile("x-0").plan.failure;
+        let node = failure.as_ref().map(|failure| failure.node.as_deref());
+        assert_eq!(node, expected, "{policy} {reason} {is_move}");
+    }
+}
+
+#[test]
+fn leader_that_stands_in_for_a_lost_worker_does_not_name_its_node() {
+    let leader = running(Value::Null).snapshot("x-0").leader.unwrap();
+    let cause = PodFailure::new(&leader, FailureKind::WorkerLost).cause();
+    assert_eq!((&*leader.node, &*cause.node), ("n", ""));
 }
 
 #[test]

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::label;
 
 use crate::cache::Cache;
@@ -23,6 +24,9 @@ pub struct NodeLoss {
     nodes: BTreeSet<Box<str>>,
     /// The `group-index` labels of those pods.
     groups: BTreeSet<Box<str>>,
+    /// The group of such a pod has not been replaced. A Hash pod stays terminating until its node
+    /// returns, but is not waited for.
+    pub(crate) has_unreplaced_group: bool,
     /// Most nodes of the cluster are lost.
     is_cluster_wide: bool,
     /// The state of a pool that keeps a pod on its lost node, if there is one.
@@ -45,6 +49,9 @@ impl NodeLoss {
                 .iter()
                 .map(|pod| pod.meta.label(label::GROUP_INDEX).into())
                 .collect(),
+            has_unreplaced_group: pods
+                .iter()
+                .any(|pod| !pod.is_hash() || !pod.meta.is_terminating()),
             is_cluster_wide: cache.are_most_nodes_lost(),
             pool: pods
                 .iter()
@@ -136,6 +143,7 @@ impl NodeLoss {
                  failurePolicy.nodeLost"
             }
             Some(policy) if policy.force_delete_after_seconds().is_some() => "",
+            _ if lws.spec.group_identity() == GroupIdentity::Hash => "",
             Some(_) | None => {
                 ". An Ordinal group cannot be replaced until then, unless you set \
                  failurePolicy.nodeLost.forceDeleteAfterSeconds"

@@ -21,8 +21,9 @@ use crate::plan::{FailedWrite, Purpose};
 use crate::resources::affinity::leader_topology;
 use crate::status::conditions::{
     ConditionDetail, FAILED_CREATE, PAUSED, QUOTA_EXCEEDED, RECONCILING, REPLICA_FAILURE,
-    ROLLOUT_PAUSED, STALLED, find_true, set_or_remove, waiting_for,
+    ROLLOUT_PAUSED, STALLED, find, find_true, set_or_remove, waiting_for,
 };
+use crate::status::state::{SetFacts, SetState};
 
 /// Adds failed writes, and exhausted and unschedulable groups to `summary`.
 ///
@@ -92,18 +93,42 @@ fn awaited_groups(snapshot: &LwsSnapshot, revision_key: &str) -> Vec<Arc<str>> {
     if old.is_empty() {
         return Vec::new();
     }
-    let is_ready = |leader: &Pod| {
-        if leader.is_hash() {
-            return GroupView::of_leader(leader).is_ready_in_deployment();
-        }
-        let workers = snapshot.stateful_sets.get(&leader.key().name);
-        GroupView::new(leader, workers.map(Arc::as_ref)).is_ready()
-    };
     updated
         .into_iter()
-        .filter(|leader| !is_ready(leader))
+        .filter(|leader| !is_group_ready(snapshot, leader))
         .map(|leader| leader.key().name.clone())
         .collect()
+}
+
+/// Returns whether the group of `leader` is ready, for either identity.
+pub(super) fn is_group_ready(snapshot: &LwsSnapshot, leader: &Pod) -> bool {
+    if leader.is_hash() {
+        return GroupView::of_leader(leader).is_ready_in_deployment();
+    }
+    let workers = snapshot.stateful_sets.get(&leader.key().name);
+    GroupView::new(leader, workers.map(Arc::as_ref)).is_ready()
+}
+
+/// Returns the state of a set with these `conditions`.
+pub(super) fn set_state(
+    snapshot: &LwsSnapshot,
+    summary: &StatusSummary,
+    conditions: &[Condition],
+) -> SetState {
+    // `UpdateInProgress` ends when the last old group is gone, and not when its successor is ready.
+    let changed_at = |kind| find(conditions, kind).map(|it| &it.last_transition_time);
+    let awaits_last_group = match (changed_at(UPDATING.kind), changed_at(AVAILABLE.kind)) {
+        (Some(updated), Some(unavailable)) => updated > unavailable,
+        (None, _) | (_, None) => false,
+    };
+    let facts = SetFacts {
+        is_scaled_to_zero: summary.desired == 0,
+        is_serving: summary.ready > 0,
+        is_rolling_out: summary.conditions.contains(&UPDATING) || awaits_last_group,
+        is_node_lost: snapshot.node_loss.has_unreplaced_group,
+        is_unschedulable: summary.unschedulable.is_some(),
+    };
+    SetState::of(facts, conditions)
 }
 
 /// Selects the failed write for the `ReplicaFailure` condition.

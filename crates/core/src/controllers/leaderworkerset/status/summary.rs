@@ -50,13 +50,16 @@ pub(crate) struct StatusSummary {
 }
 
 impl StatusSummary {
-    /// Returns the detail to report if the rollout has exceeded its progress deadline.
+    /// Returns the detail to report if the rollout has exceeded its progress deadline. It replaces
+    /// the report of unschedulable groups, so it repeats that.
     pub fn missed_deadline(&self, lws: &Lws, now: Timestamp) -> Option<ConditionDetail> {
-        exceeded(
-            self.progress.as_ref(),
-            lws.spec.progress_deadline_seconds,
-            now,
-        )
+        let deadline = lws.spec.progress_deadline_seconds;
+        let missed = exceeded(self.progress.as_ref(), deadline, now)?;
+        let Some(pending) = &self.unschedulable else {
+            return Some(missed);
+        };
+        let message = format!("{}. {pending}", missed.message);
+        Some(ConditionDetail::new(&missed.reason, message))
     }
 }
 

@@ -6,9 +6,10 @@ use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::pending_groups::{ExtendedRequests, PendingGroup};
 use crate::model::Lws;
+use crate::status::conditions::SCHEDULER_REPORT;
 
-/// Returns the message of `GroupUnschedulable`, or `None` if no group is pending. It has the
-/// scheduler's reason for one pod, what partial groups occupy, and the remedy.
+/// Returns the message of `GroupUnschedulable`, or `None` if no group is pending. It has the remedy,
+/// what partial groups occupy, and then the scheduler's reason for one pod, which can be long.
 pub(super) fn describe(snapshot: &LwsSnapshot) -> Option<String> {
     let (lws, pending) = (&*snapshot.lws, &snapshot.pending);
     let mut pods = pending.iter().flat_map(|group| group.members.pods());
@@ -17,21 +18,19 @@ pub(super) fn describe(snapshot: &LwsSnapshot) -> Option<String> {
         "" => "the scheduler gave no reason",
         message => message,
     };
-    let mut message = format!(
-        "{} group(s) cannot be scheduled. Pod {}: {reason}",
-        pending.len(),
-        pod.key().name
-    );
+    let mut message = format!("{} group(s) cannot be scheduled", pending.len());
     let partial: Vec<_> = pending
         .iter()
         .filter(|group| group.members.is_partial())
         .collect();
-    if !partial.is_empty() {
+    if partial.is_empty() {
+        message.push_str(". Add capacity, or check the requests and constraints of their pods");
+    } else {
         message.push_str(&format!(
-            ". {} of them occupy {} without serving. {}",
+            ". {}. {} of the groups occupy {} without serving",
+            remedy(lws),
             partial.len(),
             occupied_resources(lws, &partial),
-            remedy(lws)
         ));
     }
     let has_surge = RolloutLimits::from_spec(&lws.spec).is_ok_and(|limits| limits.max_surge > 0);
@@ -41,7 +40,8 @@ pub(super) fn describe(snapshot: &LwsSnapshot) -> Option<String> {
              On a full cluster, set maxSurge to 0 and maxUnavailable to at least 1",
         );
     }
-    Some(message)
+    let pod = &pod.key().name;
+    Some(format!("{message}{SCHEDULER_REPORT}{pod}: {reason}"))
 }
 
 /// Formats the bound pods and their extended resources, as in `3 pod(s) with 24 nvidia.com/gpu`.

@@ -69,6 +69,8 @@ pub(crate) fn build_status(
         recent_failures: lws.status.recent_failures.clone(),
         yields: lws.status.yields.clone(),
         conditions,
+        // The caller derives it, once all conditions are set.
+        state: String::new(),
         rollout_progress: summary.progress.clone(),
         dry_run_failure: summary.dry_run_failure.clone(),
         ready_replicas: summary.ready,

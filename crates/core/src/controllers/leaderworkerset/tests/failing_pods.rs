@@ -1,0 +1,175 @@
+//! The condition `PodsFailing`, the warnings for failures, and the state that they lead to.
+//!
+//! The fixture is [`default_lws`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods.
+
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+
+use super::fixture::{Reconciled, Replicas, key_of, reconcile, running, store_status};
+use crate::cache::Cache;
+use crate::controllers::leaderworkerset::{LwsSnapshot, observe};
+use crate::model::Pod;
+use crate::plan::events::EventType;
+use crate::status::conditions::PODS_FAILING;
+use crate::testing::{Builder, CacheExt, at, default_lws, demo, key, worker};
+
+fn waiting(list: &str, reason: &str) -> Builder<Pod> {
+    let state = json!({"waiting": {"reason": reason, "message": "why"}});
+    let status = json!({list: [{"name": "c", "restartCount": 0, "state": state}]});
+    worker("demo", 1, 2).status(status)
+}
+
+/// Returns `Kind Reason: note` for each warning of the status write.
+fn warnings(result: &Reconciled) -> Vec<String> {
+    let steps = result.status_plan.steps.iter();
+    steps
+        .flat_map(|step| &step.on_success)
+        .filter(|event| event.type_ == EventType::Warning)
+        .map(|event| {
+            let kind = event.regarding.target.kind.name();
+            format!("{kind} {}: {}", event.reason, event.note)
+        })
+        .collect()
+}
+
+fn condition(kind: &str, status: &str, since: i64) -> Value {
+    json!({"type": kind, "status": status, "reason": "Test", "message": "",
+        "lastTransitionTime": at(since)})
+}
+
+fn crash(revision: &str, second: i64) -> Value {
+    json!({"group": "1", "revision": revision, "pod": "demo-1-2", "node": "n", "container": "c",
+        "reason": "OOMKilled", "exitCode": 137, "time": at(second)})
+}
+
+/// Returns a set that has been unavailable since second 10. Its group 1 is not ready.
+fn unavailable(failures: &[Value]) -> LwsSnapshot {
+    let status = json!({"conditions": [condition("Available", "False", 10)]});
+    let mut snapshot = running(
+        demo().status(status).build(),
+        Replicas(2).partition(0),
+        "Nn",
+    );
+    for leader in &mut snapshot.leaders {
+        Arc::make_mut(leader).meta.creation_timestamp = Some(at(0));
+    }
+    snapshot.failures = serde_json::from_value(json!(failures)).unwrap();
+    snapshot
+}
+
+#[test]
+fn blocked_container_is_named_and_warned_of_once() {
+    for (list, reason, state) in [
+        ("containerStatuses", "ImagePullBackOff", "ImagePullError"),
+        ("containerStatuses", "InvalidImageName", "ImagePullError"),
+        ("initContainerStatuses", "ErrImagePull", "ImagePullError"),
+        ("initContainerStatuses", "CrashLoopBackOff", "CrashLoop"),
+        (
+            "containerStatuses",
+            "CreateContainerConfigError",
+            "ContainerError",
+        ),
+    ] {
+        let mut snapshot = unavailable(&[]);
+        snapshot.blocked_pod = Some(waiting(list, reason).shared());
+        let result = reconcile(&snapshot);
+        assert_eq!(result.status()["state"], state);
+        assert_eq!(
+            result.condition(PODS_FAILING),
+            Some(format!("True {state}"))
+        );
+        let note = format!("Container c of pod demo-1-2 is waiting ({reason}): why");
+        assert_eq!(
+            warnings(&result),
+            [format!("LeaderWorkerSet PodsFailing: {note}")]
+        );
+        store_status(&mut snapshot, &result);
+        assert_eq!(reconcile(&snapshot).status_plan.steps, []);
+
+        snapshot.blocked_pod = None;
+        let result = reconcile(&snapshot);
+        assert_eq!(result.condition(PODS_FAILING), None);
+        assert_eq!(result.status()["state"], "PartlyAvailable");
+    }
+}
+
+#[test]
+fn repeated_attempts_to_pull_an_image_cause_no_write() {
+    let mut snapshot = unavailable(&[]);
+    snapshot.blocked_pod = Some(waiting("containerStatuses", "ErrImagePull").shared());
+    let result = reconcile(&snapshot);
+    store_status(&mut snapshot, &result);
+    snapshot.blocked_pod = Some(waiting("containerStatuses", "ImagePullBackOff").shared());
+    assert_eq!(reconcile(&snapshot).status_plan.steps, []);
+}
+
+#[test]
+fn set_is_reconciled_whenever_the_cause_of_a_blocked_pod_changes() {
+    let pod = |reason| waiting("containerStatuses", reason).version(1);
+    let mut cache = Cache::default();
+    cache.put(default_lws());
+    cache.put(pod("PodInitializing"));
+    for (pod, is_triggered, is_blocked) in [
+        (pod("ContainerCreating"), false, false),
+        (pod("ErrImagePull"), true, true),
+        (pod("ErrImagePull").on_node("n"), false, true),
+        (pod("ImagePullBackOff"), true, true),
+        (pod("ImagePullBackOff").terminating(), true, false),
+    ] {
+        let triggers = cache.put(pod.clone());
+        assert_eq!(triggers.lws.contains(&key("demo")), is_triggered, "{pod:?}");
+        let snapshot = observe(&key("demo"), &cache).unwrap();
+        assert_eq!(snapshot.blocked_pod.is_some(), is_blocked, "{pod:?}");
+    }
+}
+
+#[test]
+fn crashes_are_a_loop_only_if_the_current_revision_repeats_them_without_recovering() {
+    let current = &key_of(&default_lws());
+    let twice = [crash(current, 20), crash(current, 30)];
+    for (failures, expected) in [
+        (twice.clone(), "CrashLoop"),
+        // The set was available between the two.
+        ([crash(current, 5), crash(current, 30)], "PartlyAvailable"),
+        // The user has replaced the template that crashed.
+        ([crash("old", 20), crash("old", 30)], "PartlyAvailable"),
+    ] {
+        let result = reconcile(&unavailable(&failures));
+        assert_eq!(result.status()["state"], expected, "{failures:?}");
+    }
+
+    // Group 0 has replaced the crashed group, and group 1 is unready for another reason.
+    let mut snapshot = unavailable(&twice);
+    let replacement = Arc::make_mut(&mut snapshot.leaders[0]);
+    replacement.meta.creation_timestamp = Some(at(31));
+    assert_eq!(reconcile(&snapshot).condition(PODS_FAILING), None);
+}
+
+#[test]
+fn each_failure_except_an_eviction_leaves_one_warning_on_the_set_and_its_parent() {
+    let eviction = json!({"pod": "demo-0", "reason": "EvictionByEvictionAPI", "time": at(21)});
+    let mut snapshot = unavailable(&[crash("r", 20), eviction]);
+    let child = demo().controlled_by("DisaggregatedSet", "pd", "pd-uid");
+    Arc::make_mut(&mut snapshot.lws).meta.controller_ref = child.build().meta.controller_ref;
+    let result = reconcile(&snapshot);
+    let note = "Pod demo-1-2 on node n failed (OOMKilled, container c, exit code 137)";
+    assert_eq!(
+        warnings(&result),
+        ["LeaderWorkerSet", "DisaggregatedSet"].map(|kind| format!("{kind} GroupFailed: {note}"))
+    );
+    store_status(&mut snapshot, &result);
+    snapshot.leaders.clear();
+    assert_eq!(warnings(&reconcile(&snapshot)), [""; 0]);
+}
+
+#[test]
+fn rollout_lasts_until_its_last_group_is_ready() {
+    for (update_ended, expected) in [(20, "RollingOut"), (5, "PartlyAvailable")] {
+        let mut snapshot = unavailable(&[]);
+        let ended = condition("UpdateInProgress", "False", update_ended);
+        let conditions = &mut Arc::make_mut(&mut snapshot.lws).status.conditions;
+        conditions.push(serde_json::from_value(ended).unwrap());
+        assert_eq!(reconcile(&snapshot).status()["state"], expected);
+    }
+}
