@@ -171,6 +171,9 @@ spec:
     - jsonPath: .status.roleSummary
       name: Roles
       type: string
+    - jsonPath: .status.state
+      name: Status
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -195,7 +198,8 @@ spec:
       openAPIV3Schema:
         description: A DisaggregatedSet runs the roles of one service, such as prefill
           and decode, as LeaderWorkerSets that are rolled out together. Fields marked
-          as an extension do not exist in upstream, the kubernetes-sigs/lws project.
+          as an alpha extension do not exist in upstream, the kubernetes-sigs/lws
+          project, and can change in a minor release of lws.
         properties:
           apiVersion:
             description: Group and version of the schema of this object.
@@ -213,13 +217,13 @@ spec:
                 - type: integer
                 - type: string
                 description: 'Number of slices (copies of all roles) that a rollout
-                  updates at a time (extension): a number, or a percentage of slices
-                  (rounded down, at least 1). Defaults to all slices.'
+                  updates at a time (alpha extension): a number, or a percentage of
+                  slices (rounded down, at least 1). Defaults to all slices.'
                 x-kubernetes-int-or-string: true
               minReadySeconds:
                 description: Seconds that all pods of a group must be ready before
-                  it counts as available (extension). A role's spec can override it.
-                  Defaults to 0.
+                  it counts as available (alpha extension). A role's spec can override
+                  it. Defaults to 0.
                 format: int32
                 maximum: 2147483647
                 minimum: 0
@@ -247,15 +251,15 @@ spec:
                 type: object
               progressDeadlineSeconds:
                 description: Seconds without progress after which a rollout is reported
-                  by the Stalled condition (extension). It is not rolled back. A role's
-                  spec can override it. Unlimited if unset.
+                  by the Stalled condition (alpha extension). It is not rolled back.
+                  A role's spec can override it. Unlimited if unset.
                 format: int32
                 maximum: 2147483647
                 minimum: 1
                 type: integer
               revisionHistoryLimit:
                 description: Number of unused revisions (earlier versions of the roles'
-                  templates) to keep for a rollback (extension). If roles override
+                  templates) to keep for a rollback (alpha extension). If roles override
                   it, the highest limit of any role applies. Defaults to 0.
                 format: int32
                 maximum: 2147483647
@@ -322,26 +326,27 @@ spec:
                       properties:
                         capacityPolicy:
                           description: Placement of groups on a cluster that is full
-                            or has faulty nodes (extension). A change applies without
-                            a rollout. An empty object enables the defaults of its
-                            fields.
+                            or has faulty nodes (alpha extension). A change applies
+                            without a rollout. An empty object enables the defaults
+                            of its fields.
                           properties:
                             avoidNodes:
                               description: Makes new pods prefer other nodes to one
-                                on which groups keep failing. Enabled by default.
-                                Set afterFailures to 0 to disable it.
+                                on which groups keep failing (alpha extension). Enabled
+                                by default. Set afterFailures to 0 to disable it.
                               properties:
                                 afterFailures:
                                   description: Number of failures that must begin
-                                    on a node within forSeconds. Defaults to 2. 0
-                                    disables avoidNodes.
+                                    on a node within forSeconds (alpha extension).
+                                    Defaults to 2. 0 disables avoidNodes.
                                   format: int32
                                   maximum: 10
                                   minimum: 0
                                   type: integer
                                 forSeconds:
                                   description: Seconds for which a failure counts
-                                    against its node. Defaults to 1800.
+                                    against its node (alpha extension). Defaults to
+                                    1800.
                                   format: int32
                                   maximum: 2147483647
                                   minimum: 1
@@ -349,10 +354,11 @@ spec:
                               type: object
                             schedulingDeadlineSeconds:
                               description: Seconds that a group may occupy nodes while
-                                one of its pods is unschedulable. It can then be recreated,
-                                so that another such group in the namespace gets the
-                                nodes. Set it above the time to provision a node.
-                                Defaults to 300. 0 disables it.
+                                one of its pods is unschedulable (alpha extension).
+                                It can then be recreated, so that another such group
+                                in the namespace gets the nodes. Set it above the
+                                time to provision a node. Defaults to 300. 0 disables
+                                it.
                               format: int32
                               maximum: 2147483647
                               minimum: 0
@@ -360,36 +366,37 @@ spec:
                           type: object
                         disruptionPolicy:
                           description: Limits how many groups evictions, such as those
-                            of a node drain, can disrupt at once (extension). The
-                            controller creates a PodDisruptionBudget for it. In a
-                            DisaggregatedSet, it counts the role's groups in all slices.
-                            An empty object allows one group at a time.
+                            of a node drain, can disrupt at once (alpha extension).
+                            The controller creates a PodDisruptionBudget for it. In
+                            a DisaggregatedSet, it counts the role's groups in all
+                            slices. An empty object allows one group at a time.
                           properties:
                             maxUnavailable:
                               anyOf:
                               - type: integer
                               - type: string
-                              description: 'Maximum unavailable groups after an eviction:
-                                a number, or a percentage of replicas (rounded up).
-                                Cannot be combined with minAvailable. Defaults to
-                                1 if neither is set. 100% allows every eviction. A
-                                slice that can leave its topology domain only as a
-                                whole counts as one.'
+                              description: 'Maximum unavailable groups after an eviction
+                                (alpha extension): a number, or a percentage of replicas
+                                (rounded up). Cannot be combined with minAvailable.
+                                Defaults to 1 if neither is set. 100% allows every
+                                eviction. A slice that can leave its topology domain
+                                only as a whole counts as one.'
                               x-kubernetes-int-or-string: true
                             minAvailable:
                               anyOf:
                               - type: integer
                               - type: string
-                              description: 'Minimum available groups after an eviction:
-                                a number, or a percentage of replicas (rounded up).
-                                Cannot be combined with maxUnavailable.'
+                              description: 'Minimum available groups after an eviction
+                                (alpha extension): a number, or a percentage of replicas
+                                (rounded up). Cannot be combined with maxUnavailable.'
                               x-kubernetes-int-or-string: true
                             waitForReplacementSeconds:
                               description: Maximum seconds for which the eviction
                                 of a ready group is refused while a spare group starts
-                                in its place. Set it above the time to provision nodes
-                                and load the model, and below the timeout of the drain.
-                                By default, a group is replaced only after its eviction.
+                                in its place (alpha extension). Set it above the time
+                                to provision nodes and load the model, and below the
+                                timeout of the drain. By default, a group is replaced
+                                only after its eviction.
                               format: int32
                               maximum: 2147483647
                               minimum: 1
@@ -397,44 +404,46 @@ spec:
                           type: object
                         failurePolicy:
                           description: Detection of failed groups and the response
-                            to them (extension). A change applies to running groups
-                            without a rollout. An empty object enables the defaults
-                            of its fields.
+                            to them (alpha extension). A change applies to running
+                            groups without a rollout. An empty object enables the
+                            defaults of its fields.
                           properties:
                             crashGracePeriodSeconds:
                               description: Termination grace period for all pods of
                                 a group that fails because a container restarted,
-                                if shorter than their own. Rollouts, scale-downs and
-                                evictions keep the full period. Defaults to 2. 0 disables
-                                it, so that the pods keep their own period.
+                                if shorter than their own (alpha extension). Rollouts,
+                                scale-downs and evictions keep the full period. Defaults
+                                to 2. 0 disables it, so that the pods keep their own
+                                period.
                               format: int32
                               maximum: 2147483647
                               minimum: 0
                               type: integer
                             nodeLost:
                               description: 'Response when a node that runs a pod of
-                                the group is lost: its Ready condition is not True.
-                                By default, the group is recreated after 30 seconds,
-                                if it can be replaced without that node.'
+                                the group is lost (alpha extension): its Ready condition
+                                is not True. By default, the group is recreated after
+                                30 seconds, if it can be replaced without that node.'
                               properties:
                                 afterSeconds:
                                   description: Seconds that a node may be not Ready
                                     or deleted before the groups with a pod on it
-                                    are recreated. This does not count toward maxGroupRestarts.
-                                    Defaults to 30, or to 0 with restartPolicy None.
-                                    0 disables it. If unset, a group that has not
-                                    failed stays while it cannot be replaced, as an
-                                    Ordinal one cannot without forceDeleteAfterSeconds.
+                                    are recreated (alpha extension). This does not
+                                    count toward maxGroupRestarts. Defaults to 30,
+                                    or to 0 with restartPolicy None. 0 disables it.
+                                    If unset, a group that has not failed stays while
+                                    it cannot be replaced, as an Ordinal one cannot
+                                    without forceDeleteAfterSeconds.
                                   format: int32
                                   maximum: 2147483647
                                   minimum: 0
                                   type: integer
                                 forceDeleteAfterSeconds:
-                                  description: Seconds after the end of its grace
+                                  description: 'Seconds after the end of its grace
                                     period at which a terminating pod is force-deleted
-                                    if its node is unreachable (Ready is Unknown).
-                                    Its containers may still be running. Disabled
-                                    if unset.
+                                    if its node is unreachable (alpha extension):
+                                    Ready is Unknown. The pod''s containers may still
+                                    be running. Disabled if unset.'
                                   format: int32
                                   maximum: 2147483647
                                   minimum: 0
@@ -442,21 +451,22 @@ spec:
                               type: object
                             rules:
                               description: 'Actions for container restarts and pod
-                                deletions. Each failure gets the action of the first
-                                matching rule, or else RecreateGroup. If several are
-                                observed together, the first of these actions applies:
-                                FailGroup, RecreateGroup, RecreateGroupAndIgnoreMaxRestarts,
+                                deletions (alpha extension). Each failure gets the
+                                action of the first matching rule, or else RecreateGroup.
+                                If several are observed together, the first of these
+                                actions applies: FailGroup, RecreateGroup, RecreateGroupAndIgnoreMaxRestarts,
                                 Ignore.'
                               items:
                                 description: An action for the failures that meet
                                   all requirements of the rule.
                                 properties:
                                   action:
-                                    description: Ignore leaves a container restart
-                                      to the kubelet. RecreateGroupAndIgnoreMaxRestarts
-                                      and RecreateGroup recreate the group, and only
-                                      the latter counts toward maxGroupRestarts. FailGroup
-                                      stops the group as if it had exceeded maxGroupRestarts.
+                                    description: Response to the failure (alpha extension).
+                                      Ignore leaves a container restart to the kubelet.
+                                      RecreateGroupAndIgnoreMaxRestarts and RecreateGroup
+                                      recreate the group, and only the latter counts
+                                      toward maxGroupRestarts. FailGroup stops the
+                                      group as if it had exceeded maxGroupRestarts.
                                     enum:
                                     - Ignore
                                     - RecreateGroupAndIgnoreMaxRestarts
@@ -465,7 +475,8 @@ spec:
                                     type: string
                                   containerNames:
                                     description: Containers or init containers that
-                                      the rule applies to. Defaults to all.
+                                      the rule applies to (alpha extension). Defaults
+                                      to all.
                                     items:
                                       maxLength: 63
                                       minLength: 1
@@ -475,17 +486,20 @@ spec:
                                     x-kubernetes-list-type: set
                                   onExitCodes:
                                     description: Exit codes of a restarted container
-                                      that the rule applies to. Defaults to all.
+                                      that the rule applies to (alpha extension).
+                                      Defaults to all.
                                     properties:
                                       operator:
-                                        description: In matches the listed exit codes.
-                                          NotIn matches all others except 0.
+                                        description: Relation between the exit code
+                                          and the values (alpha extension). In matches
+                                          the listed exit codes. NotIn matches all
+                                          others except 0.
                                         enum:
                                         - In
                                         - NotIn
                                         type: string
                                       values:
-                                        description: Exit codes.
+                                        description: Exit codes (alpha extension).
                                         items:
                                           format: int32
                                           maximum: 2147483647
@@ -501,14 +515,14 @@ spec:
                                     type: object
                                   onPodConditions:
                                     description: Applies the rule to a pod that has
-                                      at least one of these conditions. Cannot be
-                                      combined with containerNames or onExitCodes.
+                                      at least one of these conditions (alpha extension).
+                                      Cannot be combined with containerNames or onExitCodes.
                                     items:
                                       description: A pod condition to match.
                                       properties:
                                         status:
-                                          description: Status of the condition. Defaults
-                                            to True.
+                                          description: Status of the condition (alpha
+                                            extension). Defaults to True.
                                           enum:
                                           - "True"
                                           - "False"
@@ -516,7 +530,7 @@ spec:
                                           type: string
                                         type:
                                           description: Type of the condition, such
-                                            as DisruptionTarget.
+                                            as DisruptionTarget (alpha extension).
                                           maxLength: 316
                                           minLength: 1
                                           type: string
@@ -535,17 +549,18 @@ spec:
                             startupDeadlineSeconds:
                               description: Seconds that a group may take to become
                                 ready, counted from when all its pods are bound to
-                                nodes. The group is then recreated, in sequence with
-                                others that are late too. Unlimited if unset.
+                                nodes (alpha extension). The group is then recreated,
+                                in sequence with others that are late too. Unlimited
+                                if unset.
                               format: int32
                               maximum: 2147483647
                               minimum: 1
                               type: integer
                             unreadyDeadlineSeconds:
                               description: Seconds that a pod may be unready after
-                                its group was ready once. The group is then recreated,
-                                in sequence with others that are unready too. Defaults
-                                to 120. 0 disables it.
+                                its group was ready once (alpha extension). The group
+                                is then recreated, in sequence with others that are
+                                unready too. Defaults to 120. 0 disables it.
                               format: int32
                               maximum: 2147483647
                               minimum: 0
@@ -8746,8 +8761,8 @@ spec:
                           type: object
                         minReadySeconds:
                           description: Seconds that all pods of a group must be ready
-                            before it counts as available (extension). Defaults to
-                            0.
+                            before it counts as available (alpha extension). Defaults
+                            to 0.
                           format: int32
                           maximum: 2147483647
                           minimum: 0
@@ -8756,19 +8771,18 @@ spec:
                           description: DNS names of the pods.
                           properties:
                             subdomainPolicy:
+                              default: Shared
                               description: Shared creates one headless Service for
                                 all groups. UniquePerReplica creates one per group.
                               enum:
                               - Shared
                               - UniquePerReplica
                               type: string
-                          required:
-                          - subdomainPolicy
                           type: object
                         placementPolicy:
                           description: Gives each group or subgroup its own topology
-                            domain, such as a rack (newer than upstream v1.0.0). A
-                            change starts a rollout.
+                            domain, such as a rack (alpha, newer than upstream v1.0.0).
+                            A change starts a rollout.
                           properties:
                             subGroup:
                               description: Gives each subgroup its own topology domain.
@@ -8837,9 +8851,9 @@ spec:
                           type: string
                         progressDeadlineSeconds:
                           description: Seconds without progress after which a rollout
-                            is reported by the Stalled condition (extension). It is
-                            not rolled back, but replaces no further group until its
-                            new groups are available. Unlimited if unset.
+                            is reported by the Stalled condition (alpha extension).
+                            It is not rolled back, but replaces no further group until
+                            its new groups are available. Unlimited if unset.
                           format: int32
                           maximum: 2147483647
                           minimum: 1
@@ -8855,8 +8869,8 @@ spec:
                           type: integer
                         revisionHistoryLimit:
                           description: Number of unused revisions (earlier versions
-                            of leaderWorkerTemplate) to keep for a rollback (extension).
-                            Defaults to 0.
+                            of leaderWorkerTemplate) to keep for a rollback (alpha
+                            extension). Defaults to 0.
                           format: int32
                           maximum: 2147483647
                           minimum: 0
@@ -8906,8 +8920,6 @@ spec:
                               enum:
                               - RollingUpdate
                               type: string
-                          required:
-                          - type
                           type: object
                         scheduling:
                           description: 'Gang scheduling, which binds a set of pods
@@ -9312,8 +9324,8 @@ spec:
                     default: Deferred
                     description: Deferred (default) adds the groups of a raised replica
                       count at the pace of the rollout, as new groups become ready.
-                      Immediate adds them at once, with the new templates (newer than
-                      upstream v1.0.0).
+                      Immediate adds them at once, with the new templates (alpha,
+                      newer than upstream v1.0.0).
                     enum:
                     - Deferred
                     - Immediate
@@ -9322,7 +9334,7 @@ spec:
                     default: 2
                     description: Seconds for which replica changes of a role's sub-roles
                       are collected and then applied together, so that groups move
-                      between them without a restart (newer than upstream v1.0.0).
+                      between them without a restart (alpha, newer than upstream v1.0.0).
                       Applies to roles with several sub-roles of which at least one
                       is External, but not during a rollout or when a sub-role is
                       scaled up from 0. Defaults to 2; 0 disables the delay.
@@ -9359,7 +9371,7 @@ spec:
             properties:
               avoidedNodes:
                 description: Nodes that the new pods of all roles avoid because of
-                  capacityPolicy.avoidNodes (extension).
+                  capacityPolicy.avoidNodes (alpha extension).
                 items:
                   type: string
                 maxItems: 100
@@ -9368,8 +9380,8 @@ spec:
               conditions:
                 description: Conditions of type Available, Progressing, SubRolesAssigned,
                   MinimumReplicasAvailable (newer than upstream v1.0.0), Reconciling,
-                  Stalled, Paused, ReplicaFailure, DisruptionProtected, NodeLost and
-                  UnsupportedFields.
+                  Stalled, Paused, ReplicaFailure, DisruptionProtected, Moving, NodeLost,
+                  PodsFailing, RecreationDelayed and UnsupportedFields.
                 items:
                   properties:
                     lastTransitionTime:
@@ -9417,13 +9429,13 @@ spec:
                 x-kubernetes-list-type: map
               desiredReplicas:
                 default: 0
-                description: Desired number of groups of all roles (extension).
+                description: Desired number of groups of all roles (alpha extension).
                 format: int32
                 maximum: 2147483647
                 type: integer
               dryRunFailure:
                 description: Present while the dry run of the template in the spec
-                  fails (extension).
+                  fails (alpha extension).
                 properties:
                   firstErrorTime:
                     description: Time since which the dry run of a LeaderWorkerSet
@@ -9459,7 +9471,7 @@ spec:
                       type: string
                   type: object
                 description: Failures that count against a node, by the UID of the
-                  rejected pod or of the crashed group's leader (extension).
+                  rejected pod or of the crashed group's leader (alpha extension).
                 type: object
               observedGeneration:
                 default: 0
@@ -9468,7 +9480,7 @@ spec:
                 type: integer
               readyReplicas:
                 default: 0
-                description: Number of ready groups of all roles (extension).
+                description: Number of ready groups of all roles (alpha extension).
                 format: int32
                 maximum: 2147483647
                 type: integer
@@ -9583,11 +9595,11 @@ spec:
                 x-kubernetes-list-type: map
               roleSummary:
                 description: Ready and desired groups of each role for display, such
-                  as "prefill=2/2,decode=3/4" (extension).
+                  as "prefill=2/2,decode=3/4" (alpha extension).
                 type: string
               rolloutProgress:
                 description: Progress of the latest rollout, if progressDeadlineSeconds
-                  is set (extension).
+                  is set (alpha extension).
                 properties:
                   available:
                     description: Number of updated groups that were available, as
@@ -9623,16 +9635,21 @@ spec:
                     description: Opaque identifier of the rollout.
                     type: string
                 type: object
+              state:
+                description: Most urgent fact about the set as one word, such as Available,
+                  RollingOut or NotServing. It is for display, so automation should
+                  read the conditions (alpha extension).
+                type: string
               updatedReplicas:
                 default: 0
                 description: Number of groups of all roles that use the templates
-                  in the spec (extension).
+                  in the spec (alpha extension).
                 format: int32
                 maximum: 2147483647
                 type: integer
               waitingSlices:
                 description: Indexes of the slices (copies of all roles) that wait
-                  for others before their update begins (extension).
+                  for others before their update begins (alpha extension).
                 items:
                   format: int32
                   maximum: 2147483647
@@ -9678,6 +9695,9 @@ spec:
       jsonPath: .status.updatedReplicas
       name: Up-to-date
       type: integer
+    - jsonPath: .status.state
+      name: Status
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -9706,8 +9726,8 @@ spec:
       openAPIV3Schema:
         description: A LeaderWorkerSet runs groups of pods, each group with one leader
           and zero or more workers, and scales, updates and restarts each group as
-          a whole. Fields marked as an extension do not exist in upstream, the kubernetes-sigs/lws
-          project.
+          a whole. Fields marked as an alpha extension do not exist in upstream, the
+          kubernetes-sigs/lws project, and can change in a minor release of lws.
         properties:
           apiVersion:
             description: Group and version of the schema of this object.
@@ -9722,24 +9742,25 @@ spec:
             properties:
               capacityPolicy:
                 description: Placement of groups on a cluster that is full or has
-                  faulty nodes (extension). A change applies without a rollout. An
-                  empty object enables the defaults of its fields.
+                  faulty nodes (alpha extension). A change applies without a rollout.
+                  An empty object enables the defaults of its fields.
                 properties:
                   avoidNodes:
                     description: Makes new pods prefer other nodes to one on which
-                      groups keep failing. Enabled by default. Set afterFailures to
-                      0 to disable it.
+                      groups keep failing (alpha extension). Enabled by default. Set
+                      afterFailures to 0 to disable it.
                     properties:
                       afterFailures:
                         description: Number of failures that must begin on a node
-                          within forSeconds. Defaults to 2. 0 disables avoidNodes.
+                          within forSeconds (alpha extension). Defaults to 2. 0 disables
+                          avoidNodes.
                         format: int32
                         maximum: 10
                         minimum: 0
                         type: integer
                       forSeconds:
                         description: Seconds for which a failure counts against its
-                          node. Defaults to 1800.
+                          node (alpha extension). Defaults to 1800.
                         format: int32
                         maximum: 2147483647
                         minimum: 1
@@ -9747,9 +9768,10 @@ spec:
                     type: object
                   schedulingDeadlineSeconds:
                     description: Seconds that a group may occupy nodes while one of
-                      its pods is unschedulable. It can then be recreated, so that
-                      another such group in the namespace gets the nodes. Set it above
-                      the time to provision a node. Defaults to 300. 0 disables it.
+                      its pods is unschedulable (alpha extension). It can then be
+                      recreated, so that another such group in the namespace gets
+                      the nodes. Set it above the time to provision a node. Defaults
+                      to 300. 0 disables it.
                     format: int32
                     maximum: 2147483647
                     minimum: 0
@@ -9757,97 +9779,98 @@ spec:
                 type: object
               disruptionPolicy:
                 description: Limits how many groups evictions, such as those of a
-                  node drain, can disrupt at once (extension). The controller creates
-                  a PodDisruptionBudget for it. In a DisaggregatedSet, it counts the
-                  role's groups in all slices. An empty object allows one group at
-                  a time.
+                  node drain, can disrupt at once (alpha extension). The controller
+                  creates a PodDisruptionBudget for it. In a DisaggregatedSet, it
+                  counts the role's groups in all slices. An empty object allows one
+                  group at a time.
                 properties:
                   maxUnavailable:
                     anyOf:
                     - type: integer
                     - type: string
-                    description: 'Maximum unavailable groups after an eviction: a
-                      number, or a percentage of replicas (rounded up). Cannot be
-                      combined with minAvailable. Defaults to 1 if neither is set.
-                      100% allows every eviction. A slice that can leave its topology
-                      domain only as a whole counts as one.'
+                    description: 'Maximum unavailable groups after an eviction (alpha
+                      extension): a number, or a percentage of replicas (rounded up).
+                      Cannot be combined with minAvailable. Defaults to 1 if neither
+                      is set. 100% allows every eviction. A slice that can leave its
+                      topology domain only as a whole counts as one.'
                     x-kubernetes-int-or-string: true
                   minAvailable:
                     anyOf:
                     - type: integer
                     - type: string
-                    description: 'Minimum available groups after an eviction: a number,
-                      or a percentage of replicas (rounded up). Cannot be combined
-                      with maxUnavailable.'
+                    description: 'Minimum available groups after an eviction (alpha
+                      extension): a number, or a percentage of replicas (rounded up).
+                      Cannot be combined with maxUnavailable.'
                     x-kubernetes-int-or-string: true
                   waitForReplacementSeconds:
                     description: Maximum seconds for which the eviction of a ready
-                      group is refused while a spare group starts in its place. Set
-                      it above the time to provision nodes and load the model, and
-                      below the timeout of the drain. By default, a group is replaced
-                      only after its eviction.
+                      group is refused while a spare group starts in its place (alpha
+                      extension). Set it above the time to provision nodes and load
+                      the model, and below the timeout of the drain. By default, a
+                      group is replaced only after its eviction.
                     format: int32
                     maximum: 2147483647
                     minimum: 1
                     type: integer
                 type: object
               failurePolicy:
-                description: Detection of failed groups and the response to them (extension).
-                  A change applies to running groups without a rollout. An empty object
-                  enables the defaults of its fields.
+                description: Detection of failed groups and the response to them (alpha
+                  extension). A change applies to running groups without a rollout.
+                  An empty object enables the defaults of its fields.
                 properties:
                   crashGracePeriodSeconds:
                     description: Termination grace period for all pods of a group
                       that fails because a container restarted, if shorter than their
-                      own. Rollouts, scale-downs and evictions keep the full period.
-                      Defaults to 2. 0 disables it, so that the pods keep their own
-                      period.
+                      own (alpha extension). Rollouts, scale-downs and evictions keep
+                      the full period. Defaults to 2. 0 disables it, so that the pods
+                      keep their own period.
                     format: int32
                     maximum: 2147483647
                     minimum: 0
                     type: integer
                   nodeLost:
                     description: 'Response when a node that runs a pod of the group
-                      is lost: its Ready condition is not True. By default, the group
-                      is recreated after 30 seconds, if it can be replaced without
-                      that node.'
+                      is lost (alpha extension): its Ready condition is not True.
+                      By default, the group is recreated after 30 seconds, if it can
+                      be replaced without that node.'
                     properties:
                       afterSeconds:
                         description: Seconds that a node may be not Ready or deleted
-                          before the groups with a pod on it are recreated. This does
-                          not count toward maxGroupRestarts. Defaults to 30, or to
-                          0 with restartPolicy None. 0 disables it. If unset, a group
-                          that has not failed stays while it cannot be replaced, as
-                          an Ordinal one cannot without forceDeleteAfterSeconds.
+                          before the groups with a pod on it are recreated (alpha
+                          extension). This does not count toward maxGroupRestarts.
+                          Defaults to 30, or to 0 with restartPolicy None. 0 disables
+                          it. If unset, a group that has not failed stays while it
+                          cannot be replaced, as an Ordinal one cannot without forceDeleteAfterSeconds.
                         format: int32
                         maximum: 2147483647
                         minimum: 0
                         type: integer
                       forceDeleteAfterSeconds:
-                        description: Seconds after the end of its grace period at
+                        description: 'Seconds after the end of its grace period at
                           which a terminating pod is force-deleted if its node is
-                          unreachable (Ready is Unknown). Its containers may still
-                          be running. Disabled if unset.
+                          unreachable (alpha extension): Ready is Unknown. The pod''s
+                          containers may still be running. Disabled if unset.'
                         format: int32
                         maximum: 2147483647
                         minimum: 0
                         type: integer
                     type: object
                   rules:
-                    description: 'Actions for container restarts and pod deletions.
-                      Each failure gets the action of the first matching rule, or
-                      else RecreateGroup. If several are observed together, the first
-                      of these actions applies: FailGroup, RecreateGroup, RecreateGroupAndIgnoreMaxRestarts,
-                      Ignore.'
+                    description: 'Actions for container restarts and pod deletions
+                      (alpha extension). Each failure gets the action of the first
+                      matching rule, or else RecreateGroup. If several are observed
+                      together, the first of these actions applies: FailGroup, RecreateGroup,
+                      RecreateGroupAndIgnoreMaxRestarts, Ignore.'
                     items:
                       description: An action for the failures that meet all requirements
                         of the rule.
                       properties:
                         action:
-                          description: Ignore leaves a container restart to the kubelet.
-                            RecreateGroupAndIgnoreMaxRestarts and RecreateGroup recreate
-                            the group, and only the latter counts toward maxGroupRestarts.
-                            FailGroup stops the group as if it had exceeded maxGroupRestarts.
+                          description: Response to the failure (alpha extension).
+                            Ignore leaves a container restart to the kubelet. RecreateGroupAndIgnoreMaxRestarts
+                            and RecreateGroup recreate the group, and only the latter
+                            counts toward maxGroupRestarts. FailGroup stops the group
+                            as if it had exceeded maxGroupRestarts.
                           enum:
                           - Ignore
                           - RecreateGroupAndIgnoreMaxRestarts
@@ -9856,7 +9879,7 @@ spec:
                           type: string
                         containerNames:
                           description: Containers or init containers that the rule
-                            applies to. Defaults to all.
+                            applies to (alpha extension). Defaults to all.
                           items:
                             maxLength: 63
                             minLength: 1
@@ -9866,17 +9889,18 @@ spec:
                           x-kubernetes-list-type: set
                         onExitCodes:
                           description: Exit codes of a restarted container that the
-                            rule applies to. Defaults to all.
+                            rule applies to (alpha extension). Defaults to all.
                           properties:
                             operator:
-                              description: In matches the listed exit codes. NotIn
-                                matches all others except 0.
+                              description: Relation between the exit code and the
+                                values (alpha extension). In matches the listed exit
+                                codes. NotIn matches all others except 0.
                               enum:
                               - In
                               - NotIn
                               type: string
                             values:
-                              description: Exit codes.
+                              description: Exit codes (alpha extension).
                               items:
                                 format: int32
                                 maximum: 2147483647
@@ -9892,21 +9916,22 @@ spec:
                           type: object
                         onPodConditions:
                           description: Applies the rule to a pod that has at least
-                            one of these conditions. Cannot be combined with containerNames
-                            or onExitCodes.
+                            one of these conditions (alpha extension). Cannot be combined
+                            with containerNames or onExitCodes.
                           items:
                             description: A pod condition to match.
                             properties:
                               status:
-                                description: Status of the condition. Defaults to
-                                  True.
+                                description: Status of the condition (alpha extension).
+                                  Defaults to True.
                                 enum:
                                 - "True"
                                 - "False"
                                 - Unknown
                                 type: string
                               type:
-                                description: Type of the condition, such as DisruptionTarget.
+                                description: Type of the condition, such as DisruptionTarget
+                                  (alpha extension).
                                 maxLength: 316
                                 minLength: 1
                                 type: string
@@ -9924,17 +9949,18 @@ spec:
                     x-kubernetes-list-type: atomic
                   startupDeadlineSeconds:
                     description: Seconds that a group may take to become ready, counted
-                      from when all its pods are bound to nodes. The group is then
-                      recreated, in sequence with others that are late too. Unlimited
-                      if unset.
+                      from when all its pods are bound to nodes (alpha extension).
+                      The group is then recreated, in sequence with others that are
+                      late too. Unlimited if unset.
                     format: int32
                     maximum: 2147483647
                     minimum: 1
                     type: integer
                   unreadyDeadlineSeconds:
                     description: Seconds that a pod may be unready after its group
-                      was ready once. The group is then recreated, in sequence with
-                      others that are unready too. Defaults to 120. 0 disables it.
+                      was ready once (alpha extension). The group is then recreated,
+                      in sequence with others that are unready too. Defaults to 120.
+                      0 disables it.
                     format: int32
                     maximum: 2147483647
                     minimum: 0
@@ -18129,7 +18155,7 @@ spec:
                 type: object
               minReadySeconds:
                 description: Seconds that all pods of a group must be ready before
-                  it counts as available (extension). Defaults to 0.
+                  it counts as available (alpha extension). Defaults to 0.
                 format: int32
                 maximum: 2147483647
                 minimum: 0
@@ -18138,18 +18164,18 @@ spec:
                 description: DNS names of the pods.
                 properties:
                   subdomainPolicy:
+                    default: Shared
                     description: Shared creates one headless Service for all groups.
                       UniquePerReplica creates one per group.
                     enum:
                     - Shared
                     - UniquePerReplica
                     type: string
-                required:
-                - subdomainPolicy
                 type: object
               placementPolicy:
                 description: Gives each group or subgroup its own topology domain,
-                  such as a rack (newer than upstream v1.0.0). A change starts a rollout.
+                  such as a rack (alpha, newer than upstream v1.0.0). A change starts
+                  a rollout.
                 properties:
                   subGroup:
                     description: Gives each subgroup its own topology domain. Requires
@@ -18215,9 +18241,9 @@ spec:
                 type: string
               progressDeadlineSeconds:
                 description: Seconds without progress after which a rollout is reported
-                  by the Stalled condition (extension). It is not rolled back, but
-                  replaces no further group until its new groups are available. Unlimited
-                  if unset.
+                  by the Stalled condition (alpha extension). It is not rolled back,
+                  but replaces no further group until its new groups are available.
+                  Unlimited if unset.
                 format: int32
                 maximum: 2147483647
                 minimum: 1
@@ -18232,7 +18258,7 @@ spec:
                 type: integer
               revisionHistoryLimit:
                 description: Number of unused revisions (earlier versions of leaderWorkerTemplate)
-                  to keep for a rollback (extension). Defaults to 0.
+                  to keep for a rollback (alpha extension). Defaults to 0.
                 format: int32
                 maximum: 2147483647
                 minimum: 0
@@ -18279,8 +18305,6 @@ spec:
                     enum:
                     - RollingUpdate
                     type: string
-                required:
-                - type
                 type: object
               scheduling:
                 description: 'Gang scheduling, which binds a set of pods to nodes
@@ -18590,14 +18614,14 @@ spec:
               availableReplicas:
                 default: 0
                 description: Number of groups that have been ready for minReadySeconds
-                  (extension).
+                  (alpha extension).
                 format: int32
                 maximum: 2147483647
                 type: integer
               avoidedNodes:
                 description: Nodes that new pods avoid because of capacityPolicy.avoidNodes.
                   For a role of a DisaggregatedSet, they are in the status of that
-                  object (extension).
+                  object (alpha extension).
                 items:
                   type: string
                 maxItems: 100
@@ -18606,8 +18630,8 @@ spec:
               conditions:
                 description: Conditions of type Available, Progressing, UpdateInProgress,
                   Degraded, Reconciling, Stalled, Paused, ReplicaFailure, QuotaExceeded,
-                  DisruptionProtected, Moving, NodeLost, WorkloadSchedulingCreated
-                  and UnsupportedFields.
+                  DisruptionProtected, Moving, NodeLost, PodsFailing, RecreationDelayed,
+                  WorkloadSchedulingCreated and UnsupportedFields.
                 items:
                   properties:
                     lastTransitionTime:
@@ -18655,7 +18679,7 @@ spec:
                 x-kubernetes-list-type: map
               dryRunFailure:
                 description: Present while the dry run of the template in the spec
-                  fails (extension).
+                  fails (alpha extension).
                 properties:
                   firstErrorTime:
                     description: Time since which the dry run of a LeaderWorkerSet
@@ -18694,7 +18718,7 @@ spec:
                       type: string
                   type: object
                 description: Failures that count against a node, by the UID of the
-                  rejected pod or of the crashed group's leader (extension).
+                  rejected pod or of the crashed group's leader (alpha extension).
                 type: object
               observedGeneration:
                 default: 0
@@ -18709,7 +18733,7 @@ spec:
                 maximum: 2147483647
                 type: integer
               recentFailures:
-                description: Latest failures of groups, newest first (extension).
+                description: Latest failures of groups, newest first (alpha extension).
                 items:
                   description: A failure that caused a group to be recreated or exhausted.
                   properties:
@@ -18732,7 +18756,8 @@ spec:
                       maxLength: 1024
                       type: string
                     node:
-                      description: Node of the pod.
+                      description: Node of the pod. Absent if the leader stands in
+                        for an unknown pod of its group.
                       type: string
                     pod:
                       description: Name of the pod that failed.
@@ -18740,6 +18765,10 @@ spec:
                     reason:
                       description: CamelCase cause, such as OOMKilled, Deleted or
                         StartupDeadlineExceeded.
+                      type: string
+                    revision:
+                      description: Revision of the group, as in its template-revision-hash
+                        label.
                       type: string
                     time:
                       description: Time of the failure.
@@ -18756,7 +18785,7 @@ spec:
                 type: integer
               rolloutProgress:
                 description: Progress of the latest rollout, if progressDeadlineSeconds
-                  is set (extension).
+                  is set (alpha extension).
                 properties:
                   available:
                     description: Number of updated groups that were available, as
@@ -18792,10 +18821,15 @@ spec:
                     description: Opaque identifier of the rollout.
                     type: string
                 type: object
+              state:
+                description: Most urgent fact about the set as one word, such as Available,
+                  RollingOut or NotServing. It is for display, so automation should
+                  read the conditions (alpha extension).
+                type: string
               unreplacedGroups:
                 description: Keys of the terminating groups that get no replacement,
                   as after a scale-down, with groupIdentity Hash. No new leader waits
-                  for them (extension).
+                  for them (alpha extension).
                 items:
                   type: string
                 maxItems: 256
@@ -18811,7 +18845,7 @@ spec:
               workingRevisions:
                 description: Revisions that have or recently had an available group,
                   if capacityPolicy.avoidNodes is on. Only their failures count against
-                  a node (extension).
+                  a node (alpha extension).
                 items:
                   type: string
                 maxItems: 10
@@ -18819,7 +18853,7 @@ spec:
                 x-kubernetes-list-type: atomic
               yields:
                 description: Groups that gave up their nodes because of capacityPolicy.schedulingDeadlineSeconds
-                  (extension).
+                  (alpha extension).
                 properties:
                   avoidedDomains:
                     description: Topology domains that were too small for a group
@@ -19743,7 +19777,7 @@ spec:
         - --zap-log-level=2
         command:
         - /manager
-        image: localhost/lws:v0.4.0
+        image: localhost/lws:v0.5.0
         imagePullPolicy: IfNotPresent
         livenessProbe:
           httpGet:
