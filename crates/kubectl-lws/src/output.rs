@@ -1,6 +1,6 @@
 //! Prints reports as tables, JSON or YAML.
 
-use std::io::Write;
+use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
 
 use anstream::{AutoStream, ColorChoice};
@@ -8,11 +8,14 @@ use anstyle::AnsiColor;
 use anyhow::Result;
 use clap::ValueEnum;
 use serde::Serialize;
+use textwrap::WordSplitter;
 
 /// Length to which revision hashes and group keys (the hashes that identify groups) are shortened.
 pub const SHORT_KEY_LEN: usize = 8;
 /// The widest padded column, so that one huge cell does not inflate every other row.
 const MAX_COLUMN_WIDTH: usize = 256;
+/// The columns to which text is wrapped if stdout is no terminal.
+pub const DEFAULT_WIDTH: usize = 100;
 
 /// The value of `--output`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -98,6 +101,28 @@ impl Colors {
 /// this function, so that they cannot forge another line, or change what an administrator sees.
 pub fn one_line(text: &str) -> String {
     text.replace(is_unprintable, " ")
+}
+
+/// Returns the number of columns that text may fill.
+pub fn width() -> usize {
+    if std::io::stdout().is_terminal() {
+        textwrap::termwidth()
+    } else {
+        DEFAULT_WIDTH
+    }
+}
+
+/// Breaks `text` into lines of at most `width` columns. The first starts with `prefix`, and the
+/// others with `indent`, so that none can pass for another message.
+pub fn wrap(text: &str, prefix: &str, indent: &str, width: usize) -> Vec<String> {
+    let options = textwrap::Options::new(width)
+        .initial_indent(prefix)
+        .subsequent_indent(indent)
+        // The names of pods and nodes stay whole.
+        .word_splitter(WordSplitter::NoHyphenation);
+    let text = one_line(text);
+    let lines = textwrap::wrap(&text, options).into_iter();
+    lines.map(String::from).collect()
 }
 
 /// Returns whether `c` is a C0 or C1 control, or a Unicode line separator or bidirectional control.
@@ -300,6 +325,11 @@ pub fn is_broken_pipe(error: &anyhow::Error) -> bool {
 /// Returns the exit code 1 if the command failed, and 0 otherwise.
 pub fn exit_code(failed: bool) -> ExitCode {
     ExitCode::from(u8::from(failed))
+}
+
+/// Shortens a revision hash or a group key to [`SHORT_KEY_LEN`].
+pub fn shortened(key: &str) -> String {
+    key.chars().take(SHORT_KEY_LEN).collect()
 }
 
 /// Formats an age like kubectl: 12s, 5m, 3h, 2d.

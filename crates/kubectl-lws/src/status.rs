@@ -1,8 +1,9 @@
 //! `kubectl lws status`: shows a tree of groups and pods, and why they are not ready.
 //!
 //! [`fetch`] reads a [`snapshot`], [`report`] and [`roles`] build the tree, [`reasons`] explains
-//! what is not ready, and [`render`] formats the result.
+//! what is not ready, and [`render`] formats the result, with each of its [`causes`] once.
 
+mod causes;
 mod fetch;
 mod reasons;
 mod render;
@@ -14,18 +15,22 @@ mod snapshot;
 mod tests;
 
 use std::process::ExitCode;
+use std::slice::from_ref;
 
 use anyhow::Result;
 use futures::{StreamExt, stream};
 use kube::runtime::watcher;
+use lws_api::disaggregatedset::DisaggregatedSet;
+use lws_api::leaderworkerset::LeaderWorkerSet;
 
+use self::render::View;
 use crate::cluster::{Cluster, Connection, Kind};
 use crate::names::{NameArg, ObjectName, parse_selector, qualify};
 use crate::output::{self, Colors, Format};
 use crate::watch;
 
 const EXAMPLES: &str = "Examples:
-  kubectl lws status                List the LeaderWorkerSets in the namespace
+  kubectl lws status                List the sets of both kinds in the namespace
   kubectl lws status -A             List them in all namespaces
   kubectl lws status llm            Show groups and pods, and why they are not ready
   kubectl lws status llm -w         Show them again after every change
@@ -36,15 +41,15 @@ const EXAMPLES: &str = "Examples:
 #[derive(clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Arguments {
-    /// NAME, lws/NAME or dset/NAME. If omitted, lists all LeaderWorkerSets.
+    /// NAME, lws/NAME or dset/NAME. If omitted, lists all sets.
     name: Vec<NameArg>,
-    /// List the LeaderWorkerSets that have these labels, or whose DisaggregatedSet has them.
+    /// List the sets that have these labels, and the children of such DisaggregatedSets.
     #[arg(short = 'l', long, conflicts_with = "name", value_parser = parse_selector)]
     selector: Option<String>,
     /// Print the status again whenever it changes.
     #[arg(short, long)]
     watch: bool,
-    /// List LeaderWorkerSets in all namespaces.
+    /// List the sets in all namespaces.
     #[arg(short = 'A', long, conflicts_with = "name")]
     all_namespaces: bool,
     /// Output format.
@@ -77,7 +82,7 @@ pub async fn run(
     let mut last = read().await?;
     output::print(&last)?;
     if arguments.watch {
-        watch::on_change(changes(&cluster, &names, arguments), async || {
+        watch::on_change(changes(&cluster, &names, arguments).await?, async || {
             let next = read().await?;
             if next != last {
                 output::print(&format!("{separator}{next}"))?;
@@ -90,29 +95,40 @@ pub async fn run(
     Ok(ExitCode::SUCCESS)
 }
 
-fn changes(cluster: &Cluster, names: &[ObjectName], arguments: &Arguments) -> watch::Changes {
-    if names.is_empty() {
-        let api = fetch::lws_api(cluster, arguments.all_namespaces);
-        return watch::objects(api, watcher::Config::default(), "LeaderWorkerSets".into());
+async fn changes(
+    cluster: &Cluster,
+    names: &[ObjectName],
+    arguments: &Arguments,
+) -> Result<watch::Changes> {
+    let mut watches = Vec::new();
+    for name in names {
+        watches.push(watch::object_and_pods(cluster, name));
     }
-    stream::select_all(
-        names
-            .iter()
-            .map(|name| watch::object_and_pods(cluster, name)),
-    )
-    .boxed()
+    if names.is_empty() {
+        let (everywhere, all) = (arguments.all_namespaces, watcher::Config::default);
+        let api = fetch::set_api::<LeaderWorkerSet>(cluster, everywhere);
+        watches.push(watch::objects(api, all(), "LeaderWorkerSets".into()));
+        let parents = fetch::disaggregated_sets(cluster, everywhere, "").await?;
+        if parents.is_some() {
+            let api = fetch::set_api::<DisaggregatedSet>(cluster, everywhere);
+            watches.push(watch::objects(api, all(), "DisaggregatedSets".into()));
+        }
+    }
+    Ok(stream::select_all(watches).boxed())
 }
 
 async fn list(cluster: &Cluster, arguments: &Arguments, colors: Colors) -> Result<String> {
-    let sets = fetch::all(
-        cluster,
-        arguments.all_namespaces,
-        arguments.selector.as_deref(),
-    )
-    .await?;
-    let lines: Vec<_> = sets.iter().map(report::summary).collect();
+    let everywhere = arguments.all_namespaces;
+    let selector = arguments.selector.as_deref().unwrap_or_default();
+    let parents = fetch::disaggregated_sets(cluster, everywhere, selector).await?;
+    let parents = parents.unwrap_or_default();
+    let sets = fetch::leader_worker_sets(cluster, everywhere, selector, &parents).await?;
+    let mut lines: Vec<_> = parents.iter().map(report::ds_summary).collect();
+    lines.extend(sets.iter().map(report::summary));
+    // The name of a child starts with that of its DisaggregatedSet, so it follows its parent.
+    lines.sort_by(|a, b| (&a.namespace, &a.name).cmp(&(&b.namespace, &b.name)));
     output::format(&lines, arguments.output, || {
-        render::list(&lines, arguments.all_namespaces, colors)
+        render::list(&lines, everywhere, colors)
     })
 }
 
@@ -122,15 +138,19 @@ async fn describe(
     format: Format,
     colors: Colors,
 ) -> Result<String> {
-    let is_wide = format == Format::Wide;
+    let view = View {
+        is_wide: format == Format::Wide,
+        width: output::width(),
+        colors,
+    };
     match name.kind {
         Kind::LeaderWorkerSet => {
             let report = report::report(&fetch::lws(cluster, name).await?);
-            output::format(&report, format, || render::tree(&report, is_wide, colors))
+            output::format(&report, format, || render::trees(from_ref(&report), view))
         }
         Kind::DisaggregatedSet => {
             let roles = fetch::roles(cluster, name).await?;
-            output::format(&roles, format, || roles.render(is_wide, colors))
+            output::format(&roles, format, || roles.render(view))
         }
     }
 }

@@ -1,8 +1,10 @@
-//! Lets a test act as the kubelet: write pod statuses and delay pod termination.
+//! Lets a test act as the kubelet: write pod and node statuses, and delay pod termination.
 
 use anyhow::{Context, Result, bail};
 use jiff::Timestamp;
-use lws_testenv::BLOCK_DELETION;
+use k8s_openapi::api::core::v1::Node;
+use kube::api::{Api, Patch, PatchParams};
+use lws_testenv::{BLOCK_DELETION, MANUAL_STATUS};
 use serde_json::{Value, json};
 
 use super::TestContext;
@@ -70,6 +72,31 @@ impl TestContext {
         let pod = self.wait_for_binding(name).await?;
         self.patch_pod_status(&pod, json!({"conditions": conditions(&pod, "False")}))
             .await
+    }
+
+    /// Marks a pod as not ready, and keeps KWOK from marking it ready again.
+    pub async fn hang(&self, name: &str) -> Result<()> {
+        self.annotate(Kind::Pod, name, json!({MANUAL_STATUS: "true"}))
+            .await?;
+        self.make_unready(name).await
+    }
+
+    /// Sets the `status` of a node's Ready condition, which KWOK then leaves alone.
+    pub async fn set_node_ready(&self, name: &str, status: &str) -> Result<()> {
+        self.set_node_ready_with(name, json!({"status": status}))
+            .await
+    }
+
+    /// Like [`Self::set_node_ready`], with the fields of the condition in `ready`.
+    pub async fn set_node_ready_with(&self, name: &str, mut ready: Value) -> Result<()> {
+        let (nodes, params) = (Api::<Node>::all(self.client()), PatchParams::default());
+        let manual = json!({"metadata": {"annotations": {MANUAL_STATUS: "true"}}});
+        nodes.patch(name, &params, &Patch::Merge(manual)).await?;
+        ready["type"] = json!("Ready");
+        ready["lastTransitionTime"] = json!(now());
+        let patch = Patch::Strategic(json!({"status": {"conditions": [ready]}}));
+        nodes.patch_status(name, &params, &patch).await?;
+        Ok(())
     }
 
     /// Marks all existing pods of a group Running and Ready.

@@ -23,6 +23,14 @@ pub struct CommandOutput {
     pub stderr: String,
 }
 
+impl CommandOutput {
+    /// Returns whether the standard output contains `text`, wherever its lines are wrapped.
+    pub fn mentions(&self, text: &str) -> bool {
+        let words = self.stdout.split_whitespace().filter(|word| *word != "│");
+        words.collect::<Vec<_>>().join(" ").contains(text)
+    }
+}
+
 impl TestContext {
     /// Runs the plugin.
     pub async fn plugin(&self, arguments: &[&str]) -> Result<CommandOutput> {

@@ -180,7 +180,7 @@ async fn new_groups_wait_at_the_gate(ctx: &TestContext, shape: Shape) -> Result<
     let status = ctx
         .plugin(&["status", event.str_at("/regarding/name")])
         .await?;
-    ensure!(status.stdout.contains(text), "{status:?} lacks {text:?}");
+    ensure!(status.mentions(text), "{status:?} lacks {text:?}");
 
     ctx.add_gpu_nodes("large", 1, 100).await?;
     wait_for_only(ctx, NEW, 12).await

@@ -342,8 +342,8 @@ async fn closed_budget_is_reported_and_an_exhausted_group_blocks_no_drain() -> R
 
             // The report of a DisaggregatedSet has only its most serious reason.
             if shape != Shape::Disaggregated {
-                let status = ctx.plugin(&["status", &set.name()]).await?.stdout;
-                assert!(status.contains("refuses evictions"), "{status}");
+                let status = ctx.plugin(&["status", &set.name()]).await?;
+                assert!(status.mentions("refuses evictions"), "{status:?}");
             }
 
             let pods = format!("--pod-selector={}={group}", label::GROUP_KEY);

@@ -90,10 +90,7 @@ async fn check_autoscaler(ctx: &TestContext, identity: &str) -> Result<()> {
     ctx.wait_for_steady_state().await?;
     assert!(kept.is_subset(&uids(ctx, OLD)) && uids(ctx, NEW).is_empty());
     let status = ctx.plugin(&["status", "demo"]).await?;
-    assert!(
-        status.stdout.contains("replaces no further group"),
-        "{status:?}"
-    );
+    assert!(status.mentions("replaces no further group"), "{status:?}");
 
     let all = uids(ctx, OLD);
     rollout(ctx, "undo").await?;

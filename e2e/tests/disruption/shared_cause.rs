@@ -112,18 +112,6 @@ async fn stop_sidecar(ctx: &TestContext, pod: &Object, is_main_ready: bool) -> R
     Ok(())
 }
 
-/// Sets the Ready condition of a node, which KWOK then leaves alone.
-async fn set_node_ready(ctx: &TestContext, name: &str, ready: Value) -> Result<()> {
-    let (nodes, params) = (Api::<Node>::all(ctx.client()), PatchParams::default());
-    let manual = json!({"metadata": {"annotations": {MANUAL_STATUS: "true"}}});
-    nodes.patch(name, &params, &Patch::Merge(manual)).await?;
-    let status = json!({"status": {"conditions": [ready]}});
-    nodes
-        .patch_status(name, &params, &Patch::Strategic(status))
-        .await?;
-    Ok(())
-}
-
 #[tokio::test]
 async fn ignored_sidecar_costs_no_group_and_unready_groups_are_queued() -> Result<()> {
     const DEADLINE: u64 = 3;
@@ -184,13 +172,13 @@ async fn groups_stay_while_their_pool_is_cut_off_and_move_if_one_node_is_lost() 
         let old = start(ctx, shape, lws, 1).await?;
 
         for node in &pool {
-            set_node_ready(ctx, node, condition("Ready", "Unknown")).await?;
+            ctx.set_node_ready(node, "Unknown").await?;
         }
         wait_for_node_lost(ctx, "MostNodesLost").await?;
         ctx.wait_for_idle(Duration::from_secs(AFTER + 1)).await?;
         assert_eq!(live_pods(&ctx.state()), old);
         for node in &pool {
-            set_node_ready(ctx, node, condition("Ready", "True")).await?;
+            ctx.set_node_ready(node, "True").await?;
         }
         ctx.wait_for("the group serves again", |state| {
             state.serving_groups().len() == 1
@@ -200,7 +188,7 @@ async fn groups_stay_while_their_pool_is_cut_off_and_move_if_one_node_is_lost() 
 
         let worker = pods(ctx, |pod| !pod.is_leader()).remove(0);
         let node = worker.str_at("/spec/nodeName");
-        set_node_ready(ctx, node, condition("Ready", "Unknown")).await?;
+        ctx.set_node_ready(node, "Unknown").await?;
         wait_for_new_groups(ctx, &old, 1).await?;
         assert_no_restart_is_counted(ctx);
         anyhow::Ok(())
@@ -273,10 +261,11 @@ async fn crash_before_a_node_shutdown_reaches_the_worker_is_not_counted() -> Res
         let worker = pods(ctx, |pod| !pod.is_leader()).remove(0);
 
         // The kubelet reports this first, and `DisruptionTarget` once the containers have exited.
-        let mut shutting_down = condition("Ready", "False");
-        shutting_down["reason"] = json!("KubeletNotReady");
-        shutting_down["message"] = json!("node is shutting down");
-        set_node_ready(ctx, worker.str_at("/spec/nodeName"), shutting_down).await?;
+        let shutting_down = json!({
+            "status": "False", "reason": "KubeletNotReady", "message": "node is shutting down",
+        });
+        ctx.set_node_ready_with(worker.str_at("/spec/nodeName"), shutting_down)
+            .await?;
         wait_for_node_lost(ctx, "NodeLost").await?;
         ctx.restart_container(leader.name(), "c").await?;
         wait_for_new_groups(ctx, &old, 1).await?;

@@ -186,8 +186,8 @@ async fn forged_dry_run_and_denied_evictions_replace_no_group() -> Result<()> {
         wait_for_pdbs(ctx, &["mine"], 0).await?;
         ctx.wait_for_event("Warning", "DisruptionPolicyIgnored", "mine")
             .await?;
-        let status = ctx.plugin(&["status", "llm"]).await?.stdout;
-        assert!(status.contains("PodDisruptionBudget mine"), "{status}");
+        let status = ctx.plugin(&["status", "llm"]).await?;
+        assert!(status.mentions("PodDisruptionBudget mine"), "{status:?}");
         assert_eq!(ctx.evict("llm-0-1", json!({})).await?, 429);
         ctx.kubectl(&["delete", "pdb", "mine"]).await?;
         wait_for_pdbs(ctx, &["llm-groups"], 2).await?;

@@ -79,8 +79,8 @@ async fn crash_shortens_the_grace_period_and_eviction_is_not_counted_as_a_restar
                 reasons(&ctx.state(), name),
                 ["EvictionByEvictionAPI", "OOMKilled"]
             );
-            let status = ctx.plugin(&["status", name]).await?.stdout;
-            assert!(status.contains("exited with code 137"), "{status}");
+            let status = ctx.plugin(&["status", name]).await?;
+            assert!(status.mentions("exited with code 137"), "{status:?}");
         }
         let state = ctx.state();
         let mut versions = state.history().iter().map(|change| &change.object);
@@ -154,7 +154,7 @@ async fn startup_deadline_recreates_an_unready_group_but_not_an_unschedulable_on
         let row: Vec<_> = table.split_whitespace().collect();
         assert_eq!(row[..3], ["hung", "0", "1"]);
         assert_eq!(
-            row[5..],
+            row[6..],
             ["0", "3", "Ordinal", "nginx:1.27", "StartupDeadlineExceeded"]
         );
         Ok(())

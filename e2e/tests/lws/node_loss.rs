@@ -199,8 +199,8 @@ async fn returning_node_and_loss_of_all_nodes_delete_nothing() -> Result<()> {
         wait_for_reason(ctx, Some("NodeLost")).await?;
         ctx.wait_for_event("Warning", "NodeLost", "out-of-service")
             .await?;
-        let status = ctx.plugin(&["status", "ordinal-worker"]).await?.stdout;
-        assert!(status.contains("out-of-service"), "{status}");
+        let status = ctx.plugin(&["status", "ordinal-worker"]).await?;
+        assert!(status.mentions("out-of-service"), "{status:?}");
         set_heartbeats(ctx, LOST, true).await?;
         wait_for_endpoints(ctx, "leaders", 4).await?;
         wait_for_reason(ctx, None).await?;

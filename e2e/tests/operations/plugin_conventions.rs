@@ -302,7 +302,7 @@ async fn status_watch_prints_changes_until_the_object_is_deleted() -> Result<()>
         ctx.scale("demo", 2).await?;
         prints(&details, "2 of 2 groups ready").await?;
         ctx.delete(Kind::Lws, "demo").await?;
-        prints(&list, "No LeaderWorkerSets found").await?;
+        prints(&list, "No LeaderWorkerSets or DisaggregatedSets found").await?;
         wait_for("the watch stops", async || details.has_exited()).await
     })
     .await

@@ -14,7 +14,8 @@ use lws_core::controllers::disaggregatedset::revision::upstream_hash;
 use lws_core::model::state::compute_domain::{is_per_group, is_per_slice};
 use lws_core::model::{Ds, Meta, state};
 use lws_core::status::conditions::{
-    MOVING, NODE_LOST, QUOTA_EXCEEDED, RECONCILING, RECREATION_DELAYED, REPLICA_FAILURE, STALLED,
+    MOVING, NODE_LOST, PODS_FAILING, QUOTA_EXCEEDED, RECONCILING, RECREATION_DELAYED,
+    REPLICA_FAILURE, STALLED,
 };
 use serde_json::{Value, json};
 
@@ -24,12 +25,13 @@ use crate::cluster::Cluster;
 
 const AREA: &str = "switch back";
 /// The conditions that upstream never removes, and that tools such as Helm would wait for.
-const TRANSIENT_CONDITIONS: [&str; 7] = [
+const TRANSIENT_CONDITIONS: [&str; 8] = [
     RECONCILING,
     STALLED,
     REPLICA_FAILURE,
     QUOTA_EXCEEDED,
     NODE_LOST,
+    PODS_FAILING,
     RECREATION_DELAYED,
     MOVING,
 ];

@@ -4,8 +4,9 @@ use anyhow::{Context, Result};
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
 use k8s_openapi::api::core::v1::{Event, Node, Pod, Service};
-use kube::ResourceExt;
 use kube::api::{Api, ListParams};
+use kube::core::NamespaceResourceScope;
+use kube::{Resource, ResourceExt};
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::label;
@@ -15,7 +16,7 @@ use super::report::report;
 use super::roles::DsReport;
 use super::snapshot::Snapshot;
 use crate::cluster::{Cluster, Kind};
-use crate::names::{ObjectName, list_if_accessible};
+use crate::names::{ObjectName, is_inaccessible};
 use crate::objects;
 
 /// Reads a LeaderWorkerSet and its related objects.
@@ -48,8 +49,11 @@ pub async fn roles(cluster: &Cluster, name: &ObjectName) -> Result<DsReport> {
     Ok(DsReport::new(&found, &related.events, sets, now))
 }
 
-/// Returns the LeaderWorkerSet API for the selected namespace or for all namespaces.
-pub fn lws_api(cluster: &Cluster, all_namespaces: bool) -> Api<Lenient<LeaderWorkerSet>> {
+/// Returns the API of a kind for the selected namespace or for all namespaces.
+pub fn set_api<K>(cluster: &Cluster, all_namespaces: bool) -> Api<Lenient<K>>
+where
+    K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
+{
     if all_namespaces {
         Api::all(cluster.client.clone())
     } else {
@@ -57,33 +61,39 @@ pub fn lws_api(cluster: &Cluster, all_namespaces: bool) -> Api<Lenient<LeaderWor
     }
 }
 
-/// Lists the LeaderWorkerSets that match `selector`, or whose DisaggregatedSet does.
-pub async fn all(
+/// Lists the DisaggregatedSets that match `selector`. Returns `None` if their CRD is missing or
+/// the user may not list them.
+pub async fn disaggregated_sets(
     cluster: &Cluster,
     all_namespaces: bool,
-    selector: Option<&str>,
+    selector: &str,
+) -> Result<Option<Vec<DisaggregatedSet>>> {
+    let api = set_api(cluster, all_namespaces);
+    match objects::list(&api, &ListParams::default().labels(selector)).await {
+        Err(error) if is_inaccessible(&error) => Ok(None),
+        found => found.map(Some).context("cannot list DisaggregatedSets"),
+    }
+}
+
+/// Lists the LeaderWorkerSets that match `selector`, or are children of one of the `parents`.
+pub async fn leader_worker_sets(
+    cluster: &Cluster,
+    all_namespaces: bool,
+    selector: &str,
+    parents: &[DisaggregatedSet],
 ) -> Result<Vec<LeaderWorkerSet>> {
     let list = async |api, selector: &str| {
         let found = objects::list(&api, &ListParams::default().labels(selector)).await;
         found.context("cannot list LeaderWorkerSets")
     };
-    let mut sets = list(
-        lws_api(cluster, all_namespaces),
-        selector.unwrap_or_default(),
-    )
-    .await?;
-    let Some(selector) = selector else {
+    let mut sets: Vec<LeaderWorkerSet> = list(set_api(cluster, all_namespaces), selector).await?;
+    if selector.is_empty() {
         return Ok(sets);
-    };
-    let kind = Kind::DisaggregatedSet;
-    let parents = if all_namespaces {
-        Api::all_with(cluster.client.clone(), &kind.resource())
-    } else {
-        cluster.dynamic_api(kind)
-    };
-    for ds in list_if_accessible(&parents, kind, selector).await? {
+    }
+    for ds in parents {
         let api = Api::namespaced(cluster.client.clone(), &ds.namespace().unwrap_or_default());
-        sets.extend(list(api, &ObjectName::new(kind, &ds.name_any()).selector()).await?);
+        let name = ObjectName::new(Kind::DisaggregatedSet, &ds.name_any());
+        sets.extend(list(api, &name.selector()).await?);
     }
     sets.sort_by_key(|lws| (lws.namespace(), lws.name_any()));
     sets.dedup_by_key(|lws| lws.uid());

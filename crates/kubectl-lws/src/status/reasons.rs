@@ -25,9 +25,11 @@ use lws_core::plan::denial::{ApiDenial, WebhookFailure};
 use lws_core::plan::scheduling_gate::{DEFERRED, WAITING};
 use lws_core::resources::service::shared_selector;
 use lws_core::status::conditions::{
-    NODE_LOST, PROGRESSING, RECREATION_DELAYED, REPLICA_FAILURE, UNSCHEDULABLE, find_true,
+    NODE_LOST, PROGRESSING, RECREATION_DELAYED, REPLICA_FAILURE, SCHEDULER_REPORT, STALLED,
+    UNSCHEDULABLE, find_true,
 };
 use lws_core::status::progress::DEADLINE_EXCEEDED;
+use lws_core::status::template_check::TEMPLATE_REJECTED;
 
 use super::snapshot::{
     Snapshot, events_for, is_controlled_by, is_leader, is_ready, label_value, node_name, warnings,
@@ -35,6 +37,8 @@ use super::snapshot::{
 use crate::objects::last_observed;
 use crate::rollout::pause::describe_stop;
 
+/// The start of every reason for a pod that the scheduler has not placed.
+pub const NOT_SCHEDULED: &str = "not scheduled";
 /// Prefix of Kueue's scheduling gates.
 const KUEUE_GATES: &str = "kueue.x-k8s.io/";
 /// The condition that reports whether the gang scheduling objects exist.
@@ -51,6 +55,7 @@ pub fn lws(snapshot: &Snapshot) -> Vec<String> {
         reasons.push("the LeaderWorkerSet is being deleted".to_owned());
     }
     reasons.extend(kept_by_finalizer("LeaderWorkerSet", &snapshot.lws.metadata));
+    reasons.extend(rejected_template(snapshot));
     for kind in [NODE_LOST, RECREATION_DELAYED] {
         if let Some(condition) = find_true(snapshot.conditions(), kind) {
             reasons.push(condition.message.clone());
@@ -76,6 +81,7 @@ pub fn lws(snapshot: &Snapshot) -> Vec<String> {
             reasons.extend(create_failure(snapshot, meta))
         }
         Some(_) => {}
+        None if rejected_template(snapshot).is_some() => {}
         None => reasons.push(no_workload(snapshot)),
     }
     if let Some(condition) = snapshot
@@ -83,7 +89,7 @@ pub fn lws(snapshot: &Snapshot) -> Vec<String> {
         .iter()
         .find(|condition| condition.reason == DEADLINE_EXCEEDED)
     {
-        reasons.push(condition.message.clone());
+        reasons.push(without_scheduler_report(&condition.message));
     }
     let workload = workload.map(|(_, meta)| Meta::filtered(meta));
     reasons.extend(describe_stop(&snapshot.lws, workload.as_ref()).map(str::to_owned));
@@ -96,7 +102,7 @@ pub fn lws(snapshot: &Snapshot) -> Vec<String> {
     if let Some(condition) = find_true(snapshot.conditions(), PROGRESSING)
         && condition.reason == UNSCHEDULABLE
     {
-        reasons.push(condition.message.clone());
+        reasons.push(without_scheduler_report(&condition.message));
     }
     reasons.extend(yielding(snapshot));
     reasons.extend(service_conflict(snapshot));
@@ -111,6 +117,20 @@ pub fn lws(snapshot: &Snapshot) -> Vec<String> {
         snapshot.now,
     ));
     reasons
+}
+
+/// Returns the error for which the API server has rejected the dry run of the template.
+fn rejected_template(snapshot: &Snapshot) -> Option<String> {
+    let stalled = find_true(snapshot.conditions(), STALLED)?;
+    (stalled.reason == TEMPLATE_REJECTED).then(|| stalled.message.clone())
+}
+
+/// Shortens the message of a condition by the scheduler's own, which is shown with the pods.
+pub fn without_scheduler_report(message: &str) -> String {
+    match message.split_once(SCHEDULER_REPORT) {
+        Some((advice, _)) => advice.to_owned(),
+        None => message.to_owned(),
+    }
 }
 
 /// Explains which groups have yielded their nodes, or why none does for now.
@@ -255,10 +275,12 @@ pub fn group(snapshot: &Snapshot, index: &str, pods: &[&Pod], size: usize) -> Ve
     let meta = Meta::filtered(&leader.metadata);
     if state::is_exhausted(&meta) {
         let name = snapshot.lws.name_any();
-        return vec![format!(
-            "restart limit exhausted; pods are kept for inspection. To recreate the group, run: kubectl lws recover {name} {index} -n {}",
-            snapshot.lws.namespace().unwrap_or_default()
-        )];
+        let namespace = snapshot.lws.namespace().unwrap_or_default();
+        // The command has a line of its own, so that it can be copied.
+        return vec![
+            "restart limit exhausted; pods are kept for inspection".to_owned(),
+            format!("to recreate it: kubectl lws recover {name} {index} -n {namespace}"),
+        ];
     }
     if state::is_recreate_pending(&meta) {
         reasons.push("failed; will be recreated after the restart backoff".to_owned());
@@ -503,7 +525,7 @@ fn unscheduled(pod: &Pod, status: &PodStatus) -> Option<String> {
         && scheduled.reason.as_deref() != Some("SchedulingGated")
     {
         let message = scheduled.message.as_deref().unwrap_or_default();
-        return Some(format!("not scheduled: {message}"));
+        return Some(format!("{NOT_SCHEDULED}: {message}"));
     }
     if node_name(pod).is_some() || status.phase.as_deref() == Some("Failed") {
         return None;
@@ -524,7 +546,7 @@ fn unscheduled(pod: &Pod, status: &PodStatus) -> Option<String> {
         None => "it is running".to_owned(),
     };
     Some(format!(
-        "not scheduled: the scheduler {scheduler} has not considered the pod; check that {advice}"
+        "{NOT_SCHEDULED}: the scheduler {scheduler} has not considered the pod; check that {advice}"
     ))
 }
 

@@ -2,13 +2,43 @@
 
 use lws_api::failure::RecentFailure;
 
+use super::causes::Causes;
 use super::report::{Group, Member, Report, Summary};
-use crate::output::{Cell, Colors, SHORT_KEY_LEN, Style, Table, age, one_line};
+use crate::cluster::Kind;
+use crate::output::{Cell, Colors, Style, Table, age, shortened, wrap};
 
-/// Renders one row per LeaderWorkerSet.
+/// The options of the text output.
+#[derive(Clone, Copy, Debug)]
+pub struct View {
+    /// Whether to add columns, and to repeat a shared cause for each pod.
+    pub is_wide: bool,
+    /// The columns to which messages are wrapped.
+    pub width: usize,
+    pub colors: Colors,
+}
+
+impl View {
+    /// Renders `text` as wrapped lines, the first of which starts with `prefix`.
+    pub fn paragraph(self, style: Style, prefix: &str, text: &str) -> String {
+        let lines = wrap(text, prefix, "  ", self.width).into_iter();
+        lines
+            .map(|line| self.colors.paint(style, &line) + "\n")
+            .collect()
+    }
+
+    /// Returns the text for the `reason` of `subject`, unless its cause has been shown.
+    fn explain(self, causes: &mut Causes, subject: &str, reason: &str) -> Option<String> {
+        if self.is_wide {
+            return Some(reason.to_owned());
+        }
+        causes.take(subject, reason)
+    }
+}
+
+/// Renders one row per set.
 pub fn list(summaries: &[Summary], with_namespace: bool, colors: Colors) -> String {
     if summaries.is_empty() {
-        return "No LeaderWorkerSets found.\n".to_owned();
+        return "No LeaderWorkerSets or DisaggregatedSets found.\n".to_owned();
     }
     let mut heading = vec![
         "NAME",
@@ -16,23 +46,25 @@ pub fn list(summaries: &[Summary], with_namespace: bool, colors: Colors) -> Stri
         "DESIRED",
         "UP-TO-DATE",
         "IDENTITY",
-        "CONDITIONS",
+        "STATUS",
     ];
     if with_namespace {
         heading.insert(0, "NAMESPACE");
     }
     let mut table = Table::new(&heading);
     for summary in summaries {
+        let is_ds = summary.kind == Kind::DisaggregatedSet.to_string();
+        let prefix = if is_ds { "dset/" } else { "" };
         let mut row: Vec<Cell> = vec![
-            summary.name.as_str().into(),
+            format!("{prefix}{}", summary.name).into(),
             Cell::styled(
                 Style::for_readiness(summary.ready, summary.desired),
                 summary.ready.to_string(),
             ),
             summary.desired.to_string().into(),
             summary.updated.to_string().into(),
-            summary.identity.as_str().into(),
-            summary.conditions.join(",").into(),
+            summary.identity.as_deref().unwrap_or("-").into(),
+            summary.state.as_str().into(),
         ];
         if with_namespace {
             row.insert(0, summary.namespace.as_str().into());
@@ -42,15 +74,51 @@ pub fn list(summaries: &[Summary], with_namespace: bool, colors: Colors) -> Stri
     table.render(colors)
 }
 
-/// Renders the groups and pods of a LeaderWorkerSet.
-pub fn tree(report: &Report, wide: bool, colors: Colors) -> String {
+/// Renders the groups and pods of each LeaderWorkerSet, with an empty line between two of them.
+pub fn trees(reports: &[Report], view: View) -> String {
+    let mut causes = Causes::of(reports);
+    let trees = reports.iter().map(|it| tree(it, &mut causes, view));
+    trees.collect::<Vec<_>>().join("\n")
+}
+
+fn tree(report: &Report, causes: &mut Causes, view: View) -> String {
+    let mut text = view.paragraph(Style::Plain, "", &heading(report));
+    if let Some(moving) = &report.moving {
+        text.push_str(&view.paragraph(Style::Plain, "", moving));
+    }
+    for reason in &report.reasons {
+        if let Some(reason) = view.explain(causes, &report.summary.name, reason) {
+            text.push_str(&view.paragraph(Style::Error, "! ", &reason));
+        }
+    }
+    let mut columns = vec!["NAME", "READY", "STATUS", "REVISION", "RESTARTS", "NODE"];
+    if view.is_wide {
+        columns.push("AGE");
+    }
+    let mut table = Table::new(&columns);
+    let last = report.groups.len().saturating_sub(1);
+    for (position, group) in report.groups.iter().enumerate() {
+        rows(&mut table, group, position == last, causes, view);
+    }
+    text.push_str(&table.render(view.colors));
+    if let Some(omitted) = report.omitted_groups {
+        text.push_str(&format!("... and {omitted} more groups without pods\n"));
+    }
+    if !report.recent_failures.is_empty() {
+        text.push_str("\nRecent failures:\n");
+        text.push_str(&failures(&report.recent_failures, view).render(view.colors));
+    }
+    text
+}
+
+fn heading(report: &Report) -> String {
     let Summary {
         namespace,
         name,
+        state,
         desired,
         ready,
         updated,
-        conditions,
         ..
     } = &report.summary;
     let mut text = format!(
@@ -59,51 +127,15 @@ pub fn tree(report: &Report, wide: bool, colors: Colors) -> String {
     if let Some(available) = report.summary.available {
         text.push_str(&format!(", {available} available"));
     }
-    if !conditions.is_empty() {
-        text.push_str(&format!(" ({})", conditions.join(", ")));
-    }
+    text.push_str(&format!(" ({state})"));
     if let Some(partition) = report.partition.filter(|partition| *partition > 0) {
         text.push_str(&format!(", partition {partition}"));
-    }
-    let mut text = one_line(&text) + "\n";
-    if let Some(moving) = &report.moving {
-        text.push_str(&one_line(moving));
-        text.push('\n');
-    }
-    for reason in &report.reasons {
-        text.push_str(&colors.paint(Style::Error, &format!("! {reason}")));
-        text.push('\n');
-    }
-    let mut heading = vec!["NAME", "READY", "STATUS", "REVISION", "RESTARTS", "NODE"];
-    if wide {
-        heading.push("AGE");
-    }
-    let mut table = Table::new(&heading);
-    let last = report.groups.len().saturating_sub(1);
-    for (position, group) in report.groups.iter().enumerate() {
-        rows(&mut table, group, position == last, wide);
-    }
-    text.push_str(&table.render(colors));
-    if let Some(omitted) = report.omitted_groups {
-        text.push_str(&format!("... and {omitted} more groups without pods\n"));
-    }
-    if !report.recent_failures.is_empty() {
-        text.push_str("\nRecent failures:\n");
-        text.push_str(&failures(&report.recent_failures).render(colors));
     }
     text
 }
 
-fn failures(failures: &[RecentFailure]) -> Table {
-    let mut table = Table::new(&[
-        "TIME",
-        "POD",
-        "CONTAINER",
-        "NODE",
-        "REASON",
-        "EXIT",
-        "MESSAGE",
-    ]);
+fn failures(failures: &[RecentFailure], view: View) -> Table {
+    let mut table = Table::new(&["TIME", "POD", "CONTAINER", "NODE", "REASON", "EXIT"]);
     for failure in failures {
         let cells = [
             failure.time.as_ref().map(|time| time.0.to_string()),
@@ -112,10 +144,14 @@ fn failures(failures: &[RecentFailure]) -> Table {
             failure.node.clone(),
             Some(failure.reason.clone()),
             failure.exit_code.map(|code| code.to_string()),
-            failure.message.clone(),
         ];
         let cell = |text: Option<String>| text.as_deref().unwrap_or("-").into();
         table.row(cells.map(cell).into());
+        if let Some(message) = &failure.message {
+            for line in wrap(message, "  ", "  ", view.width) {
+                table.text(Style::Plain, line);
+            }
+        }
     }
     table
 }
@@ -130,10 +166,20 @@ fn tree_prefixes(is_last: bool) -> (&'static str, &'static str) {
 }
 
 /// Adds the rows of a group and its pods.
-fn rows(table: &mut Table, group: &Group, is_last: bool, wide: bool) {
+fn rows(table: &mut Table, group: &Group, is_last: bool, causes: &mut Causes, view: View) {
+    let mut explain = |table: &mut Table, indent: &str, subject: &str, reason: &str| {
+        let Some(text) = view.explain(causes, subject, reason) else {
+            return;
+        };
+        let (first, rest) = (format!("{indent}! "), format!("{indent}  "));
+        for line in wrap(&text, &first, &rest, view.width) {
+            table.text(Style::Error, line);
+        }
+    };
     let (branch, indent) = tree_prefixes(is_last);
+    let role = group.move_role.map(|role| format!(" ({role})"));
     table.row(vec![
-        format!("{branch} group {}", shortened(&group.index)).into(),
+        format!("{branch} {}{}", group.title(), role.unwrap_or_default()).into(),
         Cell::styled(
             Style::for_readiness(group.ready, group.size),
             format!("{}/{}", group.ready, group.size),
@@ -143,14 +189,14 @@ fn rows(table: &mut Table, group: &Group, is_last: bool, wide: bool) {
         restarts(group).into(),
     ]);
     for reason in &group.reasons {
-        table.text(Style::Error, format!("{indent}! {reason}"));
+        explain(table, indent, &group.title(), reason);
     }
     let last = group.pods.len().saturating_sub(1);
     for (position, member) in group.pods.iter().enumerate() {
         let (branch, below) = tree_prefixes(position == last);
-        table.row(pod(member, &format!("{indent}{branch} "), wide));
+        table.row(pod(member, &format!("{indent}{branch} "), view.is_wide));
         if let Some(reason) = &member.reason {
-            table.text(Style::Error, format!("{indent}{below}! {reason}"));
+            explain(table, &format!("{indent}{below}"), &member.name, reason);
         }
     }
 }
@@ -200,8 +246,4 @@ fn revision(key: &str, is_current: bool) -> String {
     } else {
         format!("{key} (old)")
     }
-}
-
-fn shortened(key: &str) -> String {
-    key.chars().take(SHORT_KEY_LEN).collect()
 }

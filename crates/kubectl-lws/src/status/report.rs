@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::Pod;
-use kube::ResourceExt;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use kube::{Resource, ResourceExt};
+use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::failure::RecentFailure;
 use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet};
 use lws_api::names::label;
@@ -15,18 +17,25 @@ use serde::Serialize;
 
 use super::reasons;
 use super::snapshot::{Snapshot, is_leader, is_ready, label_value, node_name};
+use crate::cluster::Kind;
+use crate::output::shortened;
 
 /// The maximum number of groups without pods that a report lists.
 const MAX_EMPTY_GROUPS: usize = 10;
 
-/// The group counts and conditions of a LeaderWorkerSet.
+/// The group counts and the state of a LeaderWorkerSet or DisaggregatedSet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Summary {
+    /// `LeaderWorkerSet` or `DisaggregatedSet`.
+    pub kind: String,
     pub namespace: String,
     pub name: String,
-    /// The value of `spec.groupIdentity`: `Ordinal` or `Hash`.
-    pub identity: String,
+    /// The value of `spec.groupIdentity`: `Ordinal` or `Hash`. A DisaggregatedSet has none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub identity: Option<String>,
+    /// See [`state_word`].
+    pub state: String,
     pub desired: i32,
     pub ready: i32,
     /// Groups that have been ready for `minReadySeconds`, if that is set.
@@ -83,6 +92,9 @@ pub struct Group {
     /// Remaining recreations under `maxGroupRestarts`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub budget_left: Option<i32>,
+    /// The part that the group plays in a move, if any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub move_role: Option<MoveRole>,
     /// Whether the group is exhausted by `maxGroupRestarts` or a `FailGroup` rule.
     pub is_exhausted: bool,
     /// Seconds until the group is recreated.
@@ -93,6 +105,23 @@ pub struct Group {
     pub reasons: Vec<String>,
     /// The pods in worker index order, starting with the leader.
     pub pods: Vec<Member>,
+}
+
+impl Group {
+    /// Returns the name under which the text shows the group.
+    pub fn title(&self) -> String {
+        format!("group {}", shortened(&self.index))
+    }
+}
+
+/// The part that a group plays in a move.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, strum::Display)]
+#[strum(serialize_all = "lowercase")]
+pub enum MoveRole {
+    /// An eviction of the group has been requested.
+    Leaving,
+    /// The group was added so that another one can leave.
+    Spare,
 }
 
 /// The status of a pod.
@@ -121,20 +150,47 @@ pub fn summary(object: &LeaderWorkerSet) -> Summary {
     } else {
         None
     };
-    let true_conditions = status
-        .conditions
-        .into_iter()
-        .filter(|condition| condition.status == "True");
     Summary {
+        kind: Kind::LeaderWorkerSet.to_string(),
         namespace: object.namespace().unwrap_or_default(),
         name: object.name_any(),
-        identity: format!("{:?}", object.spec.group_identity()),
+        identity: Some(format!("{:?}", object.spec.group_identity())),
+        state: state_word(&status.state),
         desired: object.spec.replicas(),
         ready: status.ready_replicas,
         available,
         updated: status.updated_replicas,
-        conditions: true_conditions.map(|condition| condition.type_).collect(),
+        conditions: true_conditions(&status.conditions),
     }
+}
+
+pub fn ds_summary(object: &DisaggregatedSet) -> Summary {
+    let status = object.status.clone().unwrap_or_default();
+    Summary {
+        kind: Kind::DisaggregatedSet.to_string(),
+        namespace: object.namespace().unwrap_or_default(),
+        name: object.name_any(),
+        identity: None,
+        state: state_word(&status.state),
+        desired: status.desired_replicas,
+        ready: status.ready_replicas,
+        available: None,
+        updated: status.updated_replicas,
+        conditions: true_conditions(&status.conditions),
+    }
+}
+
+/// Returns `status.state`, or `Unknown` if no manager of this version has written the status.
+fn state_word(stored: &str) -> String {
+    match stored {
+        "" => "Unknown".to_owned(),
+        word => word.to_owned(),
+    }
+}
+
+fn true_conditions(conditions: &[Condition]) -> Vec<String> {
+    let are_true = conditions.iter().filter(|it| it.status == "True");
+    are_true.map(|it| it.type_.clone()).collect()
 }
 
 /// Builds the tree of groups and pods.
@@ -149,9 +205,14 @@ pub fn report(snapshot: &Snapshot) -> Report {
         .unwrap_or_default();
     let counts = RestartCounts::read(&Meta::filtered(&snapshot.lws.metadata)).unwrap_or_default();
     let (pods, omitted) = pods_by_group(snapshot);
+    let spares = leader_workload.map_or(0, |meta| state::spare_replicas(&Meta::filtered(meta)));
+    let roles = move_roles(snapshot, spares);
     let groups = pods
         .into_iter()
-        .map(|((_, index), pods)| group(snapshot, &index, pods, revision, &counts))
+        .map(|((_, index), pods)| Group {
+            move_role: roles.get(index.as_str()).copied(),
+            ..group(snapshot, &index, pods, revision, &counts)
+        })
         .collect();
     Report {
         summary: summary(&snapshot.lws),
@@ -160,8 +221,10 @@ pub fn report(snapshot: &Snapshot) -> Report {
             let strategy = sts.spec.update_strategy.as_ref()?;
             strategy.rolling_update.as_ref()?.partition
         }),
-        moving: find_true(snapshot.conditions(), MOVING)
-            .map(|condition| format!("{}: {}", condition.reason, condition.message)),
+        moving: find_true(snapshot.conditions(), MOVING).map(|condition| {
+            let message = reasons::without_scheduler_report(&condition.message);
+            format!("{}: {message}", condition.reason)
+        }),
         reasons: reasons::lws(snapshot),
         groups,
         omitted_groups: if omitted > 0 { Some(omitted) } else { None },
@@ -170,6 +233,38 @@ pub fn report(snapshot: &Snapshot) -> Report {
             None => Vec::new(),
         },
     }
+}
+
+/// Returns the groups that take part in a move, by their `group-index` label. The leader workload
+/// asks for `spares` additional groups.
+fn move_roles(snapshot: &Snapshot, spares: u32) -> BTreeMap<&str, MoveRole> {
+    let mut roles = BTreeMap::new();
+    if find_true(snapshot.conditions(), MOVING).is_none() {
+        return roles;
+    }
+    let index = |pod| label_value(Pod::meta(pod), label::GROUP_INDEX);
+    let mut leaders: Vec<&Pod> = snapshot.pods.iter().filter(|pod| is_leader(pod)).collect();
+    let desired = usize::try_from(snapshot.lws.spec.replicas()).unwrap_or_default();
+    match snapshot.lws.spec.group_identity() {
+        GroupIdentity::Ordinal => {
+            leaders.retain(|leader| index(leader).parse().is_ok_and(|it: usize| it >= desired));
+        }
+        // A Hash spare is the youngest group, until it has taken the place of the evicted one.
+        GroupIdentity::Hash => {
+            leaders.retain(|leader| leader.metadata.deletion_timestamp.is_none());
+            leaders.sort_by_key(|leader| leader.creation_timestamp());
+            leaders.drain(..desired.min(leaders.len()));
+        }
+    }
+    for spare in leaders.iter().take(spares.try_into().unwrap_or_default()) {
+        roles.insert(index(spare), MoveRole::Spare);
+    }
+    for pod in &snapshot.pods {
+        if state::eviction_requested_at(&Meta::filtered(&pod.metadata)).is_some() {
+            roles.insert(index(pod), MoveRole::Leaving);
+        }
+    }
+    roles
 }
 
 /// Pods by their `group-index` label. The key starts with its numeric value to sort the groups.
@@ -242,6 +337,7 @@ fn group(
         budget_left: spec
             .max_group_restarts
             .map(|limit| limit.saturating_sub(restarts).max(0)),
+        move_role: None,
         is_exhausted: meta.as_ref().is_some_and(state::is_exhausted),
         backoff_seconds: leader.and_then(|leader| backoff(snapshot, leader, restarts)),
         // The reasons explain the displayed counts. `GroupView::is_ready_by_labels` is stricter: it

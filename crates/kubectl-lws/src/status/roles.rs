@@ -3,21 +3,25 @@
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Event;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use kube::ResourceExt;
 use lws_api::disaggregatedset::{DisaggregatedSet, ReplicaStatus};
-use lws_core::status::conditions::{REPLICA_FAILURE, STALLED, find_true};
+use lws_core::plan::events::GROUP_FAILED;
+use lws_core::status::conditions::{NODE_LOST, PODS_FAILING, REPLICA_FAILURE, STALLED, find_true};
 use serde::Serialize;
 
-use super::reasons::{avoided_nodes, ignored_disruption_policy, refused_eviction};
-use super::render;
-use super::report::Report;
+use super::reasons::{
+    avoided_nodes, ignored_disruption_policy, refused_eviction, without_scheduler_report,
+};
+use super::render::{self, View};
+use super::report::{Report, ds_summary};
 use super::snapshot::events_for;
-use crate::output::{Colors, Style, one_line};
+use crate::output::Style;
 use crate::rollout::pause::describe_wait;
 
 /// The reason of the event for an old revision that cannot be scaled down yet. It is the only
 /// Normal event that explains why a rollout is not progressing.
 const DRAIN_BLOCKED: &str = "RevisionDrainBlocked";
+/// The reasons of the events that repeat those of a child, whose own report has the cause.
+const REPEATED: [&str; 3] = [GROUP_FAILED, NODE_LOST, PODS_FAILING];
 
 /// A DisaggregatedSet with its LeaderWorkerSets.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -25,6 +29,8 @@ const DRAIN_BLOCKED: &str = "RevisionDrainBlocked";
 pub struct DsReport {
     pub namespace: String,
     pub name: String,
+    /// The most urgent fact about the set, as one word.
+    pub state: String,
     /// Types of the conditions that are true.
     pub conditions: Vec<String>,
     /// Group counts of each role and sub-role.
@@ -51,16 +57,12 @@ impl DsReport {
         now: Timestamp,
     ) -> Self {
         let status = object.status.clone().unwrap_or_default();
-        let conditions = status
-            .conditions
-            .iter()
-            .filter(|condition| condition.status == "True")
-            .map(|condition| condition.type_.clone())
-            .collect();
+        let summary = ds_summary(object);
         Self {
-            namespace: object.namespace().unwrap_or_default(),
-            name: object.name_any(),
-            conditions,
+            namespace: summary.namespace,
+            name: summary.name,
+            state: summary.state,
+            conditions: summary.conditions,
             roles: status.entries(),
             reason: reason(object, &status.conditions, events)
                 .or_else(|| refused_eviction(events, &object.metadata, now)),
@@ -71,7 +73,7 @@ impl DsReport {
     }
 
     /// Formats the report as human-readable text.
-    pub fn render(&self, wide: bool, colors: Colors) -> String {
+    pub fn render(&self, view: View) -> String {
         let roles: Vec<String> = self
             .roles
             .iter()
@@ -85,26 +87,23 @@ impl DsReport {
                 )
             })
             .collect();
-        let mut text = format!(
-            "DisaggregatedSet {}/{}: {}",
+        let mut heading = format!(
+            "DisaggregatedSet {}/{}: {} ({})",
             self.namespace,
             self.name,
-            roles.join(", ")
+            roles.join(", "),
+            self.state
         );
-        if !self.conditions.is_empty() {
-            text.push_str(&format!(" ({})", self.conditions.join(", ")));
-        }
         if let Some(wait) = &self.wait {
-            text.push_str(&format!("; {wait}"));
+            heading.push_str(&format!("; {wait}"));
         }
-        let mut text = one_line(&text) + "\n";
+        let mut text = view.paragraph(Style::Plain, "", &heading);
         for reason in self.reason.iter().chain(&self.avoided_nodes) {
-            text.push_str(&colors.paint(Style::Error, &format!("! {reason}")));
-            text.push('\n');
+            text.push_str(&view.paragraph(Style::Error, "! ", reason));
         }
-        for object in &self.sets {
+        if !self.sets.is_empty() {
             text.push('\n');
-            text.push_str(&render::tree(object, wide, colors));
+            text.push_str(&render::trees(&self.sets, view));
         }
         text
     }
@@ -114,11 +113,13 @@ impl DsReport {
 fn reason(object: &DisaggregatedSet, conditions: &[Condition], events: &[Event]) -> Option<String> {
     if let Some(failure) = find_true(conditions, STALLED).or(find_true(conditions, REPLICA_FAILURE))
     {
-        return Some(failure.message.clone());
+        return Some(without_scheduler_report(&failure.message));
     }
+    let mut events = events_for(events, &object.metadata);
+    events.retain(|event| !REPEATED.contains(&event.reason.as_deref().unwrap_or_default()));
     // Events outlive their cause, so only the latest counts, and only until the set is available.
     if find_true(conditions, "Available").is_none()
-        && let Some(event) = events_for(events, &object.metadata).pop()
+        && let Some(event) = events.pop()
         && explains_delay(event)
         && let Some(message) = &event.message
     {

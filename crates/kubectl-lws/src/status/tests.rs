@@ -4,14 +4,27 @@ use k8s_openapi::api::core::v1::{Event, Pod};
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::{GroupIdentity, StartupPolicy};
 use lws_api::names::{EXHAUSTED_FINALIZER, REPLACEMENT_GATE, annotation, label};
+use lws_core::status::conditions::SCHEDULER_REPORT;
 use serde_json::{Value, json};
 
-use super::render;
-use super::report::{Report, report, summary};
+use super::render::{self, View};
+use super::report::{Report, ds_summary, report, summary};
 use super::roles::DsReport;
 use super::snapshot::Snapshot;
 use crate::fixtures::{condition, from_json, merged};
-use crate::output::Colors;
+use crate::output::{Colors, DEFAULT_WIDTH};
+
+fn view(is_wide: bool) -> View {
+    View {
+        is_wide,
+        width: DEFAULT_WIDTH,
+        colors: Colors::default(),
+    }
+}
+
+fn tree(report: &Report, is_wide: bool) -> String {
+    render::trees(std::slice::from_ref(report), view(is_wide))
+}
 
 fn owner(kind: &str, name: &str) -> Value {
     json!([{"apiVersion": "v1", "kind": kind, "name": name, "uid": format!("{name}-uid"), "controller": true}])
@@ -47,7 +60,7 @@ fn healthy() -> Snapshot {
     let object = json!({
         "metadata": {"namespace": "demo", "name": "llm", "uid": "llm-uid"},
         "spec": {"replicas": 1, "leaderWorkerTemplate": {"size": 2, "workerTemplate": {"spec": {"containers": []}}}},
-        "status": {"replicas": 1, "readyReplicas": 1, "updatedReplicas": 1},
+        "status": {"replicas": 1, "readyReplicas": 1, "updatedReplicas": 1, "state": "Available"},
     });
     Snapshot {
         lws: from_json(object),
@@ -117,18 +130,134 @@ fn renders_a_healthy_lws() {
     let snapshot = healthy();
     let report = report(&snapshot);
     assert_eq!(reasons(&report), "");
-    let expected = "LeaderWorkerSet demo/llm: 1 of 1 groups ready, 1 up to date
+    let expected = "LeaderWorkerSet demo/llm: 1 of 1 groups ready, 1 up to date (Available)
 NAME            READY   STATUS    REVISION   RESTARTS   NODE
 └─ group 0      2/2     Ready     r1         0
    ├─ llm-0     yes     Running   r1         0          n1
    └─ llm-0-1   yes     Running   r1         0          n1
 ";
-    assert_eq!(render::tree(&report, false, Colors::default()), expected);
-    let listed = render::list(&[summary(&snapshot.lws)], true, Colors::default());
+    assert_eq!(tree(&report, false), expected);
+}
+
+#[test]
+fn lists_both_kinds_of_set_with_their_state() {
+    let status = json!({"desiredReplicas": 3, "readyReplicas": 2, "state": "NotServing"});
+    let ds = json!({"metadata": {"namespace": "demo", "name": "pd"}, "spec": {}, "status": status});
+    let sets = [summary(&healthy().lws), ds_summary(&from_json(ds))];
+    let expected = "NAMESPACE   NAME      READY   DESIRED   UP-TO-DATE   IDENTITY   STATUS
+demo        llm       1       1         1            Ordinal    Available
+demo        dset/pd   2       3         0            -          NotServing
+";
+    assert_eq!(render::list(&sets, true, Colors::default()), expected);
+}
+
+#[test]
+fn four_pending_groups_fit_the_width_and_have_each_cause_once() {
+    let scheduler = |nodes: usize| {
+        format!(
+            "0/{nodes} nodes are available: {nodes} Insufficient nvidia.com/gpu. no new claims to \
+             deallocate, preemption: 0/{nodes} nodes are available: {nodes} No preemption victims \
+             found for incoming pod"
+        )
+    };
+    let mut snapshot = healthy();
+    snapshot.pods.clear();
+    for group in 0..4 {
+        let pending = json!({"spec": {"nodeName": null}, "status": {"phase": "Pending", "conditions": [
+            {"type": "PodScheduled", "status": "False", "message": scheduler(9 + group)},
+        ]}});
+        let (index, name) = (group.to_string(), format!("llm-{group}"));
+        let pods = [
+            pod(&name, &index, "0", pending.clone()),
+            pod(&format!("{name}-1"), &index, "1", pending),
+        ];
+        snapshot.pods.extend(pods);
+    }
+    let advice = "4 group(s) cannot be scheduled. Add capacity";
+    let message = format!("{advice}{SCHEDULER_REPORT}llm-0: {}", scheduler(9));
+    let detail = json!({"reason": "GroupUnschedulable", "message": message});
+    let progressing = merged(condition("Progressing", "True"), detail);
+    snapshot.lws.status = from_json(json!({"conditions": [progressing]}));
+    let report = report(&snapshot);
+
+    let ds: DisaggregatedSet = from_json(json!({"metadata": {"name": "pd"}, "spec": {}}));
+    let roles = DsReport::new(&ds, &[], vec![report.clone(); 2], snapshot.now);
+    for (text, more) in [(tree(&report, false), 4), (roles.render(view(false)), 12)] {
+        let longest = text.lines().map(|line| line.chars().count()).max();
+        assert!(longest <= Some(DEFAULT_WIDTH), "{text}");
+        let words = text.replace('│', "");
+        let words = words.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert_eq!(words.matches("Insufficient").count(), 1, "{text}");
+        assert_eq!(words.matches(advice).count(), 1, "{text}");
+        assert!(words.find(advice) < words.find("Insufficient"), "{text}");
+        let others = format!("(also llm-0-1, llm-1, llm-1-1 and {more} more)");
+        assert!(words.contains(&others), "{text}");
+    }
+    assert_eq!(tree(&report, true).matches("Insufficient").count(), 8);
+}
+
+#[test]
+fn different_causes_are_all_shown() {
+    let exited = |code: i32| {
+        let status = json!({"name": "c", "state": {"terminated": {"exitCode": code}}});
+        json!({"status": {"conditions": [], "containerStatuses": [status]}})
+    };
+    let mut snapshot = healthy();
+    snapshot.pods = vec![leader(exited(1)), worker(exited(137))];
+    let text = tree(&report(&snapshot), false);
     assert!(
-        listed.contains("demo        llm    1       1         1            Ordinal"),
-        "{listed}"
+        text.contains("code 1 ") && text.contains("code 137 "),
+        "{text}"
     );
+}
+
+#[test]
+fn explains_a_rejected_template() {
+    let message = "Dry run of revision r2 failed: spec.containers[0].name: Invalid value";
+    let detail = json!({"reason": "TemplateRejected", "message": message});
+    let stalled = merged(condition("Stalled", "True"), detail);
+    let mut snapshot = healthy();
+    snapshot.lws.status = from_json(json!({"conditions": [stalled]}));
+    assert_eq!(report(&snapshot).reasons, [message]);
+    // The manager is not to blame for the missing workload.
+    snapshot.stateful_sets.clear();
+    assert_eq!(report(&snapshot).reasons, [message]);
+}
+
+#[test]
+fn marks_the_spare_and_the_leaving_group_of_a_move() {
+    let marked = json!({annotation::EVICTION_REQUESTED: "1970-01-01T00:00:50Z"});
+    let spares = json!({annotation::SPARE_REPLICAS: "1"});
+    let young = json!({"metadata": {"creationTimestamp": "1970-01-01T00:01:00Z"}});
+    for (identity, [old, other, spare]) in [
+        (GroupIdentity::Ordinal, ["0", "1", "2"]),
+        (GroupIdentity::Hash, ["b", "c", "a"]),
+    ] {
+        let mut snapshot = healthy();
+        snapshot.lws.spec.group_identity = Some(identity);
+        snapshot.lws.spec.replicas = Some(2);
+        snapshot.lws.status = from_json(json!({"conditions": [condition("Moving", "True")]}));
+        snapshot.stateful_sets[0].metadata.annotations = from_json(spares.clone());
+        snapshot.deployment = from_json(json!({"metadata": {"annotations": spares}}));
+        snapshot.pods = vec![
+            pod("spare", spare, "0", young.clone()),
+            pod(
+                "old",
+                old,
+                "0",
+                json!({"metadata": {"annotations": marked}}),
+            ),
+            pod("other", other, "0", json!({})),
+        ];
+        let text = tree(&report(&snapshot), false);
+        for title in [
+            format!("group {old} (leaving)"),
+            format!("group {other}  "),
+            format!("group {spare} (spare)"),
+        ] {
+            assert!(text.contains(&title), "{text}");
+        }
+    }
 }
 
 #[test]
@@ -392,9 +521,9 @@ fn shows_recent_failures_without_control_characters() {
     let failure =
         json!({"pod": "llm-0-1", "reason": "Completed", "exitCode": 0, "message": "a\n\u{1b}b"});
     snapshot.lws.status = from_json(json!({"recentFailures": [failure]}));
-    let text = render::tree(&report(&snapshot), false, Colors::default());
-    let row: Vec<_> = text.lines().last().unwrap().split_whitespace().collect();
-    assert_eq!(row.join(" "), "- llm-0-1 - - Completed 0 a b");
+    let text = tree(&report(&snapshot), false);
+    let end = "-      llm-0-1   -           -      Completed   0\n  a  b\n";
+    assert!(text.ends_with(end), "{text}");
 }
 
 #[test]
@@ -403,7 +532,7 @@ fn explains_that_an_unready_group_waits_in_a_queue() {
     let record = "llm-0-uid,2026-01-01T00:00:00Z,delayed";
     let delayed = json!({"metadata": {"annotations": {annotation::GROUP_UNREADY: record}}});
     snapshot.pods[0] = leader(merged(delayed, unready()));
-    let text = render::tree(&report(&snapshot), true, Colors::default());
+    let text = tree(&report(&snapshot), true);
     assert!(text.contains("waits in a queue"), "{text}");
 }
 
@@ -424,7 +553,7 @@ fn shows_restart_limit_and_backoff() {
         (group.restarts, group.budget_left, group.backoff_seconds),
         (1, Some(2), Some(100))
     );
-    let text = render::tree(&waiting, true, Colors::default());
+    let text = tree(&waiting, true);
     assert!(
         text.contains("BackOff 100s") && text.contains("1, 2 left") && text.contains("100s\n"),
         "{text}"
@@ -449,7 +578,7 @@ fn shows_old_revisions_and_missing_groups() {
         .collect();
     assert_eq!(indices, ["0", "1"]);
     assert!(!report.groups[0].is_updated && report.groups[1].leader.is_none());
-    assert!(render::tree(&report, false, Colors::default()).contains("r0 (old)"));
+    assert!(tree(&report, false).contains("r0 (old)"));
 }
 
 #[test]
@@ -457,7 +586,7 @@ fn explains_a_blocked_ds_rollout() {
     let object = |true_conditions: &str| -> DisaggregatedSet {
         from_json(json!({
             "metadata": {"namespace": "demo", "name": "llm", "uid": "llm-uid"}, "spec": {"roles": []},
-            "status": {"roleStatuses": [{"name": "decode", "desiredReplicas": 2, "readyReplicas": 1}], "conditions": [condition(true_conditions, "True")]},
+            "status": {"state": "RollingOut", "roleStatuses": [{"name": "decode", "desiredReplicas": 2, "readyReplicas": 1}], "conditions": [condition(true_conditions, "True")]},
         }))
     };
     let event = |reason: &str, time: &str| -> Event {
@@ -468,12 +597,13 @@ fn explains_a_blocked_ds_rollout() {
     };
     let started = event("RollingUpdateStarted", "2026-01-01T00:00:00.000000Z");
     let blocked = event("RevisionDrainBlocked", "2026-01-01T00:00:01.000000Z");
-    let events = [blocked.clone(), started.clone()];
+    let failed = event("GroupFailed", "2026-01-01T00:00:02.000000Z");
+    let events = [blocked, started, failed];
     let (sets, now) = (vec![report(&healthy())], Timestamp::UNIX_EPOCH);
     let roles = DsReport::new(&object("Progressing"), &events, sets, now);
-    let text = roles.render(false, Colors::default());
+    let text = roles.render(view(false));
     assert!(
-        text.starts_with("DisaggregatedSet demo/llm: decode 1 of 2 ready (Progressing)\n! RevisionDrainBlocked message\n\nLeaderWorkerSet demo/llm: "),
+        text.starts_with("DisaggregatedSet demo/llm: decode 1 of 2 ready (RollingOut)\n! RevisionDrainBlocked message\n\nLeaderWorkerSet demo/llm: "),
         "{text}"
     );
     for (true_conditions, events) in [("Available", &events[..]), ("Progressing", &events[1..])] {
@@ -523,7 +653,7 @@ fn explains_avoided_nodes_of_both_kinds_of_set() {
 
     let ds: DisaggregatedSet =
         from_json(json!({"metadata": {"name": "llm"}, "spec": {"roles": []}, "status": status}));
-    let text = DsReport::new(&ds, &[], Vec::new(), snapshot.now).render(false, Colors::default());
+    let text = DsReport::new(&ds, &[], Vec::new(), snapshot.now).render(view(false));
     assert!(text.contains(expected), "{text}");
 }
 
@@ -532,15 +662,15 @@ fn shows_a_move_in_both_kinds_of_set_but_not_as_a_problem() {
     let detail = json!({"reason": "WaitingForReplacement", "message": "group llm-0"});
     let moving = merged(condition("Moving", "True"), detail);
     let mut snapshot = healthy();
-    snapshot.lws.status = from_json(json!({"conditions": [moving]}));
+    snapshot.lws.status = from_json(json!({"conditions": [moving], "state": "Moving"}));
     let report = report(&snapshot);
     assert_eq!(reasons(&report), "");
 
     let ds: DisaggregatedSet =
         from_json(json!({"metadata": {"name": "llm"}, "spec": {"roles": []}}));
     for text in [
-        render::tree(&report, false, Colors::default()),
-        DsReport::new(&ds, &[], vec![report], snapshot.now).render(false, Colors::default()),
+        tree(&report, false),
+        DsReport::new(&ds, &[], vec![report], snapshot.now).render(view(false)),
     ] {
         let expected = "(Moving)\nWaitingForReplacement: group llm-0\n";
         assert!(text.contains(expected), "{text}");

@@ -1,0 +1,67 @@
+//! Finds the reasons that several sets, groups or pods share, so that the text gives each once.
+
+use std::collections::BTreeMap;
+
+use super::reasons::NOT_SCHEDULED;
+use super::report::Report;
+
+/// The number of further subjects that a shared reason names.
+const MAX_NAMED: usize = 3;
+
+/// The *subjects* of each cause that has not been printed yet: the names of the sets, groups or
+/// pods that it affects.
+pub struct Causes(BTreeMap<String, Vec<String>>);
+
+impl Causes {
+    /// Collects the reasons of `reports`.
+    pub fn of(reports: &[Report]) -> Self {
+        let mut causes: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        let mut add = |subject: &str, reason: &str| {
+            let subjects = causes.entry(cause(subject, reason)).or_default();
+            subjects.push(subject.to_owned());
+        };
+        for report in reports {
+            for reason in &report.reasons {
+                add(&report.summary.name, reason);
+            }
+            for group in &report.groups {
+                for reason in &group.reasons {
+                    add(&group.title(), reason);
+                }
+                for pod in &group.pods {
+                    if let Some(reason) = &pod.reason {
+                        add(&pod.name, reason);
+                    }
+                }
+            }
+        }
+        Self(causes)
+    }
+
+    /// Returns `reason` and its other subjects, or `None` if its cause was taken before.
+    pub fn take(&mut self, subject: &str, reason: &str) -> Option<String> {
+        let subjects = self.0.remove(&cause(subject, reason))?;
+        let others = subjects.get(1..).unwrap_or_default();
+        Some(match others.split_at_checked(MAX_NAMED) {
+            _ if others.is_empty() => reason.to_owned(),
+            Some((named, rest @ [_, ..])) => {
+                let named = named.join(", ");
+                format!("{reason} (also {named} and {} more)", rest.len())
+            }
+            _ => format!("{reason} (also {})", others.join(", ")),
+        })
+    }
+}
+
+/// Returns the part of a reason that does not depend on its subject.
+fn cause(subject: &str, reason: &str) -> String {
+    // The scheduler counts the nodes at the time of each attempt.
+    if reason.starts_with(NOT_SCHEDULED) {
+        return reason.replace(subject, "").replace(char::is_numeric, "");
+    }
+    // Kubernetes' own part of these messages names the pod, or changes with each attempt.
+    let details = [" pod=", " cannot be pulled", ": create Pod"];
+    let detail = details.iter().find_map(|start| reason.split_once(start));
+    let reason = detail.map_or(reason, |(summary, _)| summary);
+    reason.replace(subject, "")
+}
