@@ -58,9 +58,11 @@ mod operations {
     mod fake_nodes;
     mod helm_wait;
     mod least_privilege;
+    mod plain_kubectl;
     mod plugin;
     mod plugin_conventions;
     mod plugin_preview;
     mod plugin_validate;
+    mod readme;
     mod write_back;
 }
