@@ -112,8 +112,9 @@ async fn bad_image_takes_one_of_three_slices_and_undo_restarts_no_other() -> Res
             &["status", "llm"][..],
             &["rollout", "status", "llm", "--watch=false"],
         ] {
-            let text = ctx.plugin(command).await?.stdout;
-            assert!(text.contains("slices 1, 2 wait for their turn"), "{text}");
+            let output = ctx.plugin(command).await?;
+            let wait = "slices 1, 2 wait for their turn";
+            assert!(output.mentions(wait), "{output:?}");
         }
 
         // A waiting slice recovers and scales with the revision that it runs.
