@@ -72,7 +72,8 @@ fn of_ds(
     role: Option<&str>,
 ) -> Result<Vec<Pod>> {
     let mut members = Vec::new();
-    for lws in sets.iter().filter(|lws| is_child(ds, lws)) {
+    let is_child = |lws: &&LeaderWorkerSet| objects::is_controlled_by(&lws.metadata, &ds.metadata);
+    for lws in sets.iter().filter(is_child) {
         let is_labeled =
             |pod: &mut Pod| pod.labels().get(label::NAME) == lws.metadata.name.as_ref();
         let labeled: Vec<Pod> = pods.extract_if(.., is_labeled).collect();
@@ -89,12 +90,6 @@ fn of_ds(
         bail!("role {role:?} not found; choose from {names}");
     }
     Ok(members)
-}
-
-fn is_child(ds: &DisaggregatedSet, lws: &LeaderWorkerSet) -> bool {
-    lws.owner_references()
-        .iter()
-        .any(|owner| owner.controller == Some(true) && Some(&owner.uid) == ds.metadata.uid.as_ref())
 }
 
 fn has_role(pod: &Pod, role: &str) -> bool {

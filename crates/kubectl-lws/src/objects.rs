@@ -6,7 +6,7 @@ use std::fmt::Debug;
 use anyhow::{Result, bail};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Event, Pod};
-use kube::api::{Api, ListParams};
+use kube::api::{Api, ListParams, ObjectMeta};
 use kube::{Resource, ResourceExt};
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::label;
@@ -59,6 +59,20 @@ pub fn describe_errors<K: Resource>(kind: &str, decoded: &Lenient<K>) -> String 
         "{kind} {namespace}/{name} has undecodable fields: {}",
         decoded.errors
     )
+}
+
+/// Returns a label value, or an empty string.
+pub fn label_value<'a>(meta: &'a ObjectMeta, key: &str) -> &'a str {
+    meta.labels
+        .as_ref()
+        .and_then(|labels| labels.get(key))
+        .map_or("", String::as_str)
+}
+
+pub fn is_controlled_by(meta: &ObjectMeta, owner: &ObjectMeta) -> bool {
+    meta.owner_references.iter().flatten().any(|reference| {
+        reference.controller == Some(true) && Some(&reference.uid) == owner.uid.as_ref()
+    })
 }
 
 /// Filters pods that were listed by label down to those that belong to a group of `lws`.

@@ -75,8 +75,8 @@ pub async fn run(connection: &Connection, arguments: &Arguments) -> Result<ExitC
             .context("cannot annotate the leader pod")?;
         output::print_line(&format!(
             "group {} of {} is recovered",
-            label_value(leader, label::GROUP_INDEX),
-            label_value(leader, label::NAME)
+            objects::label_value(&leader.metadata, label::GROUP_INDEX),
+            objects::label_value(&leader.metadata, label::NAME)
         ))?;
     }
     Ok(ExitCode::SUCCESS)
@@ -116,10 +116,6 @@ pub fn select_leaders<'a>(leaders: &'a [Pod], group: Option<&str>) -> Result<Vec
 
 fn names(leaders: &[&Pod]) -> String {
     Vec::from_iter(leaders.iter().copied().map(Pod::name_any)).join(", ")
-}
-
-fn label_value<'a>(leader: &'a Pod, key: &str) -> &'a str {
-    leader.labels().get(key).map_or("", String::as_str)
 }
 
 /// Builds the patch. The UID makes it fail on a replacement pod with the same name.

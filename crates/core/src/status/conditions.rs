@@ -4,6 +4,7 @@
 //! unobserved or it has a true `Reconciling` or `Stalled` condition. By convention these
 //! conditions are present only while they are true.
 
+use std::borrow::Borrow;
 use std::sync::Arc;
 
 use jiff::Timestamp;
@@ -81,12 +82,17 @@ impl ConditionDetail {
 /// Returns the end of a message that names the first few unready groups by their `leaders`. It is
 /// empty if there is none.
 pub(crate) fn waiting_for(leaders: &[Arc<str>]) -> String {
-    match leaders.split_at_checked(3) {
-        _ if leaders.is_empty() => String::new(),
-        Some((named, rest @ [_, ..])) => {
-            format!("; not ready: {} and {} more", named.join(", "), rest.len())
-        }
-        _ => format!("; not ready: {}", leaders.join(", ")),
+    if leaders.is_empty() {
+        return String::new();
+    }
+    format!("; not ready: {}", name_first_few(leaders))
+}
+
+/// Lists up to three of `names`, and counts the rest: `a, b, c and 2 more`.
+pub fn name_first_few(names: &[impl Borrow<str>]) -> String {
+    match names.split_at_checked(3) {
+        Some((named, rest @ [_, ..])) => format!("{} and {} more", named.join(", "), rest.len()),
+        _ => names.join(", "),
     }
 }
 
@@ -97,9 +103,7 @@ pub fn find<'a>(conditions: &'a [Condition], kind: &str) -> Option<&'a Condition
 
 /// Returns the condition of type `kind` if it is true.
 pub fn find_true<'a>(conditions: &'a [Condition], kind: &str) -> Option<&'a Condition> {
-    conditions
-        .iter()
-        .find(|condition| condition.type_ == kind && condition.status == "True")
+    find(conditions, kind).filter(|condition| condition.status == "True")
 }
 
 /// Sets the condition of type `kind` to true, or removes it if `detail` is `None`.

@@ -2,11 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use lws_core::status::conditions::name_first_few;
+
 use super::reasons::NOT_SCHEDULED;
 use super::report::Report;
-
-/// The number of further subjects that a shared reason names.
-const MAX_NAMED: usize = 3;
 
 /// The *subjects* of each cause that has not been printed yet: the names of the sets, groups or
 /// pods that it affects.
@@ -41,14 +40,9 @@ impl Causes {
     /// Returns `reason` and its other subjects, or `None` if its cause was taken before.
     pub fn take(&mut self, subject: &str, reason: &str) -> Option<String> {
         let subjects = self.0.remove(&cause(subject, reason))?;
-        let others = subjects.get(1..).unwrap_or_default();
-        Some(match others.split_at_checked(MAX_NAMED) {
-            _ if others.is_empty() => reason.to_owned(),
-            Some((named, rest @ [_, ..])) => {
-                let named = named.join(", ");
-                format!("{reason} (also {named} and {} more)", rest.len())
-            }
-            _ => format!("{reason} (also {})", others.join(", ")),
+        Some(match subjects.as_slice() {
+            [] | [_] => reason.to_owned(),
+            [_, others @ ..] => format!("{reason} (also {})", name_first_few(others)),
         })
     }
 }

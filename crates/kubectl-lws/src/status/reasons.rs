@@ -31,10 +31,8 @@ use lws_core::status::conditions::{
 use lws_core::status::progress::DEADLINE_EXCEEDED;
 use lws_core::status::template_check::TEMPLATE_REJECTED;
 
-use super::snapshot::{
-    Snapshot, events_for, is_controlled_by, is_leader, is_ready, label_value, node_name, warnings,
-};
-use crate::objects::last_observed;
+use super::snapshot::{Snapshot, events_for, is_leader, is_ready, node_name, warnings};
+use crate::objects::{is_controlled_by, label_value, last_observed};
 use crate::rollout::pause::describe_stop;
 
 /// The start of every reason for a pod that the scheduler has not placed.

@@ -53,8 +53,10 @@ pub fn list(summaries: &[Summary], with_namespace: bool, colors: Colors) -> Stri
     }
     let mut table = Table::new(&heading);
     for summary in summaries {
-        let is_ds = summary.kind == Kind::DisaggregatedSet.to_string();
-        let prefix = if is_ds { "dset/" } else { "" };
+        let prefix = match summary.kind {
+            Kind::LeaderWorkerSet => "",
+            Kind::DisaggregatedSet => "dset/",
+        };
         let mut row: Vec<Cell> = vec![
             format!("{prefix}{}", summary.name).into(),
             Cell::styled(

@@ -16,8 +16,9 @@ use lws_core::status::conditions::{MOVING, find_true};
 use serde::Serialize;
 
 use super::reasons;
-use super::snapshot::{Snapshot, is_leader, is_ready, label_value, node_name};
+use super::snapshot::{Snapshot, is_leader, is_ready, node_name};
 use crate::cluster::Kind;
+use crate::objects::label_value;
 use crate::output::shortened;
 
 /// The maximum number of groups without pods that a report lists.
@@ -27,8 +28,7 @@ const MAX_EMPTY_GROUPS: usize = 10;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Summary {
-    /// `LeaderWorkerSet` or `DisaggregatedSet`.
-    pub kind: String,
+    pub kind: Kind,
     pub namespace: String,
     pub name: String,
     /// The value of `spec.groupIdentity`: `Ordinal` or `Hash`. A DisaggregatedSet has none.
@@ -151,7 +151,7 @@ pub fn summary(object: &LeaderWorkerSet) -> Summary {
         None
     };
     Summary {
-        kind: Kind::LeaderWorkerSet.to_string(),
+        kind: Kind::LeaderWorkerSet,
         namespace: object.namespace().unwrap_or_default(),
         name: object.name_any(),
         identity: Some(format!("{:?}", object.spec.group_identity())),
@@ -167,7 +167,7 @@ pub fn summary(object: &LeaderWorkerSet) -> Summary {
 pub fn ds_summary(object: &DisaggregatedSet) -> Summary {
     let status = object.status.clone().unwrap_or_default();
     Summary {
-        kind: Kind::DisaggregatedSet.to_string(),
+        kind: Kind::DisaggregatedSet,
         namespace: object.namespace().unwrap_or_default(),
         name: object.name_any(),
         identity: None,

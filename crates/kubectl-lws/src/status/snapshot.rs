@@ -10,7 +10,7 @@ use kube::ResourceExt;
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::label;
 
-use crate::objects::last_observed;
+use crate::objects::{is_controlled_by, label_value, last_observed};
 
 /// The objects that a report is built from.
 #[derive(Clone, Debug)]
@@ -56,20 +56,6 @@ impl Snapshot {
             .iter()
             .find(|object| object.metadata.name.as_deref() == Some(name))
     }
-}
-
-/// Returns a label value, or an empty string.
-pub fn label_value<'a>(meta: &'a ObjectMeta, key: &str) -> &'a str {
-    meta.labels
-        .as_ref()
-        .and_then(|labels| labels.get(key))
-        .map_or("", String::as_str)
-}
-
-pub fn is_controlled_by(meta: &ObjectMeta, owner: &ObjectMeta) -> bool {
-    meta.owner_references.iter().flatten().any(|reference| {
-        reference.controller == Some(true) && Some(&reference.uid) == owner.uid.as_ref()
-    })
 }
 
 pub fn node_name(pod: &Pod) -> Option<&str> {
