@@ -128,6 +128,12 @@ impl NamespaceState {
         groups.into_values().filter(is_whole).collect()
     }
 
+    /// Returns the UIDs of the pods of all [serving groups](Self::serving_groups).
+    pub fn serving_uids(&self) -> BTreeSet<String> {
+        let pods = self.serving_groups().into_iter().flatten();
+        pods.map(|pod| pod.uid().to_owned()).collect()
+    }
+
     /// Returns the lowest number of groups all of whose pods were ready, from the history position
     /// `since`. Only the pods that `selects` accepts are counted.
     pub fn fewest_whole_groups(&self, since: usize, selects: impl Fn(&Object) -> bool) -> usize {

@@ -64,11 +64,6 @@ pub async fn add_batch_pod(ctx: &TestContext, name: &str) -> Result<()> {
     .await
 }
 
-pub fn serving_uids(state: &NamespaceState) -> BTreeSet<String> {
-    let pods = state.serving_groups().into_iter().flatten();
-    pods.map(|pod| pod.uid().to_owned()).collect()
-}
-
 /// Returns the leader and a worker of the first serving group.
 pub fn first_group(ctx: &TestContext) -> Result<(Object, Object)> {
     let state = ctx.state();
@@ -84,7 +79,7 @@ pub fn first_group(ctx: &TestContext) -> Result<(Object, Object)> {
 pub async fn wait_for_recovery(ctx: &TestContext, member: &Object, groups: usize) -> Result<()> {
     let description = format!("{} is replaced and {groups} groups serve", member.name());
     ctx.wait_for(&description, |state| {
-        state.serving_groups().len() == groups && !serving_uids(state).contains(member.uid())
+        state.serving_groups().len() == groups && !state.serving_uids().contains(member.uid())
     })
     .await
 }

@@ -18,7 +18,7 @@ use lws_e2e::{
 };
 use serde_json::json;
 
-use super::fixtures::{TIMEOUT, serving_uids, wait_for_unschedulable, with_rack_affinity};
+use super::fixtures::{TIMEOUT, wait_for_unschedulable, with_rack_affinity};
 
 const DEADLINE: Duration = Duration::from_secs(3);
 
@@ -72,10 +72,10 @@ async fn groups_that_fit_serve(ctx: &TestContext, shape: Shape) -> Result<()> {
 
 async fn other_groups_serve_once_nodes_are_added(ctx: &TestContext, shape: Shape) -> Result<()> {
     groups_that_fit_serve(ctx, shape).await?;
-    let first = serving_uids(&ctx.state());
+    let first = ctx.state().serving_uids();
     ctx.add_gpu_nodes("b", 6, 1).await?;
     wait_for_serving(ctx, 4).await?;
-    assert!(serving_uids(&ctx.state()).is_superset(&first));
+    assert!(ctx.state().serving_uids().is_superset(&first));
     Ok(())
 }
 

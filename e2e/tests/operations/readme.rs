@@ -3,11 +3,10 @@
 //! The tests shorten its times and move its pods to their own nodes, each of which fits one pod.
 //! Fixtures and terms are defined in [`lws_e2e`].
 
-use std::collections::BTreeSet;
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
-use lws_e2e::{GPU, Kind, NamespaceState, Object, TestContext, on_shared_cluster};
+use lws_e2e::{GPU, Kind, Object, TestContext, on_shared_cluster};
 use lws_testenv::{MANUAL_STATUS, START_AFTER, workspace_root};
 use serde_json::{Value, json};
 
@@ -84,15 +83,10 @@ async fn wait_for_state(ctx: &TestContext, expected: &str) -> Result<()> {
     .await
 }
 
-fn serving_uids(state: &NamespaceState) -> BTreeSet<&str> {
-    let pods = state.serving_groups().into_iter().flatten();
-    pods.map(Object::uid).collect()
-}
-
 /// Waits until the set is available without the group of `member`.
 async fn wait_for_replacement(ctx: &TestContext, member: &Object) -> Result<()> {
     ctx.wait_for("another group serves", |state| {
-        let serving = serving_uids(state);
+        let serving = state.serving_uids();
         state.is_available("llm") && serving.len() == SIZE && !serving.contains(member.uid())
     })
     .await

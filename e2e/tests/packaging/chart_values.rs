@@ -1,4 +1,4 @@
-//! Which values the Helm chart accepts and rejects, and that its README lists them.
+//! The Helm chart accepts the values that its README lists, and rejects all others.
 
 use std::collections::BTreeSet;
 use std::fs;
