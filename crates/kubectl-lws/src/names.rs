@@ -4,9 +4,8 @@ use std::fmt;
 use std::str::FromStr;
 
 use anyhow::{Context, Result, bail, ensure};
-use kube::api::{Api, DynamicObject, ListParams};
+use kube::api::ListParams;
 use kube::{Resource, ResourceExt};
-use lws_core::model::decode::Lenient;
 
 use crate::cluster::{Cluster, Kind};
 use crate::output;
@@ -116,7 +115,7 @@ impl NameArg {
 }
 
 /// Returns whether a kind is forbidden to the user or not installed.
-pub fn is_inaccessible(error: &kube::Error) -> bool {
+fn is_inaccessible(error: &kube::Error) -> bool {
     matches!(error, kube::Error::Api(status) if matches!(status.code, 403 | 404))
 }
 
@@ -191,7 +190,11 @@ impl Selection {
 async fn select(cluster: &Cluster, kinds: &[Kind], selector: &str) -> Result<Vec<ObjectName>> {
     let mut names = Vec::new();
     for &kind in kinds {
-        let objects = list_if_accessible(&cluster.dynamic_api(kind), kind, selector).await?;
+        let params = ListParams::default().labels(selector);
+        let listed = cluster.dynamic_api(kind).list(&params).await;
+        let Some(objects) = if_accessible(kind, listed)? else {
+            continue;
+        };
         let standalone = objects.iter().filter(|object| parent(*object).is_none());
         names.extend(standalone.map(|object| ObjectName::new(kind, &object.name_any())));
     }
@@ -203,20 +206,15 @@ async fn select(cluster: &Cluster, kinds: &[Kind], selector: &str) -> Result<Vec
     Ok(names)
 }
 
-/// Lists objects by label. Skips an inaccessible kind with a warning.
-pub async fn list_if_accessible(
-    api: &Api<Lenient<DynamicObject>>,
-    kind: Kind,
-    selector: &str,
-) -> Result<Vec<Lenient<DynamicObject>>> {
-    let listed = api.list(&ListParams::default().labels(selector)).await;
+/// Returns the result of listing `kind`, or `None` after a warning if the kind is inaccessible.
+pub fn if_accessible<T>(kind: Kind, listed: kube::Result<T>) -> Result<Option<T>> {
     let is_skipped = listed.as_ref().is_err_and(is_inaccessible);
     match listed.with_context(|| format!("cannot list {kind}s")) {
         Err(error) if is_skipped => {
             output::warn(&error);
-            Ok(Vec::new())
+            Ok(None)
         }
-        listed => Ok(listed?.items),
+        listed => listed.map(Some),
     }
 }
 

@@ -68,10 +68,13 @@ pub async fn run(
     for name in qualify(&arguments.name) {
         names.push(name.resolve(&cluster).await?);
     }
+    // This is checked once, so that `--watch` does not repeat the warning.
+    let lists_ds = names.is_empty()
+        && fetch::can_list_disaggregated_sets(&cluster, arguments.all_namespaces).await?;
     let separator = arguments.output.separator();
     let read = async || {
         if names.is_empty() {
-            return list(&cluster, arguments, colors).await;
+            return list(&cluster, arguments, lists_ds, colors).await;
         }
         let mut reports = Vec::new();
         for name in &names {
@@ -82,7 +85,7 @@ pub async fn run(
     let mut last = read().await?;
     output::print(&last)?;
     if arguments.watch {
-        watch::on_change(changes(&cluster, &names, arguments).await?, async || {
+        watch::on_change(changes(&cluster, &names, arguments, lists_ds), async || {
             let next = read().await?;
             if next != last {
                 output::print(&format!("{separator}{next}"))?;
@@ -95,11 +98,12 @@ pub async fn run(
     Ok(ExitCode::SUCCESS)
 }
 
-async fn changes(
+fn changes(
     cluster: &Cluster,
     names: &[ObjectName],
     arguments: &Arguments,
-) -> Result<watch::Changes> {
+    lists_ds: bool,
+) -> watch::Changes {
     let mut watches = Vec::new();
     for name in names {
         watches.push(watch::object_and_pods(cluster, name));
@@ -108,20 +112,27 @@ async fn changes(
         let (everywhere, all) = (arguments.all_namespaces, watcher::Config::default);
         let api = fetch::set_api::<LeaderWorkerSet>(cluster, everywhere);
         watches.push(watch::objects(api, all(), "LeaderWorkerSets".into()));
-        let parents = fetch::disaggregated_sets(cluster, everywhere, "").await?;
-        if parents.is_some() {
+        if lists_ds {
             let api = fetch::set_api::<DisaggregatedSet>(cluster, everywhere);
             watches.push(watch::objects(api, all(), "DisaggregatedSets".into()));
         }
     }
-    Ok(stream::select_all(watches).boxed())
+    stream::select_all(watches).boxed()
 }
 
-async fn list(cluster: &Cluster, arguments: &Arguments, colors: Colors) -> Result<String> {
+async fn list(
+    cluster: &Cluster,
+    arguments: &Arguments,
+    lists_ds: bool,
+    colors: Colors,
+) -> Result<String> {
     let everywhere = arguments.all_namespaces;
     let selector = arguments.selector.as_deref().unwrap_or_default();
-    let parents = fetch::disaggregated_sets(cluster, everywhere, selector).await?;
-    let parents = parents.unwrap_or_default();
+    let parents = if lists_ds {
+        fetch::disaggregated_sets(cluster, everywhere, selector).await?
+    } else {
+        Vec::new()
+    };
     let sets = fetch::leader_worker_sets(cluster, everywhere, selector, &parents).await?;
     let mut lines: Vec<_> = parents.iter().map(report::ds_summary).collect();
     lines.extend(sets.iter().map(report::summary));

@@ -245,6 +245,11 @@ async fn impersonated_user_needs_access_to_only_one_kind() -> Result<()> {
             Ok(succeeds(ctx, line, "rolled out").await.is_ok())
         })
         .await?;
+        let list = ctx
+            .plugin(&["status", "--as=jo", "--as-group=team"])
+            .await?;
+        let warns = list.stderr.contains("cannot list DisaggregatedSets");
+        assert!(list.success && list.mentions("demo") && warns, "{list:?}");
         fails(
             ctx,
             "--as jo rollout restart demo --as-group team",

@@ -16,7 +16,7 @@ use super::report::report;
 use super::roles::DsReport;
 use super::snapshot::Snapshot;
 use crate::cluster::{Cluster, Kind};
-use crate::names::{ObjectName, is_inaccessible};
+use crate::names::{ObjectName, if_accessible};
 use crate::objects;
 
 /// Reads a LeaderWorkerSet and its related objects.
@@ -61,18 +61,22 @@ where
     }
 }
 
-/// Lists the DisaggregatedSets that match `selector`. Returns `None` if their CRD is missing or
-/// the user may not list them.
+/// Returns whether the CRD of DisaggregatedSets exists and the user may list them. Warns if not.
+pub async fn can_list_disaggregated_sets(cluster: &Cluster, all_namespaces: bool) -> Result<bool> {
+    let api = set_api::<DisaggregatedSet>(cluster, all_namespaces);
+    let listed = api.list(&ListParams::default().limit(1)).await;
+    Ok(if_accessible(Kind::DisaggregatedSet, listed)?.is_some())
+}
+
+/// Lists the DisaggregatedSets that match `selector`.
 pub async fn disaggregated_sets(
     cluster: &Cluster,
     all_namespaces: bool,
     selector: &str,
-) -> Result<Option<Vec<DisaggregatedSet>>> {
+) -> Result<Vec<DisaggregatedSet>> {
     let api = set_api(cluster, all_namespaces);
-    match objects::list(&api, &ListParams::default().labels(selector)).await {
-        Err(error) if is_inaccessible(&error) => Ok(None),
-        found => found.map(Some).context("cannot list DisaggregatedSets"),
-    }
+    let found = objects::list(&api, &ListParams::default().labels(selector)).await;
+    found.context("cannot list DisaggregatedSets")
 }
 
 /// Lists the LeaderWorkerSets that match `selector`, or are children of one of the `parents`.
