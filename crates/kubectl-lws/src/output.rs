@@ -14,6 +14,8 @@ use textwrap::WordSplitter;
 pub const SHORT_KEY_LEN: usize = 8;
 /// The widest padded column, so that one huge cell does not inflate every other row.
 const MAX_COLUMN_WIDTH: usize = 256;
+/// The spaces between two columns, as in kubectl.
+const COLUMN_GAP: usize = 3;
 /// The columns to which text is wrapped if stdout is no terminal.
 pub const DEFAULT_WIDTH: usize = 100;
 
@@ -185,13 +187,19 @@ impl Table {
         self.lines.push(Line::Text(style, text.into()));
     }
 
-    /// Renders the table with three spaces between columns, like kubectl.
+    /// Renders each row as one line.
     pub fn render(&self, colors: Colors) -> String {
-        let widths = self.widths();
+        self.render_within(usize::MAX, colors)
+    }
+
+    /// Renders the table in `max_width` columns. A row that is too long continues on the next line,
+    /// so that every cell stays whole.
+    pub fn render_within(&self, max_width: usize, colors: Colors) -> String {
+        let widths = self.widths(MAX_COLUMN_WIDTH.min(max_width / 2));
         let mut text = String::new();
         for line in &self.lines {
             match line {
-                Line::Row(cells) => text.push_str(&render_row(cells, &widths, colors)),
+                Line::Row(cells) => text.push_str(&render_row(cells, &widths, max_width, colors)),
                 Line::Text(style, line) => text.push_str(&colors.paint(*style, line)),
             }
             text.push('\n');
@@ -199,30 +207,39 @@ impl Table {
         text
     }
 
-    fn widths(&self) -> Vec<usize> {
+    /// Returns the width of each column, which is at most `limit`.
+    fn widths(&self, limit: usize) -> Vec<usize> {
         let mut widths: Vec<usize> = Vec::new();
         for line in &self.lines {
             let Line::Row(cells) = line else { continue };
             widths.resize(widths.len().max(cells.len()), 0);
             for (width, Cell(text, _)) in widths.iter_mut().zip(cells) {
-                *width = (*width).max(text.chars().take(MAX_COLUMN_WIDTH).count());
+                *width = (*width).max(text.chars().take(limit).count());
             }
         }
         widths
     }
 }
 
-fn render_row(cells: &[Cell], widths: &[usize], colors: Colors) -> String {
+fn render_row(cells: &[Cell], widths: &[usize], max_width: usize, colors: Colors) -> String {
     let mut row = String::new();
-    let last = cells.len().saturating_sub(1);
-    for (position, (Cell(text, style), width)) in cells.iter().zip(widths).enumerate() {
-        row.push_str(&colors.paint(*style, text));
-        if position < last {
-            let padding = width.saturating_sub(text.chars().count()) + 3;
-            row.extend(std::iter::repeat_n(' ', padding));
+    let (mut column_start, mut line_end) = (0, 0);
+    for (Cell(text, style), width) in cells.iter().zip(widths) {
+        let length = text.chars().count();
+        let start = max_width.saturating_sub(length).min(column_start);
+        column_start += width + COLUMN_GAP;
+        if text.is_empty() {
+            continue;
         }
+        if line_end > 0 && start < line_end + COLUMN_GAP {
+            row.push('\n');
+            line_end = 0;
+        }
+        row.extend(std::iter::repeat_n(' ', start - line_end));
+        row.push_str(&colors.paint(*style, text));
+        line_end = start + length;
     }
-    row.trim_end().to_owned()
+    row
 }
 
 /// Formats `report` as JSON or YAML, or calls `render` for the human-readable formats.

@@ -10,9 +10,9 @@ use crate::output::{Cell, Colors, Style, Table, age, shortened, wrap};
 /// The options of the text output.
 #[derive(Clone, Copy, Debug)]
 pub struct View {
-    /// Whether to add columns, and to repeat a shared cause for each pod.
+    /// Whether to add columns, to keep each row on one line, and to repeat a shared cause.
     pub is_wide: bool,
-    /// The columns to which messages are wrapped.
+    /// The columns to which messages and rows are wrapped.
     pub width: usize,
     pub colors: Colors,
 }
@@ -102,7 +102,11 @@ fn tree(report: &Report, causes: &mut Causes, view: View) -> String {
     for (position, group) in report.groups.iter().enumerate() {
         rows(&mut table, group, position == last, causes, view);
     }
-    text.push_str(&table.render(view.colors));
+    if view.is_wide {
+        text.push_str(&table.render(view.colors));
+    } else {
+        text.push_str(&table.render_within(view.width, view.colors));
+    }
     if let Some(omitted) = report.omitted_groups {
         text.push_str(&format!("... and {omitted} more groups without pods\n"));
     }

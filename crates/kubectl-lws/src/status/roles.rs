@@ -103,9 +103,19 @@ impl DsReport {
         }
         if !self.sets.is_empty() {
             text.push('\n');
-            text.push_str(&render::trees(&self.sets, view));
+            text.push_str(&render::trees(&self.sets_without_quoted_reasons(), view));
         }
         text
+    }
+
+    /// Returns the reports of the children, without the reasons that [`Self::reason`] quotes.
+    fn sets_without_quoted_reasons(&self) -> Vec<Report> {
+        let own = self.reason.as_deref().unwrap_or_default();
+        let mut sets = self.sets.clone();
+        for set in &mut sets {
+            set.reasons.retain(|reason| !own.contains(reason));
+        }
+        sets
     }
 }
 

@@ -197,6 +197,40 @@ fn four_pending_groups_fit_the_width_and_have_each_cause_once() {
 }
 
 #[test]
+fn long_names_of_pods_and_nodes_stay_whole_and_fit_the_width() {
+    let node = "gke-production-a3-highgpu-pool-1a2b3c4d-x9zk";
+    for length in [5, 30, 45, 63] {
+        let name = "n".repeat(length);
+        let mut snapshot = healthy();
+        let bound = json!({"spec": {"nodeName": node}});
+        snapshot.pods = vec![pod(&name, "0", "0", bound), worker(unready())];
+        let report = report(&snapshot);
+        let text = tree(&report, false);
+        let longest = text.lines().map(|line| line.chars().count()).max();
+        assert!(longest <= Some(DEFAULT_WIDTH), "{text}");
+        assert!(text.contains(&name) && text.contains(node), "{text}");
+        let wide = tree(&report, true);
+        let has_both = |line: &str| line.contains(&name) && line.contains(node);
+        assert!(wide.lines().any(has_both), "{wide}");
+    }
+}
+
+#[test]
+fn cause_that_a_stalled_ds_quotes_from_its_child_is_shown_once() {
+    let stalled = |message: &str| {
+        let detail = json!({"reason": "TemplateRejected", "message": message});
+        json!({"conditions": [merged(condition("Stalled", "True"), detail)]})
+    };
+    let mut snapshot = healthy();
+    snapshot.lws.status = from_json(stalled("Invalid value"));
+    let status = stalled("LeaderWorkerSet llm: Invalid value");
+    let ds = from_json(json!({"metadata": {"name": "pd"}, "spec": {}, "status": status}));
+    let roles = DsReport::new(&ds, &[], vec![report(&snapshot)], snapshot.now);
+    let text = roles.render(view(false));
+    assert_eq!(text.matches("Invalid value").count(), 1, "{text}");
+}
+
+#[test]
 fn different_causes_are_all_shown() {
     let exited = |code: i32| {
         let status = json!({"name": "c", "state": {"terminated": {"exitCode": code}}});
