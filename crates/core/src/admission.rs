@@ -13,8 +13,8 @@ pub mod eviction;
 #[cfg(test)]
 pub(crate) mod fixture;
 pub mod formats;
-mod key_domains;
 pub mod lws;
+mod misspelled_keys;
 mod object;
 mod pause;
 pub mod pod;

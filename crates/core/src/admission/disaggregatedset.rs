@@ -25,7 +25,7 @@ use super::lws::{LwsView, RoleContext};
 use super::object::{SubmittedMetadata, decode, decode_stored, is_terminating, raw};
 use super::pause;
 use super::write_back::warn_of_removed_fields;
-use super::{compute_domain, disabled, key_domains, lws};
+use super::{compute_domain, disabled, lws, misspelled_keys};
 use crate::model::{Capabilities, ErrorList};
 
 const MAX_ROLES: usize = 10;
@@ -41,7 +41,7 @@ pub fn validate(new: &Value, old: Option<&Value>, capabilities: &Capabilities) -
         return errors;
     }
     warnings::check_annotations(new, old, &mut errors);
-    key_domains::check(new, old, &mut errors);
+    misspelled_keys::check(new, old, &mut errors);
     pause::check_ds(new, old, &mut errors);
     queues::check(new, old, capabilities, &mut errors);
     let support = capabilities.compute_domains;

@@ -6,18 +6,21 @@
 //! before admission, so those still remove a field.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 
 use json_patch::jsonptr::Pointer;
 use json_patch::{PatchOperation, ReplaceOperation};
-use lws_api::extensions::added_fields;
 use serde_json::{Value, json};
+
+/// Bounds the response for a spec with many emptied objects.
+const MAX_WARNINGS: usize = 10;
 
 /// The response to an update that has emptied objects.
 #[derive(Debug)]
 pub struct KeptObjects {
     /// Replaces the whole spec, so it must come before other operations on the spec.
     pub operation: PatchOperation,
-    /// One warning for each policy that is kept. A manifest that sets the policy to `null` causes
+    /// One warning for each object that is kept. A manifest that sets the object to `null` causes
     /// the same request as one with `{}`, but may have been meant to remove it.
     pub warnings: Vec<String>,
 }
@@ -28,18 +31,12 @@ pub struct KeptObjects {
 /// Any other `null` comes from the manifest. It is left to the schema, so it never enables a
 /// policy.
 pub fn keep_objects(new: &Value, old: &Value) -> Option<KeptObjects> {
-    let sent = new.get("spec")?;
-    let mut spec = sent.clone();
-    replace_nulls(&mut spec, old.get("spec")?);
-    if spec == *sent {
+    let mut spec = new.get("spec")?.clone();
+    let mut warnings = Vec::new();
+    replace_nulls(&mut spec, old.get("spec")?, &"spec", &mut warnings);
+    if warnings.is_empty() {
         return None;
     }
-    let warnings = added_fields(&spec)
-        .difference(&added_fields(sent))
-        .map(|field| {
-            format!("{field} is now {{}}, so its defaults apply; to remove it, omit the field")
-        })
-        .collect();
     let operation = PatchOperation::Replace(ReplaceOperation {
         path: Pointer::from_static("/spec").to_buf(),
         value: spec,
@@ -50,16 +47,21 @@ pub fn keep_objects(new: &Value, old: &Value) -> Option<KeptObjects> {
     })
 }
 
-fn replace_nulls(new: &mut Value, old: &Value) {
+fn replace_nulls(new: &mut Value, old: &Value, path: &dyn Display, warnings: &mut Vec<String>) {
     if new.is_null() && old.as_object().is_some_and(|fields| !fields.is_empty()) {
         *new = json!({});
+        if warnings.len() < MAX_WARNINGS {
+            warnings.push(format!(
+                "{path} is now {{}}, so its defaults apply; to remove it, omit the field"
+            ));
+        }
         return;
     }
     match (new, old) {
         (Value::Object(fields), Value::Object(old_fields)) => {
             for (name, field) in fields {
                 if let Some(old_field) = old_fields.get(name) {
-                    replace_nulls(field, old_field);
+                    replace_nulls(field, old_field, &format_args!("{path}.{name}"), warnings);
                 }
             }
         }
@@ -69,10 +71,10 @@ fn replace_nulls(new: &mut Value, old: &Value) {
                 .iter()
                 .filter_map(|item| Some((name_of(item)?, item)))
                 .collect();
-            for item in items {
+            for (index, item) in items.iter_mut().enumerate() {
                 if let Some(old_item) = name_of(item).and_then(|name| old_items.get(name).copied())
                 {
-                    replace_nulls(item, old_item);
+                    replace_nulls(item, old_item, &format_args!("{path}[{index}]"), warnings);
                 }
             }
         }
@@ -100,8 +102,10 @@ mod tests {
     fn emptied_objects_are_kept_at_every_depth() {
         let nested = |node_lost: Value| json!({"failurePolicy": {"nodeLost": node_lost}});
         let old = nested(json!({"afterSeconds": 60}));
-        let expected = (nested(json!({})), Vec::new());
-        assert_eq!(kept(&nested(Value::Null), &old), Some(expected));
+        let (spec, warnings) = kept(&nested(Value::Null), &old).unwrap();
+        assert_eq!(spec, nested(json!({})));
+        assert_eq!(warnings.len(), 1);
+        assert!(warnings[0].starts_with("spec.failurePolicy.nodeLost is now {}"));
 
         let (spec, warnings) = kept(&json!({"failurePolicy": null}), &old).unwrap();
         assert_eq!(spec, json!({"failurePolicy": {}}));
@@ -115,7 +119,8 @@ mod tests {
             |name: &str, policy: Value| json!({"name": name, "spec": {"disruptionPolicy": policy}});
         let old = json!({"roles": [role("a", json!({"maxUnavailable": 2}))]});
         let new = json!({"roles": [role("b", Value::Null), role("a", Value::Null)]});
-        let (spec, _) = kept(&new, &old).unwrap();
+        let (spec, warnings) = kept(&new, &old).unwrap();
+        assert!(warnings[0].starts_with("spec.roles[1].spec.disruptionPolicy is now {}"));
         let expected = json!([role("b", Value::Null), role("a", json!({}))]);
         assert_eq!(spec["roles"], expected);
     }

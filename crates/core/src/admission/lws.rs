@@ -36,7 +36,7 @@ pub(super) use view::{KUEUE_PARENT, KUEUE_QUEUE, LwsView, TEMPLATE_PATH};
 
 use super::compute_domain;
 use super::disabled;
-use super::key_domains;
+use super::misspelled_keys;
 use super::object::{SubmittedMetadata, decode, decode_stored, is_terminating, raw};
 use super::pause;
 use super::write_back::warn_of_removed_fields;
@@ -88,7 +88,7 @@ pub fn validate(new: &Value, old: Option<&Value>, capabilities: &Capabilities) -
         Err(error) => return error.into(),
     };
     metadata::check(metadata, &mut errors);
-    key_domains::check(new, old, &mut errors);
+    misspelled_keys::check(new, old, &mut errors);
     disabled::check(new, old, capabilities.disabled, &mut errors);
     compute_domain::check_lws(new, old, capabilities.compute_domains, &mut errors);
 

@@ -54,10 +54,10 @@ pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
     }
     if let Some(deadline) = policy.startup_deadline_seconds {
         if let Some(leader) = &lws.template().leader_template {
-            check_startup_probes("leaderTemplate", leader, deadline, errors);
+            check_probes("leaderTemplate", leader, deadline, errors);
         }
         let worker = &lws.template().worker_template;
-        check_startup_probes("workerTemplate", worker, deadline, errors);
+        check_probes("workerTemplate", worker, deadline, errors);
     }
     let containers: Vec<_> = lws
         .pod_templates()
@@ -76,8 +76,8 @@ pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
     }
 }
 
-/// Warns of each startup probe that would still wait for its container when the group is recreated.
-fn check_startup_probes(field: &str, pod: &PodTemplate, deadline: i32, errors: &mut ErrorList) {
+/// Warns of each probe that would still wait for its container when the group is recreated.
+fn check_probes(field: &str, pod: &PodTemplate, deadline: i32, errors: &mut ErrorList) {
     for (list, containers) in [
         ("initContainers", pod.init_containers()),
         ("containers", pod.containers()),
@@ -90,6 +90,16 @@ fn check_startup_probes(field: &str, pod: &PodTemplate, deadline: i32, errors: &
                     "{TEMPLATE_PATH}.{field}.spec.{list}[{index}].startupProbe allows {allowed} \
                      seconds, but {PATH}.startupDeadlineSeconds recreates the group after \
                      {deadline}; raise the deadline or lower failureThreshold"
+                ));
+            }
+            let delay = container.pointer("/readinessProbe/initialDelaySeconds");
+            if let Some(delay) = delay.and_then(Value::as_i64)
+                && delay >= i64::from(deadline)
+            {
+                errors.warn(format!(
+                    "{TEMPLATE_PATH}.{field}.spec.{list}[{index}].readinessProbe starts after \
+                     {delay} seconds, but {PATH}.startupDeadlineSeconds recreates the group after \
+                     {deadline}; raise the deadline or lower initialDelaySeconds"
                 ));
             }
         }

@@ -120,6 +120,19 @@ fn startup_probe_that_outlasts_the_startup_deadline_warns() {
 }
 
 #[test]
+fn readiness_probe_that_starts_after_the_startup_deadline_warns() {
+    for (delay, expected) in [(59, 0), (60, 1)] {
+        let container = json!({"name": "c", "readinessProbe": {"initialDelaySeconds": delay}});
+        let object = spec(json!({
+            "failurePolicy": {"startupDeadlineSeconds": 60},
+            "leaderWorkerTemplate": {"workerTemplate": {"spec": {"containers": [container]}}},
+        }));
+        let result = validate(&object, None, &Capabilities::default());
+        assert_eq!(result.warnings().len(), expected, "{delay}");
+    }
+}
+
+#[test]
 fn empty_policies_stay_empty_and_cause_no_error_or_warning() {
     for restart_policy in ["None", "RecreateGroupOnPodRestart"] {
         for policy in ["failurePolicy", "disruptionPolicy", "capacityPolicy"] {

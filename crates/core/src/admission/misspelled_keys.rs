@@ -1,11 +1,11 @@
-//! Warns of keys whose domain resembles one that the controllers use, because they have no effect.
+//! Warns of keys that resemble one that the controllers use, because they have no effect.
 //!
 //! The mistake is easy to make: the API group of a LeaderWorkerSet ends in `x-k8s.io` and its keys
 //! in `sigs.k8s.io`, while the keys of a DisaggregatedSet do end in `x-k8s.io`.
 
 use std::collections::BTreeSet;
 
-use lws_api::names::DS_GROUP;
+use lws_api::names::{DS_GROUP, GROUP_READY, annotation, ds_annotation, ds_label, label};
 use serde_json::Value;
 use strsim::osa_distance;
 
@@ -22,6 +22,32 @@ const KINDS: [(&str, usize, &str); 3] = [
 ];
 /// The number of typos that are tolerated in a whole domain.
 const MAX_TYPOS: usize = 2;
+/// The keys that users set or refer to. One typo is tolerated in the name of each, because two
+/// would match other keys of the controllers.
+const KEYS: [&str; 22] = [
+    GROUP_READY,
+    label::NAME,
+    label::ROLE,
+    label::GROUP_INDEX,
+    label::GROUP_KEY,
+    label::WORKER_INDEX,
+    annotation::SIZE,
+    annotation::LEADER_NAME,
+    annotation::EXCLUSIVE_TOPOLOGY,
+    annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY,
+    annotation::RECREATE_AFTER_START,
+    annotation::PAUSED,
+    annotation::SKIP_DRY_RUN,
+    annotation::AUTO_COMPUTE_DOMAIN,
+    annotation::COMPUTE_DOMAIN_CONTAINERS,
+    ds_label::NAME,
+    ds_label::ROLE,
+    ds_label::SUBROLE,
+    ds_label::SLICE,
+    ds_label::REVISION,
+    ds_annotation::PAUSED,
+    ds_annotation::AUTO_COMPUTE_DOMAIN,
+];
 /// Bounds the memory for an object with many such keys.
 const MAX_WARNINGS: usize = 10;
 
@@ -90,12 +116,12 @@ impl Search {
 
     fn check_key(&mut self, key: &str) {
         if self.warnings.len() < MAX_WARNINGS
-            && let Some((domain, name)) = key.split_once('/')
-            && let Some(intended) = intended_domain(domain)
+            && let Some(intended) = intended_key(key)
+            && intended != key
         {
             let path = &self.path;
             self.warnings.insert(format!(
-                "{path}: lws does not use {key}; did you mean {intended}/{name}?"
+                "{path}: lws does not use {key}; did you mean {intended}?"
             ));
         }
     }
@@ -111,13 +137,29 @@ fn referenced_key<'a>(field: &str, text: &'a str) -> Option<&'a str> {
     }
 }
 
-/// Returns the domain of the controllers that `domain` resembles without being equal to it.
+/// Returns the key that `key` stands for, if its domain is or resembles one of the controllers.
+fn intended_key(key: &str) -> Option<String> {
+    let (domain, name) = key.split_once('/')?;
+    let domain = intended_domain(domain)?;
+    let lowercase = name.to_ascii_lowercase();
+    let similar = KEYS.into_iter().filter(|known| {
+        let (_, known_name) = known.split_once('/').unwrap_or_default();
+        is_within(&lowercase, &known_name.to_ascii_lowercase(), 1)
+    });
+    // Both kinds have some of the names, so the key of the same kind takes precedence.
+    Some(
+        match similar.max_by_key(|known| known.starts_with(domain)) {
+            Some(known) => known.to_owned(),
+            None => format!("{domain}/{name}"),
+        },
+    )
+}
+
+/// Returns the domain of the controllers that `domain` is or resembles.
 ///
-/// That is the case if it has a few typos, or names the kind under another domain of Kubernetes.
+/// A domain resembles it if it has a few typos, or names the kind under another domain of
+/// Kubernetes.
 fn intended_domain(domain: &str) -> Option<&'static str> {
-    if domain == LWS_DOMAIN || domain == DS_GROUP {
-        return None;
-    }
     let domain = domain.to_ascii_lowercase();
     let (first, rest) = domain.split_once('.')?;
     let is_of_kubernetes = rest.ends_with("k8s.io") || rest.ends_with("kubernetes.io");

@@ -1,4 +1,4 @@
-//! Warnings about keys whose domain resembles one that the controllers use.
+//! Warnings about keys that resemble one that the controllers use.
 
 use serde_json::{Value, json};
 
@@ -36,6 +36,34 @@ fn similar_domains_warn_and_name_the_right_one() {
             ([], None) => {}
             ([warning], Some(key)) if warning.contains(key) => {}
             (warnings, _) => panic!("{domain}: {warnings:?}"),
+        }
+    }
+}
+
+#[test]
+fn similar_names_warn_and_name_the_right_key() {
+    let of_lws = |name| format!("leaderworkerset.sigs.k8s.io/{name}");
+    let of_ds = |name| format!("disaggregatedset.x-k8s.io/{name}");
+    for (key, expected) in [
+        (of_lws("groupReady"), Some(of_lws("group-ready"))),
+        (of_lws("worker_index"), Some(of_lws("worker-index"))),
+        (of_lws("pause"), Some(of_lws("paused"))),
+        (of_ds("pause"), Some(of_ds("paused"))),
+        ("lws.k8s.io/pause".to_owned(), Some(of_lws("paused"))),
+        (
+            of_ds("exclusive-topology"),
+            Some(of_lws("exclusive-topology")),
+        ),
+        (of_lws("group-unready"), None),
+        (of_lws("role"), None),
+        (of_ds("name"), None),
+        ("example.com/pause".to_owned(), None),
+    ] {
+        let object = lws(json!({"metadata": {"annotations": {&key: "b"}}}));
+        match (warnings(&object, None).as_slice(), expected) {
+            ([], None) => {}
+            ([warning], Some(key)) if warning.ends_with(&format!("{key}?")) => {}
+            (warnings, _) => panic!("{key}: {warnings:?}"),
         }
     }
 }
