@@ -1,5 +1,5 @@
 # gpu.yaml plus draining, health checks, and policies for crashes, lost nodes, evictions and full
-# clusters. The policies and the readiness gate are not in upstream LWS; see docs/tasks/vllm.md.
+# clusters. The policies are not in upstream LWS; see docs/tasks/vllm.md.
 # Tested with real vLLM and a small model on CPUs, but not on GPUs.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
@@ -26,8 +26,6 @@ spec:
       metadata:
         labels: {role: leader}
       spec:
-        readinessGates:                  # receive traffic only while the whole group is up
-        - conditionType: leaderworkerset.sigs.k8s.io/group-ready
         priorityClassName: model-serving
         terminationGracePeriodSeconds: 75    # more than preStop plus --shutdown-timeout
         shareProcessNamespace: true      # as PID 1, vLLM would ignore SIGTERM during startup
