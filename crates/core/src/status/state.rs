@@ -40,6 +40,8 @@ pub(crate) struct SetFacts {
     pub is_scaled_to_zero: bool,
     /// A request can be answered: by one ready group, or by one of each role of a revision.
     pub is_serving: bool,
+    /// The set has been available only while it had no replicas.
+    pub is_first_start: bool,
     /// A rollout has begun and has not ended.
     pub is_rolling_out: bool,
     /// A group that has no replacement yet has a pod on a lost node.
@@ -53,7 +55,7 @@ impl SetState {
     pub fn of(facts: SetFacts, conditions: &[Condition]) -> Self {
         let is = |kind| find_true(conditions, kind).is_some();
         // As in upstream, a set gets this condition when it first becomes available.
-        let was_available = find(conditions, AVAILABLE).is_some();
+        let was_available = find(conditions, AVAILABLE).is_some() && !facts.is_first_start;
         let should_serve = !facts.is_scaled_to_zero && (was_available || is(REPLICA_FAILURE));
         // These two do not end by themselves, so they say more than the outage that they cause.
         if is(STALLED) {
@@ -125,6 +127,7 @@ mod tests {
             ("serving", "ReplicaFailure=True", "ReplicaFailure"),
             // A set that has never served has no outage to report.
             ("pending", "Progressing=True", "Unschedulable"),
+            ("first", "Available=False", "Starting"),
             ("pending", "Available=False", "NotServing"),
             ("rolling", "Available=False", "NotServing"),
             ("rolling", "Available=False Stalled=True", "Stalled"),
@@ -137,6 +140,7 @@ mod tests {
             let set = SetFacts {
                 is_scaled_to_zero: facts.contains("zero"),
                 is_serving: facts.contains("serving"),
+                is_first_start: facts.contains("first"),
                 is_rolling_out: facts.contains("rolling"),
                 is_node_lost: facts.contains("lost"),
                 is_unschedulable: facts.contains("pending"),

@@ -224,7 +224,7 @@ fn desired_status(
     let status = &mut update.status;
     let failing = failing_pods::report(snapshot, &status_input.revision_key, status, now);
     let failed = failing_pods::new_failure_events(lws, &status.recent_failures);
-    status.state = health::set_state(snapshot, summary, &status.conditions).to_string();
+    status.state = health::set_state(snapshot, summary, status).to_string();
     update.other_events.extend(failed);
     update.other_events.extend(failing);
     update

@@ -157,6 +157,7 @@ pub(super) fn set_state(
         is_scaled_to_zero: entries.iter().all(|it| it.desired_replicas == Some(0)),
         // A group is available only if its revision has a ready group of every role.
         is_serving: entries.iter().any(|it| it.available_replicas > 0),
+        is_first_start: false,
         is_rolling_out: snapshot.has_old_children(),
         is_node_lost: snapshot.children.list.iter().any(|child| {
             let is = |kind| find_true(&child.lws.status.conditions, kind).is_some();

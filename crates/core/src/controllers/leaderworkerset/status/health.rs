@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use lws_api::leaderworkerset::LeaderWorkerSetStatus;
 use lws_api::names::label;
 
 use super::unschedulable;
@@ -16,7 +17,7 @@ use crate::controllers::leaderworkerset::status::summary::{
 };
 use crate::model::{GroupView, Kind, Pod, Uid, clock, state};
 use crate::plan::denial::ApiDenial;
-use crate::plan::events::{Action, Event};
+use crate::plan::events::{Action, Event, Reference};
 use crate::plan::{FailedWrite, Purpose};
 use crate::resources::affinity::leader_topology;
 use crate::status::conditions::{
@@ -109,12 +110,13 @@ pub(super) fn is_group_ready(snapshot: &LwsSnapshot, leader: &Pod) -> bool {
     GroupView::new(leader, workers.map(Arc::as_ref)).is_ready()
 }
 
-/// Returns the state of a set with these `conditions`.
+/// Returns the state of a set with this `status`.
 pub(super) fn set_state(
     snapshot: &LwsSnapshot,
     summary: &StatusSummary,
-    conditions: &[Condition],
+    status: &LeaderWorkerSetStatus,
 ) -> SetState {
+    let conditions = &status.conditions;
     // `UpdateInProgress` ends when the last old group is gone, and not when its successor is ready.
     let changed_at = |kind| find(conditions, kind).map(|it| &it.last_transition_time);
     let awaits_last_group = match (changed_at(UPDATING.kind), changed_at(AVAILABLE.kind)) {
@@ -124,11 +126,24 @@ pub(super) fn set_state(
     let facts = SetFacts {
         is_scaled_to_zero: summary.desired == 0,
         is_serving: summary.ready > 0,
+        is_first_start: is_new_child(snapshot, status),
         is_rolling_out: summary.conditions.contains(&UPDATING) || awaits_last_group,
         is_node_lost: snapshot.node_loss.has_unreplaced_group,
         is_unschedulable: summary.unschedulable.is_some(),
     };
     SetState::of(facts, conditions)
+}
+
+/// Returns whether the set is a child of a DisaggregatedSet that is starting its first groups: none
+/// has failed, and none is from the time when the child was available.
+///
+/// A rollout creates each child without replicas, so the child is available before it has served.
+fn is_new_child(snapshot: &LwsSnapshot, status: &LeaderWorkerSetStatus) -> bool {
+    let changed_at = find(&status.conditions, AVAILABLE.kind).map(|it| it.last_transition_time.0);
+    let is_new = |leader: &Arc<Pod>| leader.meta.creation_timestamp >= changed_at;
+    Reference::parent_of(&snapshot.lws).is_some()
+        && status.recent_failures.is_empty()
+        && snapshot.leaders.iter().all(is_new)
 }
 
 /// Selects the failed write for the `ReplicaFailure` condition.
