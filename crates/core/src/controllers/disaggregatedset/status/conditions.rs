@@ -16,7 +16,7 @@ use crate::model::state;
 use crate::plan::batch::truncate_messages;
 use crate::status::conditions::{
     self, AVAILABLE, ConditionDetail, MOVING, NODE_LOST, PAUSED, PODS_FAILING, PROGRESSING,
-    RECONCILING, RECREATION_DELAYED, REPLICA_FAILURE, ROLLOUT_PAUSED, STALLED, UNSCHEDULABLE,
+    RECONCILING, RECREATION_DELAYED, REPLICA_FAILURE, ROLLOUT_PAUSED, STALLED, UNSCHEDULABLE, find,
     find_true, waiting_for,
 };
 use crate::status::progress::exceeded;
@@ -59,7 +59,7 @@ impl DsHealth {
         let child_failure = child_condition(snapshot, REPLICA_FAILURE);
         // Matching counts do not complete a rollout while it is stalled or a child fails.
         let pending = pending(snapshot, entries, desired)
-            .map(|detail| with_unschedulable(detail, snapshot))
+            .map(|detail| with_child_report(detail, snapshot))
             .or_else(|| awaiting_min_ready(snapshot, entries))
             .or_else(|| stalled.clone())
             .or_else(|| child_failure.clone());
@@ -319,14 +319,25 @@ fn list(
     Some(items.join(", "))
 }
 
-/// Appends the report of a child of the target revision whose pods the scheduler cannot place.
-fn with_unschedulable(detail: ConditionDetail, snapshot: &DsSnapshot) -> ConditionDetail {
+/// Appends the report of a child of the target revision whose pods the scheduler cannot place, or
+/// else of one that has lost a group.
+fn with_child_report(detail: ConditionDetail, snapshot: &DsSnapshot) -> ConditionDetail {
     let blocked = snapshot.target_children().filter(|it| is_unschedulable(it));
-    let Some(report) = first_condition(blocked, PROGRESSING) else {
+    let Some(report) = first_condition(blocked, PROGRESSING).or_else(|| lost_groups(snapshot))
+    else {
         return detail;
     };
     let message = format!("{}. {}", detail.message, report.message);
     ConditionDetail::new(&detail.reason, message)
+}
+
+/// Returns the report of a child that names its unready groups, if the set has been available.
+/// During a rollout, [`awaited_groups`] names them instead.
+fn lost_groups(snapshot: &DsSnapshot) -> Option<ConditionDetail> {
+    if snapshot.has_old_children() || find(&snapshot.ds.status.conditions, AVAILABLE).is_none() {
+        return None;
+    }
+    first_condition(snapshot.target_children(), RECONCILING)
 }
 
 /// Finds a True condition on a child of the target revision. Old children do not count, because

@@ -84,14 +84,15 @@ fn blocking_domain(snapshot: &LwsSnapshot) -> Option<ConditionDetail> {
     domains.find_map(|domain| Some(ConditionDetail::new(domain.problem()?, domain.to_string())))
 }
 
-/// Lists the updated groups that are not ready, if an old group has yet to be replaced.
+/// Lists the updated groups that are not ready, if an old group has yet to be replaced or the set
+/// has been available. In a new set, no group is expected to be ready yet.
 fn awaited_groups(snapshot: &LwsSnapshot, revision_key: &str) -> Vec<Arc<str>> {
     let (updated, old): (Vec<_>, Vec<_>) = snapshot
         .leaders
         .iter()
         .filter(|leader| !GroupView::of_leader(leader).is_recreating())
         .partition(|leader| leader.meta.label(label::REVISION) == revision_key);
-    if old.is_empty() {
+    if old.is_empty() && find(&snapshot.lws.status.conditions, AVAILABLE.kind).is_none() {
         return Vec::new();
     }
     updated

@@ -37,7 +37,7 @@ pub(crate) struct StatusSummary {
     pub failure: Option<ConditionDetail>,
     /// A ResourceQuota rejects a pod or another child.
     pub exceeds_quota: bool,
-    /// The leaders of the updated groups that are not ready, while old groups wait for them.
+    /// The leaders of the updated groups that are not ready, unless the set is new.
     pub awaited: Vec<Arc<str>>,
     /// The reason and message of the `Moving` condition.
     pub moving: Option<(&'static str, String)>,
