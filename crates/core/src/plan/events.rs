@@ -150,6 +150,14 @@ impl Event {
         }
     }
 
+    /// Creates a `Warning` event about `lws`, and one about its DisaggregatedSet if it has one,
+    /// because the children of a DisaggregatedSet come and go.
+    pub fn warnings_with_parent(lws: &Lws, reason: &'static str, note: &str) -> Vec<Self> {
+        let sets = [Some(Reference::from(lws)), Reference::parent_of(lws)];
+        let warn = |set| Self::warning(set, reason, Action::Update, note);
+        sets.into_iter().flatten().map(warn).collect()
+    }
+
     /// Sets the related object.
     #[must_use]
     pub fn related(mut self, related: impl Into<Reference>) -> Self {

@@ -78,6 +78,26 @@ impl Report {
     }
 }
 
+/// Returns a warning about `set` if its `new` conditions have a rejection that the `stored` ones
+/// lack.
+pub(crate) fn warning(
+    set: impl Into<Reference>,
+    stored: &[Condition],
+    new: &[Condition],
+) -> Option<Event> {
+    let rejection = find_true(new, STALLED).filter(|it| it.reason == TEMPLATE_REJECTED)?;
+    let message = &rejection.message;
+    if find_true(stored, STALLED).is_some_and(|old| old.message == *message) {
+        return None;
+    }
+    Some(Event::warning(
+        set,
+        TEMPLATE_REJECTED,
+        Action::Wait,
+        message,
+    ))
+}
+
 /// Returns whether the user disabled the check for a LeaderWorkerSet or DisaggregatedSet.
 pub(crate) fn is_skipped(object: &Meta) -> bool {
     object.annotation(annotation::SKIP_DRY_RUN) == "true"

@@ -5,7 +5,10 @@ use k8s_openapi::api::core::v1::Event;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::disaggregatedset::{DisaggregatedSet, ReplicaStatus};
 use lws_core::plan::events::GROUP_FAILED;
-use lws_core::status::conditions::{NODE_LOST, PODS_FAILING, REPLICA_FAILURE, STALLED, find_true};
+use lws_core::status::conditions::{
+    NODE_LOST, PODS_FAILING, REPLICA_FAILURE, STALLED, UNSCHEDULABLE, find_true,
+};
+use lws_core::status::template_check::TEMPLATE_REJECTED;
 use serde::Serialize;
 
 use super::reasons::{
@@ -20,8 +23,14 @@ use crate::rollout::pause::describe_wait;
 /// The reason of the event for an old revision that cannot be scaled down yet. It is the only
 /// Normal event that explains why a rollout is not progressing.
 const DRAIN_BLOCKED: &str = "RevisionDrainBlocked";
-/// The reasons of the events that repeat those of a child, whose own report has the cause.
-const REPEATED: [&str; 3] = [GROUP_FAILED, NODE_LOST, PODS_FAILING];
+/// The reasons of the events whose cause, while it lasts, is in a condition or a child's report.
+const REPEATED: [&str; 5] = [
+    GROUP_FAILED,
+    NODE_LOST,
+    PODS_FAILING,
+    TEMPLATE_REJECTED,
+    UNSCHEDULABLE,
+];
 
 /// A DisaggregatedSet with its LeaderWorkerSets.
 #[derive(Clone, Debug, PartialEq, Serialize)]

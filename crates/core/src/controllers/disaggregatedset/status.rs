@@ -132,11 +132,13 @@ fn ds_status_step(
     if status == ds.status {
         return None;
     }
+    let rejection = template_check::warning(ds, &ds.status.conditions, &status.conditions);
     let target = Target::of(Kind::DisaggregatedSet, &ds.meta);
     let intent = Intent::patch_status(target, precondition, ds_status_patch(&status));
     let step = Step::new(Reason::StatusDiffers, intent)
         .events_on_success(ignored_policy)
         .events_on_success(event)
+        .events_on_success(rejection)
         .events_on_success(events::pod_problems(ds, &status))
         .events_on_success(events::deadline_exceeded(ds, &status));
     Some(step)

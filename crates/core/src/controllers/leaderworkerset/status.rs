@@ -37,8 +37,8 @@ use crate::plan::events::{Action, Event};
 use crate::plan::outcome::Outcome;
 use crate::plan::ownership::check_owner;
 use crate::plan::{FailedWrite, Intent, Precondition, Purpose, Reason, Step, WriteId};
-use crate::status::history;
 use crate::status::patch::lws_status_patch;
+use crate::status::{history, template_check};
 
 /// The writes that conclude a reconcile.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -204,6 +204,7 @@ fn desired_status(
         .clone_from(&status_input.unreplaced_groups);
     let conditions = &mut update.status.conditions;
     health::set_conditions(conditions, summary, lws.meta.generation, now);
+    let rejection = template_check::warning(lws, &lws.status.conditions, conditions);
     let scheduling_event = match &status_input.scheduling {
         Some(input) => input.update_condition(lws, &results.gang_prerequisites, conditions, now),
         None => None,
@@ -215,6 +216,7 @@ fn desired_status(
     let unsupported = lws
         .unsupported
         .report(lws, lws.meta.generation, conditions, now);
+    update.other_events.extend(rejection);
     update.other_events.extend(scheduling_event);
     update.other_events.extend(unsupported);
     update.other_events.extend(ignored_policy);

@@ -8,7 +8,7 @@ use lws_api::leaderworkerset::LeaderWorkerSetStatus;
 use super::health::is_group_ready;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::model::{EVICTED, Lws, Pod};
-use crate::plan::events::{Action, Event, GROUP_FAILED, Reference};
+use crate::plan::events::{Action, Event, GROUP_FAILED};
 use crate::status::conditions::{
     AVAILABLE, CONTAINER_ERROR, CRASH_LOOP, ConditionDetail, IMAGE_PULL_ERROR, PODS_FAILING,
     announce, find, set_or_remove,
@@ -101,8 +101,7 @@ fn crash_loop(
     Some(ConditionDetail::new(CRASH_LOOP, message))
 }
 
-/// Returns a warning for each of `failures` that the stored status does not have yet. The
-/// DisaggregatedSet of a role gets one too, because its children come and go.
+/// Returns a warning for each of `failures` that the stored status does not have yet.
 pub(super) fn new_failure_events(lws: &Lws, failures: &[RecentFailure]) -> Vec<Event> {
     let mut events = Vec::new();
     for failure in failures.iter().rev() {
@@ -110,10 +109,8 @@ pub(super) fn new_failure_events(lws: &Lws, failures: &[RecentFailure]) -> Vec<E
         if lws.status.recent_failures.contains(failure) || failure.reason == EVICTED {
             continue;
         }
-        for set in [Some(Reference::from(lws)), Reference::parent_of(lws)] {
-            let warn = |set| Event::warning(set, GROUP_FAILED, Action::Update, describe(failure));
-            events.extend(set.map(warn));
-        }
+        let note = describe(failure);
+        events.extend(Event::warnings_with_parent(lws, GROUP_FAILED, &note));
     }
     events
 }

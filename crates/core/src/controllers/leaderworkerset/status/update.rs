@@ -123,13 +123,14 @@ fn set_condition(
     put(conditions, new)
 }
 
-/// Reports unschedulable groups in `Progressing`. Returns a warning if the message changed.
+/// Reports unschedulable groups in `Progressing`. If the message changed, returns a warning for
+/// the set and one for its DisaggregatedSet.
 fn set_unschedulable(
     conditions: &mut Vec<Condition>,
     lws: &Lws,
     message: &str,
     now: Timestamp,
-) -> Option<Event> {
+) -> Vec<Event> {
     let detail = ConditionDetail::new(UNSCHEDULABLE, message);
     if !announce(
         conditions,
@@ -139,9 +140,9 @@ fn set_unschedulable(
         lws.meta.generation,
         now,
     ) {
-        return None;
+        return Vec::new();
     }
-    Some(Event::warning(lws, UNSCHEDULABLE, Action::Update, message))
+    Event::warnings_with_parent(lws, UNSCHEDULABLE, message)
 }
 
 /// Sets the stored conditions that no longer apply to false. They keep their reason, unless it
