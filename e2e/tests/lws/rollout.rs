@@ -395,7 +395,7 @@ fn undefined_volume() -> Value {
     json!({"spec": {"containers": [{"name": "c", "image": "nginx:1.28", "volumeMounts": mounts}]}})
 }
 
-/// Waits for a `Stalled` condition with the reason `TemplateRejected` and `part` in its message.
+/// Waits for a `Stalled` condition and a warning, both `TemplateRejected` with `part` in the message.
 async fn wait_for_rejected(ctx: &TestContext, kind: Kind, name: &str, part: &str) -> Result<()> {
     ctx.wait_for(&format!("{name} is stalled by {part}"), |state| {
         let set = state.get(kind, name);
@@ -404,6 +404,7 @@ async fn wait_for_rejected(ctx: &TestContext, kind: Kind, name: &str, part: &str
                 stalled["reason"] == "TemplateRejected"
                     && stalled["message"].to_string().contains(part)
             })
+            && state.has_event("Warning", "TemplateRejected", part)
     })
     .await
 }

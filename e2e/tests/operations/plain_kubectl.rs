@@ -146,6 +146,7 @@ async fn trouble_with_nodes(ctx: &TestContext, shape: Shape) -> Result<()> {
     set.apply(set.manifest().pod(ctx.gpu_pod(5))).await?;
     set.shows("Unschedulable").await?;
     set.describes(&["Insufficient nvidia.com/gpu"]).await?;
+    set.warns_of("Insufficient nvidia.com/gpu").await?;
     let deadline = |seconds| json!({"spec": {"progressDeadlineSeconds": seconds}});
     ctx.patch(shape.kind(), "llm", deadline(json!(2))).await?;
     set.shows("Stalled").await?;
@@ -182,7 +183,8 @@ async fn trouble_with_nodes(ctx: &TestContext, shape: Shape) -> Result<()> {
         ctx.hang(pod.name()).await?;
     }
     set.shows("NotServing").await?;
-    set.describes(&[&format!("not ready: {lost}")]).await
+    let causes = [&format!("not ready: {lost}"), "ready; not ready: llm-"];
+    set.describes(&causes).await
 }
 
 #[tokio::test]

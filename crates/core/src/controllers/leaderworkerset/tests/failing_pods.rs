@@ -11,7 +11,7 @@ use crate::cache::Cache;
 use crate::controllers::leaderworkerset::{LwsSnapshot, observe};
 use crate::model::Pod;
 use crate::plan::events::EventType;
-use crate::status::conditions::PODS_FAILING;
+use crate::status::conditions::{PODS_FAILING, RECONCILING, find};
 use crate::testing::{Builder, CacheExt, at, default_lws, demo, key, worker};
 
 fn waiting(list: &str, reason: &str) -> Builder<Pod> {
@@ -172,4 +172,35 @@ fn rollout_lasts_until_its_last_group_is_ready() {
         conditions.push(serde_json::from_value(ended).unwrap());
         assert_eq!(reconcile(&snapshot).status()["state"], expected);
     }
+}
+
+#[test]
+fn new_child_of_a_disaggregated_set_has_no_outage_while_it_starts() {
+    let failure = [crash("r", 20)];
+    for (is_child, created, failures, expected) in [
+        (true, 10, &[][..], "Starting"),
+        (true, 9, &[], "NotServing"),
+        (true, 21, &failure, "NotServing"),
+        (false, 10, &[], "NotServing"),
+    ] {
+        let status = json!({"conditions": [condition("Available", "False", 10)]});
+        let mut lws = demo().status(status);
+        if is_child {
+            lws = lws.controlled_by("DisaggregatedSet", "pd", "pd-uid");
+        }
+        let mut snapshot = running(lws.build(), Replicas(2).partition(0), "nn");
+        for leader in &mut snapshot.leaders {
+            Arc::make_mut(leader).meta.creation_timestamp = Some(at(created));
+        }
+        snapshot.failures = serde_json::from_value(json!(failures)).unwrap();
+        let state = reconcile(&snapshot).status()["state"].clone();
+        assert_eq!(state, expected, "{is_child} {created}");
+    }
+}
+
+#[test]
+fn group_that_stops_being_ready_is_named() {
+    let conditions = reconcile(&unavailable(&[])).conditions();
+    let message = &find(&conditions, RECONCILING).unwrap().message;
+    assert!(message.ends_with("; not ready: demo-1"), "{message}");
 }
