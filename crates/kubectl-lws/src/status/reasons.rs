@@ -33,6 +33,7 @@ use lws_core::status::template_check::TEMPLATE_REJECTED;
 
 use super::snapshot::{Snapshot, events_for, is_leader, is_ready, node_name, warnings};
 use crate::objects::{is_controlled_by, label_value, last_observed};
+use crate::output::shortened;
 use crate::rollout::pause::describe_stop;
 
 /// The start of every reason for a pod that the scheduler has not placed.
@@ -274,7 +275,8 @@ pub fn group(snapshot: &Snapshot, index: &str, pods: &[&Pod], size: usize) -> Ve
     if state::is_exhausted(&meta) {
         let name = snapshot.lws.name_any();
         let namespace = snapshot.lws.namespace().unwrap_or_default();
-        // The command has a line of its own, so that it can be copied.
+        // The command is short and has a line of its own, so that it can be copied.
+        let index = shortened(index);
         return vec![
             "restart limit exhausted; pods are kept for inspection".to_owned(),
             format!("to recreate it: kubectl lws recover {name} {index} -n {namespace}"),
