@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::upstream_takeover::{preserved_state, restore};
 
 /// The releases whose objects `record_golden_objects` has written to `golden/lws-VERSION.jsonl`.
-const RELEASES: [&str; 2] = ["0.3.0", "0.4.0"];
+const RELEASES: [&str; 3] = ["0.3.0", "0.4.0", "0.5.0"];
 /// The namespace of the recording. It is part of the recorded pods' DNS names.
 const NAMESPACE: &str = "golden";
 const LWS_NAMES: [&str; 4] = ["plain", "perreplica", "subgroups", "hash"];
