@@ -106,6 +106,23 @@ pub fn find_true<'a>(conditions: &'a [Condition], kind: &str) -> Option<&'a Cond
     find(conditions, kind).filter(|condition| condition.status == "True")
 }
 
+/// Returns the condition of type `kind` if it is true in `new`, unless it is true with the same
+/// message in `stored`. The caller emits an event for it once the new status is written.
+pub(crate) fn find_changed<'a>(
+    stored: &[Condition],
+    new: &'a [Condition],
+    kind: &str,
+) -> Option<&'a Condition> {
+    let stored_message = find_true(stored, kind).map(|condition| &condition.message);
+    find_true(new, kind).filter(|condition| Some(&condition.message) != stored_message)
+}
+
+/// Returns whether a set has ever been available. As in upstream, it has no [`AVAILABLE`] condition
+/// until then.
+pub(crate) fn has_been_available(conditions: &[Condition]) -> bool {
+    find(conditions, AVAILABLE).is_some()
+}
+
 /// Sets the condition of type `kind` to true, or removes it if `detail` is `None`.
 pub fn set_or_remove(
     conditions: &mut Vec<Condition>,

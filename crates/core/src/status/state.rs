@@ -7,7 +7,7 @@ use strum::Display;
 
 use super::conditions::{
     AVAILABLE, CRASH_LOOP, IMAGE_PULL_ERROR, MOVING, PAUSED, PODS_FAILING, REPLICA_FAILURE,
-    STALLED, find, find_true,
+    STALLED, find_true, has_been_available,
 };
 
 /// The most urgent fact about a set. `docs/reference/events.md` explains each to users.
@@ -54,8 +54,7 @@ impl SetState {
     /// Returns the state of a set with these `conditions`.
     pub fn of(facts: SetFacts, conditions: &[Condition]) -> Self {
         let is = |kind| find_true(conditions, kind).is_some();
-        // As in upstream, a set gets this condition when it first becomes available.
-        let was_available = find(conditions, AVAILABLE).is_some() && !facts.is_first_start;
+        let was_available = has_been_available(conditions) && !facts.is_first_start;
         let should_serve = !facts.is_scaled_to_zero && (was_available || is(REPLICA_FAILURE));
         // These two do not end by themselves, so they say more than the outage that they cause.
         if is(STALLED) {

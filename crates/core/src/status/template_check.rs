@@ -29,7 +29,7 @@ use crate::resources::leader_sts::{LeaderSts, leader_sts};
 use crate::resources::leader_template::LeaderTemplate;
 use crate::resources::requests::Requests;
 use crate::resources::worker_sts::{WorkerSts, worker_sts};
-use crate::status::conditions::{ConditionDetail, STALLED, find_true};
+use crate::status::conditions::{ConditionDetail, STALLED, find_changed, find_true};
 
 /// Reason of the `Stalled` condition while the API server rejects a template.
 pub const TEMPLATE_REJECTED: &str = "TemplateRejected";
@@ -85,11 +85,11 @@ pub(crate) fn warning(
     stored: &[Condition],
     new: &[Condition],
 ) -> Option<Event> {
-    let rejection = find_true(new, STALLED).filter(|it| it.reason == TEMPLATE_REJECTED)?;
-    let message = &rejection.message;
-    if find_true(stored, STALLED).is_some_and(|old| old.message == *message) {
+    let stalled = find_changed(stored, new, STALLED)?;
+    if stalled.reason != TEMPLATE_REJECTED {
         return None;
     }
+    let message = &stalled.message;
     Some(Event::warning(
         set,
         TEMPLATE_REJECTED,

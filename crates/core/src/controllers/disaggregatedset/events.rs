@@ -7,7 +7,7 @@ use super::children::DsChild;
 use super::targets::ScalingUnit;
 use crate::model::{Ds, Kind, RoleScaler, Target};
 use crate::plan::events::{Action, Event, Reference};
-use crate::status::conditions::{NODE_LOST, PODS_FAILING, find_true};
+use crate::status::conditions::{NODE_LOST, PODS_FAILING, find_changed};
 use crate::status::progress::DEADLINE_EXCEEDED;
 
 impl From<&RoleScaler> for Reference {
@@ -206,12 +206,8 @@ pub(super) fn deadline_exceeded(ds: &Ds, status: &DisaggregatedSetStatus) -> Opt
 pub(super) fn pod_problems(ds: &Ds, status: &DisaggregatedSetStatus) -> Vec<Event> {
     let mut events = Vec::new();
     for kind in [NODE_LOST, PODS_FAILING] {
-        let [old, new] = [&ds.status, status]
-            .map(|status| find_true(&status.conditions, kind).map(|it| &it.message));
-        if let Some(message) = new
-            && old != new
-        {
-            events.push(Event::warning(ds, kind, Action::Wait, message));
+        if let Some(problem) = find_changed(&ds.status.conditions, &status.conditions, kind) {
+            events.push(Event::warning(ds, kind, Action::Wait, &problem.message));
         }
     }
     events

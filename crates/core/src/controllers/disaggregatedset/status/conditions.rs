@@ -16,8 +16,8 @@ use crate::model::state;
 use crate::plan::batch::truncate_messages;
 use crate::status::conditions::{
     self, AVAILABLE, ConditionDetail, MOVING, NODE_LOST, PAUSED, PODS_FAILING, PROGRESSING,
-    RECONCILING, RECREATION_DELAYED, REPLICA_FAILURE, ROLLOUT_PAUSED, STALLED, UNSCHEDULABLE, find,
-    find_true, waiting_for,
+    RECONCILING, RECREATION_DELAYED, REPLICA_FAILURE, ROLLOUT_PAUSED, STALLED, UNSCHEDULABLE,
+    find_true, has_been_available, waiting_for,
 };
 use crate::status::progress::exceeded;
 use crate::status::state::{SetFacts, SetState};
@@ -334,7 +334,7 @@ fn with_child_report(detail: ConditionDetail, snapshot: &DsSnapshot) -> Conditio
 /// Returns the report of a child that names its unready groups, if the set has been available.
 /// During a rollout, [`awaited_groups`] names them instead.
 fn lost_groups(snapshot: &DsSnapshot) -> Option<ConditionDetail> {
-    if snapshot.has_old_children() || find(&snapshot.ds.status.conditions, AVAILABLE).is_none() {
+    if snapshot.has_old_children() || !has_been_available(&snapshot.ds.status.conditions) {
         return None;
     }
     first_condition(snapshot.target_children(), RECONCILING)

@@ -22,7 +22,7 @@ use crate::plan::{FailedWrite, Purpose};
 use crate::resources::affinity::leader_topology;
 use crate::status::conditions::{
     ConditionDetail, FAILED_CREATE, PAUSED, QUOTA_EXCEEDED, RECONCILING, REPLICA_FAILURE,
-    ROLLOUT_PAUSED, STALLED, find, find_true, set_or_remove, waiting_for,
+    ROLLOUT_PAUSED, STALLED, find, find_true, has_been_available, set_or_remove, waiting_for,
 };
 use crate::status::state::{SetFacts, SetState};
 
@@ -92,7 +92,7 @@ fn awaited_groups(snapshot: &LwsSnapshot, revision_key: &str) -> Vec<Arc<str>> {
         .iter()
         .filter(|leader| !GroupView::of_leader(leader).is_recreating())
         .partition(|leader| leader.meta.label(label::REVISION) == revision_key);
-    if old.is_empty() && find(&snapshot.lws.status.conditions, AVAILABLE.kind).is_none() {
+    if old.is_empty() && !has_been_available(&snapshot.lws.status.conditions) {
         return Vec::new();
     }
     updated
