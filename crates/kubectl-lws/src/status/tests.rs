@@ -204,6 +204,11 @@ fn long_names_of_pods_and_nodes_stay_whole_and_fit_the_width() {
         let mut snapshot = healthy();
         let bound = json!({"spec": {"nodeName": node}});
         snapshot.pods = vec![pod(&name, "0", "0", bound), worker(unready())];
+        let failure = json!({
+            "time": "2026-01-01T00:00:00Z", "pod": name, "container": "vllm", "node": node,
+            "reason": "OOMKilled", "exitCode": 137,
+        });
+        snapshot.lws.status = from_json(json!({"recentFailures": [failure]}));
         let report = report(&snapshot);
         let text = tree(&report, false);
         let longest = text.lines().map(|line| line.chars().count()).max();
