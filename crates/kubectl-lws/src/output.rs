@@ -187,7 +187,8 @@ impl Table {
         self.lines.push(Line::Text(style, text.into()));
     }
 
-    /// Renders each row as one line.
+    /// Renders the table in any width. A row continues on the next line only after a cell that is
+    /// wider than [`MAX_COLUMN_WIDTH`].
     pub fn render(&self, colors: Colors) -> String {
         self.render_within(usize::MAX, colors)
     }

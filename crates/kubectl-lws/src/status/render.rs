@@ -26,6 +26,15 @@ impl View {
             .collect()
     }
 
+    /// Renders `table`, within the width unless the view is wide.
+    fn table(self, table: &Table) -> String {
+        if self.is_wide {
+            table.render(self.colors)
+        } else {
+            table.render_within(self.width, self.colors)
+        }
+    }
+
     /// Returns the text for the `reason` of `subject`, unless its cause has been shown.
     fn explain(self, causes: &mut Causes, subject: &str, reason: &str) -> Option<String> {
         if self.is_wide {
@@ -102,17 +111,13 @@ fn tree(report: &Report, causes: &mut Causes, view: View) -> String {
     for (position, group) in report.groups.iter().enumerate() {
         rows(&mut table, group, position == last, causes, view);
     }
-    if view.is_wide {
-        text.push_str(&table.render(view.colors));
-    } else {
-        text.push_str(&table.render_within(view.width, view.colors));
-    }
+    text.push_str(&view.table(&table));
     if let Some(omitted) = report.omitted_groups {
         text.push_str(&format!("... and {omitted} more groups without pods\n"));
     }
     if !report.recent_failures.is_empty() {
         text.push_str("\nRecent failures:\n");
-        text.push_str(&failures(&report.recent_failures, view).render(view.colors));
+        text.push_str(&view.table(&failures(&report.recent_failures, view)));
     }
     text
 }
