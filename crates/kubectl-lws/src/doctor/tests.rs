@@ -154,7 +154,7 @@ fn healthy_installation_passes() {
 #[test]
 fn reports_each_problem_with_advice() {
     // The message of each expected check is a substring of the actual one.
-    let cases: [(Mutation, Check); 22] = [
+    let cases: [(Mutation, Check); 23] = [
         (
             |state| {
                 state.configuration = configured("featureGates: {AutoComputeDomain: true}");
@@ -175,6 +175,10 @@ fn reports_each_problem_with_advice() {
         (
             |state| state.version = Ok("v1.33.1".to_owned()),
             Check::broken("Kubernetes version", "v1.33.1"),
+        ),
+        (
+            |state| state.version = Err("connection refused".to_owned()),
+            Check::broken("Kubernetes version", "cannot be read: connection refused"),
         ),
         (
             |state| state.crds[1] = Ok(None),

@@ -236,6 +236,41 @@ fn cause_that_a_stalled_ds_quotes_from_its_child_is_shown_once() {
 }
 
 #[test]
+fn quota_that_rejects_the_pods_of_several_roles_is_shown_once() {
+    // Kubernetes 1.34 starts the message in lower case, and 1.37 in upper case.
+    let rejection = |verb: &str, pod: &str, gpus: u32| {
+        format!(
+            "{verb} Pod {pod} in StatefulSet s failed error: pods \"{pod}\" is forbidden: \
+             exceeded quota: team-quota, requested: nvidia.com/gpu={gpus}"
+        )
+    };
+    let messages = [rejection("create", "a-0", 4), rejection("Create", "b-0", 8)];
+    let sets = messages.each_ref().map(|message| {
+        let mut snapshot = healthy();
+        snapshot.pods.clear();
+        snapshot.events = vec![failed_create("llm-sts-uid", message)];
+        report(&snapshot)
+    });
+    let detail = json!({"message": format!("LeaderWorkerSet llm: {}", messages[0])});
+    let status = json!({"conditions": [merged(condition("ReplicaFailure", "True"), detail)]});
+    let ds = from_json(json!({"metadata": {"name": "pd"}, "spec": {}, "status": status}));
+    let text = DsReport::new(&ds, &[], sets.into(), Timestamp::UNIX_EPOCH).render(view(false));
+    assert_eq!(text.matches("team-quota").count(), 1, "{text}");
+}
+
+#[test]
+fn groups_that_share_a_cause_across_sets_are_named_with_their_set() {
+    let sets = ["a", "b"].map(|name| {
+        let mut report = report(&healthy());
+        report.summary.name = name.to_owned();
+        report.groups[0].reasons = vec!["exhausted".to_owned()];
+        report
+    });
+    let text = render::trees(&sets, view(false));
+    assert!(text.contains("exhausted (also group 0 of b)"), "{text}");
+}
+
+#[test]
 fn different_causes_are_all_shown() {
     let exited = |code: i32| {
         let status = json!({"name": "c", "state": {"terminated": {"exitCode": code}}});

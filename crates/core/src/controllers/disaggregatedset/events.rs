@@ -203,7 +203,7 @@ pub(super) fn deadline_exceeded(ds: &Ds, status: &DisaggregatedSetStatus) -> Opt
 }
 
 /// Returns a warning for each problem of a child's pods that `status` is the first to repeat.
-pub(super) fn pod_problems(ds: &Ds, status: &DisaggregatedSetStatus) -> Vec<Event> {
+pub(super) fn problems(ds: &Ds, status: &DisaggregatedSetStatus) -> Vec<Event> {
     let mut events = Vec::new();
     for kind in [NODE_LOST, PODS_FAILING] {
         if let Some(problem) = find_changed(&ds.status.conditions, &status.conditions, kind) {

@@ -139,7 +139,7 @@ fn ds_status_step(
         .events_on_success(ignored_policy)
         .events_on_success(event)
         .events_on_success(rejection)
-        .events_on_success(events::pod_problems(ds, &status))
+        .events_on_success(events::problems(ds, &status))
         .events_on_success(events::deadline_exceeded(ds, &status));
     Some(step)
 }

@@ -464,6 +464,39 @@ fn progressing_repeats_the_report_of_a_child_with_unschedulable_pods() {
 }
 
 #[test]
+fn progressing_repeats_the_report_of_each_child_that_has_lost_a_group() {
+    let children = ["a", "b"].map(|name| {
+        let mut report = condition(RECONCILING, "True", "GroupsProgressing", 1);
+        report["message"] = json!(format!("not ready: {name}-0"));
+        patched(
+            &sized(0, "new", name, ChildCounts::all(2).ready(1)),
+            json!({"status": {"conditions": [report]}}),
+        )
+    });
+    let spec = json!({"roles": [role("a", json!({})), role("b", json!({}))]});
+    let before = json!({"conditions": [condition("Available", "True", "AllRolesReady", 7)]});
+    let status = status(spec, before, children.into());
+    let message = &find(&status, "Progressing").unwrap().message;
+    for lost in ["not ready: a-0", "not ready: b-0"] {
+        assert!(message.contains(lost), "{message}");
+    }
+}
+
+#[test]
+fn new_problem_leaves_one_warning() {
+    for kind in ["NodeLost", "PodsFailing", REPLICA_FAILURE] {
+        let reported = json!({"conditions": [condition(kind, "True", "Reason", 1)]});
+        let status = serde_json::from_value(reported.clone()).unwrap();
+        for (stored, expected) in [(json!({}), vec![kind]), (reported, vec![])] {
+            let ds = ds_with("pd", json!({"roles": []}), json!({"status": stored}));
+            let warnings = events::problems(&ds, &status);
+            let reasons: Vec<_> = warnings.iter().map(|event| event.reason).collect();
+            assert_eq!(reasons, expected);
+        }
+    }
+}
+
+#[test]
 fn child_of_a_removed_slice_does_not_stall_the_set() {
     let conditions = [condition(STALLED, "True", "ChildReason", 1)];
     let reported = json!({"status": {"observedGeneration": 1, "conditions": conditions}});

@@ -171,6 +171,20 @@ fn status_names_the_new_groups_that_old_ones_wait_for() {
 }
 
 #[test]
+fn status_names_an_old_group_that_is_not_ready() {
+    let ds = nginx(json!({}), json!({}));
+    let mut observed = rolling(&ds, [Ready { old: 1, new: 1 }, Ready { old: 1, new: 1 }]);
+    for (name, observation) in &mut observed.observations {
+        for group in &mut observation.as_mut().unwrap().groups {
+            group.is_ready = name.contains(HASH);
+        }
+    }
+    let written = plan_status(&observed, &planned(&observed), &Outcome::default(), at(0));
+    let is_named = |step: &Step| step.body().to_string().contains("; not ready: x-0");
+    assert!(written.iter().any(is_named), "{written:?}");
+}
+
+#[test]
 fn children_get_only_min_ready_seconds_and_no_rollout() {
     let before = reporting(&nginx(json!({}), json!({})), [with_ready(1), with_ready(2)]);
     let role_value =

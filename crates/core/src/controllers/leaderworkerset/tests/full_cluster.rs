@@ -183,8 +183,12 @@ fn scaled_down_leader_is_deleted_only_if_it_is_ours_and_the_cache_is_current() {
 }
 
 #[test]
-fn status_names_the_updated_groups_that_old_ones_wait_for() {
-    for (groups, end) in [("nO", "1 ready; not ready: demo-0"), ("nN", "1 ready")] {
+fn status_names_the_unready_groups_of_a_rollout_starting_with_old_ones() {
+    for (groups, end) in [
+        ("nO", "1 ready; not ready: demo-0"),
+        ("nN", "1 ready"),
+        ("no", "0 ready; not ready: demo-1, demo-0"),
+    ] {
         let result = reconcile_at(&running(default_lws(), (2, 0), groups), 0, |_| None);
         let conditions = result.conditions();
         let reconciling = conditions.iter().find(|c| c.type_ == "Reconciling");

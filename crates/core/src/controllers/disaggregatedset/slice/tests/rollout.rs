@@ -147,7 +147,10 @@ fn unknown_readiness_blocks_the_rollout() {
 #[test]
 fn blocked_rollout_names_the_unready_roles() {
     let slice = surging([8, 4]).old(ready([8, 4])).target(replicas([1, 1]));
-    assert_blocked(&slice.with_children(), "a: 0/1, b: 0/1");
+    assert_blocked(
+        &slice.with_children(),
+        "waiting for new groups to be ready (a: 0/1, b: 0/1)",
+    );
 }
 
 #[test]
