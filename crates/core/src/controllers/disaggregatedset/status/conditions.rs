@@ -22,6 +22,9 @@ use crate::status::conditions::{
 use crate::status::progress::exceeded;
 use crate::status::state::{SetFacts, SetState};
 
+/// The number of children whose reports fit into a message.
+const MAX_CHILD_REPORTS: usize = 3;
+
 /// The status and detail of a condition. `None` removes the condition.
 type DsCondition = Option<(&'static str, ConditionDetail)>;
 
@@ -59,7 +62,7 @@ impl DsHealth {
         let child_failure = child_condition(snapshot, REPLICA_FAILURE);
         // Matching counts do not complete a rollout while it is stalled or a child fails.
         let pending = pending(snapshot, entries, desired)
-            .map(|detail| with_child_report(detail, snapshot))
+            .map(|detail| with_child_reports(detail, snapshot))
             .or_else(|| awaiting_min_ready(snapshot, entries))
             .or_else(|| stalled.clone())
             .or_else(|| child_failure.clone());
@@ -240,14 +243,17 @@ fn pending(
     ))
 }
 
-/// Lists the leaders of the target's groups that are not ready, if an old revision waits for them.
+/// Lists the leaders of the groups that are not ready during a rollout. Old groups come first,
+/// because a new group may only be loading.
 fn awaited_groups(snapshot: &DsSnapshot) -> Vec<Arc<str>> {
     if !snapshot.has_old_children() {
         return Vec::new();
     }
     let children = snapshot.children.list.iter();
-    children
-        .filter(|child| child.revision() == snapshot.target.revision)
+    let (new, old): (Vec<_>, Vec<_>) =
+        children.partition(|child| child.revision() == snapshot.target.revision);
+    old.into_iter()
+        .chain(new)
         .filter_map(|child| snapshot.observation(child))
         .flat_map(|observed| &observed.groups)
         .filter(|group| group.is_active() && !group.is_ready)
@@ -320,24 +326,31 @@ fn list(
 }
 
 /// Appends the report of a child of the target revision whose pods the scheduler cannot place, or
-/// else of one that has lost a group.
-fn with_child_report(detail: ConditionDetail, snapshot: &DsSnapshot) -> ConditionDetail {
+/// else those of the children that have lost a group.
+fn with_child_reports(detail: ConditionDetail, snapshot: &DsSnapshot) -> ConditionDetail {
     let blocked = snapshot.target_children().filter(|it| is_unschedulable(it));
-    let Some(report) = first_condition(blocked, PROGRESSING).or_else(|| lost_groups(snapshot))
-    else {
-        return detail;
+    let reports = match first_condition(blocked, PROGRESSING) {
+        Some(report) => vec![report],
+        None => lost_groups(snapshot),
     };
-    let message = format!("{}. {}", detail.message, report.message);
+    let mut message = detail.message;
+    for report in reports {
+        message = format!("{message}. {}", report.message);
+    }
     ConditionDetail::new(&detail.reason, message)
 }
 
-/// Returns the report of a child that names its unready groups, if the set has been available.
-/// During a rollout, [`awaited_groups`] names them instead.
-fn lost_groups(snapshot: &DsSnapshot) -> Option<ConditionDetail> {
+/// Returns the reports of the first few children that name their unready groups, if the set has
+/// been available. During a rollout, [`awaited_groups`] names them instead.
+fn lost_groups(snapshot: &DsSnapshot) -> Vec<ConditionDetail> {
     if snapshot.has_old_children() || !has_been_available(&snapshot.ds.status.conditions) {
-        return None;
+        return Vec::new();
     }
-    first_condition(snapshot.target_children(), RECONCILING)
+    snapshot
+        .target_children()
+        .filter_map(|child| quote_condition(child, RECONCILING))
+        .take(MAX_CHILD_REPORTS)
+        .collect()
 }
 
 /// Finds a True condition on a child of the target revision. Old children do not count, because
@@ -357,11 +370,14 @@ fn first_condition<'a>(
     mut children: impl Iterator<Item = &'a DsChild>,
     kind: &str,
 ) -> Option<ConditionDetail> {
-    children.find_map(|child| {
-        let found = find_true(&child.lws.status.conditions, kind)?;
-        let message = format!("LeaderWorkerSet {}: {}", child.name(), found.message);
-        Some(ConditionDetail::new(&found.reason, message))
-    })
+    children.find_map(|child| quote_condition(child, kind))
+}
+
+/// Returns the condition of type `kind` of `child`, with the child's name, if it is True.
+fn quote_condition(child: &DsChild, kind: &str) -> Option<ConditionDetail> {
+    let found = find_true(&child.lws.status.conditions, kind)?;
+    let message = format!("LeaderWorkerSet {}: {}", child.name(), found.message);
+    Some(ConditionDetail::new(&found.reason, message))
 }
 
 /// Returns the status and detail of the `SubRolesAssigned` condition, if a role has sub-roles.

@@ -84,8 +84,10 @@ fn blocking_domain(snapshot: &LwsSnapshot) -> Option<ConditionDetail> {
     domains.find_map(|domain| Some(ConditionDetail::new(domain.problem()?, domain.to_string())))
 }
 
-/// Lists the updated groups that are not ready, if an old group has yet to be replaced or the set
-/// has been available. In a new set, no group is expected to be ready yet.
+/// Lists the groups that are not ready, if an old group has yet to be replaced or the set has been
+/// available. In a new set, no group is expected to be ready yet.
+///
+/// Old groups come first, because an updated group may only be loading.
 fn awaited_groups(snapshot: &LwsSnapshot, revision_key: &str) -> Vec<Arc<str>> {
     let (updated, old): (Vec<_>, Vec<_>) = snapshot
         .leaders
@@ -95,8 +97,8 @@ fn awaited_groups(snapshot: &LwsSnapshot, revision_key: &str) -> Vec<Arc<str>> {
     if old.is_empty() && !has_been_available(&snapshot.lws.status.conditions) {
         return Vec::new();
     }
-    updated
-        .into_iter()
+    old.into_iter()
+        .chain(updated)
         .filter(|leader| !is_group_ready(snapshot, leader))
         .map(|leader| leader.key().name.clone())
         .collect()
