@@ -24,10 +24,11 @@ use crate::rollout::pause::describe_wait;
 /// Normal event that explains why a rollout is not progressing.
 const DRAIN_BLOCKED: &str = "RevisionDrainBlocked";
 /// The reasons of the events whose cause, while it lasts, is in a condition or a child's report.
-const REPEATED: [&str; 5] = [
+const REPEATED: [&str; 6] = [
     GROUP_FAILED,
     NODE_LOST,
     PODS_FAILING,
+    REPLICA_FAILURE,
     TEMPLATE_REJECTED,
     UNSCHEDULABLE,
 ];

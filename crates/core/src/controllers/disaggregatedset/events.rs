@@ -7,7 +7,7 @@ use super::children::DsChild;
 use super::targets::ScalingUnit;
 use crate::model::{Ds, Kind, RoleScaler, Target};
 use crate::plan::events::{Action, Event, Reference};
-use crate::status::conditions::{NODE_LOST, PODS_FAILING, find_changed};
+use crate::status::conditions::{NODE_LOST, PODS_FAILING, REPLICA_FAILURE, find_changed};
 use crate::status::progress::DEADLINE_EXCEEDED;
 
 impl From<&RoleScaler> for Reference {
@@ -202,10 +202,11 @@ pub(super) fn deadline_exceeded(ds: &Ds, status: &DisaggregatedSetStatus) -> Opt
     Some(Event::warning(ds, DEADLINE_EXCEEDED, Action::Wait, message))
 }
 
-/// Returns a warning for each problem of a child's pods that `status` is the first to repeat.
+/// Returns a warning for each problem that `status` is the first to report. Most come from a child,
+/// whose own events are hard to find once a rollout has deleted it.
 pub(super) fn problems(ds: &Ds, status: &DisaggregatedSetStatus) -> Vec<Event> {
     let mut events = Vec::new();
-    for kind in [NODE_LOST, PODS_FAILING] {
+    for kind in [NODE_LOST, PODS_FAILING, REPLICA_FAILURE] {
         if let Some(problem) = find_changed(&ds.status.conditions, &status.conditions, kind) {
             events.push(Event::warning(ds, kind, Action::Wait, &problem.message));
         }
