@@ -403,6 +403,9 @@ fn blocked_message(units: &[RolloutUnit<'_>], rollout: &SliceRollout) -> String 
     if waiting.is_empty() {
         "no role can be scaled safely yet".to_owned()
     } else {
-        waiting.join(", ")
+        format!(
+            "waiting for new groups to be ready ({})",
+            waiting.join(", ")
+        )
     }
 }
