@@ -53,7 +53,11 @@ fn version(installation: &Installation) -> Check {
     let area = "Kubernetes version";
     let text = match &installation.version {
         Ok(text) => text,
-        Err(message) => return Check::unreadable(area, message),
+        // Every user may read the version, so the other checks have not reached the cluster either.
+        Err(message) => {
+            return Check::broken(area, format!("cannot be read: {message}"))
+                .advise("check the kubeconfig and the connection to the API server");
+        }
     };
     let minor = text
         .trim_start_matches('v')
