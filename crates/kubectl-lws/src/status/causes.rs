@@ -15,21 +15,27 @@ impl Causes {
     /// Collects the reasons of `reports`.
     pub fn of(reports: &[Report]) -> Self {
         let mut causes: BTreeMap<String, Vec<String>> = BTreeMap::new();
-        let mut add = |subject: &str, reason: &str| {
-            let subjects = causes.entry(cause(subject, reason)).or_default();
-            subjects.push(subject.to_owned());
+        let mut add = |cause: String, subject: &str| {
+            causes.entry(cause).or_default().push(subject.to_owned());
         };
         for report in reports {
+            let set = &report.summary.name;
             for reason in &report.reasons {
-                add(&report.summary.name, reason);
+                add(cause(set, reason), set);
             }
             for group in &report.groups {
+                let title = group.title();
+                // Several sets can each have a group 0.
+                let subject = match reports {
+                    [_] => title.clone(),
+                    _ => format!("{title} of {set}"),
+                };
                 for reason in &group.reasons {
-                    add(&group.title(), reason);
+                    add(cause(&title, reason), &subject);
                 }
                 for pod in &group.pods {
                     if let Some(reason) = &pod.reason {
-                        add(&pod.name, reason);
+                        add(cause(&pod.name, reason), &pod.name);
                     }
                 }
             }
@@ -53,8 +59,13 @@ fn cause(subject: &str, reason: &str) -> String {
     if reason.starts_with(NOT_SCHEDULED) {
         return reason.replace(subject, "").replace(char::is_numeric, "");
     }
+    // Before its denial, the API server names the pod. A quota then gives the usage at that time.
+    if let Some((_, denial)) = reason.split_once(" is forbidden: ") {
+        let without_usage = denial.split_once(", requested: ");
+        return without_usage.map_or(denial, |(quota, _)| quota).to_owned();
+    }
     // Kubernetes' own part of these messages names the pod, or changes with each attempt.
-    let details = [" pod=", " cannot be pulled", ": create Pod"];
+    let details = [" pod=", " cannot be pulled", ": create Pod", ": Create Pod"];
     let detail = details.iter().find_map(|start| reason.split_once(start));
     let reason = detail.map_or(reason, |(summary, _)| summary);
     reason.replace(subject, "")

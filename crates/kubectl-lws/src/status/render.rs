@@ -87,7 +87,11 @@ pub fn list(summaries: &[Summary], with_namespace: bool, colors: Colors) -> Stri
 
 /// Renders the groups and pods of each LeaderWorkerSet, with an empty line between two of them.
 pub fn trees(reports: &[Report], view: View) -> String {
-    let mut causes = Causes::of(reports);
+    trees_with(reports, Causes::of(reports), view)
+}
+
+/// Renders like [`trees`], but explains only the `causes` that have not been taken.
+pub fn trees_with(reports: &[Report], mut causes: Causes, view: View) -> String {
     let trees = reports.iter().map(|it| tree(it, &mut causes, view));
     trees.collect::<Vec<_>>().join("\n")
 }

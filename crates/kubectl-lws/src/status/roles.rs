@@ -11,6 +11,7 @@ use lws_core::status::conditions::{
 use lws_core::status::template_check::TEMPLATE_REJECTED;
 use serde::Serialize;
 
+use super::causes::Causes;
 use super::reasons::{
     avoided_nodes, ignored_disruption_policy, refused_eviction, without_scheduler_report,
 };
@@ -108,12 +109,18 @@ impl DsReport {
             heading.push_str(&format!("; {wait}"));
         }
         let mut text = view.paragraph(Style::Plain, "", &heading);
-        for reason in self.reason.iter().chain(&self.avoided_nodes) {
+        let sets = self.sets_without_quoted_reasons();
+        let mut causes = Causes::of(&sets);
+        if let Some(reason) = &self.reason {
+            let shared = causes.take(&self.name, reason);
+            text.push_str(&view.paragraph(Style::Error, "! ", shared.as_ref().unwrap_or(reason)));
+        }
+        for reason in &self.avoided_nodes {
             text.push_str(&view.paragraph(Style::Error, "! ", reason));
         }
-        if !self.sets.is_empty() {
+        if !sets.is_empty() {
             text.push('\n');
-            text.push_str(&render::trees(&self.sets_without_quoted_reasons(), view));
+            text.push_str(&render::trees_with(&sets, causes, view));
         }
         text
     }

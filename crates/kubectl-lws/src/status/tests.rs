@@ -263,7 +263,7 @@ fn groups_that_share_a_cause_across_sets_are_named_with_their_set() {
     let sets = ["a", "b"].map(|name| {
         let mut report = report(&healthy());
         report.summary.name = name.to_owned();
-        report.groups[0].reasons = vec!["exhausted".to_owned()];
+        report.groups[0].reasons = vec!["group 0 is exhausted".to_owned()];
         report
     });
     let text = render::trees(&sets, view(false));
