@@ -19,6 +19,7 @@ mod object;
 mod pause;
 pub mod pod;
 pub mod requester;
+pub mod schema;
 pub mod template_edit;
 mod volcano;
 pub mod write_back;

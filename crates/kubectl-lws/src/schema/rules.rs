@@ -8,10 +8,11 @@ use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 use anyhow::{Result, anyhow};
 use cel::objects::OptionalValue;
 use cel::{Context, Env, Program};
+use lws_core::admission::schema::{
+    child_path, entries, field_or_null, field_schema, list_key, non_null_fields,
+};
 use lws_core::model::{FieldError, FieldErrorType};
 use serde_json::Value;
-
-use super::{child_path, entries, field_or_null, field_schema, list_key, non_null_fields};
 
 static ENV: LazyLock<Arc<Env>> = LazyLock::new(|| Arc::new(Env::stdlib()));
 /// Compiled rules by their source. Parsing takes much longer than evaluating.
