@@ -9,11 +9,9 @@ use kube::core::admission::{
 use kube::core::{DynamicObject, Status};
 use lws_api::json_size::JsonSize;
 use lws_core::admission::template_edit::ObjectUpdate;
-use lws_core::admission::{
-    compute_domain, disaggregatedset, emptied, lws, pod, requester, write_back,
-};
+use lws_core::admission::{pod, requester, set};
 use lws_core::controllers::leaderworkerset::LeaderDenial;
-use lws_core::model::{Capabilities, Node, ObjectKey, decode};
+use lws_core::model::{Capabilities, Kind, Node, ObjectKey, decode};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
@@ -169,34 +167,22 @@ impl Webhook {
             old,
             field_manager,
         });
+        let kind = match self {
+            Self::MutateDs | Self::ValidateDs => Kind::DisaggregatedSet,
+            _ => Kind::LeaderWorkerSet,
+        };
         let patch = match self {
-            Self::MutateLws | Self::MutateDs => {
-                // The stored state, the templates and the defaults are in different fields, so
-                // their patches are independent. The spec with emptied objects goes before the
-                // last two, which change parts of it.
-                let restored = match old {
-                    Some(old) => write_back::restore_state(object, old, field_manager),
-                    None => write_back::RestoredState::default(),
-                };
-                response.warnings = restored.warning.map(|warning| vec![warning]);
-                let mut patch = restored.patch;
-                if let Some(kept) = old.and_then(|old| emptied::keep_objects(object, old)) {
-                    patch.0.push(kept.operation);
-                    for warning in kept.warnings.iter().take(MAX_WARNINGS) {
-                        let warnings = response.warnings.get_or_insert_default();
-                        warnings.push(truncate(warning));
-                    }
+            Self::MutateLws | Self::MutateDs => match set::mutate(kind, object, old, field_manager)
+            {
+                Ok(mutated) => {
+                    warn(&mut response, &mutated.warnings);
+                    Some(json_patch::diff(object, &mutated.object))
+                        .filter(|patch| !patch.is_empty())
                 }
-                if let Some(update) = update {
-                    patch.0.extend(update.mutate_set());
+                Err(errors) => {
+                    return Ok(deny(response, "metadata.annotations", errors.to_string()));
                 }
-                if self == Self::MutateLws {
-                    patch.0.extend(lws::mutate(object).unwrap_or_default().0);
-                } else if let Some(old) = old {
-                    patch.0.extend(compute_domain::mark_request(object, old));
-                }
-                if patch.is_empty() { None } else { Some(patch) }
-            }
+            },
             Self::MutateWorkload => update.and_then(ObjectUpdate::mutate_workload),
             Self::ValidateWorkload => {
                 if let Some(Err(denial)) = update.map(ObjectUpdate::validate_workload) {
@@ -228,17 +214,8 @@ impl Webhook {
                 }
             }
             Self::ValidateLws | Self::ValidateDs => {
-                let errors = if self == Self::ValidateLws {
-                    lws::validate(object, old, capabilities)
-                } else {
-                    disaggregatedset::validate(object, old, capabilities)
-                };
-                for warning in errors.warnings().iter().take(MAX_WARNINGS) {
-                    response
-                        .warnings
-                        .get_or_insert_default()
-                        .push(truncate(warning));
-                }
+                let errors = set::validate(kind, object, old, field_manager, capabilities);
+                warn(&mut response, errors.warnings());
                 if let Some(first) = errors.iter().next() {
                     return Ok(deny(response, &first.path, errors.to_string()));
                 }
@@ -269,6 +246,13 @@ impl Webhook {
             let reason = &response.result.message;
             info!(webhook, uid, ?operation, namespace, name, reason, "denied");
         }
+    }
+}
+
+fn warn(response: &mut AdmissionResponse, warnings: &[String]) {
+    for warning in warnings.iter().take(MAX_WARNINGS) {
+        let sent = response.warnings.get_or_insert_default();
+        sent.push(truncate(warning));
     }
 }
 

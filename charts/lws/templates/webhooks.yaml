@@ -23,8 +23,8 @@ webhooks:
   sideEffects: None
   timeoutSeconds: {{ include "lws.webhookTimeout" . }}
   {{- include "lws.namespaceSelector" . }}
-# Puts back the controller's annotations if an update omits them. It fails open, because replicas of
-# an earlier version do not serve it during an upgrade.
+# Merges the overrides, and puts back what an update omits. It fails open, because upstream does not
+# serve it during a switch. vdisaggregatedset.kb.io denies overrides that were not merged.
 - name: mdisaggregatedset.kb.io
   admissionReviewVersions: [v1]
   clientConfig:
@@ -35,7 +35,7 @@ webhooks:
   failurePolicy: Ignore
   reinvocationPolicy: IfNeeded
   rules:
-  - {apiGroups: [disaggregatedset.x-k8s.io], apiVersions: [v1], operations: [UPDATE], resources: [disaggregatedsets], scope: '*'}
+  - {apiGroups: [disaggregatedset.x-k8s.io], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [disaggregatedsets], scope: '*'}
   sideEffects: None
   timeoutSeconds: {{ include "lws.webhookTimeout" . }}
   {{- include "lws.namespaceSelector" . }}

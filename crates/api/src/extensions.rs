@@ -11,8 +11,6 @@ use crate::disaggregatedset::{DEFAULT_SUB_ROLE_SCALE_DELAY_SECONDS, ScaleUpPolic
 
 /// The *extensions*: optional fields of a LeaderWorkerSet's spec, of a role's spec or of a
 /// DisaggregatedSet's spec. Adding, changing or removing one restarts no pod.
-///
-/// `config/admission-policy/extensions.yaml` repeats this list.
 pub const EXTENSIONS: &[&str] = &[
     "capacityPolicy",
     "disruptionPolicy",
@@ -132,27 +130,6 @@ mod tests {
             };
             assert!(paths(default).is_empty(), "{name}");
             assert_eq!(paths(other), [format!("spec.scalingPolicy.{name}")]);
-        }
-    }
-
-    #[test]
-    fn admission_policy_keeps_every_extension() {
-        let policy = include_str!("../../../config/admission-policy/extensions.yaml");
-        let (_, list) = policy.split_once("- name: extensions").unwrap();
-        let (list, _) = list.split_once(']').unwrap();
-        let listed: Vec<_> = list.split('\'').skip(1).step_by(2).collect();
-        assert_eq!(listed, EXTENSIONS);
-    }
-
-    #[test]
-    fn admission_policy_has_the_defaults_of_the_scaling_policy() {
-        let policy = include_str!("../../../config/admission-policy/extensions.yaml");
-        let scale_up = ScaleUpPolicy::default();
-        for entry in [
-            format!("'scaleUpDuringRollout': dyn('{scale_up:?}')"),
-            format!("'subRoleScaleDelaySeconds': dyn({DEFAULT_SUB_ROLE_SCALE_DELAY_SECONDS})"),
-        ] {
-            assert!(policy.contains(&entry), "{entry}");
         }
     }
 }

@@ -74,6 +74,9 @@ pub mod annotation {
     /// `true`, set by the user on a LeaderWorkerSet: its rollout replaces no further group. An
     /// extension.
     pub const PAUSED: &str = "leaderworkerset.sigs.k8s.io/paused";
+    /// A part of a spec as YAML, set by the user on a LeaderWorkerSet or DisaggregatedSet. Admission
+    /// merges it into the spec. An extension.
+    pub const OVERRIDES: &str = "leaderworkerset.sigs.k8s.io/overrides";
     /// `true` on the leader workload while its rollout is stopped because it missed the progress
     /// deadline. An extension.
     pub const ROLLOUT_STALLED: &str = "leaderworkerset.sigs.k8s.io/rollout-stalled";
@@ -98,7 +101,8 @@ pub mod annotation {
     pub const LEADER_NAME: &str = "leaderworkerset.sigs.k8s.io/leader-name";
     /// `<hostname>.<subdomain>.<namespace>` of the leader, on workers.
     pub const LEADER_ADDRESS: &str = "leaderworkerset.sigs.k8s.io/leader-address";
-    /// `Hash`, on the pods of a LeaderWorkerSet with Hash identity.
+    /// `Hash`, on the pods of a LeaderWorkerSet with Hash identity, and on a set that keeps that
+    /// identity although its [`OVERRIDES`] no longer choose it.
     pub const GROUP_IDENTITY: &str = "leaderworkerset.sigs.k8s.io/group-identity";
     /// `UniquePerReplica`, on leaders with that policy (camel case in the key).
     pub const SUBDOMAIN_POLICY: &str = "leaderworkerset.sigs.k8s.io/subdomainPolicy";

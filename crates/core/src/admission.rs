@@ -6,9 +6,10 @@
 //! JSON, so that fields of a newer API version are preserved.
 
 pub mod compute_domain;
+mod copied_annotations;
 pub mod disabled;
 pub mod disaggregatedset;
-pub mod emptied;
+mod emptied;
 pub mod eviction;
 #[cfg(test)]
 pub(crate) mod fixture;
@@ -16,10 +17,12 @@ pub mod formats;
 pub mod lws;
 mod misspelled_keys;
 mod object;
+mod overrides;
 mod pause;
 pub mod pod;
 pub mod requester;
 pub mod schema;
+pub mod set;
 pub mod template_edit;
 mod volcano;
-pub mod write_back;
+mod write_back;

@@ -24,7 +24,7 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
-use lws_api::names::label;
+use lws_api::names::{annotation, label};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
@@ -100,11 +100,12 @@ pub(crate) fn owned_metadata(
     }
 }
 
-/// Copies labels or annotations of a LeaderWorkerSet, except for [tool keys](is_tool_key), and
-/// applies `overrides`.
-fn inherit(source: &CompactMap, overrides: StringMap) -> StringMap {
-    let mut map = string_map(source.iter().filter(|(key, _)| !is_tool_key(key)));
-    map.extend(overrides);
+/// Copies labels or annotations of a LeaderWorkerSet, and adds the child's `own`. [Tool
+/// keys](is_tool_key) and the overrides of the spec are left out.
+fn inherit(source: &CompactMap, own: StringMap) -> StringMap {
+    let is_inherited = |key: &str| !is_tool_key(key) && key != annotation::OVERRIDES;
+    let mut map = string_map(source.iter().filter(|(key, _)| is_inherited(key)));
+    map.extend(own);
     map
 }
 

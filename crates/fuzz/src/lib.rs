@@ -34,7 +34,7 @@ impl Target {
 }
 
 /// All targets.
-pub const TARGETS: [Target; 6] = [
+pub const TARGETS: [Target; 7] = [
     Target {
         name: "pod",
         check: admission::pod,
@@ -46,6 +46,10 @@ pub const TARGETS: [Target; 6] = [
     Target {
         name: "disaggregatedset",
         check: admission::disaggregated_set,
+    },
+    Target {
+        name: "overrides",
+        check: admission::overrides,
     },
     Target {
         name: "stored",

@@ -65,7 +65,7 @@ pub(crate) fn admit(
     Ok(Ok(admitted))
 }
 
-pub(crate) fn patched(object: &Value, patch: Option<Patch>) -> Result<Value> {
+fn patched(object: &Value, patch: Option<Patch>) -> Result<Value> {
     let mut object = object.clone();
     if let Some(patch) = patch {
         let bytes = serde_json::to_vec(&patch)?.len();

@@ -142,6 +142,15 @@ pub enum Kind {
     DisaggregatedSet,
 }
 
+impl From<Kind> for lws_core::model::Kind {
+    fn from(kind: Kind) -> Self {
+        match kind {
+            Kind::LeaderWorkerSet => Self::LeaderWorkerSet,
+            Kind::DisaggregatedSet => Self::DisaggregatedSet,
+        }
+    }
+}
+
 impl Kind {
     pub const ALL: [Self; 2] = [Self::LeaderWorkerSet, Self::DisaggregatedSet];
 

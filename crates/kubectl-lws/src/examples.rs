@@ -57,7 +57,7 @@ fn first_group(manifest: &Manifest) -> Vec<Value> {
             json!({"example.com/rack": "r1", "cloud.google.com/gke-nodepool": "p1"});
         cluster.apply(&node).unwrap();
     }
-    let mut lws = validate::with_defaults(manifest);
+    let mut lws = validate::mutated(manifest, None);
     lws["metadata"]["namespace"] = json!(NAMESPACE);
     lws["spec"]["replicas"] = json!(1);
     cluster.apply(&lws).unwrap();

@@ -8,7 +8,8 @@ use std::process::ExitCode;
 use anyhow::Result;
 use clap::ValueEnum;
 use lws_core::admission;
-use lws_core::model::{Capabilities, DomainSupport, SchedulerProvider, ServedKinds};
+use lws_core::admission::set::MutatedSet;
+use lws_core::model::{Capabilities, DomainSupport, ErrorList, SchedulerProvider, ServedKinds};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -16,6 +17,9 @@ use crate::cluster::Kind;
 use crate::manifest::Manifest;
 use crate::output::Format;
 use crate::{manifest, output, schema};
+
+/// The client whose request is imitated.
+const FIELD_MANAGER: &str = "kubectl";
 
 const EXAMPLES: &str = "Examples:
   kubectl lws validate -f llm.yaml
@@ -110,17 +114,28 @@ pub fn validate(
     assumed: AssumedConfig,
 ) -> Result<ValidationResult> {
     let capabilities = assumed.capabilities();
-    let object = schema::defaulted(manifest.kind, &with_defaults(manifest))?;
+    let result = |denial, warnings| ValidationResult {
+        kind: manifest.kind,
+        name: manifest.name().to_owned(),
+        denial,
+        warnings,
+    };
     let defaulted_old = old
         .map(|old| schema::defaulted(manifest.kind, old))
         .transpose()?;
     let old = defaulted_old.as_ref();
-    let errors = match manifest.kind {
-        Kind::LeaderWorkerSet => admission::lws::validate(&object, old, &capabilities),
-        Kind::DisaggregatedSet => {
-            admission::disaggregatedset::validate(&object, old, &capabilities)
-        }
+    let mutated = match mutate(manifest, old) {
+        Ok(mutated) => mutated,
+        Err(errors) => return Ok(result(Some(errors.to_string()), Vec::new())),
     };
+    let object = schema::defaulted(manifest.kind, &mutated.object)?;
+    let errors = admission::set::validate(
+        manifest.kind.into(),
+        &object,
+        old,
+        FIELD_MANAGER,
+        &capabilities,
+    );
     let metadata = admission::lws::validate_metadata(&object);
     let denial = if let Some(message) = schema::structural_errors(manifest.kind, &object)? {
         Some(message)
@@ -132,27 +147,27 @@ pub fn validate(
         // CEL rules come last, because most repeat a webhook check that has a better message.
         schema::violated_rules(manifest.kind, &object, old)?
     };
-    Ok(ValidationResult {
-        kind: manifest.kind,
-        name: manifest.name().to_owned(),
+    Ok(result(
         denial,
-        warnings: errors.warnings().to_vec(),
-    })
+        [&mutated.warnings, errors.warnings()].concat(),
+    ))
 }
 
-/// Applies the webhook's defaults, and sets a missing namespace as kubectl would.
-pub fn with_defaults(manifest: &Manifest) -> Value {
+/// Returns the object that the mutating webhook makes of a manifest, as a create or as an update of
+/// `old`. A manifest that it denies is returned as it is.
+pub fn mutated(manifest: &Manifest, old: Option<&Value>) -> Value {
+    mutate(manifest, old).map_or_else(|_| manifest.object.clone(), |mutated| mutated.object)
+}
+
+/// Sets a missing namespace as kubectl would, and runs the mutating webhook.
+fn mutate(manifest: &Manifest, old: Option<&Value>) -> Result<MutatedSet, ErrorList> {
     let mut object = manifest.object.clone();
     if let Some(Value::Object(metadata)) = object.get_mut("metadata") {
         metadata
             .entry("namespace")
             .or_insert_with(|| "default".into());
     }
-    match manifest.kind {
-        Kind::LeaderWorkerSet => admission::lws::default(&mut object),
-        Kind::DisaggregatedSet => {}
-    }
-    object
+    admission::set::mutate(manifest.kind.into(), &object, old, FIELD_MANAGER)
 }
 
 /// Formats a result as human-readable text.
@@ -178,6 +193,8 @@ pub fn describe(result: &ValidationResult) -> String {
 
 #[cfg(test)]
 mod tests {
+    use lws_api::names::annotation::OVERRIDES;
+
     use super::*;
     use crate::fixtures::lws_manifest;
 
@@ -208,6 +225,27 @@ mod tests {
             let actual = denial(spec).unwrap_or_default();
             assert!(actual.contains(expected), "{spec}: {actual}");
         }
+    }
+
+    #[test]
+    fn overrides_are_validated_and_merged() {
+        let annotated = |overrides: &str| {
+            let mut manifest = lws_manifest("v1", "");
+            manifest.object["metadata"]["annotations"][OVERRIDES] = overrides.into();
+            manifest
+        };
+        let denial = validate_create(&annotated("replicas: 9")).denial.unwrap();
+        assert!(
+            denial.contains("overrides].replicas: Forbidden"),
+            "{denial}"
+        );
+
+        let hash = annotated("groupIdentity: Hash");
+        assert_eq!(mutated(&hash, None)["spec"]["groupIdentity"], "Hash");
+        let old = mutated(&lws_manifest("v1", ""), None);
+        let result = validate(&hash, Some(&old), AssumedConfig::default()).unwrap();
+        assert_eq!(result.denial, None);
+        assert!(result.warnings[0].starts_with("groupIdentity stays Ordinal"));
     }
 
     #[test]

@@ -7,16 +7,14 @@ use std::fs;
 
 use anyhow::{Context, Result};
 use kube::api::PostParams;
-use lws_api::extensions::{PLACEMENT_POLICY, added_fields};
-use lws_api::names::{GROUP_READY, annotation, ds_annotation, ds_label};
+use lws_api::extensions::PLACEMENT_POLICY;
+use lws_api::names::{GROUP_READY, annotation, ds_annotation};
 use lws_e2e::{
     DsBuilder, Kind, LwsBuilder, NamespaceState, Object, TestContext, on_shared_cluster, wait_for,
 };
 use lws_sim::go_client;
 use lws_testenv::{Tools, workspace_root};
 use serde_json::{Value, json};
-
-const KEEP_EXTENSIONS: &str = "leaderworkerset.sigs.k8s.io/keep-extensions";
 
 /// Reads a set, changes it with `edit`, sends it as an update and waits for the controller.
 async fn replace(
@@ -165,94 +163,6 @@ async fn replace_keeps_the_stored_state() -> Result<()> {
                 Some(value)
             );
         }
-        Ok(())
-    })
-    .await
-}
-
-#[tokio::test]
-#[ignore = "suite newest-kubernetes: needs MutatingAdmissionPolicy"]
-async fn admission_policy_keeps_the_extensions() -> Result<()> {
-    on_shared_cluster(async |ctx| {
-        let file = workspace_root().join("config/admission-policy/extensions.yaml");
-        ctx.kubectl(&["apply", "-f", &file.display().to_string()])
-            .await?;
-        let plain = || LwsBuilder::new("llm", 0, 2);
-        let is_defaulted = async |lws: LwsBuilder| -> Result<bool> {
-            let admitted = ctx.dry_run_create(lws).await?;
-            Ok(admitted.at("/spec/disruptionPolicy/maxUnavailable") == 1)
-        };
-        let label = format!("{KEEP_EXTENSIONS}=true");
-        ctx.kubectl(&["label", "namespace", ctx.namespace(), &label])
-            .await?;
-        wait_for("the policy is in force", async || {
-            is_defaulted(plain()).await
-        })
-        .await?;
-        for labels in [
-            json!({KEEP_EXTENSIONS: "false"}),
-            json!({ds_label::NAME: "pd"}),
-        ] {
-            assert!(!is_defaulted(plain().metadata(json!({"labels": labels}))).await?);
-        }
-        ctx.in_new_namespace(async |unlabeled: &TestContext| {
-            let admitted = unlabeled.dry_run_create(plain()).await?;
-            assert!(admitted.at("/spec/disruptionPolicy").is_null());
-            Ok(())
-        })
-        .await?;
-
-        let mut fields = policies();
-        fields[PLACEMENT_POLICY] = json!({"type": "ExclusiveTopology", "topology": "rack"});
-        let scaling = json!({"scaleUpDuringRollout": "Immediate", "subRoleScaleDelaySeconds": 0});
-        let ds = DsBuilder::new("pd", &[("a", 0), ("b", 0)])
-            .spec(json!({"revisionHistoryLimit": 3, "scalingPolicy": scaling}))
-            .role("b", json!({"spec": fields}));
-        for (kind, set) in [
-            (Kind::Lws, ctx.create(plain().spec(fields.clone())).await?),
-            (Kind::DisaggregatedSet, ctx.create(ds).await?),
-        ] {
-            let written = replace(ctx, kind, set.name(), go_client::write_back).await?;
-            assert_eq!(
-                added_fields(written.at("/spec")),
-                added_fields(set.at("/spec"))
-            );
-        }
-        let lws = ctx.state().lws("llm").clone();
-        assert_eq!(lws.int_at("/spec/disruptionPolicy/maxUnavailable"), 2);
-        let ds = ctx.state().get(Kind::DisaggregatedSet, "pd").clone();
-        let limit = |role: usize| {
-            ds.int_at(&format!(
-                "/spec/roles/{role}/spec/disruptionPolicy/maxUnavailable"
-            ))
-        };
-        assert_eq!([limit(0), limit(1)], [1, 2]);
-
-        // Removing the whole `scalingPolicy` keeps its newer fields, but a patch can reset them.
-        let defaults = json!({"scaleUpDuringRollout": "Deferred", "subRoleScaleDelaySeconds": 2});
-        for (sent, expected) in [(&Value::Null, &scaling), (&defaults, &defaults)] {
-            let patch = json!({"spec": {"scalingPolicy": sent}});
-            let admitted = ctx
-                .dry_run_patch(Kind::DisaggregatedSet, "pd", patch)
-                .await?;
-            for field in ["scaleUpDuringRollout", "subRoleScaleDelaySeconds"] {
-                assert_eq!(admitted.at("/spec/scalingPolicy")[field], expected[field]);
-            }
-        }
-
-        let removal = r#"{"spec":{"minReadySeconds":null}}"#;
-        let arguments = [
-            "patch",
-            "lws",
-            "llm",
-            "--type=merge",
-            "-o",
-            "json",
-            "-p",
-            removal,
-        ];
-        let patched: Value = serde_json::from_str(&ctx.kubectl(&arguments).await?)?;
-        assert!(patched["spec"]["minReadySeconds"].is_null());
         Ok(())
     })
     .await

@@ -349,7 +349,7 @@ fn webhooks_point_to_the_service() {
             "mdisaggregatedset.kb.io",
             "/mutate-disaggregatedset-x-k8s-io-v1-disaggregatedset",
             "disaggregatedset.x-k8s.io/disaggregatedsets",
-            json!(["UPDATE"]),
+            json!(["CREATE", "UPDATE"]),
         ),
         (
             "Mutating",

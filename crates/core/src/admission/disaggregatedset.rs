@@ -15,6 +15,7 @@ mod warnings;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use lws_api::disaggregatedset::DisaggregatedSetSpec;
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
+use lws_api::names::annotation::OVERRIDES;
 use lws_api::names::ds_label;
 use serde_json::Value;
 
@@ -24,11 +25,10 @@ use super::lws::rollout::CONFIGURATION_PATH;
 use super::lws::{LwsView, RoleContext};
 use super::object::{SubmittedMetadata, decode, decode_stored, is_terminating, raw};
 use super::pause;
-use super::write_back::warn_of_removed_fields;
 use super::{compute_domain, disabled, lws, misspelled_keys};
 use crate::model::{Capabilities, ErrorList};
 
-const MAX_ROLES: usize = 10;
+pub(super) const MAX_ROLES: usize = 10;
 const MAX_SUB_ROLES: usize = 32;
 
 /// Validates a DisaggregatedSet on create (`old` is `None`) or update.
@@ -48,9 +48,6 @@ pub fn validate(new: &Value, old: Option<&Value>, capabilities: &Capabilities) -
     compute_domain::check_ds(new, old, MAX_ROLES, support, &mut errors);
     if old.is_some_and(|old| raw(old, "/spec") == raw(new, "/spec")) {
         return errors;
-    }
-    if let Some(old) = old {
-        warn_of_removed_fields(new, old, &mut errors);
     }
     let (name, spec): (_, DisaggregatedSetSpec) =
         match (decode(new, "metadata"), decode(new, "spec")) {
@@ -156,6 +153,12 @@ fn check_role(
             let path = format!("{path}.annotations");
             lws::check_annotations(&path, &metadata.annotations, errors);
             pause::check_role(&path, &metadata.annotations, errors);
+            if metadata.annotation(OVERRIDES).is_some() {
+                errors.forbidden(
+                    format!("{path}[{OVERRIDES}]"),
+                    "set it on the DisaggregatedSet",
+                );
+            }
         },
     );
     let child = LwsView {

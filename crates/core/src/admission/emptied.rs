@@ -18,7 +18,7 @@ const MAX_WARNINGS: usize = 10;
 /// The response to an update that has emptied objects.
 #[derive(Debug)]
 pub struct KeptObjects {
-    /// Replaces the whole spec, so it must come before other operations on the spec.
+    /// Replaces the whole spec.
     pub operation: PatchOperation,
     /// One warning for each object that is kept. A manifest that sets the object to `null` causes
     /// the same request as one with `{}`, but may have been meant to remove it.

@@ -25,7 +25,6 @@ mod warnings;
 
 pub use defaults::default;
 pub(super) use identity::{MAX_LABEL_LENGTH, REVISION_SUFFIX_LENGTH, hash_suffix_length};
-use json_patch::Patch;
 use lws_api::names::annotation;
 pub use metadata::validate_metadata;
 pub(super) use metadata::{DNS_LABEL, check_annotations, check_labels};
@@ -39,7 +38,6 @@ use super::disabled;
 use super::misspelled_keys;
 use super::object::{SubmittedMetadata, decode, decode_stored, is_terminating, raw};
 use super::pause;
-use super::write_back::warn_of_removed_fields;
 use crate::model::{Capabilities, ErrorList};
 
 /// Annotations that are validated together with the spec.
@@ -52,18 +50,6 @@ const SPEC_ANNOTATIONS: [&str; 7] = [
     annotation::VOLCANO_HIGHEST_TIER,
     annotation::VOLCANO_TOPOLOGY_MODE,
 ];
-
-/// Returns the JSON patch that applies [`default`], or `None` if it would change nothing.
-///
-/// A terminating object is not defaulted: the schema could reject the result, which would block
-/// the removal of its finalizers.
-pub fn mutate(object: &Value) -> Option<Patch> {
-    if is_terminating(object) {
-        return None;
-    }
-    let patch = json_patch::diff(object, &defaulted(object));
-    if patch.is_empty() { None } else { Some(patch) }
-}
 
 fn defaulted(object: &Value) -> Value {
     let mut object = object.clone();
@@ -79,9 +65,6 @@ pub fn validate(new: &Value, old: Option<&Value>, capabilities: &Capabilities) -
     let mut errors = ErrorList::default();
     if is_terminating(new) {
         return errors;
-    }
-    if let Some(old) = old {
-        warn_of_removed_fields(new, old, &mut errors);
     }
     let metadata: &SubmittedMetadata = &match decode(new, "metadata") {
         Ok(metadata) => metadata,

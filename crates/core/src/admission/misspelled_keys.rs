@@ -24,7 +24,7 @@ const KINDS: [(&str, usize, &str); 3] = [
 const MAX_TYPOS: usize = 2;
 /// The keys that users set or refer to. One typo is tolerated in the name of each, because two
 /// would match other keys of the controllers.
-const KEYS: [&str; 22] = [
+const KEYS: [&str; 23] = [
     GROUP_READY,
     label::NAME,
     label::ROLE,
@@ -36,6 +36,7 @@ const KEYS: [&str; 22] = [
     annotation::EXCLUSIVE_TOPOLOGY,
     annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY,
     annotation::RECREATE_AFTER_START,
+    annotation::OVERRIDES,
     annotation::PAUSED,
     annotation::SKIP_DRY_RUN,
     annotation::AUTO_COMPUTE_DOMAIN,

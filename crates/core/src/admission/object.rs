@@ -7,8 +7,9 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use super::disaggregatedset::MAX_ROLES;
 use crate::model::decode::{DecodeErrors, decode_pruning};
-use crate::model::{FieldError, FieldErrorType};
+use crate::model::{FieldError, FieldErrorType, Kind};
 use crate::revision::without_nulls;
 
 /// The fields of `ObjectMeta` that are validated. Absent fields are empty.
@@ -40,6 +41,25 @@ impl SubmittedMetadata {
 /// Returns whether the object is being deleted, even if it cannot be decoded.
 pub(super) fn is_terminating(object: &Value) -> bool {
     !raw(object, "/metadata/deletionTimestamp").is_null()
+}
+
+/// Returns the name of the object's controller, if it is of this kind.
+pub(super) fn controller_name(object: &Value, kind: Kind) -> Option<&str> {
+    let owners = raw(object, "/metadata/ownerReferences").as_array()?;
+    let controller = owners
+        .iter()
+        .find(|owner| owner["controller"] == true && owner["kind"] == kind.name())?;
+    controller["name"].as_str()
+}
+
+/// Returns the role of the `stored` DisaggregatedSet that has the name of `role`, or null.
+pub(super) fn stored_role<'a>(stored: &'a Value, role: &Value) -> &'a Value {
+    let roles = raw(stored, "/spec/roles").as_array().into_iter().flatten();
+    // The schema has not limited the roles yet, and each one is looked up.
+    let found = roles
+        .take(MAX_ROLES)
+        .find(|stored| stored.get("name") == role.get("name"));
+    found.unwrap_or(&Value::Null)
 }
 
 /// Returns the value at a JSON pointer, or null if there is none.

@@ -10,10 +10,15 @@ const OTHER_CLIENT: &str = "other-client";
 /// The user alone is not enough, because a manager outside the cluster can share its credentials
 /// with kubectl.
 pub fn field_manager<'a>(named: &'a str, user: &str, manager_user: &str) -> &'a str {
-    if [FIELD_MANAGER, PATCH_FIELD_MANAGER].contains(&named) && !is_manager(user, manager_user) {
+    if is_controller(named) && !is_manager(user, manager_user) {
         return OTHER_CLIENT;
     }
     named
+}
+
+/// Returns whether a [verified](field_manager) field manager is that of a controller.
+pub(super) fn is_controller(field_manager: &str) -> bool {
+    [FIELD_MANAGER, PATCH_FIELD_MANAGER].contains(&field_manager)
 }
 
 /// Accepts every ServiceAccount of the manager's namespace, because the old replicas can have

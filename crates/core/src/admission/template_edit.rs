@@ -21,12 +21,11 @@
 use json_patch::jsonptr::Pointer;
 use json_patch::{AddOperation, Patch, PatchOperation, RemoveOperation};
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
-use lws_api::names::{
-    FIELD_MANAGER, GROUP_READY, PATCH_FIELD_MANAGER, annotation, ds_annotation, ds_label, label,
-};
+use lws_api::names::{GROUP_READY, annotation, ds_annotation, ds_label, label};
 use serde_json::{Value, json};
 
-use super::object::{decode_stored, is_terminating, raw};
+use super::object::{controller_name, decode_stored, is_terminating, raw};
+use super::requester;
 use crate::model::Kind;
 use crate::model::state::compute_domain::is_per_group;
 use crate::resources::revision::{revision_data, with_compute_domains};
@@ -51,7 +50,7 @@ pub struct ObjectUpdate<'a> {
     pub new: &'a Value,
     /// The stored object.
     pub old: &'a Value,
-    /// The [verified](super::requester::field_manager) field manager of the request, which is empty
+    /// The [verified](requester::field_manager) field manager of the request, which is empty
     /// if it names none.
     pub field_manager: &'a str,
 }
@@ -281,7 +280,7 @@ impl ObjectUpdate<'_> {
     }
 
     fn is_by_controller(self) -> bool {
-        [FIELD_MANAGER, PATCH_FIELD_MANAGER].contains(&self.field_manager)
+        requester::is_controller(self.field_manager)
     }
 
     /// Returns whether the update removes a controller of this kind, as the garbage collector does
@@ -364,15 +363,6 @@ fn replicas(workload: &Value) -> i64 {
 fn revision_of(lws: &Value) -> Value {
     let spec: LeaderWorkerSetSpec = decode_stored(lws, "spec").unwrap_or_default();
     with_compute_domains(normalize(&revision_data(&spec)), is_per_group(lws))
-}
-
-/// Returns the name of the object's controller, if it is of this kind.
-fn controller_name(object: &Value, kind: Kind) -> Option<&str> {
-    let owners = raw(object, "/metadata/ownerReferences").as_array()?;
-    let controller = owners
-        .iter()
-        .find(|owner| owner["controller"] == true && owner["kind"] == kind.name())?;
-    controller["name"].as_str()
 }
 
 fn annotation_of<'a>(object: &'a Value, key: &str) -> Option<&'a str> {

@@ -9,10 +9,12 @@ use std::collections::BTreeSet;
 use json_patch::Patch;
 use lws_api::extensions::{added_fields, specs};
 use lws_api::names::FIELD_MANAGER;
+use lws_api::names::annotation::OVERRIDES;
 use serde_json::{Map, Value, json};
 
 use super::object::{is_terminating, raw};
-use crate::model::{ErrorList, state};
+use super::overrides;
+use crate::model::{ErrorList, Kind, state};
 
 /// The field managers that send only what they mean to change.
 const DELIBERATE_MANAGERS: [&str; 4] = [
@@ -75,18 +77,25 @@ pub fn restore_state(new: &Value, old: &Value, field_manager: &str) -> RestoredS
 
 /// Warns if an update removes fields that upstream v1.0.0 lacks. It cannot be denied or reverted,
 /// because it looks the same when the user means it.
-pub(super) fn warn_of_removed_fields(new: &Value, old: &Value, errors: &mut ErrorList) {
-    let (new, old) = (raw(new, "/spec"), raw(old, "/spec"));
+pub(super) fn warn_of_removed_fields(
+    kind: Kind,
+    new: &Value,
+    old: Option<&Value>,
+    errors: &mut ErrorList,
+) {
+    let stored = old.unwrap_or(&Value::Null);
+    let (new, old) = (raw(new, "/spec"), raw(stored, "/spec"));
     let remaining_roles: BTreeSet<_> = specs(new).map(|(role, _)| role).collect();
     let removed: Vec<String> = added_fields(old)
         .difference(&added_fields(new))
         .filter(|field| remaining_roles.contains(&field.role))
         .map(ToString::to_string)
+        .filter(|path| !overrides::has_field(kind, stored, path))
         .collect();
     if !removed.is_empty() {
         errors.warn(format!(
             "this update removes {}; a client that uses the API types of upstream LWS v1.0.0 drops \
-             such fields",
+             such fields, unless they are in annotation {OVERRIDES}",
             removed.join(", ")
         ));
     }
@@ -98,7 +107,7 @@ mod tests {
     use lws_api::names::annotation::GROUP_RESTART_COUNTS;
 
     use super::*;
-    use crate::admission::{disaggregatedset, lws};
+    use crate::admission::set;
     use crate::model::Capabilities;
 
     fn annotations_after(sent: Value, stored: &Value, field_manager: &str) -> Value {
@@ -148,15 +157,16 @@ mod tests {
     #[test]
     fn removing_a_field_that_upstream_lacks_warns() {
         let warns = |new: Value, old: Value, path: &str| {
-            let validate = if new.get("roles").is_some() {
-                disaggregatedset::validate
-            } else {
-                lws::validate
+            let kind = match new.get("roles") {
+                Some(_) => Kind::DisaggregatedSet,
+                None => Kind::LeaderWorkerSet,
             };
             let [new, old] = [new, old].map(|spec| json!({"metadata": {}, "spec": spec}));
-            let errors = validate(&new, Some(&old), &Capabilities::default());
+            let errors = set::validate(kind, &new, Some(&old), "", &Capabilities::default());
             let expected = format!("this update removes {path};");
-            errors.warnings().iter().any(|w| w.starts_with(&expected))
+            let is_expected =
+                |text: &String| text.starts_with(&expected) && text.ends_with(OVERRIDES);
+            errors.warnings().iter().any(is_expected)
         };
         let role = |name: &str, spec: Value| json!({"roles": [{"name": name, "spec": spec}]});
         for &name in EXTENSIONS.iter().chain([&PLACEMENT_POLICY]) {

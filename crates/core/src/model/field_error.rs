@@ -94,6 +94,10 @@ impl ErrorList {
         self.errors.iter()
     }
 
+    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut FieldError> {
+        self.errors.iter_mut()
+    }
+
     /// Returns the messages that are shown to the client without denying its request.
     pub fn warnings(&self) -> &[String] {
         self.warnings.get(..MAX_MESSAGES).unwrap_or(&self.warnings)
@@ -139,6 +143,12 @@ impl ErrorList {
         self.warnings.push(warning);
     }
 
+    /// Appends the results of another validation of the same object.
+    pub(crate) fn extend(&mut self, other: Self) {
+        self.errors.extend(other.errors);
+        self.warnings.extend(other.warnings);
+    }
+
     /// Appends the results for an object that is nested at the path `prefix`.
     pub(crate) fn append_nested(&mut self, prefix: &str, nested: Self) {
         for mut error in nested.errors {
@@ -158,8 +168,7 @@ impl ErrorList {
         }
         let previous: HashSet<&FieldError> = previous.iter().collect();
         current.errors.retain(|error| !previous.contains(error));
-        self.errors.extend(current.errors);
-        self.warnings.extend(current.warnings);
+        self.extend(current);
     }
 }
 

@@ -68,6 +68,7 @@
 //! | DisaggregatedSet | `max-unavailable` | [`max_unavailable`] | DS | DS | A removed role has the default limits |
 //! | DisaggregatedSet | `paused` | [`is_ds_paused`] | user, plugin | DS, plugin | Rollouts proceed |
 //! | DisaggregatedSet | `revision-hash-version` | [`has_hash_version`] | DS | DS | The revisions may have legacy hashes |
+//! | Both sets | `group-identity` | [`has_hash_identity`] | webhook | webhook, plugin | An update that omits `groupIdentity` asks for `Ordinal` |
 //! | Both sets | `status.nodeFailures`, `status.avoidedNodes` | [`node_failures`] | group, capacity | group, capacity, webhook, plugin | No node is avoided |
 //! | Both sets | `status.dryRunFailure`, condition `Stalled` | `status::template_check` | LWS, DS | LWS, DS | The template is not known to be rejected |
 //!
@@ -129,6 +130,7 @@ use super::{Meta, Uid};
 /// The annotations in which the controllers store state on a LeaderWorkerSet or DisaggregatedSet.
 /// Users replace these objects as a whole, so admission puts back any that an update omits.
 pub const ON_SETS: &[&str] = &[
+    annotation::GROUP_IDENTITY,
     annotation::GROUP_RESTART_CHARGED_LEADERS,
     annotation::GROUP_RESTART_COUNTS,
     ds_annotation::COMPUTE_DOMAIN_REQUESTED,

@@ -11,6 +11,7 @@ use lws_api::extensions::{PLACEMENT_POLICY, added_fields, specs};
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::{GROUP_READY, annotation, ds_annotation, ds_label, label, role};
 use lws_core::controllers::disaggregatedset::revision::upstream_hash;
+use lws_core::model::state::Annotated as _;
 use lws_core::model::state::compute_domain::{is_per_group, is_per_slice};
 use lws_core::model::{Ds, Meta, state};
 use lws_core::status::conditions::{
@@ -171,6 +172,20 @@ fn in_set(set: &Value) -> Vec<Obstacle> {
             "resume or undo the rollout; upstream would continue it",
         ));
     }
+    if set.get_annotation(annotation::OVERRIDES).is_some() {
+        obstacles.push((
+            format!("it has the annotation {}", annotation::OVERRIDES),
+            "remove it from your manifest or service, which restarts no pod; upstream ignores it, \
+             and starts a rollout if a platform copies it into the pod templates",
+        ));
+    }
+    if has_identity_from_overrides(set) {
+        obstacles.push((
+            "its Hash identity depends on the webhook of lws".to_owned(),
+            "set groupIdentity: Hash in the spec of your manifest, or else create the set again; \
+             upstream denies or rolls out an update that omits the field",
+        ));
+    }
     if is_per_group(set) || is_per_slice(set) || items(set, "/spec/roles").any(is_per_group) {
         obstacles.push((
             "it asks for ComputeDomains".to_owned(),
@@ -195,13 +210,26 @@ fn in_set(set: &Value) -> Vec<Obstacle> {
     obstacles
 }
 
+/// Returns whether the overrides choose or once chose the Hash identity of a set or its roles.
+fn has_identity_from_overrides(set: &Value) -> bool {
+    let overrides = set
+        .get_annotation(annotation::OVERRIDES)
+        .unwrap_or_default();
+    let mut specs = specs(set.get("spec").unwrap_or(&Value::Null));
+    (overrides.contains("groupIdentity") || state::has_hash_identity(set))
+        && specs.any(|(_, spec)| is_hash(spec))
+}
+
+fn is_hash(spec: &Value) -> bool {
+    spec.get("groupIdentity").and_then(Value::as_str) == Some("Hash")
+}
+
 /// Returns whether a spec has the `group-ready` gate on a pod for which upstream does not open it.
 /// Upstream opens it only for Hash leaders.
 fn needs_group_ready(spec: &Value) -> bool {
     let has_gate = |pointer| spec.pointer(pointer).is_some_and(has_group_ready);
-    let is_hash = spec.get("groupIdentity").and_then(Value::as_str) == Some("Hash");
     has_gate("/leaderWorkerTemplate/workerTemplate")
-        || (!is_hash && has_gate("/leaderWorkerTemplate/leaderTemplate"))
+        || (!is_hash(spec) && has_gate("/leaderWorkerTemplate/leaderTemplate"))
 }
 
 fn in_leader_stateful_set(sts: &Value) -> Vec<Obstacle> {
@@ -261,8 +289,12 @@ mod tests {
             (ds_annotation::PAUSED, "false", 0),
             (ds_annotation::AUTO_COMPUTE_DOMAIN, "enabled", 1),
             (annotation::AUTO_COMPUTE_DOMAIN, "disabled", 0),
+            (annotation::OVERRIDES, "capacityPolicy: {}", 1),
+            (annotation::OVERRIDES, "groupIdentity: Hash", 2),
+            (annotation::GROUP_IDENTITY, "Hash", 1),
         ] {
-            let set = json!({"metadata": {"annotations": {key: value}}});
+            let spec = json!({"groupIdentity": "Hash"});
+            let set = json!({"metadata": {"annotations": {key: value}}, "spec": spec});
             assert_eq!(in_set(&set).len(), count, "{key}: {value}");
         }
     }

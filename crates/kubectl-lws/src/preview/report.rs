@@ -182,13 +182,13 @@ pub struct RoleStep {
 
 /// Previews an update from `old`, or a creation, without a cluster.
 pub fn offline(new: &Manifest, old: Option<&Manifest>, assumed: AssumedConfig) -> Result<Report> {
-    let before = old.map(validate::with_defaults);
+    let before = old.map(|old| validate::mutated(old, None));
     let result = validate::validate(new, before.as_ref(), assumed)?;
     let against = match old {
         Some(_) => Against::OtherFile,
         None => Against::Nothing,
     };
-    let after = validate::with_defaults(new);
+    let after = validate::mutated(new, before.as_ref());
     let mut report = Report::new(new, against);
     report.warnings = result.warnings;
     report.denial = result.denial;

@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 
 use super::{default, validate};
 use crate::admission::fixture::summaries;
+use crate::admission::set;
 use crate::model::{Capabilities, Kind};
 use crate::testing::{manifest, merged};
 
@@ -58,4 +59,10 @@ fn create_in(object: &Value, capabilities: &Capabilities) -> Vec<String> {
 /// Validates an update and summarizes the errors.
 fn update(old: &Value, new: &Value) -> Vec<String> {
     summaries(&validate(new, Some(old), &Capabilities::default()))
+}
+
+/// Returns the patch with which the webhook creates `object`, or `None` if it is empty.
+fn mutate(object: &Value) -> Option<json_patch::Patch> {
+    let mutated = set::mutate(Kind::LeaderWorkerSet, object, None, "").unwrap();
+    Some(json_patch::diff(object, &mutated.object)).filter(|patch| !patch.is_empty())
 }

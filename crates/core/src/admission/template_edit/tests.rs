@@ -1,3 +1,5 @@
+use lws_api::names::{FIELD_MANAGER, PATCH_FIELD_MANAGER};
+
 use super::*;
 
 const OTHER: &str = "Reloader";

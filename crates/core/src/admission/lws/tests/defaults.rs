@@ -1,7 +1,6 @@
 use serde_json::{Value, json};
 
-use super::default;
-use crate::admission::lws::mutate;
+use super::{default, mutate};
 use crate::testing::merged;
 
 fn defaulted(spec: Value) -> Value {

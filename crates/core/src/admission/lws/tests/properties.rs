@@ -4,8 +4,7 @@ use proptest::collection::{btree_map, vec};
 use proptest::prelude::*;
 use serde_json::{Map, Value};
 
-use super::{default, validate};
-use crate::admission::lws::mutate;
+use super::{default, mutate, validate};
 use crate::testing::native;
 
 /// Field names that validation reads, so that arbitrary objects reach its rules.

@@ -2,8 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::super::mutate;
-use super::{Capabilities, lws, rollout, spec, template, update, validate};
+use super::{Capabilities, lws, mutate, rollout, spec, template, update, validate};
 use crate::testing::{merged, native};
 
 const SUBGROUP: &str = "spec.leaderWorkerTemplate.subGroupPolicy.subGroupSize: Invalid value";

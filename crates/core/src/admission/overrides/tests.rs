@@ -1,0 +1,410 @@
+use lws_api::leaderworkerset::GroupIdentity;
+use lws_api::names::annotation::{GROUP_IDENTITY, LAST_APPLIED};
+use serde_json::json;
+
+use super::*;
+use crate::admission::set::{self, MutatedSet};
+use crate::model::Capabilities;
+use crate::revision::without_nulls;
+
+const KINDS: [Kind; 2] = [Kind::LeaderWorkerSet, Kind::DisaggregatedSet];
+const EVERY_FIELD: &str = "
+failurePolicy: {startupDeadlineSeconds: 3600, rules: [{action: Ignore, containerNames: [c]}]}
+disruptionPolicy: {waitForReplacementSeconds: 3600}
+capacityPolicy: {}
+minReadySeconds: 5
+progressDeadlineSeconds: 4200
+revisionHistoryLimit: 5
+leaderWorkerTemplate: {maxGroupRestarts: 3, restartBackoff: {baseSeconds: 5}}
+rolloutStrategy: {rollingUpdateConfiguration: {maxSurge: 1, maxUnavailable: 0}}
+";
+const LIMITS: &str = "/rolloutStrategy/rollingUpdateConfiguration";
+
+fn yaml(text: &str) -> Value {
+    serde_saphyr::from_str(text).unwrap()
+}
+
+/// Builds a manifest with the annotation. `fields` go into the spec of the set or of its two roles.
+fn manifest(kind: Kind, overrides: Option<&str>, fields: &str) -> Value {
+    let mut spec =
+        yaml("leaderWorkerTemplate: {workerTemplate: {spec: {containers: [{name: c, image: i}]}}}");
+    json_patch::merge(&mut spec, &yaml(&format!("{{{fields}}}")));
+    if kind == Kind::DisaggregatedSet {
+        spec = json!({"roles": [{"name": "a", "spec": spec}, {"name": "b", "spec": spec}]});
+    }
+    let annotations = json!({OVERRIDES: overrides});
+    let metadata = json!({"name": "llm", "namespace": "default", "annotations": annotations});
+    without_nulls(&json!({"metadata": metadata, "spec": spec}))
+}
+
+/// Mutates and validates a request, and checks that a reinvocation changes nothing.
+fn admit(kind: Kind, new: &Value, old: Option<&Value>) -> Result<MutatedSet, String> {
+    let mutate = |new| set::mutate(kind, new, old, "client").map_err(|errors| errors.to_string());
+    let mut mutated = mutate(new)?;
+    assert_eq!(mutate(&mutated.object)?.object, mutated.object);
+    let errors = set::validate(
+        kind,
+        &mutated.object,
+        old,
+        "client",
+        &Capabilities::default(),
+    );
+    if !errors.is_empty() {
+        return Err(errors.to_string());
+    }
+    mutated.warnings.extend_from_slice(errors.warnings());
+    mutated.object["metadata"]["uid"] = json!("uid");
+    Ok(mutated)
+}
+
+fn create(kind: Kind, overrides: Option<&str>, fields: &str) -> Value {
+    let admitted = admit(kind, &manifest(kind, overrides, fields), None);
+    admitted.unwrap().object
+}
+
+/// Changes only the annotation of the stored set, as a patch or a write-back does.
+fn annotated(stored: &Value, overrides: Option<&str>) -> Value {
+    let mut set = stored.clone();
+    let annotations = json!({OVERRIDES: overrides});
+    json_patch::merge(&mut set, &json!({"metadata": {"annotations": annotations}}));
+    set
+}
+
+/// Returns the spec of the LeaderWorkerSet, or of the last role.
+fn group_spec(set: &mut Value) -> &mut Value {
+    let has_roles = set["spec"].get("roles").is_some();
+    let pointer = if has_roles {
+        "/spec/roles/1/spec"
+    } else {
+        "/spec"
+    };
+    set.pointer_mut(pointer).unwrap()
+}
+
+#[test]
+fn overrides_win_over_fields_and_keep_the_others() {
+    let overrides = "failurePolicy: {startupDeadlineSeconds: 900}";
+    let fields = "failurePolicy: {startupDeadlineSeconds: 1, unreadyDeadlineSeconds: 60}";
+    for kind in KINDS {
+        assert_eq!(
+            group_spec(&mut create(kind, Some(overrides), fields))["failurePolicy"],
+            json!({"startupDeadlineSeconds": 900, "unreadyDeadlineSeconds": 60})
+        );
+    }
+}
+
+#[test]
+fn disaggregated_set_gets_its_own_fields_and_its_roles_the_others() {
+    let own = "{minReadySeconds: 5, maxConcurrentSliceUpdates: 1, \
+               scalingPolicy: {scaleUpDuringRollout: Immediate}";
+    let text = format!("{own}, capacityPolicy: {{}}, groupIdentity: Hash}}");
+    let kind = Kind::DisaggregatedSet;
+    let mut expected =
+        manifest(kind, None, "capacityPolicy: {}, groupIdentity: Hash")["spec"].take();
+    json_patch::merge(&mut expected, &yaml(&format!("{own}}}")));
+    assert_eq!(create(kind, Some(&text), "")["spec"], expected);
+}
+
+#[test]
+fn removed_overrides_lose_their_effect_whichever_way_the_client_writes() {
+    let fewer = "failurePolicy: {}\nleaderWorkerTemplate: {maxGroupRestarts: 1}";
+    for kind in KINDS {
+        let stored = create(kind, Some(EVERY_FIELD), "");
+        for remaining in [None, Some(""), Some(fewer)] {
+            let expected = create(kind, remaining, "");
+            for sent in [manifest(kind, remaining, ""), annotated(&stored, remaining)] {
+                let admitted = admit(kind, &sent, Some(&stored)).unwrap();
+                assert_eq!(admitted.object["spec"], expected["spec"], "{sent}");
+                let is_blamed = |warning: &String| warning.contains("upstream");
+                assert!(!admitted.warnings.iter().any(is_blamed), "{admitted:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn rewrite_of_the_manifest_changes_nothing() {
+    let text = format!("{EVERY_FIELD}groupIdentity: Hash");
+    for kind in KINDS {
+        let stored = create(kind, Some(&text), "");
+        let admitted = admit(kind, &manifest(kind, Some(&text), ""), Some(&stored)).unwrap();
+        assert_eq!(admitted.object, stored);
+    }
+}
+
+#[test]
+fn field_can_take_over_from_its_override() {
+    let field = "failurePolicy: {startupDeadlineSeconds: 900}";
+    for kind in KINDS {
+        let stored = create(kind, Some(field), "");
+        let own = manifest(kind, None, field);
+        let mut client_side = annotated(&stored, None);
+        client_side["metadata"]["annotations"][LAST_APPLIED] = own.to_string().into();
+        let server_side = |manager: &str| {
+            let owned = json!({"f:spec": {"f:failurePolicy": {"f:startupDeadlineSeconds": {}}}});
+            let mut fields = owned.clone();
+            fields["f:spec"]["f:roles"] = json!({r#"k:{"name":"b"}"#: owned});
+            let mut set = annotated(&stored, None);
+            set["metadata"]["managedFields"] =
+                json!([{"manager": manager, "operation": "Apply", "fieldsV1": fields}]);
+            set
+        };
+        let mut edited = annotated(&stored, None);
+        group_spec(&mut edited)["failurePolicy"]["startupDeadlineSeconds"] = json!(800);
+        for (sent, expected) in [
+            (own, json!(900)),
+            (client_side, json!(900)),
+            (server_side("client"), json!(900)),
+            (server_side("another"), Value::Null),
+            (edited, json!(800)),
+        ] {
+            let mut admitted = admit(kind, &sent, Some(&stored)).unwrap();
+            let policy = &group_spec(&mut admitted.object)["failurePolicy"];
+            assert_eq!(policy["startupDeadlineSeconds"], expected, "{sent}");
+        }
+    }
+}
+
+#[test]
+fn reset_fields_are_named_in_a_warning() {
+    for kind in KINDS {
+        let stored = create(kind, Some("capacityPolicy: {}"), "");
+        let admitted = admit(kind, &annotated(&stored, None), Some(&stored)).unwrap();
+        assert_eq!(admitted.warnings.len(), 1);
+        assert!(admitted.warnings[0].starts_with("this update resets capacityPolicy,"));
+    }
+}
+
+#[test]
+fn removal_never_leaves_both_rollout_limits_at_zero() {
+    let limits =
+        |limits: &str| format!("rolloutStrategy: {{rollingUpdateConfiguration: {limits}}}");
+    for kind in KINDS {
+        let own = limits("{maxSurge: 1, maxUnavailable: 0}");
+        let stored = create(kind, Some(&limits("{maxSurge: 1}")), &own);
+        let mut admitted = admit(kind, &annotated(&stored, None), Some(&stored)).unwrap();
+        assert_eq!(raw(group_spec(&mut admitted.object), LIMITS)["maxSurge"], 1);
+    }
+}
+
+#[test]
+fn identity_counts_only_at_creation() {
+    let (hash, ordinal) = (Some("groupIdentity: Hash"), Some("groupIdentity: Ordinal"));
+    for kind in KINDS {
+        for (first, later, expected) in [
+            (None, [hash, hash, None], GroupIdentity::Ordinal),
+            (hash, [ordinal, None, None], GroupIdentity::Hash),
+            (hash, [None, None, ordinal], GroupIdentity::Hash),
+        ] {
+            // The API server sends the default for a client that does not know the field.
+            let mut stored = create(kind, first, "groupIdentity: Ordinal");
+            for overrides in later {
+                let sent = manifest(kind, overrides, "groupIdentity: Ordinal");
+                let admitted = admit(kind, &sent, Some(&stored)).unwrap();
+                let warns = admitted.warnings.iter().any(|text| text.contains("stays"));
+                assert_eq!(
+                    warns,
+                    overrides.is_some() || first.is_some(),
+                    "{overrides:?}"
+                );
+                stored = admitted.object;
+                assert_eq!(group_spec(&mut stored)["groupIdentity"], json!(expected));
+            }
+            assert_eq!(
+                stored.get_annotation(GROUP_IDENTITY).is_some(),
+                first.is_some()
+            );
+        }
+    }
+}
+
+#[test]
+fn identity_that_no_override_chose_is_still_immutable() {
+    let kind = Kind::LeaderWorkerSet;
+    let stored = create(kind, Some("capacityPolicy: {}"), "groupIdentity: Hash");
+    let denial = admit(kind, &manifest(kind, None, ""), Some(&stored)).unwrap_err();
+    assert!(denial.starts_with("spec.groupIdentity: "), "{denial}");
+}
+
+#[test]
+fn new_role_gets_the_identity_of_the_overrides() {
+    let kind = Kind::DisaggregatedSet;
+    let mut stored = create(kind, None, "");
+    stored["spec"]["roles"].as_array_mut().unwrap().pop();
+    let sent = manifest(kind, Some("groupIdentity: Hash"), "");
+    let roles = &admit(kind, &sent, Some(&stored)).unwrap().object["spec"]["roles"];
+    let identities = [0, 1].map(|role| roles[role]["spec"]["groupIdentity"].as_str());
+    assert_eq!(identities, [None, Some("Hash")]);
+}
+
+#[test]
+fn bad_input_is_denied_with_its_key() {
+    let oversized = format!("# {}", "x".repeat(16 << 10));
+    let deep = "[".repeat(5000);
+    let forbidden = "Forbidden: is unknown or cannot be overridden";
+    for (text, key, detail) in [
+        (
+            "failurPolicy: {}",
+            ".failurPolicy",
+            "failurePolicy, groupIdentity",
+        ),
+        (
+            "failurePolicy: {deadline: 1}",
+            ".failurePolicy.deadline",
+            "nodeLost, rules",
+        ),
+        (
+            "failurePolicy: {rules: [{action: Ignore, a: 1}]}",
+            ".failurePolicy.rules[0].a",
+            "onExitCodes",
+        ),
+        (
+            "failurePolicy: {rules: [{}]}",
+            ".failurePolicy.rules[0].action",
+            "Required",
+        ),
+        (
+            "failurePolicy: [1]",
+            ".failurePolicy",
+            "must be of type object",
+        ),
+        (
+            "capacityPolicy:",
+            ".capacityPolicy",
+            "must be of type object",
+        ),
+        (
+            "minReadySeconds: '5'",
+            ".minReadySeconds",
+            "must be of type integer",
+        ),
+        (
+            "minReadySeconds: -1",
+            ".minReadySeconds",
+            "greater than or equal to 0",
+        ),
+        (
+            "minReadySeconds: 99999999999",
+            ".minReadySeconds",
+            "32 bits",
+        ),
+        ("groupIdentity: hash", ".groupIdentity", "Unsupported value"),
+        ("replicas: 9", ".replicas", forbidden),
+        ("slices: 9", ".slices", forbidden),
+        ("roles: []", ".roles", forbidden),
+        ("metadata: {name: other}", ".metadata", forbidden),
+        ("status: {}", ".status", forbidden),
+        ("placementPolicy: {}", ".placementPolicy", forbidden),
+        (
+            "leaderWorkerTemplate: {size: 9}",
+            ".leaderWorkerTemplate.size",
+            forbidden,
+        ),
+        (
+            "leaderWorkerTemplate: {workerTemplate: {}}",
+            ".leaderWorkerTemplate.workerTemplate",
+            forbidden,
+        ),
+        (
+            "leaderWorkerTemplate: null",
+            ".leaderWorkerTemplate",
+            "must be of type object",
+        ),
+        (
+            "rolloutStrategy: {rollingUpdateConfiguration: {partition: 1}}",
+            ".rolloutStrategy.rollingUpdateConfiguration.partition",
+            forbidden,
+        ),
+        (
+            "minReadySeconds: 1\nminReadySeconds: 2",
+            "",
+            "minReadySeconds",
+        ),
+        ("a: &a [1]\nb: *a", "", "aliases"),
+        ("minReadySeconds: 1\n---\nreplicas: 9", "", "YAML"),
+        ("true", "", "must be a YAML mapping"),
+        (&deep, "", "YAML"),
+        (&oversized, "", "at most 16384"),
+    ] {
+        for kind in KINDS {
+            let denial = admit(kind, &manifest(kind, Some(text), ""), None).unwrap_err();
+            assert!(
+                denial.starts_with(&format!("{}{key}: ", path())),
+                "{denial}"
+            );
+            assert!(denial.contains(detail), "{denial}");
+        }
+    }
+    let kind = Kind::LeaderWorkerSet;
+    let sent = manifest(kind, Some("maxConcurrentSliceUpdates: 1"), "");
+    assert!(admit(kind, &sent, None).unwrap_err().contains(forbidden));
+}
+
+#[test]
+fn error_in_the_merged_spec_names_the_annotation() {
+    let text = "disruptionPolicy: {maxUnavailable: many}";
+    for kind in KINDS {
+        let denial = admit(kind, &manifest(kind, Some(text), ""), None).unwrap_err();
+        assert!(
+            denial.contains("spec.disruptionPolicy.maxUnavailable: "),
+            "{denial}"
+        );
+        assert!(denial.contains(OVERRIDES), "{denial}");
+    }
+}
+
+#[test]
+fn annotation_from_upstream_or_a_policy_blocks_no_write() {
+    for kind in KINDS {
+        for text in ["typo: 1", "capacityPolicy: {}"] {
+            let plain = create(kind, None, "");
+            let stored = annotated(&plain, Some(text));
+            for old in [Some(&plain), Some(&stored)] {
+                let by_controller = set::mutate(kind, &stored, old, "lws").unwrap();
+                assert_eq!(by_controller.object, stored);
+                let errors = set::validate(kind, &stored, old, "lws", &Capabilities::default());
+                assert!(errors.is_empty(), "{errors}");
+            }
+
+            let mut by_user = admit(kind, &stored, Some(&stored)).unwrap();
+            let is_merged = group_spec(&mut by_user.object)
+                .get("capacityPolicy")
+                .is_some();
+            assert_eq!(is_merged, by_user.warnings.is_empty(), "{by_user:?}");
+        }
+    }
+}
+
+#[test]
+fn overrides_that_the_mutating_webhook_missed_are_denied() {
+    for kind in KINDS {
+        for text in ["capacityPolicy: {}", "groupIdentity: Hash", "typo: 1"] {
+            let sent = manifest(kind, Some(text), "");
+            let denial =
+                set::validate(kind, &sent, None, "client", &Capabilities::default()).to_string();
+            assert!(denial.starts_with(&path()), "{text}: {denial}");
+        }
+    }
+}
+
+#[test]
+fn child_and_role_cannot_have_overrides_of_their_own() {
+    let kind = Kind::LeaderWorkerSet;
+    let mut child = manifest(kind, Some("capacityPolicy: {}"), "");
+    child["metadata"]["ownerReferences"] =
+        json!([{"kind": "DisaggregatedSet", "name": "pd", "controller": true}]);
+    let denial = admit(kind, &child, None).unwrap_err();
+    assert!(
+        denial.ends_with("set it on DisaggregatedSet pd"),
+        "{denial}"
+    );
+
+    let kind = Kind::DisaggregatedSet;
+    let mut ds = manifest(kind, None, "");
+    ds["spec"]["roles"][0]["metadata"] = json!({"annotations": {OVERRIDES: "{}"}});
+    let denial = admit(kind, &ds, None).unwrap_err();
+    assert!(
+        denial.starts_with("spec.roles[0].metadata.annotations["),
+        "{denial}"
+    );
+}

@@ -1,0 +1,97 @@
+//! Admits a LeaderWorkerSet or DisaggregatedSet: the order of the steps that both kinds share.
+
+use json_patch::PatchOperation;
+use serde_json::Value;
+
+use super::object::is_terminating;
+use super::template_edit::ObjectUpdate;
+use super::{
+    compute_domain, copied_annotations, disaggregatedset, emptied, lws, overrides, requester,
+    write_back,
+};
+use crate::model::{Capabilities, ErrorList, Kind};
+
+/// The result of [`mutate`].
+#[derive(Debug)]
+pub struct MutatedSet {
+    /// The set as it is validated and stored.
+    pub object: Value,
+    /// The messages for the client.
+    pub warnings: Vec<String>,
+}
+
+/// Mutates a set of this `kind` on create (`old` is `None`) or update. Mutating the result again
+/// changes nothing, so the webhook can be reinvoked.
+///
+/// `field_manager` is the [verified](requester::field_manager) one of the request.
+///
+/// # Errors
+/// Returns the errors in new or changed overrides.
+pub fn mutate(
+    kind: Kind,
+    new: &Value,
+    old: Option<&Value>,
+    field_manager: &str,
+) -> Result<MutatedSet, ErrorList> {
+    let mut set = new.clone();
+    let mut warnings = Vec::new();
+    if let Some(old) = old {
+        let restored = write_back::restore_state(new, old, field_manager);
+        apply(&mut set, &restored.patch);
+        warnings.extend(restored.warning);
+        if let Some(kept) = emptied::keep_objects(new, old) {
+            apply(&mut set, &[kept.operation]);
+            warnings.extend(kept.warnings);
+        }
+        let update = ObjectUpdate {
+            new,
+            old,
+            field_manager,
+        };
+        apply(&mut set, &update.mutate_set());
+        if kind == Kind::DisaggregatedSet {
+            apply(&mut set, compute_domain::mark_request(new, old).as_slice());
+        }
+    }
+    // The schema could reject a changed spec, which would block the removal of finalizers.
+    if !is_terminating(new) {
+        // A controller only stores its state or writes a child. It must not be denied for an
+        // annotation that upstream stored, or that a policy adds to its request.
+        if !requester::is_controller(field_manager) {
+            warnings.extend(copied_annotations::remove(&mut set, old));
+            warnings.extend(overrides::apply(kind, &mut set, old, field_manager)?);
+        }
+        if kind == Kind::LeaderWorkerSet {
+            lws::default(&mut set);
+        }
+    }
+    Ok(MutatedSet {
+        object: set,
+        warnings,
+    })
+}
+
+/// An operation fails only if the set lacks a parent that the schema requires and then reports.
+fn apply(set: &mut Value, operations: &[PatchOperation]) {
+    json_patch::patch(set, operations).ok();
+}
+
+/// Validates a set that [`mutate`] has returned for the same request.
+pub fn validate(
+    kind: Kind,
+    new: &Value,
+    old: Option<&Value>,
+    field_manager: &str,
+    capabilities: &Capabilities,
+) -> ErrorList {
+    let mut errors = if kind == Kind::DisaggregatedSet {
+        disaggregatedset::validate(new, old, capabilities)
+    } else {
+        lws::validate(new, old, capabilities)
+    };
+    if !is_terminating(new) && !requester::is_controller(field_manager) {
+        write_back::warn_of_removed_fields(kind, new, old, &mut errors);
+        overrides::check(kind, new, old, &mut errors);
+    }
+    errors
+}

@@ -1,0 +1,4 @@
+<<: {replicas: 9}
+leaderWorkerTemplate: !!map {size: 9}
+? [a]
+: .inf

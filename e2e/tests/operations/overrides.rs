@@ -1,0 +1,242 @@
+//! The annotation `overrides` with each way of writing a set. The suite `kserve` adds a platform.
+//!
+//! Fixtures and terms are defined in [`lws_e2e`].
+
+use std::fs;
+
+use anyhow::{Context, Result, ensure};
+use lws_api::names::annotation::{OVERRIDES, PAUSED};
+use lws_e2e::{DsBuilder, Kind, LwsBuilder, Object, TestContext, on_shared_cluster, wait_for};
+use lws_testenv::workspace_root;
+use serde_json::{Value, json};
+
+const KINDS: [Kind; 2] = [Kind::Lws, Kind::DisaggregatedSet];
+const NAME: &str = "demo";
+
+#[derive(Clone, Copy, Debug)]
+enum Client {
+    Replace,
+    ClientSideApply,
+    ServerSideApply,
+    Helm,
+    /// Sends only the difference between two manifests, as Helm 3 does.
+    HelmWithoutServerSideApply,
+    /// Changes nothing but the annotation of the stored set.
+    Annotate,
+}
+
+impl Client {
+    const ALL: [Self; 6] = [
+        Self::Replace,
+        Self::ClientSideApply,
+        Self::ServerSideApply,
+        Self::Helm,
+        Self::HelmWithoutServerSideApply,
+        Self::Annotate,
+    ];
+
+    /// Creates or updates the set, and returns it as it is stored.
+    async fn write(self, ctx: &TestContext, kind: Kind, manifest: Value) -> Result<Object> {
+        let file = tempfile::NamedTempFile::new()?;
+        fs::write(&file, manifest.to_string())?;
+        let kubectl = async |command: &str| {
+            let line = format!("{command} -f {}", file.path().display());
+            ctx.kubectl_line(&line).await.map(drop)
+        };
+        let helm = async |flag: &str| {
+            let output = ctx.helm_upgrade(manifest.clone(), &[flag]).await?;
+            ensure!(output.status.success(), "{output:?}");
+            Ok(())
+        };
+        let is_new = ctx.api(kind).get_opt(NAME).await?.is_none();
+        match self {
+            Self::Replace | Self::Annotate if is_new => kubectl("create").await?,
+            Self::Replace => {
+                // kubectl does not retry if a status write comes between its read and its update.
+                wait_for("the update does not conflict", async || {
+                    match kubectl("replace").await {
+                        Err(error) if format!("{error:#}").contains("Conflict") => Ok(false),
+                        result => result.map(|()| true),
+                    }
+                })
+                .await?;
+            }
+            Self::ClientSideApply => kubectl("apply").await?,
+            Self::ServerSideApply => kubectl("apply --server-side").await?,
+            Self::Helm => helm("--server-side=true").await?,
+            Self::HelmWithoutServerSideApply => helm("--server-side=false").await?,
+            Self::Annotate => {
+                let text = &manifest["metadata"]["annotations"][OVERRIDES];
+                ctx.annotate(kind, NAME, json!({OVERRIDES: text})).await?;
+            }
+        }
+        Ok(serde_json::to_value(ctx.api(kind).get(NAME).await?)?.into())
+    }
+}
+
+/// Builds a set whose `annotations` are also in its pod templates, where KServe copies them.
+fn manifest(kind: Kind, annotations: Value) -> Value {
+    let metadata = json!({"annotations": annotations});
+    let pod = json!({"metadata": metadata});
+    match kind {
+        Kind::Lws => LwsBuilder::new(NAME, 1, 2)
+            .metadata(metadata)
+            .pod(pod)
+            .json(),
+        _ => {
+            let ds = DsBuilder::new(NAME, &[("a", 1)]);
+            ds.metadata(metadata).pods(pod).into()
+        }
+    }
+}
+
+/// Returns the spec of the LeaderWorkerSet or of the first role.
+fn group_spec(set: &Object) -> &Value {
+    let role = set.json().pointer("/spec/roles/0/spec");
+    role.unwrap_or(set.at("/spec"))
+}
+
+#[tokio::test]
+async fn adding_changing_and_removing_them_restarts_no_pod() -> Result<()> {
+    let cases = KINDS.map(|kind| Client::ALL.map(|client| (kind, client)));
+    on_shared_cluster(async |ctx| {
+        ctx.for_every_case(4, cases.into_iter().flatten(), changes_keep_the_pods)
+            .await
+    })
+    .await
+}
+
+async fn changes_keep_the_pods(ctx: &TestContext, (kind, client): (Kind, Client)) -> Result<()> {
+    let write = async |overrides: &str| {
+        let annotations = match overrides {
+            "" => json!({}),
+            text => json!({OVERRIDES: text}),
+        };
+        client.write(ctx, kind, manifest(kind, annotations)).await
+    };
+    let plain = write("groupIdentity: Hash").await?;
+    ensure!(group_spec(&plain)["groupIdentity"] == "Hash");
+    match kind {
+        Kind::Lws => ctx.wait_for_available(NAME).await?,
+        _ => ctx.wait_for_ds_available(NAME).await?,
+    }
+    ctx.sync_watches().await?;
+    let pods = || -> Vec<String> {
+        let state = ctx.state();
+        state.all(Kind::Pod).map(|pod| pod.uid().into()).collect()
+    };
+    let before = pods();
+
+    let many = "failurePolicy: {startupDeadlineSeconds: 3600}\ndisruptionPolicy: {}\n\
+                leaderWorkerTemplate: {restartBackoff: {baseSeconds: 5}}\n\
+                rolloutStrategy: {rollingUpdateConfiguration: {maxSurge: 1, maxUnavailable: 0}}";
+    let added = write(many).await?;
+    let spec = group_spec(&added);
+    ensure!(spec["failurePolicy"]["startupDeadlineSeconds"] == 3600);
+    ensure!(spec["rolloutStrategy"]["rollingUpdateConfiguration"]["maxSurge"] == 1);
+    let generation = |set: &Object| set.int_at("/metadata/generation");
+    ensure!(generation(&write(many).await?) == generation(&added));
+
+    let changed = write("failurePolicy: {}").await?;
+    ensure!(group_spec(&changed)["failurePolicy"] == json!({}));
+    ensure!(group_spec(&changed)["disruptionPolicy"].is_null());
+    // The second write has no stored overrides that explain the identity.
+    for _ in 0..2 {
+        let removed = write("").await?;
+        ensure!(removed.annotation(OVERRIDES).is_none());
+        ensure!(removed.at("/spec") == plain.at("/spec"), "{removed:?}");
+    }
+    ctx.wait_for_steady_state().await?;
+    ensure!(pods() == before);
+    let state = ctx.state();
+    for kind in [Kind::Lws, Kind::Deployment, Kind::StatefulSet, Kind::Pod] {
+        let mut children = state.versions(kind).filter(|it| it.controller().is_some());
+        ensure!(children.all(|child| child.annotation(OVERRIDES).is_none()));
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn applied_field_takes_over_from_its_override() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let clients = [Client::ClientSideApply, Client::ServerSideApply];
+        let cases = KINDS.map(|kind| clients.map(|client| (kind, client)));
+        let scenario = async |ctx: &TestContext, (kind, client): (Kind, Client)| {
+            let annotations = json!({OVERRIDES: "failurePolicy: {startupDeadlineSeconds: 900}"});
+            let overridden = client.write(ctx, kind, manifest(kind, annotations)).await?;
+            let mut own = manifest(kind, json!({}));
+            let spec = match kind {
+                Kind::Lws => &mut own["spec"],
+                _ => &mut own["spec"]["roles"][0]["spec"],
+            };
+            spec["failurePolicy"] = json!({"startupDeadlineSeconds": 900});
+            ensure!(client.write(ctx, kind, own).await?.at("/spec") == overridden.at("/spec"));
+            Ok(())
+        };
+        ctx.for_every_case(4, cases.into_iter().flatten(), scenario)
+            .await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn bad_input_is_denied_with_its_key_and_pausing_changes_no_template() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        for kind in KINDS {
+            let annotated = |text: &str| manifest(kind, json!({OVERRIDES: text}));
+            let denial = ctx.expect_create_denied(annotated("replicas: 9")).await?;
+            denial.assert_mentions(OVERRIDES, ".replicas");
+
+            let stored = ctx.apply(annotated("capacityPolicy: {}")).await?;
+            let typo = json!({"metadata": {"annotations": {OVERRIDES: "capacityPolcy: {}"}}});
+            let denial = ctx.expect_patch_denied(kind, NAME, typo).await?;
+            denial.assert_mentions(OVERRIDES, ".capacityPolcy");
+
+            let paused = json!({OVERRIDES: "capacityPolicy: {}", PAUSED: "true"});
+            let paused = ctx.apply(manifest(kind, paused)).await?;
+            assert_eq!(paused.at("/spec"), stored.at("/spec"));
+        }
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+#[ignore = "suite newest-kubernetes: needs MutatingAdmissionPolicy"]
+async fn policy_of_the_guide_gives_a_namespace_defaults() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let guide = fs::read_to_string(workspace_root().join("docs/tasks/overrides.md"))?;
+        let (policy, _) = guide
+            .split("```yaml\n")
+            .last()
+            .and_then(|block| block.split_once("```"))
+            .context("the guide has no policy")?;
+        let policy = policy.replace(": llm}", &format!(": {}}}", ctx.namespace()));
+        let objects: Vec<Value> = serde_saphyr::from_multiple(&policy)?;
+        ctx.env().target().apply(&objects)?;
+        let has_defaults = async |ctx: &TestContext, kind: Kind, annotations: Value| {
+            let admitted = ctx.dry_run_create(manifest(kind, annotations)).await?;
+            Ok(group_spec(&admitted)["disruptionPolicy"] == json!({}))
+        };
+        for kind in KINDS {
+            wait_for("the policy is in force", async || {
+                has_defaults(ctx, kind, json!({})).await
+            })
+            .await?;
+            assert!(!has_defaults(ctx, kind, json!({OVERRIDES: "{}"})).await?);
+            ctx.in_new_namespace(async |other: &TestContext| {
+                assert!(!has_defaults(other, kind, json!({})).await?);
+                Ok(())
+            })
+            .await?;
+        }
+        ctx.create(manifest(Kind::DisaggregatedSet, json!({})))
+            .await?;
+        ctx.wait_for_ds_available(NAME).await?;
+        let child = ctx.state().children(NAME)[0].clone();
+        assert_eq!(child.at("/spec/disruptionPolicy"), &json!({}));
+        assert_eq!(child.annotation(OVERRIDES), None);
+        Ok(())
+    })
+    .await
+}
