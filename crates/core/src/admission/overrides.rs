@@ -69,14 +69,15 @@ fn read(kind: Kind, set: &Value) -> Result<Overrides, ErrorList> {
 }
 
 fn merge(set: &mut Value, overrides: &Overrides) {
-    let Some(spec) = set.get_mut("spec") else {
-        return;
-    };
-    json_patch::merge(spec, &overrides.of_set);
-    for role in roles(set) {
-        if let Some(spec) = role.get_mut("spec") {
-            json_patch::merge(spec, &overrides.of_roles);
+    // A spec of another type stays as it is, so that the schema rejects it.
+    let merge_into = |owner: &mut Value, fields: &Value| {
+        if let Some(spec) = owner.get_mut("spec").filter(|spec| spec.is_object()) {
+            json_patch::merge(spec, fields);
         }
+    };
+    merge_into(set, &overrides.of_set);
+    for role in roles(set) {
+        merge_into(role, &overrides.of_roles);
     }
 }
 

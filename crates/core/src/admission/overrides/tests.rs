@@ -286,7 +286,7 @@ fn bad_input_is_denied_with_its_key() {
         (
             "minReadySeconds: 99999999999",
             ".minReadySeconds",
-            "32 bits",
+            "less than or equal to 2147483647",
         ),
         ("groupIdentity: hash", ".groupIdentity", "Unsupported value"),
         ("replicas: 9", ".replicas", forbidden),
