@@ -32,13 +32,11 @@ impl Lws {
         state::initial_replicas(&self.meta).unwrap_or(unsigned(self.spec.replicas()))
     }
 
-    /// Returns whether the set has ever been available. It gets the condition at that moment, and
-    /// then keeps it with either status.
+    /// Returns whether the set has ever been available. Until then, the condition is `Unknown` or
+    /// absent.
     pub(crate) fn has_been_available(&self) -> bool {
-        self.status
-            .conditions
-            .iter()
-            .any(|condition| condition.type_ == "Available")
+        let mut conditions = self.status.conditions.iter();
+        conditions.any(|it| it.type_ == "Available" && it.status != "Unknown")
     }
 
     /// Returns whether the status reports that a ResourceQuota rejects an object of the set.

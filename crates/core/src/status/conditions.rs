@@ -117,10 +117,15 @@ pub(crate) fn find_changed<'a>(
     find_true(new, kind).filter(|condition| Some(&condition.message) != stored_message)
 }
 
-/// Returns whether a set has ever been available. As in upstream, it has no [`AVAILABLE`] condition
-/// until then.
+/// Returns the [`AVAILABLE`] condition of a set that has been available. Until then, its status is
+/// `Unknown`, or it is absent as in upstream.
+pub(crate) fn availability(conditions: &[Condition]) -> Option<&Condition> {
+    find(conditions, AVAILABLE).filter(|condition| condition.status != "Unknown")
+}
+
+/// Returns whether a set has ever been available.
 pub(crate) fn has_been_available(conditions: &[Condition]) -> bool {
-    find(conditions, AVAILABLE).is_some()
+    availability(conditions).is_some()
 }
 
 /// Sets the condition of type `kind` to true, or removes it if `detail` is `None`.

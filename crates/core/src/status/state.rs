@@ -1,27 +1,30 @@
-//! The one word that the `STATUS` column of `kubectl get` and the plugin show for a set.
+//! The *state* of a set: the one word that the `STATUS` column of `kubectl get` and the plugin
+//! show, and the reason of `Available` unless that is true.
 //!
 //! It is derived from the rest of the status, and no controller reads it back.
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use strum::Display;
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use strum::{EnumString, IntoStaticStr};
 
 use super::conditions::{
-    AVAILABLE, CRASH_LOOP, IMAGE_PULL_ERROR, MOVING, PAUSED, PODS_FAILING, REPLICA_FAILURE,
-    STALLED, find_true, has_been_available,
+    AVAILABLE, ConditionDetail, MOVING, NODE_LOST, PAUSED, PODS_FAILING, RECONCILING,
+    REPLICA_FAILURE, STALLED, availability, find_true, put,
 };
+use super::progress::DEADLINE_EXCEEDED;
 
 /// The most urgent fact about a set. `docs/reference/events.md` explains each to users.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Display)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumString, IntoStaticStr)]
 pub(crate) enum SetState {
     Stalled,
     CrashLoop,
     ImagePullError,
     ContainerError,
-    /// No request can be answered, although the set has been available or cannot create its pods.
-    NotServing,
     NodeLost,
     Unschedulable,
     ReplicaFailure,
+    /// The set has been available, and can answer no request. It is stalled, or no cause is known.
+    NotServing,
     Moving,
     Paused,
     RollingOut,
@@ -35,7 +38,7 @@ pub(crate) enum SetState {
 
 /// The facts that the two kinds of set report differently.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct SetFacts {
+pub(crate) struct SetFacts<'a> {
     /// The spec asks for no group.
     pub is_scaled_to_zero: bool,
     /// A request can be answered: by one ready group, or by one of each role of a revision.
@@ -46,64 +49,136 @@ pub(crate) struct SetFacts {
     pub is_rolling_out: bool,
     /// A group that has no replacement yet has a pod on a lost node.
     pub is_node_lost: bool,
-    /// The scheduler cannot place a pod.
-    pub is_unschedulable: bool,
+    /// The message about groups that cannot be scheduled, unless the rollout replaces them all.
+    pub unschedulable: Option<&'a str>,
 }
 
-impl SetState {
-    /// Returns the state of a set with these `conditions`.
-    pub fn of(facts: SetFacts, conditions: &[Condition]) -> Self {
-        let is = |kind| find_true(conditions, kind).is_some();
-        let was_available = has_been_available(conditions) && !facts.is_first_start;
-        let should_serve = !facts.is_scaled_to_zero && (was_available || is(REPLICA_FAILURE));
-        // These two do not end by themselves, so they say more than the outage that they cause.
-        if is(STALLED) {
-            return Self::Stalled;
-        }
-        if let Some(failing) = find_true(conditions, PODS_FAILING)
-            && !is(AVAILABLE)
-        {
-            return match failing.reason.as_str() {
-                CRASH_LOOP => Self::CrashLoop,
-                IMAGE_PULL_ERROR => Self::ImagePullError,
-                _ => Self::ContainerError,
+impl SetFacts<'_> {
+    /// Returns the state of a set whose other `conditions` are final. Unless `Available` is true,
+    /// this also makes the state its reason and the cause its message, because platforms such as
+    /// KServe copy no other condition.
+    pub fn report(
+        self,
+        conditions: &mut Vec<Condition>,
+        generation: i64,
+        now: Timestamp,
+    ) -> String {
+        let state: &str = self.state(conditions).into();
+        if find_true(conditions, AVAILABLE).is_none() {
+            let detail = ConditionDetail::new(state, self.message(conditions));
+            // Upstream has no such condition until the set has been available. By Kubernetes'
+            // conventions, an absent condition is unknown.
+            let status = availability(conditions).map_or("Unknown", |_| "False");
+            let available = Condition {
+                type_: AVAILABLE.to_owned(),
+                status: status.to_owned(),
+                reason: detail.reason,
+                message: detail.message,
+                observed_generation: Some(generation),
+                last_transition_time: Time(now),
             };
+            put(conditions, available);
         }
-        if should_serve && !facts.is_serving {
-            return Self::NotServing;
-        }
-        // A problem of a pod that the set no longer needs, or of a spare group, costs nothing.
-        if !is(AVAILABLE) {
-            if facts.is_node_lost {
-                return Self::NodeLost;
-            } else if facts.is_unschedulable {
-                return Self::Unschedulable;
-            } else if is(REPLICA_FAILURE) {
-                return Self::ReplicaFailure;
-            }
-        }
-        if is(MOVING) {
-            Self::Moving
+        state.to_owned()
+    }
+
+    fn state(self, conditions: &[Condition]) -> SetState {
+        let is = |kind| find_true(conditions, kind).is_some();
+        let is_outage = self.is_outage(conditions);
+        // A stalled set can serve for days, so the state must change when it stops.
+        if is(STALLED) && is_outage {
+            SetState::NotServing
+        } else if is(STALLED) {
+            SetState::Stalled
+        } else if let Some((state, _)) = self.cause(conditions) {
+            state
+        } else if is_outage {
+            SetState::NotServing
+        } else if is(MOVING) {
+            SetState::Moving
         } else if is(PAUSED) {
-            Self::Paused
-        } else if facts.is_scaled_to_zero {
-            Self::ScaledToZero
+            SetState::Paused
+        } else if self.is_scaled_to_zero {
+            SetState::ScaledToZero
         } else if is(AVAILABLE) {
-            Self::Available
-        } else if facts.is_rolling_out {
-            Self::RollingOut
-        } else if was_available {
-            Self::PartlyAvailable
+            SetState::Available
+        } else if self.is_rolling_out {
+            SetState::RollingOut
+        } else if self.was_available(conditions) {
+            SetState::PartlyAvailable
         } else {
-            Self::Starting
+            SetState::Starting
         }
+    }
+
+    /// Returns the most urgent reason for which groups are not ready, and its message.
+    fn cause(self, conditions: &[Condition]) -> Option<(SetState, String)> {
+        let find = |kind| find_true(conditions, kind);
+        // A problem of a pod that the set no longer needs, or of a spare group, costs nothing.
+        if find(AVAILABLE).is_some() {
+            None
+        } else if let Some(failing) = find(PODS_FAILING) {
+            let state = failing.reason.parse().unwrap_or(SetState::ContainerError);
+            Some((state, failing.message.clone()))
+        } else if let Some(lost) = find(NODE_LOST).filter(|_| self.is_node_lost) {
+            Some((SetState::NodeLost, lost.message.clone()))
+        } else if let Some(message) = self.unschedulable {
+            Some((SetState::Unschedulable, message.to_owned()))
+        } else {
+            let failure = find(REPLICA_FAILURE)?;
+            Some((SetState::ReplicaFailure, failure.message.clone()))
+        }
+    }
+
+    fn message(self, conditions: &[Condition]) -> String {
+        let cause = self.cause(conditions).map(|(_, message)| message);
+        let message = match (find_true(conditions, STALLED), cause) {
+            // The message of a missed deadline can quote the cause, which is not repeated.
+            (Some(stalled), Some(cause)) if stalled.reason == DEADLINE_EXCEEDED => {
+                format!("The rollout has exceeded its progress deadline. {cause}")
+            }
+            (Some(stalled), Some(cause)) => format!("{}. {cause}", stalled.message),
+            (Some(stalled), None) => stalled.message.clone(),
+            (None, Some(cause)) => cause,
+            (None, None) => find_true(conditions, RECONCILING)
+                .map(|waiting| waiting.message.clone())
+                .unwrap_or_default(),
+        };
+        if self.is_outage(conditions) {
+            return format!("No group is serving. {message}");
+        }
+        message
+    }
+
+    fn was_available(self, conditions: &[Condition]) -> bool {
+        availability(conditions).is_some() && !self.is_first_start
+    }
+
+    fn is_outage(self, conditions: &[Condition]) -> bool {
+        self.was_available(conditions) && !self.is_scaled_to_zero && !self.is_serving
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::parse_conditions;
+    use crate::testing::{NOW, describe_conditions, parse_conditions};
+
+    /// Returns the state and the resulting `Available` condition.
+    fn report(facts: &str, conditions: &str) -> (String, String) {
+        let set = SetFacts {
+            is_scaled_to_zero: facts.contains("zero"),
+            is_serving: facts.contains("serving"),
+            is_first_start: facts.contains("first"),
+            is_rolling_out: facts.contains("rolling"),
+            is_node_lost: facts.contains("lost"),
+            unschedulable: facts.contains("pending").then_some("no room"),
+        };
+        let mut conditions = parse_conditions(conditions);
+        let state = set.report(&mut conditions, 1, NOW);
+        conditions.retain(|condition| condition.type_ == AVAILABLE);
+        (state, describe_conditions(&conditions).concat())
+    }
 
     #[test]
     fn state_is_the_most_urgent_fact() {
@@ -121,31 +196,64 @@ mod tests {
             ("serving", "Available=True Stalled=True", "Stalled"),
             ("serving", "PodsFailing=True Stalled=True", "Stalled"),
             ("serving rolling", "PodsFailing=True", "ContainerError"),
-            ("serving pending lost", "", "NodeLost"),
+            ("serving pending lost", "NodeLost=True", "NodeLost"),
             ("serving pending rolling", "Paused=True", "Unschedulable"),
             ("serving", "ReplicaFailure=True", "ReplicaFailure"),
             // A set that has never served has no outage to report.
             ("pending", "Progressing=True", "Unschedulable"),
             ("first", "Available=False", "Starting"),
-            ("pending", "Available=False", "NotServing"),
+            // The cause of an outage says more than the outage.
+            ("pending", "Available=False", "Unschedulable"),
+            ("lost", "Available=False NodeLost=True", "NodeLost"),
             ("rolling", "Available=False", "NotServing"),
-            ("rolling", "Available=False Stalled=True", "Stalled"),
+            (
+                "rolling pending",
+                "Available=False Stalled=True",
+                "NotServing",
+            ),
+            ("", "Available=Unknown Stalled=True", "Stalled"),
             ("", "Available=False PodsFailing=True", "ContainerError"),
-            ("", "ReplicaFailure=True", "NotServing"),
+            ("", "ReplicaFailure=True", "ReplicaFailure"),
             // The group on the lost node has been replaced.
             ("serving lost", "Available=True", "Available"),
             ("serving pending", "Available=True Moving=True", "Moving"),
         ] {
-            let set = SetFacts {
-                is_scaled_to_zero: facts.contains("zero"),
-                is_serving: facts.contains("serving"),
-                is_first_start: facts.contains("first"),
-                is_rolling_out: facts.contains("rolling"),
-                is_node_lost: facts.contains("lost"),
-                is_unschedulable: facts.contains("pending"),
-            };
-            let state = SetState::of(set, &parse_conditions(conditions));
-            assert_eq!(state.to_string(), expected, "{facts}, {conditions}");
+            let (state, _) = report(facts, conditions);
+            assert_eq!(state, expected, "{facts}, {conditions}");
+        }
+    }
+
+    #[test]
+    fn available_has_the_state_and_the_cause_unless_it_is_true() {
+        for (facts, conditions, expected) in [
+            ("", "Reconciling=True", "Unknown Starting: old Reconciling"),
+            (
+                "pending",
+                "Available=Unknown",
+                "Unknown Unschedulable: no room",
+            ),
+            (
+                "serving pending",
+                "Available=False",
+                "False Unschedulable: no room",
+            ),
+            (
+                "lost",
+                "Available=False NodeLost=True",
+                "False NodeLost: No group is serving. old NodeLost",
+            ),
+            (
+                "pending",
+                "Available=False Stalled=True",
+                "False NotServing: No group is serving. old Stalled. no room",
+            ),
+            (
+                "serving pending",
+                "Available=True",
+                "True OldAvailable: old Available",
+            ),
+        ] {
+            assert_eq!(report(facts, conditions).1, format!("Available {expected}"));
         }
     }
 }

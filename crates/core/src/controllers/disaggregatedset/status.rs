@@ -96,7 +96,7 @@ fn ds_status(
     let entries = status.entries();
     let health = DsHealth::assess(snapshot, &entries, desired, failure, stalled, now);
     status.conditions = conditions::conditions(snapshot, &entries, &health, now);
-    status.state = conditions::set_state(snapshot, &entries, &status.conditions).to_string();
+    status.state = conditions::report_state(snapshot, &entries, &mut status.conditions, now);
     status.rollout_progress = health.progress;
     status
 }

@@ -226,7 +226,8 @@ fn desired_status(
     let status = &mut update.status;
     let failing = failing_pods::report(snapshot, &status_input.revision_key, status, now);
     let failed = failing_pods::new_failure_events(lws, &status.recent_failures);
-    status.state = health::set_state(snapshot, summary, status).to_string();
+    let facts = health::facts(snapshot, summary, status);
+    status.state = facts.report(&mut status.conditions, lws.meta.generation, now);
     update.other_events.extend(failed);
     update.other_events.extend(failing);
     update

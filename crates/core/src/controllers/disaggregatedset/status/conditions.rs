@@ -16,11 +16,11 @@ use crate::model::state;
 use crate::plan::batch::truncate_messages;
 use crate::status::conditions::{
     self, AVAILABLE, ConditionDetail, MOVING, NODE_LOST, PAUSED, PODS_FAILING, PROGRESSING,
-    RECONCILING, RECREATION_DELAYED, REPLICA_FAILURE, ROLLOUT_PAUSED, STALLED, UNSCHEDULABLE,
+    RECONCILING, RECREATION_DELAYED, REPLICA_FAILURE, ROLLOUT_PAUSED, STALLED, UNSCHEDULABLE, find,
     find_true, has_been_available, waiting_for,
 };
 use crate::status::progress::exceeded;
-use crate::status::state::{SetFacts, SetState};
+use crate::status::state::SetFacts;
 
 /// The number of children whose reports fit into a message.
 const MAX_CHILD_REPORTS: usize = 3;
@@ -91,13 +91,16 @@ impl DsHealth {
         match (&self.overdue, &self.pending) {
             (Some(overdue), _) => Some(("False", overdue.clone())),
             (None, Some(pending)) => Some(("True", pending.clone())),
-            (None, None) => false_if_stored(stored, PROGRESSING, all_roles_ready()),
+            // As in upstream, the condition is added when it first becomes True.
+            (None, None) => find(stored, PROGRESSING).map(|_| ("False", all_roles_ready())),
         }
     }
 
     fn available(&self, stored: &[Condition]) -> DsCondition {
         match &self.pending {
-            Some(pending) => false_if_stored(stored, AVAILABLE, pending.clone()),
+            // The state then replaces the reason and the message.
+            Some(pending) if has_been_available(stored) => Some(("False", pending.clone())),
+            Some(pending) => Some(("Unknown", pending.clone())),
             None => Some(("True", all_roles_ready())),
         }
     }
@@ -150,12 +153,17 @@ pub(super) fn conditions(
     conditions
 }
 
-/// Returns the state of a set with these role `entries` and `conditions`.
-pub(super) fn set_state(
+/// Returns the state of a set with these role `entries`, and reports it in `conditions`.
+pub(super) fn report_state(
     snapshot: &DsSnapshot,
     entries: &[ReplicaStatus],
-    conditions: &[Condition],
-) -> SetState {
+    conditions: &mut Vec<Condition>,
+    now: Timestamp,
+) -> String {
+    // An old child that lacks room is no cause while the rollout replaces it.
+    let children = snapshot.children.list.iter();
+    let needed = children.filter(|child| snapshot.is_paused() || snapshot.is_target(child));
+    let unschedulable = first_condition(needed.filter(|it| is_unschedulable(it)), PROGRESSING);
     let facts = SetFacts {
         is_scaled_to_zero: entries.iter().all(|it| it.desired_replicas == Some(0)),
         // A group is available only if its revision has a ready group of every role.
@@ -166,9 +174,9 @@ pub(super) fn set_state(
             let is = |kind| find_true(&child.lws.status.conditions, kind).is_some();
             is(NODE_LOST) && !is(AVAILABLE)
         }),
-        is_unschedulable: snapshot.children.list.iter().any(is_unschedulable),
+        unschedulable: unschedulable.as_ref().map(|it| it.message.as_str()),
     };
-    SetState::of(facts, conditions)
+    facts.report(conditions, snapshot.ds.meta.generation, now)
 }
 
 fn is_unschedulable(child: &DsChild) -> bool {
@@ -185,16 +193,6 @@ fn paused(snapshot: &DsSnapshot) -> DsCondition {
 
 fn while_true(detail: Option<&ConditionDetail>) -> DsCondition {
     Some(("True", detail?.clone()))
-}
-
-/// Sets a condition to False only if it exists. Like upstream (the Go controller), this controller
-/// adds `Available` and `Progressing` when they first become True.
-fn false_if_stored(stored: &[Condition], kind: &str, detail: ConditionDetail) -> DsCondition {
-    if stored.iter().any(|condition| condition.type_ == kind) {
-        Some(("False", detail))
-    } else {
-        None
-    }
 }
 
 fn all_roles_ready() -> ConditionDetail {

@@ -10,8 +10,8 @@ use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::model::{EVICTED, Lws, Pod};
 use crate::plan::events::{Action, Event, GROUP_FAILED};
 use crate::status::conditions::{
-    AVAILABLE, CONTAINER_ERROR, CRASH_LOOP, ConditionDetail, IMAGE_PULL_ERROR, PODS_FAILING,
-    announce, find, set_or_remove,
+    CONTAINER_ERROR, CRASH_LOOP, ConditionDetail, IMAGE_PULL_ERROR, PODS_FAILING, announce,
+    availability, find, set_or_remove,
 };
 
 /// Sets or removes the `PodsFailing` condition. Returns an event if it is new or changed.
@@ -79,7 +79,7 @@ fn crash_loop(
     failures: &[RecentFailure],
     conditions: &[Condition],
 ) -> Option<ConditionDetail> {
-    let unavailable_since = match find(conditions, AVAILABLE) {
+    let unavailable_since = match availability(conditions) {
         Some(available) if available.status == "True" => return None,
         Some(available) => Some(&available.last_transition_time),
         None => None,

@@ -22,9 +22,10 @@ use crate::plan::{FailedWrite, Purpose};
 use crate::resources::affinity::leader_topology;
 use crate::status::conditions::{
     ConditionDetail, FAILED_CREATE, PAUSED, QUOTA_EXCEEDED, RECONCILING, REPLICA_FAILURE,
-    ROLLOUT_PAUSED, STALLED, find, find_true, has_been_available, set_or_remove, waiting_for,
+    ROLLOUT_PAUSED, STALLED, availability, find, find_true, has_been_available, set_or_remove,
+    waiting_for,
 };
-use crate::status::state::{SetFacts, SetState};
+use crate::status::state::SetFacts;
 
 /// Adds failed writes, and exhausted and unschedulable groups to `summary`.
 ///
@@ -113,28 +114,28 @@ pub(super) fn is_group_ready(snapshot: &LwsSnapshot, leader: &Pod) -> bool {
     GroupView::new(leader, workers.map(Arc::as_ref)).is_ready()
 }
 
-/// Returns the state of a set with this `status`.
-pub(super) fn set_state(
+/// Returns the facts from which the state of a set with this `status` follows.
+pub(super) fn facts<'a>(
     snapshot: &LwsSnapshot,
-    summary: &StatusSummary,
+    summary: &'a StatusSummary,
     status: &LeaderWorkerSetStatus,
-) -> SetState {
+) -> SetFacts<'a> {
     let conditions = &status.conditions;
     // `UpdateInProgress` ends when the last old group is gone, and not when its successor is ready.
-    let changed_at = |kind| find(conditions, kind).map(|it| &it.last_transition_time);
-    let awaits_last_group = match (changed_at(UPDATING.kind), changed_at(AVAILABLE.kind)) {
-        (Some(updated), Some(unavailable)) => updated > unavailable,
+    let awaits_last_group = match (find(conditions, UPDATING.kind), availability(conditions)) {
+        (Some(updated), Some(unavailable)) => {
+            updated.last_transition_time > unavailable.last_transition_time
+        }
         (None, _) | (_, None) => false,
     };
-    let facts = SetFacts {
+    SetFacts {
         is_scaled_to_zero: summary.desired == 0,
         is_serving: summary.ready > 0,
         is_first_start: is_new_child(snapshot, status),
         is_rolling_out: summary.conditions.contains(&UPDATING) || awaits_last_group,
         is_node_lost: snapshot.node_loss.has_unreplaced_group,
-        is_unschedulable: summary.unschedulable.is_some(),
-    };
-    SetState::of(facts, conditions)
+        unschedulable: summary.unschedulable.as_deref(),
+    }
 }
 
 /// Returns whether the set is a child of a DisaggregatedSet that is starting its first groups: none
@@ -142,7 +143,7 @@ pub(super) fn set_state(
 ///
 /// A rollout creates each child without replicas, so the child is available before it has served.
 fn is_new_child(snapshot: &LwsSnapshot, status: &LeaderWorkerSetStatus) -> bool {
-    let changed_at = find(&status.conditions, AVAILABLE.kind).map(|it| it.last_transition_time.0);
+    let changed_at = availability(&status.conditions).map(|it| it.last_transition_time.0);
     let is_new = |leader: &Arc<Pod>| leader.meta.creation_timestamp >= changed_at;
     Reference::parent_of(&snapshot.lws).is_some()
         && status.recent_failures.is_empty()

@@ -6,11 +6,11 @@ use lws_api::leaderworkerset::LeaderWorkerSetStatus;
 use lws_api::names::label;
 
 use crate::controllers::leaderworkerset::status::summary::{
-    DesiredCondition, NOT_UPDATING, PROGRESSING, StatusSummary,
+    DesiredCondition, NOT_AVAILABLE, NOT_UPDATING, PROGRESSING, StatusSummary,
 };
 use crate::model::Lws;
 use crate::plan::events::{Action, Event};
-use crate::status::conditions::{ConditionDetail, UNSCHEDULABLE, announce, put};
+use crate::status::conditions::{ConditionDetail, UNSCHEDULABLE, announce, find, put};
 use crate::status::progress::{DEADLINE_EXCEEDED, set_not_progressing};
 
 /// The desired status and the events to emit once it is written.
@@ -51,6 +51,8 @@ pub(crate) fn build_status(
             && let Some(message) = &summary.unschedulable
         {
             other_events.extend(set_unschedulable(&mut conditions, lws, message, now));
+        } else if *condition == NOT_AVAILABLE {
+            changed |= set_unavailable(&mut conditions, generation, now);
         } else {
             changed |= set_condition(&mut conditions, *condition, generation, now);
         }
@@ -123,6 +125,14 @@ fn set_condition(
     put(conditions, new)
 }
 
+/// Sets `Available` to false, and returns whether it was not. Its reason and message follow from
+/// the state, so they are no news here.
+fn set_unavailable(conditions: &mut Vec<Condition>, generation: i64, now: Timestamp) -> bool {
+    let was_false = find(conditions, NOT_AVAILABLE.kind).is_some_and(|it| it.status == "False");
+    set_condition(conditions, NOT_AVAILABLE, generation, now);
+    !was_false
+}
+
 /// Reports unschedulable groups in `Progressing`. If the message changed, returns a warning for
 /// the set and one for its DisaggregatedSet.
 fn set_unschedulable(
@@ -146,12 +156,12 @@ fn set_unschedulable(
 }
 
 /// Sets the stored conditions that no longer apply to false. They keep their reason, unless it
-/// names a problem that is now over.
+/// names a problem that is now over. `Available` gets its reason and message with the state.
 fn clear_others(conditions: &mut [Condition], current: &[DesiredCondition], now: Timestamp) {
     for condition in conditions {
         let message = match condition.type_.as_str() {
             kind if current.iter().any(|current| current.kind == kind) => continue,
-            "Available" => "The desired replicas are not all available and up to date",
+            "Available" if condition.status != "Unknown" => NOT_AVAILABLE.message,
             "Progressing" => "No replicas are progressing",
             "UpdateInProgress" => NOT_UPDATING.message,
             _ => continue,
@@ -211,7 +221,6 @@ mod tests {
         let conditions = build_status(&lws, &starting, true, NOW).status.conditions;
         assert_eq!(conditions[0].last_transition_time.0, NOW);
         assert_eq!(conditions[0].observed_generation, Some(3));
-        assert_eq!(conditions[0].reason, "AllGroupsReady");
     }
 
     #[test]
