@@ -643,7 +643,8 @@ impl Cache {
         self.record_latest_version(Kind::Pod, &change);
         let mut triggers = Triggers::default();
         let mut waiting = triggers::WaitingGroups::default();
-        for delta in deltas(&self.pods.objects, change) {
+        for mut delta in deltas(&self.pods.objects, change) {
+            blocked_pods::keep_first_wording(&mut delta);
             let sts_owner = delta.deletion().and_then(|pod| self.sts_owner(pod));
             self.pods.apply(&delta, sts_owner);
             self.gangs.index_member(&delta);

@@ -5,6 +5,7 @@ pub mod availability;
 mod blocked_container;
 mod cached_keys;
 mod capabilities;
+mod cause;
 pub(crate) mod clock;
 mod compact;
 pub(crate) mod compute_domain;
@@ -34,6 +35,7 @@ mod quantity;
 pub(crate) mod rename;
 pub(crate) mod resource_version;
 mod revision;
+mod scheduler_report;
 mod service;
 pub mod state;
 mod stateful_set;
@@ -44,10 +46,11 @@ mod volume_claim;
 pub mod wire;
 mod workload_fields;
 
-pub use blocked_container::BlockedContainer;
+pub use blocked_container::{BlockedContainer, ContainerFault};
 pub use capabilities::{
     Capabilities, DisabledFeatures, DomainSupport, SchedulerProvider, ServedKinds,
 };
+pub use cause::{AwaitedClaim, Cause, SCHEDULER_REPORT};
 pub use compact::{CompactList, CompactMap};
 pub use compute_domain::ComputeDomain;
 pub use deployment::{Deployment, DeploymentStatus, ReplicaSet};
@@ -77,6 +80,7 @@ pub(crate) use pod_conditions::{EVICTED, VOLUNTARY_DISRUPTIONS};
 pub use priority_class::PriorityClass;
 pub(crate) use quantity::Quantity;
 pub use revision::Revision;
+pub use scheduler_report::SchedulerReport;
 pub use service::Service;
 pub use stateful_set::{StatefulSet, StatefulSetStatus};
 pub use target::Target;

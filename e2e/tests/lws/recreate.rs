@@ -295,7 +295,7 @@ fn assert_retained(ctx: &TestContext, before: &[Uids; 2]) {
     assert!(state.has_event("Warning", "ReplicaRestartBudgetExceeded", "group 0"));
     let set = state.lws("demo");
     assert_eq!(set.true_conditions(), ["Degraded", "Stalled"]);
-    for condition in ["Available", "Progressing", "UpdateInProgress", "Degraded"] {
+    for condition in ["Progressing", "UpdateInProgress", "Degraded"] {
         let reason = set.condition_entry(condition).map(|entry| &entry["reason"]);
         let expected = json!("ReplicaRestartBudgetExceeded");
         assert_eq!(reason, Some(&expected), "{condition}");

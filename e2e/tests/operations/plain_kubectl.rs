@@ -40,15 +40,21 @@ impl<'a> Set<'a> {
         self.ctx.apply(self.shape.build(lws)).await.map(drop)
     }
 
-    /// Waits until the column `STATUS` and the heading of the plugin have the word `state`.
+    /// Waits until the column `STATUS`, the heading of the plugin and the reason of `Available`,
+    /// unless that is true, have the word `state`.
     async fn shows(&self, state: &str) -> Result<()> {
         wait_for(&format!("STATUS is {state}"), async || {
             let table = self.ctx.kubectl(&["get", self.resource()]).await?;
             let column = |line: &str| line.split_whitespace().nth_back(1).map(str::to_owned);
             let status = self.ctx.plugin(&["status", self.resource()]).await?.stdout;
             let heading = status.lines().next().unwrap_or_default();
-            Ok(table.lines().filter_map(column).eq(["STATUS", state])
-                && heading.contains(&format!("({state})")))
+            let set = self.ctx.state().get(self.shape.kind(), "llm").clone();
+            let available = set.condition_entry("Available");
+            Ok(
+                available.is_some_and(|it| it["status"] == "True" || it["reason"] == state)
+                    && table.lines().filter_map(column).eq(["STATUS", state])
+                    && heading.contains(&format!("({state})")),
+            )
         })
         .await
     }
@@ -182,9 +188,44 @@ async fn trouble_with_nodes(ctx: &TestContext, shape: Shape) -> Result<()> {
     for pod in pods.iter().filter(|pod| pod.is_leader()) {
         ctx.hang(pod.name()).await?;
     }
-    set.shows("NotServing").await?;
-    let causes = [&format!("not ready: {lost}"), "ready; not ready: llm-"];
-    set.describes(&causes).await
+    set.describes(&["No group is serving", "ready; not ready: llm-"])
+        .await?;
+    set.shows("NodeLost").await?;
+    ctx.set_node_ready(&lost, "True").await?;
+    set.shows("NotServing").await
+}
+
+async fn trouble_before_scheduling(ctx: &TestContext, shape: Shape) -> Result<()> {
+    let set = Set::with_nodes(ctx, shape).await?;
+    let claims = json!([{"name": "c", "resourceClaimTemplateName": "missing"}]);
+    let pod = json!({"spec": {"resourceClaims": claims}});
+    set.apply(set.manifest().pod(pod)).await?;
+    set.shows("Unschedulable").await?;
+    set.warns_of("ResourceClaimTemplate missing exists").await
+}
+
+async fn nodes_come_and_go(ctx: &TestContext, shape: Shape) -> Result<()> {
+    let set = Set::with_nodes(ctx, shape).await?;
+    set.apply(set.manifest().pod(ctx.gpu_pod(5))).await?;
+    set.shows("Unschedulable").await?;
+    ctx.wait_for_steady_state().await?;
+    let status = || ctx.state().get(shape.kind(), "llm").at("/status").clone();
+    let before = status();
+    // The scheduler tries a pod again when it might fit a new node, or when the pod changes.
+    ctx.add_gpu_nodes("b", 2, 4).await?;
+    ctx.kubectl_line("label pods --all retry=true").await?;
+    ctx.wait_for("the scheduler counts the new nodes", |state| {
+        let mut pods = state.all(Kind::Pod);
+        pods.any(|pod| {
+            pod.at("/status/conditions")
+                .to_string()
+                .contains("6 Insufficient")
+        })
+    })
+    .await?;
+    ctx.wait_for_steady_state().await?;
+    assert_eq!(status(), before);
+    Ok(())
 }
 
 #[tokio::test]
@@ -195,4 +236,14 @@ async fn rollout_shows_its_pause_a_bad_image_a_crash_loop_and_its_deadline() -> 
 #[tokio::test]
 async fn set_shows_its_start_a_lack_of_room_a_lost_node_and_an_outage() -> Result<()> {
     on_shared_cluster(async |ctx| ctx.for_every_shape(1, trouble_with_nodes).await).await
+}
+
+#[tokio::test]
+async fn set_names_a_missing_resource_claim_template() -> Result<()> {
+    on_shared_cluster(async |ctx| ctx.for_every_shape(1, trouble_before_scheduling).await).await
+}
+
+#[tokio::test]
+async fn status_of_a_pending_set_stays_the_same_while_nodes_are_added() -> Result<()> {
+    on_shared_cluster(async |ctx| ctx.for_every_shape(1, nodes_come_and_go).await).await
 }

@@ -151,7 +151,7 @@ async fn drain_without_room_goes_ahead_after_the_wait() -> Result<()> {
         shorten(&mut set, "disruptionPolicy", &["waitForReplacementSeconds"])?;
         let [_, worker] = start(ctx, &set, 1).await?;
         drain(ctx, &worker).await?;
-        wait_for_state(ctx, "NotServing").await?;
+        wait_for_state(ctx, "Unschedulable").await?;
         ctx.add_gpu_nodes("b", 1, GPUS).await?;
         wait_for_replacement(ctx, &worker).await
     })

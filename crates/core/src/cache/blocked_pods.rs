@@ -1,17 +1,40 @@
-//! Finds the pods with a [blocked container](crate::model::BlockedContainer), which the status of
-//! their LeaderWorkerSet reports.
+//! Finds the [blocked](Pod::is_blocked) pods, which the status of their LeaderWorkerSet reports.
 
 use std::sync::Arc;
 
 use super::change::Delta;
 use super::{Cache, Triggers};
-use crate::model::{Lws, Pod};
+use crate::model::numbers::count;
+use crate::model::{Cause, Lws, Pod};
 
 impl Cache {
-    /// Returns the first pod of `lws`, by name, that [is blocked](Pod::is_blocked).
-    pub(crate) fn first_blocked_pod(&self, lws: &Lws) -> Option<&Arc<Pod>> {
-        let mut pods = self.pods.blocked.lookup(lws.key(), &self.pods.objects);
-        pods.find(|pod| self.is_member(lws, pod))
+    /// Returns the blocked pods of `lws`, by name.
+    pub(crate) fn blocked_pods(&self, lws: &Lws) -> Vec<Arc<Pod>> {
+        // Once the workers are ready, their leader only waits for the next write of the manager.
+        let is_about_to_be_ready = |pod: &Arc<Pod>| {
+            pod.awaits_workers()
+                && Some(count(
+                    self.members(pod).pods().filter(|it| it.containers_ready),
+                )) >= pod.group_size()
+        };
+        let pods = self.pods.blocked.lookup(lws.key(), &self.pods.objects);
+        pods.filter(|pod| self.is_member(lws, pod) && !is_about_to_be_ready(pod))
+            .cloned()
+            .collect()
+    }
+}
+
+/// Keeps the kubelet's first words for a blocked container while the cause stays the same. They
+/// change with each attempt, and each change would be a status write and an event.
+pub(super) fn keep_first_wording(delta: &mut Delta<Pod>) {
+    if let (Some(old), Some(new)) = (&delta.old, &mut delta.new)
+        && old.blocked_container != new.blocked_container
+        && matches!(Cause::of(old), Some(Cause::Container(..)))
+        && Cause::of(old) == Cause::of(new)
+    {
+        Arc::make_mut(new)
+            .blocked_container
+            .clone_from(&old.blocked_container);
     }
 }
 
@@ -19,8 +42,8 @@ impl Triggers {
     /// Triggers the LeaderWorkerSet of a pod that is or was blocked, if its cause has changed.
     pub(super) fn add_for_blocked_pod(&mut self, delta: &Delta<Pod>) {
         let [old, new] = [&delta.old, &delta.new].map(|pod| {
-            let blocked = pod.as_ref().filter(|pod| pod.is_blocked());
-            blocked.map(|pod| &pod.blocked_container)
+            let blocked = pod.as_deref().filter(|pod| pod.is_blocked());
+            blocked.and_then(Cause::of)
         });
         if old != new {
             let sets = delta.versions().filter_map(|pod| pod.meta.lws_key());

@@ -40,9 +40,9 @@ impl Cache {
     pub(super) fn trigger_for_placement(&self, delta: &Delta<Pod>, triggers: &mut Triggers) {
         let (old, new) = (delta.old.as_deref(), delta.new.as_deref());
         let has_moved = old.map(placement) != new.map(placement);
-        let has_new_message =
-            old.map(|pod| &pod.scheduler_message) != new.map(|pod| &pod.scheduler_message);
-        if !has_moved && !has_new_message {
+        let has_new_report =
+            old.map(|pod| &pod.scheduler_report) != new.map(|pod| &pod.scheduler_report);
+        if !has_moved && !has_new_report {
             return;
         }
         for pod in delta.versions() {

@@ -2,19 +2,33 @@
 
 use super::wire;
 
-/// The kubelet's message is truncated to this many characters, to bound the cache's memory.
-const MAX_MESSAGE_CHARS: usize = 256;
-/// The same limit for its reason, which only a broken kubelet reaches.
-const MAX_REASON_CHARS: usize = 64;
+/// Texts of the kubelet are truncated to this many characters, to bound the cache's memory.
+const MAX_CHARS: usize = 256;
 
-/// A container that waits for another reason than its turn or its creation.
+/// What is wrong with a container. A kubelet goes through several reasons for one fault, such as
+/// `ErrImagePull` and `ImagePullBackOff`, and its messages differ with each attempt.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ContainerFault {
+    /// The kubelet cannot get this image.
+    Image(Box<str>),
+    /// A Secret, ConfigMap or setting is missing or invalid, as this message says.
+    Config(Box<str>),
+    /// The container cannot be created, or its process cannot be started.
+    Start,
+    /// The process keeps exiting, last with this code.
+    Crash(Option<i32>),
+}
+
+/// A container, init container or sidecar that cannot start or keeps crashing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BlockedContainer {
-    /// The name of the container or init container.
+    /// The name of the container.
     pub name: Box<str>,
-    /// `state.waiting.reason`, such as `ImagePullBackOff`.
+    /// What is wrong with it.
+    pub fault: ContainerFault,
+    /// The kubelet's reason, such as `ImagePullBackOff` or `OOMKilled`.
     pub reason: Box<str>,
-    /// The start of `state.waiting.message`.
+    /// The start of the kubelet's message.
     pub message: Box<str>,
 }
 
@@ -23,28 +37,55 @@ impl BlockedContainer {
     pub(super) fn first(status: &wire::PodStatus) -> Option<Box<Self>> {
         let init = status.init_container_statuses.iter().flatten();
         let mut containers = init.chain(status.container_statuses.iter().flatten());
-        containers.find_map(|container| {
-            let waiting = container.state.as_ref()?.waiting.as_ref()?;
-            let reason = waiting.reason.as_deref()?;
-            if matches!(reason, "" | "ContainerCreating" | "PodInitializing") {
-                return None;
+        containers.find_map(Self::of).map(Box::new)
+    }
+
+    fn of(container: &wire::ContainerStatus) -> Option<Self> {
+        let blocked = |fault, reason: Option<&str>, message: Option<&str>| Self {
+            name: container.name.as_str().into(),
+            fault,
+            reason: shortened(reason),
+            message: shortened(message),
+        };
+        let state = container.state.as_ref()?;
+        let mut exit = state.terminated.as_ref().filter(|it| it.exit_code != 0);
+        if let Some(waiting) = &state.waiting {
+            let (reason, message) = (waiting.reason.as_deref()?, waiting.message.as_deref());
+            // While the kubelet delays a restart, the last termination has the cause.
+            if reason == "CrashLoopBackOff" {
+                exit = container
+                    .last_state
+                    .as_ref()
+                    .and_then(|it| it.terminated.as_ref());
             }
-            let message = waiting.message.as_deref().unwrap_or_default();
-            Some(Box::new(Self {
-                name: container.name.as_str().into(),
-                reason: reason.chars().take(MAX_REASON_CHARS).collect(),
-                message: message.chars().take(MAX_MESSAGE_CHARS).collect(),
-            }))
-        })
+            let fault = match reason {
+                "" | "ContainerCreating" | "PodInitializing" => return None,
+                "CrashLoopBackOff" => ContainerFault::Crash(None),
+                "CreateContainerConfigError" => ContainerFault::Config(shortened(message)),
+                _ if reason.contains("Image") || reason == "RegistryUnavailable" => {
+                    ContainerFault::Image(shortened(container.image.as_deref()))
+                }
+                _ => ContainerFault::Start,
+            };
+            if exit.is_none() {
+                return Some(blocked(fault, Some(reason), message));
+            }
+        }
+        let exit = exit?;
+        let fault = match exit.reason.as_deref() {
+            Some("StartError" | "ContainerCannotRun") => ContainerFault::Start,
+            // One crash is no loop.
+            _ if container.restart_count == 0 && state.waiting.is_none() => return None,
+            _ => ContainerFault::Crash(Some(exit.exit_code)),
+        };
+        Some(blocked(
+            fault,
+            exit.reason.as_deref(),
+            exit.message.as_deref(),
+        ))
     }
+}
 
-    /// Returns whether the kubelet cannot get the container's image.
-    pub fn lacks_image(&self) -> bool {
-        self.reason.contains("Image") || &*self.reason == "RegistryUnavailable"
-    }
-
-    /// Returns whether the kubelet delays the restart of a container that keeps crashing.
-    pub fn is_crashing(&self) -> bool {
-        &*self.reason == "CrashLoopBackOff"
-    }
+fn shortened(text: Option<&str>) -> Box<str> {
+    text.unwrap_or_default().chars().take(MAX_CHARS).collect()
 }

@@ -12,14 +12,13 @@ use serde::{Deserialize, Serialize};
 use super::state::compute_domain::is_valid_name;
 use super::state::recent_failures::truncate;
 use super::{
-    BlockedContainer, FOREGROUND_FINALIZER, Meta, ObjectKey, PartialReadiness, PodConditions,
-    accelerators, state, wire,
+    AwaitedClaim, BlockedContainer, FOREGROUND_FINALIZER, Meta, ObjectKey, PartialReadiness,
+    PodConditions, SchedulerReport, accelerators, state, wire,
 };
 
 const DEFAULT_GRACE_PERIOD_SECONDS: u32 = 30;
-/// Scheduler messages are truncated to this many characters, to bound the cache's memory.
-const MAX_SCHEDULER_MESSAGE_CHARS: usize = 500;
-/// The same limit for the message of a failed pod, which starts with the cause.
+/// The message of a failed pod, which starts with the cause, is truncated to this many characters
+/// to bound the cache's memory.
 const MAX_FAILURE_MESSAGE_CHARS: usize = 256;
 /// The size of the largest preferred node affinity that is kept.
 const MAX_NODE_PREFERENCES_BYTES: usize = 4096;
@@ -115,8 +114,10 @@ pub struct Pod {
     pub unschedulable_since: Option<jiff::Timestamp>,
     /// Condition `PodScheduled` is False for a reason other than a scheduling gate.
     pub scheduling_failed: bool,
-    /// The start of that condition's message, empty unless scheduling has failed.
-    pub scheduler_message: Box<str>,
+    /// The content of that condition's message, if scheduling has failed.
+    pub scheduler_report: Option<Box<SchedulerReport>>,
+    /// The ResourceClaim without which the scheduler does not try the pod.
+    pub awaited_claim: Option<Box<AwaitedClaim>>,
     /// The status of the `group-ready` condition, or `None` if it was never set. The readiness gate
     /// is *open* while this is `Some(true)`, and otherwise *closed*.
     pub group_ready: Option<bool>,
@@ -226,7 +227,7 @@ impl Pod {
     /// kube-scheduler says so only in its message. It checks the volumes of a node only if the
     /// pod's requests fit there.
     pub fn lacks_volume(&self) -> bool {
-        self.is_unschedulable() && self.scheduler_message.to_lowercase().contains("volume")
+        self.report().is_some_and(|it| it.mentions_volume)
     }
 
     /// Returns whether the location of other pods keeps the pod from a node that has room, through
@@ -235,23 +236,36 @@ impl Pod {
     /// As with [volumes](Self::lacks_volume), kube-scheduler reports these only for nodes on which
     /// the pod's requests fit.
     pub fn is_constrained_by_other_pods(&self) -> bool {
-        let reasons = [
-            "affinity rules",
-            "topology spread constraints",
-            "resourceclaim not available on the node",
-        ];
-        self.is_unschedulable() && reasons.iter().any(|it| self.scheduler_message.contains(it))
+        self.report().is_some_and(|it| it.mentions_other_pods)
     }
 
     /// Returns whether Volcano has seen the pod, but has not looked for a node, typically because
     /// its queue has not admitted the PodGroup. Volcano says so only in its message.
     pub fn is_held_by_volcano(&self) -> bool {
-        self.is_unschedulable() && self.scheduler_message.starts_with("pod group is not ready")
+        self.report().is_some_and(|it| it.is_not_admitted)
     }
 
-    /// Returns whether the pod is *blocked*: it is meant to run, and has a [`BlockedContainer`].
+    /// Returns the scheduler's report while the pod is unschedulable.
+    pub(crate) fn report(&self) -> Option<&SchedulerReport> {
+        self.scheduler_report
+            .as_deref()
+            .filter(|_| self.is_unschedulable())
+    }
+
+    /// Returns whether this is a leader whose containers are ready behind a closed readiness gate.
+    pub fn awaits_workers(&self) -> bool {
+        self.has_group_gate
+            && self.containers_ready
+            && self.group_ready != Some(true)
+            && self.is_leader()
+    }
+
+    /// Returns whether the pod is *blocked*: it is meant to run, and has a [`Cause`](super::Cause)
+    /// other than a lack of nodes.
     pub fn is_blocked(&self) -> bool {
-        self.blocked_container.is_some() && !self.meta.is_terminating() && !self.is_terminal()
+        (self.blocked_container.is_some() || self.awaited_claim.is_some() || self.awaits_workers())
+            && !self.meta.is_terminating()
+            && !self.is_terminal()
     }
 
     /// Returns whether the pod is `Running` and `Ready`.
@@ -330,6 +344,7 @@ impl From<wire::WirePod> for Pod {
         Self {
             restarts: restarts(&spec, &status),
             blocked_container: BlockedContainer::first(&status),
+            awaited_claim: AwaitedClaim::of(&spec, &status, failure.is_some()),
             partial_readiness: PartialReadiness::new(&spec, &status),
             is_rejected: condition("DisruptionTarget").is_none() && is_rejected(&status),
             failure_message: failure_message(&status),
@@ -377,12 +392,9 @@ impl From<wire::WirePod> for Pod {
                 .filter(|c| c.reason.as_deref() == Some("Unschedulable"))
                 .and_then(|c| Some(c.last_transition_time.as_ref()?.0)),
             scheduling_failed: failure.is_some(),
-            scheduler_message: failure
+            scheduler_report: failure
                 .and_then(|c| c.message.as_deref())
-                .unwrap_or_default()
-                .chars()
-                .take(MAX_SCHEDULER_MESSAGE_CHARS)
-                .collect(),
+                .map(|message| Box::new(SchedulerReport::parse(message))),
             group_ready: reported(GROUP_READY).map(|c| c.status == "True"),
             conditions: PodConditions::new(status.conditions.as_deref().unwrap_or_default()),
             grace_period_seconds: spec

@@ -120,6 +120,7 @@ pub struct PodStatus {
     pub(super) conditions: Option<Vec<core::PodCondition>>,
     pub(super) container_statuses: Option<Vec<ContainerStatus>>,
     pub(super) init_container_statuses: Option<Vec<ContainerStatus>>,
+    pub(super) resource_claim_statuses: Option<Vec<core::PodResourceClaimStatus>>,
 }
 
 /// The decoded fields of a container's status.
@@ -127,6 +128,7 @@ pub struct PodStatus {
 #[serde(rename_all = "camelCase")]
 pub struct ContainerStatus {
     pub(super) name: String,
+    pub(super) image: Option<String>,
     pub(super) restart_count: i32,
     pub(super) ready: Option<bool>,
     pub(super) state: Option<core::ContainerState>,

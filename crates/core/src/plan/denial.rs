@@ -101,6 +101,31 @@ pub(super) fn quota_denial(name: &str, resource: &str, amounts: [&Quantity; 3]) 
     format!("exceeded quota: {name}, requested: {requested}, used: {used}, limited: {limited}")
 }
 
+/// Returns why a workload could not create a pod, from the message of its `FailedCreate` event. The
+/// result is the same for each attempt, so it lacks the pod's name, which a ReplicaSet generates.
+pub fn lasting_reason(message: &str) -> String {
+    let starts = [
+        " is forbidden: ",
+        " is invalid: ",
+        " failed error: ",
+        "Error creating: ",
+    ];
+    let found = starts.iter().find_map(|start| message.split_once(start));
+    without_usage(found.map_or(message, |(_, reason)| reason))
+}
+
+/// Reduces the amounts in the denial of a ResourceQuota to its limit, because the usage changes
+/// with every pod of the namespace.
+pub(crate) fn without_usage(message: &str) -> String {
+    let Some((quota, amounts)) = message.split_once(", requested: ") else {
+        return message.to_owned();
+    };
+    match amounts.split_once(", limited: ") {
+        Some((_, limit)) => format!("{quota}, limited: {limit}"),
+        None => quota.to_owned(),
+    }
+}
+
 /// Reads `requested: a=1,b=2, used: a=0,b=0, limited: a=4,b=1` from the denial of a ResourceQuota.
 fn is_above_hard_limit(message: &str) -> bool {
     let amounts = |field: &str| {

@@ -37,22 +37,16 @@ pub const FAILED_CREATE: &str = "FailedCreate";
 pub const QUOTA_EXCEEDED: &str = "QuotaExceeded";
 /// Pods are on nodes that are not ready.
 pub const NODE_LOST: &str = "NodeLost";
-/// A pod cannot start, or groups keep crashing.
+/// A pod cannot start, or groups keep crashing. The reason is the state that this leads to.
 pub const PODS_FAILING: &str = "PodsFailing";
-/// The reason of [`PODS_FAILING`] if containers keep crashing.
-pub const CRASH_LOOP: &str = "CrashLoop";
-/// The reason of [`PODS_FAILING`] if a kubelet cannot get an image.
-pub const IMAGE_PULL_ERROR: &str = "ImagePullError";
-/// The reason of [`PODS_FAILING`] for any other cause, such as a missing Secret.
-pub const CONTAINER_ERROR: &str = "ContainerError";
+/// The reason of [`RECONCILING`] while only its workers keep a leader unready.
+pub const WORKERS_NOT_READY: &str = "WorkersNotReady";
 /// Groups have exceeded `unreadyDeadlineSeconds`, and wait in a queue to be recreated.
 pub const RECREATION_DELAYED: &str = "RecreationDelayed";
 /// An eviction waits for a spare group, or the set has yet to return to its size afterwards.
 pub const MOVING: &str = "Moving";
 /// The reason of [`PROGRESSING`] while the scheduler cannot place a pod.
 pub const UNSCHEDULABLE: &str = "GroupUnschedulable";
-/// Ends the advice in a message about unschedulable groups. The scheduler's own message follows.
-pub const SCHEDULER_REPORT: &str = ". The scheduler reports for pod ";
 
 /// The reason and message of a condition.
 #[derive(Clone, Debug, PartialEq, Eq)]

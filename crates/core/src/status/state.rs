@@ -12,6 +12,7 @@ use super::conditions::{
     REPLICA_FAILURE, STALLED, availability, find_true, put,
 };
 use super::progress::DEADLINE_EXCEEDED;
+use crate::model::{Cause, ContainerFault};
 
 /// The most urgent fact about a set. `docs/reference/events.md` explains each to users.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, EnumString, IntoStaticStr)]
@@ -34,6 +35,18 @@ pub(crate) enum SetState {
     PartlyAvailable,
     ScaledToZero,
     Available,
+}
+
+impl From<&Cause> for SetState {
+    fn from(cause: &Cause) -> Self {
+        match cause {
+            Cause::Claim(_) | Cause::Unschedulable(_) => Self::Unschedulable,
+            Cause::Container(_, ContainerFault::Image(_)) => Self::ImagePullError,
+            Cause::Container(_, ContainerFault::Crash(_)) => Self::CrashLoop,
+            Cause::Container(..) => Self::ContainerError,
+            Cause::WorkersNotReady => Self::Starting,
+        }
+    }
 }
 
 /// The facts that the two kinds of set report differently.

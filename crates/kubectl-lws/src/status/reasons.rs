@@ -7,37 +7,33 @@ use std::collections::BTreeMap;
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{ContainerStatus, Event, Pod, PodCondition, PodStatus, Service};
+use k8s_openapi::api::core::v1::{Event, Pod, PodCondition, PodStatus, Service};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 use kube::ResourceExt;
 use lws_api::capacity::NodeFailure;
 use lws_api::leaderworkerset::{GroupIdentity, StartupPolicy, SubdomainPolicy};
-use lws_api::names::{
-    COMPUTE_DOMAIN_CLAIM, EXHAUSTED_FINALIZER, GROUP_READY, REPLACEMENT_GATE, annotation, label,
-};
+use lws_api::names::{EXHAUSTED_FINALIZER, GROUP_READY, REPLACEMENT_GATE, annotation, label};
 use lws_core::admission::eviction::EVICTION_REFUSED;
 use lws_core::controllers::awaited_domain::BLOCKED_REASONS;
 use lws_core::controllers::disruption::{BUDGET_MANAGED, DISRUPTION_PROTECTED};
 use lws_core::model;
 use lws_core::model::state::{compute_domain, yields};
-use lws_core::model::{Lws, Meta, state};
+use lws_core::model::{Cause, Lws, Meta, SCHEDULER_REPORT, state, wire};
 use lws_core::plan::denial::{ApiDenial, WebhookFailure};
 use lws_core::plan::scheduling_gate::{DEFERRED, WAITING};
 use lws_core::resources::service::shared_selector;
 use lws_core::status::conditions::{
-    NODE_LOST, PROGRESSING, RECREATION_DELAYED, REPLICA_FAILURE, SCHEDULER_REPORT, STALLED,
-    UNSCHEDULABLE, find_true,
+    NODE_LOST, PROGRESSING, RECREATION_DELAYED, REPLICA_FAILURE, STALLED, UNSCHEDULABLE, find_true,
 };
 use lws_core::status::progress::DEADLINE_EXCEEDED;
 use lws_core::status::template_check::TEMPLATE_REJECTED;
 
+use super::causes::Reason;
 use super::snapshot::{Snapshot, events_for, is_leader, is_ready, node_name, warnings};
 use crate::objects::{is_controlled_by, label_value, last_observed};
 use crate::output::shortened;
 use crate::rollout::pause::describe_stop;
 
-/// The start of every reason for a pod that the scheduler has not placed.
-pub const NOT_SCHEDULED: &str = "not scheduled";
 /// Prefix of Kueue's scheduling gates.
 const KUEUE_GATES: &str = "kueue.x-k8s.io/";
 /// The condition that reports whether the gang scheduling objects exist.
@@ -47,18 +43,16 @@ const WORKLOAD_SCHEDULING: &str = "WorkloadSchedulingCreated";
 const RECENT_REFUSAL: SignedDuration = SignedDuration::from_mins(6);
 
 /// Returns the problems that affect the whole LeaderWorkerSet.
-pub fn lws(snapshot: &Snapshot) -> Vec<String> {
+pub fn lws(snapshot: &Snapshot) -> Vec<Reason> {
     let name = snapshot.lws.name_any();
-    let mut reasons = Vec::new();
+    let mut reasons: Vec<Reason> = Vec::new();
     if snapshot.lws.metadata.deletion_timestamp.is_some() {
-        reasons.push("the LeaderWorkerSet is being deleted".to_owned());
+        reasons.push("the LeaderWorkerSet is being deleted".to_owned().into());
     }
     reasons.extend(kept_by_finalizer("LeaderWorkerSet", &snapshot.lws.metadata));
     reasons.extend(rejected_template(snapshot));
     for kind in [NODE_LOST, RECREATION_DELAYED] {
-        if let Some(condition) = find_true(snapshot.conditions(), kind) {
-            reasons.push(condition.message.clone());
-        }
+        reasons.extend(find_true(snapshot.conditions(), kind).map(Reason::of_condition));
     }
     let workload = match snapshot.lws.spec.group_identity() {
         GroupIdentity::Ordinal => snapshot
@@ -74,7 +68,7 @@ pub fn lws(snapshot: &Snapshot) -> Vec<String> {
     }
     match workload {
         Some((kind, meta)) if !is_controlled_by(meta, &snapshot.lws.metadata) => {
-            reasons.push(name_conflict(kind, meta))
+            reasons.push(name_conflict(kind, meta).into())
         }
         Some((_, meta)) if has_missing_leaders(snapshot) => {
             reasons.extend(create_failure(snapshot, meta))
@@ -88,46 +82,50 @@ pub fn lws(snapshot: &Snapshot) -> Vec<String> {
         .iter()
         .find(|condition| condition.reason == DEADLINE_EXCEEDED)
     {
-        reasons.push(without_scheduler_report(&condition.message));
+        reasons.push(without_scheduler_report(&condition.message).into());
     }
     let workload = workload.map(|(_, meta)| Meta::filtered(meta));
-    reasons.extend(describe_stop(&snapshot.lws, workload.as_ref()).map(str::to_owned));
+    reasons.extend(describe_stop(&snapshot.lws, workload.as_ref()).map(|it| it.to_owned().into()));
     // Failed creations are reported with the object that is missing.
     if let Some(condition) = find_true(snapshot.conditions(), REPLICA_FAILURE)
         && condition.reason == "FailedUpdate"
     {
-        reasons.push(condition.message.clone());
+        reasons.push(Reason::of_condition(condition));
     }
+    // A missing claim is reported with its pods.
+    let lacks_claim = |pod| matches!(cause(pod), Some((Cause::Claim(_), _)));
     if let Some(condition) = find_true(snapshot.conditions(), PROGRESSING)
         && condition.reason == UNSCHEDULABLE
+        && !snapshot.pods.iter().any(lacks_claim)
     {
-        reasons.push(without_scheduler_report(&condition.message));
+        reasons.push(without_scheduler_report(&condition.message).into());
     }
-    reasons.extend(yielding(snapshot));
-    reasons.extend(service_conflict(snapshot));
-    reasons.extend(groups_without_domain(snapshot));
+    let mut others = Vec::from_iter(yielding(snapshot));
+    others.extend(service_conflict(snapshot));
+    others.extend(groups_without_domain(snapshot));
     if let Some(status) = &snapshot.lws.status {
-        reasons.extend(avoided_nodes(&status.avoided_nodes, &status.node_failures));
+        others.extend(avoided_nodes(&status.avoided_nodes, &status.node_failures));
     }
-    reasons.extend(ignored_disruption_policy(snapshot.conditions()));
-    reasons.extend(refused_eviction(
+    others.extend(ignored_disruption_policy(snapshot.conditions()));
+    others.extend(refused_eviction(
         &snapshot.events,
         &snapshot.lws.metadata,
         snapshot.now,
     ));
+    reasons.extend(others.into_iter().map(Reason::from));
     reasons
 }
 
 /// Returns the error for which the API server has rejected the dry run of the template.
-fn rejected_template(snapshot: &Snapshot) -> Option<String> {
+fn rejected_template(snapshot: &Snapshot) -> Option<Reason> {
     let stalled = find_true(snapshot.conditions(), STALLED)?;
-    (stalled.reason == TEMPLATE_REJECTED).then(|| stalled.message.clone())
+    (stalled.reason == TEMPLATE_REJECTED).then(|| Reason::of_condition(stalled))
 }
 
 /// Shortens the message of a condition by the scheduler's own, which is shown with the pods.
 pub fn without_scheduler_report(message: &str) -> String {
     match message.split_once(SCHEDULER_REPORT) {
-        Some((advice, _)) => advice.to_owned(),
+        Some((advice, _)) => advice.trim_end_matches(". ").to_owned(),
         None => message.to_owned(),
     }
 }
@@ -233,7 +231,7 @@ pub fn ignored_disruption_policy(conditions: &[Condition]) -> Option<String> {
 
 /// Explains why the StatefulSet or Deployment of the leaders is missing. The controller creates the
 /// gang scheduling objects first, so their failure takes precedence.
-fn no_workload(snapshot: &Snapshot) -> String {
+fn no_workload(snapshot: &Snapshot) -> Reason {
     let scheduling = snapshot
         .conditions()
         .iter()
@@ -244,11 +242,13 @@ fn no_workload(snapshot: &Snapshot) -> String {
             "leaders are waiting for gang scheduling ({}): {}",
             condition.reason, condition.message
         )
+        .into()
     } else if let Some(message) = messages.get("FailedCreate") {
-        format!("the leader workload cannot be created: {message}")
+        Reason::of_denial("the leader workload cannot be created", message)
     } else {
         "the leader workload is not created yet; check the manager with `kubectl lws doctor`"
             .to_owned()
+            .into()
     }
 }
 
@@ -264,11 +264,11 @@ fn has_missing_leaders(snapshot: &Snapshot) -> bool {
 }
 
 /// Explains why a group is exhausted or is missing pods.
-pub fn group(snapshot: &Snapshot, index: &str, pods: &[&Pod], size: usize) -> Vec<String> {
+pub fn group(snapshot: &Snapshot, index: &str, pods: &[&Pod], size: usize) -> Vec<Reason> {
     let mut reasons = Vec::new();
     reasons.extend(lingering_worker_sts(snapshot, index));
     let Some(leader) = pods.iter().find(|pod| is_leader(pod)) else {
-        reasons.push("no leader pod".to_owned());
+        reasons.push("no leader pod".to_owned().into());
         return reasons;
     };
     let meta = Meta::filtered(&leader.metadata);
@@ -278,12 +278,18 @@ pub fn group(snapshot: &Snapshot, index: &str, pods: &[&Pod], size: usize) -> Ve
         // The command is short and has a line of its own, so that it can be copied.
         let index = shortened(index);
         return vec![
-            "restart limit exhausted; pods are kept for inspection".to_owned(),
-            format!("to recreate it: kubectl lws recover {name} {index} -n {namespace}"),
+            "restart limit exhausted; pods are kept for inspection"
+                .to_owned()
+                .into(),
+            format!("to recreate it: kubectl lws recover {name} {index} -n {namespace}").into(),
         ];
     }
     if state::is_recreate_pending(&meta) {
-        reasons.push("failed; will be recreated after the restart backoff".to_owned());
+        reasons.push(
+            "failed; will be recreated after the restart backoff"
+                .to_owned()
+                .into(),
+        );
     }
     if state::UnreadyRecord::read(&meta).is_some_and(|record| record.is_delayed)
         && !meta.is_terminating()
@@ -293,9 +299,7 @@ pub fn group(snapshot: &Snapshot, index: &str, pods: &[&Pod], size: usize) -> Ve
         } else {
             "startupDeadlineSeconds"
         };
-        reasons.push(format!(
-            "exceeded {field}; waits in a queue to be recreated"
-        ));
+        reasons.push(format!("exceeded {field}; waits in a queue to be recreated").into());
     }
     if pods.len() < size {
         reasons.push(missing_workers(snapshot, leader));
@@ -304,7 +308,7 @@ pub fn group(snapshot: &Snapshot, index: &str, pods: &[&Pod], size: usize) -> Ve
 }
 
 /// Names the finalizers that keep the deleted worker StatefulSet of a group.
-fn lingering_worker_sts(snapshot: &Snapshot, index: &str) -> Option<String> {
+fn lingering_worker_sts(snapshot: &Snapshot, index: &str) -> Option<Reason> {
     let name = snapshot.lws.name_any();
     snapshot
         .stateful_sets
@@ -316,15 +320,13 @@ fn lingering_worker_sts(snapshot: &Snapshot, index: &str) -> Option<String> {
 }
 
 /// Names the finalizers of a terminating object, if only those of other programs remain.
-fn kept_by_finalizer(kind: &str, meta: &ObjectMeta) -> Option<String> {
+fn kept_by_finalizer(kind: &str, meta: &ObjectMeta) -> Option<Reason> {
     if !Meta::filtered(meta).stalls_collection() {
         return None;
     }
     let name = meta.name.as_deref()?;
     let finalizers = meta.finalizers.as_ref()?.join(", ");
-    Some(format!(
-        "{kind} {name} is terminating, and kept by the finalizer {finalizers}"
-    ))
+    Some(format!("{kind} {name} is terminating, and kept by the finalizer {finalizers}").into())
 }
 
 /// Returns whether another group will take this leader's index. A Hash key is never reused.
@@ -337,7 +339,7 @@ fn will_be_recreated(snapshot: &Snapshot, leader: &Pod) -> bool {
 }
 
 /// Explains why a group has fewer pods than its size.
-fn missing_workers(snapshot: &Snapshot, leader: &Pod) -> String {
+fn missing_workers(snapshot: &Snapshot, leader: &Pod) -> Reason {
     let name = leader.name_any();
     if leader.metadata.deletion_timestamp.is_some() {
         let outcome = if will_be_recreated(snapshot, leader) {
@@ -345,17 +347,19 @@ fn missing_workers(snapshot: &Snapshot, leader: &Pod) -> String {
         } else {
             "is being removed"
         };
-        return format!("the leader is terminating; the group {outcome}");
+        return format!("the leader is terminating; the group {outcome}").into();
     }
     match worker_sts(snapshot, leader) {
         Some(workers) if is_controlled_by(&workers.metadata, &leader.metadata) => {
             create_failure(snapshot, &workers.metadata)
-                .unwrap_or_else(|| "workers are being created".to_owned())
+                .unwrap_or_else(|| "workers are being created".to_owned().into())
         }
         Some(workers) if belongs_to_previous_leader(&workers.metadata, &name) => {
-            "the previous group's workers are still terminating".to_owned()
+            "the previous group's workers are still terminating"
+                .to_owned()
+                .into()
         }
-        Some(workers) => name_conflict("StatefulSet", &workers.metadata),
+        Some(workers) => name_conflict("StatefulSet", &workers.metadata).into(),
         None => no_worker_sts(snapshot, leader),
     }
 }
@@ -385,28 +389,31 @@ fn belongs_to_previous_leader(meta: &ObjectMeta, leader: &str) -> bool {
 }
 
 /// Explains why the controller has not created the worker StatefulSet.
-fn no_worker_sts(snapshot: &Snapshot, leader: &Pod) -> String {
+fn no_worker_sts(snapshot: &Snapshot, leader: &Pod) -> Reason {
     if let Some(topology) = state::exclusive_topology(leader.annotations()) {
         let Some(node) = node_name(leader) else {
             return "workers are waiting for the leader to be scheduled (exclusive placement)"
-                .to_owned();
+                .to_owned()
+                .into();
         };
         let found = snapshot.node(node);
         if found.is_some_and(|found| !found.labels().contains_key(topology)) {
             return format!(
                 "workers are waiting for the leader's node {node} to have the label {topology}"
-            );
+            )
+            .into();
         }
     }
     if waits_for_leader(snapshot, leader) {
         return "workers are waiting for the leader to be ready (startupPolicy LeaderReady)"
-            .to_owned();
+            .to_owned()
+            .into();
     }
     let messages = warnings(&snapshot.events, &snapshot.lws.metadata);
     let failure = messages.get("FailedCreate").copied();
     match failure.or_else(|| pod_group_failure(snapshot)) {
-        Some(message) => format!("workers cannot be created: {message}"),
-        None => "workers are not created yet".to_owned(),
+        Some(message) => Reason::of_denial("workers cannot be created", message),
+        None => "workers are not created yet".to_owned().into(),
     }
 }
 
@@ -441,17 +448,42 @@ fn has_group_ready_gate(pod: &Pod) -> bool {
 
 /// Explains why a pod is not ready. The checks follow the stages of its startup, so that the
 /// earliest stage that failed is reported, and not its consequences.
-pub fn pod(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
+pub fn pod(snapshot: &Snapshot, pod: &Pod) -> Option<Reason> {
     let status = pod.status.clone().unwrap_or_default();
     if pod.metadata.deletion_timestamp.is_some() {
-        return Some(terminating(snapshot, pod));
+        return Some(terminating(snapshot, pod).into());
     }
-    gated(snapshot, pod)
-        .or_else(|| unscheduled(pod, &status))
-        .or_else(|| first_container_problem(&status))
-        .or_else(|| node_problem(snapshot, pod))
+    // The status of a pod on a lost node is out of date.
+    if let Some(text) = gated(snapshot, pod).or_else(|| node_problem(snapshot, pod)) {
+        return Some(text.into());
+    }
+    if let Some((cause, description)) = cause(pod) {
+        // The scheduler's own message also has the counts, and the nodes that the pod cannot use.
+        let text = match (&cause, condition(&status, "PodScheduled")) {
+            (Cause::Unschedulable(_), Some(found)) => {
+                format!(
+                    "not scheduled: {}",
+                    found.message.as_deref().unwrap_or_default()
+                )
+            }
+            _ => description,
+        };
+        return Some(Reason::of_pod(cause, text));
+    }
+    let text = unscheduled(pod, &status)
+        .or_else(|| exited_container(&status))
         .or_else(|| unready(pod, &status))
-        .or_else(|| Some(not_started(snapshot, pod)))
+        .unwrap_or_else(|| not_started(snapshot, pod));
+    Some(text.into())
+}
+
+/// Returns the cause that the manager would find for `pod`, with its description.
+fn cause(pod: &Pod) -> Option<(Cause, String)> {
+    let decoded: wire::WirePod = serde_json::from_str(&serde_json::to_string(pod).ok()?).ok()?;
+    let pod = model::Pod::from(decoded);
+    let cause = Cause::of(&pod)?;
+    let description = cause.describe(&pod);
+    Some((cause, description))
 }
 
 fn terminating(snapshot: &Snapshot, pod: &Pod) -> String {
@@ -505,36 +537,10 @@ fn wait_reason<'a>(snapshot: &'a Snapshot, leader: &Pod) -> Option<&'a str> {
     events.into_iter().rfind(explains_wait)?.message.as_deref()
 }
 
-/// Returns the ComputeDomain for whose channel Kubernetes has yet to create the pod's
-/// ResourceClaim. The scheduler reports nothing until then.
-fn unclaimed_domain<'a>(pod: &'a Pod, status: &PodStatus) -> Option<&'a str> {
-    let mut created = status.resource_claim_statuses.iter().flatten();
-    if created.any(|claim| claim.name == COMPUTE_DOMAIN_CLAIM) {
-        return None;
-    }
-    let claims = pod.spec.as_ref()?.resource_claims.as_ref()?;
-    let channel = claims.iter().find(|it| it.name == COMPUTE_DOMAIN_CLAIM)?;
-    channel.resource_claim_template_name.as_deref()
-}
-
-/// Explains why a pod without scheduling gates is not bound to a node.
+/// Explains why no scheduler has reported on a pod that has no node and no scheduling gate.
 fn unscheduled(pod: &Pod, status: &PodStatus) -> Option<String> {
-    // Removing the last gate does not change the condition. Only a scheduler does.
-    if let Some(scheduled) = condition(status, "PodScheduled")
-        && scheduled.status == "False"
-        && scheduled.reason.as_deref() != Some("SchedulingGated")
-    {
-        let message = scheduled.message.as_deref().unwrap_or_default();
-        return Some(format!("{NOT_SCHEDULED}: {message}"));
-    }
     if node_name(pod).is_some() || status.phase.as_deref() == Some("Failed") {
         return None;
-    }
-    if let Some(domain) = unclaimed_domain(pod, status) {
-        return Some(format!(
-            "waiting for its claim; the NVIDIA DRA driver must create the \
-             ResourceClaimTemplate of ComputeDomain {domain}"
-        ));
     }
     let spec = pod.spec.as_ref()?;
     let scheduler = spec
@@ -546,7 +552,7 @@ fn unscheduled(pod: &Pod, status: &PodStatus) -> Option<String> {
         None => "it is running".to_owned(),
     };
     Some(format!(
-        "{NOT_SCHEDULED}: the scheduler {scheduler} has not considered the pod; check that {advice}"
+        "not scheduled: the scheduler {scheduler} has not considered the pod; check that {advice}"
     ))
 }
 
@@ -570,52 +576,19 @@ fn are_containers_ready(status: &PodStatus) -> bool {
     condition(status, "ContainersReady").is_some_and(|found| found.status == "True")
 }
 
-/// Describes the first container that is waiting or has failed.
-fn first_container_problem(status: &PodStatus) -> Option<String> {
+/// Describes the first container that has failed.
+fn exited_container(status: &PodStatus) -> Option<String> {
     let init = status.init_container_statuses.iter().flatten();
-    init.chain(status.container_statuses.iter().flatten())
-        .find_map(container_problem)
-}
-
-fn container_problem(container: &ContainerStatus) -> Option<String> {
-    let name = &container.name;
-    let state = container.state.as_ref()?;
-    if let Some(waiting) = &state.waiting {
-        let reason = waiting.reason.as_deref().unwrap_or_default();
-        let message = waiting.message.as_deref().unwrap_or_default();
-        return match reason {
-            "" | "ContainerCreating" | "PodInitializing" => None,
-            "ErrImagePull" | "ImagePullBackOff" | "InvalidImageName" | "ErrImageNeverPull" => {
-                Some(format!(
-                    "container {name}: image {} cannot be pulled ({reason}): {message}",
-                    container.image
-                ))
-            }
-            "CrashLoopBackOff" => Some(format!(
-                "container {name} is crashing ({}): {message}",
-                last_termination(container)
-            )),
-            _ => Some(format!("container {name} is waiting ({reason}): {message}")),
-        };
-    }
-    let terminated = state
-        .terminated
-        .as_ref()
-        .filter(|terminated| terminated.exit_code != 0)?;
-    let reason = terminated.reason.as_deref().unwrap_or_default();
-    Some(format!(
-        "container {name} exited with code {} ({reason})",
-        terminated.exit_code
-    ))
-}
-
-fn last_termination(container: &ContainerStatus) -> String {
-    let state = container.last_state.as_ref();
-    let Some(terminated) = state.and_then(|state| state.terminated.as_ref()) else {
-        return format!("restarted {} times", container.restart_count);
-    };
-    let reason = terminated.reason.as_deref().unwrap_or_default();
-    format!("exit code {}, {reason}", terminated.exit_code)
+    let mut containers = init.chain(status.container_statuses.iter().flatten());
+    containers.find_map(|container| {
+        let exit = container.state.as_ref()?.terminated.as_ref();
+        let exit = exit.filter(|exit| exit.exit_code != 0)?;
+        let (name, reason) = (&container.name, exit.reason.as_deref().unwrap_or_default());
+        Some(format!(
+            "container {name} exited with code {} ({reason})",
+            exit.exit_code
+        ))
+    })
 }
 
 fn node_problem(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
@@ -651,12 +624,7 @@ fn unready(pod: &Pod, status: &PodStatus) -> Option<String> {
         None => has_group_ready_gate(pod),
     };
     if is_group_unready && are_containers_ready(status) {
-        let others = if is_leader(pod) {
-            "workers"
-        } else {
-            "rest of the group"
-        };
-        return Some(format!("waiting for the {others} to be ready"));
+        return Some("waiting for the rest of the group to be ready".to_owned());
     }
     if are_containers_ready(status) {
         return Some("containers are ready, but the pod's Ready condition is not True".to_owned());
@@ -687,14 +655,14 @@ fn not_started(snapshot: &Snapshot, pod: &Pod) -> String {
 }
 
 /// Returns the latest `FailedCreate` message of a workload.
-fn create_failure(snapshot: &Snapshot, workload: &ObjectMeta) -> Option<String> {
+fn create_failure(snapshot: &Snapshot, workload: &ObjectMeta) -> Option<Reason> {
     warnings(&snapshot.events, workload)
         .get("FailedCreate")
         .copied()
         .map(describe_create_failure)
 }
 
-fn describe_create_failure(message: &str) -> String {
+fn describe_create_failure(message: &str) -> Reason {
     let what = if let Some(WebhookFailure::CallFailed(_)) = WebhookFailure::from_message(message) {
         "a webhook is failing (run `kubectl lws doctor`)"
     } else if ApiDenial::from_message(message).exceeds_quota() {
@@ -702,7 +670,7 @@ fn describe_create_failure(message: &str) -> String {
     } else {
         "pods cannot be created"
     };
-    format!("{what}: {message}")
+    Reason::of_denial(what, message)
 }
 
 fn name_conflict(kind: &str, meta: &ObjectMeta) -> String {

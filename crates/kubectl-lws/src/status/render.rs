@@ -2,7 +2,7 @@
 
 use lws_api::failure::RecentFailure;
 
-use super::causes::Causes;
+use super::causes::{Causes, Reason};
 use super::report::{Group, Member, Report, Summary};
 use crate::cluster::Kind;
 use crate::output::{Cell, Colors, Style, Table, age, shortened, wrap};
@@ -36,9 +36,9 @@ impl View {
     }
 
     /// Returns the text for the `reason` of `subject`, unless its cause has been shown.
-    fn explain(self, causes: &mut Causes, subject: &str, reason: &str) -> Option<String> {
+    fn explain(self, causes: &mut Causes, subject: &str, reason: &Reason) -> Option<String> {
         if self.is_wide {
-            return Some(reason.to_owned());
+            return Some(reason.text.clone());
         }
         causes.take(subject, reason)
     }
@@ -87,11 +87,7 @@ pub fn list(summaries: &[Summary], with_namespace: bool, colors: Colors) -> Stri
 
 /// Renders the groups and pods of each LeaderWorkerSet, with an empty line between two of them.
 pub fn trees(reports: &[Report], view: View) -> String {
-    trees_with(reports, Causes::of(reports), view)
-}
-
-/// Renders like [`trees`], but explains only the `causes` that have not been taken.
-pub fn trees_with(reports: &[Report], mut causes: Causes, view: View) -> String {
+    let mut causes = Causes::of(reports);
     let trees = reports.iter().map(|it| tree(it, &mut causes, view));
     trees.collect::<Vec<_>>().join("\n")
 }
@@ -182,7 +178,7 @@ fn tree_prefixes(is_last: bool) -> (&'static str, &'static str) {
 
 /// Adds the rows of a group and its pods.
 fn rows(table: &mut Table, group: &Group, is_last: bool, causes: &mut Causes, view: View) {
-    let mut explain = |table: &mut Table, indent: &str, subject: &str, reason: &str| {
+    let mut explain = |table: &mut Table, indent: &str, subject: &str, reason: &Reason| {
         let Some(text) = view.explain(causes, subject, reason) else {
             return;
         };

@@ -15,6 +15,7 @@ use lws_core::model::{Meta, state};
 use lws_core::status::conditions::{MOVING, find_true};
 use serde::Serialize;
 
+use super::causes::Reason;
 use super::reasons;
 use super::snapshot::{Snapshot, is_leader, is_ready, node_name};
 use crate::cluster::Kind;
@@ -62,7 +63,7 @@ pub struct Report {
     pub moving: Option<String>,
     /// Problems that affect the whole LeaderWorkerSet.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub reasons: Vec<String>,
+    pub reasons: Vec<Reason>,
     pub groups: Vec<Group>,
     /// The number of further desired groups, which have no pods and are not listed.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -102,7 +103,7 @@ pub struct Group {
     pub backoff_seconds: Option<u64>,
     /// Problems that are not specific to one pod.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub reasons: Vec<String>,
+    pub reasons: Vec<Reason>,
     /// The pods in worker index order, starting with the leader.
     pub pods: Vec<Member>,
 }
@@ -139,7 +140,7 @@ pub struct Member {
     pub age_seconds: i64,
     /// The reason why the pod is not ready.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub reason: Option<String>,
+    pub reason: Option<Reason>,
 }
 
 pub fn summary(object: &LeaderWorkerSet) -> Summary {

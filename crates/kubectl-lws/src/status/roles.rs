@@ -11,7 +11,6 @@ use lws_core::status::conditions::{
 use lws_core::status::template_check::TEMPLATE_REJECTED;
 use serde::Serialize;
 
-use super::causes::Causes;
 use super::reasons::{
     avoided_nodes, ignored_disruption_policy, refused_eviction, without_scheduler_report,
 };
@@ -46,7 +45,7 @@ pub struct DsReport {
     pub conditions: Vec<String>,
     /// Group counts of each role and sub-role.
     pub roles: Vec<ReplicaStatus>,
-    /// The reason why the DisaggregatedSet is failing or waiting.
+    /// The reason why the DisaggregatedSet is failing or waiting, unless a child gives it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// The pause or the limit on slices that blocks a rollout.
@@ -75,7 +74,7 @@ impl DsReport {
             state: summary.state,
             conditions: summary.conditions,
             roles: status.entries(),
-            reason: reason(object, &status.conditions, events)
+            reason: reason(object, &status.conditions, events, &sets)
                 .or_else(|| refused_eviction(events, &object.metadata, now)),
             wait: describe_wait(object),
             avoided_nodes: avoided_nodes(&status.avoided_nodes, &status.node_failures),
@@ -109,38 +108,36 @@ impl DsReport {
             heading.push_str(&format!("; {wait}"));
         }
         let mut text = view.paragraph(Style::Plain, "", &heading);
-        let sets = self.sets_without_quoted_reasons();
-        let mut causes = Causes::of(&sets);
-        if let Some(reason) = &self.reason {
-            let shared = causes.take(&self.name, reason);
-            text.push_str(&view.paragraph(Style::Error, "! ", shared.as_ref().unwrap_or(reason)));
-        }
-        for reason in &self.avoided_nodes {
+        for reason in self.reason.iter().chain(&self.avoided_nodes) {
             text.push_str(&view.paragraph(Style::Error, "! ", reason));
         }
-        if !sets.is_empty() {
+        if !self.sets.is_empty() {
             text.push('\n');
-            text.push_str(&render::trees_with(&sets, causes, view));
+            text.push_str(&render::trees(&self.sets, view));
         }
         text
     }
-
-    /// Returns the reports of the children, without the reasons that [`Self::reason`] quotes.
-    fn sets_without_quoted_reasons(&self) -> Vec<Report> {
-        let own = self.reason.as_deref().unwrap_or_default();
-        let mut sets = self.sets.clone();
-        for set in &mut sets {
-            set.reasons.retain(|reason| !own.contains(reason));
-        }
-        sets
-    }
 }
 
-/// Explains why a DisaggregatedSet is failing or waiting, with the most serious cause first.
-fn reason(object: &DisaggregatedSet, conditions: &[Condition], events: &[Event]) -> Option<String> {
-    if let Some(failure) = find_true(conditions, STALLED).or(find_true(conditions, REPLICA_FAILURE))
-    {
-        return Some(without_scheduler_report(&failure.message));
+/// Explains why a DisaggregatedSet is failing or waiting, with the most serious cause first. A
+/// condition that it has from one of its child `sets` is left to the report of that child.
+fn reason(
+    object: &DisaggregatedSet,
+    conditions: &[Condition],
+    events: &[Event],
+    sets: &[Report],
+) -> Option<String> {
+    let of_groups = sets
+        .iter()
+        .flat_map(|set| &set.groups)
+        .flat_map(|group| &group.reasons);
+    let of_children = sets.iter().flat_map(|set| &set.reasons).chain(of_groups);
+    for kind in [STALLED, REPLICA_FAILURE] {
+        if let Some(failure) = find_true(conditions, kind)
+            && !of_children.clone().any(|reason| reason.explains(failure))
+        {
+            return Some(without_scheduler_report(&failure.message));
+        }
     }
     let mut events = events_for(events, &object.metadata);
     events.retain(|event| !REPEATED.contains(&event.reason.as_deref().unwrap_or_default()));

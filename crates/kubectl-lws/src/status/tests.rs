@@ -4,9 +4,10 @@ use k8s_openapi::api::core::v1::{Event, Pod};
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::{GroupIdentity, StartupPolicy};
 use lws_api::names::{EXHAUSTED_FINALIZER, REPLACEMENT_GATE, annotation, label};
-use lws_core::status::conditions::SCHEDULER_REPORT;
+use lws_core::model::SCHEDULER_REPORT;
 use serde_json::{Value, json};
 
+use super::causes::Reason;
 use super::render::{self, View};
 use super::report::{Report, ds_summary, report, summary};
 use super::roles::DsReport;
@@ -90,7 +91,11 @@ fn reasons(report: &Report) -> String {
         all.extend(group.reasons.clone());
         all.extend(group.pods.iter().filter_map(|pod| pod.reason.clone()));
     }
-    all.join("\n")
+    texts(&all).join("\n")
+}
+
+fn texts(reasons: &[Reason]) -> Vec<String> {
+    reasons.iter().map(|it| it.text.clone()).collect()
 }
 
 #[track_caller]
@@ -174,7 +179,7 @@ fn four_pending_groups_fit_the_width_and_have_each_cause_once() {
         snapshot.pods.extend(pods);
     }
     let advice = "4 group(s) cannot be scheduled. Add capacity";
-    let message = format!("{advice}{SCHEDULER_REPORT}llm-0: {}", scheduler(9));
+    let message = format!("{advice}. {SCHEDULER_REPORT}llm-0: {}", scheduler(9));
     let detail = json!({"reason": "GroupUnschedulable", "message": message});
     let progressing = merged(condition("Progressing", "True"), detail);
     snapshot.lws.status = from_json(json!({"conditions": [progressing]}));
@@ -251,7 +256,7 @@ fn quota_that_rejects_the_pods_of_several_roles_is_shown_once() {
         snapshot.events = vec![failed_create("llm-sts-uid", message)];
         report(&snapshot)
     });
-    let detail = json!({"message": format!("LeaderWorkerSet llm: {}", messages[0])});
+    let detail = json!({"reason": "FailedCreate", "message": format!("LeaderWorkerSet llm: {}", messages[0])});
     let status = json!({"conditions": [merged(condition("ReplicaFailure", "True"), detail)]});
     let ds = from_json(json!({"metadata": {"name": "pd"}, "spec": {}, "status": status}));
     let text = DsReport::new(&ds, &[], sets.into(), Timestamp::UNIX_EPOCH).render(view(false));
@@ -263,7 +268,7 @@ fn groups_that_share_a_cause_across_sets_are_named_with_their_set() {
     let sets = ["a", "b"].map(|name| {
         let mut report = report(&healthy());
         report.summary.name = name.to_owned();
-        report.groups[0].reasons = vec!["group 0 is exhausted".to_owned()];
+        report.groups[0].reasons = vec!["group 0 is exhausted".to_owned().into()];
         report
     });
     let text = render::trees(&sets, view(false));
@@ -286,16 +291,47 @@ fn different_causes_are_all_shown() {
 }
 
 #[test]
+fn names_a_missing_claim_a_start_error_and_a_leader_that_waits_for_its_workers() {
+    let claiming = |claim: Value| json!({"spec": {"nodeName": null, "resourceClaims": [claim]}, "status": {"conditions": []}});
+    let exit = json!({"exitCode": 128, "reason": "StartError", "message": "no such file"});
+    let sidecar = json!({"name": "proxy", "state": {"terminated": exit}});
+    let gates = json!([{"conditionType": lws_api::names::GROUP_READY}]);
+    for (patch, expected) in [
+        (
+            claiming(json!({"name": "c", "resourceClaimTemplateName": "gpus"})),
+            "ResourceClaimTemplate gpus exists",
+        ),
+        (
+            claiming(json!({"name": "c", "resourceClaimName": "gpus"})),
+            "ResourceClaim gpus exists",
+        ),
+        (
+            json!({"status": {"conditions": [], "initContainerStatuses": [sidecar]}}),
+            "proxy of pod llm-0 cannot start (StartError): no such file",
+        ),
+        (
+            json!({"spec": {"readinessGates": gates},
+                "status": {"conditions": [condition("ContainersReady", "True")]}}),
+            "must use LWS_LEADER_ADDRESS",
+        ),
+    ] {
+        let mut snapshot = healthy();
+        snapshot.pods[0] = leader(patch);
+        assert_reason(&snapshot, expected);
+    }
+}
+
+#[test]
 fn explains_a_rejected_template() {
     let message = "Dry run of revision r2 failed: spec.containers[0].name: Invalid value";
     let detail = json!({"reason": "TemplateRejected", "message": message});
     let stalled = merged(condition("Stalled", "True"), detail);
     let mut snapshot = healthy();
     snapshot.lws.status = from_json(json!({"conditions": [stalled]}));
-    assert_eq!(report(&snapshot).reasons, [message]);
+    assert_eq!(texts(&report(&snapshot).reasons), [message]);
     // The manager is not to blame for the missing workload.
     snapshot.stateful_sets.clear();
-    assert_eq!(report(&snapshot).reasons, [message]);
+    assert_eq!(texts(&report(&snapshot).reasons), [message]);
 }
 
 #[test]
@@ -395,15 +431,15 @@ fn explains_why_a_pod_is_not_ready() {
         ),
         (
             waiting("ImagePullBackOff", "not found"),
-            "container c: image registry/engine:1 cannot be pulled (ImagePullBackOff): not found",
+            "Container c of pod llm-0-1 is waiting (ImagePullBackOff): not found",
         ),
         (
             waiting("CrashLoopBackOff", "back-off 5m"),
-            "container c is crashing (exit code 137, OOMKilled): back-off 5m",
+            "Container c of pod llm-0-1 keeps crashing (OOMKilled, exit code 137)",
         ),
         (
             waiting("CreateContainerConfigError", "no secret"),
-            "container c is waiting (CreateContainerConfigError): no secret",
+            "Container c of pod llm-0-1 is waiting (CreateContainerConfigError): no secret",
         ),
         (
             merged(unready(), json!({"spec": {"nodeName": "n9"}})),
@@ -500,7 +536,7 @@ fn finds_the_worker_stateful_set_with_hash_identity() {
         let sets = sets.iter();
         let sets = sets.map(|(name, pod)| stateful_set(name, owner("Pod", pod)));
         snapshot.stateful_sets = sets.collect();
-        report(&snapshot).groups[0].reasons.join("\n")
+        texts(&report(&snapshot).groups[0].reasons).join("\n")
     };
     let created = "workers are being created";
     assert_eq!(messages("True", &[("llm-key", "llm-pod")]), created);

@@ -7,7 +7,8 @@ use super::{Invariant, Violation};
 use crate::actors::kubelet::is_condition_true;
 use crate::actors::number;
 
-/// Checks `observedGeneration`, mutually exclusive conditions and transition times of an update.
+/// Checks `observedGeneration`, mutually exclusive conditions, the reason of `Available` and the
+/// transition times of an update.
 pub fn check_status_update(before: &Value, after: &Value) -> Result<(), Violation> {
     let [from, to] = [before, after].map(|object| number(object, "/status/observedGeneration"));
     if to > number(after, "/metadata/generation") || to < from {
@@ -16,6 +17,17 @@ pub fn check_status_update(before: &Value, after: &Value) -> Result<(), Violatio
     let is_true = |condition: &str| is_condition_true(after, condition);
     if is_true("Available") && (is_true("Progressing") || is_true("UpdateInProgress")) {
         return Invariant::AccurateStatus.fail("mutually exclusive conditions are True");
+    }
+    for new in elements(&after["status"]["conditions"]) {
+        let state = &after["status"]["state"];
+        // The simulator's stand-in for the children of a DisaggregatedSet reports no state.
+        if new["type"] == "Available"
+            && new["status"] != "True"
+            && state.is_string()
+            && (new["reason"] != *state || state == "Available" || new["message"] == "")
+        {
+            return Invariant::AccurateStatus.fail(format!("the state is {state}, but {new}"));
+        }
     }
     for old in elements(&before["status"]["conditions"]) {
         for new in elements(&after["status"]["conditions"]) {

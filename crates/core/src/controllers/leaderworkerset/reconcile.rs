@@ -15,6 +15,7 @@ use super::output::{GroupStatusInput, LwsPlan, LwsStatusInput};
 use super::restart_counts::CountsChange;
 use super::snapshot::LwsSnapshot;
 use super::start::WaitReason;
+use super::status::causes;
 use super::steps::{LEFTOVER_REQUEUE_DELAY, lower_deletion_cost, write_restart_counts};
 use super::stop::parking::Parking;
 use super::template::template_check::TemplateVerdict;
@@ -249,6 +250,7 @@ fn next_timer(snapshot: &LwsSnapshot, now: Timestamp) -> Option<Duration> {
     let delays = [
         snapshot.availability.requeue_after(now),
         snapshot.moves.requeue_after(now),
+        causes::requeue_after(snapshot, now),
         time_left(
             status.rollout_progress.as_ref(),
             spec.progress_deadline_seconds,

@@ -29,7 +29,7 @@ use crate::model::{
     Uid, VolumeClaim,
 };
 use crate::plan::FailedWrite;
-use crate::plan::denial::ApiDenial;
+use crate::plan::denial::{ApiDenial, lasting_reason, without_usage};
 use crate::scheduling::GangSnapshot;
 
 /// A LeaderWorkerSet and its related objects at one point in time.
@@ -48,8 +48,8 @@ pub struct LwsSnapshot {
     pub node_loss: NodeLoss,
     /// The groups that the scheduler cannot place.
     pub pending: Vec<PendingGroup>,
-    /// One of the pods that [are blocked](Pod::is_blocked), if there are any.
-    pub blocked_pod: Option<Arc<Pod>>,
+    /// The pods that [are blocked](Pod::is_blocked), by name.
+    pub blocked_pods: Vec<Arc<Pod>>,
     /// All pods, except those stuck terminating because a node is not ready. Empty unless a leader
     /// with `groupIdentity: Hash` has a scheduling gate, or such a group is terminating.
     pub pods: Vec<Arc<Pod>>,
@@ -147,7 +147,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<LwsSnapshot> {
         pods,
         node_loss,
         pending: pending_groups(&lws, cache),
-        blocked_pod: cache.first_blocked_pod(&lws).cloned(),
+        blocked_pods: cache.blocked_pods(&lws),
         gates: GateSnapshot::observe(&lws, &gated, cache),
         awaited_domains: AwaitedDomain::of_leaders(&lws, &leaders, cache),
         leader_sts: cache.stateful_set(key).cloned(),
@@ -246,7 +246,8 @@ pub struct ReportedWrite {
 pub struct CreateFailure {
     /// The kind of the missing object.
     pub kind: Kind,
-    /// The message of the `FailedCreate` event, or of [`MissingPods`](super::MissingPods).
+    /// The message of the `FailedCreate` event, or of [`MissingPods`](super::MissingPods), without
+    /// the parts that change with each attempt.
     pub message: String,
     /// The reason that the message gives.
     pub denial: ApiDenial,
@@ -256,6 +257,10 @@ impl CreateFailure {
     /// Creates a failure from the message of a `FailedCreate` event about an object of `kind`.
     pub fn new(kind: Kind, message: String) -> Self {
         let denial = ApiDenial::from_message(&message);
+        let message = match kind {
+            Kind::Pod => format!("A pod cannot be created: {}", lasting_reason(&message)),
+            _ => without_usage(&message),
+        };
         Self {
             kind,
             message,

@@ -3,6 +3,7 @@
 //! A changed status is written even if an earlier write failed, so that it never goes stale.
 //! Cleanup requires a reconcile without failures.
 
+pub(super) mod causes;
 mod delayed_recreation;
 mod failing_pods;
 pub(super) mod health;
@@ -21,6 +22,7 @@ use lws_api::progress::RolloutProgress;
 use serde::Deserialize;
 use serde_json::Value;
 
+use self::causes::Causes;
 use self::results::{WorkloadResult, WriteResults};
 use self::summary::StatusSummary;
 use self::update::{StatusUpdate, build_status};
@@ -68,7 +70,9 @@ pub fn plan_status(
     let response = results.workload.response();
 
     // Summarize the groups, then add the reasons why they do not match the spec.
-    let counted = summarize(snapshot, status_input, response, now);
+    let mut counted = summarize(snapshot, status_input, response, now);
+    counted.causes = Causes::find(snapshot, key, now);
+    counted.unschedulable = unschedulable::describe(snapshot, &counted.causes);
     let mut summary = moves::summarize(counted, snapshot, key, now);
     summary.is_paused = is_lws_paused(&lws.meta);
     summary.is_update_done &= plan.rejection.is_none() && !status_input.is_parked;
@@ -224,7 +228,7 @@ fn desired_status(
     update.other_events.extend(delayed);
     update.other_events.extend(moving);
     let status = &mut update.status;
-    let failing = failing_pods::report(snapshot, &status_input.revision_key, status, now);
+    let failing = failing_pods::report(snapshot, summary, &status_input.revision_key, status, now);
     let failed = failing_pods::new_failure_events(lws, &status.recent_failures);
     let facts = health::facts(snapshot, summary, status);
     status.state = facts.report(&mut status.conditions, lws.meta.generation, now);

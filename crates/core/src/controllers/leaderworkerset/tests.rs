@@ -1,6 +1,7 @@
 //! Complete reconciles of a LeaderWorkerSet: from a snapshot to writes, events and status.
 
 mod blocked;
+mod causes;
 mod compute_domains;
 mod failing_pods;
 pub(crate) mod fixture;

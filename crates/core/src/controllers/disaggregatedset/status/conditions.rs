@@ -16,8 +16,8 @@ use crate::model::state;
 use crate::plan::batch::truncate_messages;
 use crate::status::conditions::{
     self, AVAILABLE, ConditionDetail, MOVING, NODE_LOST, PAUSED, PODS_FAILING, PROGRESSING,
-    RECONCILING, RECREATION_DELAYED, REPLICA_FAILURE, ROLLOUT_PAUSED, STALLED, UNSCHEDULABLE, find,
-    find_true, has_been_available, waiting_for,
+    RECONCILING, RECREATION_DELAYED, REPLICA_FAILURE, ROLLOUT_PAUSED, STALLED, UNSCHEDULABLE,
+    WORKERS_NOT_READY, find, find_true, has_been_available, waiting_for,
 };
 use crate::status::progress::exceeded;
 use crate::status::state::SetFacts;
@@ -163,7 +163,7 @@ pub(super) fn report_state(
     // An old child that lacks room is no cause while the rollout replaces it.
     let children = snapshot.children.list.iter();
     let needed = children.filter(|child| snapshot.is_paused() || snapshot.is_target(child));
-    let unschedulable = first_condition(needed.filter(|it| is_unschedulable(it)), PROGRESSING);
+    let unschedulable = child_report(needed, PROGRESSING, UNSCHEDULABLE);
     let facts = SetFacts {
         is_scaled_to_zero: entries.iter().all(|it| it.desired_replicas == Some(0)),
         // A group is available only if its revision has a ready group of every role.
@@ -177,11 +177,6 @@ pub(super) fn report_state(
         unschedulable: unschedulable.as_ref().map(|it| it.message.as_str()),
     };
     facts.report(conditions, snapshot.ds.meta.generation, now)
-}
-
-fn is_unschedulable(child: &DsChild) -> bool {
-    find_true(&child.lws.status.conditions, PROGRESSING)
-        .is_some_and(|found| found.reason == UNSCHEDULABLE)
 }
 
 fn paused(snapshot: &DsSnapshot) -> DsCondition {
@@ -324,10 +319,11 @@ fn list(
 }
 
 /// Appends the report of a child of the target revision whose pods the scheduler cannot place, or
-/// else those of the children that have lost a group.
+/// whose leader waits for its workers, or else those of the children that have lost a group.
 fn with_child_reports(detail: ConditionDetail, snapshot: &DsSnapshot) -> ConditionDetail {
-    let blocked = snapshot.target_children().filter(|it| is_unschedulable(it));
-    let reports = match first_condition(blocked, PROGRESSING) {
+    let report = child_report(snapshot.target_children(), PROGRESSING, UNSCHEDULABLE)
+        .or_else(|| child_report(snapshot.target_children(), RECONCILING, WORKERS_NOT_READY));
+    let reports = match report {
         Some(report) => vec![report],
         None => lost_groups(snapshot),
     };
@@ -369,6 +365,16 @@ fn first_condition<'a>(
     kind: &str,
 ) -> Option<ConditionDetail> {
     children.find_map(|child| quote_condition(child, kind))
+}
+
+/// Quotes the first condition of type `kind` that is True with this `reason`.
+fn child_report<'a>(
+    children: impl Iterator<Item = &'a DsChild>,
+    kind: &str,
+    reason: &str,
+) -> Option<ConditionDetail> {
+    let mut reports = children.filter_map(|child| quote_condition(child, kind));
+    reports.find(|report| report.reason == reason)
 }
 
 /// Returns the condition of type `kind` of `child`, with the child's name, if it is True.

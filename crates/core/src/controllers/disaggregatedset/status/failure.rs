@@ -4,6 +4,7 @@ use crate::controllers::disaggregatedset::output::{DsPlan, DsStatusInput};
 use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
 use crate::model::Target;
 use crate::plan::Purpose;
+use crate::plan::denial::without_usage;
 use crate::plan::outcome::{ErrorKind, Outcome};
 use crate::status::conditions::{ConditionDetail, REPLICA_FAILURE, find_true};
 
@@ -57,7 +58,7 @@ fn failed_write(
         "Failed to {verb} {} {}: {}",
         kind.name(),
         key.name,
-        failure.message
+        without_usage(&failure.message)
     );
     Some(ConditionDetail::new(reason, message))
 }

@@ -95,6 +95,7 @@ fn replica_counts(status: &DisaggregatedSetStatus) -> Vec<(String, [i32; 4])> {
 /// Skips the conditions that have their own tests below.
 fn is_progress(condition: &&Condition) -> bool {
     !["MinimumReplicasAvailable", RECONCILING].contains(&condition.type_.as_str())
+        && condition.status != "Unknown"
 }
 
 fn condition_summaries(status: &DisaggregatedSetStatus) -> Vec<String> {
@@ -479,6 +480,81 @@ fn progressing_repeats_the_report_of_each_child_that_has_lost_a_group() {
     let message = &find(&status, "Progressing").unwrap().message;
     for lost in ["not ready: a-0", "not ready: b-0"] {
         assert!(message.contains(lost), "{message}");
+    }
+}
+
+#[test]
+fn available_has_the_state_and_the_cause_of_a_child() {
+    for (revision, kind, reason, first_start, outage) in [
+        ("new", "PodsFailing", "CrashLoop", "CrashLoop", "CrashLoop"),
+        (
+            "new",
+            "PodsFailing",
+            "ImagePullError",
+            "ImagePullError",
+            "ImagePullError",
+        ),
+        ("new", "NodeLost", "NodeLost", "NodeLost", "NodeLost"),
+        (
+            "new",
+            "Progressing",
+            "GroupUnschedulable",
+            "Unschedulable",
+            "Unschedulable",
+        ),
+        (
+            "new",
+            REPLICA_FAILURE,
+            "FailedCreate",
+            "ReplicaFailure",
+            "ReplicaFailure",
+        ),
+        (
+            "new",
+            RECONCILING,
+            "WorkersNotReady",
+            "Starting",
+            "NotServing",
+        ),
+        ("new", STALLED, "TemplateRejected", "Stalled", "NotServing"),
+        // The rollout replaces these children.
+        (
+            "old",
+            "PodsFailing",
+            "ImagePullError",
+            "RollingOut",
+            "NotServing",
+        ),
+        (
+            "old",
+            "Progressing",
+            "GroupUnschedulable",
+            "RollingOut",
+            "NotServing",
+        ),
+    ] {
+        for (stored, value, state) in [
+            ("", "Unknown", first_start),
+            ("Available=True", "False", outage),
+        ] {
+            let reported = json!({"observedGeneration": 1, "conditions": [condition(kind, "True", reason, 1)]});
+            let child = sized(0, revision, "a", ChildCounts::all(2).ready(0));
+            let status = status(
+                json!({"roles": [role("a", json!({}))]}),
+                json!({"conditions": parse_conditions(stored)}),
+                vec![patched(&child, json!({"status": reported}))],
+            );
+            let found = find(&status, "Available").unwrap();
+            assert_eq!(
+                [&*found.status, &found.reason, &status.state],
+                [value, state, state]
+            );
+            assert_eq!(
+                found.message.ends_with(": before"),
+                revision == "new",
+                "{found:?}"
+            );
+        }
     }
 }
 

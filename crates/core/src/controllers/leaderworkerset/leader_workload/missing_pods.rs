@@ -54,8 +54,7 @@ impl MissingPods {
         let mut messages = BTreeMap::new();
         for (usage, owners) in &self.by_template {
             if let Some(denial) = usage.denial(quotas) {
-                let message = format!("A missing pod cannot be created: {denial}");
-                messages.extend(owners.iter().map(|uid| (uid.clone(), message.clone())));
+                messages.extend(owners.iter().map(|uid| (uid.clone(), denial.clone())));
             }
         }
         messages

@@ -62,6 +62,11 @@ impl NodeLoss {
         }
     }
 
+    /// Returns whether `pod` is on a lost node, so that its status is out of date.
+    pub(crate) fn affects(&self, pod: &Pod) -> bool {
+        self.nodes.contains(&pod.node)
+    }
+
     /// Returns whether only a lost node keeps a deleted pod from being removed. Such a pod holds no
     /// capacity that a replacement could use.
     pub(crate) fn is_stuck(&self, pod: &Pod) -> bool {
@@ -69,9 +74,7 @@ impl NodeLoss {
         // gone.
         let waits_for_workers =
             pod.awaits_only_finalizers && self.groups.contains(pod.meta.label(label::GROUP_INDEX));
-        pod.meta.is_terminating()
-            && !pod.is_exhausted()
-            && (self.nodes.contains(&pod.node) || waits_for_workers)
+        pod.meta.is_terminating() && !pod.is_exhausted() && (self.affects(pod) || waits_for_workers)
     }
 
     /// Sets or removes the `NodeLost` condition. Returns an event if it is new or changed.

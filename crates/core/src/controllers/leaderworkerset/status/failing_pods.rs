@@ -4,26 +4,32 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::failure::RecentFailure;
 use lws_api::leaderworkerset::LeaderWorkerSetStatus;
+use lws_api::names::label;
 
 use super::health::is_group_ready;
+use super::summary::StatusSummary;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
-use crate::model::{EVICTED, Lws, Pod};
+use crate::model::{EVICTED, Lws};
 use crate::plan::events::{Action, Event, GROUP_FAILED};
 use crate::status::conditions::{
-    CONTAINER_ERROR, CRASH_LOOP, ConditionDetail, IMAGE_PULL_ERROR, PODS_FAILING, announce,
-    availability, find, set_or_remove,
+    ConditionDetail, PODS_FAILING, announce, availability, set_or_remove,
 };
+use crate::status::state::SetState;
 
 /// Sets or removes the `PodsFailing` condition. Returns an event if it is new or changed.
 pub(super) fn report(
     snapshot: &LwsSnapshot,
+    summary: &StatusSummary,
     revision_key: &str,
     status: &mut LeaderWorkerSetStatus,
     now: Timestamp,
 ) -> Option<Event> {
     let (lws, conditions) = (&*snapshot.lws, &mut status.conditions);
-    let detail = match &snapshot.blocked_pod {
-        Some(pod) => blocked(pod, find(conditions, PODS_FAILING)),
+    let detail = match summary.current(summary.causes.container.as_ref()) {
+        Some(pod) => Some(ConditionDetail::new(
+            SetState::from(&pod.cause).into(),
+            &pod.message,
+        )),
         None => crash_loop(snapshot, revision_key, &status.recent_failures, conditions),
     };
     let generation = lws.meta.generation;
@@ -42,35 +48,8 @@ pub(super) fn report(
     ))
 }
 
-/// Describes the container that the kubelet of `pod` fails to start.
-///
-/// A kubelet changes its reason with each attempt, for example between `ErrImagePull` and
-/// `ImagePullBackOff`. The `stored` message stays while the container has the same kind of problem.
-fn blocked(pod: &Pod, stored: Option<&Condition>) -> Option<ConditionDetail> {
-    let container = pod.blocked_container.as_ref()?;
-    let reason = if container.is_crashing() {
-        CRASH_LOOP
-    } else if container.lacks_image() {
-        IMAGE_PULL_ERROR
-    } else {
-        CONTAINER_ERROR
-    };
-    let subject = format!("Container {} of pod {} is", container.name, pod.key().name);
-    if let Some(stored) = stored
-        && stored.reason == reason
-        && stored.message.starts_with(&subject)
-    {
-        return Some(ConditionDetail::new(reason, &stored.message));
-    }
-    let mut message = format!("{subject} waiting ({})", container.reason);
-    if !container.message.is_empty() {
-        message = format!("{message}: {}", container.message);
-    }
-    Some(ConditionDetail::new(reason, message))
-}
-
 /// Describes a *crash loop*: containers of the current revision have crashed several times since
-/// the set was last available, and no group that was created after the last crash is ready.
+/// the set was last available, and since a group that is ready now became so.
 ///
 /// A group is recreated after its first crash, so its pods never show `CrashLoopBackOff`.
 fn crash_loop(
@@ -81,24 +60,32 @@ fn crash_loop(
 ) -> Option<ConditionDetail> {
     let unavailable_since = match availability(conditions) {
         Some(available) if available.status == "True" => return None,
-        Some(available) => Some(&available.last_transition_time),
+        Some(available) => Some(available.last_transition_time.0),
         None => None,
     };
+    let (ready, unready): (Vec<_>, Vec<_>) = snapshot
+        .leaders
+        .iter()
+        .partition(|leader| is_group_ready(snapshot, leader));
+    // A group that was pending can take the nodes of one that crashed. The replacement then waits
+    // for nodes, and no group is left that could be crashing.
+    let pending = snapshot.pending.len();
+    if pending > 0 && unready.len() <= pending && !snapshot.shortfall.lacks_leaders {
+        return None;
+    }
+    let recovered_at = ready
+        .iter()
+        .filter(|leader| leader.meta.label(label::REVISION) == revision_key)
+        .filter_map(|leader| leader.ready_transition.max(leader.meta.creation_timestamp))
+        .max();
     let mut crashes = failures.iter().filter(|failure| {
         failure.container.is_some()
             && failure.revision == revision_key
-            && failure.time.as_ref() > unavailable_since
+            && failure.time.as_ref().map(|time| time.0) > unavailable_since.max(recovered_at)
     });
     let (last, _earlier) = (crashes.next()?, crashes.next()?);
-    let crashed_at = last.time.as_ref().map(|time| time.0);
-    let has_recovered = snapshot.leaders.iter().any(|leader| {
-        leader.meta.creation_timestamp >= crashed_at && is_group_ready(snapshot, leader)
-    });
-    if has_recovered {
-        return None;
-    }
     let message = format!("Groups keep crashing. {}", describe(last));
-    Some(ConditionDetail::new(CRASH_LOOP, message))
+    Some(ConditionDetail::new(SetState::CrashLoop.into(), message))
 }
 
 /// Returns a warning for each of `failures` that the stored status does not have yet.

@@ -8,7 +8,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::leaderworkerset::LeaderWorkerSetStatus;
 use lws_api::names::label;
 
-use super::unschedulable;
+use super::causes::is_outdated;
 use crate::cache::Cache;
 use crate::controllers::awaited_domain::AwaitedDomain;
 use crate::controllers::leaderworkerset::snapshot::{LwsSnapshot, ReportedWrite};
@@ -22,12 +22,12 @@ use crate::plan::{FailedWrite, Purpose};
 use crate::resources::affinity::leader_topology;
 use crate::status::conditions::{
     ConditionDetail, FAILED_CREATE, PAUSED, QUOTA_EXCEEDED, RECONCILING, REPLICA_FAILURE,
-    ROLLOUT_PAUSED, STALLED, availability, find, find_true, has_been_available, set_or_remove,
-    waiting_for,
+    ROLLOUT_PAUSED, STALLED, WORKERS_NOT_READY, availability, find, find_true, has_been_available,
+    set_or_remove, waiting_for,
 };
 use crate::status::state::SetFacts;
 
-/// Adds failed writes, and exhausted and unschedulable groups to `summary`.
+/// Adds failed writes and exhausted groups to `summary`.
 ///
 /// The counts alone cannot tell a set that is starting from one that never will. The conditions
 /// that follow from the result do:
@@ -45,7 +45,6 @@ pub(super) fn diagnose(
     failed_writes: &[FailedWrite],
     reported_write: Option<&ReportedWrite>,
 ) {
-    summary.unschedulable = unschedulable::describe(snapshot);
     summary.awaited = awaited_groups(snapshot, revision_key);
     let other_failure = snapshot.create_failure.as_ref();
     // A write of this reconcile is more recent than the event of another controller.
@@ -128,13 +127,16 @@ pub(super) fn facts<'a>(
         }
         (None, _) | (_, None) => false,
     };
+    let lacks_nodes = summary
+        .current(summary.causes.scheduling.as_ref())
+        .is_some();
     SetFacts {
         is_scaled_to_zero: summary.desired == 0,
         is_serving: summary.ready > 0,
         is_first_start: is_new_child(snapshot, status),
         is_rolling_out: summary.conditions.contains(&UPDATING) || awaits_last_group,
         is_node_lost: snapshot.node_loss.has_unreplaced_group,
-        unschedulable: summary.unschedulable.as_deref(),
+        unschedulable: summary.unschedulable.as_deref().filter(|_| lacks_nodes),
     }
 }
 
@@ -177,24 +179,20 @@ pub(super) fn write_to_report(
 
 /// Finds an exhausted group that neither a rollout nor a scale-down will remove.
 fn exhausted(snapshot: &LwsSnapshot, revision_key: &str, desired: u32) -> Option<ConditionDetail> {
-    let partition = u32::try_from(snapshot.lws.spec.partition()).unwrap_or_default();
     let serving = snapshot
         .leaders
         .iter()
         .filter(|leader| GroupView::of_leader(leader).has_ready_leader() && !leader.is_exhausted());
     let lacks_groups = u32::try_from(serving.count()).is_ok_and(|count| count < desired);
     let leader = snapshot.leaders.iter().find(|leader| {
-        if !leader.is_exhausted() {
+        if !leader.is_exhausted() || is_outdated(&snapshot.lws, leader, revision_key) {
             return false;
         }
-        let is_updated = leader.meta.label(label::REVISION) == revision_key;
-        // A rollout removes an old Hash group, and a scale-down one that the set does not need.
+        // A scale-down removes a group that the set does not need.
         if leader.is_hash() {
-            return is_updated && lacks_groups;
+            return lacks_groups;
         }
-        // A rollout removes an old Ordinal group, unless the partition protects it.
-        let index = leader.meta.group_index();
-        index.is_some_and(|index| index < desired && (is_updated || index < partition))
+        leader.meta.group_index().is_some_and(|it| it < desired)
     })?;
     let name = &leader.key().name;
     Some(ConditionDetail::new(
@@ -259,6 +257,12 @@ fn reconciling(summary: &StatusSummary) -> Option<ConditionDetail> {
     counts.push_str(&waiting_for(&summary.awaited));
     if is_updating && summary.is_paused {
         return Some(ConditionDetail::new(ROLLOUT_PAUSED, counts));
+    }
+    if let Some(leader) = summary.current(summary.causes.readiness.as_ref())
+        && summary.unschedulable.is_none()
+    {
+        let message = format!("{}. {counts}", leader.message);
+        return Some(ConditionDetail::new(WORKERS_NOT_READY, message));
     }
     Some(ConditionDetail::new(activity.reason, counts))
 }

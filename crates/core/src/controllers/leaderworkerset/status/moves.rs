@@ -5,7 +5,6 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::names::label;
 
 use super::summary::{AVAILABLE, NOT_DEGRADED, StatusSummary, UPDATING};
-use super::unschedulable;
 use crate::admission::eviction::moves::{MovableGroup, MoveStage, Moves};
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::model::Lws;
@@ -47,7 +46,7 @@ pub(super) fn summarize(
         }
         None => return summary,
     };
-    if let Some(pending) = unschedulable::describe(snapshot) {
+    if let Some(pending) = &summary.unschedulable {
         message = format!("{message}. {pending}");
     }
     let moving = Some((reason, message));

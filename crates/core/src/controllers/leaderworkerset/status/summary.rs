@@ -6,6 +6,7 @@ use jiff::Timestamp;
 use lws_api::dry_run::DryRunFailure;
 use lws_api::progress::RolloutProgress;
 
+use super::causes::{Causes, PodCause};
 use crate::model::Lws;
 use crate::status::conditions::{self, ConditionDetail};
 use crate::status::progress::exceeded;
@@ -31,6 +32,8 @@ pub(crate) struct StatusSummary {
     pub conditions: Vec<DesiredCondition>,
     /// The rollout is complete, so old revisions can be deleted.
     pub is_update_done: bool,
+    /// The pods that the conditions name.
+    pub causes: Causes,
     /// Describes the groups that the scheduler cannot place, surge groups included.
     pub unschedulable: Option<String>,
     /// The reason that a child cannot be created or updated.
@@ -50,6 +53,12 @@ pub(crate) struct StatusSummary {
 }
 
 impl StatusSummary {
+    /// Returns `cause` unless a running rollout replaces its pod. After a user has corrected a
+    /// template, the state is thus that of the new revision.
+    pub fn current<'a>(&self, cause: Option<&'a PodCause>) -> Option<&'a PodCause> {
+        cause.filter(|it| !it.is_outdated || self.is_paused || self.stalled.is_some())
+    }
+
     /// Returns the detail to report if the rollout has exceeded its progress deadline. It replaces
     /// the report of unschedulable groups, so it repeats that.
     pub fn missed_deadline(&self, lws: &Lws, now: Timestamp) -> Option<ConditionDetail> {

@@ -2,22 +2,21 @@
 
 use std::collections::BTreeMap;
 
+use super::causes::Causes;
 use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::pending_groups::{ExtendedRequests, PendingGroup};
-use crate::model::Lws;
-use crate::status::conditions::SCHEDULER_REPORT;
+use crate::model::{Cause, Lws};
 
 /// Returns the message of `GroupUnschedulable`, or `None` if no group is pending. It has the remedy,
 /// what partial groups occupy, and then the scheduler's reason for one pod, which can be long.
-pub(super) fn describe(snapshot: &LwsSnapshot) -> Option<String> {
+pub(super) fn describe(snapshot: &LwsSnapshot, causes: &Causes) -> Option<String> {
     let (lws, pending) = (&*snapshot.lws, &snapshot.pending);
-    let mut pods = pending.iter().flat_map(|group| group.members.pods());
-    let pod = pods.find(|pod| pod.is_unschedulable())?;
-    let reason = match pod.scheduler_message.trim_end_matches('.') {
-        "" => "the scheduler gave no reason",
-        message => message,
-    };
+    let quoted = causes.scheduling.as_ref()?;
+    // More capacity is no remedy for a missing claim.
+    if matches!(quoted.cause, Cause::Claim(_)) {
+        return Some(quoted.message.clone());
+    }
     let mut message = format!("{} group(s) cannot be scheduled", pending.len());
     let partial: Vec<_> = pending
         .iter()
@@ -40,8 +39,7 @@ pub(super) fn describe(snapshot: &LwsSnapshot) -> Option<String> {
              On a full cluster, set maxSurge to 0 and maxUnavailable to at least 1",
         );
     }
-    let pod = &pod.key().name;
-    Some(format!("{message}{SCHEDULER_REPORT}{pod}: {reason}"))
+    Some(format!("{message}. {}", quoted.message))
 }
 
 /// Formats the bound pods and their extended resources, as in `3 pod(s) with 24 nvidia.com/gpu`.

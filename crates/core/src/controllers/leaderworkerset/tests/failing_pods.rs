@@ -17,7 +17,9 @@ use crate::testing::{Builder, CacheExt, at, default_lws, demo, key, worker};
 fn waiting(list: &str, reason: &str) -> Builder<Pod> {
     let state = json!({"waiting": {"reason": reason, "message": "why"}});
     let status = json!({list: [{"name": "c", "restartCount": 0, "state": state}]});
-    worker("demo", 1, 2).status(status)
+    worker("demo", 1, 2)
+        .revision(&key_of(&default_lws()))
+        .status(status)
 }
 
 /// Returns `Kind Reason: note` for each warning of the status write.
@@ -64,7 +66,6 @@ fn blocked_container_is_named_and_warned_of_once() {
         ("containerStatuses", "ImagePullBackOff", "ImagePullError"),
         ("containerStatuses", "InvalidImageName", "ImagePullError"),
         ("initContainerStatuses", "ErrImagePull", "ImagePullError"),
-        ("initContainerStatuses", "CrashLoopBackOff", "CrashLoop"),
         (
             "containerStatuses",
             "CreateContainerConfigError",
@@ -72,7 +73,7 @@ fn blocked_container_is_named_and_warned_of_once() {
         ),
     ] {
         let mut snapshot = unavailable(&[]);
-        snapshot.blocked_pod = Some(waiting(list, reason).shared());
+        snapshot.blocked_pods = vec![waiting(list, reason).shared()];
         let result = reconcile(&snapshot);
         assert_eq!(result.status()["state"], state);
         assert_eq!(
@@ -87,21 +88,11 @@ fn blocked_container_is_named_and_warned_of_once() {
         store_status(&mut snapshot, &result);
         assert_eq!(reconcile(&snapshot).status_plan.steps, []);
 
-        snapshot.blocked_pod = None;
+        snapshot.blocked_pods.clear();
         let result = reconcile(&snapshot);
         assert_eq!(result.condition(PODS_FAILING), None);
         assert_eq!(result.status()["state"], "PartlyAvailable");
     }
-}
-
-#[test]
-fn repeated_attempts_to_pull_an_image_cause_no_write() {
-    let mut snapshot = unavailable(&[]);
-    snapshot.blocked_pod = Some(waiting("containerStatuses", "ErrImagePull").shared());
-    let result = reconcile(&snapshot);
-    store_status(&mut snapshot, &result);
-    snapshot.blocked_pod = Some(waiting("containerStatuses", "ImagePullBackOff").shared());
-    assert_eq!(reconcile(&snapshot).status_plan.steps, []);
 }
 
 #[test]
@@ -114,13 +105,14 @@ fn set_is_reconciled_whenever_the_cause_of_a_blocked_pod_changes() {
         (pod("ContainerCreating"), false, false),
         (pod("ErrImagePull"), true, true),
         (pod("ErrImagePull").on_node("n"), false, true),
-        (pod("ImagePullBackOff"), true, true),
+        (pod("ImagePullBackOff"), false, true),
+        (pod("CreateContainerError"), true, true),
         (pod("ImagePullBackOff").terminating(), true, false),
     ] {
         let triggers = cache.put(pod.clone());
         assert_eq!(triggers.lws.contains(&key("demo")), is_triggered, "{pod:?}");
         let snapshot = observe(&key("demo"), &cache).unwrap();
-        assert_eq!(snapshot.blocked_pod.is_some(), is_blocked, "{pod:?}");
+        assert_eq!(!snapshot.blocked_pods.is_empty(), is_blocked, "{pod:?}");
     }
 }
 

@@ -1,0 +1,93 @@
+//! Selects the pods whose [`Cause`] the status reports.
+
+use std::time::Duration;
+
+use jiff::{SignedDuration, Timestamp};
+use lws_api::names::label;
+
+use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
+use crate::model::{Cause, Lws, Pod};
+
+/// Every new pod waits briefly for its claims, and a leader for its workers. These waits are
+/// reported only for an older pod, so that an ordinary start causes no additional write.
+const ORDINARY_WAIT: SignedDuration = SignedDuration::from_secs(10);
+
+/// A pod that is not ready, and why.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct PodCause {
+    pub cause: Cause,
+    /// See [`Cause::describe`].
+    pub message: String,
+    /// See [`is_outdated`].
+    pub is_outdated: bool,
+}
+
+/// The pod that the status names for each stage of a start.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct Causes {
+    /// A pod that gets no node.
+    pub scheduling: Option<PodCause>,
+    /// A pod with a container that does not run.
+    pub container: Option<PodCause>,
+    /// A leader that waits for its workers.
+    pub readiness: Option<PodCause>,
+}
+
+impl Causes {
+    /// Finds the first pod of each stage. Those of the revision `revision_key` come first, and in a
+    /// gang the one for which the scheduler has tried the nodes.
+    pub fn find(snapshot: &LwsSnapshot, revision_key: &str, now: Timestamp) -> Self {
+        let pending = snapshot.pending.iter().flat_map(|it| it.members.pods());
+        let blocked = snapshot.blocked_pods.iter().map(|pod| &**pod);
+        let mut pods: Vec<&Pod> = pending
+            .filter(|pod| pod.is_unschedulable())
+            .chain(blocked.filter(|pod| time_left(pod, now).is_none()))
+            .filter(|pod| !snapshot.node_loss.affects(pod))
+            .collect();
+        let is_outdated = |pod| is_outdated(&snapshot.lws, pod, revision_key);
+        let only_refers_to_gang = |pod: &Pod| pod.report().is_some_and(|it| !it.is_about_nodes);
+        pods.sort_by_key(|pod| (is_outdated(pod), only_refers_to_gang(pod)));
+        let mut causes = Self::default();
+        for pod in pods {
+            let Some(cause) = Cause::of(pod) else {
+                continue;
+            };
+            let stage = match cause {
+                Cause::Claim(_) | Cause::Unschedulable(_) => &mut causes.scheduling,
+                Cause::Container(..) => &mut causes.container,
+                Cause::WorkersNotReady => &mut causes.readiness,
+            };
+            stage.get_or_insert_with(|| PodCause {
+                message: cause.describe(pod),
+                is_outdated: is_outdated(pod),
+                cause,
+            });
+        }
+        causes
+    }
+}
+
+/// Returns whether a rollout replaces the group of `pod`: it has an old revision, and the partition
+/// does not protect it.
+pub(super) fn is_outdated(lws: &Lws, pod: &Pod, revision_key: &str) -> bool {
+    let partition = u32::try_from(lws.spec.partition()).unwrap_or_default();
+    let is_protected = pod
+        .meta
+        .group_index()
+        .is_some_and(|index| index < partition);
+    pod.meta.label(label::REVISION) != revision_key && !is_protected
+}
+
+/// Returns the time until the next blocked pod has waited long enough to be reported.
+pub(crate) fn requeue_after(snapshot: &LwsSnapshot, now: Timestamp) -> Option<Duration> {
+    let pods = snapshot.blocked_pods.iter();
+    pods.filter_map(|pod| time_left(pod, now)).min()
+}
+
+fn time_left(pod: &Pod, now: Timestamp) -> Option<Duration> {
+    let age = now.duration_since(pod.meta.creation_timestamp?);
+    if pod.blocked_container.is_some() || age >= ORDINARY_WAIT {
+        return None;
+    }
+    Some(ORDINARY_WAIT.saturating_sub(age).unsigned_abs())
+}

@@ -1,0 +1,138 @@
+//! Why a pod is not ready. Conditions, events and the kubectl plugin take their text from here.
+
+use std::collections::BTreeSet;
+
+use lws_api::names::{COMPUTE_DOMAIN_CLAIM, env};
+
+use super::{ContainerFault, Pod, wire};
+
+/// Starts the description of an unschedulable pod.
+pub const SCHEDULER_REPORT: &str = "The scheduler reports for pod ";
+/// The most ResourceClaims of a pod that are named.
+const MAX_NAMED_CLAIMS: usize = 3;
+
+/// What keeps a pod from becoming ready. It has nothing that differs between two attempts, or
+/// between two pods that need the same remedy, so equal causes are reported once.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Cause {
+    /// The scheduler waits for a ResourceClaim.
+    Claim(AwaitedClaim),
+    /// The scheduler has found no node, for [these reasons](super::SchedulerReport::reasons).
+    Unschedulable(Box<str>),
+    /// The kubelet fails to run the container with this name.
+    Container(Box<str>, ContainerFault),
+    /// Only the `group-ready` readiness gate keeps a leader unready.
+    WorkersNotReady,
+}
+
+impl Cause {
+    /// Returns the cause at the earliest stage of the pod's start, if its status shows one.
+    pub fn of(pod: &Pod) -> Option<Self> {
+        if let Some(claim) = &pod.awaited_claim {
+            Some(Self::Claim((**claim).clone()))
+        } else if pod.scheduling_failed {
+            let reasons = pod.scheduler_report.as_ref().map(|it| it.reasons.clone());
+            Some(Self::Unschedulable(reasons.unwrap_or_default()))
+        } else if let Some(blocked) = &pod.blocked_container {
+            Some(Self::Container(blocked.name.clone(), blocked.fault.clone()))
+        } else if pod.awaits_workers() {
+            Some(Self::WorkersNotReady)
+        } else {
+            None
+        }
+    }
+
+    /// Describes this cause of `pod`, in sentences without a final period.
+    pub fn describe(&self, pod: &Pod) -> String {
+        let name = &pod.key().name;
+        match self {
+            Self::Claim(AwaitedClaim::Domain(domain)) => format!(
+                "Pod {name} is waiting for its claim. The NVIDIA DRA driver must create the \
+                 ResourceClaimTemplate of ComputeDomain {domain}"
+            ),
+            Self::Claim(AwaitedClaim::Template(template)) => format!(
+                "Pod {name} is waiting for its claim. Check that ResourceClaimTemplate {template} \
+                 exists, and that no quota rejects the claim"
+            ),
+            Self::Claim(AwaitedClaim::Named(claims)) => format!(
+                "The scheduler has not considered pod {name}. Check that ResourceClaim {claims} \
+                 exists, and that the scheduler is running"
+            ),
+            Self::Unschedulable(reasons) if reasons.is_empty() => {
+                format!("The scheduler gives no reason for pod {name}")
+            }
+            Self::Unschedulable(reasons) => {
+                format!("{SCHEDULER_REPORT}{name}: {reasons}")
+            }
+            Self::Container(container, fault) => {
+                let blocked = pod.blocked_container.as_ref();
+                let (reason, message) = blocked.map_or(("", ""), |it| (&it.reason, &it.message));
+                let problem = match fault {
+                    ContainerFault::Image(_) | ContainerFault::Config(_) => {
+                        format!("is waiting ({reason})")
+                    }
+                    ContainerFault::Start => format!("cannot start ({reason})"),
+                    ContainerFault::Crash(None) => format!("keeps crashing ({reason})"),
+                    ContainerFault::Crash(Some(code)) => {
+                        format!("keeps crashing ({reason}, exit code {code})")
+                    }
+                };
+                let colon = if message.is_empty() { "" } else { ": " };
+                format!("Container {container} of pod {name} {problem}{colon}{message}")
+            }
+            Self::WorkersNotReady => format!(
+                "The leader {name} passes its own probe, and is waiting for the workers to be \
+                 ready. An ordinary Service omits it until then, so workers that wait for the \
+                 leader must use {}",
+                env::LEADER_ADDRESS
+            ),
+        }
+    }
+}
+
+/// A ResourceClaim that an unscheduled pod may lack. kube-scheduler does not try such a pod, and
+/// reports nothing in its status. Claims are not cached, so this is all that is known.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum AwaitedClaim {
+    /// Kubernetes has not created the claim from the template of this ComputeDomain.
+    Domain(Box<str>),
+    /// Kubernetes has not created the claim from this ResourceClaimTemplate.
+    Template(Box<str>),
+    /// The pod names these claims, and no scheduler has reported on it.
+    Named(Box<str>),
+}
+
+impl AwaitedClaim {
+    /// Returns what a pod without a node or a scheduling gate waits for. `was_tried` says whether a
+    /// scheduler has reported on it.
+    pub(super) fn of(
+        spec: &wire::PodSpec,
+        status: &wire::PodStatus,
+        was_tried: bool,
+    ) -> Option<Box<Self>> {
+        let is_gated = spec.scheduling_gates.iter().flatten().next().is_some();
+        if is_gated || spec.node_name.as_ref().is_some_and(|it| !it.is_empty()) {
+            return None;
+        }
+        let claims = spec.resource_claims.as_ref()?;
+        let created = status.resource_claim_statuses.iter().flatten();
+        let created: BTreeSet<_> = created.map(|it| &it.name).collect();
+        for claim in claims.iter().filter(|it| !created.contains(&it.name)) {
+            match claim.resource_claim_template_name.as_deref() {
+                Some(name) if claim.name == COMPUTE_DOMAIN_CLAIM => {
+                    return Some(Box::new(Self::Domain(name.into())));
+                }
+                Some(name) => return Some(Box::new(Self::Template(name.into()))),
+                None => {}
+            }
+        }
+        let named = claims
+            .iter()
+            .filter_map(|it| it.resource_claim_name.as_deref());
+        let named: Vec<_> = named.take(MAX_NAMED_CLAIMS).collect();
+        if was_tried || named.is_empty() {
+            return None;
+        }
+        Some(Box::new(Self::Named(named.join(" and ").into())))
+    }
+}
