@@ -26,8 +26,8 @@ impl SchedulerReport {
     /// Reads a message such as `0/9 nodes are available: 4 Insufficient cpu, 5 node(s) were
     /// unschedulable. preemption: …`, or Volcano's, in which `nodes are unavailable`.
     pub(super) fn parse(message: &str) -> Self {
-        let starts = [" nodes are available: ", " nodes are unavailable: "];
-        let list = starts.iter().find_map(|start| message.split_once(start));
+        let counted = message.split_once(" nodes are ");
+        let list = counted.and_then(|(_, rest)| rest.split_once("available: "));
         let reasons = match list {
             Some((_, list)) => closest_reasons(list),
             None if message.contains(NOT_ADMITTED) => NOT_ADMITTED.to_owned(),

@@ -60,7 +60,7 @@ fn unschedulable(pod: Builder<Pod>) -> Builder<Pod> {
 fn unschedulable_since(pod: Builder<Pod>, second: i64) -> Builder<Pod> {
     pod.condition(
         json!({"type": "PodScheduled", "status": "False", "reason": "Unschedulable",
-        "message": "0/6 nodes are available.", "lastTransitionTime": at(second).to_string()}),
+        "message": "0/6 nodes are available: 6 Too many pods.", "lastTransitionTime": at(second).to_string()}),
     )
 }
 
@@ -554,6 +554,6 @@ fn unschedulable_workers_are_reported_with_what_their_groups_occupy() {
         "3 group(s) cannot be scheduled. Add capacity. If several groups block each other, or a \
          group is tied to too small a domain, set capacityPolicy.schedulingDeadlineSeconds. 2 of \
          the groups occupy room for 3 pod(s) with 24 nvidia.com/gpu without serving. The scheduler \
-         reports for pod a-1-2: 0/6 nodes are available"
+         reports for pod a-1-2: Too many pods"
     );
 }

@@ -61,9 +61,8 @@ fn for_both_identities(conditions: &str, test: impl Fn(&mut Set)) {
 impl Set {
     /// Returns the pod `index` of `group`, which was created at second 0.
     fn pod(&self, group: u32, index: u32) -> Builder<Pod> {
-        let pod = match (index, self.is_hash) {
-            (0, true) => leader("demo", group).controlled_by("ReplicaSet", "rs", "rs"),
-            (0, false) => leader("demo", group),
+        let pod = match index {
+            0 => leader("demo", group),
             _ => worker("demo", group, index),
         };
         let pod = pod.revision(&self.revision).size(3).created_at(at(0));

@@ -49,7 +49,8 @@ fn rollout_is_incomplete_until_its_last_group_is_available() {
     for (seconds, is_done) in [(1, false), (0, true)] {
         let snapshot = available_in(two_ready_groups(lws.clone()), 0, seconds);
         let result = reconcile(&snapshot);
-        assert_eq!(result.condition("Available").is_some(), is_done);
+        let available = result.condition("Available").unwrap();
+        assert_eq!(available.starts_with("True"), is_done);
         assert_eq!(result.condition("Reconciling").is_none(), is_done);
     }
 }

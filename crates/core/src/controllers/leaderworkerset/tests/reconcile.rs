@@ -47,7 +47,8 @@ fn first_reconcile_creates_all_children_in_order() {
         ["patch LeaderWorkerSet status_differs"]
     );
     let status = result.status();
-    assert_eq!(status["conditions"].as_array().unwrap().len(), 3);
+    assert_eq!(status["conditions"].as_array().unwrap().len(), 4);
+    assert_eq!(result.condition("Available").unwrap(), "Unknown Starting");
     assert_eq!(status["conditions"][0]["type"], "Progressing");
     assert_eq!(status["conditions"][0]["status"], "True");
     assert_eq!(status["observedGeneration"], 1);

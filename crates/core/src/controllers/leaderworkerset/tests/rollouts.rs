@@ -47,7 +47,13 @@ fn template_change_starts_a_rollout() {
     let types: Vec<_> = result.conditions().into_iter().map(|c| c.type_).collect();
     assert_eq!(
         types,
-        ["UpdateInProgress", "Progressing", "Degraded", "Reconciling"]
+        [
+            "UpdateInProgress",
+            "Progressing",
+            "Degraded",
+            "Reconciling",
+            "Available"
+        ]
     );
 }
 

@@ -119,7 +119,7 @@ fn conditions_have_the_expected_reasons_and_messages() {
     // A condition that turns false keeps its reason, but not its message.
     assert_eq!(
         describe("N-", &[], "Available=True")[0],
-        "Available False OldAvailable: The desired replicas are not all available and up to date"
+        "Available False OldAvailable: Not all replicas are ready"
     );
 }
 
