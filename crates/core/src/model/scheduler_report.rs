@@ -40,7 +40,7 @@ impl SchedulerReport {
         ];
         Self {
             reasons: reasons.chars().take(MAX_REASONS_CHARS).collect(),
-            is_about_nodes: list.is_some(),
+            is_about_nodes: list.is_some() && !reasons.contains("pod group"),
             mentions_volume: message.to_lowercase().contains("volume"),
             mentions_other_pods: other_pods.iter().any(|it| message.contains(it)),
             is_not_admitted: message.starts_with(NOT_ADMITTED),
