@@ -111,11 +111,19 @@ fn client(
 
 #[cfg(test)]
 mod tests {
+    use std::convert::Infallible;
+
+    use futures::{StreamExt as _, stream};
+    use http_body_util::StreamBody;
+    use hyper::body::{Bytes, Frame};
     use k8s_openapi::api::core::v1::Pod;
     use kube::Api;
     use kube::api::ListParams;
+    use kube::client::Body;
+    use kube::runtime::watcher;
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     use tokio::net::TcpListener;
+    use tower::Layer as _;
 
     use super::*;
 
@@ -139,6 +147,31 @@ mod tests {
             listed = list => listed.unwrap().unwrap_err().to_string(),
             () = serve => unreachable!("the server never returns"),
         }
+    }
+
+    /// The API server sends no bookmark while the resource version of a kind stays the same.
+    #[tokio::test(start_paused = true)]
+    async fn watch_without_events_ends_before_the_idle_timeout() {
+        let server = tower::service_fn(async |request: http::Request<Body>| {
+            let query = request.uri().query().unwrap_or_default().to_owned();
+            let body = async move {
+                if !query.contains("watch=true") {
+                    return Bytes::from(r#"{"metadata": {"resourceVersion": "1"}, "items": []}"#);
+                }
+                let mut pairs = query.split('&');
+                let seconds = pairs.find_map(|pair| pair.strip_prefix("timeoutSeconds="));
+                tokio::time::sleep(Duration::from_secs(seconds.unwrap().parse().unwrap())).await;
+                Bytes::new()
+            };
+            let frames = stream::once(body).map(|data| Ok::<_, Infallible>(Frame::data(data)));
+            Ok::<_, Infallible>(http::Response::new(StreamBody::new(frames.boxed())))
+        });
+        let server = ResponseBodyTimeoutLayer::new(IDLE_TIMEOUT).layer(server);
+        let pods: Api<Pod> = Api::all(Client::new(server, "ns"));
+        let errors = crate::informer::events(pods, watcher::Config::default())
+            .filter_map(async |event| event.err())
+            .take_until(tokio::time::sleep(10 * IDLE_TIMEOUT));
+        assert_eq!(errors.count().await, 0);
     }
 
     #[tokio::test]

@@ -58,6 +58,7 @@ mod operations {
     mod fake_nodes;
     mod helm_wait;
     mod least_privilege;
+    mod other_owners;
     mod overrides;
     mod plain_kubectl;
     mod plugin;
