@@ -18,8 +18,8 @@ use crate::metrics::Metrics;
 use crate::version;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Detects a dead connection during a list or watch. A healthy watch receives a bookmark about once
-/// a minute.
+/// Detects a dead connection during a list or watch. It must exceed
+/// [`WATCH_TIMEOUT_SECONDS`](lws_core::runtime::WATCH_TIMEOUT_SECONDS).
 const IDLE_TIMEOUT: Duration = Duration::from_secs(100);
 
 /// An error that prevents connecting to the API server.

@@ -12,11 +12,9 @@ use kube::Api;
 use kube::runtime::WatchStreamExt as _;
 use kube::runtime::watcher::{self, Event, watcher};
 use lws_core::cache::Change;
+use lws_core::runtime::WATCH_TIMEOUT_SECONDS;
 use serde::de::DeserializeOwned;
 use tokio::sync::Notify;
-
-/// Shorter than the idle timeout of common load balancers.
-const WATCH_TIMEOUT_SECONDS: u32 = 240;
 
 /// An update from an informer.
 #[derive(Clone, Debug, PartialEq)]

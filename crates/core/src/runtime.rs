@@ -17,3 +17,9 @@ pub use driver::{COOLDOWN, Config, Controller, Dequeued, Runtime};
 pub use reconcile::{
     Completed, NextAction, Observed, Planned, Reconcile, ReconcileOutcome, Snapshot,
 };
+
+/// The seconds after which the API server is asked to end a watch.
+///
+/// A watch of a kind that does not change receives nothing, not even bookmarks. It must end before
+/// the client or a load balancer takes the silence for a dead connection.
+pub const WATCH_TIMEOUT_SECONDS: u32 = 90;

@@ -16,6 +16,7 @@ use kube::api::{DynamicObject, PostParams};
 use kube::runtime::WatchStreamExt as _;
 use kube::runtime::watcher::{self, Event};
 use kube::{Api, Client};
+use lws_core::runtime::WATCH_TIMEOUT_SECONDS;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::ca_bundle::{desired_bundle, overlap_end};
@@ -25,8 +26,6 @@ use super::rotation::{RotationNeeded, rotation_needed};
 use super::x509::expiry;
 use super::{CertBundle, CertObserver, CertStore, CertificateError, Lifetimes};
 
-/// Shorter than the idle timeout of common load balancers.
-const WATCH_TIMEOUT_SECONDS: u32 = 240;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Delay after the first failure. It doubles with each further failure.
 const INITIAL_BACKOFF: Duration = Duration::from_millis(10);

@@ -12,6 +12,7 @@ use futures::StreamExt as _;
 use kube::api::{DynamicObject, PostParams};
 use kube::runtime::{WatchStreamExt as _, watcher};
 use kube::{Api, Client};
+use lws_core::runtime::WATCH_TIMEOUT_SECONDS;
 use parking_lot::Mutex;
 use serde_json::Value;
 use tracing::warn;
@@ -44,7 +45,9 @@ impl Token {
     pub async fn maintain(&self, client: Client) {
         let [(kind, name), _] = CONFIGURATIONS;
         let api = Api::<DynamicObject>::all_with(client, &resource(kind));
-        let config = watcher::Config::default().fields(&format!("metadata.name={name}"));
+        let config = watcher::Config::default()
+            .timeout(WATCH_TIMEOUT_SECONDS)
+            .fields(&format!("metadata.name={name}"));
         loop {
             let events = watcher(api.clone(), config.clone()).default_backoff();
             let mut versions = pin!(events.applied_objects());
