@@ -13,8 +13,9 @@ use crate::plan::ownership::leader_selector;
 
 /// Annotations with this prefix belong to the Deployment controller.
 const DEPLOYMENT_PREFIX: &str = "deployment.kubernetes.io/";
-/// The default `progressDeadlineSeconds` of a Deployment.
-const DEFAULT_DEADLINE_SECONDS: i32 = 600;
+/// The `progressDeadlineSeconds` with which a Deployment has no deadline. With the default, tools
+/// would show it as failed whenever a group loads for 10 minutes.
+const NO_DEADLINE: i32 = i32::MAX;
 
 /// The settings with which the controller steers the Deployment. `maxSurge` is always the spec's.
 #[derive(Clone, Copy, Debug, Default)]
@@ -52,15 +53,15 @@ pub fn leader_deployment(leaders: &LeaderTemplate<'_>, parameters: DeploymentPar
         replicas: Some(int32(parameters.replicas.saturating_add(parameters.spares))),
         selector: match_labels(leader_selector(lws.key())),
         strategy: Some(strategy(lws, parameters.max_unavailable)),
+        progress_deadline_seconds: Some(NO_DEADLINE),
         ..Default::default()
     };
     if parameters.is_paused {
         spec.paused = Some(true);
     }
     if let seconds @ 1.. = parameters.min_ready_seconds {
-        spec.min_ready_seconds = Some(seconds.min(i32::MAX - 1));
-        // The Deployment's own deadline is not used, but it must exceed `minReadySeconds`.
-        spec.progress_deadline_seconds = Some(seconds.saturating_add(DEFAULT_DEADLINE_SECONDS));
+        // Kubernetes requires it to be below the deadline.
+        spec.min_ready_seconds = Some(seconds.min(NO_DEADLINE - 1));
     }
     let mut deployment = to_json(Deployment {
         metadata,

@@ -17,6 +17,7 @@ use crate::controllers::leaderworkerset::status::summary::{
 use crate::controllers::leaderworkerset::stop::progress_target;
 use crate::model::numbers::count;
 use crate::model::{Deployment, DeploymentStatus, GroupView, Pod};
+use crate::status::conditions::find_true;
 use crate::status::progress::ObservedRollout;
 
 /// The Hash-specific input of the status.
@@ -43,7 +44,7 @@ pub(crate) fn summarize(
         None
     };
     let deployment = written.as_ref().or(stored);
-    let mut progress = DeploymentProgress::new(deployment, &snapshot.leaders, group_input.replicas);
+    let mut progress = DeploymentProgress::new(deployment, snapshot, group_input.replicas);
     // After a failed write, the Deployment's status still describes the previous revision.
     progress.is_current &=
         deployment.is_some_and(|found| found.meta.label(label::REVISION) == revision_key);
@@ -136,7 +137,8 @@ struct DeploymentProgress {
 }
 
 impl DeploymentProgress {
-    fn new(deployment: Option<&Deployment>, leaders: &[Arc<Pod>], desired: u32) -> Self {
+    fn new(deployment: Option<&Deployment>, snapshot: &LwsSnapshot, desired: u32) -> Self {
+        let leaders = &snapshot.leaders;
         let exhausted = || {
             leaders
                 .iter()
@@ -148,17 +150,23 @@ impl DeploymentProgress {
         let revision = deployment.map_or("", |found| found.meta.label(label::REVISION));
         let is_rolling = counts.updated < counts.replicas
             || (!revision.is_empty() && leaders.iter().any(|leader| is_older(leader, revision)));
-        let is_complete = leaders.is_empty()
-            || to_i64(in_revision(leaders, revision).count()) >= i64::from(desired);
+        let has_all_leaders = to_i64(in_revision(leaders, revision).count()) >= i64::from(desired);
         let is_observed =
             deployment.is_some_and(|found| counts.observed_generation >= found.meta.generation);
+        let is_complete = if is_observed {
+            has_all_leaders || leaders.is_empty()
+        } else {
+            // Even an annotation raises the generation of a Deployment. So counts of an earlier
+            // generation cannot make a set available, but they keep it so while its leaders agree.
+            has_all_leaders && find_true(&snapshot.lws.status.conditions, AVAILABLE.kind).is_some()
+        };
         Self {
             desired: desired.into(),
             counts,
             exhausted: to_i64(exhausted().count()),
             exhausted_ready: to_i64(exhausted().filter(still_ready).count()),
             is_rolling,
-            is_current: is_observed && !is_rolling && is_complete,
+            is_current: !is_rolling && is_complete,
             awaits_min_ready: false,
         }
     }

@@ -152,6 +152,22 @@ fn conditions_follow_the_deployment_and_its_leaders() {
 }
 
 #[test]
+fn unobserved_deployment_keeps_a_set_available_but_does_not_make_it_so() {
+    for (before, leaders, is_available) in [
+        ("Available=True", admitted_leaders(2), true),
+        ("Available=False", admitted_leaders(2), false),
+        ("Available=True", vec![], false),
+        ("Available=True", vec![old("a"), old("b")], false),
+    ] {
+        let counted = deployment().current(2).ready(2).updated(2);
+        let mut snapshot = snapshot(2, Some(counted.observed_generation(1)), leaders);
+        Arc::make_mut(&mut snapshot.lws).status.conditions = testing::parse_conditions(before);
+        let after = format_conditions(&conditions(&snapshot, &[]));
+        assert_eq!(after.contains("Available=True"), is_available, "{after}");
+    }
+}
+
+#[test]
 fn conditions_that_no_longer_apply_become_false() {
     let rolling = snapshot(
         2,
