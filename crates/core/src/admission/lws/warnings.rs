@@ -17,6 +17,25 @@ pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
     check_placement(&spec, errors);
     check_subgroups(lws, errors);
     check_recreate_after_start(lws, errors);
+    check_dns(lws, errors);
+}
+
+fn check_dns(lws: &LwsView<'_>, errors: &mut ErrorList) {
+    let uses_node_dns = |pod: &PodTemplate| {
+        let policy = pod.spec_field("dnsPolicy").unwrap_or_default();
+        match policy.as_str() {
+            Some("ClusterFirstWithHostNet" | "None") => false,
+            Some("Default") => true,
+            _ => pod.spec_field("hostNetwork") == Some(true.into()),
+        }
+    };
+    if lws.spec.size() > 1 && lws.pod_templates().into_iter().any(uses_node_dns) {
+        errors.warn(
+            "a pod with hostNetwork or dnsPolicy Default uses the DNS of its node, and cannot \
+             resolve LWS_LEADER_ADDRESS; set dnsPolicy to ClusterFirstWithHostNet"
+                .to_owned(),
+        );
+    }
 }
 
 /// `spec` has the effective placement.
@@ -190,6 +209,27 @@ mod tests {
                 "leaderTemplate": pod(leader), "workerTemplate": pod(4),
             });
             assert_warning(&json!({}), &group, expected);
+        }
+    }
+
+    #[test]
+    fn warns_of_a_pod_that_cannot_resolve_its_leader() {
+        let warning = Some("cannot resolve");
+        for (size, host_network, policy, expected) in [
+            (2, true, None, warning),
+            (2, true, Some("ClusterFirst"), warning),
+            (2, false, Some("Default"), warning),
+            (2, true, Some("ClusterFirstWithHostNet"), None),
+            (2, true, Some("None"), None),
+            (2, false, None, None),
+            (1, true, None, None),
+        ] {
+            let pod = json!({"spec": {"hostNetwork": host_network, "dnsPolicy": policy}});
+            for (leader, worker) in [(&pod, &json!({})), (&json!({}), &pod)] {
+                let group =
+                    json!({"size": size, "leaderTemplate": leader, "workerTemplate": worker});
+                assert_warning(&json!({}), &group, expected);
+            }
         }
     }
 
