@@ -26,7 +26,7 @@ use self::pause::PauseState;
 use crate::cluster::{Cluster, Connection, Kind};
 use crate::names::{self, ObjectName, Selection};
 use crate::output::{self, Colors};
-use crate::update::{DryRun, Update, WriteOptions, update};
+use crate::update::{DryRun, Update, UpdateOptions, update};
 use crate::{duration, objects, watch};
 
 /// How long the status may report more ready groups than the pods show before it counts as stale.
@@ -64,7 +64,7 @@ pub enum Command {
         #[command(flatten)]
         selection: Selection,
         #[command(flatten)]
-        write: WriteOptions,
+        write: UpdateOptions,
         /// Revision number from `rollout history`. The default, 0, selects the previous revision.
         #[arg(
             long, value_name = "N", default_value_t = 0, allow_negative_numbers = true,
@@ -83,7 +83,7 @@ pub enum Command {
         #[command(flatten)]
         selection: Selection,
         #[command(flatten)]
-        write: WriteOptions,
+        write: UpdateOptions,
     },
     /// Stop updating further groups.
     #[command(
@@ -94,7 +94,7 @@ If no rollout is in progress, the next template change replaces no group until i
         #[command(flatten)]
         selection: Selection,
         #[command(flatten)]
-        write: WriteOptions,
+        write: UpdateOptions,
     },
     /// Resume a paused rollout.
     #[command(after_help = "Examples:
@@ -104,7 +104,7 @@ If no rollout is in progress, the next template change replaces no group until i
         #[command(flatten)]
         selection: Selection,
         #[command(flatten)]
-        write: WriteOptions,
+        write: UpdateOptions,
         /// Lowest group index to update.
         #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(i32).range(0..))]
         partition: i32,

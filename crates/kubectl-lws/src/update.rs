@@ -1,11 +1,12 @@
 //! Patches the objects that a command selects.
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
+use kube::ResourceExt;
 use kube::api::{Patch, PatchParams};
 use serde_json::Value;
 
 use crate::cluster::{Cluster, Kind};
-use crate::names::{ObjectName, Selection};
+use crate::names::{self, ObjectName, Selection};
 use crate::output;
 
 /// Number of retries after a conflict, which the controller's status writes often cause.
@@ -65,12 +66,22 @@ impl WriteOptions {
     }
 }
 
+/// The flags of every command that changes a set.
+#[derive(clap::Args)]
+pub struct UpdateOptions {
+    #[command(flatten)]
+    write: WriteOptions,
+    /// Change a set even if another object controls it, whose controller may undo the change.
+    #[arg(long)]
+    force: bool,
+}
+
 /// Plans an update for every selected object and then applies them, so that nothing changes if one
 /// cannot be planned or would be denied. `verb` names the operation in errors.
 pub async fn update(
     cluster: &Cluster,
     selection: &Selection,
-    write: &WriteOptions,
+    UpdateOptions { write, force }: &UpdateOptions,
     dry_run: DryRun,
     verb: &str,
     plan: impl AsyncFn(&ObjectName) -> Result<Update>,
@@ -78,6 +89,11 @@ pub async fn update(
     let failed = |name: &ObjectName| format!("cannot {verb} {name}");
     let mut updates = Vec::new();
     for name in selection.resolve(cluster, &Kind::ALL).await? {
+        if !force {
+            ensure_no_controller(cluster, &name)
+                .await
+                .with_context(|| failed(&name))?;
+        }
         updates.push((plan(&name).await.with_context(|| failed(&name))?, name));
     }
     let (store, check) = (write.patch_params(), write.patch_params().dry_run());
@@ -99,6 +115,25 @@ pub async fn update(
         let (kind, suffix) = (name.kind.to_string().to_lowercase(), dry_run.suffix());
         output::print_line(&format!("{kind}/{} {}{suffix}", name.name, update.summary))?;
         output::print(&update.details)?;
+    }
+    Ok(())
+}
+
+/// Fails if a platform controls the set. Its controller would undo the change at its next write,
+/// and undoing a restart replaces all groups again.
+async fn ensure_no_controller(cluster: &Cluster, name: &ObjectName) -> Result<()> {
+    let set = cluster.dynamic_api(name.kind).get(&name.name).await?.object;
+    // Planning refuses the child of a DisaggregatedSet, even with `--force`.
+    if name.kind == Kind::LeaderWorkerSet && names::parent(&set).is_some() {
+        return Ok(());
+    }
+    let mut owners = set.owner_references().iter();
+    if let Some(owner) = owners.find(|owner| owner.controller == Some(true)) {
+        bail!(
+            "its controller may undo the change; edit {} {} instead, or use --force",
+            owner.kind,
+            owner.name
+        );
     }
     Ok(())
 }
