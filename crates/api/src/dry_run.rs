@@ -16,7 +16,7 @@ pub struct DryRunFailure {
     /// changes.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub invalid: bool,
-    /// Time since which the dry run of a LeaderWorkerSet has had only server errors.
+    /// Time since which the dry run has been denied or has had server errors.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub first_error_time: Option<Time>,
 }

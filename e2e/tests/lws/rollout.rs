@@ -422,14 +422,21 @@ async fn rejected_template_deletes_no_group() -> Result<()> {
             for (worker, part) in [
                 (undefined_volume(), "volumeMounts"),
                 (json!({"spec": {"restartPolicy": "Never"}}), "restartPolicy"),
-                (
-                    json!({"spec": {"priorityClassName": "no"}}),
-                    "PriorityClass",
-                ),
             ] {
                 ctx.apply(set.clone().pod(worker)).await?;
                 wait_for_rejected(ctx, Kind::Lws, name, part).await?;
             }
+            // The class may still be created, so the set is not `Stalled` yet.
+            ctx.apply(
+                set.clone()
+                    .pod(json!({"spec": {"priorityClassName": "no"}})),
+            )
+            .await?;
+            ctx.wait_for("the missing class is reported", |state| {
+                let failure = state.lws(name).condition_entry("ReplicaFailure");
+                failure.is_some_and(|it| it["message"].to_string().contains("PriorityClass"))
+            })
+            .await?;
             ctx.wait_for_steady_state().await?;
             assert_eq!(ctx.state().pod_uids(name), before);
             assert_eq!(ctx.state().lws(name).int_at("/status/updatedReplicas"), 0);

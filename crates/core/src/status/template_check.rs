@@ -34,8 +34,9 @@ use crate::status::conditions::{ConditionDetail, STALLED, find_changed, find_tru
 /// Reason of the `Stalled` condition while the API server rejects a template.
 pub const TEMPLATE_REJECTED: &str = "TemplateRejected";
 
-/// The time after which persistent server errors count as a rejection. Helm and Flux fail a release
-/// on `Stalled`, so a single error must not count.
+/// The time after which a failure that can end by itself counts as a rejection. Helm and Flux fail
+/// a release on `Stalled`, although the same release may be about to create a missing
+/// ServiceAccount, raise a quota or start a webhook.
 const ERROR_TOLERANCE: SignedDuration = SignedDuration::from_secs(30);
 
 /// The API server's refusal of a template.
@@ -58,12 +59,8 @@ pub(crate) struct Report {
 }
 
 impl Report {
-    /// Reports a rejection, server errors since `first_error_time`, or both.
-    pub fn new(
-        revision: &str,
-        rejection: Option<Rejection>,
-        first_error_time: Option<Time>,
-    ) -> Self {
+    /// Reports a rejection, failures since `first_error_time`, or both.
+    fn new(revision: &str, rejection: Option<Rejection>, first_error_time: Option<Time>) -> Self {
         if rejection.is_none() && first_error_time.is_none() {
             return Self::default();
         }
@@ -176,9 +173,10 @@ pub(crate) enum DryRunResult {
     /// An earlier step failed.
     NotReached,
     Passed,
-    Rejected(Rejection),
-    /// A dry run was neither accepted nor rejected. It holds the error message.
-    ServerError(String),
+    /// The template failed validation. It holds the error message.
+    Invalid(String),
+    /// A dry run was denied or had a server error, and may pass later. It holds the error message.
+    Failed(String),
 }
 
 impl DryRunResult {
@@ -191,74 +189,63 @@ impl DryRunResult {
         let Some((_, last)) = dry_runs.last() else {
             return Self::NotPlanned;
         };
-        for (step, result) in dry_runs.iter().rev() {
-            if let StepResult::Rejected(denial, message) = result {
-                let context = step.context.as_deref().unwrap_or_default();
-                return Self::Rejected(Rejection {
-                    message: format!("{context}: {message}"),
-                    is_permanent: *denial == ApiDenial::Invalid,
-                });
+        for (_, result) in &dry_runs {
+            if let StepResult::Rejected(ApiDenial::Invalid, message) = result {
+                return Self::Invalid(message.clone());
             }
         }
         if last.response().is_some() {
             return Self::Passed;
         }
         match dry_runs.iter().find_map(|(_, result)| result.error()) {
-            Some(error) => Self::ServerError(error.to_owned()),
+            Some(error) => Self::Failed(error.to_owned()),
             None => Self::NotReached,
         }
     }
 
-    /// Returns the rejection to report.
+    /// Returns the next report, given the `stored` one. Failures that last for [`ERROR_TOLERANCE`]
+    /// count as a rejection, so that a LeaderWorkerSet can scale its previous revision again.
     ///
-    /// A `recorded` one stays until the dry runs pass or are no longer retried. Otherwise a message
-    /// that differs on every attempt would cause a status write, which would trigger the next one.
-    pub fn rejection(&self, recorded: Option<&Rejection>) -> Option<Rejection> {
-        match self {
-            Self::Passed => None,
-            Self::Rejected(new) if new.is_permanent || recorded.is_none() => Some(new.clone()),
-            Self::Rejected(_) | Self::NotPlanned | Self::NotReached | Self::ServerError(_) => {
-                recorded.cloned()
-            }
-        }
-    }
-
-    /// Returns the report for a LeaderWorkerSet. Server errors that last for [`ERROR_TOLERANCE`]
-    /// count as a rejection, so that its previous revision can be scaled again.
-    pub fn lws_report(
+    /// A `recorded` rejection stays until the dry runs pass or are no longer retried. Otherwise a
+    /// message that differs on every attempt would cause a status write, which would trigger the
+    /// next one.
+    pub fn report(
         &self,
-        lws: &Lws,
         revision: &str,
+        stored: Option<&DryRunFailure>,
         recorded: Option<&Rejection>,
         now: Timestamp,
     ) -> Report {
-        let stored_time = match &lws.status.dry_run_failure {
+        let stored_time = match stored {
             Some(stored) if stored.revision == revision => stored.first_error_time.clone(),
             _ => None,
         };
-        let mut rejection = self.rejection(recorded);
-        let first_error_time = match self {
-            Self::ServerError(error) => {
+        let reject = |error: &str, is_permanent| Rejection {
+            message: format!("{}: {error}", prefix(revision)),
+            is_permanent,
+        };
+        let (rejection, first_error_time) = match self {
+            Self::Passed => (None, None),
+            Self::NotPlanned => (recorded.cloned(), None),
+            Self::NotReached => (recorded.cloned(), stored_time),
+            Self::Invalid(error) => (Some(reject(error, true)), None),
+            Self::Failed(error) => {
                 let since = stored_time
                     .filter(|time| !clock::is_implausible(time.0, now))
                     .unwrap_or(Time(now));
-                if rejection.is_none() && now.duration_since(since.0) >= ERROR_TOLERANCE {
-                    rejection = Some(Rejection {
-                        message: format!("{}: {error}", prefix(revision)),
-                        is_permanent: false,
-                    });
+                if recorded.is_none() && now.duration_since(since.0) >= ERROR_TOLERANCE {
+                    (Some(reject(error, false)), Some(since))
+                } else {
+                    (recorded.cloned(), Some(since))
                 }
-                Some(since)
             }
-            Self::NotReached => stored_time,
-            Self::NotPlanned | Self::Passed | Self::Rejected(_) => None,
         };
         Report::new(revision, rejection, first_error_time)
     }
 
-    /// Returns a server error as a failed write of `lws`.
+    /// Returns a failure that can end by itself as a failed write of `lws`.
     pub fn failed_write(&self, lws: &Lws, revision: &str) -> Option<FailedWrite> {
-        let Self::ServerError(error) = self else {
+        let Self::Failed(error) = self else {
             return None;
         };
         Some(FailedWrite {

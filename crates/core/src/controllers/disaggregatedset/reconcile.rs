@@ -98,7 +98,7 @@ fn requeue_after(
         .chain(decisions.scale_delays.requeue_after(now))
         .min();
     // Polling does not help while the API server rejects a template.
-    if !decisions.is_in_progress() || decisions.templates.rejection().is_some() {
+    if !decisions.is_in_progress() || decisions.templates.has_failed() {
         return timer;
     }
     Some(timer.map_or(IN_PROGRESS_REQUEUE, |timer| timer.min(IN_PROGRESS_REQUEUE)))

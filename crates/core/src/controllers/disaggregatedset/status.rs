@@ -43,9 +43,12 @@ pub fn plan_status(
     }
 
     let failure = failure::replica_failure(snapshot, plan, status_input, outcome);
-    let rejection = template_check::DryRunResult::new(&plan.plan.steps, outcome)
-        .rejection(status_input.rejection.as_ref());
-    let dry_run = template_check::Report::new(&snapshot.target.revision, rejection, None);
+    let dry_run = template_check::DryRunResult::new(&plan.plan.steps, outcome).report(
+        &snapshot.target.revision,
+        snapshot.ds.status.dry_run_failure.as_ref(),
+        status_input.rejection.as_ref(),
+        now,
+    );
     let status = DisaggregatedSetStatus {
         dry_run_failure: dry_run.failure,
         waiting_slices: status_input.waiting_slices.clone(),

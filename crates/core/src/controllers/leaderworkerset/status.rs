@@ -76,9 +76,10 @@ pub fn plan_status(
     let mut summary = moves::summarize(counted, snapshot, key, now);
     summary.is_paused = is_lws_paused(&lws.meta);
     summary.is_update_done &= plan.rejection.is_none() && !status_input.is_parked;
+    let stored_failure = lws.status.dry_run_failure.as_ref();
     let dry_run = results
         .dry_run
-        .lws_report(lws, key, plan.rejection.as_ref(), now);
+        .report(key, stored_failure, plan.rejection.as_ref(), now);
     let is_rejected = dry_run.stalled.is_some();
     summary.dry_run_failure = dry_run.failure;
     if is_rejected {
@@ -87,7 +88,7 @@ pub fn plan_status(
         summary.progress = track_progress(snapshot, status_input, &summary, now);
     }
     let mut failed_writes = Vec::new();
-    if let Some(write) = results.dry_run.failed_write(lws, key) {
+    if !is_rejected && let Some(write) = results.dry_run.failed_write(lws, key) {
         failed_writes.push(write);
     }
     failed_writes.extend_from_slice(&results.failed_writes);

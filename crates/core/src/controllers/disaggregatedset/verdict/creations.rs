@@ -65,7 +65,7 @@ impl<'a> SliceCreations<'a> {
                 .collect(),
             // A deferred rollout is announced later. A rollout with a rejected template was
             // announced by an earlier reconcile.
-            suppresses_start_event: self.is_deferred || templates.rejection().is_some(),
+            suppresses_start_event: self.is_deferred || templates.has_failed(),
         }
     }
 

@@ -13,10 +13,11 @@ pub(crate) enum DsTemplateCheck {
     NotNeeded,
     /// Dry runs precede the creation of the child with this name, which is the first.
     Needed { first_child: String },
-    /// An earlier dry run was denied. It is repeated, because an admission policy can change.
-    Denied {
+    /// An earlier dry run failed. It is repeated, because the cause can end without an edit.
+    Retried {
         first_child: String,
-        rejection: Rejection,
+        /// `None` while the failure is tolerated.
+        rejection: Option<Rejection>,
     },
     /// An earlier dry run failed validation, so no child is created until the template changes.
     Invalid(Rejection),
@@ -38,9 +39,11 @@ impl DsTemplateCheck {
         let revision = snapshot.target.revision.as_str();
         let failure = ds.status.dry_run_failure.as_ref();
         match template_check::recorded(&ds.meta, &ds.status.conditions, failure, revision) {
-            None => Self::Needed { first_child },
+            None if failure.is_none_or(|it| it.revision != revision) => {
+                Self::Needed { first_child }
+            }
             Some(rejection) if rejection.is_permanent => Self::Invalid(rejection),
-            Some(rejection) => Self::Denied {
+            rejection => Self::Retried {
                 first_child,
                 rejection,
             },
@@ -51,8 +54,14 @@ impl DsTemplateCheck {
     pub fn rejection(&self) -> Option<&Rejection> {
         match self {
             Self::NotNeeded | Self::Needed { .. } => None,
-            Self::Denied { rejection, .. } | Self::Invalid(rejection) => Some(rejection),
+            Self::Retried { rejection, .. } => rejection.as_ref(),
+            Self::Invalid(rejection) => Some(rejection),
         }
+    }
+
+    /// Returns whether an earlier dry run of the target revision failed.
+    pub fn has_failed(&self) -> bool {
+        matches!(self, Self::Retried { .. } | Self::Invalid(_))
     }
 
     pub fn allows_creation(&self) -> bool {
@@ -62,7 +71,7 @@ impl DsTemplateCheck {
     /// Checks whether the dry runs of all new children directly precede the creation of `child`.
     pub fn precedes(&self, child: &NewChild<'_>) -> bool {
         match self {
-            Self::Needed { first_child } | Self::Denied { first_child, .. } => {
+            Self::Needed { first_child } | Self::Retried { first_child, .. } => {
                 *first_child == child.name
             }
             Self::NotNeeded | Self::Invalid(_) => false,

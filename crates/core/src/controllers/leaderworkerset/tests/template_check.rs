@@ -38,18 +38,30 @@ fn denied(snapshot: &LwsSnapshot, kind: ErrorKind, message: &str) -> Reconciled 
     })
 }
 
+/// Returns the [`edited`] LWS after its dry runs have been denied for 30 seconds.
+fn stalled_by(message: &str) -> LwsSnapshot {
+    let mut snapshot = edited();
+    fails_at(&mut snapshot, -30, ErrorKind::Rejected, message);
+    assert!(fails_at(&mut snapshot, 0, ErrorKind::Rejected, message));
+    snapshot
+}
+
 /// Stores the status that a reconcile wrote, and returns whether the LWS is stalled.
 fn record(snapshot: &mut LwsSnapshot, result: &Reconciled) -> bool {
     store_status(snapshot, result);
     find_true(&snapshot.lws.status.conditions, STALLED).is_some()
 }
 
-/// Reconciles with a dry run that times out, and returns whether the LWS is then stalled.
-fn times_out_at(snapshot: &mut LwsSnapshot, seconds: i64) -> bool {
+/// Reconciles with a dry run that fails, and returns whether the LWS is then stalled.
+fn fails_at(snapshot: &mut LwsSnapshot, seconds: i64, kind: ErrorKind, message: &str) -> bool {
     let result = reconcile_at(snapshot, seconds, |request| {
-        matches!(request, Request::DryRun { .. }).then(|| failure(ErrorKind::Unknown, "timeout"))
+        matches!(request, Request::DryRun { .. }).then(|| failure(kind, message))
     });
     record(snapshot, &result)
+}
+
+fn times_out_at(snapshot: &mut LwsSnapshot, seconds: i64) -> bool {
+    fails_at(snapshot, seconds, ErrorKind::Unknown, "timeout")
 }
 
 fn edit(snapshot: &mut LwsSnapshot, replicas: u32, size: u32) {
@@ -71,14 +83,14 @@ fn runs_dry_run(result: &Reconciled) -> bool {
 }
 
 #[test]
-fn only_template_errors_stall_the_rollout() {
+fn only_an_invalid_template_stalls_the_rollout_at_once() {
     for (kind, message, rolls_out, stalls) in [
         (ErrorKind::Rejected, INVALID, false, true),
-        (ErrorKind::Rejected, FORBIDDEN, false, true),
+        (ErrorKind::Rejected, FORBIDDEN, false, false),
         (ErrorKind::Unknown, "timeout", false, false),
         (ErrorKind::AlreadyExists, "already exists", true, false),
         (ErrorKind::Rejected, "exceeded quota: gpus", true, false),
-        (ErrorKind::Rejected, ABOVE_HARD_LIMIT, false, true),
+        (ErrorKind::Rejected, ABOVE_HARD_LIMIT, false, false),
         (ErrorKind::Rejected, "cannot create resource", true, false),
     ] {
         let mut snapshot = edited();
@@ -87,6 +99,21 @@ fn only_template_errors_stall_the_rollout() {
         let writes_child = written.any(|it| it.target.kind != Kind::LeaderWorkerSet);
         assert_eq!(writes_child, rolls_out, "{message}");
         assert_eq!(record(&mut snapshot, &result), stalls, "{message}");
+    }
+}
+
+#[test]
+fn any_denial_stalls_the_rollout_only_after_30_seconds() {
+    for message in [
+        FORBIDDEN,
+        ABOVE_HARD_LIMIT,
+        r#"serviceaccount "s" not found"#,
+        "unheard of",
+    ] {
+        let mut snapshot = edited();
+        let stalled =
+            [0, 29, 30].map(|second| fails_at(&mut snapshot, second, ErrorKind::Rejected, message));
+        assert_eq!(stalled, [false, false, true], "{message}");
     }
 }
 
@@ -121,9 +148,7 @@ fn dry_run_that_the_manager_may_not_make_is_reported() {
 #[test]
 fn stalled_lws_scales_on_its_previous_revision() {
     for (message, is_retried) in [(INVALID, false), (FORBIDDEN, true)] {
-        let mut snapshot = edited();
-        let first = denied(&snapshot, ErrorKind::Rejected, message);
-        record(&mut snapshot, &first);
+        let mut snapshot = stalled_by(message);
         let second = reconcile(&snapshot);
         let metadata = second.body("StatefulSet")["metadata"].clone();
         assert_eq!(second.written_sts(), Replicas(3).partition(0));
@@ -246,9 +271,7 @@ fn reworded_message_does_not_postpone_the_rejection() {
 fn reworded_rejection_changes_neither_scaling_nor_retries() {
     for (message, reworded, is_retried) in [(INVALID, FORBIDDEN, false), (FORBIDDEN, INVALID, true)]
     {
-        let mut snapshot = edited();
-        let first = denied(&snapshot, ErrorKind::Rejected, message);
-        record(&mut snapshot, &first);
+        let mut snapshot = stalled_by(message);
         reword_messages(&mut snapshot, reworded);
         let second = denied(&snapshot, ErrorKind::Rejected, message);
         assert!(!second.outcome.written.is_empty(), "{message}");
@@ -259,11 +282,8 @@ fn reworded_rejection_changes_neither_scaling_nor_retries() {
 
 #[test]
 fn denied_template_that_turns_out_to_be_invalid_is_not_retried() {
-    let mut snapshot = edited();
-    for message in [FORBIDDEN, INVALID] {
-        let result = denied(&snapshot, ErrorKind::Rejected, message);
-        assert!(record(&mut snapshot, &result));
-    }
+    let mut snapshot = stalled_by(FORBIDDEN);
+    assert!(fails_at(&mut snapshot, 0, ErrorKind::Rejected, INVALID));
     assert!(!runs_dry_run(&reconcile(&snapshot)));
 }
 
@@ -275,9 +295,8 @@ fn stalled_condition_alone_keeps_the_previous_revision() {
         (ErrorKind::Rejected, FORBIDDEN, true),
         (ErrorKind::Unknown, "timeout", true),
     ] {
-        let mut snapshot = edited();
-        let conditions = denied(&snapshot, ErrorKind::Rejected, FORBIDDEN).conditions();
-        Arc::make_mut(&mut snapshot.lws).status.conditions = conditions;
+        let mut snapshot = stalled_by(FORBIDDEN);
+        Arc::make_mut(&mut snapshot.lws).status.dry_run_failure = None;
         let upgraded = denied(&snapshot, kind, message);
         assert!(!upgraded.outcome.written.is_empty(), "{message}");
         assert!(record(&mut snapshot, &upgraded), "{message}");
