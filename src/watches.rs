@@ -274,9 +274,10 @@ pub fn start(
         trim::<apps::ControllerRevision, _>,
         Cache::apply_revisions,
     );
+    // No selector: the Service of a chart can have the name of a set.
     watches.add(
         Kind::Service,
-        labeled(),
+        all(),
         trim::<core::Service, _>,
         Cache::apply_services,
     );

@@ -9,6 +9,7 @@ mod cause;
 pub(crate) mod clock;
 mod compact;
 pub(crate) mod compute_domain;
+mod creator;
 pub mod decode;
 mod deployment;
 mod disaggregatedset;
@@ -53,6 +54,7 @@ pub use capabilities::{
 pub use cause::{AwaitedClaim, Cause, SCHEDULER_REPORT};
 pub use compact::{CompactList, CompactMap};
 pub use compute_domain::ComputeDomain;
+pub use creator::Creator;
 pub use deployment::{Deployment, DeploymentStatus, ReplicaSet};
 pub use disaggregatedset::{Ds, RoleScaler};
 pub use disruption_budget::{MemberLabels, Pdb, PodSelector};

@@ -52,7 +52,7 @@ async fn foreign_service_is_unchanged_and_pods_run() -> Result<()> {
             "the pods run and the Service conflict is reported",
             |state| {
                 state.pods_of("demo").filter(|pod| pod.is_ready()).count() == 2
-                    && state.has_event("Warning", "FailedCreate", "service")
+                    && state.has_event("Warning", "ServiceUnusable", "Service demo")
             },
         )
         .await?;

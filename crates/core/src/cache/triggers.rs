@@ -236,17 +236,18 @@ impl Cache {
         }
     }
 
-    /// Triggers the controller of the Service. A leader stays gated until its Service exists,
-    /// so the LeaderWorkerSet that ungates it is triggered too.
+    /// Triggers the controller of the Service, and the set or group that has its name. A leader
+    /// stays gated until its Service exists, so the LeaderWorkerSet that ungates it is triggered
+    /// too.
     pub(super) fn trigger_for_service(&self, delta: &Delta<Service>, triggers: &mut Triggers) {
         for version in delta.versions() {
+            let key = &version.meta.key;
             triggers.lws.extend(controlling_lws(&version.meta));
-            // A DisaggregatedSet keeps the Service of a deleted child, which can be created again.
-            if let Some(ds) = controlling_ds(&version.meta) {
-                triggers.ds.insert(ds);
-                triggers.lws.insert(version.meta.key.clone());
-            }
-            let Some(group) = controlling_pod(&version.meta) else {
+            triggers.lws.extend(self.lws(key).map(|_| key.clone()));
+            // A DisaggregatedSet keeps the Service of a deleted child.
+            triggers.ds.extend(controlling_ds(&version.meta));
+            let leader = self.pod(key).filter(|pod| pod.is_leader());
+            let Some(group) = controlling_pod(&version.meta).or(leader.map(|_| key.clone())) else {
                 continue;
             };
             if let Some(leader) = self.pod(&group)

@@ -19,7 +19,7 @@ use lws_api::names::{ds_label, label};
 use self::scope::Scope;
 use self::user_budgets::UserBudgets;
 use crate::cache::Cache;
-use crate::model::{Ds, Kind, Lws, Meta, Pdb, Target};
+use crate::model::{Creator, Ds, Kind, Lws, Meta, Pdb, Target};
 use crate::plan::batch::BATCH_SIZE;
 use crate::plan::events::{Action, Event, Reference};
 use crate::plan::ownership::{
@@ -188,7 +188,8 @@ impl DisruptionBudgets {
             let selects_scope = pdb
                 .selector()
                 .is_some_and(|selector| selector.requires(&scope.labels));
-            if pdb.meta.is_adoptable() && is_labeled && selects_scope {
+            let is_ours = pdb.meta.creator != Creator::OtherTool;
+            if pdb.meta.is_adoptable() && is_ours && is_labeled && selects_scope {
                 return Coverage::Orphaned(pdb);
             }
             if classify(&pdb.meta, &self.controller()) == Ownership::Leftover {

@@ -11,7 +11,7 @@ use kube::core::PartialObjectMeta;
 use lws_api::names::{annotation, ds_label, label};
 
 use super::cached_keys::{INTERNED, is_cached_key};
-use super::{CompactList, CompactMap, Kind};
+use super::{CompactList, CompactMap, Creator, Kind};
 
 /// The finalizer that keeps an object until the garbage collector has deleted its dependents.
 pub(crate) const FOREGROUND_FINALIZER: &str = "foregroundDeletion";
@@ -128,6 +128,8 @@ pub struct Meta {
     pub controller_ref: Option<ControllerRef>,
     /// Whether there is any owner reference, controller or not.
     pub has_owners: bool,
+    /// The program that created the object.
+    pub creator: Creator,
 }
 
 impl Meta {
@@ -167,6 +169,7 @@ impl Meta {
             finalizers: meta.finalizers.iter().flatten().collect(),
             controller_ref: ControllerRef::find(meta.owner_references.as_ref()),
             has_owners: meta.owner_references.iter().flatten().next().is_some(),
+            creator: Creator::of(meta),
         }
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1 as core;
 
-use super::{CompactMap, Meta};
+use super::{CompactMap, Creator, Meta};
 
 /// The cached fields of a Service.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,12 +17,19 @@ pub struct Service {
     pub selector: CompactMap,
     /// Whether unready pods get DNS names too (`spec.publishNotReadyAddresses`).
     pub publishes_not_ready: bool,
+    /// Whether `spec.ports` has an entry, which the controllers never add.
+    pub has_ports: bool,
 }
 
 impl Service {
-    /// Returns whether this is a headless Service with `selector` and no controller.
-    pub fn is_reusable_for(&self, selector: &BTreeMap<String, String>) -> bool {
-        self.meta.controller_ref.is_none() && self.is_headless && self.has_selector(selector)
+    /// Returns whether this is an ownerless Service that the controllers created with `selector`.
+    pub fn is_orphan_with(&self, selector: &BTreeMap<String, String>) -> bool {
+        let is_ours = match self.meta.creator {
+            Creator::Controller => true,
+            Creator::Unknown => self.publishes_not_ready && !self.has_ports,
+            Creator::OtherTool => false,
+        };
+        is_ours && self.meta.is_adoptable() && self.is_headless && self.has_selector(selector)
     }
 
     /// Returns whether `spec.selector` has exactly these labels.
@@ -40,6 +47,7 @@ impl From<core::Service> for Service {
             is_headless: spec.cluster_ip.as_deref() == Some("None"),
             selector: CompactMap::all(spec.selector.as_ref()),
             publishes_not_ready: spec.publish_not_ready_addresses.unwrap_or(false),
+            has_ports: spec.ports.is_some_and(|ports| !ports.is_empty()),
         }
     }
 }

@@ -4,14 +4,12 @@
 //! followed by a GET. One request is in flight at a time, so the simulator can inject a crash or a
 //! lost response at every point.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use k8s_openapi::api::core::v1 as core;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::model::{Kind, Meta, Service, Target, Uid, wire};
+use crate::model::{Kind, Meta, Target, Uid, wire};
 use crate::plan::denial::ApiDenial;
 use crate::plan::outcome::{ErrorKind, Expectation, Failure, Outcome, StepResult, Written};
 use crate::plan::ownership::{Ownership, classify};
@@ -452,7 +450,6 @@ impl Executor {
         };
         let controller = match on_already_exists {
             OnAlreadyExists::AcceptIfControlled { controller, .. }
-            | OnAlreadyExists::AcceptIfSelectorMatches { controller, .. }
             | OnAlreadyExists::AcceptUnlessTerminating { controller, .. }
             | OnAlreadyExists::AcceptIfSameData { controller } => controller,
             OnAlreadyExists::AcceptAny => return self.accept(step, object),
@@ -484,19 +481,9 @@ impl Executor {
                 self.outcome.events.push((**foreign).clone());
                 self.fail(step, already_exists(foreign.note.clone()), None);
             }
-            // The Service may lack the label that the watch selects, so the next reconcile must not
-            // wait for the cache to observe it.
-            (OnAlreadyExists::AcceptIfSelectorMatches { selector, .. }, Ownership::Foreign)
-                if is_reusable_service(&object, selector) =>
-            {
-                self.record(StepResult::Found(object));
-                self.advance();
+            (OnAlreadyExists::AcceptIfControlled { foreign, .. }, Ownership::Foreign) => {
+                self.fail_with_event(step, already_exists(foreign.clone()), None)
             }
-            (
-                OnAlreadyExists::AcceptIfControlled { foreign, .. }
-                | OnAlreadyExists::AcceptIfSelectorMatches { foreign, .. },
-                Ownership::Foreign,
-            ) => self.fail_with_event(step, already_exists(foreign.clone()), None),
         }
     }
 
@@ -768,11 +755,6 @@ fn take_over_restored_fields(entries: &mut Vec<Value>) {
     );
     entries.retain(|entry| entry["manager"] != manager);
     entries.push(creator);
-}
-
-fn is_reusable_service(object: &Value, selector: &BTreeMap<String, String>) -> bool {
-    let service = core::Service::deserialize(object).map(Service::from);
-    service.is_ok_and(|service| service.is_reusable_for(selector))
 }
 
 fn metadata(object: &Value) -> Meta {

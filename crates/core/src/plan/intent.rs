@@ -1,6 +1,5 @@
 //! The API operation of a step, and the conditions under which it takes effect.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde_json::{Map, Value};
@@ -312,15 +311,6 @@ pub enum OnAlreadyExists {
     AcceptIfControlled {
         /// The owner that the existing object must have.
         controller: ExpectedController,
-        /// The error message for a foreign object.
-        foreign: String,
-    },
-    /// Also accepts a headless Service that has no controller and the same selector.
-    AcceptIfSelectorMatches {
-        /// The owner that the existing object must have.
-        controller: ExpectedController,
-        /// The desired selector.
-        selector: BTreeMap<String, String>,
         /// The error message for a foreign object.
         foreign: String,
     },

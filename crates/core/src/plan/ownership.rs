@@ -1,8 +1,8 @@
 //! Decides whether the controller may modify an existing object.
 //!
 //! Ownership is determined by the UID in the controller reference. An *orphan*, an object without
-//! a controller, is adopted only if its name, labels and selector all match. No other object is
-//! modified.
+//! a controller, is adopted only if its name, labels and selector all match, and if no other tool
+//! is its [creator](Creator). No other object is modified.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use lws_api::names::label;
 
 use crate::model::identity::short_key;
 use crate::model::{
-    CompactMap, Deployment, Kind, Lws, Meta, ObjectKey, Pod, Service, StatefulSet, state,
+    CompactMap, Creator, Deployment, Kind, Lws, Meta, ObjectKey, Pod, Service, StatefulSet, state,
 };
 pub use crate::plan::expected_controller::ExpectedController;
 use crate::plan::metadata_patch::MetadataPatch;
@@ -48,7 +48,10 @@ pub fn classify(meta: &Meta, expected: &ExpectedController) -> Ownership {
 /// Returns whether `lws` may adopt a [leader workload](leader_selector). `selector` is the
 /// workload's `matchLabels`.
 pub fn is_orphan(meta: &Meta, selector: Option<&CompactMap>, lws: &ObjectKey) -> bool {
-    !meta.is_terminating()
+    // It inherits the labels of its set, so only this annotation can show that it is ours.
+    let is_ours = meta.creator != Creator::OtherTool || state::applied_replicas(meta).is_some();
+    is_ours
+        && !meta.is_terminating()
         && meta.controller_ref.is_none()
         && meta.label(label::NAME) == lws.name.as_ref()
         && selector == Some(&CompactMap::all(Some(&leader_selector(lws))))
@@ -90,9 +93,6 @@ pub(crate) fn is_worker_sts(sts: &StatefulSet, lws: &ObjectKey) -> bool {
 
 /// Returns the group index if `service` is the ownerless Service of one group of `lws`.
 pub(crate) fn orphaned_service_group<'a>(service: &'a Service, lws: &ObjectKey) -> Option<&'a str> {
-    if !service.meta.is_adoptable() {
-        return None;
-    }
     let index = service.selector.get(label::GROUP_INDEX)?;
     let selector = BTreeMap::from([
         (label::NAME.to_owned(), lws.name.to_string()),
@@ -100,11 +100,24 @@ pub(crate) fn orphaned_service_group<'a>(service: &'a Service, lws: &ObjectKey) 
     ]);
     if service.meta.label(label::NAME) == &*lws.name
         && *service.meta.key.name == group_name(lws, index)
-        && service.is_reusable_for(&selector)
+        && service.is_orphan_with(&selector)
     {
         Some(index)
     } else {
         None
+    }
+}
+
+/// Returns whether `leader` needs no other Service than this one, which has the name of its
+/// subdomain. That is so if the leader controls it, or if it belongs to another tool.
+pub(crate) fn is_final_service(service: &Service, leader: &Pod, lws: &ObjectKey) -> bool {
+    match classify(
+        &service.meta,
+        &ExpectedController::of(Kind::Pod, &leader.meta),
+    ) {
+        Ownership::Owned => !service.meta.is_terminating(),
+        Ownership::Leftover => false,
+        Ownership::Foreign => orphaned_service_group(service, lws).is_none(),
     }
 }
 
@@ -228,12 +241,20 @@ mod tests {
         let key = ObjectKey::new("ns", "demo");
         let selector = json!(leader_selector(&key));
         let controlled = controlled_by("LeaderWorkerSet", "demo", "old");
+        let replicas = lws_api::names::annotation::REPLICAS;
+        let inherited = json!({"labels": {"app": "x"}, "annotations": {replicas: "1"}});
         let terminating = json!({"deletionTimestamp": "2026-01-01T00:00:00Z"});
         for (sts, lws, expected) in [
             (sts(json!({}), selector.clone()), "demo", true),
             (sts(json!({}), json!({"app": "x"})), "demo", false),
             (sts(controlled, selector.clone()), "demo", false),
             (sts(terminating, selector.clone()), "demo", false),
+            (
+                sts(json!({"labels": {"app": "x"}}), selector.clone()),
+                "demo",
+                false,
+            ),
+            (sts(inherited, selector.clone()), "demo", true),
             (sts(json!({}), selector), "other", false),
         ] {
             let actual = is_orphan(&sts.meta, sts.selector.as_ref(), &key.sibling(lws));

@@ -7,8 +7,11 @@ use lws_api::names::label;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::{StringMap, lws_labels, owned_metadata, to_json};
+use super::{StringMap, group_size, lws_labels, owned_metadata, string_map, to_json};
 use crate::model::{Kind, Lws, Meta, Pod, Service};
+
+/// The label by which a Service selects one pod of a StatefulSet.
+const POD_NAME_LABEL: &str = "statefulset.kubernetes.io/pod-name";
 
 /// Returns the selector of the Service that all groups share.
 pub fn shared_selector(lws: &Lws) -> BTreeMap<String, String> {
@@ -45,6 +48,39 @@ fn service(lws: &Lws, name: &str, selector: StringMap, owner_kind: Kind, owner: 
         }),
         status: None,
     })
+}
+
+/// The reason of the event that carries the result of [`explain_unusable`].
+pub(crate) const SERVICE_UNUSABLE: &str = "ServiceUnusable";
+
+/// Explains why workers cannot resolve their leader through a `service` of another tool, or returns
+/// `None` if they can, or if there are no workers.
+///
+/// `leader` is the leader for the Service of one group, and `None` for the shared Service.
+pub fn explain_unusable(service: &Service, lws: &Lws, leader: Option<&Pod>) -> Option<String> {
+    let mut labels = lws.spec.leader_worker_template.leader_template().labels();
+    labels.extend(lws_labels(lws, &[(label::WORKER_INDEX, "0")]));
+    if let Some(leader) = leader {
+        labels.extend(string_map(leader.meta.labels.iter()));
+        labels.insert(POD_NAME_LABEL.to_owned(), leader.key().name.to_string());
+    }
+    let is_set = |(key, value): (&str, &str)| labels.get(key).is_some_and(|found| found == value);
+    let problem = if group_size(&lws.spec) == 1 {
+        return None;
+    } else if !service.is_headless {
+        "is not headless"
+    } else if service.selector.iter().next().is_none() || !service.selector.iter().all(is_set) {
+        "does not select the leaders"
+    } else if !service.publishes_not_ready {
+        "lacks publishNotReadyAddresses"
+    } else {
+        return None;
+    };
+    Some(format!(
+        "Service {}, which the set does not control, {problem}, so workers may be unable to \
+         resolve LWS_LEADER_ADDRESS; correct or rename it",
+        service.meta.key.name
+    ))
 }
 
 /// Returns the merge patch that restores the selector and `publishNotReadyAddresses`, or `None` if

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{Event, Pod, PodCondition, PodStatus, Service};
+use k8s_openapi::api::core::v1::{Event, Pod, PodCondition, PodStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 use kube::ResourceExt;
 use lws_api::capacity::NodeFailure;
@@ -21,7 +21,7 @@ use lws_core::model::state::{compute_domain, yields};
 use lws_core::model::{Cause, Lws, Meta, SCHEDULER_REPORT, state, wire};
 use lws_core::plan::denial::{ApiDenial, WebhookFailure};
 use lws_core::plan::scheduling_gate::{DEFERRED, WAITING};
-use lws_core::resources::service::shared_selector;
+use lws_core::resources::service::explain_unusable;
 use lws_core::status::conditions::{
     NODE_LOST, PROGRESSING, RECREATION_DELAYED, REPLICA_FAILURE, STALLED, UNSCHEDULABLE, find_true,
 };
@@ -168,7 +168,7 @@ fn groups_without_domain(snapshot: &Snapshot) -> Option<String> {
     ))
 }
 
-/// Explains that another Service has the name that the shared headless Service needs.
+/// Explains why workers cannot use a Service of another tool that has the name of the set.
 fn service_conflict(snapshot: &Snapshot) -> Option<String> {
     if snapshot.lws.spec.subdomain_policy() != SubdomainPolicy::Shared {
         return None;
@@ -178,11 +178,11 @@ fn service_conflict(snapshot: &Snapshot) -> Option<String> {
         .services
         .iter()
         .find(|service| service.metadata.name.as_ref() == Some(&name))?;
-    if is_controlled_by(&service.metadata, &snapshot.lws.metadata) || is_reusable(snapshot, service)
-    {
+    if is_controlled_by(&service.metadata, &snapshot.lws.metadata) {
         return None;
     }
-    Some(name_conflict("Service", &service.metadata))
+    let service = model::Service::from(service.clone());
+    explain_unusable(&service, &Lws::from(snapshot.lws.clone()), None)
 }
 
 /// Explains why each of `nodes` is avoided.
@@ -250,12 +250,6 @@ fn no_workload(snapshot: &Snapshot) -> Reason {
             .to_owned()
             .into()
     }
-}
-
-/// Returns whether the controller would use this unowned Service in place of its own.
-fn is_reusable(snapshot: &Snapshot, service: &Service) -> bool {
-    let selector = shared_selector(&Lws::from(snapshot.lws.clone()));
-    model::Service::from(service.clone()).is_reusable_for(&selector)
 }
 
 fn has_missing_leaders(snapshot: &Snapshot) -> bool {

@@ -612,11 +612,13 @@ fn compatible_unowned_service_is_not_a_conflict() {
         ("None", ""),
         (
             "10.0.0.1",
-            "Service llm already exists and has no controller",
+            "Service llm, which the set does not control, is not headless, so workers may be \
+             unable to resolve LWS_LEADER_ADDRESS",
         ),
     ] {
         let mut snapshot = healthy();
-        let spec = json!({"clusterIP": address, "selector": {label::NAME: "llm"}});
+        let spec = json!({"clusterIP": address, "selector": {label::NAME: "llm"},
+            "publishNotReadyAddresses": true});
         snapshot.services = vec![from_json(
             json!({"metadata": {"name": "llm"}, "spec": spec}),
         )];

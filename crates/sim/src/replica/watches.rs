@@ -26,7 +26,6 @@ pub(super) fn is_selected(kind: Kind, object: &Value) -> bool {
         | Kind::ReplicaSet
         | Kind::Pod
         | Kind::PersistentVolumeClaim
-        | Kind::Service
         | Kind::ControllerRevision
         | Kind::Workload
         | Kind::PodGroup

@@ -83,6 +83,7 @@ impl GroupChildren<'_> {
 
     /// Adds the writes, and the events and errors that report an obstacle.
     pub(super) fn emit(self, group: &GroupContext<'_>, plan: &mut Plan) {
+        plan.events.extend(service::warning(group));
         plan.events.extend(self.gang_warning);
         for preparation in self.preparations {
             plan.steps.push(match preparation {

@@ -21,7 +21,9 @@ use crate::plan::{
 };
 use crate::resources;
 use crate::resources::leader_sts::on_delete_patch;
-use crate::resources::service::{repair, shared_selector, shared_service};
+use crate::resources::service::{
+    SERVICE_UNUSABLE, explain_unusable, repair, shared_selector, shared_service,
+};
 
 /// Creates the current revision if it is missing. A failure skips the remaining writes, because
 /// workers are built from the revision that their leader refers to.
@@ -156,8 +158,8 @@ fn apply_workload(
     plan.steps.push(step);
 }
 
-/// Creates or repairs the headless Service that all groups share. An equivalent one that a user
-/// created is used unchanged.
+/// Creates or repairs the headless Service that all groups share. If another tool has created
+/// a Service of that name, it is left alone, as upstream does.
 fn ensure_service(context: &LwsContext<'_>, plan: &mut Plan) {
     let lws = context.lws;
     // An existing Service is kept after a policy change, because old groups still use it.
@@ -167,40 +169,24 @@ fn ensure_service(context: &LwsContext<'_>, plan: &mut Plan) {
     let Some(service) = &context.snapshot.service else {
         return create_service(context, plan);
     };
-    // A Service that the DisaggregatedSet controls is left alone. The DisaggregatedSet takes it
-    // over just before it deletes this child, and returns it to a new child of the same name.
-    let ds = lws.meta.controller_of_kind(Kind::DisaggregatedSet);
-    if ds.is_some_and(|ds| service.meta.is_controlled_by(&ds.uid)) {
-        return;
-    }
     match classify(&service.meta, &controller(lws)) {
         Ownership::Owned if !service.meta.is_terminating() => {
             repair_service(context, plan, service)
         }
         Ownership::Owned | Ownership::Leftover => plan.requeue(LEFTOVER_REQUEUE_DELAY),
-        Ownership::Foreign if service.is_reusable_for(&shared_selector(lws)) => {}
-        Ownership::Foreign => report_blocked(
-            plan,
-            WriteId {
-                purpose: Purpose::SharedService,
-                target: Target::of(Kind::Service, &lws.meta),
-                is_create: true,
-            },
-            events::service_not_created(lws),
-            events::service_name_conflict(lws),
-        ),
+        Ownership::Foreign => {
+            if let Some(note) = explain_unusable(service, lws, None) {
+                plan.events
+                    .extend(Event::warnings_with_parent(lws, SERVICE_UNUSABLE, &note));
+            }
+        }
     }
 }
 
 fn create_service(context: &LwsContext<'_>, plan: &mut Plan) {
     let lws = context.lws;
     let target = Target::of(Kind::Service, &lws.meta);
-    let on_already_exists = OnAlreadyExists::AcceptIfSelectorMatches {
-        controller: controller(lws),
-        selector: shared_selector(lws),
-        foreign: events::service_name_conflict(lws),
-    };
-    let intent = Intent::create(target, shared_service(lws), on_already_exists);
+    let intent = Intent::create(target, shared_service(lws), OnAlreadyExists::AcceptAny);
     write_service(context, plan, Reason::ServiceMissing, intent);
 }
 

@@ -75,12 +75,3 @@ pub(super) fn workload_name_conflict(lws: &Lws, kind: Kind) -> String {
         key.name
     )
 }
-
-/// Describes a name conflict with a Service that the LWS does not control.
-pub(super) fn service_name_conflict(lws: &Lws) -> String {
-    let key = lws.key();
-    format!(
-        "service {key} is not controlled by LeaderWorkerSet {}",
-        key.name
-    )
-}

@@ -168,7 +168,7 @@ fn adopt_or_delete_service(
 ) -> Option<Step> {
     let (lws, meta) = (&*snapshot.lws, &service.meta);
     if meta.key == *lws.key() {
-        if !meta.is_adoptable() || !service.is_reusable_for(&shared_selector(lws)) {
+        if !service.is_orphan_with(&shared_selector(lws)) {
             return None;
         }
         return Some(adopt_by_lws(Kind::Service, meta, lws));

@@ -154,44 +154,6 @@ fn existing_foreign_object_is_reported() {
 }
 
 #[test]
-fn equivalent_unowned_service_is_accepted() {
-    let selector = BTreeMap::from([("app".to_owned(), "x".to_owned())]);
-    let execute = |spec: Value, owner: Value| {
-        let mut step = create("x", false);
-        let Intent::Create {
-            on_already_exists, ..
-        } = &mut step.intent
-        else {
-            panic!("expected a create")
-        };
-        *on_already_exists = OnAlreadyExists::AcceptIfSelectorMatches {
-            controller: controller(),
-            selector: selector.clone(),
-            foreign: "it is foreign".into(),
-        };
-        let mut executor = fail_first(vec![step], ErrorKind::AlreadyExists);
-        executor.next_request();
-        executor.handle_response(Ok(json!({"metadata": {"name": "x", "resourceVersion": "7", "ownerReferences": owner}, "spec": spec})));
-        executor.finish()
-    };
-    let same = json!({"clusterIP": "None", "selector": {"app": "x"}});
-    let outcome = execute(same.clone(), json!([]));
-    assert!(outcome.is_complete() && outcome.written.is_empty() && outcome.events.is_empty());
-    let foreign_owner =
-        json!([{"apiVersion": "v", "kind": "K", "name": "n", "uid": "u", "controller": true}]);
-    for (spec, owner) in [
-        (same, foreign_owner),
-        (
-            json!({"clusterIP": "10.0.0.1", "selector": {"app": "x"}}),
-            json!([]),
-        ),
-        (json!({"clusterIP": "None", "selector": {}}), json!([])),
-    ] {
-        assert_eq!(messages(&execute(spec, owner)), ["failed: it is foreign"]);
-    }
-}
-
-#[test]
 fn existing_terminating_object_is_a_conflict() {
     let mut executor = fail_first(vec![create("x", false)], ErrorKind::AlreadyExists);
     executor.next_request();

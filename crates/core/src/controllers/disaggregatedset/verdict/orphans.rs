@@ -6,7 +6,7 @@ use lws_api::names::ds_label;
 use crate::controllers::disaggregatedset::children::DsChild;
 use crate::controllers::disaggregatedset::scalers::scaling_unit;
 use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
-use crate::model::RoleScaler;
+use crate::model::{Creator, RoleScaler};
 use crate::resources::{child_lws, role_scaler};
 
 /// The objects without an owner that this controller would have created. Anyone can set a label,
@@ -37,7 +37,9 @@ impl<'a> DsOrphans<'a> {
             .filter(|scaler| {
                 let unit = scaling_unit(scaler);
                 let expected = role_scaler::name(name, &unit.role, unit.sub_role.as_deref());
-                scaler.meta.is_adoptable() && *scaler.key().name == expected
+                scaler.meta.is_adoptable()
+                    && scaler.meta.creator != Creator::OtherTool
+                    && *scaler.key().name == expected
             })
             .collect();
         Self { children, scalers }

@@ -8,10 +8,12 @@ use serde_json::Value;
 use super::obstacle::{Obstacle, check_child_name};
 use crate::controllers::group::context::{GroupContext, Timers};
 use crate::model::{Kind, Service, Target};
-use crate::plan::events::Event;
+use crate::plan::events::{Action, Event};
 use crate::plan::ownership::{Ownership, classify};
 use crate::plan::{Intent, OnAlreadyExists, Reason, Step};
-use crate::resources::service::{repair, replica_selector, replica_service};
+use crate::resources::service::{
+    SERVICE_UNUSABLE, explain_unusable, repair, replica_selector, replica_service,
+};
 
 /// A write that the group's Service needs.
 pub(super) enum ServiceWrite<'a> {
@@ -20,8 +22,7 @@ pub(super) enum ServiceWrite<'a> {
     Repair(&'a Service, Value),
 }
 
-/// Decides what the Service needs. Fails if it is unusable, because the workers could not resolve
-/// their leader.
+/// Decides what the Service needs. Fails while the workers have to wait for it.
 pub(super) fn assess<'a>(
     group: &GroupContext<'a>,
     timers: &mut Timers,
@@ -46,11 +47,20 @@ pub(super) fn assess<'a>(
             timers.requeue(Duration::from_secs(1));
             Err(Obstacle::Pending)
         }
-        Ownership::Foreign => Err(Obstacle::NameConflict {
-            failure: Box::new(failure(group)),
-            message: conflict_message(group),
-        }),
+        Ownership::Foreign => Ok(None),
     }
+}
+
+/// Returns a warning if the Service belongs to another tool, and the workers cannot use it.
+pub(super) fn warning(group: &GroupContext<'_>) -> Option<Event> {
+    let service = group.snapshot.service.as_ref()?;
+    if group.spec.subdomain_policy() == SubdomainPolicy::Shared
+        || classify(&service.meta, &group.controller()) != Ownership::Foreign
+    {
+        return None;
+    }
+    let note = explain_unusable(service, group.lws, Some(group.leader))?;
+    Some(group.warning(SERVICE_UNUSABLE, Action::Update, note))
 }
 
 impl ServiceWrite<'_> {
@@ -68,23 +78,11 @@ impl ServiceWrite<'_> {
 fn create(group: &GroupContext<'_>) -> Step {
     let key = group.leader.key().sibling(&group.leader.subdomain);
     let body = replica_service(group.lws, group.leader);
-    let on_already_exists = OnAlreadyExists::AcceptIfControlled {
-        controller: group.controller(),
-        foreign: conflict_message(group),
-    };
-    let intent = Intent::create(Target::new(Kind::Service, key), body, on_already_exists);
-    Step::new(Reason::ServiceMissing, intent).event_on_failure(failure(group))
-}
-
-fn failure(group: &GroupContext<'_>) -> Event {
-    group.failed_create("Failed to create headless service for error")
-}
-
-fn conflict_message(group: &GroupContext<'_>) -> String {
-    let key = group.leader.key();
-    format!(
-        "service {} is not controlled by Pod {}",
-        key.sibling(&group.leader.subdomain),
-        key.name
-    )
+    let intent = Intent::create(
+        Target::new(Kind::Service, key),
+        body,
+        OnAlreadyExists::AcceptAny,
+    );
+    let failure = group.failed_create("Failed to create headless service for error");
+    Step::new(Reason::ServiceMissing, intent).event_on_failure(failure)
 }

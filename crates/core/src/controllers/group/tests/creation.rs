@@ -442,7 +442,7 @@ fn service_fields_needed_for_dns_are_repaired() {
 }
 
 #[test]
-fn leftover_or_foreign_service_blocks_the_workers() {
+fn leftover_service_blocks_the_workers_but_a_foreign_one_does_not() {
     let service = |owner: Value| {
         json!({"metadata": {"name": "x-0", "uid": "third-party", "ownerReferences": owner},
             "spec": {"clusterIP": "None", "selector": {label::NAME: "x", label::GROUP_INDEX: "0"}, "publishNotReadyAddresses": true}})
@@ -452,15 +452,8 @@ fn leftover_or_foreign_service_blocks_the_workers() {
     assert_waits(&fixture.reconcile("x-0"), 1);
     for owner in [Value::Null, owner("LeaderWorkerSet", "x-0", "other")] {
         fixture.put(Kind::Service, service(owner));
-        let result = fixture.reconcile("x-0");
-        let message = "service ns/x-0 is not controlled by Pod x-0";
-        assert_eq!(
-            result.events(),
-            [format!(
-                "FailedCreate: Failed to create headless service for error: {message}"
-            )]
-        );
-        assert_blocked(&result, message);
+        fixture.assert_writes("x-0", ["create StatefulSet x-0"]);
+        fixture.remove(Kind::StatefulSet, "x-0");
     }
     fixture.put(Kind::Service, service(owner("Pod", "x-0", "x-0#1")));
     fixture.assert_writes("x-0", ["create StatefulSet x-0"]);

@@ -10,7 +10,9 @@ use crate::controllers::leaderworkerset::start::order::{self, StartOrder};
 use crate::model::membership::is_worker;
 use crate::model::state::compute_domain;
 use crate::model::{Kind, Lws, Pod, StatefulSet, Uid, state};
-use crate::plan::ownership::{ExpectedController, Ownership, classify, is_worker_sts};
+use crate::plan::ownership::{
+    ExpectedController, Ownership, classify, is_final_service, is_worker_sts,
+};
 use crate::resources::worker_sts::worker_sts_name;
 
 /// The state that determines whether gated leaders can start. Each set holds leader UIDs.
@@ -47,7 +49,7 @@ impl GateSnapshot {
             || lws.spec.failure_policy.is_some();
         let order = StartOrder::observe(lws, cache);
         Self {
-            with_service: select(&|leader| has_own_service(leader, cache)),
+            with_service: select(&|leader| has_own_service(lws, leader, cache)),
             with_old_workers: select(&|leader| has_old_workers(lws, leader, cache)),
             with_orphaned_workers: select(&|leader| {
                 worker_sts(leader, cache)
@@ -60,11 +62,9 @@ impl GateSnapshot {
     }
 }
 
-fn has_own_service(leader: &Pod, cache: &Cache) -> bool {
+fn has_own_service(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
     let service = cache.service(&leader.key().sibling(&leader.subdomain));
-    service.is_some_and(|service| {
-        service.meta.is_controlled_by(&leader.meta.uid) && !service.meta.is_terminating()
-    })
+    service.is_some_and(|service| is_final_service(service, leader, lws.key()))
 }
 
 /// Returns whether the previous leader has failed. The cache keeps the tombstone of a leader only

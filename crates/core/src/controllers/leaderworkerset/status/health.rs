@@ -18,6 +18,7 @@ use crate::controllers::leaderworkerset::status::summary::{
 use crate::model::{GroupView, Kind, Pod, Uid, clock, state};
 use crate::plan::denial::ApiDenial;
 use crate::plan::events::{Action, Event, Reference};
+use crate::plan::ownership::is_final_service;
 use crate::plan::{FailedWrite, Purpose};
 use crate::resources::affinity::leader_topology;
 use crate::status::conditions::{
@@ -332,7 +333,7 @@ fn missing_child(snapshot: &LwsSnapshot, leader: &Pod, cache: &Cache) -> Option<
     }
     if state::has_own_service(&leader.meta) {
         let service = cache.service(&leader.key().sibling(&leader.subdomain));
-        if !service.is_some_and(|service| service.meta.is_controlled_by(uid)) {
+        if !service.is_some_and(|service| is_final_service(service, leader, lws.key())) {
             return Some(Kind::Service);
         }
     }

@@ -187,6 +187,25 @@ fn adopts_or_deletes_only_orphans_of_this_lws() {
 }
 
 #[test]
+fn service_of_another_tool_is_neither_adopted_nor_deleted() {
+    let lws = lws_with_claim("1Gi");
+    let service_of = |index| replica_service(&lws, &leader_of(index, "r"));
+    let ours = json!({"metadata": {"managedFields": [{"manager": "lws"}]}});
+    for service in [shared_service(&lws), service_of("0"), service_of("1")] {
+        for difference in [
+            json!({"metadata": {"labels": {"app.kubernetes.io/managed-by": "Helm"}}}),
+            json!({"spec": {"ports": [{"port": 80}]}}),
+            json!({"spec": {"publishNotReadyAddresses": false}}),
+        ] {
+            let similar = merged(owned_by(service.clone(), Value::Null), difference);
+            assert_eq!(step_for(Kind::Service, &similar), None, "{similar}");
+            let edited = merged(similar, ours.clone());
+            assert!(step_for(Kind::Service, &edited).is_some(), "{edited}");
+        }
+    }
+}
+
+#[test]
 fn deletes_only_orphaned_workers_that_cannot_join_a_leader() {
     let deleted = Some(Reason::OrphanObsolete);
     for (name, index, labels, expected) in [

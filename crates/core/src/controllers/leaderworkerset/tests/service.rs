@@ -5,6 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use lws_api::names::label;
 use serde_json::{Value, json};
 
 use super::fixture::{
@@ -57,26 +58,29 @@ fn changed_service_is_repaired_with_preconditions() {
 }
 
 #[test]
-fn ownerless_service_is_used_only_if_equivalent() {
+fn foreign_service_is_left_alone_with_a_warning_if_workers_cannot_use_it() {
     let ownerless = json!({"metadata": {"ownerReferences": null}});
-    let equivalent = reconcile(&with_service(ownerless.clone()));
-    assert!(equivalent.plan.plan.errors.is_empty());
-    for patch in [
-        json!({"spec": {"clusterIP": "10.0.0.1"}}),
-        json!({"spec": {"selector": {"app": "x"}}}),
+    for (spec, problem) in [
+        (json!({}), None),
+        (json!({"selector": {label::WORKER_INDEX: "0"}}), None),
+        (json!({"clusterIP": "10.0.0.1"}), Some("is not headless")),
+        (json!({"selector": {"other": "x"}}), Some("does not select")),
+        (json!({"selector": null}), Some("does not select")),
+        (
+            json!({"publishNotReadyAddresses": false}),
+            Some("lacks publish"),
+        ),
     ] {
-        let result = reconcile(&with_service(merged(ownerless.clone(), patch)));
-        let reason = "service ns/demo is not controlled by LeaderWorkerSet demo";
-        assert!(result.writes().is_empty());
-        assert_eq!(
-            result.events(),
-            [format!(
-                "Warning FailedCreate Failed to create headless service for error: {reason}"
-            )]
-        );
-        let error = &result.plan.plan.errors[0];
-        assert_eq!(error.message, reason);
-        assert_eq!(error.retry_after, Some(Duration::from_secs(30)));
+        let result = reconcile(&with_service(merged(
+            ownerless.clone(),
+            json!({"spec": spec}),
+        )));
+        assert!(result.writes().is_empty() && result.plan.plan.errors.is_empty());
+        match (result.events().as_slice(), problem) {
+            ([], None) => {}
+            ([event], Some(problem)) if event.contains(problem) => {}
+            (events, _) => panic!("{spec}: {events:?}"),
+        }
     }
 }
 
@@ -126,16 +130,4 @@ fn unique_subdomains_need_no_shared_service() {
     )));
     snapshot.service = None;
     assert!(reconcile(&snapshot).writes().is_empty());
-}
-
-#[test]
-fn service_that_the_disaggregated_set_of_a_child_controls_is_no_conflict() {
-    let owners = |uid| crate::testing::owner("DisaggregatedSet", "pd", uid);
-    for (uid, is_conflict) in [("pd-uid", false), ("other", true)] {
-        let mut snapshot = with_service(json!({"metadata": {"ownerReferences": owners(uid)}}));
-        let child = crate::testing::lws("demo").owners(owners("pd-uid")).build();
-        Arc::make_mut(&mut snapshot.lws).meta.controller_ref = child.meta.controller_ref;
-        let errors = reconcile(&snapshot).plan.plan.errors;
-        assert_eq!(!errors.is_empty(), is_conflict, "{uid}");
-    }
 }

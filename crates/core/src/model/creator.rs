@@ -1,0 +1,100 @@
+//! Tells the ownerless objects of the controllers from similar ones of other tools.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use lws_api::names::{FIELD_MANAGER, annotation};
+
+use super::cached_keys::is_cached_key;
+use super::is_tool_key;
+
+/// The prefix of the labels that Velero adds to the objects that it restores.
+const RESTORE_PREFIX: &str = "velero.io/";
+
+/// The program that created an object, as far as its metadata shows.
+///
+/// A chart can create a Service, a PodDisruptionBudget or a scaler with the name and labels that
+/// the controllers would give it. Adopting it would delete it with the set. The names of other
+/// children contain a hash, or those children inherit the labels of their set, so the creator is
+/// not checked for them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Creator {
+    /// `managedFields` names this controller or upstream's, which use the same field manager.
+    Controller,
+    /// A deployment tool tracks the object, or it has a label that the controllers never set.
+    OtherTool,
+    /// Neither, as after a restore from a backup that lacks `managedFields`.
+    #[default]
+    Unknown,
+}
+
+impl Creator {
+    pub(super) fn of(meta: &ObjectMeta) -> Self {
+        let mut managers = meta.managed_fields.iter().flatten();
+        if managers
+            .clone()
+            .any(|it| it.manager.as_deref() == Some(FIELD_MANAGER))
+        {
+            return Self::Controller;
+        }
+        let is_applied = managers.any(|it| it.operation.as_deref() == Some("Apply"));
+        let mut labels = meta.labels.iter().flatten();
+        let is_labeled =
+            labels.any(|(key, _)| !is_cached_key(key) && !key.starts_with(RESTORE_PREFIX));
+        let mut annotations = meta.annotations.iter().flatten();
+        let is_tracked =
+            annotations.any(|(key, value)| is_tool_key(key) && !is_applied_backup(key, value));
+        if is_applied || is_labeled || is_tracked {
+            Self::OtherTool
+        } else {
+            Self::Unknown
+        }
+    }
+}
+
+/// Returns whether an annotation shows that `kubectl apply` restored the output of `kubectl get`.
+/// Unlike a manifest, that has a creation time.
+fn is_applied_backup(key: &str, value: &str) -> bool {
+    key == annotation::LAST_APPLIED && value.contains(r#""creationTimestamp":""#)
+}
+
+#[cfg(test)]
+mod tests {
+    use lws_api::names::label;
+    use serde_json::json;
+
+    use super::Creator::{Controller, OtherTool, Unknown};
+    use super::*;
+
+    #[test]
+    fn restored_object_is_not_taken_for_that_of_another_tool() {
+        let by = |manager, operation| json!([{"manager": manager, "operation": operation}]);
+        let applied = |time: Option<&str>| {
+            let manifest = json!({"metadata": {"creationTimestamp": time}});
+            json!({"annotations": {annotation::LAST_APPLIED: manifest.to_string()}})
+        };
+        for (metadata, expected) in [
+            (
+                json!({"managedFields": by("lws", "Update"), "labels": {"team": "a"}}),
+                Controller,
+            ),
+            (
+                json!({"managedFields": by("kubectl-create", "Update")}),
+                Unknown,
+            ),
+            (
+                json!({"labels": {label::NAME: "a", "velero.io/backup-name": "b"}}),
+                Unknown,
+            ),
+            (applied(Some("2026-01-01T00:00:00Z")), Unknown),
+            (applied(None), OtherTool),
+            (json!({"managedFields": by("kubectl", "Apply")}), OtherTool),
+            (json!({"labels": {label::NAME: "a", "app": "b"}}), OtherTool),
+            (
+                json!({"annotations": {"argocd.argoproj.io/tracking-id": "a"}}),
+                OtherTool,
+            ),
+        ] {
+            let meta = serde_json::from_value(metadata.clone()).unwrap();
+            assert_eq!(Creator::of(&meta), expected, "{metadata}");
+        }
+    }
+}
