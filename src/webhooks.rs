@@ -7,7 +7,7 @@ use std::time::Duration;
 use kube::Client;
 use lws_core::admission::eviction;
 use lws_core::controllers::leaderworkerset::LeaderDenial;
-use lws_core::model::Capabilities;
+use lws_core::model::{Capabilities, Kind, ObjectKey, Target};
 use lws_webhook::certs::{
     CertObserver, CertSource, CertStore, CertificateError, Lifetimes, RotatorConfig,
 };
@@ -74,8 +74,7 @@ pub struct Webhooks {
     pub source: CertSource,
     /// The gang scheduling features that the configuration and the cluster enable.
     pub capabilities: watch::Receiver<Capabilities>,
-    /// The cache that the pod and eviction webhooks read. Replicas without the Lease maintain it
-    /// too.
+    /// The cache that the webhooks read. Replicas without the Lease maintain it too.
     pub runtime: Arc<SharedRuntime>,
     /// The recorder for refused evictions, which must not wait for the Lease.
     pub recorder: EventRecorder,
@@ -109,7 +108,7 @@ impl Webhooks {
         let runtime = self.runtime.clone();
         let user = identity::user_name(client).await;
         let counters = metrics.admission.clone();
-        let admission = Admission::new(&user, self.capabilities, counters, move |key| {
+        let policy_of = move |key: &ObjectKey| {
             runtime.read(|runtime| {
                 let cache = runtime.cache();
                 let Some(lws) = cache.lws(key) else {
@@ -121,7 +120,20 @@ impl Webhooks {
                     avoided_nodes: cache.nodes_to_avoid(lws, jiff::Timestamp::now()),
                 }
             })
-        });
+        };
+        let runtime = self.runtime.clone();
+        let metadata_of = move |Target { kind, key }: &Target| {
+            runtime.read(|runtime| {
+                let cache = runtime.cache();
+                match kind {
+                    Kind::StatefulSet => Some(cache.stateful_set(key)?.meta.clone()),
+                    Kind::Deployment => Some(cache.deployment(key)?.meta.clone()),
+                    Kind::LeaderWorkerSet => Some(cache.lws(key)?.meta.clone()),
+                    _ => None,
+                }
+            })
+        };
+        let admission = Admission::new(&user, self.capabilities, counters, policy_of, metadata_of);
         let (runtime, counters) = (self.runtime.clone(), metrics.clone());
         let evictions = Evictions::new(
             client.clone(),

@@ -94,8 +94,9 @@ webhooks:
   rules:
   - {apiGroups: [disaggregatedset.x-k8s.io], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [disaggregatedsets], scope: '*'}
   sideEffects: None
-# Denies changes to pod templates that would replace groups outside the rollout limits. It fails
-# closed, because no pod of a group can be created while the manager is down.
+# Denies changes to pod templates that would replace groups outside the rollout limits, and changes
+# to the replicas of a set's children. It fails closed, because no pod of a group can be created
+# while the manager is down.
 - name: vworkload.kb.io
   admissionReviewVersions: [v1]
   clientConfig:
@@ -104,31 +105,47 @@ webhooks:
       namespace: system
       path: /validate-apps-v1-workload
   failurePolicy: Fail
-  objectSelector:
-    matchExpressions:
-    - {key: leaderworkerset.sigs.k8s.io/name, operator: Exists}
   matchConditions:
-  - {name: template-changed, expression: object.spec.template != oldObject.spec.template}
+  # A Scale has no labels, so an objectSelector cannot do this. The Scale of a workload is
+  # recognized by its pod selector, and that of a DisaggregatedSet's child by its name.
+  - name: belongs-to-a-set
+    expression: >-
+      request.kind.kind != 'Scale'
+      ? [object, oldObject].exists(it, it.metadata.?labels[?'leaderworkerset.sigs.k8s.io/name'].hasValue())
+      : request.resource.group != 'apps'
+      ? request.name.matches('-[0-9]+-[0-9a-f]{8}-')
+      : oldObject.?status.?selector.orValue('').startsWith('leaderworkerset.sigs.k8s.io/group-index=') ||
+      oldObject.?status.?selector.orValue('') ==
+      'leaderworkerset.sigs.k8s.io/name=' + request.name + ',leaderworkerset.sigs.k8s.io/worker-index=0'
+  - name: template-or-replicas-changed
+    expression: >-
+      object.?spec.?replicas.orValue(0) != oldObject.?spec.?replicas.orValue(0) ||
+      (request.kind.kind != 'Scale' && object.spec.template != oldObject.spec.template)
   - {name: not-terminating, expression: '!has(object.metadata.deletionTimestamp)'}
   - name: runs-groups
     expression: >-
+      request.kind.kind == 'Scale' ||
       object.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind in ['LeaderWorkerSet', 'Pod']) ||
       (request.options.?fieldManager.orValue('') != '' &&
       oldObject.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind in ['LeaderWorkerSet', 'Pod']))
-  # A controller's new revision is exempt, unless its strategy would replace groups at once.
+  # A controller's scaling is exempt. So is its new revision, unless the strategy would replace
+  # groups at once.
   - name: not-a-paced-rollout
     expression: >-
       !request.userInfo.username.startsWith('system:serviceaccount:system:') ||
-      request.options.?fieldManager.orValue('') != 'lws' ||
+      request.kind.kind == 'Scale' ||
+      (object.spec.template != oldObject.spec.template &&
+      (request.options.?fieldManager.orValue('') != 'lws' ||
       object.metadata.?labels[?'leaderworkerset.sigs.k8s.io/template-revision-hash'] ==
       oldObject.metadata.?labels[?'leaderworkerset.sigs.k8s.io/template-revision-hash'] ||
       object.spec.?strategy.?type.orValue('') == 'Recreate' ||
       (object.spec.?updateStrategy.?type.orValue('') == 'RollingUpdate' &&
       object.spec.updateStrategy.?rollingUpdate.?partition.orValue(0) < oldObject.spec.replicas &&
       object.spec.updateStrategy.?rollingUpdate.?partition.orValue(0) <
-      int(object.metadata.?annotations[?'leaderworkerset.sigs.k8s.io/replicas'].orValue('0')))
+      int(object.metadata.?annotations[?'leaderworkerset.sigs.k8s.io/replicas'].orValue('0')))))
   rules:
-  - {apiGroups: [apps], apiVersions: [v1], operations: [UPDATE], resources: [statefulsets, deployments], scope: '*'}
+  - {apiGroups: [apps], apiVersions: [v1], operations: [UPDATE], resources: [statefulsets, deployments, statefulsets/scale, deployments/scale], scope: '*'}
+  - {apiGroups: [leaderworkerset.x-k8s.io], apiVersions: [v1], operations: [UPDATE], resources: [leaderworkersets/scale], scope: '*'}
   sideEffects: None
 # Evicts the leader in place of a worker if spec.disruptionPolicy is set. It receives all
 # evictions of its namespaces, so it fails open. Do not set a path: the manager adds a secret one.

@@ -9,9 +9,9 @@ use kube::core::admission::{
 use kube::core::{DynamicObject, Status};
 use lws_api::json_size::JsonSize;
 use lws_core::admission::template_edit::ObjectUpdate;
-use lws_core::admission::{pod, requester, set};
+use lws_core::admission::{pod, replicas, requester, set};
 use lws_core::controllers::leaderworkerset::LeaderDenial;
-use lws_core::model::{Capabilities, Kind, Node, ObjectKey, decode};
+use lws_core::model::{Capabilities, Kind, Meta, Node, ObjectKey, Target, decode};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
@@ -40,6 +40,9 @@ pub struct PodPolicy {
 /// Looks up the [`PodPolicy`] of a LeaderWorkerSet.
 pub(crate) type PolicyLookup = dyn Fn(&ObjectKey) -> PodPolicy + Send + Sync;
 
+/// Looks up the metadata of a StatefulSet, Deployment or LeaderWorkerSet.
+pub(crate) type MetadataLookup = dyn Fn(&Target) -> Option<Meta> + Send + Sync;
+
 /// An endpoint of the admission server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::EnumIter, strum::IntoStaticStr)]
 pub(crate) enum Webhook {
@@ -54,6 +57,7 @@ pub(crate) enum Webhook {
     /// Receives Deployments too.
     #[strum(serialize = "/mutate-apps-v1-statefulset")]
     MutateWorkload,
+    /// Receives the Scales of workloads and of a DisaggregatedSet's children too.
     #[strum(serialize = "/validate-apps-v1-workload")]
     ValidateWorkload,
     #[strum(serialize = "/mutate--v1-pod")]
@@ -88,6 +92,7 @@ impl Webhook {
         manager_user: &str,
         capabilities: &Capabilities,
         policy_of: &PolicyLookup,
+        metadata_of: &MetadataLookup,
         metrics: &Metrics,
     ) -> Result<Vec<u8>, Box<Status>> {
         let size = JsonSize::estimate(body);
@@ -123,16 +128,56 @@ impl Webhook {
                 "expected an AdmissionReview of admission.k8s.io/v1",
             ));
         }
-        let response = self.admit(
-            &request,
-            [&object, &old],
-            manager_user,
-            capabilities,
-            policy_of,
-            metrics,
-        )?;
+        let objects = [&object, &old];
+        let response = match self.scaling_denial(&request, objects, manager_user, metadata_of) {
+            Some(denial) => {
+                metrics.record_denial(self.kind(), "replicas");
+                status_response(request.uid.clone(), *failure(403, "Forbidden", &denial))
+            }
+            None => self.admit(
+                &request,
+                objects,
+                manager_user,
+                capabilities,
+                policy_of,
+                metrics,
+            )?,
+        };
         self.log(&request, &response);
         Ok(encode(response))
+    }
+
+    /// Returns the denial message if the request scales an object that only the manager may scale.
+    fn scaling_denial(
+        self,
+        request: &AdmissionRequest<DynamicObject>,
+        [object, old]: [&Value; 2],
+        manager_user: &str,
+        metadata_of: &MetadataLookup,
+    ) -> Option<String> {
+        let kind = match (self, request.resource.resource.as_str()) {
+            (Self::ValidateWorkload, "statefulsets") => Kind::StatefulSet,
+            (Self::ValidateWorkload, "deployments") => Kind::Deployment,
+            (Self::ValidateWorkload | Self::ValidateLws, "leaderworkersets") => {
+                Kind::LeaderWorkerSet
+            }
+            _ => return None,
+        };
+        if request.operation != Operation::Update || !replicas::is_changed(object, old) {
+            return None;
+        }
+        let user = request.user_info.username.as_deref().unwrap_or_default();
+        let metadata = if request.sub_resource.as_deref() == Some("scale") {
+            // A Scale has neither labels nor owners. The manager never writes one.
+            let key = ObjectKey::new(request.namespace.as_deref()?, &request.name);
+            metadata_of(&Target::new(kind, key))?
+        } else if requester::is_manager(user, manager_user) {
+            // The field manager is not checked, because upstream names none when it scales a role.
+            return None;
+        } else {
+            replicas::metadata(object)?
+        };
+        replicas::validate(kind, &metadata).err()
     }
 
     fn admit(

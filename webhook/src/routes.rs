@@ -12,7 +12,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use axum::{Extension, Router};
 use kube::core::Status;
-use lws_core::model::{Capabilities, ObjectKey};
+use lws_core::model::{Capabilities, Meta, ObjectKey, Target};
 use strum::IntoEnumIterator as _;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -21,8 +21,8 @@ use tracing::{error, info};
 use crate::body::BodyReader;
 use crate::handler_limits::HandlerLimits;
 use crate::handlers::{
-    PodPolicy, PolicyLookup, Webhook, bad_request, encode, internal_error, overloaded,
-    status_response,
+    MetadataLookup, PodPolicy, PolicyLookup, Webhook, bad_request, encode, internal_error,
+    overloaded, status_response,
 };
 use crate::metrics::Metrics;
 use crate::reservations::{Owner, Reservation, ReservationPool};
@@ -41,6 +41,7 @@ pub struct Admission {
     manager_user: Arc<str>,
     capabilities: watch::Receiver<Capabilities>,
     policy_of: Arc<PolicyLookup>,
+    metadata_of: Arc<MetadataLookup>,
     metrics: Metrics,
     buffers: Arc<ReservationPool>,
     handler_limits: HandlerLimits,
@@ -51,18 +52,21 @@ impl Admission {
     pub const MAX_CONNECTIONS: usize = 512;
 
     /// Creates the endpoints. Each request uses the latest value of `capabilities`.
-    /// `policy_of` looks a LeaderWorkerSet up in the cache, on a blocking thread.
+    /// `policy_of` looks a LeaderWorkerSet up in the cache, and `metadata_of` the object behind a
+    /// Scale. Both run on a blocking thread.
     /// `manager_user` is the user as which the controllers write.
     pub fn new(
         manager_user: &str,
         capabilities: watch::Receiver<Capabilities>,
         metrics: Metrics,
         policy_of: impl Fn(&ObjectKey) -> PodPolicy + Send + Sync + 'static,
+        metadata_of: impl Fn(&Target) -> Option<Meta> + Send + Sync + 'static,
     ) -> Self {
         Self {
             manager_user: manager_user.into(),
             capabilities,
             policy_of: Arc::new(policy_of),
+            metadata_of: Arc::new(metadata_of),
             metrics,
             buffers: ReservationPool::new(BUFFER_BYTES),
             handler_limits: HandlerLimits::new(),
@@ -161,9 +165,17 @@ impl Admission {
         // The thread owns the permit, because it keeps running if the client disconnects.
         let (capabilities, metrics) = (*self.capabilities.borrow(), self.metrics.clone());
         let (user, lookup) = (self.manager_user.clone(), self.policy_of.clone());
+        let metadata_of = self.metadata_of.clone();
         let handler = move || {
             (
-                webhook.handle(&body, &user, &capabilities, &*lookup, &metrics),
+                webhook.handle(
+                    &body,
+                    &user,
+                    &capabilities,
+                    &*lookup,
+                    &*metadata_of,
+                    &metrics,
+                ),
                 permit,
             )
         };

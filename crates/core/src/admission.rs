@@ -20,6 +20,7 @@ mod object;
 mod overrides;
 mod pause;
 pub mod pod;
+pub mod replicas;
 pub mod requester;
 pub mod schema;
 pub mod set;

@@ -5,6 +5,7 @@
 use anyhow::Result;
 use lws_api::names::label;
 use lws_e2e::{Kind, LwsBuilder, TestContext, on_shared_cluster};
+use lws_testenv::MANAGER_USER;
 use serde_json::json;
 
 /// Creates one group with the restart policy `None`, so that losing a worker does not recreate it.
@@ -61,7 +62,9 @@ async fn reverts_manual_scaling_of_the_leader_stateful_set() -> Result<()> {
     on_shared_cluster(async |ctx| {
         create_demo(ctx).await?;
         let before = ctx.state().group_uids("demo", 0);
-        ctx.patch(Kind::StatefulSet, "demo", json!({"spec": {"replicas": 5}}))
+        // Admission denies this to every other user.
+        let patch = r#"patch sts/demo -p={"spec":{"replicas":5}}"#;
+        ctx.kubectl_line(&format!("{patch} --as={MANAGER_USER}"))
             .await?;
         ctx.wait_for("one group is left", |state| {
             state.stateful_set("demo").at("/spec/replicas") == 1

@@ -4,7 +4,8 @@
 
 use anyhow::{Context, Result};
 use kube::api::{DynamicObject, PostParams};
-use lws_e2e::{Kind, LwsBuilder, on_own_cluster};
+use lws_e2e::{Kind, LwsBuilder, on_own_cluster, unrelated_workload};
+use lws_testenv::MANAGER_USER;
 use serde_json::{Value, json};
 
 #[tokio::test]
@@ -28,12 +29,29 @@ async fn restart_and_reencoded_revision_trigger_no_rollout() -> Result<()> {
         );
 
         ctx.env().terminate_manager()?;
-        // No pod could be recreated now, so template edits are refused, and only those.
+        // No pod could be recreated now, so edits of templates and replicas are refused, and only
+        // those.
         for name in ["demo", "demo-0"] {
-            let edit = format!("set env statefulset/{name} RELOADED=1");
-            let error = ctx.kubectl_line(&edit).await.expect_err(&edit);
-            assert!(format!("{error:#}").contains("vworkload.kb.io"), "{error}");
+            for edit in [
+                format!("set env statefulset/{name} RELOADED=1"),
+                format!("scale statefulset/{name} --replicas=0"),
+            ] {
+                let error = ctx.kubectl_line(&edit).await.expect_err(&edit);
+                assert!(format!("{error:#}").contains("vworkload.kb.io"), "{error}");
+            }
             ctx.annotate(Kind::StatefulSet, name, json!({"a": "b"}))
+                .await?;
+        }
+        ctx.create(unrelated_workload("StatefulSet", "other"))
+            .await?;
+        ctx.create(unrelated_workload("Deployment", "other"))
+            .await?;
+        for edit in [
+            "scale lws/demo statefulset/other deployment/other --replicas=7",
+            "set env statefulset/other deployment/other RELOADED=1",
+            &format!(r#"patch sts/demo -p={{"spec":{{"replicas":7}}}} --as={MANAGER_USER}"#),
+        ] {
+            ctx.kubectl_line(&format!("{edit} --dry-run=server"))
                 .await?;
         }
         let revision = ctx.state().revisions_of("demo")[0].clone();

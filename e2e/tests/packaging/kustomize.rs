@@ -369,7 +369,8 @@ fn webhooks_point_to_the_service() {
             "Validating",
             "vworkload.kb.io",
             "/validate-apps-v1-workload",
-            "apps/statefulsets,deployments",
+            "apps/statefulsets,deployments,statefulsets/scale,deployments/scale \
+             leaderworkerset.x-k8s.io/leaderworkersets/scale",
             json!(["UPDATE"]),
         ),
         (
@@ -395,14 +396,14 @@ fn webhooks_point_to_the_service() {
         let service =
             json!({"name": "lws-webhook-service", "namespace": "lws-system", "path": path});
         assert_eq!(hook["clientConfig"], json!({"service": service}), "{name}");
-        let (group, resource) = resource.split_once('/').unwrap();
-        assert_eq!(
-            hook["rules"],
-            json!([{
+        let rules = resource.split(' ').map(|rule| {
+            let (group, resources) = rule.split_once('/').unwrap();
+            json!({
                 "apiGroups": [group], "apiVersions": ["v1"], "operations": operations,
-                "resources": Vec::from_iter(resource.split(',')), "scope": "*",
-            }])
-        );
+                "resources": Vec::from_iter(resources.split(',')), "scope": "*",
+            })
+        });
+        assert_eq!(hook["rules"], Value::from_iter(rules));
         let is_optional = matches!(name, "mstatefulset.kb.io" | "mdisaggregatedset.kb.io");
         let policy = if is_optional { "Ignore" } else { "Fail" };
         assert_eq!(hook["failurePolicy"], policy);
@@ -410,7 +411,7 @@ fn webhooks_point_to_the_service() {
         assert_eq!(hook["admissionReviewVersions"], json!(["v1"]));
         assert_eq!(
             hook.get("objectSelector").is_some(),
-            group == "apps" || name == "mpod.kb.io"
+            matches!(name, "mstatefulset.kb.io" | "mpod.kb.io")
         );
     }
     let (eviction, others): (Vec<_>, Vec<_>) = default_overlay()

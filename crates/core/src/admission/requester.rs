@@ -21,9 +21,9 @@ pub(super) fn is_controller(field_manager: &str) -> bool {
     [FIELD_MANAGER, PATCH_FIELD_MANAGER].contains(&field_manager)
 }
 
-/// Accepts every ServiceAccount of the manager's namespace, because the old replicas can have
-/// another one during an upgrade.
-fn is_manager(user: &str, manager_user: &str) -> bool {
+/// Returns whether `user` is the manager. It accepts every ServiceAccount of the manager's
+/// namespace, because the old replicas can have another one during an upgrade.
+pub fn is_manager(user: &str, manager_user: &str) -> bool {
     match service_account_namespace(manager_user) {
         Some(namespace) => service_account_namespace(user) == Some(namespace),
         None => user == manager_user,
