@@ -9229,7 +9229,7 @@ spec:
                 description: Present while the dry run of the template in the spec fails (alpha extension).
                 properties:
                   firstErrorTime:
-                    description: Time since which the dry run of a LeaderWorkerSet has had only server errors.
+                    description: Time since which the dry run has been denied or has had server errors.
                     format: date-time
                     type: string
                   invalid:

@@ -346,3 +346,27 @@ async fn host_network_without_cluster_dns_gets_a_warning() -> Result<()> {
     })
     .await
 }
+
+/// Follows `docs/tasks/autoscaling.md`.
+#[tokio::test]
+async fn replicas_can_be_removed_from_an_applied_manifest_without_scaling() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let file = tempfile::NamedTempFile::new()?;
+        let kubectl = async |command: &str, name: &str, replicas: Option<i64>| {
+            let set = LwsBuilder::new(name, 1, 1).spec(json!({"replicas": replicas}));
+            std::fs::write(file.path(), set.json().to_string())?;
+            ctx.kubectl_line(&format!("{command} -f {}", file.path().display()))
+                .await
+        };
+        kubectl("apply", "client", Some(3)).await?;
+        kubectl("apply set-last-applied", "client", None).await?;
+        kubectl("apply", "client", None).await?;
+        kubectl("apply --server-side", "server", Some(2)).await?;
+        ctx.scale("server", 3).await?;
+        kubectl("apply --server-side", "server", None).await?;
+        let replicas = "get lws -o jsonpath={.items[*].spec.replicas}";
+        assert_eq!(ctx.kubectl_line(replicas).await?.trim(), "3 3");
+        Ok(())
+    })
+    .await
+}
