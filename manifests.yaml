@@ -9438,8 +9438,8 @@ spec:
                   fails (alpha extension).
                 properties:
                   firstErrorTime:
-                    description: Time since which the dry run of a LeaderWorkerSet
-                      has had only server errors.
+                    description: Time since which the dry run has been denied or has
+                      had server errors.
                     format: date-time
                     type: string
                   invalid:
@@ -18682,8 +18682,8 @@ spec:
                   fails (alpha extension).
                 properties:
                   firstErrorTime:
-                    description: Time since which the dry run of a LeaderWorkerSet
-                      has had only server errors.
+                    description: Time since which the dry run has been denied or has
+                      had server errors.
                     format: date-time
                     type: string
                   invalid:
@@ -20015,28 +20015,32 @@ webhooks:
       path: /validate-apps-v1-workload
   failurePolicy: Fail
   matchConditions:
-  - expression: object.spec.template != oldObject.spec.template
-    name: template-changed
+  - expression: 'request.kind.kind != ''Scale'' ? [object, oldObject].exists(it, it.metadata.?labels[?''leaderworkerset.sigs.k8s.io/name''].hasValue())
+      : request.resource.group != ''apps'' ? request.name.matches(''-[0-9]+-[0-9a-f]{8}-'')
+      : oldObject.?status.?selector.orValue('''').startsWith(''leaderworkerset.sigs.k8s.io/group-index='')
+      || oldObject.?status.?selector.orValue('''') == ''leaderworkerset.sigs.k8s.io/name=''
+      + request.name + '',leaderworkerset.sigs.k8s.io/worker-index=0'''
+    name: belongs-to-a-set
+  - expression: object.?spec.?replicas.orValue(0) != oldObject.?spec.?replicas.orValue(0)
+      || (request.kind.kind != 'Scale' && object.spec.template != oldObject.spec.template)
+    name: template-or-replicas-changed
   - expression: '!has(object.metadata.deletionTimestamp)'
     name: not-terminating
-  - expression: object.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind
-      in ['LeaderWorkerSet', 'Pod']) || (request.options.?fieldManager.orValue('')
+  - expression: request.kind.kind == 'Scale' || object.metadata.?ownerReferences.orValue([]).exists(owner,
+      owner.kind in ['LeaderWorkerSet', 'Pod']) || (request.options.?fieldManager.orValue('')
       != '' && oldObject.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind
       in ['LeaderWorkerSet', 'Pod']))
     name: runs-groups
   - expression: '!request.userInfo.username.startsWith(''system:serviceaccount:lws-system:'')
-      || request.options.?fieldManager.orValue('''') != ''lws'' || object.metadata.?labels[?''leaderworkerset.sigs.k8s.io/template-revision-hash'']
+      || request.kind.kind == ''Scale'' || (object.spec.template != oldObject.spec.template
+      && (request.options.?fieldManager.orValue('''') != ''lws'' || object.metadata.?labels[?''leaderworkerset.sigs.k8s.io/template-revision-hash'']
       == oldObject.metadata.?labels[?''leaderworkerset.sigs.k8s.io/template-revision-hash'']
       || object.spec.?strategy.?type.orValue('''') == ''Recreate'' || (object.spec.?updateStrategy.?type.orValue('''')
       == ''RollingUpdate'' && object.spec.updateStrategy.?rollingUpdate.?partition.orValue(0)
       < oldObject.spec.replicas && object.spec.updateStrategy.?rollingUpdate.?partition.orValue(0)
-      < int(object.metadata.?annotations[?''leaderworkerset.sigs.k8s.io/replicas''].orValue(''0'')))'
+      < int(object.metadata.?annotations[?''leaderworkerset.sigs.k8s.io/replicas''].orValue(''0'')))))'
     name: not-a-paced-rollout
   name: vworkload.kb.io
-  objectSelector:
-    matchExpressions:
-    - key: leaderworkerset.sigs.k8s.io/name
-      operator: Exists
   rules:
   - apiGroups:
     - apps
@@ -20047,6 +20051,17 @@ webhooks:
     resources:
     - statefulsets
     - deployments
+    - statefulsets/scale
+    - deployments/scale
+    scope: '*'
+  - apiGroups:
+    - leaderworkerset.x-k8s.io
+    apiVersions:
+    - v1
+    operations:
+    - UPDATE
+    resources:
+    - leaderworkersets/scale
     scope: '*'
   sideEffects: None
 - admissionReviewVersions:
