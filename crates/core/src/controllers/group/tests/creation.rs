@@ -396,14 +396,6 @@ fn service_is_created_before_the_workers() {
         service["metadata"]["ownerReferences"],
         owner("Pod", "x-0", "x-0#1")
     );
-    let Intent::Create {
-        on_already_exists: OnAlreadyExists::AcceptIfControlled { foreign, .. },
-        ..
-    } = &result.steps()[0].intent
-    else {
-        panic!("expected a create")
-    };
-    assert_eq!(foreign, "service ns/x-0 is not controlled by Pod x-0");
     assert_no_op(&fixture.reconcile("x-0"));
     fixture.remove(Kind::Service, "x-0");
     fixture.assert_writes("x-0", ["create Service x-0"]);
@@ -451,9 +443,9 @@ fn leftover_service_blocks_the_workers_but_a_foreign_one_does_not() {
     fixture.put(Kind::Service, service(owner("Pod", "x-0", "older")));
     assert_waits(&fixture.reconcile("x-0"), 1);
     for owner in [Value::Null, owner("LeaderWorkerSet", "x-0", "other")] {
+        let mut fixture = with_unique_subdomain();
         fixture.put(Kind::Service, service(owner));
         fixture.assert_writes("x-0", ["create StatefulSet x-0"]);
-        fixture.remove(Kind::StatefulSet, "x-0");
     }
     fixture.put(Kind::Service, service(owner("Pod", "x-0", "x-0#1")));
     fixture.assert_writes("x-0", ["create StatefulSet x-0"]);

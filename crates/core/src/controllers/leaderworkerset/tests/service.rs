@@ -59,7 +59,6 @@ fn changed_service_is_repaired_with_preconditions() {
 
 #[test]
 fn foreign_service_is_left_alone_with_a_warning_if_workers_cannot_use_it() {
-    let ownerless = json!({"metadata": {"ownerReferences": null}});
     for (spec, problem) in [
         (json!({}), None),
         (json!({"selector": {label::WORKER_INDEX: "0"}}), None),
@@ -71,10 +70,8 @@ fn foreign_service_is_left_alone_with_a_warning_if_workers_cannot_use_it() {
             Some("lacks publish"),
         ),
     ] {
-        let result = reconcile(&with_service(merged(
-            ownerless.clone(),
-            json!({"spec": spec}),
-        )));
+        let patch = json!({"metadata": {"ownerReferences": null}, "spec": spec});
+        let result = reconcile(&with_service(patch));
         assert!(result.writes().is_empty() && result.plan.plan.errors.is_empty());
         match (result.events().as_slice(), problem) {
             ([], None) => {}

@@ -12,8 +12,8 @@ use serde_json::{Value, json};
 use super::*;
 use crate::controllers::leaderworkerset::LwsSnapshot;
 use crate::controllers::leaderworkerset::tests::fixture::{
-    Reconciled, as_stored, key_of, reconcile, reconcile_with, revision, stored_service,
-    without_children,
+    Reconciled, as_stored, key_of, reconcile, reconcile_at, reconcile_with, revision, store_status,
+    stored_service, without_children,
 };
 use crate::controllers::pending_groups::PendingGroup;
 use crate::model::{Kind, Lws, Members, Phase, Uid};
@@ -472,8 +472,10 @@ fn rejected_spec_does_not_raise_max_unavailable() {
         "leaderWorkerTemplate": {"size": 4},
         "rolloutStrategy": {"rollingUpdateConfiguration": {"maxUnavailable": "100%"}},
     }})));
-    let conditions = reconcile_with(&snapshot, rejecting("Pod")).conditions();
-    Arc::make_mut(&mut snapshot.lws).status.conditions = conditions;
+    for second in [-30, 0] {
+        let denied = reconcile_at(&snapshot, second, rejecting("Pod"));
+        store_status(&mut snapshot, &denied);
+    }
     for _ in 0..2 {
         let written = reconcile(&snapshot).body("Deployment");
         // The previous `maxUnavailable` of 1, plus the added group.
