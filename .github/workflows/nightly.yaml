@@ -16,7 +16,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        suite: [dedicated, harness, minimal, newest-kubernetes, failover, scale, capacity, disruption, kueue, volcano, karpenter, cert-manager, monitoring, simulation, fuzz]
+        suite: [dedicated, harness, minimal, newest-kubernetes, failover, scale, capacity, disruption, kueue, volcano, karpenter, kserve, cert-manager, monitoring, simulation, fuzz]
         # Empty selects the suite's default version.
         kubernetes: [""]
         include:

@@ -31,6 +31,7 @@ mod context;
 mod foreign_webhook;
 mod gpus;
 mod karpenter;
+mod kserve;
 mod kueue;
 mod object;
 mod scrape;
@@ -51,6 +52,7 @@ pub use context::{
 pub use foreign_webhook::ForeignWebhook;
 pub use gpus::{GPU, Shape};
 pub use karpenter::{GPUS_PER_NODE, Karpenter, NODE_PURPOSE, NodePool};
+pub use kserve::KServe;
 pub use kueue::{Kueue, QUEUE, TOPOLOGY_QUEUE, is_admitted};
 pub use lws_testenv::{Request, TestEnv};
 pub use object::{Kind, Object};

@@ -28,6 +28,7 @@ mod operations {
     mod getting_started;
     mod image;
     mod install;
+    mod kserve;
     mod leader_election;
     mod manager_crash;
     mod manager_restart;

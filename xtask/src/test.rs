@@ -124,6 +124,8 @@ enum Suite {
     Volcano,
     /// Drift and consolidation by a real Karpenter. Needs a network namespace.
     Karpenter,
+    /// The examples for KServe under its real controller: drains, updates, failures and status.
+    Kserve,
     /// Installation with cert-manager, including a certificate renewal.
     CertManager,
     /// The alerts, and the dashboard on a real scrape, evaluated by promtool.
@@ -331,6 +333,11 @@ impl Suite {
                 tests.args(["--ignored", "karpenter::", "--show-output"]);
                 tests.env(VERSION_VARIABLE, version.name());
                 report.tests(&mut in_network_namespace(&tests)?)
+            }),
+            Self::Kserve => report.step("KServe", |report| {
+                Tools::ensure_one(Tool::KServe, Progress::Lines)?;
+                let filter = ["--ignored", "kserve::", "--show-output"];
+                on_dedicated_clusters(report, version, &filter)
             }),
             Self::CertManager => report.step("cert-manager", |report| {
                 Tools::ensure(&Cache::from_env()?, version, Progress::Lines)?;

@@ -34,7 +34,9 @@ fn examples() -> PathBuf {
 
 #[test]
 fn examples_are_valid() {
-    let files = files(&examples(), "yaml");
+    let mut files = files(&examples(), "yaml");
+    // KServe creates the sets of its examples.
+    files.retain(|file| !file.starts_with(examples().join("kserve")));
     assert!(files.len() >= 15, "{files:?}");
     // The gang examples assume the configuration from docs/tasks/gangs.md.
     for file in files {

@@ -61,6 +61,8 @@ pub enum Tool {
     Kueue,
     /// Karpenter with its KWOK provider.
     Karpenter,
+    /// KServe's controller for LLMInferenceServices.
+    KServe,
     /// Volcano's scheduler.
     Volcano,
     /// cert-manager's controllers and CA injector.
@@ -104,6 +106,7 @@ impl Tool {
             Self::NodeNetwork => "node-network",
             Self::Kueue => "kueue",
             Self::Karpenter => "karpenter",
+            Self::KServe => "kserve",
             Self::Volcano => "vc-scheduler",
             Self::CertManager => "cert-manager",
             Self::Mdbook => "mdbook",
@@ -159,6 +162,7 @@ impl Tool {
                 "sigs.k8s.io/karpenter",
                 "sigs.k8s.io/karpenter/kwok",
             ),
+            Self::KServe => Module::new("kserve", "github.com/kserve/kserve", "."),
             Self::Volcano => Module::new(
                 "volcano",
                 "volcano.sh/volcano",
@@ -427,6 +431,7 @@ mod tests {
             Tool::Glua,
             Tool::Kueue,
             Tool::Karpenter,
+            Tool::KServe,
             Tool::Volcano,
             Tool::CertManager,
         ];

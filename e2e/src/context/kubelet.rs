@@ -99,6 +99,15 @@ impl TestContext {
         Ok(())
     }
 
+    /// Starts or stops the simulated kubelets of nodes, given as a name or `--all`. KWOK renews a
+    /// node's Lease and updates its pods only while the node has the label `type=kwok`.
+    pub async fn set_heartbeats(&self, nodes: &str, enabled: bool) -> Result<()> {
+        let label = if enabled { "type=kwok" } else { "type=stopped" };
+        self.kubectl(&["label", "--overwrite", "node", nodes, label])
+            .await
+            .map(drop)
+    }
+
     /// Marks all existing pods of a group Running and Ready.
     pub async fn make_group_ready(&self, lws: &str, group: i64) -> Result<()> {
         let names: Vec<String> = {
@@ -128,6 +137,21 @@ impl TestContext {
             }
         }
         bail!("pod {name} has no container {container}")
+    }
+
+    /// Reports that the registry answers "manifest unknown" for the image of a container.
+    pub async fn fail_image_pull(&self, name: &str, container: &str) -> Result<()> {
+        let pod = self.wait_for_binding(name).await?;
+        let status = json!({
+            "name": container,
+            "image": pod.container(container)["image"],
+            "imageID": "",
+            "ready": false,
+            "restartCount": 0,
+            "state": {"waiting": {"reason": "ImagePullBackOff", "message": "manifest unknown"}},
+        });
+        self.patch_pod_status(&pod, json!({"containerStatuses": [status]}))
+            .await
     }
 
     /// Marks a pod as Failed because of an eviction.

@@ -31,7 +31,7 @@ impl TestContext {
     }
 
     /// Returns the [`Kind`] of an object, if that kind is watched, and a client for it.
-    pub(crate) fn api_for(&self, object: &Value) -> Result<(Option<Kind>, Api<DynamicObject>)> {
+    pub fn api_for(&self, object: &Value) -> Result<(Option<Kind>, Api<DynamicObject>)> {
         let text = |key: &str| object[key].as_str().context("missing apiVersion or kind");
         let (version, name) = (text("apiVersion")?, text("kind")?);
         let (group, version) = version.rsplit_once('/').unwrap_or(("", version));
@@ -81,6 +81,13 @@ impl TestContext {
             Err(Error::Api(status)) => Ok(status.code),
             Err(error) => Err(error.into()),
         }
+    }
+
+    /// Drains the node of a pod with kubectl.
+    pub async fn drain_node_of(&self, pod: &Object) -> Result<()> {
+        let node = pod.str_at("/spec/nodeName");
+        let arguments = ["drain", node, "--delete-emptydir-data", "--timeout=90s"];
+        self.kubectl(&arguments).await.map(drop)
     }
 
     /// Creates an object with a server-side dry run.

@@ -56,15 +56,6 @@ fn lws(name: &str, after_seconds: i64) -> LwsBuilder {
         }))
 }
 
-/// Starts or stops the simulated kubelets of nodes. KWOK renews a node's Lease and updates its pods
-/// only while the node has the label `type=kwok`.
-async fn set_heartbeats(ctx: &TestContext, nodes: &str, enabled: bool) -> Result<()> {
-    let label = if enabled { "type=kwok" } else { "type=stopped" };
-    ctx.kubectl(&["label", "--overwrite", "node", nodes, label])
-        .await
-        .map(drop)
-}
-
 /// Creates [`SETS`] and a Service for all leaders.
 async fn create_sets(ctx: &TestContext, after_seconds: i64) -> Result<()> {
     ctx.kubectl(&["cordon", SPARE]).await?;
@@ -150,7 +141,7 @@ async fn groups_on_a_lost_node_are_replaced() -> Result<()> {
         ctx.kubectl(&["uncordon", SPARE]).await?;
         let old = live_pods(ctx);
 
-        set_heartbeats(ctx, LOST, false).await?;
+        ctx.set_heartbeats(LOST, false).await?;
         ctx.wait_for("all groups except `exclusive` are replaced", |state| {
             let pods = || state.all(Kind::Pod);
             let stuck = pods().filter(|pod| pod.str_at("/spec/nodeName") == LOST);
@@ -192,7 +183,7 @@ async fn returning_node_and_loss_of_all_nodes_delete_nothing() -> Result<()> {
             .await?;
         let pods = live_pods(ctx);
 
-        set_heartbeats(ctx, LOST, false).await?;
+        ctx.set_heartbeats(LOST, false).await?;
         wait_for_endpoints(ctx, "leaders", 0).await?;
         // The headless Service keeps unready addresses, through which the pods find each other.
         wait_for_endpoints(ctx, "ordinal-worker", 2).await?;
@@ -201,7 +192,7 @@ async fn returning_node_and_loss_of_all_nodes_delete_nothing() -> Result<()> {
             .await?;
         let status = ctx.plugin(&["status", "ordinal-worker"]).await?;
         assert!(status.mentions("out-of-service"), "{status:?}");
-        set_heartbeats(ctx, LOST, true).await?;
+        ctx.set_heartbeats(LOST, true).await?;
         wait_for_endpoints(ctx, "leaders", 4).await?;
         wait_for_reason(ctx, None).await?;
 
@@ -209,10 +200,10 @@ async fn returning_node_and_loss_of_all_nodes_delete_nothing() -> Result<()> {
             let policy = json!({"spec": {"failurePolicy": {"nodeLost": {"afterSeconds": 6}}}});
             ctx.patch(Kind::Lws, name, policy).await?;
         }
-        set_heartbeats(ctx, "--all", false).await?;
+        ctx.set_heartbeats("--all", false).await?;
         wait_for_reason(ctx, Some("MostNodesLost")).await?;
         ctx.wait_for_idle(Duration::from_secs(7)).await?;
-        set_heartbeats(ctx, "--all", true).await?;
+        ctx.set_heartbeats("--all", true).await?;
         wait_for_reason(ctx, None).await?;
         wait_for_endpoints(ctx, "leaders", 4).await?;
         assert_eq!(live_pods(ctx), pods);

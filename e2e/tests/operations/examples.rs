@@ -49,6 +49,8 @@ const WITH_VOLUME_CLAIMS: [(&str, &str, usize); 2] = [
     ("llamacpp/lws.yaml", "llamacpp-llama3-8b", 5),
     ("volume-claims/lws.yaml", "with-disks", 4),
 ];
+/// LLMInferenceServices, which the suite `kserve` applies.
+const KSERVE: [&str; 2] = ["kserve/multi-node.yaml", "kserve/prefill-decode.yaml"];
 const TWO_ROLES: &[&str] = &["decode", "prefill"];
 /// DisaggregatedSets with their roles.
 const DISAGGREGATED: [(&str, &str, &[&str]); 6] = [
@@ -100,6 +102,7 @@ fn every_example_is_covered() {
         .chain(&GANGS)
         .map(|(file, _)| *file)
         .chain([ONE_RACK])
+        .chain(KSERVE)
         .chain(WITH_VOLUME_CLAIMS.map(|(file, ..)| file))
         .chain(DISAGGREGATED.map(|(file, ..)| file))
         .map(str::to_owned)

@@ -116,11 +116,7 @@ async fn trouble_in_a_rollout(ctx: &TestContext, shape: Shape) -> Result<()> {
     }
 
     let worker = set.manual_worker().await?;
-    let waiting = json!({"reason": "ImagePullBackOff", "message": "manifest unknown"});
-    let container = json!({"name": "c", "image": "nginx:1.27", "imageID": "", "ready": false,
-        "restartCount": 0, "state": {"waiting": waiting}});
-    let status = json!({"status": {"containerStatuses": [container]}});
-    ctx.patch_status(Kind::Pod, worker.name(), status).await?;
+    ctx.fail_image_pull(worker.name(), "c").await?;
     set.shows("ImagePullError").await?;
     let cause = format!("pod {} is waiting (ImagePullBackOff)", worker.name());
     set.describes(&[&cause, "manifest unknown"]).await?;

@@ -98,11 +98,6 @@ fn ensure_no_gap(ctx: &TestContext, since: usize) -> Result<()> {
     Ok(())
 }
 
-async fn drain(ctx: &TestContext, pod: &Object) -> Result<String> {
-    let node = pod.str_at("/spec/nodeName");
-    ctx.kubectl(&["drain", node, "--timeout=90s"]).await
-}
-
 #[tokio::test]
 async fn manifest_is_accepted_without_a_warning_and_tells_when_it_serves() -> Result<()> {
     on_shared_cluster(async |ctx| {
@@ -133,7 +128,7 @@ async fn drain_starts_the_replacement_first() -> Result<()> {
             ctx.wait_for_pods("llm", 2 * SIZE).await?;
             ctx.plugin(&["status", "llm"]).await
         };
-        let (_, status) = futures::try_join!(drain(ctx, &worker), is_shown)?;
+        let (_, status) = futures::try_join!(ctx.drain_node_of(&worker), is_shown)?;
         assert!(status.stdout.contains("(spare)"), "{status:?}");
         wait_for_replacement(ctx, &worker).await?;
         wait_for_state(ctx, "Available").await?;
@@ -150,7 +145,7 @@ async fn drain_without_room_goes_ahead_after_the_wait() -> Result<()> {
         let mut set = in_pool(ctx)?;
         shorten(&mut set, "disruptionPolicy", &["waitForReplacementSeconds"])?;
         let [_, worker] = start(ctx, &set, 1).await?;
-        drain(ctx, &worker).await?;
+        ctx.drain_node_of(&worker).await?;
         wait_for_state(ctx, "Unschedulable").await?;
         ctx.add_gpu_nodes("b", 1, GPUS).await?;
         wait_for_replacement(ctx, &worker).await

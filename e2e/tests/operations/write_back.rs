@@ -188,7 +188,10 @@ fn example_sets() -> Result<Vec<(Kind, Value)>> {
                 set["metadata"]["name"] = json!(format!("{name}-{}x", sets.len()));
                 sets.push((kind, set));
             }
-            assert!(sets.len() > count, "{} has no set", path.display());
+            // KServe creates the sets of its examples.
+            let has_set =
+                sets.len() > count || path.parent().is_some_and(|it| it.ends_with("kserve"));
+            assert!(has_set, "{} has no set", path.display());
         }
     }
     Ok(sets)
