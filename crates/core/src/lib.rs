@@ -8,8 +8,8 @@
 //!
 //! 1. [`model`]: the objects as they are cached
 //! 2. [`plan`]: writes and events as data, and their executor
-//! 3. [`cache`], `revision`, [`resources`], in this order: observed state, template hashes, desired
-//!    objects
+//! 3. [`cache`], `revision`, [`resources`], [`room`], in this order: observed state, template
+//!    hashes, desired objects, shortages of nodes and quota
 //! 4. [`status`]: conditions, rollout progress, revision history and template checks
 //! 5. [`scheduling`]: gang scheduling providers
 //! 6. [`admission`]: defaulting, validation and pod mutation
@@ -27,6 +27,7 @@ pub mod plan;
 pub mod preview;
 pub mod resources;
 mod revision;
+pub mod room;
 pub mod runtime;
 pub mod scheduling;
 pub mod status;

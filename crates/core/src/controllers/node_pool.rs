@@ -12,6 +12,7 @@ use lws_api::template::PodTemplate;
 
 use crate::cache::{Cache, RoleScope};
 use crate::model::{Lws, Node, NodeFilter, Pod};
+use crate::room::Shortages;
 
 /// The state of a *pool*: the nodes that the pods of a template [can use](NodeFilter), without
 /// those that are ready but cordoned.
@@ -129,11 +130,10 @@ fn is_full(lws: &Lws, cache: &Cache) -> bool {
         let lost_groups: BTreeSet<&str> = lost_pods(set, cache)
             .map(|pod| pod.meta.label(label::GROUP_INDEX))
             .collect();
-        cache.pods_of(set.key()).any(|pod| {
-            pod.is_unschedulable()
-                && pod.unschedulable_since.is_some_and(|it| it < first_loss)
-                && !lost_groups.contains(pod.meta.label(label::GROUP_INDEX))
-                && cache.is_member(set, pod)
+        Shortages::observe(set, cache).groups.iter().any(|group| {
+            let index = group.members.leader.meta.label(label::GROUP_INDEX);
+            group.unschedulable_since.is_some_and(|it| it < first_loss)
+                && !lost_groups.contains(index)
         })
     })
 }

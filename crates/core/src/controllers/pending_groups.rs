@@ -3,22 +3,26 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use jiff::Timestamp;
 use lws_api::names::label;
 
 use super::stored_revisions::{by_key, restore};
 use crate::cache::Cache;
 use crate::model::state::yields;
-use crate::model::{Lws, Members, Pod, Revision};
+use crate::model::{Lws, Members, Revision};
 use crate::resources::affinity::colocation_topology;
 use crate::resources::requests::Requests;
+use crate::room::{Lack, Shortages};
 
 /// The most extended resources of a pod that are considered.
 const MAX_RESOURCES: usize = 8;
 
-/// A group with an unschedulable pod, whose leader is not terminating.
+/// A group that [lacks nodes](Lack::Nodes).
 #[derive(Clone, Debug, PartialEq)]
 pub struct PendingGroup {
     pub members: Members,
+    /// See [`Shortage`](crate::room::Shortage).
+    pub unschedulable_since: Option<Timestamp>,
     /// See [`Members::may_yield`].
     pub may_yield: bool,
     /// The leader's revision, if it is cached.
@@ -101,29 +105,25 @@ fn amounts(lws: &Lws, revision: &Revision) -> Option<BTreeMap<String, [u64; 2]>>
     Some(amounts)
 }
 
-/// Returns the pending groups of a set.
-pub fn pending_groups(lws: &Lws, cache: &Cache) -> Vec<PendingGroup> {
-    let mut leaders = cache
-        .unschedulable_groups(lws)
-        .filter(|leader| !leader.meta.is_terminating())
-        .peekable();
-    if leaders.peek().is_none() {
+/// Returns the pending groups among the `shortages` of a set.
+pub fn pending_groups(lws: &Lws, shortages: &Shortages, cache: &Cache) -> Vec<PendingGroup> {
+    if shortages.groups.is_empty() {
         return Vec::new();
     }
     let revisions: Vec<_> = cache.revisions_of(lws.key()).cloned().collect();
-    leaders
-        .map(|leader| {
-            let revision = leader.meta.label(label::REVISION);
-            let members = cache.members(leader);
+    shortages
+        .lacking(Lack::Nodes)
+        .map(|shortage| {
+            let members = shortage.members.clone();
+            let revision = members.leader.meta.label(label::REVISION);
             PendingGroup {
+                unschedulable_since: shortage.unschedulable_since,
                 may_yield: members.may_yield(lws),
                 revision: by_key(&revisions, &lws.meta.uid, revision).cloned(),
                 domain: domain(lws, &members, cache),
                 members,
             }
         })
-        // The index also has the workers of an earlier leader with the same name.
-        .filter(|group| group.members.pods().any(Pod::is_unschedulable))
         .collect()
 }
 

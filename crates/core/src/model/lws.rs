@@ -41,8 +41,14 @@ impl Lws {
 
     /// Returns whether the status reports that a ResourceQuota rejects an object of the set.
     pub fn exceeds_quota(&self) -> bool {
+        self.over_quota_since().is_some()
+    }
+
+    /// Returns the time since which [`Self::exceeds_quota`] has been true.
+    pub(crate) fn over_quota_since(&self) -> Option<jiff::Timestamp> {
         let mut conditions = self.status.conditions.iter();
-        conditions.any(|it| it.type_ == "QuotaExceeded" && it.status == "True")
+        let quota = conditions.find(|it| it.type_ == "QuotaExceeded" && it.status == "True")?;
+        Some(quota.last_transition_time.0)
     }
 
     /// Returns whether the status reports that a spare group stands in for an evicted one.

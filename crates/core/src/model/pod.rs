@@ -222,23 +222,6 @@ impl Pod {
         self.phase == Phase::Pending && self.scheduling_failed && !self.meta.is_terminating()
     }
 
-    /// Returns whether a volume keeps the pod from a node that has room, or from all nodes.
-    ///
-    /// kube-scheduler says so only in its message. It checks the volumes of a node only if the
-    /// pod's requests fit there.
-    pub fn lacks_volume(&self) -> bool {
-        self.report().is_some_and(|it| it.mentions_volume)
-    }
-
-    /// Returns whether the location of other pods keeps the pod from a node that has room, through
-    /// pod affinity, anti-affinity, topology spread or a shared ResourceClaim.
-    ///
-    /// As with [volumes](Self::lacks_volume), kube-scheduler reports these only for nodes on which
-    /// the pod's requests fit.
-    pub fn is_constrained_by_other_pods(&self) -> bool {
-        self.report().is_some_and(|it| it.mentions_other_pods)
-    }
-
     /// Returns whether Volcano has seen the pod, but has not looked for a node, typically because
     /// its queue has not admitted the PodGroup. Volcano says so only in its message.
     pub fn is_held_by_volcano(&self) -> bool {

@@ -17,8 +17,8 @@ pub struct SchedulerReport {
     /// The scheduler has tried the nodes for this pod. The other pods of a gang that does not fit
     /// only refer to their gang, as in `parent pod group is unschedulable`.
     pub is_about_nodes: bool,
-    pub(super) mentions_volume: bool,
-    pub(super) mentions_other_pods: bool,
+    pub(crate) mentions_volume: bool,
+    pub(crate) mentions_other_pods: bool,
     pub(super) is_not_admitted: bool,
 }
 

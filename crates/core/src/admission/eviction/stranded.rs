@@ -14,6 +14,7 @@ use crate::cache::Cache;
 use crate::model::numbers::{count, unsigned};
 use crate::model::{Lws, Pod};
 use crate::resources::affinity::ties_groups;
+use crate::room::{Lack, Shortages};
 
 /// Returns whether the group of `leader` is released. It waits for no spare, which would be tied to
 /// the same domain.
@@ -88,7 +89,7 @@ fn leaving_slices<'a>(lws: &'a Lws, cache: &'a Cache) -> Vec<Vec<&'a Lws>> {
 
 /// Returns whether `set` is tied to a domain, and lacks a node for a group that is not a spare.
 fn is_stranded(set: &Lws, cache: &Cache) -> bool {
-    cache.unschedulable_groups(set).next().is_some()
+    lacks(set, Lack::Nodes, cache)
         && count(whole_groups(set, cache)) < unsigned(set.spec.replicas())
         && ties_groups(set)
 }
@@ -96,8 +97,12 @@ fn is_stranded(set: &Lws, cache: &Cache) -> bool {
 /// Returns whether a node has room for a pod of a slice, but is in another domain. Otherwise, the
 /// groups that leave would find no nodes either.
 fn has_room_elsewhere(slice: &[&Lws], cache: &Cache) -> bool {
-    let mut pods = slice.iter().flat_map(|&set| cache.pods_of(set.key()));
-    pods.any(|pod| pod.is_constrained_by_other_pods())
+    slice.iter().any(|set| lacks(set, Lack::Topology, cache))
+}
+
+fn lacks(set: &Lws, lack: Lack, cache: &Cache) -> bool {
+    let shortages = Shortages::observe(set, cache);
+    shortages.lacking(lack).next().is_some()
 }
 
 /// Returns whether a revision of a slice has a whole group of each of its roles.

@@ -11,6 +11,7 @@ use crate::controllers::pending_groups::{PendingGroup, pending_groups};
 use crate::model::state::node_failures::FailureLog;
 use crate::model::state::yields;
 use crate::model::{Lws, Placement, Pod};
+use crate::room::Shortages;
 
 /// The state of `capacityPolicy` in one namespace.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -85,7 +86,7 @@ pub fn observe(namespace: &str, cache: &Cache) -> Option<CapacitySnapshot> {
 
 impl PendingSet {
     fn observe(lws: &Arc<Lws>, cache: &Cache) -> Self {
-        let pending = pending_groups(lws, cache);
+        let pending = pending_groups(lws, &Shortages::observe(lws, cache), cache);
         let yielded = yields::read(lws).into_iter().flat_map(|it| &it.groups);
         let desired = usize::try_from(lws.spec.replicas()).unwrap_or_default();
         let existing = cache.leaders_of(lws.key()).count();

@@ -227,10 +227,7 @@ fn deadline(
     round_start: Option<Timestamp>,
 ) -> Option<Timestamp> {
     let (leader, members) = (&group.members.leader, &group.members);
-    let unschedulable = members
-        .pods()
-        .filter_map(|pod| pod.unschedulable_since)
-        .min()?;
+    let unschedulable = group.unschedulable_since?;
     let start = match round_start {
         None => {
             let bindings = members.pods().filter_map(|it| it.conditions.scheduled_at());

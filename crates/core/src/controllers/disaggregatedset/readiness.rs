@@ -15,8 +15,8 @@ pub use self::group::ChildGroup;
 use self::workload::ChildWorkload;
 use crate::cache::Cache;
 use crate::model::numbers::count;
-use crate::model::{IgnoredContainers, Lws, Phase, Placement, Pod};
-use crate::status::conditions::{QUOTA_EXCEEDED, find_true};
+use crate::model::{IgnoredContainers, Lws, Placement, Pod};
+use crate::room::Shortages;
 
 /// The observed groups of one child.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -137,19 +137,12 @@ pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
         .map(|leader| read_group(leader, child, cache))
         .collect::<Result<_, _>>()?;
     workload.mark_leaving(&mut groups, replicas);
-    let waiting = groups
-        .iter()
-        .flat_map(ChildGroup::pods)
-        .filter_map(|pod| unschedulable_since(pod));
     let is_observed = !child.meta.is_terminating()
         && child.status.observed_generation >= child.meta.generation
         && workload.has_observed_replicas(replicas);
     let mut observation = Observation {
         is_observed,
-        unschedulable_since: match (waiting.min(), exceeds_quota_since(child)) {
-            (Some(pod), Some(quota)) => Some(pod.min(quota)),
-            (pod, quota) => pod.or(quota),
-        },
+        unschedulable_since: Shortages::observe(child, cache).since(),
         terminating_until: cache
             .pods_of(child.key())
             .filter_map(|pod| pod.meta.deletion_timestamp)
@@ -201,19 +194,6 @@ fn read_group(leader: &Arc<Pod>, child: &Lws, cache: &Cache) -> Result<ChildGrou
 /// Parses the ordinal from `<lws>-<ordinal>`.
 fn ordinal(pod: &str, lws: &str) -> Option<u32> {
     pod.strip_prefix(lws)?.strip_prefix('-')?.parse().ok()
-}
-
-/// Returns the time since which a ResourceQuota has rejected pods of `child`. Such pods are never
-/// created, so the scheduler cannot report them as unschedulable.
-fn exceeds_quota_since(child: &Lws) -> Option<Timestamp> {
-    find_true(&child.status.conditions, QUOTA_EXCEEDED).map(|quota| quota.last_transition_time.0)
-}
-
-fn unschedulable_since(pod: &Pod) -> Option<Timestamp> {
-    if pod.phase != Phase::Pending || pod.meta.is_terminating() {
-        return None;
-    }
-    pod.unschedulable_since
 }
 
 #[cfg(test)]

@@ -30,6 +30,7 @@ use crate::model::{
 };
 use crate::plan::FailedWrite;
 use crate::plan::denial::{ApiDenial, lasting_reason, without_usage};
+use crate::room::Shortages;
 use crate::scheduling::GangSnapshot;
 
 /// A LeaderWorkerSet and its related objects at one point in time.
@@ -48,6 +49,8 @@ pub struct LwsSnapshot {
     pub node_loss: NodeLoss,
     /// The groups that the scheduler cannot place.
     pub pending: Vec<PendingGroup>,
+    /// The room that the groups lack.
+    pub shortages: Shortages,
     /// The pods that [are blocked](Pod::is_blocked), by name.
     pub blocked_pods: Vec<Arc<Pod>>,
     /// All pods, except those stuck terminating because a node is not ready. Empty unless a leader
@@ -124,6 +127,7 @@ impl LwsSnapshot {
 /// Takes a snapshot of the LeaderWorkerSet `key`. Returns `None` if it is not cached.
 pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<LwsSnapshot> {
     let lws = cache.lws(key)?.clone();
+    let shortages = Shortages::observe(&lws, cache);
     let stateful_sets = cache
         .stateful_sets_of(key)
         .map(|sts| (sts.key().name.clone(), cache.with_ready_workers(sts)))
@@ -146,7 +150,8 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<LwsSnapshot> {
         deployment: deployment.cloned(),
         pods,
         node_loss,
-        pending: pending_groups(&lws, cache),
+        pending: pending_groups(&lws, &shortages, cache),
+        shortages,
         blocked_pods: cache.blocked_pods(&lws),
         gates: GateSnapshot::observe(&lws, &gated, cache),
         awaited_domains: AwaitedDomain::of_leaders(&lws, &leaders, cache),

@@ -76,7 +76,8 @@ impl Members {
         }
     }
 
-    fn lacks_pods(&self) -> bool {
+    /// Returns whether a worker does not exist.
+    pub(crate) fn lacks_pods(&self) -> bool {
         self.leader.group_size() > Some(count(self.pods()))
     }
 

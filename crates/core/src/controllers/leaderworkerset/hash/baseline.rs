@@ -83,9 +83,9 @@ pub(super) fn restored_groups(
         return None;
     }
     // A failed surge group can occupy the nodes or quota that the only restored group needs.
-    let mut pending = snapshot.pending.iter();
-    let needs_room = snapshot.lws.exceeds_quota()
-        || pending.any(|group| !is_old(&group.members.leader, revision_key));
+    let mut groups = snapshot.shortages.groups.iter();
+    let needs_room = snapshot.shortages.over_quota_since.is_some()
+        || groups.any(|group| !is_old(&group.members.leader, revision_key));
     match ready.count().saturating_sub(unconfirmed) {
         // The floor stays until a restored group is available, unless that group lacks room.
         0 if !needs_room => None,

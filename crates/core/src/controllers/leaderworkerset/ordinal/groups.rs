@@ -109,19 +109,14 @@ pub(crate) fn sts_state(
 }
 
 fn surge_lacks_room(snapshot: &LwsSnapshot, limits: RolloutLimits, revision_key: &str) -> bool {
-    let exceeds_quota = snapshot.lws.exceeds_quota();
-    let lacks_room = |leader: &Pod| {
-        let mut pending = snapshot.pending.iter();
-        let mut incomplete = snapshot.shortfall.incomplete_groups.iter();
-        pending.any(|group| group.members.leader.meta.uid == leader.meta.uid)
-            || (exceeds_quota && incomplete.any(|(it, _)| it.meta.uid == leader.meta.uid))
-    };
+    let shortages = &snapshot.shortages;
+    let lacks_room = |leader: &Pod| shortages.of(leader).is_some();
     let mut surge = snapshot
         .leaders
         .iter()
         .filter(|leader| leader.meta.group_index() >= Some(limits.desired_replicas))
         .peekable();
-    (exceeds_quota || surge.peek().is_some())
+    (shortages.over_quota_since.is_some() || surge.peek().is_some())
         && surge.all(|it| it.meta.label(label::REVISION) == revision_key && lacks_room(it))
 }
 

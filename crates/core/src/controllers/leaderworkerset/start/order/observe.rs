@@ -15,6 +15,7 @@ use crate::controllers::leaderworkerset::status::summary::UPDATING;
 use crate::model::numbers::{count, unsigned};
 use crate::model::{Ds, GroupView, IntOrPercent, Lws, Members, Placement, Pod, Round, state};
 use crate::resources::requests::Requests;
+use crate::room::{Lack, Shortage};
 use crate::status::conditions::find_true;
 
 /// A leader that is bound this soon after the start of a rollout did not wait for an old pod's
@@ -35,7 +36,7 @@ impl StartOrder {
         Some(Self {
             freed: scope.freed,
             reused_indexes: scope.reused_indexes,
-            started: StartedGroups::count(lws, &groups),
+            started: StartedGroups::count(lws, &groups, cache),
             pending_gangs: groups
                 .iter()
                 .filter(|group| !group.leader.is_gated() && group.placed_at().is_none())
@@ -177,7 +178,7 @@ fn limit_from_role(child: &Lws, other: &Lws, cache: &Cache) -> Option<u32> {
     }
     let template = NewTemplate::observe(other, cache);
     let groups = template.map_or_else(Vec::new, |template| template.groups(other, cache));
-    let placed = StartedGroups::count(other, &groups).placed;
+    let placed = StartedGroups::count(other, &groups, cache).placed;
     // Nothing more is freed until the revision serves, for which each role needs one group.
     if placed == 0 {
         return Some(1);
@@ -298,22 +299,25 @@ pub(super) struct StartedGroups {
 }
 
 impl StartedGroups {
-    fn count(lws: &Lws, groups: &[Members]) -> Self {
+    fn count(lws: &Lws, groups: &[Members], cache: &Cache) -> Self {
         let mut counts = Self::default();
         let mut awaiting_leader = 0;
         for group in groups {
+            let shortage = Shortage::of(group, lws, cache);
             match group.placement(lws) {
                 Placement::Ended | Placement::Gated => {}
                 Placement::Placed | Placement::Queued => counts.placed += 1,
                 // Waiting for this group would leave room unused that the next one can take.
-                Placement::Unschedulable if is_confined(group) => {}
+                Placement::Unschedulable
+                    if shortage.as_ref().is_some_and(Shortage::is_confined) => {}
                 Placement::AwaitingLeader => awaiting_leader += 1,
                 Placement::Preempting
                 | Placement::OverQuota
                 | Placement::Unschedulable
                 | Placement::Scheduling => {
                     counts.pending += 1;
-                    counts.lacking_volumes += u32::from(group.pods().any(Pod::lacks_volume));
+                    counts.lacking_volumes +=
+                        u32::from(shortage.is_some_and(|it| it.lacks(Lack::Volumes)));
                 }
             }
         }
@@ -328,17 +332,6 @@ impl StartedGroups {
     pub fn total(self) -> u32 {
         self.placed + self.pending
     }
-}
-
-/// Returns whether an unschedulable group is *confined*: its bound pods restrict the nodes for its
-/// other pods, so a new group could use nodes that this one cannot. A group without a bound pod has
-/// the same choice of nodes as a new one.
-fn is_confined(group: &Members) -> bool {
-    // Exclusive placement ties the workers by a node selector, which the scheduler checks first.
-    if state::exclusive_topology(&group.leader.meta).is_some() {
-        return group.leader.is_bound();
-    }
-    group.pods().any(Pod::is_bound) && group.pods().any(Pod::is_constrained_by_other_pods)
 }
 
 /// Returns whether the rollout began on a cluster that was not full.

@@ -1,0 +1,132 @@
+//! The groups that lack room, and the reasons for that.
+
+use jiff::Timestamp;
+
+use crate::cache::Cache;
+use crate::model::{Lws, Members, Pod, state};
+
+/// What keeps a group from its room.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Lack {
+    /// The scheduler has found no node for a pod. The next two say more about such a pod.
+    Nodes,
+    /// A volume keeps the pod from a node that has room, or from all nodes.
+    Volumes,
+    /// The location of other pods keeps the pod from a node that has room, through pod affinity,
+    /// anti-affinity, topology spread or a shared ResourceClaim. kube-scheduler checks these, like
+    /// volumes, only on nodes where the pod's requests fit.
+    Topology,
+    /// A ResourceQuota rejects a worker.
+    Quota,
+}
+
+/// A group that *lacks room*: it asks for a node or for quota, and has been refused.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Shortage {
+    /// The existing pods of the group.
+    pub members: Members,
+    /// The time since which a pod has been unschedulable, if the scheduler has recorded one.
+    pub unschedulable_since: Option<Timestamp>,
+    lacks: Vec<Lack>,
+}
+
+impl Shortage {
+    /// Returns the shortage of a group of `lws`, or `None` if it lacks no room. A group whose
+    /// leader is terminating asks for none.
+    pub fn of(members: &Members, lws: &Lws, cache: &Cache) -> Option<Self> {
+        if members.leader.meta.is_terminating() {
+            return None;
+        }
+        let unschedulable = || members.pods().filter(|pod| pod.is_unschedulable());
+        let reports = || members.pods().filter_map(Pod::report);
+        let mut lacks = Vec::new();
+        if unschedulable().next().is_some() {
+            lacks.push(Lack::Nodes);
+        }
+        if reports().any(|report| report.mentions_volume) {
+            lacks.push(Lack::Volumes);
+        }
+        if reports().any(|report| report.mentions_other_pods) {
+            lacks.push(Lack::Topology);
+        }
+        let has_asked = || cache.worker_sts_of(&members.leader).is_some();
+        if lws.exceeds_quota() && members.lacks_pods() && has_asked() {
+            lacks.push(Lack::Quota);
+        }
+        if lacks.is_empty() {
+            return None;
+        }
+        Some(Self {
+            members: members.clone(),
+            unschedulable_since: unschedulable()
+                .filter_map(|pod| pod.unschedulable_since)
+                .min(),
+            lacks,
+        })
+    }
+
+    /// Returns whether `lack` is among the reasons.
+    pub fn lacks(&self, lack: Lack) -> bool {
+        self.lacks.contains(&lack)
+    }
+
+    /// Returns whether the group is *confined*: its bound pods restrict the nodes for its other
+    /// pods, so a new group could use nodes that this one cannot. A group without a bound pod has
+    /// the same choice of nodes as a new one.
+    pub fn is_confined(&self) -> bool {
+        let leader = &self.members.leader;
+        // Exclusive placement ties the workers by a node selector, which the scheduler checks
+        // first.
+        if state::exclusive_topology(&leader.meta).is_some() {
+            return leader.is_bound();
+        }
+        self.members.pods().any(Pod::is_bound) && self.lacks(Lack::Topology)
+    }
+}
+
+/// The room that one LeaderWorkerSet lacks.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Shortages {
+    /// The groups that lack room.
+    pub groups: Vec<Shortage>,
+    /// The time since which a ResourceQuota has rejected pods. A group whose leader is rejected
+    /// does not exist, and is not among the `groups`.
+    pub over_quota_since: Option<Timestamp>,
+}
+
+impl Shortages {
+    /// Finds the shortages of `lws`. It visits all groups only while a quota is exceeded.
+    pub fn observe(lws: &Lws, cache: &Cache) -> Self {
+        let over_quota_since = lws.over_quota_since();
+        let leaders: Vec<_> = match over_quota_since {
+            Some(_) => cache.leaders_of(lws.key()).collect(),
+            None => cache.unschedulable_groups(lws).collect(),
+        };
+        let groups = leaders
+            .into_iter()
+            .filter(|leader| cache.is_member(lws, leader))
+            .filter_map(|leader| Shortage::of(&cache.members(leader), lws, cache));
+        Self {
+            groups: groups.collect(),
+            over_quota_since,
+        }
+    }
+
+    /// Returns the shortage of the group of `leader`, if it has one.
+    pub fn of(&self, leader: &Pod) -> Option<&Shortage> {
+        let mut groups = self.groups.iter();
+        groups.find(|group| group.members.leader.meta.uid == leader.meta.uid)
+    }
+
+    /// Iterates over the groups that have `lack` among their reasons.
+    pub fn lacking(&self, lack: Lack) -> impl Iterator<Item = &Shortage> {
+        self.groups.iter().filter(move |group| group.lacks(lack))
+    }
+
+    /// Returns the time since which the set has lacked nodes or quota.
+    pub fn since(&self) -> Option<Timestamp> {
+        let groups = self.groups.iter();
+        let unschedulable = groups.filter_map(|group| group.unschedulable_since);
+        unschedulable.chain(self.over_quota_since).min()
+    }
+}
