@@ -4,9 +4,15 @@
 //! |---|---|
 //! | Does this group lack room, since when, and why? | [`Shortage`] |
 //! | Which groups of this set do? | [`Shortages`] |
+//! | Which nodes could its pods use, and who else wants them? | [`Pool`] |
 //!
 //! The policies keep their own thresholds and decisions. See `docs/design/capacity.md`.
 
+mod pool;
 mod shortage;
 
+pub use self::pool::{Pool, competing_peers};
 pub use self::shortage::{Lack, Shortage, Shortages};
+
+#[cfg(test)]
+mod tests;

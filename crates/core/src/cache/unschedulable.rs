@@ -9,7 +9,6 @@ use super::pods::group_of;
 use super::{Cache, Triggers};
 use crate::model::state::yields;
 use crate::model::{Lws, Pod};
-use crate::resources::requests::compete_for_nodes;
 
 impl Cache {
     /// Returns the leaders of the groups of a LeaderWorkerSet that have an
@@ -27,13 +26,6 @@ impl Cache {
     /// Returns whether a LeaderWorkerSet has unschedulable pods or a record of yields.
     pub fn lacks_room(&self, lws: &Lws) -> bool {
         lws.status.yields.is_some() || self.pods.unschedulable.get(lws.key()).next().is_some()
-    }
-
-    /// Returns `lws` and those of its [peers](Self::peers_of) that [compete](compete_for_nodes)
-    /// with it.
-    pub(crate) fn competing_peers_of<'a>(&'a self, lws: &'a Lws) -> impl Iterator<Item = &'a Lws> {
-        self.peers_of(lws)
-            .filter(move |peer| peer.key() == lws.key() || compete_for_nodes(&peer.spec, &lws.spec))
     }
 
     /// Triggers a LeaderWorkerSet that lacks room, or just did, if the placement of a pod changed.

@@ -11,11 +11,10 @@ use lws_api::names::label;
 use lws_api::template::PodTemplate;
 
 use crate::cache::{Cache, RoleScope};
-use crate::model::{Lws, Node, NodeFilter, Pod};
-use crate::room::Shortages;
+use crate::model::{Lws, Node, Pod};
+use crate::room::{Pool, Shortages, competing_peers};
 
-/// The state of a *pool*: the nodes that the pods of a template [can use](NodeFilter), without
-/// those that are ready but cordoned.
+/// The state of a [`Pool`], without the nodes that are ready but cordoned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PoolState {
     /// Enough nodes have been ready since this time.
@@ -126,7 +125,7 @@ fn is_full(lws: &Lws, cache: &Cache) -> bool {
     let Some(Some(first_loss)) = first_loss else {
         return false;
     };
-    cache.competing_peers_of(lws).any(|set| {
+    competing_peers(lws, cache).into_iter().any(|set| {
         let lost_groups: BTreeSet<&str> = lost_pods(set, cache)
             .map(|pod| pod.meta.label(label::GROUP_INDEX))
             .collect();
@@ -152,10 +151,11 @@ fn assess(
         return PoolState::default();
     }
     let used: Vec<&Node> = lost.values().copied().collect();
-    let filter = NodeFilter::new(template, &used);
+    let pool = Pool::new(template, &used, cache);
     let (mut ready_since, mut lost_count) = (Vec::new(), 0);
     for node in cache.all_nodes() {
-        if !lost.contains_key(&*node.meta.key.name) && !filter.accepts(node) {
+        let name = &*node.meta.key.name;
+        if !lost.contains_key(name) && !pool.contains(name) {
             continue;
         }
         match node.state.ready_since() {

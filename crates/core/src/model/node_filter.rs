@@ -54,6 +54,19 @@ impl<'a> NodeFilter<'a> {
         }
     }
 
+    /// Tolerates the taints that are named after these extended resources, as the admission plugin
+    /// ExtendedResourceToleration makes a pod that requests them do.
+    pub(crate) fn requesting(mut self, resources: &BTreeSet<String>) -> Self {
+        self.tolerations
+            .extend(resources.iter().map(|name| Toleration {
+                key: Some(name.clone()),
+                operator: Some("Exists".to_owned()),
+                effect: Some("NoSchedule".to_owned()),
+                ..Toleration::default()
+            }));
+        self
+    }
+
     /// Returns whether a pod could run on `node`, if that were ready and had room.
     pub(crate) fn accepts(&self, node: &Node) -> bool {
         let has_label =

@@ -10,18 +10,6 @@ use serde_json::Value;
 use super::group_size;
 use crate::model::Quantity;
 
-/// Returns whether the workers of two sets have the same node selector and extended resources.
-/// Pending GPU engines, for example, say nothing about the room for a router.
-pub(crate) fn compete_for_nodes(one: &LeaderWorkerSetSpec, other: &LeaderWorkerSetSpec) -> bool {
-    let demand = |spec: &LeaderWorkerSetSpec| {
-        let template = &spec.leader_worker_template.worker_template;
-        let requests = Requests::for_pod(template);
-        let resources: Vec<String> = requests.extended().map(|(name, _)| name.into()).collect();
-        (template.spec_field("nodeSelector"), resources)
-    };
-    demand(one) == demand(other)
-}
-
 /// Quantities by resource name. It serializes as a Kubernetes `ResourceList`.
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct Requests(BTreeMap<String, Quantity>);

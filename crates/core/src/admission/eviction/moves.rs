@@ -21,6 +21,7 @@ use crate::cache::{Cache, RoleScope};
 use crate::model::availability::until_next;
 use crate::model::numbers::{count, unsigned};
 use crate::model::{IgnoredContainers, Lws, Members, Meta, Placement, Pod, clock, state};
+use crate::room::competing_peers;
 use crate::status::conditions::{STALLED, UPDATE_IN_PROGRESS, find_true};
 
 /// A mark outlasts the wait by at least this time, so that a retry finds the wait over. Clients
@@ -143,8 +144,8 @@ impl Moves {
             is_rolling,
             depends_on_spare: is_marked && max_unavailable(lws, cache) == 0,
             lacks_nodes: is_marked
-                && cache
-                    .competing_peers_of(lws)
+                && competing_peers(lws, cache)
+                    .into_iter()
                     .any(|set| lacks_nodes(set, cache)),
             desired,
             spares,

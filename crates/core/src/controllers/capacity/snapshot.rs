@@ -11,7 +11,7 @@ use crate::controllers::pending_groups::{PendingGroup, pending_groups};
 use crate::model::state::node_failures::FailureLog;
 use crate::model::state::yields;
 use crate::model::{Lws, Placement, Pod};
-use crate::room::Shortages;
+use crate::room::{Pool, Shortages};
 
 /// The state of `capacityPolicy` in one namespace.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -35,6 +35,7 @@ pub struct CapacitySnapshot {
 pub struct PendingSet {
     pub lws: Arc<Lws>,
     pub pending: Vec<PendingGroup>,
+    pub pool: Pool,
     /// Whether the set is a child of a DisaggregatedSet, and none of its groups is bound
     /// completely.
     pub is_starved_role: bool,
@@ -99,6 +100,7 @@ impl PendingSet {
                 && lws.meta.ds_key().is_some()
                 && placed == 0,
             is_placed: placed >= desired.max(existing) && !cache.lacks_leaders(lws),
+            pool: Pool::of(lws, cache),
             lws: lws.clone(),
             pending,
         }

@@ -285,7 +285,7 @@ fn choose_for_topology<'a>(competitors: &[Competitor<'a>]) -> Option<Choice<'a>>
 }
 
 /// Chooses a group that yields to a competitor. It uses the first resource of which the partial
-/// groups together occupy enough to complete one of them.
+/// groups of one pool together occupy enough to complete one of them.
 fn choose_for_competitor<'a>(competitors: &[Competitor<'a>]) -> Option<Choice<'a>> {
     let mut by_resource: BTreeMap<&Resource<'a>, Vec<GroupShare<'_, 'a>>> = BTreeMap::new();
     for competitor in competitors {
@@ -296,10 +296,20 @@ fn choose_for_competitor<'a>(competitors: &[Competitor<'a>]) -> Option<Choice<'a
             });
         }
     }
-    by_resource.values().find_map(|shares| choose(shares))
+    by_resource.values().find_map(|shares| {
+        let mut pools = Vec::from_iter(shares.iter().map(|it| &it.competitor.set.pool));
+        pools.dedup();
+        pools.into_iter().find_map(|pool| {
+            let in_pool = shares
+                .iter()
+                .filter(|it| it.competitor.set.pool.competes_with(pool));
+            choose(&Vec::from_iter(in_pool.copied()))
+        })
+    })
 }
 
 /// The amount of one resource that one competitor occupies and lacks.
+#[derive(Clone, Copy)]
 struct GroupShare<'c, 'a> {
     competitor: &'c Competitor<'a>,
     share: Share,

@@ -16,7 +16,7 @@ use self::workload::ChildWorkload;
 use crate::cache::Cache;
 use crate::model::numbers::count;
 use crate::model::{IgnoredContainers, Lws, Placement, Pod};
-use crate::room::Shortages;
+use crate::room::{Pool, Shortages};
 
 /// The observed groups of one child.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -33,6 +33,8 @@ pub struct Observation {
     pub is_stale: bool,
     /// The earliest time at which a pod became unschedulable or was rejected by a quota.
     pub unschedulable_since: Option<Timestamp>,
+    /// The pool of the child, while it or another child of its set lacks room.
+    pub pool: Pool,
     /// The latest end of a grace period among the terminating pods.
     pub terminating_until: Option<Timestamp>,
 }
@@ -137,12 +139,18 @@ pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
         .map(|leader| read_group(leader, child, cache))
         .collect::<Result<_, _>>()?;
     workload.mark_leaving(&mut groups, replicas);
+    let lacks_room = |set: &Lws| cache.lacks_room(set) || set.exceeds_quota();
     let is_observed = !child.meta.is_terminating()
         && child.status.observed_generation >= child.meta.generation
         && workload.has_observed_replicas(replicas);
     let mut observation = Observation {
         is_observed,
         unschedulable_since: Shortages::observe(child, cache).since(),
+        pool: if cache.peers_of(child).any(lacks_room) {
+            Pool::of(child, cache)
+        } else {
+            Pool::default()
+        },
         terminating_until: cache
             .pods_of(child.key())
             .filter_map(|pod| pod.meta.deletion_timestamp)

@@ -23,7 +23,7 @@ use crate::controllers::disaggregatedset::targets::RoleTarget;
 use crate::controllers::disaggregatedset::timing::{is_overdue, is_slice_soaking, is_soaking};
 use crate::model::Placement;
 use crate::plan::batch::CreateBatch;
-use crate::resources::requests::{Requests, compete_for_nodes};
+use crate::resources::requests::Requests;
 
 /// The time for which a pod must be unschedulable before a rollout may exceed `maxUnavailable`.
 const UNSCHEDULABLE_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
@@ -224,11 +224,15 @@ fn may_wait_for_starved_role(snapshot: &DsSnapshot, child: &DsChild) -> bool {
         role.unschedulable_since.is_some()
             && !role.groups.iter().any(|group| has_nodes(group.placement))
     };
-    snapshot.children.in_slice(child.slice).any(|other| {
-        other.revision() == child.revision()
-            && snapshot.observation(other).is_some_and(is_starved)
-            && !compete_for_nodes(&child.lws.spec, &other.lws.spec)
-    })
+    let Some(own) = snapshot.observation(child) else {
+        return false;
+    };
+    snapshot
+        .children
+        .in_slice(child.slice)
+        .filter(|other| other.revision() == child.revision() && other.name() != child.name())
+        .filter_map(|other| snapshot.observation(other))
+        .any(|other| is_starved(other) && !own.pool.competes_with(&other.pool))
 }
 
 /// Reads the sub-role state of `child`. Returns `None` if it neither has nor needs any.

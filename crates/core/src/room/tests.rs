@@ -1,0 +1,97 @@
+use serde_json::{Value, json};
+
+use super::*;
+use crate::cache::Cache;
+use crate::model::{Lws, Pod};
+use crate::testing::*;
+
+const GPU: &str = "nvidia.com/gpu";
+
+fn unschedulable(pod: Builder<Pod>, message: &str) -> Builder<Pod> {
+    pod.phase("Pending").condition(json!({
+        "type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": message,
+        "lastTransitionTime": NOW.to_string(),
+    }))
+}
+
+/// Returns a cache with one group of revision `v1`, whose leader is ready on the node `a`.
+fn with_worker(lws: &Lws, worker: Builder<Pod>) -> Cache {
+    let mut cache = Cache::default();
+    cache.put(lws.clone());
+    cache.put(leader_sts("demo"));
+    let leader = leader("demo", 0).size(2).revision("v1").on_node("a");
+    cache.put(
+        leader
+            .ready()
+            .controlled_by("StatefulSet", "demo", "demo-sts"),
+    );
+    cache.put(worker_sts("demo", 0).revision("v1"));
+    cache.put(worker.size(2).revision("v1"));
+    cache
+}
+
+#[test]
+fn shortage_says_what_a_group_lacks() {
+    let lws = demo().size(2).build();
+    for (message, expected) in [
+        ("1 Insufficient nvidia.com/gpu", &[Lack::Nodes][..]),
+        (
+            "1 node(s) had volume node affinity conflict",
+            &[Lack::Nodes, Lack::Volumes],
+        ),
+        (
+            "1 node(s) didn't match pod affinity rules",
+            &[Lack::Nodes, Lack::Topology],
+        ),
+    ] {
+        let message = format!("0/1 nodes are available: {message}.");
+        let cache = with_worker(&lws, unschedulable(worker("demo", 0, 1), &message));
+        let shortages = Shortages::observe(&lws, &cache);
+        assert_eq!(shortages.since(), Some(NOW));
+        let mut lacks = vec![Lack::Nodes, Lack::Volumes, Lack::Topology, Lack::Quota];
+        lacks.retain(|lack| shortages.groups[0].lacks(*lack));
+        assert_eq!(lacks, expected, "{message}");
+    }
+    let cache = with_worker(&lws, worker("demo", 0, 1).on_node("b"));
+    assert_eq!(Shortages::observe(&lws, &cache), Shortages::default());
+}
+
+#[test]
+fn pools_compete_if_they_share_a_node_and_a_resource() {
+    let mut cache = Cache::default();
+    for name in ["a", "b"] {
+        let taint = json!({"key": GPU, "effect": "NoSchedule"});
+        cache.put(
+            node(name)
+                .label("pool", name)
+                .spec(json!({"taints": [taint]})),
+        );
+    }
+    let pool = |spec: Value| {
+        let engine = json!({"containers": [{"name": "c", "resources": {"limits": {GPU: 8}}}]});
+        let template = json!({"workerTemplate": {"spec": merged(engine, spec)}});
+        let lws = demo().spec(json!({"leaderWorkerTemplate": template}));
+        Pool::of(&lws.build(), &cache)
+    };
+    let selector = |name: &str| json!({"nodeSelector": {"pool": name}});
+    let affinity = |names: &[&str]| {
+        let term =
+            json!({"matchExpressions": [{"key": "pool", "operator": "In", "values": names}]});
+        let required = json!({"nodeSelectorTerms": [term]});
+        json!({"affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": required}}})
+    };
+    let router = json!({"containers": [{"name": "c"}], "tolerations": [{"operator": "Exists"}]});
+    for (one, other, expected) in [
+        (json!({}), selector("a"), true),
+        (selector("a"), selector("b"), false),
+        (affinity(&["a"]), affinity(&["b"]), false),
+        (affinity(&["a", "b"]), selector("b"), true),
+        (json!({}), router, false),
+        // An autoscaler has not added a node to these pools yet.
+        (selector("c"), selector("c"), true),
+        (selector("c"), selector("d"), false),
+    ] {
+        let competes = pool(one.clone()).competes_with(&pool(other.clone()));
+        assert_eq!(competes, expected, "{one} {other}");
+    }
+}
