@@ -20,6 +20,10 @@ fn pod_specs(change: &str) -> [Value; 2] {
         "from latest" => [image("x"), image("x:1")],
         "account" => [json!({}), json!({"serviceAccountName": "default"})],
         "deprecated account" => [json!({}), json!({"serviceAccount": "default"})],
+        "volume without a source" => [
+            json!({"volumes": [{"name": "v", "hostPath": {"path": "/models"}}]}),
+            json!({"volumes": [{"name": "v"}]}),
+        ],
         _ => {
             let probe =
                 |probe: Value| json!([{"name": "c", "image": "x:1", "livenessProbe": probe}]);
@@ -132,6 +136,7 @@ async fn rollback_restarts_no_group_of_the_restored_revision() -> Result<()> {
         "from latest",
         "account",
         "deprecated account",
+        "volume without a source",
         "nested defaults",
     ] {
         cases.extend([(Shape::Ordinal, change), (Shape::Hash, change)]);

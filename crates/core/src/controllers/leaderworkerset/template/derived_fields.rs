@@ -58,6 +58,21 @@ fn default_pull_policy(image: &str) -> &'static str {
     if is_latest { "Always" } else { "IfNotPresent" }
 }
 
+/// Gives each volume of `template` that has no source the default, an `emptyDir`.
+///
+/// If the controller did not own that, it would stay next to the source of a later template, and
+/// the API server would reject the volume for having two.
+pub(super) fn default_volume_sources(template: &mut Value) {
+    let volumes = template.pointer_mut("/spec/volumes");
+    for volume in volumes.and_then(Value::as_array_mut).into_iter().flatten() {
+        if let Some(fields) = volume.as_object_mut()
+            && fields.iter().all(|(key, it)| key == "name" || it.is_null())
+        {
+            fields.insert("emptyDir".to_owned(), Value::Object(Default::default()));
+        }
+    }
+}
+
 /// Gives the ServiceAccount of `template`, if it has one, under both of its names.
 ///
 /// The API server fills in either from the other. The controller has to own both, or the one that

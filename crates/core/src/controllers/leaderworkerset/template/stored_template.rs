@@ -13,7 +13,9 @@ use lws_api::names::label;
 use lws_api::packed::Packed;
 use serde_json::{Value, json};
 
-use super::derived_fields::{default_pull_policies, mirror_service_account};
+use super::derived_fields::{
+    default_pull_policies, default_volume_sources, mirror_service_account,
+};
 use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::controllers::leaderworkerset::leader_workload::mutated_write;
 use crate::controllers::leaderworkerset::leader_workload::{
@@ -117,6 +119,7 @@ impl TemplateWrite {
             return;
         };
         mirror_service_account(template);
+        default_volume_sources(template);
         let Some(stored) = &workload.template.map(Packed::unpack) else {
             return;
         };

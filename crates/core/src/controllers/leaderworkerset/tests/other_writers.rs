@@ -187,6 +187,20 @@ fn service_account_is_written_under_both_of_its_names() {
 }
 
 #[test]
+fn volume_without_a_source_is_written_with_its_default() {
+    let spec = |volume: &Value| json!({"containers": [{"name": "c"}], "volumes": [volume]});
+    let host_path = json!({"name": "v", "hostPath": {"path": "/models"}});
+    let (bare, empty_dir) = (json!({"name": "v"}), json!({"name": "v", "emptyDir": {}}));
+    for (old, new, expected) in [
+        (&host_path, &bare, &empty_dir),
+        (&bare, &host_path, &host_path),
+    ] {
+        let written = written_pod_spec(&changing(spec(old), spec(new)));
+        assert_eq!(&written["volumes"][0], expected);
+    }
+}
+
+#[test]
 fn template_of_another_revision_is_not_relabeled_but_replaced() {
     let result = reconcile(&with_template(|template| {
         template["metadata"]["labels"][label::REVISION] = json!("old");
