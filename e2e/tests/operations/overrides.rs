@@ -96,6 +96,13 @@ fn group_spec(set: &Object) -> &Value {
     role.unwrap_or(set.at("/spec"))
 }
 
+/// Returns the [`group_spec`] without the pod template, whose `annotations` can be empty or absent.
+fn settings(set: &Object) -> Value {
+    let mut spec = group_spec(set).clone();
+    spec["leaderWorkerTemplate"]["workerTemplate"].take();
+    spec
+}
+
 #[tokio::test]
 async fn adding_changing_and_removing_them_restarts_no_pod() -> Result<()> {
     let cases = KINDS.map(|kind| Client::ALL.map(|client| (kind, client)));
@@ -144,7 +151,7 @@ async fn changes_keep_the_pods(ctx: &TestContext, (kind, client): (Kind, Client)
     for _ in 0..2 {
         let removed = write("").await?;
         ensure!(removed.annotation(OVERRIDES).is_none());
-        ensure!(removed.at("/spec") == plain.at("/spec"), "{removed:?}");
+        ensure!(settings(&removed) == settings(&plain), "{removed:?}");
     }
     ctx.wait_for_steady_state().await?;
     ensure!(pods() == before);
@@ -170,7 +177,7 @@ async fn applied_field_takes_over_from_its_override() -> Result<()> {
                 _ => &mut own["spec"]["roles"][0]["spec"],
             };
             spec["failurePolicy"] = json!({"startupDeadlineSeconds": 900});
-            ensure!(client.write(ctx, kind, own).await?.at("/spec") == overridden.at("/spec"));
+            ensure!(settings(&client.write(ctx, kind, own).await?) == settings(&overridden));
             Ok(())
         };
         ctx.for_every_case(4, cases.into_iter().flatten(), scenario)

@@ -17,7 +17,7 @@ async fn status_explains_why_groups_are_not_ready() -> Result<()> {
             "spec": {"ports": [{"port": 80}]},
         });
         ctx.create(blocked).await?;
-        ctx.create(LwsBuilder::new("blocked", 1, 1)).await?;
+        ctx.create(LwsBuilder::new("blocked", 1, 2)).await?;
         ctx.wait_for("the pods are unschedulable", |state| {
             state.pods_of("nowhere").count() == 2
                 && state.pods_of("nowhere").all(|pod| {
@@ -34,7 +34,7 @@ async fn status_explains_why_groups_are_not_ready() -> Result<()> {
         assert!(
             output
                 .stdout
-                .contains("! Service blocked already exists and has no controller"),
+                .contains("! Service blocked, which the set does not control, is not headless"),
             "{output:?}"
         );
         let output = ctx.plugin(&["status", "nothing"]).await?;
