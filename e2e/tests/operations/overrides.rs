@@ -209,6 +209,21 @@ async fn bad_input_is_denied_with_its_key_and_pausing_changes_no_template() -> R
 }
 
 #[tokio::test]
+async fn doctor_reports_them_before_a_switch_back() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        let annotations = json!({OVERRIDES: "groupIdentity: Hash"});
+        ctx.create(manifest(Kind::Lws, annotations)).await?;
+        let output = ctx.plugin(&["doctor", "--switch-back"]).await?;
+        for problem in ["it has the annotation", "its Hash identity"] {
+            let line = format!("{}/{NAME}: {problem}", ctx.namespace());
+            ensure!(output.stdout.contains(&line), "{output:?}");
+        }
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
 #[ignore = "suite newest-kubernetes: needs MutatingAdmissionPolicy"]
 async fn policy_of_the_guide_gives_a_namespace_defaults() -> Result<()> {
     on_shared_cluster(async |ctx| {

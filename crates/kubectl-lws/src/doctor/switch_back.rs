@@ -76,7 +76,7 @@ pub async fn checks(cluster: &Cluster) -> Vec<Check> {
         match list(cluster, &resource, &params).await {
             Ok(objects) => {
                 for decoded in objects {
-                    let obstacles = find(&decoded.object.data);
+                    let obstacles = find(&json!(decoded.object));
                     checks.extend(report(&resource.kind, &decoded.object, obstacles));
                 }
             }
