@@ -42,7 +42,12 @@ pub(super) fn remove(set: &mut Value, old: Option<&Value>) -> Vec<String> {
         .into_iter()
         .filter(|key| set.get_annotation(key).is_some())
         .collect();
-    let mut misplaced = remove_from_templates(set, old);
+    let mut keys = NOT_FOR_TEMPLATES.to_vec();
+    // This key is not ours, so it is removed only from the templates of a set that has it too.
+    if [&*set, old].map(|it| it.get_annotation(annotation::CHANGE_CAUSE)) != [None; 2] {
+        keys.push(annotation::CHANGE_CAUSE);
+    }
+    let mut misplaced = remove_from_templates(set, old, &keys);
     let roles = set.pointer_mut("/spec/roles").and_then(Value::as_array_mut);
     for role in roles.into_iter().flatten() {
         let stored = stored_role(old, role);
@@ -51,7 +56,7 @@ pub(super) fn remove(set: &mut Value, old: Option<&Value>) -> Vec<String> {
                 keep_stored(role, stored, key);
             }
         }
-        misplaced.extend(remove_from_templates(role, stored));
+        misplaced.extend(remove_from_templates(role, stored, &keys));
     }
     NOT_FOR_TEMPLATES
         .into_iter()
@@ -61,9 +66,9 @@ pub(super) fn remove(set: &mut Value, old: Option<&Value>) -> Vec<String> {
 }
 
 /// Handles the templates of a LeaderWorkerSet or role. Returns the removed keys that `owner` lacks.
-fn remove_from_templates(owner: &mut Value, stored: &Value) -> Vec<&'static str> {
+fn remove_from_templates<'a>(owner: &mut Value, stored: &Value, keys: &[&'a str]) -> Vec<&'a str> {
     let mut misplaced = Vec::new();
-    for key in NOT_FOR_TEMPLATES {
+    for &key in keys {
         let is_copy = owner.get_annotation(key).is_some();
         for pointer in TEMPLATES {
             let Some(template) = owner.pointer_mut(pointer) else {
@@ -109,7 +114,10 @@ mod tests {
 
     #[test]
     fn annotation_of_the_set_never_changes_a_pod_template() {
-        for key in NOT_FOR_TEMPLATES {
+        for key in NOT_FOR_TEMPLATES
+            .into_iter()
+            .chain([annotation::CHANGE_CAUSE])
+        {
             let states = [Value::Null, json!({key: "a"}), json!({key: "b"})];
             for (stored, sent) in states
                 .iter()

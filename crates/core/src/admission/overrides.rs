@@ -44,7 +44,16 @@ pub(super) fn apply(
     if is_changed {
         warnings.extend(removal::reset(set, &previous, &new, field_manager));
     }
+    // Only an edit of the stored set has its UID. A manifest is expected to lack the overrides.
+    let is_edit = !is_changed && !raw(set, "/metadata/uid").is_null();
+    let has_overrides = set.get_annotation(OVERRIDES).is_some();
+    let sent = (is_edit && has_overrides).then(|| raw(set, "/spec").clone());
     merge(set, &new);
+    if sent.is_some_and(|sent| sent != *raw(set, "/spec")) {
+        warnings.push(format!(
+            "annotation {OVERRIDES} wins over a field of this update; change the field there"
+        ));
+    }
     warnings.extend(identity::apply(
         set,
         stored,

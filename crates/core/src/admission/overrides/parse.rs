@@ -160,7 +160,17 @@ fn parse_yaml(text: &str) -> Result<Map<String, Value>, String> {
         Ok(Value::Object(fields)) => Ok(fields),
         Ok(Value::Null) => Ok(Map::new()),
         Ok(_) => Err("must be a YAML mapping of spec fields, such as `capacityPolicy: {}`".into()),
-        Err(error) => Err(format!("must be YAML without aliases: {error}")),
+        Err(error) => {
+            // The parser appends advice for its callers to some messages.
+            let mut reason = error.to_string();
+            for advice in [", set DuplicateKeyPolicy", "use from_str_multiple"] {
+                reason.truncate(reason.find(advice).unwrap_or(reason.len()));
+            }
+            let reason = reason.trim_end_matches([' ', ';', ',']);
+            Err(format!(
+                "must be one valid YAML document, which has no aliases: {reason}"
+            ))
+        }
     }
 }
 

@@ -94,6 +94,21 @@ fn overrides_win_over_fields_and_keep_the_others() {
 }
 
 #[test]
+fn edit_of_an_overridden_field_gets_a_warning() {
+    for kind in KINDS {
+        let stored = create(kind, Some("failurePolicy: {}"), "");
+        for (field, is_undone) in [("failurePolicy", true), ("capacityPolicy", false)] {
+            let mut edited = stored.clone();
+            let patch = json!({"failurePolicy": {}, "capacityPolicy": {}});
+            json_patch::merge(group_spec(&mut edited), &patch);
+            json_patch::merge(group_spec(&mut edited), &json!({field: null}));
+            let warnings = admit(kind, &edited, Some(&stored)).unwrap().warnings;
+            assert_eq!(warnings.iter().any(|it| it.contains("wins")), is_undone);
+        }
+    }
+}
+
+#[test]
 fn disaggregated_set_gets_its_own_fields_and_its_roles_the_others() {
     let own = "{minReadySeconds: 5, maxConcurrentSliceUpdates: 1, \
                scalingPolicy: {scaleUpDuringRollout: Immediate}";
