@@ -81,9 +81,9 @@ impl Cause {
                 format!("Container {container} of pod {name} {problem}{colon}{message}")
             }
             Self::WorkersNotReady => format!(
-                "The leader {name} passes its own probe, and is waiting for the workers to be \
-                 ready. An ordinary Service omits it until then, so workers that wait for the \
-                 leader must use {}",
+                "The leader {name} passes its own probe, but a worker is not ready. Workers that \
+                 wait for the leader must use {}, because an ordinary Service omits it until they \
+                 are ready",
                 env::LEADER_ADDRESS
             ),
         }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1 as api;
+use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::label;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -60,6 +61,9 @@ pub(crate) const SERVICE_UNUSABLE: &str = "ServiceUnusable";
 pub fn explain_unusable(service: &Service, lws: &Lws, leader: Option<&Pod>) -> Option<String> {
     let mut labels = lws.spec.leader_worker_template.leader_template().labels();
     labels.extend(lws_labels(lws, &[(label::WORKER_INDEX, "0")]));
+    if lws.spec.replicas() <= 1 && lws.spec.group_identity() == GroupIdentity::Ordinal {
+        labels.insert(label::GROUP_INDEX.to_owned(), "0".to_owned());
+    }
     if let Some(leader) = leader {
         labels.extend(string_map(leader.meta.labels.iter()));
         labels.insert(POD_NAME_LABEL.to_owned(), leader.key().name.to_string());

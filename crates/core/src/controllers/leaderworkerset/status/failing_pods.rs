@@ -48,8 +48,8 @@ pub(super) fn report(
     ))
 }
 
-/// Describes a *crash loop*: containers of the current revision have crashed several times since
-/// the set was last available, and since a group that is ready now became so.
+/// Describes a *crash loop*: groups of the current revision have failed by themselves several times
+/// since the set was last available, and since a group that is ready now became so.
 ///
 /// A group is recreated after its first crash, so its pods never show `CrashLoopBackOff`.
 fn crash_loop(
@@ -79,13 +79,22 @@ fn crash_loop(
         .filter_map(|leader| leader.ready_transition.max(leader.meta.creation_timestamp))
         .max();
     let mut crashes = failures.iter().filter(|failure| {
-        failure.container.is_some()
+        !is_disruption(failure)
             && failure.revision == revision_key
             && failure.time.as_ref().map(|time| time.0) > unavailable_since.max(recovered_at)
     });
     let (last, _earlier) = (crashes.next()?, crashes.next()?);
     let message = format!("Groups keep crashing. {}", describe(last));
     Some(ConditionDetail::new(SetState::CrashLoop.into(), message))
+}
+
+/// Returns whether the pod was taken away, so that its replacement is not expected to fail too.
+fn is_disruption(failure: &RecentFailure) -> bool {
+    let reason = failure.reason.as_str();
+    // These include `Deleted`, `DeletionByTaintManager` and `TerminationByKubelet`.
+    let is_removal = ["Delet", "Terminat", "Preempt"].map(|start| reason.starts_with(start));
+    failure.container.is_none()
+        && (is_removal.contains(&true) || [EVICTED, "NodeLost"].contains(&reason))
 }
 
 /// Returns a warning for each of `failures` that the stored status does not have yet.
@@ -103,7 +112,7 @@ pub(super) fn new_failure_events(lws: &Lws, failures: &[RecentFailure]) -> Vec<E
 }
 
 /// Formats a failure, as in `Pod llm-0-1 on node a failed (OOMKilled, container c, exit code 137)`.
-fn describe(failure: &RecentFailure) -> String {
+pub(super) fn describe(failure: &RecentFailure) -> String {
     let mut text = format!("Pod {}", failure.pod);
     if let Some(node) = &failure.node {
         text.push_str(&format!(" on node {node}"));

@@ -196,10 +196,16 @@ fn exhausted(snapshot: &LwsSnapshot, revision_key: &str, desired: u32) -> Option
         leader.meta.group_index().is_some_and(|it| it < desired)
     })?;
     let name = &leader.key().name;
-    Some(ConditionDetail::new(
-        EXHAUSTED,
-        format!("The group of {name} has exhausted its restart budget"),
-    ))
+    let mut message = format!("The group of {name} has exhausted its restart budget");
+    let group = leader.meta.label(label::GROUP_INDEX);
+    let failures = snapshot.failures.iter();
+    let of_group = failures
+        .chain(&snapshot.lws.status.recent_failures)
+        .filter(|failure| failure.group == group);
+    if let Some(last) = of_group.max_by_key(|failure| &failure.time) {
+        message.push_str(&format!(". {}", super::failing_pods::describe(last)));
+    }
+    Some(ConditionDetail::new(EXHAUSTED, message))
 }
 
 /// Sets or removes `Paused`, `ReplicaFailure`, `QuotaExceeded`, `Stalled` and `Reconciling`.

@@ -339,6 +339,20 @@ fn stalled_set_that_stops_serving_says_so() {
 }
 
 #[test]
+fn exhausted_group_is_reported_with_its_last_failure() {
+    for_both_identities("", |set| {
+        set.put(set.pod(0, 0).unready().exhausted());
+        let failed = |it: &mut LwsSnapshot| {
+            let failure = json!({"group": "0", "pod": "demo-0", "reason": "OOMKilled"});
+            it.failures = serde_json::from_value(json!([failure])).unwrap();
+        };
+        let report = set.report_with(60, failed).unwrap();
+        let expected = "restart budget. Pod demo-0 failed (OOMKilled)";
+        assert!(report.contains(expected), "{report}");
+    });
+}
+
+#[test]
 fn crash_loop_ends_when_the_only_unready_group_waits_for_nodes() {
     for_both_identities("Available=False", |set| {
         // Group 0 was pending before the crashes, and has taken the nodes of group 1.

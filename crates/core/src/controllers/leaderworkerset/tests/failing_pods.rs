@@ -120,8 +120,20 @@ fn set_is_reconciled_whenever_the_cause_of_a_blocked_pod_changes() {
 fn crashes_are_a_loop_only_if_the_current_revision_repeats_them_without_recovering() {
     let current = &key_of(&default_lws());
     let twice = [crash(current, 20), crash(current, 30)];
+    let without_exit = |reason: &str| {
+        let patch = json!({"reason": reason, "container": null, "exitCode": null});
+        twice
+            .clone()
+            .map(|it| crate::testing::merged(it, patch.clone()))
+    };
     for (failures, expected) in [
         (twice.clone(), "CrashLoop"),
+        (without_exit("StartupDeadlineExceeded"), "CrashLoop"),
+        (without_exit("UnexpectedAdmissionError"), "CrashLoop"),
+        (without_exit("Evicted"), "CrashLoop"),
+        (without_exit("Deleted"), "PartlyAvailable"),
+        (without_exit("NodeLost"), "PartlyAvailable"),
+        (without_exit("PreemptionByScheduler"), "PartlyAvailable"),
         // The set was available between the two.
         ([crash(current, 5), crash(current, 30)], "PartlyAvailable"),
         // The user has replaced the template that crashed.
