@@ -14,7 +14,7 @@ const KINDS: [Kind; 2] = [Kind::Lws, Kind::DisaggregatedSet];
 const NAME: &str = "demo";
 
 #[derive(Clone, Copy, Debug)]
-enum Client {
+enum Writer {
     Replace,
     ClientSideApply,
     ServerSideApply,
@@ -25,7 +25,7 @@ enum Client {
     Annotate,
 }
 
-impl Client {
+impl Writer {
     const ALL: [Self; 6] = [
         Self::Replace,
         Self::ClientSideApply,
@@ -105,7 +105,7 @@ fn settings(set: &Object) -> Value {
 
 #[tokio::test]
 async fn adding_changing_and_removing_them_restarts_no_pod() -> Result<()> {
-    let cases = KINDS.map(|kind| Client::ALL.map(|client| (kind, client)));
+    let cases = KINDS.map(|kind| Writer::ALL.map(|client| (kind, client)));
     on_shared_cluster(async |ctx| {
         ctx.for_every_case(4, cases.into_iter().flatten(), changes_keep_the_pods)
             .await
@@ -113,7 +113,7 @@ async fn adding_changing_and_removing_them_restarts_no_pod() -> Result<()> {
     .await
 }
 
-async fn changes_keep_the_pods(ctx: &TestContext, (kind, client): (Kind, Client)) -> Result<()> {
+async fn changes_keep_the_pods(ctx: &TestContext, (kind, client): (Kind, Writer)) -> Result<()> {
     let write = async |overrides: &str| {
         let annotations = match overrides {
             "" => json!({}),
@@ -166,9 +166,9 @@ async fn changes_keep_the_pods(ctx: &TestContext, (kind, client): (Kind, Client)
 #[tokio::test]
 async fn applied_field_takes_over_from_its_override() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let clients = [Client::ClientSideApply, Client::ServerSideApply];
+        let clients = [Writer::ClientSideApply, Writer::ServerSideApply];
         let cases = KINDS.map(|kind| clients.map(|client| (kind, client)));
-        let scenario = async |ctx: &TestContext, (kind, client): (Kind, Client)| {
+        let scenario = async |ctx: &TestContext, (kind, client): (Kind, Writer)| {
             let annotations = json!({OVERRIDES: "failurePolicy: {startupDeadlineSeconds: 900}"});
             let overridden = client.write(ctx, kind, manifest(kind, annotations)).await?;
             let mut own = manifest(kind, json!({}));

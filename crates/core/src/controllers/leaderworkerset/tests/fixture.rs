@@ -50,6 +50,7 @@ pub(crate) fn without_children(lws: Lws) -> LwsSnapshot {
         pods: Vec::new(),
         node_loss: Default::default(),
         pending: Vec::new(),
+        shortages: Default::default(),
         blocked_pods: Vec::new(),
         gates: Default::default(),
         awaited_domains: Default::default(),

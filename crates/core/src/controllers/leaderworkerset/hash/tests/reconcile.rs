@@ -15,12 +15,12 @@ use crate::controllers::leaderworkerset::tests::fixture::{
     Reconciled, as_stored, key_of, reconcile, reconcile_at, reconcile_with, revision, store_status,
     stored_service, without_children,
 };
-use crate::controllers::pending_groups::PendingGroup;
 use crate::model::{Kind, Lws, Members, Phase, Uid};
 use crate::plan::{Intent, Reason};
 use crate::resources::leader_deployment::{DeploymentParameters, leader_deployment};
 use crate::resources::leader_template::LeaderTemplate;
 use crate::resources::service::shared_service;
+use crate::room::Shortage;
 use crate::status::conditions::find_true;
 use crate::testing::{
     NOW, StepExt, assert_requires_current, at, controlled_by, decode, demo_with, merged, rejecting,
@@ -641,15 +641,13 @@ fn rollback_removes_failed_groups_for_a_restored_one_that_has_no_room() {
         ("1 unready, 1 ready-outdated", 0, json!("25%")),
     ] {
         let mut snapshot = with_two_revisions(pods, 2);
-        snapshot.pending.push(PendingGroup {
-            members: Members {
-                leader: snapshot.leaders[unschedulable].clone(),
-                workers: Vec::new(),
-            },
-            may_yield: false,
-            revision: None,
-            domain: None,
-        });
+        let mut leader = snapshot.leaders[unschedulable].clone();
+        let pod = Arc::make_mut(&mut leader);
+        (pod.phase, pod.scheduling_failed) = (crate::model::Phase::Pending, true);
+        let workers = Vec::new();
+        let group = Members { leader, workers };
+        let shortage = Shortage::of(&group, &snapshot.lws, &Default::default());
+        snapshot.shortages.groups.push(shortage.unwrap());
         assert_eq!(
             max_unavailable(&snapshot),
             expected,
