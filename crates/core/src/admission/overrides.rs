@@ -45,7 +45,9 @@ pub(super) fn apply(
         warnings.extend(removal::reset(set, &previous, &new, field_manager));
     }
     // Only an edit of the stored set has its UID. A manifest is expected to lack the overrides.
-    let is_edit = !is_changed && !raw(set, "/metadata/uid").is_null();
+    let is_edit = !is_changed
+        && !raw(set, "/metadata/uid").is_null()
+        && raw(set, "/spec") != raw(stored, "/spec");
     let has_overrides = set.get_annotation(OVERRIDES).is_some();
     let sent = (is_edit && has_overrides).then(|| raw(set, "/spec").clone());
     merge(set, &new);

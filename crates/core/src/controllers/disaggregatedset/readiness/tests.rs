@@ -338,7 +338,9 @@ fn only_pending_pods_rejected_by_the_scheduler_are_unschedulable() {
         let mut pod = json!({"status": {"phase": phase, "conditions": [condition]}});
         json_patch::merge(&mut pod, &patch);
         let mut fixture = Fixture::new(1, 1);
-        fixture.add_pod("c-0", "leaders", false, pod);
+        let leader = leader("c-0", "leaders").in_group(0);
+        let leader = leader.controlled_by("StatefulSet", "c", "leaders-uid");
+        fixture.cache.put(leader.patch(pod));
         fixture.observed().unschedulable_since.is_some()
     };
     assert!(waiting("Unschedulable", "Pending", json!({})));

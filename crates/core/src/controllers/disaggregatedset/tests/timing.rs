@@ -149,6 +149,7 @@ fn room_is_made_although_a_role_on_other_nodes_waits_for_the_starved_one() {
                     (group.is_ready, group.placement) = (false, Placement::Unschedulable);
                 }
             }
+            observation.pool = crate::room::Pool::of(&child.lws, &Default::default());
         }
         let steps = plan(&observed, at(60)).plan.steps;
         let retires = steps.iter().any(|step| step.reason == Reason::ChildRolled);
