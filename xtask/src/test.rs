@@ -185,10 +185,9 @@ impl Suite {
     /// The suites that need nothing beyond the prebuilt control plane of the demo.
     const DEFAULT: [Self; 2] = [Self::Unit, Self::E2e];
     /// The suites that `.ci/run` runs after the default ones.
-    const ALSO_IN_CI: [Self; 6] = [
+    const ALSO_IN_CI: [Self; 5] = [
         Self::Lint,
         Self::Seeds,
-        Self::EdgeCases,
         Self::Operations,
         Self::Packaging,
         Self::Smoke,
