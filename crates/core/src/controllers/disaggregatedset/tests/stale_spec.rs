@@ -44,6 +44,13 @@ fn added_slice_is_not_deleted() {
 }
 
 #[test]
+fn child_with_claims_is_not_created_for_a_deleted_set() {
+    let ds = with_template(json!({"volumeClaimTemplates": [{"metadata": {"name": "data"}}]}));
+    let steps = checked_steps(&snapshot(ds, Vec::new()));
+    assert_requires_current(Kind::DisaggregatedSet, &steps, Reason::ChildMissing);
+}
+
+#[test]
 fn added_scaler_is_not_deleted() {
     let mut observed = snapshot(cached(), children_at(&cached(), HASH));
     observed.scalers = vec![scaler("nginx-disagg", "decode", "", 4)];

@@ -37,7 +37,7 @@ pub(super) enum StaleSpecRisk {
     /// The first write that is not a creation goes to the DisaggregatedSet itself. It would fail
     /// and abort the reconcile.
     Guarded,
-    /// An existing object would be changed or deleted.
+    /// An existing object would be changed or deleted, or a PVC left behind.
     Destructive,
 }
 

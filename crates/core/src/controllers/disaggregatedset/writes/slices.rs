@@ -67,7 +67,10 @@ impl<'a> DsWrites<'a> {
                             // continue.
                             slice.others.extend(self.dry_runs(slices));
                         }
-                        slice.push_creation(self.create_child(&child.name, &child.body));
+                        slice.push_creation(
+                            self.create_child(&child.name, &child.body),
+                            &child.body,
+                        );
                     }
                     SliceAction::Update {
                         child,
@@ -83,7 +86,7 @@ impl<'a> DsWrites<'a> {
                 }
             }
             for copy in &decision.copies {
-                slice.push_creation(self.create_child(&copy.name, &copy.body));
+                slice.push_creation(self.create_child(&copy.name, &copy.body), &copy.body);
             }
             self.sync_in_place_fields(&mut slice);
             if slice.is_destructive || slice.patches.changes_a_child() {
@@ -300,7 +303,7 @@ struct SliceWrites<'a, 'b> {
     patches: PendingPatches<'a>,
     /// Creates, deletes and pod patches, which follow the patches of children.
     others: Vec<Step>,
-    /// Whether a child is deleted or a pod is patched.
+    /// Whether a child is deleted, a pod is patched, or a child with PVCs is created.
     is_destructive: bool,
 }
 
@@ -312,7 +315,11 @@ impl SliceWrites<'_, '_> {
             .push(step.in_batch(self.batch).on_error(self.on_error));
     }
 
-    fn push_creation(&mut self, step: Step) {
+    /// Adds the creation of a `child`. The garbage collector removes the child of a set that has
+    /// been deleted meanwhile, but not the PVCs of its pods.
+    fn push_creation(&mut self, step: Step, child: &Value) {
+        let claim = child.pointer("/spec/leaderWorkerTemplate/volumeClaimTemplates/0");
+        self.is_destructive |= claim.is_some();
         self.others
             .push(step.in_batch(self.batch).on_error(self.on_error));
     }
