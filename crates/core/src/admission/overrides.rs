@@ -39,28 +39,33 @@ pub(super) fn apply(
         // Upstream stores any text. The set must stay editable.
         Err(errors) => return Ok(vec![format!("the overrides are ignored: {errors}")]),
     };
-    let previous = read(kind, stored).unwrap_or_default();
     let mut warnings = Vec::new();
+    let mut previous_identity = new.identity;
     if is_changed {
+        let previous = read(kind, stored).unwrap_or_default();
         warnings.extend(removal::reset(set, &previous, &new, field_manager));
+        previous_identity = previous.identity;
     }
     // Only an edit of the stored set has its UID. A manifest is expected to lack the overrides.
     let is_edit = !is_changed
         && !raw(set, "/metadata/uid").is_null()
         && raw(set, "/spec") != raw(stored, "/spec");
-    let has_overrides = set.get_annotation(OVERRIDES).is_some();
-    let sent = (is_edit && has_overrides).then(|| raw(set, "/spec").clone());
-    merge(set, &new);
-    if sent.is_some_and(|sent| sent != *raw(set, "/spec")) {
-        warnings.push(format!(
-            "annotation {OVERRIDES} wins over a field of this update; change the field there"
-        ));
+    if is_edit && set.get_annotation(OVERRIDES).is_some() {
+        let sent = raw(set, "/spec").clone();
+        merge(set, &new);
+        if sent != *raw(set, "/spec") {
+            warnings.push(format!(
+                "annotation {OVERRIDES} wins over a field of this update; change the field there"
+            ));
+        }
+    } else {
+        merge(set, &new);
     }
     warnings.extend(identity::apply(
         set,
         stored,
         new.identity,
-        previous.identity,
+        previous_identity,
     ));
     Ok(warnings)
 }

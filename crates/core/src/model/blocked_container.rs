@@ -5,7 +5,7 @@ use super::wire;
 /// Texts of the kubelet are truncated to this many characters, to bound the cache's memory.
 const MAX_CHARS: usize = 256;
 
-/// What is wrong with a container. A kubelet goes through several reasons for one fault, such as
+/// The fault of a container. A kubelet reports several reasons for one fault, such as
 /// `ErrImagePull` and `ImagePullBackOff`, and its messages differ with each attempt.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ContainerFault {
@@ -24,7 +24,7 @@ pub enum ContainerFault {
 pub struct BlockedContainer {
     /// The name of the container.
     pub name: Box<str>,
-    /// What is wrong with it.
+    /// Its fault.
     pub fault: ContainerFault,
     /// The kubelet's reason, such as `ImagePullBackOff` or `OOMKilled`.
     pub reason: Box<str>,

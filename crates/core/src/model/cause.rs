@@ -11,8 +11,8 @@ pub const SCHEDULER_REPORT: &str = "The scheduler reports for pod ";
 /// The most ResourceClaims of a pod that are named.
 const MAX_NAMED_CLAIMS: usize = 3;
 
-/// What keeps a pod from becoming ready. It has nothing that differs between two attempts, or
-/// between two pods that need the same remedy, so equal causes are reported once.
+/// The reason that a pod is not ready. It is equal for repeated attempts, and for pods that need
+/// the same remedy, so that each cause is reported once.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Cause {
     /// The scheduler waits for a ResourceClaim.

@@ -230,9 +230,10 @@ impl Pod {
 
     /// Returns the scheduler's report while the pod is unschedulable.
     pub(crate) fn report(&self) -> Option<&SchedulerReport> {
-        self.scheduler_report
-            .as_deref()
-            .filter(|_| self.is_unschedulable())
+        if !self.is_unschedulable() {
+            return None;
+        }
+        self.scheduler_report.as_deref()
     }
 
     /// Returns whether this is a leader whose containers are ready behind a closed readiness gate.

@@ -8,8 +8,8 @@ const MAX_REASONS_CHARS: usize = 500;
 /// Volcano's message for a PodGroup for which it has not looked for nodes.
 const NOT_ADMITTED: &str = "pod group is not ready";
 
-/// What a scheduler reports about a pod. It has no counts, so it stays the same while nodes come
-/// and go.
+/// A scheduler's report about a pod. It omits the counts, so it does not change when nodes are
+/// added or removed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SchedulerReport {
     /// Why the nodes that came closest do not fit, as in `Insufficient cpu, Insufficient memory`.

@@ -44,16 +44,12 @@ impl Pool {
         }
     }
 
-    /// Returns the pool of a template of `lws`.
-    pub fn of_template(template: &PodTemplate, lws: &Lws, cache: &Cache) -> Self {
-        let pods = cache.pods_of(lws.key());
-        let used = Vec::from_iter(pods.filter_map(|pod| cache.node(&pod.node).map(Arc::as_ref)));
-        Self::new(template, &used, cache)
-    }
-
     /// Returns the pool of the workers of `lws`, which need most of its room.
     pub fn of(lws: &Lws, cache: &Cache) -> Self {
-        Self::of_template(&lws.spec.leader_worker_template.worker_template, lws, cache)
+        let pods = cache.pods_of(lws.key());
+        let used = Vec::from_iter(pods.filter_map(|pod| cache.node(&pod.node).map(Arc::as_ref)));
+        let template = &lws.spec.leader_worker_template.worker_template;
+        Self::new(template, &used, cache)
     }
 
     /// Returns whether the node with this name is in the pool.

@@ -5,7 +5,7 @@ use jiff::Timestamp;
 use crate::cache::Cache;
 use crate::model::{Lws, Members, Pod, state};
 
-/// What keeps a group from its room.
+/// The reason that a group lacks room.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lack {
     /// The scheduler has found no node for a pod. The next two say more about such a pod.

@@ -133,7 +133,9 @@ impl SetFacts<'_> {
         } else if let Some(failing) = find(PODS_FAILING) {
             let state = failing.reason.parse().unwrap_or(SetState::ContainerError);
             Some((state, failing.message.clone()))
-        } else if let Some(lost) = find(NODE_LOST).filter(|_| self.is_node_lost) {
+        } else if self.is_node_lost
+            && let Some(lost) = find(NODE_LOST)
+        {
             Some((SetState::NodeLost, lost.message.clone()))
         } else if let Some(message) = self.unschedulable {
             Some((SetState::Unschedulable, message.to_owned()))

@@ -1,5 +1,5 @@
-//! Parses the text of the annotation. It is untrusted: whoever can annotate a platform's service
-//! writes it.
+//! Parses the text of the annotation. It is untrusted input, because any user who can annotate a
+//! platform's service can set it.
 
 use std::sync::LazyLock;
 

@@ -25,8 +25,8 @@ pub(super) fn reset(
     new: &Overrides,
     field_manager: &str,
 ) -> Option<String> {
-    // A client that builds the set anew, as from a manifest, does not know its UID. All the fields
-    // that it sends are its own.
+    // A client that replaces the set with a manifest sends no UID. All the fields that it sends
+    // are its own.
     if raw(set, "/metadata/uid").is_null() {
         return None;
     }

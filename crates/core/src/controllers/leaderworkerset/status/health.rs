@@ -128,16 +128,17 @@ pub(super) fn facts<'a>(
         }
         (None, _) | (_, None) => false,
     };
-    let lacks_nodes = summary
-        .current(summary.causes.scheduling.as_ref())
-        .is_some();
+    let unschedulable = match summary.current(summary.causes.scheduling.as_ref()) {
+        Some(_) => summary.unschedulable.as_deref(),
+        None => None,
+    };
     SetFacts {
         is_scaled_to_zero: summary.desired == 0,
         is_serving: summary.ready > 0,
         is_first_start: is_new_child(snapshot, status),
         is_rolling_out: summary.conditions.contains(&UPDATING) || awaits_last_group,
         is_node_lost: snapshot.node_loss.has_unreplaced_group,
-        unschedulable: summary.unschedulable.as_deref().filter(|_| lacks_nodes),
+        unschedulable,
     }
 }
 
