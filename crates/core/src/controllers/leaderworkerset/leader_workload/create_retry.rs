@@ -16,9 +16,10 @@ use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::{Intent, OnError, Plan, Precondition, Reason, Step};
 use crate::status::conditions::{FAILED_CREATE, REPLICA_FAILURE, find_true};
 
-/// Seconds between retries in a rollout, in which old groups free capacity step by step.
-const ROLLOUT_INTERVAL: u32 = 10;
-/// Seconds between retries outside a rollout.
+/// Seconds between retries while any pod that exits can free the quota that is missing, as in a
+/// rollout. Test: `spare_leaves_the_quota_to_a_crashed_group`.
+const SHORT_INTERVAL: u32 = 10;
+/// Seconds between retries while only the user can help.
 const INTERVAL: u32 = 60;
 /// The number of StatefulSets above which the interval grows, to bound the rate of requests.
 const WORKLOADS_PER_INTERVAL: usize = 10;
@@ -54,8 +55,8 @@ impl<'a> CreateRetry<'a> {
         if worker_sets.is_empty() && !shortfall.lacks_leaders {
             return None;
         }
-        let base = if shortfall.is_rolling {
-            ROLLOUT_INTERVAL
+        let base = if shortfall.is_rolling || lws.exceeds_quota() {
+            SHORT_INTERVAL
         } else {
             INTERVAL
         };
