@@ -152,6 +152,14 @@ impl Cache {
         }
     }
 
+    /// Returns the metadata of the StatefulSet or Deployment that `groupIdentity` asks for.
+    pub(crate) fn leader_workload(&self, lws: &Lws) -> Option<&Meta> {
+        match lws.spec.group_identity() {
+            GroupIdentity::Ordinal => self.stateful_set(lws.key()).map(|it| &it.meta),
+            GroupIdentity::Hash => self.deployment(lws.key()).map(|it| &it.meta),
+        }
+    }
+
     /// Returns whether the leader workload has yet to create a leader. The status of a StatefulSet
     /// cannot tell, because it also counts the pods above its replicas.
     pub(crate) fn lacks_leaders(&self, lws: &Lws) -> bool {

@@ -232,19 +232,20 @@ fn decide_for_group(
         return after_leader;
     }
 
+    let is_released = stranded::is_released(lws, leader, cache);
     // A move comes first, because its spare group also opens a closed budget.
     if !request.skips_move
         && !request.is_urgent(pod, group)
         && !groups::has_replaced_worker(group)
-        && !stranded::is_released(lws, leader, cache)
-        && let Some(decision) = await_replacement(lws, leader, cache, now)
+        && !is_released
+        && let Some(decision) = await_replacement(lws, group, cache, now)
     {
         return decision;
     }
 
     // The other reasons to keep the group, apart from the budget that the API server consults.
     if has_overlapping_budgets(lws, cache)
-        || (leader.ready && has_unreserved_worker(lws, cache, now))
+        || (leader.ready && !is_released && has_unreserved_worker(lws, cache, now))
     {
         return EvictionDecision::Wait;
     }
@@ -278,11 +279,11 @@ fn decide_for_group(
 /// Starts or continues the move of a group. Returns `None` if its eviction need not wait.
 fn await_replacement(
     lws: &Lws,
-    leader: &Pod,
+    group: &Members,
     cache: &Cache,
     now: Timestamp,
 ) -> Option<EvictionDecision> {
-    let moves = Moves::observe(lws, cache);
+    let (leader, moves) = (&group.leader, Moves::observe(lws, cache));
     let message = |left: SignedDuration| {
         format!(
             "waiting at most {}s for a replacement of group {} to become available",
@@ -293,9 +294,13 @@ fn await_replacement(
     let (time, refusal) = match moves.stage(leader, now)? {
         MoveStage::Waiting(left) => return Some(EvictionDecision::Refuse(message(left))),
         MoveStage::Unmarked => (now, Some(message(moves.wait))),
-        MoveStage::Replaced | MoveStage::TimedOut => (moves.renewal(leader, now)?, None),
+        MoveStage::Replaced => (moves.renewal(leader, now)?, None),
+        MoveStage::TimedOut => match (moves.renewal(leader, now), moves.reason_to_stay(leader)) {
+            (Some(time), refusal) => (time, refusal),
+            (None, refusal) => return refusal.map(EvictionDecision::Refuse),
+        },
     };
-    let (key, value) = state::encode_eviction_request(time);
+    let (key, value) = state::encode_eviction_request(time, groups::is_drained(group, cache));
     Some(EvictionDecision::MarkLeader {
         leader: leader.key().clone(),
         patch: json!({"metadata": {

@@ -67,6 +67,12 @@ pub(super) fn is_whole(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
     GroupView::of_leader(leader).is_ready_by_labels(&members, &ignored) && !has_failed(leader)
 }
 
+/// Returns whether a pod of the group is on a cordoned node.
+pub(super) fn is_drained(group: &Members, cache: &Cache) -> bool {
+    let mut nodes = group.pods().filter_map(|pod| cache.node(&pod.node));
+    nodes.any(|node| node.is_cordoned)
+}
+
 /// Returns whether a worker was replaced while no manager was watching. The group controller evicts
 /// such a group, which may look whole but is unlikely to work.
 pub(super) fn has_replaced_worker(group: &Members) -> bool {

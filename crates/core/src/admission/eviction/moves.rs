@@ -6,9 +6,10 @@
 //! 2. The LeaderWorkerSet controller adds a *spare* group: see its module `spares`.
 //! 3. The client's retry passes once the spare is available, or the wait is over.
 //!
-//! Nothing tells lws that a drain was cancelled, so a mark expires after twice the wait, unless
-//! the client keeps retrying.
+//! Nothing tells lws that an eviction was given up, so a mark expires after twice the wait, unless
+//! the client keeps retrying. A spare without nodes ends earlier, when the node is uncordoned.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,12 +17,12 @@ use jiff::{SignedDuration, Timestamp};
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::ds_label;
 
-use super::groups::{is_whole, max_unavailable};
+use super::groups::{is_drained, is_whole, max_unavailable};
 use crate::cache::{Cache, RoleScope};
 use crate::model::availability::until_next;
 use crate::model::numbers::{count, unsigned};
 use crate::model::{IgnoredContainers, Lws, Members, Meta, Placement, Pod, clock, state};
-use crate::room::competing_peers;
+use crate::room::{Shortages, competing_peers};
 use crate::status::conditions::{STALLED, UPDATE_IN_PROGRESS, find_true};
 
 /// A mark outlasts the wait by at least this time, so that a retry finds the wait over. Clients
@@ -38,7 +39,11 @@ pub struct Moves {
     /// A group is marked, and the policy lets none go without a spare.
     pub(crate) depends_on_spare: bool,
     /// A group is marked, and a desired group that competes with a spare lacks nodes.
-    pub(crate) lacks_nodes: bool,
+    pub lacks_nodes: bool,
+    /// A group is marked, and this [other role](overcommitted_role) would take its nodes.
+    pub(crate) overcommitted_role: Option<Box<str>>,
+    /// The set has spares, and more groups that compete with it lack room than have a spare.
+    pub(crate) is_contested: bool,
     /// `spec.replicas`.
     pub(crate) desired: u32,
     /// The spare groups that the leader workload asks for.
@@ -55,6 +60,8 @@ pub(crate) struct MovableGroup {
     pub index: Option<u32>,
     /// The time in its mark, which may have expired.
     pub marked_at: Option<Timestamp>,
+    /// A drain has marked it, and none of its nodes is cordoned any more.
+    pub has_drain_ended: bool,
     /// The time from which it is available, or `None` unless it is whole.
     pub available_at: Option<Timestamp>,
     /// It has all the nodes that it needs for now.
@@ -91,11 +98,7 @@ pub(crate) enum MoveStage {
 
 impl Moves {
     pub(crate) fn observe(lws: &Lws, cache: &Cache) -> Self {
-        let identity = lws.spec.group_identity();
-        let workload = match identity {
-            GroupIdentity::Ordinal => cache.stateful_set(lws.key()).map(|it| &it.meta),
-            GroupIdentity::Hash => cache.deployment(lws.key()).map(|it| &it.meta),
-        };
+        let workload = cache.leader_workload(lws);
         let spares = workload.map_or(0, state::spare_replicas);
         let policy = lws.spec.disruption_policy.as_ref();
         let seconds = policy.and_then(|policy| policy.wait_for_replacement_seconds);
@@ -125,7 +128,10 @@ impl Moves {
             groups.push(MovableGroup {
                 leader: leader.clone(),
                 index,
-                marked_at: state::eviction_requested_at(&leader.meta),
+                marked_at: state::eviction_requested_at(&leader.meta)
+                    .filter(|_| !is_stuck(&members, cache)),
+                has_drain_ended: state::is_requested_by_drain(&leader.meta)
+                    && !is_drained(&members, cache),
                 available_at,
                 is_placed: is_placed(lws, &members),
                 is_settled: is_settled(lws, &members),
@@ -147,6 +153,12 @@ impl Moves {
                 && competing_peers(lws, cache)
                     .into_iter()
                     .any(|set| lacks_nodes(set, cache)),
+            overcommitted_role: if is_marked {
+                overcommitted_role(lws, cache)
+            } else {
+                None
+            },
+            is_contested: spares > 0 && is_contested(lws, cache),
             desired,
             spares,
             groups,
@@ -216,6 +228,16 @@ impl Moves {
         })
     }
 
+    /// Returns why the eviction of `leader` keeps waiting although it has [timed
+    /// out](MoveStage::TimedOut), with the remedy.
+    pub(crate) fn reason_to_stay(&self, leader: &Pod) -> Option<String> {
+        let (group, role) = (&leader.key().name, self.overcommitted_role.as_ref()?);
+        Some(format!(
+            "pending groups of role {role} would take the nodes of group {group}; add nodes, or \
+             scale that role down"
+        ))
+    }
+
     /// Returns the delay until a wait ends, a mark expires or a group becomes overdue.
     pub(crate) fn requeue_after(&self, now: Timestamp) -> Option<Duration> {
         let marks = self.marked(now).filter_map(|group| group.marked_at);
@@ -228,6 +250,44 @@ impl Moves {
         let overdue = self.groups.iter().filter_map(|group| group.overdue_at);
         until_next(ends.flatten().chain(overdue), now)
     }
+}
+
+/// Returns whether an evicted group cannot finish terminating, because one of its nodes is lost. A
+/// move that waited until it is gone would not end. Test: `move_ends_if_the_drained_node_is_lost`.
+fn is_stuck(group: &Members, cache: &Cache) -> bool {
+    let mut nodes = group.pods().filter_map(|pod| cache.node(&pod.node));
+    group.leader.meta.is_terminating() && nodes.any(|node| node.state.lost_since().is_some())
+}
+
+/// Returns another role that competes with `lws`, and in which more groups lack room than its budget
+/// lets a drain evict, as after a scale-up. They would take the nodes of an evicted group for good.
+/// Within one role, they use up the budget instead. Test:
+/// `drain_gives_no_nodes_to_the_scale_up_of_another_role`.
+fn overcommitted_role(lws: &Lws, cache: &Cache) -> Option<Box<str>> {
+    let mut waiting: BTreeMap<&str, u32> = BTreeMap::new();
+    for peer in competing_peers(lws, cache) {
+        let role = peer.meta.label(ds_label::ROLE);
+        if role == lws.meta.label(ds_label::ROLE) || !cache.has_disruption_policy(peer) {
+            continue;
+        }
+        let groups = waiting.entry(role).or_default();
+        let lacking = count(Shortages::observe(peer, cache).groups.iter());
+        let spares = cache.leader_workload(peer).map_or(0, state::spare_replicas);
+        *groups += lacking.saturating_sub(spares);
+        if *groups > max_unavailable(peer, cache) {
+            return Some(role.into());
+        }
+    }
+    None
+}
+
+fn is_contested(lws: &Lws, cache: &Cache) -> bool {
+    let (mut waiting, mut spares) = (0, 0_u32);
+    for set in competing_peers(lws, cache) {
+        waiting += count(Shortages::observe(set, cache).groups.iter());
+        spares = spares.saturating_add(cache.leader_workload(set).map_or(0, state::spare_replicas));
+    }
+    waiting > spares
 }
 
 fn index_of(lws: &Lws, leader: &Pod) -> Option<u32> {

@@ -57,10 +57,13 @@ pub(super) fn for_hash(moves: &Moves, limits: RolloutLimits, now: Timestamp) -> 
 /// Returns the indexes to add to a StatefulSet without a rollout.
 ///
 /// A spare stays while an evicted group is being recreated. It is removed if it has no nodes, or if
-/// that group is overdue, because the spare may then occupy the nodes that the group needs.
+/// that group is overdue, because the spare may then occupy the nodes that the group needs. That
+/// does not apply if other groups could take those nodes, and leave the role without a group that
+/// serves. Test: `drain_gives_no_nodes_to_the_scale_up_of_another_role`.
 pub(super) fn for_ordinal(moves: &Moves, limits: RolloutLimits, now: Timestamp) -> u32 {
     let not_awaited = moves.groups.iter().filter(|group| {
-        group.index < Some(moves.desired) && (group.is_available(now) || group.is_overdue(now))
+        let is_given_up = group.is_overdue(now) && !moves.is_contested;
+        group.index < Some(moves.desired) && (group.is_available(now) || is_given_up)
     });
     let returning = moves.desired.saturating_sub(count(not_awaited));
     let requested = requested(moves, limits, now);
@@ -84,8 +87,8 @@ pub(super) fn for_ordinal(moves: &Moves, limits: RolloutLimits, now: Timestamp) 
 /// its own, because the recreated group replaces it.
 ///
 /// A spare that lacks nodes takes room and quota from other groups, and counts as unavailable in a
-/// user's own budget. So it is requested only while an eviction waits for it, and every desired
-/// group has its nodes.
+/// user's own budget. So it is requested only while an eviction waits for it, its drain has not
+/// ended, and every desired group has its nodes. Test: `pending_spare_ends_with_its_drain`.
 fn requested(moves: &Moves, limits: RolloutLimits, now: Timestamp) -> u32 {
     if moves.is_rolling {
         return 0;
@@ -103,7 +106,7 @@ fn requested(moves: &Moves, limits: RolloutLimits, now: Timestamp) -> u32 {
                 .is_some_and(|it| it.is_positive());
         // The spares that already have nodes count for the groups whose eviction was requested
         // first.
-        if spares < placed_spares || (is_waiting && !moves.lacks_nodes) {
+        if spares < placed_spares || (is_waiting && !group.has_drain_ended && !moves.lacks_nodes) {
             spares += 1;
         }
     }

@@ -65,10 +65,20 @@ pub fn encode_recovery_request() -> Annotation {
 /// Returns the time since which an eviction waits for a replacement of the leader's group.
 pub fn eviction_requested_at(leader: &Meta) -> Option<Timestamp> {
     let text = leader.annotations.get(annotation::EVICTION_REQUESTED)?;
-    text.parse().ok()
+    text.trim_end_matches(BY_DRAIN).parse().ok()
+}
+
+/// Follows the time of an eviction that found a node of the group cordoned.
+const BY_DRAIN: &str = ",drain";
+
+/// Returns whether the eviction of [`eviction_requested_at`] was part of a drain.
+pub fn is_requested_by_drain(leader: &Meta) -> bool {
+    let text = leader.annotation(annotation::EVICTION_REQUESTED);
+    text.ends_with(BY_DRAIN)
 }
 
 /// Encodes [`eviction_requested_at`] in RFC 3339. The milliseconds order concurrent evictions.
-pub fn encode_eviction_request(now: Timestamp) -> Annotation {
-    (annotation::EVICTION_REQUESTED, format!("{now:.3}"))
+pub fn encode_eviction_request(now: Timestamp, is_drain: bool) -> Annotation {
+    let suffix = if is_drain { BY_DRAIN } else { "" };
+    (annotation::EVICTION_REQUESTED, format!("{now:.3}{suffix}"))
 }

@@ -68,6 +68,9 @@ pub(super) fn summarize(
 fn describe(moves: &Moves, group: &MovableGroup, now: Timestamp) -> Option<(&'static str, String)> {
     let (name, wait) = (&group.leader.key().name, moves.wait.as_secs());
     let is_waiting = moves.time_left(group, now)?.is_positive();
+    if group.has_drain_ended && moves.spares == 0 {
+        return None;
+    }
     // An eviction can follow the end of the wait before a reconcile has reported that.
     if group.leader.meta.is_terminating()
         && (is_waiting || count(moves.available(now)) >= moves.desired)
@@ -82,6 +85,8 @@ fn describe(moves: &Moves, group: &MovableGroup, now: Timestamp) -> Option<(&'st
             let message =
                 format!("The eviction of group {name} waits up to {wait}s for a replacement");
             ("WaitingForReplacement", message)
+        } else if let Some(reason) = moves.reason_to_stay(&group.leader) {
+            (TIMED_OUT, format!("An eviction waits, because {reason}"))
         } else {
             let message = format!(
                 "No replacement of group {name} became available within {wait}s, so only the \
