@@ -7,6 +7,7 @@ use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::pending_groups::{ExtendedRequests, PendingGroup};
 use crate::model::{Cause, Lws};
+use crate::resources::affinity::ties_groups;
 
 /// Returns the message of `GroupUnschedulable`, or `None` if no group is pending. It has the remedy,
 /// what partial groups occupy, and then the scheduler's reason for one pod, which can be long.
@@ -34,10 +35,13 @@ pub(super) fn describe(snapshot: &LwsSnapshot, causes: &Causes) -> Option<String
     }
     let has_surge = RolloutLimits::from_spec(&lws.spec).is_ok_and(|limits| limits.max_surge > 0);
     if has_surge && snapshot.shortfall.is_rolling {
-        message.push_str(
+        message.push_str(if ties_groups(lws) {
+            ". A surge group must share the topology domain of the other groups. If they fill it, \
+             set maxSurge to 0 and maxUnavailable to at least 1"
+        } else {
             ". A surge group without room takes the next free nodes, even those of a failed group. \
-             On a full cluster, set maxSurge to 0 and maxUnavailable to at least 1",
-        );
+             On a full cluster, set maxSurge to 0 and maxUnavailable to at least 1"
+        });
     }
     Some(format!("{message}. {}", quoted.message))
 }
