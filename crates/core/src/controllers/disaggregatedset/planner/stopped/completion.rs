@@ -1,8 +1,8 @@
 //! Gives an old revision the roles that it lacks, if a stopped rollout has no complete revision.
 //!
-//! For example, an old router serves next to a broken new one. The only engine is in the target,
-//! because it was scaled up from 0 during the rollout, or because `maxUnavailable` let the old one
-//! go. No request can be answered until the engine runs in the old revision.
+//! For example, the new prefill role is broken, and `maxUnavailable` has let the only old decode
+//! group go. The old prefill is ready, but no request can be answered until decode runs in the old
+//! revision again. Test: `stalled_rollout_returns_retired_engines_to_the_old_revision`.
 
 use std::iter::zip;
 
