@@ -8,10 +8,10 @@
 //!
 //! 1. [`model`]: the objects as they are cached
 //! 2. [`plan`]: writes and events as data, and their executor
-//! 3. [`cache`], `revision`, [`resources`], [`room`], in this order: observed state, template
-//!    hashes, desired objects, shortages of nodes and quota
+//! 3. [`cache`], `revision`, [`resources`], in this order: observed state, template hashes, desired
+//!    objects
 //! 4. [`status`]: conditions, rollout progress, revision history and template checks
-//! 5. [`scheduling`]: gang scheduling providers
+//! 5. [`room`], [`scheduling`]: shortages of nodes and quota, and gang scheduling providers
 //! 6. [`admission`]: defaulting, validation and pod mutation
 //! 7. [`controllers`]: from a snapshot to a plan and a status
 //! 8. [`preview`]: rollout predictions

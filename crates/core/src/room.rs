@@ -5,13 +5,16 @@
 //! | Does this group lack room, since when, and why? | [`Shortage`] |
 //! | Which groups of this set do? | [`Shortages`] |
 //! | Which nodes could its pods use, and who else wants them? | [`Pool`] |
+//! | Which group has such nodes, and cannot serve? | [`IdleGroup`] |
 //!
 //! The policies keep their own thresholds and decisions. See `docs/design/capacity.md`.
 
 mod pool;
+mod precedence;
 mod shortage;
 
 pub use self::pool::{Pool, competing_peers};
+pub use self::precedence::{IdleGroup, WantedRoom, cannot_serve, has_worked, is_stalled};
 pub use self::shortage::{Lack, Shortage, Shortages};
 
 #[cfg(test)]

@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use lws_api::names::label;
+use lws_api::names::{ds_label, label};
 
 use super::stored_revisions::{by_key, restore};
 use crate::cache::Cache;
 use crate::model::state::yields;
-use crate::model::{Lws, Members, Revision};
+use crate::model::{Lws, Members, Pod, Revision};
 use crate::resources::affinity::colocation_topology;
 use crate::resources::requests::Requests;
-use crate::room::{Lack, Shortages};
+use crate::room::{IdleGroup, Lack, Shortage, Shortages, WantedRoom, has_worked, is_stalled};
 
 /// The most extended resources of a pod that are considered.
 const MAX_RESOURCES: usize = 8;
@@ -21,7 +21,7 @@ const MAX_RESOURCES: usize = 8;
 #[derive(Clone, Debug, PartialEq)]
 pub struct PendingGroup {
     pub members: Members,
-    /// See [`Shortage`](crate::room::Shortage).
+    /// See [`Shortage`].
     pub unschedulable_since: Option<Timestamp>,
     /// See [`Members::may_yield`].
     pub may_yield: bool,
@@ -125,6 +125,89 @@ pub fn pending_groups(lws: &Lws, shortages: &Shortages, cache: &Cache) -> Vec<Pe
             }
         })
         .collect()
+}
+
+/// Returns the groups of `lws` that [give way](IdleGroup) by a yield, each with the leader of a
+/// group that waits for its nodes. That group is in the same set or DisaggregatedSet.
+///
+/// A group yields only to a revision that has worked, or to a later one in a stalled rollout. So two
+/// revisions that have never worked do not take the room from each other in turn.
+pub fn giving_way(lws: &Lws, cache: &Cache) -> Vec<(Members, Arc<Pod>)> {
+    if !cache.peers_of(lws).any(|peer| cache.lacks_room(peer)) {
+        return Vec::new();
+    }
+    let holders = IdleGroup::all(lws, cache)
+        .filter(|group| group.cannot_serve && group.members.may_be_recreated_for_room());
+    let holders = Vec::from_iter(holders);
+    if holders.is_empty() {
+        return Vec::new();
+    }
+    let peers = cache.peers_of(lws);
+    let waiting = Vec::from_iter(peers.flat_map(|peer| WaitingRevision::all(peer, cache)));
+    let is_stalled = is_stalled(lws, cache);
+    let mut giving_way = Vec::new();
+    for holder in holders {
+        let own = RevisionOf::group(lws, &holder.members.leader, cache);
+        let comes_first = |other: &&WaitingRevision<'_>| {
+            let revision = RevisionOf::group(other.set, &other.leader, cache);
+            // The roles of one revision need each other, so none gives way to another.
+            revision.key != own.key
+                && (has_worked(other.set, &other.leader)
+                    || (is_stalled && revision.order > own.order))
+        };
+        let mut others = waiting.iter().filter(comes_first);
+        if let Some(other) = others.find(|other| holder.occupies(&other.room)) {
+            giving_way.push((holder.members, other.leader.clone()));
+        }
+    }
+    giving_way
+}
+
+/// The groups of one revision that lack nodes.
+struct WaitingRevision<'a> {
+    set: &'a Lws,
+    /// The leader of one of them.
+    leader: Arc<Pod>,
+    room: WantedRoom,
+}
+
+impl<'a> WaitingRevision<'a> {
+    fn all(set: &'a Lws, cache: &Cache) -> Vec<Self> {
+        let shortages = Shortages::observe(set, cache);
+        let mut by_revision: BTreeMap<&str, Vec<&Shortage>> = BTreeMap::new();
+        for shortage in shortages.lacking(Lack::Nodes) {
+            let revision = shortage.members.leader.meta.label(label::REVISION);
+            by_revision.entry(revision).or_default().push(shortage);
+        }
+        let revisions: Vec<_> = cache.revisions_of(set.key()).cloned().collect();
+        let observe = |(key, waiting): (&str, Vec<&Shortage>)| {
+            let spec = restore(set, by_key(&revisions, &set.meta.uid, key)?).ok()?;
+            Some(Self {
+                set,
+                leader: waiting.first()?.members.leader.clone(),
+                room: WantedRoom::new(&waiting, &spec.leader_worker_template, set, cache),
+            })
+        };
+        by_revision.into_iter().filter_map(observe).collect()
+    }
+}
+
+/// The revision of a group within its DisaggregatedSet, or else within its LeaderWorkerSet.
+struct RevisionOf<'a> {
+    key: &'a str,
+    /// Higher for a later revision. A child has one revision, and is created for it.
+    order: (Option<Timestamp>, Option<i64>),
+}
+
+impl<'a> RevisionOf<'a> {
+    fn group(set: &'a Lws, leader: &'a Pod, cache: &Cache) -> Self {
+        let key = leader.meta.label(label::REVISION);
+        let stored = cache.revisions_of(set.key()).find(|it| it.key() == key);
+        Self {
+            key: set.meta.labels.get(ds_label::REVISION).unwrap_or(key),
+            order: (set.meta.creation_timestamp, stored.map(|it| it.number)),
+        }
+    }
 }
 
 fn domain(lws: &Lws, group: &Members, cache: &Cache) -> Option<String> {

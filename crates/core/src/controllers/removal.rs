@@ -31,7 +31,7 @@ use crate::plan::{
 #[derive(Clone, Debug)]
 pub(super) enum Removal<'a> {
     /// A pod crashed, was deleted or missed a deadline. Decided in `group::verdict`, like the next
-    /// six.
+    /// seven.
     PodFailed(PodFailureCause),
     /// A worker was replaced while no controller ran, and the group is whole again. It counts against
     /// the `disruptionPolicy`, so it is evicted.
@@ -53,6 +53,14 @@ pub(super) enum Removal<'a> {
         /// The leader of a group that can use the nodes, or `None` if the group leaves a topology
         /// domain that is too small.
         competitor: Option<&'a str>,
+    },
+    /// The group [cannot serve](crate::room::cannot_serve), and `status.yields` tells it to give up its
+    /// nodes.
+    GivesWay {
+        /// A member that is not ready.
+        unready: &'a Pod,
+        /// The leader of a group that waits for the nodes.
+        waiting: &'a str,
     },
     /// An old Ordinal group is due for its update, but the controller of this StatefulSet skips it.
     /// Decided in `leaderworkerset::ordinal::verdict`.
@@ -168,6 +176,12 @@ impl Removal<'_> {
                     Some(_) => Intervention::YieldToCompetitor,
                     None => Intervention::YieldOfDomain,
                 }),
+            },
+            // The pod may have become ready since. Test: `group_that_cannot_serve_gives_way`.
+            Self::GivesWay { unready, .. } => Rule {
+                guards: vec![Guard::SetUnchanged, Guard::PodUnchanged(unready)],
+                deletion: Deletion::WithWorkers,
+                record: Record::Counted(Intervention::YieldToCompetitor),
             },
             // The reconcile also checks the spec first, as for any step of a rollout.
             Self::BlocksRollout(sts) => Rule {
@@ -307,6 +321,13 @@ impl Removal<'_> {
                 let note = format!(
                     "Pod {pod} is unschedulable, deleted leader pod {name} so that group {index} \
                      can {purpose}"
+                );
+                normal("GroupYielded", note)
+            }
+            Self::GivesWay { waiting, .. } => {
+                let note = format!(
+                    "Group {index} cannot serve, deleted leader pod {name} to free its nodes for \
+                     the group of {waiting}"
                 );
                 normal("GroupYielded", note)
             }

@@ -307,6 +307,7 @@ fn ready_child(revision: &str, role: &RoleTarget) -> ChildSummary {
         has_loading_group: false,
         has_partial_group: false,
         has_exiting_pod: false,
+        gives_way: false,
         sub_role_state: counts
             .non_empty()
             .map(|counts| Ok(SubRoleState::all_ready(counts.clone(), counts))),

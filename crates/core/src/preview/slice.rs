@@ -92,6 +92,7 @@ pub fn from_steady_state(before: &[u64], roles: Vec<RoleState>) -> SliceRollout 
         ],
         shared_children: Vec::new(),
         is_rollback: false,
+        giving_way: None,
         has_loading_group: false,
         has_exiting_pod: false,
     }

@@ -46,9 +46,14 @@ impl Pool {
 
     /// Returns the pool of the workers of `lws`, which need most of its room.
     pub fn of(lws: &Lws, cache: &Cache) -> Self {
+        let template = &lws.spec.leader_worker_template.worker_template;
+        Self::of_template(template, lws, cache)
+    }
+
+    /// Returns the pool of a template that `lws` has in one of its revisions.
+    pub fn of_template(template: &PodTemplate, lws: &Lws, cache: &Cache) -> Self {
         let pods = cache.pods_of(lws.key());
         let used = Vec::from_iter(pods.filter_map(|pod| cache.node(&pod.node).map(Arc::as_ref)));
-        let template = &lws.spec.leader_worker_template.worker_template;
         Self::new(template, &used, cache)
     }
 

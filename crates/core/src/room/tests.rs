@@ -14,6 +14,13 @@ fn unschedulable(pod: Builder<Pod>, message: &str) -> Builder<Pod> {
     }))
 }
 
+fn waiting(pod: Builder<Pod>, reason: &str) -> Builder<Pod> {
+    let container =
+        json!({"name": "c", "restartCount": 0, "state": {"waiting": {"reason": reason}}});
+    pod.on_node("b")
+        .status(json!({"containerStatuses": [container]}))
+}
+
 /// Returns a cache with one group of revision `v1`, whose leader is ready on the node `a`.
 fn with_worker(lws: &Lws, worker: Builder<Pod>) -> Cache {
     let mut cache = Cache::default();
@@ -54,6 +61,41 @@ fn shortage_says_what_a_group_lacks() {
     }
     let cache = with_worker(&lws, worker("demo", 0, 1).on_node("b"));
     assert_eq!(Shortages::observe(&lws, &cache), Shortages::default());
+}
+
+#[test]
+fn only_a_group_that_cannot_start_or_has_never_worked_cannot_serve() {
+    let new = json!({});
+    let worked = json!({"workingRevisions": ["v1"]});
+    let stalled = |status: &Value| {
+        let condition = json!({
+            "type": "Stalled", "status": "True", "reason": "ProgressDeadlineExceeded",
+            "message": "", "lastTransitionTime": NOW.to_string(),
+        });
+        merged(status.clone(), json!({"conditions": [condition]}))
+    };
+    let pod = || worker("demo", 0, 1);
+    let loading = || pod().on_node("b").unready();
+    for (status, pod, expected) in [
+        (new.clone(), pod().on_node("b").ready(), None),
+        (new.clone(), loading(), Some(false)),
+        (new.clone(), waiting(pod(), "CrashLoopBackOff"), Some(false)),
+        (new.clone(), waiting(pod(), "ImagePullBackOff"), Some(true)),
+        (new.clone(), unschedulable(pod(), ""), Some(true)),
+        (stalled(&new), loading(), Some(true)),
+        (worked.clone(), waiting(pod(), "ErrImagePull"), Some(true)),
+        (worked.clone(), unschedulable(pod(), ""), Some(false)),
+        (stalled(&worked), loading(), Some(false)),
+    ] {
+        let lws = demo().size(2).status(status.clone()).build();
+        let cache = with_worker(&lws, pod.clone());
+        let group = IdleGroup::all(&lws, &cache).next();
+        assert_eq!(
+            group.map(|it| it.cannot_serve),
+            expected,
+            "{status} {pod:?}"
+        );
+    }
 }
 
 #[test]

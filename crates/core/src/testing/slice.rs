@@ -128,6 +128,7 @@ pub struct SliceModel {
     /// The old revisions, newest first.
     pub old: Vec<Vec<ReplicaCounts>>,
     pub is_rollback: bool,
+    pub giving_way: Option<usize>,
     pub has_loading_group: bool,
     pub has_exiting_pod: bool,
     /// The role whose replicas come from a scaler.
@@ -151,6 +152,7 @@ impl SliceModel {
             roles: desired.as_ref().iter().map(role).collect(),
             old: Vec::new(),
             is_rollback: false,
+            giving_way: None,
             has_loading_group: true,
             has_exiting_pod: false,
             external: None,
@@ -285,6 +287,7 @@ impl SliceModel {
             old: self.old.clone(),
             shared_children: Vec::new(),
             is_rollback: self.is_rollback,
+            giving_way: self.giving_way,
             has_loading_group: self.has_loading_group,
             has_exiting_pod: self.has_exiting_pod,
         };

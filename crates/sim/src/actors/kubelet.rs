@@ -8,6 +8,8 @@ use crate::apiserver::{Key, is_terminating, str_at};
 
 /// Image whose container never becomes ready.
 pub const BROKEN: &str = "broken";
+/// Image that the kubelet cannot pull.
+pub const MISTYPED: &str = "mistyped";
 /// Image whose container crashes 20 seconds after it becomes ready.
 pub const UNSTABLE: &str = "unstable";
 /// Image that behaves like [`UNSTABLE`] in workers only.
@@ -70,6 +72,7 @@ pub fn next(pod: &Value) -> Option<Event> {
             let image = pod["spec"]["containers"][0]["image"].as_str();
             (image != Some(BROKEN) && label(pod, UNREADY_LABEL).is_empty()).then_some(Event::Ready)
         }
+        _ if is_mistyped(pod) && pod["status"]["containerStatuses"].is_array() => None,
         _ => Some(Event::Start),
     }
 }
@@ -109,6 +112,10 @@ pub fn crash_time(pod: &Value) -> Option<Timestamp> {
         }
         _ => None,
     }
+}
+
+fn is_mistyped(pod: &Value) -> bool {
+    pod["spec"]["containers"][0]["image"] == MISTYPED
 }
 
 fn is_rejected(pod: &Value) -> bool {
@@ -179,6 +186,10 @@ pub fn write(key: Key, pod: &Value, event: Event, node: &str, now: Timestamp) ->
         Event::Exit => return None,
         Event::Start if is_rejected(pod) => {
             json!({"phase": "Failed", "reason": REJECTION, "conditions": null})
+        }
+        Event::Start if is_mistyped(pod) => {
+            let state = json!({"waiting": {"reason": "ImagePullBackOff"}});
+            json!({"containerStatuses": [{"name": "main", "restartCount": 0, "state": state}]})
         }
         Event::Start => running(0, false),
         Event::Ready | Event::SyncReadinessGates => running(restarts(pod), true),

@@ -7,7 +7,9 @@ use lws_core::plan::Reason;
 use serde_json::Value;
 
 use super::objects::{group_of, group_size, is_by_manager, is_serving, lws_of};
+use super::updated::IMAGE;
 use super::{Invariant, Violation, WriteContext};
+use crate::actors::kubelet::{BROKEN, MISTYPED};
 use crate::actors::scheduler::{is_gated, is_live, node_name, nominated_node, pod_capacity};
 use crate::actors::{annotation, is_leader, label, uid};
 use crate::apiserver::{Commit, Kind, Store};
@@ -35,7 +37,14 @@ pub fn check_commit(
             .chain(replaced)
     };
     let is_member = |pod: &Value| group_of(pod) == group_of(&commit.object);
-    if !versions(Kind::Pod).any(|pod| is_member(pod) && node_name(pod).is_none()) {
+    let is_unplaced = |pod: &Value| is_member(pod) && node_name(pod).is_none();
+    // A placed group yields only if it cannot serve, which a bad image shows in these scenarios.
+    let is_broken = |pod: &Value| {
+        is_member(pod)
+            && !is_serving(pod)
+            && [Some(BROKEN), Some(MISTYPED)].contains(&pod.pointer(IMAGE).and_then(Value::as_str))
+    };
+    if !versions(Kind::Pod).any(|pod| is_unplaced(pod) || is_broken(pod)) {
         return Invariant::JustifiedPodDeletion
             .fail(format!("{} yields although its group is whole", commit.key));
     }

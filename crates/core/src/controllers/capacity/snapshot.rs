@@ -7,16 +7,16 @@ use jiff::Timestamp;
 use lws_api::capacity::YieldedGroup;
 
 use crate::cache::Cache;
-use crate::controllers::pending_groups::{PendingGroup, pending_groups};
+use crate::controllers::pending_groups::{PendingGroup, giving_way, pending_groups};
 use crate::model::state::node_failures::FailureLog;
 use crate::model::state::yields;
-use crate::model::{Lws, Placement, Pod};
+use crate::model::{Lws, Members, Placement, Pod};
 use crate::room::{Pool, Shortages};
 
 /// The state of `capacityPolicy` in one namespace.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CapacitySnapshot {
-    /// The sets that take part in yielding and lack room.
+    /// The sets that take part in yielding, and lack room or have to give some up.
     pub pending_sets: Vec<PendingSet>,
     /// The sets that no longer take part, but still have `status.yields`.
     pub opted_out: Vec<Arc<Lws>>,
@@ -30,12 +30,14 @@ pub struct CapacitySnapshot {
     pub failure_logs: Vec<FailureLog>,
 }
 
-/// A LeaderWorkerSet that takes part in yielding and lacks room for its groups.
+/// A LeaderWorkerSet that takes part in yielding, and lacks room or has to give some up.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PendingSet {
     pub lws: Arc<Lws>,
     pub pending: Vec<PendingGroup>,
     pub pool: Pool,
+    /// The groups that give way, each with the leader of a group that waits for its room.
+    pub giving_way: Vec<(Members, Arc<Pod>)>,
     /// Whether the set is a child of a DisaggregatedSet, and none of its groups is bound
     /// completely.
     pub is_starved_role: bool,
@@ -67,8 +69,12 @@ pub fn observe(namespace: &str, cache: &Cache) -> Option<CapacitySnapshot> {
     let (participants, others): (Vec<_>, Vec<_>) = cache
         .leader_worker_sets_in(namespace)
         .partition(|lws| yields::deadline(lws).is_some());
-    for lws in participants.iter().filter(|lws| cache.lacks_room(lws)) {
-        snapshot.pending_sets.push(PendingSet::observe(lws, cache));
+    for lws in &participants {
+        let giving_way = giving_way(lws, cache);
+        if cache.lacks_room(lws) || !giving_way.is_empty() {
+            let set = PendingSet::observe(lws, giving_way, cache);
+            snapshot.pending_sets.push(set);
+        }
     }
     for lws in others.into_iter().filter(|lws| lws.status.yields.is_some()) {
         snapshot.opted_out.push(lws.clone());
@@ -86,15 +92,25 @@ pub fn observe(namespace: &str, cache: &Cache) -> Option<CapacitySnapshot> {
 }
 
 impl PendingSet {
-    fn observe(lws: &Arc<Lws>, cache: &Cache) -> Self {
+    fn observe(lws: &Arc<Lws>, giving_way: Vec<(Members, Arc<Pod>)>, cache: &Cache) -> Self {
         let pending = pending_groups(lws, &Shortages::observe(lws, cache), cache);
         let yielded = yields::read(lws).into_iter().flat_map(|it| &it.groups);
+        let partial = pending
+            .iter()
+            .filter(|group| group.may_yield)
+            .map(|group| &group.members);
+        let may_yield = Vec::from_iter(partial.chain(giving_way.iter().map(|(group, _)| group)));
         let desired = usize::try_from(lws.spec.replicas()).unwrap_or_default();
         let existing = cache.leaders_of(lws.key()).count();
         let placed = completions(lws, cache).count();
         Self {
             stages: yielded
-                .map(|group| (group.leader_uid.clone(), stage(lws, group, &pending, cache)))
+                .map(|group| {
+                    (
+                        group.leader_uid.clone(),
+                        stage(lws, group, &may_yield, cache),
+                    )
+                })
                 .collect(),
             is_starved_role: lws.meta.controller_ref.is_some()
                 && lws.meta.ds_key().is_some()
@@ -103,6 +119,7 @@ impl PendingSet {
             pool: Pool::of(lws, cache),
             lws: lws.clone(),
             pending,
+            giving_way,
         }
     }
 
@@ -114,14 +131,11 @@ impl PendingSet {
     }
 }
 
-fn stage(lws: &Lws, yielded: &YieldedGroup, pending: &[PendingGroup], cache: &Cache) -> YieldStage {
+fn stage(lws: &Lws, yielded: &YieldedGroup, may_yield: &[&Members], cache: &Cache) -> YieldStage {
     let is_yielded = |pod: &Pod| yields::is_about(yielded, &pod.meta);
     let pods = || cache.pods_with_index(lws.key(), &yielded.group);
     if pods().any(|pod| is_yielded(pod) && !pod.meta.is_terminating()) {
-        let group = pending
-            .iter()
-            .find(|group| is_yielded(&group.members.leader));
-        if group.is_some_and(|group| group.may_yield) {
+        if may_yield.iter().any(|group| is_yielded(&group.leader)) {
             return YieldStage::Due;
         }
         return YieldStage::Withdrawn;

@@ -11,7 +11,7 @@ use lws_api::leaderworkerset::GroupIdentity;
 use super::snapshot::{CapacitySnapshot, PendingSet, YieldStage};
 use crate::controllers::pending_groups::{ExtendedRequests, PendingGroup, Share};
 use crate::model::state::{self, yields};
-use crate::model::{Lws, Pod, Uid};
+use crate::model::{Lws, Members, Pod, Uid};
 
 /// The time that the scheduler gets to use free room. By default, kube-scheduler retries a pod
 /// within 10 seconds.
@@ -35,7 +35,9 @@ pub(super) enum YieldVerdict<'a> {
 #[derive(Debug)]
 pub(super) struct Choice<'a> {
     pub set: &'a Lws,
-    pub group: &'a PendingGroup,
+    pub leader: &'a Pod,
+    /// The topology domain that its replacement avoids.
+    pub domain: Option<&'a String>,
     /// The leader of a group that the yield can help to complete, or `None` if the group leaves a
     /// topology domain that is too small. The scheduler decides who gets the room.
     pub competitor: Option<&'a Pod>,
@@ -48,6 +50,14 @@ pub(super) fn decide(snapshot: &CapacitySnapshot, now: Timestamp) -> YieldVerdic
     // One group yields at a time, because its room may be enough for all others.
     if let Some(until) = yield_awaited_until(snapshot, now) {
         return YieldVerdict::Wait { until };
+    }
+
+    // A group that cannot serve has nothing to gain from a deadline.
+    if let Some(choice) = choose_giving_way(sets, now) {
+        return match settle_ends(sets, now).into_iter().max() {
+            Some(until) if until > now => YieldVerdict::Wait { until },
+            _ => YieldVerdict::Yield(choice),
+        };
     }
 
     // Groups that start together reach their deadlines moments apart. The choice waits for the last
@@ -172,7 +182,7 @@ struct Competitor<'a> {
     group: &'a PendingGroup,
     /// The time from which the group competes.
     deadline: Timestamp,
-    /// False if the set is in backoff or has too many gated replacements.
+    /// See [`can_yield`].
     can_yield: bool,
     shares: BTreeMap<Resource<'a>, Share>,
 }
@@ -191,16 +201,11 @@ fn partial_groups(sets: &[PendingSet], now: Timestamp) -> Vec<Competitor<'_>> {
     let round_start = round_start(sets, now);
     let mut competitors = Vec::new();
     for set in sets {
-        let can_yield = yields::backoff_end(&set.lws, now).is_none()
-            && set.in_round(now).count() < MAX_YIELDED_GROUPS;
+        let can_yield = can_yield(set, now);
         let mut requests = ExtendedRequests::new(&set.lws);
         for group in &set.pending {
-            // A group that could not be deleted in time is not chosen again in the same round.
-            let is_listed = set
-                .in_round(now)
-                .any(|(yielded, _)| yields::is_about(yielded, &group.members.leader.meta));
             if group.may_yield
-                && !is_listed
+                && !is_listed(set, &group.members.leader, now)
                 && let Some(deadline) = deadline(set, group, round_start)
                 && let Some(resources) = requests.shares(group)
             {
@@ -215,6 +220,47 @@ fn partial_groups(sets: &[PendingSet], now: Timestamp) -> Vec<Competitor<'_>> {
         }
     }
     competitors
+}
+
+/// Returns false if the set is in backoff or has too many gated replacements.
+fn can_yield(set: &PendingSet, now: Timestamp) -> bool {
+    yields::backoff_end(&set.lws, now).is_none() && set.in_round(now).count() < MAX_YIELDED_GROUPS
+}
+
+/// A group that could not be deleted in time is not chosen again in the same round.
+fn is_listed(set: &PendingSet, leader: &Pod, now: Timestamp) -> bool {
+    set.in_round(now)
+        .any(|(yielded, _)| yields::is_about(yielded, &leader.meta))
+}
+
+/// Chooses a group that [gives way](PendingSet::giving_way).
+fn choose_giving_way(sets: &[PendingSet], now: Timestamp) -> Option<Choice<'_>> {
+    for set in sets {
+        for (group, waiting) in &set.giving_way {
+            let may_go = can_yield(set, now) || has_new_room(set, group);
+            if may_go && !is_listed(set, &group.leader, now) {
+                return Some(Choice {
+                    set: &set.lws,
+                    leader: &group.leader,
+                    domain: None,
+                    competitor: Some(waiting),
+                });
+            }
+        }
+    }
+    None
+}
+
+/// Returns whether a group got a node well after the last round. The backoff does not apply then:
+/// it is for nodes that were offered in vain, and these were not. Test:
+/// `mistyped_surge_gives_up_room_that_appears_later`.
+fn has_new_room(set: &PendingSet, group: &Members) -> bool {
+    let status = yields::read(&set.lws).filter(|status| status.groups.is_empty());
+    let Some(released) = status.and_then(|status| status.release_time.as_ref()) else {
+        return false;
+    };
+    let mut bindings = group.pods().filter_map(|pod| pod.conditions.scheduled_at());
+    bindings.any(|time| time > after(released.0, SETTLE_TIME))
 }
 
 /// Returns when a group has been partial for `schedulingDeadlineSeconds`.
@@ -279,7 +325,8 @@ fn choose_for_topology<'a>(competitors: &[Competitor<'a>]) -> Option<Choice<'a>>
         .min_by_key(|it| it.deadline)?;
     Some(Choice {
         set: &chosen.set.lws,
-        group: chosen.group,
+        leader: &chosen.group.members.leader,
+        domain: chosen.group.domain.as_ref(),
         competitor: None,
     })
 }
@@ -361,7 +408,8 @@ fn choose<'a>(shares: &[GroupShare<'_, 'a>]) -> Option<Choice<'a>> {
         let competitor = leaders.find(|leader| leader.meta.uid != candidate.leader().meta.uid)?;
         Some(Choice {
             set: &candidate.competitor.set.lws,
-            group: candidate.competitor.group,
+            leader: candidate.leader(),
+            domain: candidate.competitor.group.domain.as_ref(),
             competitor: Some(competitor),
         })
     })

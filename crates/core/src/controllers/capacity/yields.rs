@@ -67,7 +67,7 @@ fn groups_in_round(own: &PendingSet, now: Timestamp) -> Vec<YieldedGroup> {
 }
 
 fn record(status: &mut YieldStatus, choice: &Choice<'_>, now: Timestamp) {
-    let leader = &choice.group.members.leader.meta;
+    let leader = &choice.leader.meta;
     status.groups.push(YieldedGroup {
         group: leader.label(label::GROUP_INDEX).to_owned(),
         leader_uid: UidBinding::new(&leader.uid).encode(),
@@ -75,7 +75,7 @@ fn record(status: &mut YieldStatus, choice: &Choice<'_>, now: Timestamp) {
         time: Some(stored_time(now)),
         vacated_time: None,
     });
-    let Some(domain) = &choice.group.domain else {
+    let Some(domain) = choice.domain else {
         return;
     };
     // A group lands in a listed domain if it has tried all others. One of those may have room by

@@ -56,6 +56,9 @@ pub fn decide(rollout: &SliceRollout) -> Result<RolloutDecision, Violation> {
 
 /// Decides about a rollout in which no role is renamed.
 fn decide_by_role(rollout: &SliceRollout) -> Result<RolloutDecision, Violation> {
+    if let Some(step) = capacity::retire_broken_revision(rollout) {
+        return Ok(RolloutDecision::Step(step));
+    }
     let candidates = selection::candidates(rollout);
     let step = if !candidates.is_empty() {
         // From the least to the most disruptive kind. Each is tried on all old revisions before the

@@ -16,7 +16,7 @@ use self::workload::ChildWorkload;
 use crate::cache::Cache;
 use crate::model::numbers::count;
 use crate::model::{IgnoredContainers, Lws, Placement, Pod};
-use crate::room::{Pool, Shortages};
+use crate::room::{Pool, Shortages, cannot_serve};
 
 /// The observed groups of one child.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -35,6 +35,11 @@ pub struct Observation {
     pub unschedulable_since: Option<Timestamp>,
     /// The pool of the child, while it or another child of its set lacks room.
     pub pool: Pool,
+    /// The nodes of its pods, observed like `pool`.
+    pub nodes: Vec<Box<str>>,
+    /// The child has never worked, and has groups, each of which [cannot serve](cannot_serve). One
+    /// failed pull of a role that has worked must not cost the ready groups of all others.
+    pub cannot_serve: bool,
     /// The latest end of a grace period among the terminating pods.
     pub terminating_until: Option<Timestamp>,
 }
@@ -140,17 +145,32 @@ pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
         .collect::<Result<_, _>>()?;
     workload.mark_leaving(&mut groups, replicas);
     let lacks_room = |set: &Lws| cache.lacks_room(set) || set.exceeds_quota();
+    let is_scarce = cache.peers_of(child).any(lacks_room);
+    let is_broken = |group: &ChildGroup| {
+        !group.is_ready && cannot_serve(&cache.members(&group.leader), child, cache)
+    };
     let is_observed = !child.meta.is_terminating()
         && child.status.observed_generation >= child.meta.generation
         && workload.has_observed_replicas(replicas);
     let mut observation = Observation {
         is_observed,
         unschedulable_since: Shortages::observe(child, cache).since(),
-        pool: if cache.peers_of(child).any(lacks_room) {
+        pool: if is_scarce {
             Pool::of(child, cache)
         } else {
             Pool::default()
         },
+        nodes: if is_scarce {
+            cache
+                .pods_of(child.key())
+                .map(|pod| pod.node.clone())
+                .collect()
+        } else {
+            Vec::new()
+        },
+        cannot_serve: child.status.working_revisions.is_empty()
+            && !groups.is_empty()
+            && groups.iter().all(is_broken),
         terminating_until: cache
             .pods_of(child.key())
             .filter_map(|pod| pod.meta.deletion_timestamp)

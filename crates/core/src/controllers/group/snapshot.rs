@@ -20,6 +20,7 @@ use crate::plan::ownership::{
     has_foreign_workload, is_orphan, is_worker_sts, orphaned_service_group,
 };
 use crate::resources::worker_sts::worker_sts_name;
+use crate::room::IdleGroup;
 use crate::scheduling::GangSnapshot;
 
 /// The pods of one group and their related objects.
@@ -74,6 +75,9 @@ pub struct GroupSnapshot {
     pub nodes_ready_since: Option<Timestamp>,
     /// Whether the pods on lost nodes could be scheduled on other nodes.
     pub pools: NodePools,
+    /// The group [cannot serve](crate::room::cannot_serve). This is observed only while its set has
+    /// yields.
+    pub cannot_serve: bool,
     /// The other groups, if this one may be recreated for a deadline.
     pub pacing: Option<PacingSnapshot>,
     /// Whether the group is whole, and its `disruptionPolicy` lets it be evicted sooner or later.
@@ -164,6 +168,10 @@ fn observe_leader(leader: &Arc<Pod>, cache: &Cache, snapshot: &mut GroupSnapshot
         snapshot.failure_log = cache.failure_log_for(lws);
         if !snapshot.lost_nodes.is_empty() {
             snapshot.pools = NodePools::observe(lws, cache);
+        }
+        if lws.status.yields.is_some() {
+            snapshot.cannot_serve =
+                IdleGroup::of(leader, lws, cache).is_some_and(|it| it.cannot_serve);
         }
         snapshot.pacing = PacingSnapshot::observe(lws, leader, &snapshot.workers, cache);
         // A manager that may not evict deletes the leader instead.

@@ -254,7 +254,8 @@ fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'
         }
     }
 
-    // 6. The group is partial beyond `capacityPolicy.schedulingDeadlineSeconds`, and yields.
+    // 6. The group yields, because it is partial beyond `capacityPolicy.schedulingDeadlineSeconds`,
+    //    or cannot serve and has room that another one needs.
     if let Some(removal) = due_yield(&group, timers.now) {
         return GroupVerdict::Recreate(group, removal).handling(handled);
     }
@@ -283,7 +284,13 @@ fn due_yield<'a>(group: &GroupContext<'a>, now: Timestamp) -> Option<Removal<'a>
         workers: pods.filter(|pod| group.has_worker(pod)).cloned().collect(),
     };
     if !members.may_yield(group.lws) {
-        return None;
+        if !group.snapshot.cannot_serve || !members.may_be_recreated_for_room() {
+            return None;
+        }
+        return Some(Removal::GivesWay {
+            unready: group.members().find(|pod| !pod.containers_ready)?,
+            waiting: entry.competitor.as_deref()?,
+        });
     }
     let unschedulable = group.members().find(|pod| pod.is_unschedulable())?;
     Some(Removal::Yield {

@@ -2,6 +2,7 @@
 
 mod availability;
 mod gates;
+pub(super) mod idle_groups;
 mod node_loss;
 pub(super) mod retention;
 pub(super) mod shortfall;
@@ -15,6 +16,7 @@ use lws_api::names::label;
 
 use self::availability::Availability;
 use self::gates::GateSnapshot;
+use self::idle_groups::IdleGroups;
 use self::node_loss::NodeLoss;
 use self::retention::Retention;
 use self::shortfall::Shortfall;
@@ -51,6 +53,8 @@ pub struct LwsSnapshot {
     pub pending: Vec<PendingGroup>,
     /// The room that the groups lack.
     pub shortages: Shortages,
+    /// The groups that have nodes and are not ready.
+    pub idle_groups: IdleGroups,
     /// The pods that [are blocked](Pod::is_blocked), by name.
     pub blocked_pods: Vec<Arc<Pod>>,
     /// All pods, except those stuck terminating because a node is not ready. Empty unless a leader
@@ -136,6 +140,8 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<LwsSnapshot> {
     let gated: Vec<_> = leaders.iter().filter(|leader| leader.is_gated()).collect();
     let node_loss = NodeLoss::observe(&lws, cache);
     let deployment = cache.deployment(key);
+    let blocked_pods = cache.blocked_pods(&lws);
+    let idle_groups = IdleGroups::observe(&lws, &shortages, &blocked_pods, cache);
     let is_listed = |pod: &&Arc<Pod>| cache.is_member(&lws, pod) && !node_loss.is_stuck(pod);
     let needs_pods = gated.iter().any(|leader| leader.is_hash())
         || (lws.spec.group_identity() == GroupIdentity::Hash
@@ -152,7 +158,8 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<LwsSnapshot> {
         node_loss,
         pending: pending_groups(&lws, &shortages, cache),
         shortages,
-        blocked_pods: cache.blocked_pods(&lws),
+        blocked_pods,
+        idle_groups,
         gates: GateSnapshot::observe(&lws, &gated, cache),
         awaited_domains: AwaitedDomain::of_leaders(&lws, &leaders, cache),
         leader_sts: cache.stateful_set(key).cloned(),

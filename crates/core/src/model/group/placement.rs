@@ -119,21 +119,24 @@ impl Members {
     }
 
     /// Returns whether this group of `lws` is partial, and may *yield*: be recreated so that its
-    /// nodes become free.
-    ///
-    /// A gang may not, because its scheduler controls its placement. Nor may a failed group,
-    /// because a yield would bypass `restartBackoff` and `maxGroupRestarts`.
+    /// nodes become free. A gang may not, because its scheduler controls its placement.
     pub fn may_yield(&self, lws: &Lws) -> bool {
         let is_stuck = matches!(
             self.placement(lws),
             Placement::Unschedulable | Placement::OverQuota
         );
+        let is_gang = lws.spec.scheduling.is_some() || self.pods().any(|pod| pod.gang().is_some());
+        is_stuck && self.is_partial() && !is_gang && self.may_be_recreated_for_room()
+    }
+
+    /// Returns whether a workload would recreate the group, no queue holds it, and it has not
+    /// failed. For a failed group, a yield would bypass `restartBackoff` and `maxGroupRestarts`.
+    pub fn may_be_recreated_for_room(&self) -> bool {
         let is_leaving = |pod: &Pod| pod.meta.is_terminating() || pod.is_terminal();
-        is_stuck
-            && self.is_partial()
-            && self.leader.meta.controller_ref.is_some()
+        self.leader.meta.controller_ref.is_some()
             && !self.leader.is_recreate_pending()
-            && self.pods().all(|pod| pod.gang().is_none())
-            && !self.pods().any(is_leaving)
+            && !self
+                .pods()
+                .any(|pod| is_leaving(pod) || pod.has_foreign_gate())
     }
 }

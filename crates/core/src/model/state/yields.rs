@@ -26,10 +26,7 @@ const AVOIDANCE_PERIOD: Duration = Duration::from_secs(600);
 
 /// Returns `schedulingDeadlineSeconds` if the groups of `lws` take part in yielding.
 pub fn deadline(lws: &Lws) -> Option<Duration> {
-    if lws.spec.scheduling.is_some()
-        || lws.meta.is_terminating()
-        || lws.unsupported.is_undecodable()
-    {
+    if lws.meta.is_terminating() || lws.unsupported.is_undecodable() {
         return None;
     }
     lws.spec.scheduling_deadline()

@@ -92,6 +92,7 @@ fn child(revision: i64, role: &str, counts: ReplicaCounts) -> ChildSummary {
         has_loading_group: false,
         has_partial_group: false,
         has_exiting_pod: false,
+        gives_way: false,
         sub_role_state: None,
     }
 }

@@ -557,3 +557,41 @@ fn unschedulable_workers_are_reported_with_what_their_groups_occupy() {
          reports for pod a-1-2: Too many pods"
     );
 }
+
+/// The set `bad` has all its nodes, and the set `good` lacks one. They are revisions of one role.
+#[test]
+fn revision_that_cannot_serve_yields_at_once_only_to_one_that_has_worked() {
+    let worked = json!({"workingRevisions": ["r"]});
+    let gang = json!({"spec": {"scheduling": {}}});
+    let elsewhere = json!({"workerTemplate": {"spec": {"nodeSelector": {"pool": "other"}}}});
+    let none = || json!({});
+    for (bad, good, yields) in [
+        (none(), json!({"status": worked}), true),
+        (gang, json!({"status": worked}), true),
+        (none(), none(), false),
+        (json!({"status": worked}), json!({"status": worked}), true),
+        (
+            json!({"metadata": {"labels": {ds_label::REVISION: "good"}}}),
+            json!({"status": worked}),
+            false,
+        ),
+        (
+            none(),
+            json!({"status": worked, "spec": {"leaderWorkerTemplate": elsewhere}}),
+            false,
+        ),
+    ] {
+        let child = |name, patch: &Value| {
+            let set = role(set(name)).label(ds_label::REVISION, name);
+            set.patch(patch.clone())
+        };
+        let mut namespace = Namespace::of(child("bad", &bad), &[3]).and(child("good", &good), &[2]);
+        namespace.cache.put(node("n"));
+        let container = json!({"name": "c", "restartCount": 0, "state": {"waiting": {"reason": "ErrImagePull"}}});
+        let pod =
+            bound(member("bad", 0, 1), START).status(json!({"containerStatuses": [container]}));
+        namespace.cache.put(pod);
+        let expected: &[&str] = if yields { &["bad-0"] } else { &[] };
+        assert_eq!(namespace.reconcile(START + 15), expected, "{bad} {good}");
+    }
+}

@@ -7,8 +7,25 @@
 //! rollout towards those sizes.
 
 use super::bounds::{Bounds, RoleBounds};
-use super::state::{ReplicaStep, SliceRollout, StepKind};
+use super::state::{ReplicaCounts, ReplicaStep, SliceRollout, StepKind};
 use super::{retire, scale_down};
+
+/// Retires all of the revision that [gives way](SliceRollout::giving_way). No floor protects its
+/// ready groups, because they serve nothing without the role that cannot.
+pub(super) fn retire_broken_revision(rollout: &SliceRollout) -> Option<ReplicaStep> {
+    let old = rollout.old.get(rollout.giving_way?)?;
+    let serving = ReplicaCounts::serving(old, |counts| counts.ready);
+    if serving.iter().any(|groups| *groups > 0) {
+        return None;
+    }
+    let roles = rollout.roles.iter();
+    Some(ReplicaStep {
+        kind: StepKind::MakeRoom,
+        active: rollout.giving_way,
+        old: vec![0; old.len()],
+        target: roles.map(|role| role.target.replicas).collect(),
+    })
+}
 
 /// Frees capacity for the target, in the way that costs least.
 pub(super) fn make_room(rollout: &SliceRollout, active: usize) -> Option<ReplicaStep> {

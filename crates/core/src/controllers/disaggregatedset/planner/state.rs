@@ -27,6 +27,9 @@ pub struct SliceRollout {
     pub shared_children: Vec<SharedChild>,
     /// The target was created before one of the old revisions, so the user has returned to it.
     pub is_rollback: bool,
+    /// The position of an old revision that has room which the target lacks, and a role none of
+    /// whose groups can serve.
+    pub giving_way: Option<usize>,
     /// A group of the target has all the capacity that it needs, but is not committed yet.
     pub has_loading_group: bool,
     /// A pod of any revision is about to exit, and so to free capacity.

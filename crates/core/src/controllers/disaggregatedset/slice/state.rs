@@ -80,6 +80,8 @@ pub struct ChildSummary {
     pub has_partial_group: bool,
     /// A pod is terminating, and is not stuck in that state.
     pub has_exiting_pod: bool,
+    /// It is old, none of its groups can serve, and the target lacks room that its revision has.
+    pub gives_way: bool,
     /// Sub-role state; `None` if the child neither has nor needs sub-roles.
     pub sub_role_state: Option<Result<SubRoleState, SubRoleCountsError>>,
 }
@@ -102,6 +104,7 @@ impl ChildSummary {
             has_loading_group: false,
             has_partial_group: false,
             has_exiting_pod: false,
+            gives_way: false,
             sub_role_state: None,
         }
     }

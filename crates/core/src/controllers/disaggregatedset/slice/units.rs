@@ -100,6 +100,10 @@ pub(super) fn planner_input(
         old,
         shared_children,
         is_rollback: revisions.is_rollback(),
+        giving_way: revisions
+            .old
+            .iter()
+            .position(|old| old.by_role.values().any(|child| child.gives_way)),
         has_loading_group: revisions
             .target
             .values()

@@ -203,9 +203,31 @@ fn summarize(snapshot: &DsSnapshot, child: &DsChild, now: Timestamp) -> ChildSum
         has_exiting_pod: observation
             .and_then(|observed| observed.terminating_until)
             .is_some_and(|until| now.duration_since(until) < UNSCHEDULABLE_TIMEOUT),
+        gives_way: gives_way(snapshot, child),
         sub_role_state: sub_role_state(snapshot, child, now),
         ..ChildSummary::new(child)
     }
+}
+
+/// Checks whether `child` is old and [cannot serve](Observation::cannot_serve), while the target
+/// lacks room in a pool in which some role of its revision has a node.
+fn gives_way(snapshot: &DsSnapshot, child: &DsChild) -> bool {
+    let target = snapshot.target.revision.as_str();
+    let observed = |revision| {
+        let children = snapshot.children.in_slice(child.slice);
+        children
+            .filter(move |other| other.revision() == revision)
+            .filter_map(|other| snapshot.observation(other))
+    };
+    let own = snapshot.observation(child);
+    child.revision() != target
+        && own.is_some_and(|own| own.replicas > 0 && own.cannot_serve)
+        && observed(target)
+            .filter(|new| new.unschedulable_since.is_some())
+            .any(|new| {
+                let mut nodes = observed(child.revision()).flat_map(|old| &old.nodes);
+                nodes.any(|node| new.pool.contains(node))
+            })
 }
 
 /// Checks whether a group has all the nodes that it needs for now.

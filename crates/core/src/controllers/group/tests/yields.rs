@@ -94,3 +94,45 @@ fn group_does_not_yield_if_it_is_foreign_or_would_lose_its_claims() {
         assert!(!fixture.is_terminating(Kind::Pod, "x-0"));
     }
 }
+
+/// Builds a placed group 0 that was told to yield, and one of whose images cannot be pulled.
+fn told_to_give_way() -> Fixture {
+    let mut fixture = told_to_yield();
+    let container = json!({"name": "c", "restartCount": 0, "state": {"waiting": {"reason": "ImagePullBackOff"}}});
+    let status = json!({"conditions": [], "containerStatuses": [container]});
+    fixture.edit_pod(
+        "x-0-2",
+        json!({"spec": {"nodeName": "n"}, "status": status}),
+    );
+    fixture
+}
+
+#[test]
+fn group_that_cannot_serve_gives_way() {
+    let mut fixture = told_to_give_way();
+    let result = fixture.reconcile("x-0");
+    assert_eq!(result.version_checks(), [true, true, false]);
+    assert!(fixture.is_terminating(Kind::Pod, "x-0"));
+    assert_eq!(
+        result.events(),
+        [
+            "GroupYielded: Group 0 cannot serve, deleted leader pod x-0 to free its nodes for the \
+          group of y-1"
+        ]
+    );
+    assert_eq!(result.plan.failure, None);
+}
+
+#[test]
+fn group_does_not_give_way_unless_it_is_told_to_and_still_cannot_serve() {
+    let changes: [fn(&mut Fixture); 3] = [
+        |it| it.edit_pod("x-0-2", json!({"status": {"containerStatuses": []}})),
+        |it| set_yields(it, Value::Null),
+        |it| it.edit_spec(json!({"capacityPolicy": null})),
+    ];
+    for change in changes {
+        let mut fixture = told_to_give_way();
+        change(&mut fixture);
+        assert_no_op(&fixture.reconcile("x-0"));
+    }
+}

@@ -6,6 +6,7 @@ use crate::controllers::leaderworkerset::leader_workload::LeaderWorkload;
 use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::leaderworkerset::template::revisions::{self, CurrentRevision};
+use crate::model::numbers::count;
 use crate::model::{Deployment, GroupView, Pod};
 
 /// Returns the [baseline](LeaderWorkload::baseline) of the rollout; `None` without a rollout.
@@ -60,37 +61,35 @@ fn is_rolling(snapshot: &LwsSnapshot, deployment: &Deployment, revision: &Curren
     LeaderWorkload::from(deployment).baseline().is_some() && may_have_old
 }
 
-/// Returns the number of available groups in a [rollback](revisions::is_rollback) in which only the
-/// restored revision works. `unconfirmed` of the ready groups are not available yet.
+/// Returns the number of groups that the Deployment must keep available. It is `floor`, unless that
+/// would keep failed old groups. `unconfirmed` of the ready groups are not available yet.
 ///
-/// With a floor above that number, the Deployment would keep failed groups. For example, of 4
-/// groups with a floor of 3, 2 are restored and available, and 2 still run the failed revision. The
-/// floor is lowered to 2, so that the failed groups make room.
-pub(super) fn restored_groups(
+/// For example, of 4 groups with a floor of 3, 2 are restored and available, and 2 still run the
+/// failed revision. The floor is lowered to 2, so that the failed groups make room.
+pub(super) fn lowered_floor(
     snapshot: &LwsSnapshot,
-    revision_key: &str,
+    revision: &CurrentRevision,
+    floor: u32,
     unconfirmed: usize,
-) -> Option<u32> {
-    let leaders = &snapshot.leaders;
-    if !revisions::is_rollback(&snapshot.lws, &snapshot.revisions, leaders, revision_key) {
-        return None;
-    }
+) -> u32 {
+    let (leaders, key) = (&snapshot.leaders, &revision.key);
+    let is_rollback = revisions::is_rollback(&snapshot.lws, &snapshot.revisions, leaders, key);
     let ready = leaders
         .iter()
         .filter(|leader| GroupView::of_leader(leader).is_ready_in_deployment());
-    // A lower floor would let the Deployment remove a group that serves.
-    if ready.clone().any(|leader| is_old(leader, revision_key)) {
-        return None;
+    let available = u32::try_from(ready.clone().count().saturating_sub(unconfirmed)).unwrap_or(0);
+    // Only the restored revision works, so no old group is worth waiting for.
+    if is_rollback && available > 0 && !ready.clone().any(|leader| is_old(leader, key)) {
+        return floor.min(available);
     }
-    // A failed surge group can occupy the nodes or quota that the only restored group needs.
-    let mut groups = snapshot.shortages.groups.iter();
-    let needs_room = snapshot.shortages.over_quota_since.is_some()
-        || groups.any(|group| !is_old(&group.members.leader, revision_key));
-    match ready.count().saturating_sub(unconfirmed) {
-        // The floor stays until a restored group is available, unless that group lacks room.
-        0 if !needs_room => None,
-        available => u32::try_from(available).ok(),
+    let giving_way = count(snapshot.idle_groups.giving_way(key, is_rollback));
+    if giving_way == 0 {
+        return floor;
     }
+    // The Deployment removes no available group below its floor. Of the others, a ReplicaSet removes
+    // those without a node first, so the floor must not count them either.
+    let loading = snapshot.idle_groups.count_old(key) - giving_way;
+    floor.min(count(ready).saturating_add(loading))
 }
 
 fn is_old(leader: &Pod, revision_key: &str) -> bool {

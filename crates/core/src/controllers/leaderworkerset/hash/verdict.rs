@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use lws_api::names::label;
 
-use super::baseline::{baseline, restored_groups};
+use super::baseline::{baseline, lowered_floor};
 use super::min_ready;
 use super::replacement::{ReplacementInput, places, unreplaced_groups};
 use super::status::HashStatusInput;
@@ -39,10 +39,12 @@ impl<'a> HashRollout<'a> {
         let (snapshot, limits, revision) = (context.snapshot, context.limits, &context.revision);
         let baseline = baseline(snapshot, limits, revision).or(context.pending_baseline());
         let unconfirmed = min_ready::unconfirmed(snapshot, &revision.key, now);
-        let floor = match restored_groups(snapshot, &revision.key, unconfirmed.len()) {
-            Some(restored) => limits.floor(baseline).min(restored),
-            None => limits.floor(baseline),
-        };
+        let floor = lowered_floor(
+            snapshot,
+            revision,
+            limits.floor(baseline),
+            unconfirmed.len(),
+        );
         let stop = HashStop::decide(context, now);
         let spares = if baseline.is_some() || stop.is_some() {
             HashSpares::default()

@@ -1,6 +1,7 @@
 //! Reads the state of each Ordinal group and of the leader StatefulSet, for a rollout and the
 //! status.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use lws_api::names::label;
@@ -10,7 +11,7 @@ use crate::controllers::leaderworkerset::leader_workload::LeaderWorkload;
 use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::leaderworkerset::template::revisions;
-use crate::model::{GroupView, Pod, StatefulSet};
+use crate::model::{GroupView, Pod, StatefulSet, Uid};
 use crate::resources::group_size;
 
 /// The state of a group that has a leader pod, relative to one revision and one point in time.
@@ -36,6 +37,8 @@ pub(crate) struct OrdinalGroup {
     pub is_updated: bool,
     /// See [`Pod::is_exhausted`].
     pub is_exhausted: bool,
+    /// See [`GroupState::gives_way`].
+    pub gives_way: bool,
 }
 
 /// Returns a group for each leader with a valid index. `is_waiting` tells whether a leader's group
@@ -46,10 +49,23 @@ pub(crate) fn groups(
     is_waiting: impl Fn(&Pod) -> bool,
 ) -> Vec<OrdinalGroup> {
     let leader_sts = up_to_date_sts(snapshot, revision_key);
+    let giving_way = snapshot
+        .idle_groups
+        .giving_way(revision_key, is_rollback(snapshot, revision_key));
+    let giving_way: BTreeSet<&Uid> = giving_way.map(|leader| &leader.meta.uid).collect();
     snapshot
         .leaders
         .iter()
-        .filter_map(|leader| group(snapshot, leader, revision_key, leader_sts, &is_waiting))
+        .filter_map(|leader| {
+            group(
+                snapshot,
+                leader,
+                revision_key,
+                leader_sts,
+                &giving_way,
+                &is_waiting,
+            )
+        })
         .collect()
 }
 
@@ -73,6 +89,7 @@ pub(crate) fn states(groups: &[OrdinalGroup], replicas: u32) -> GroupStates {
             let state = GroupState {
                 is_ready: counts_as_ready && !group.is_terminating && !is_mixed,
                 is_updated: group.has_updated_leader,
+                gives_way: group.gives_way && !group.is_ready,
             };
             (group.index, state)
         })
@@ -99,13 +116,20 @@ pub(crate) fn sts_state(
         is_unobserved: !sts.is_observed(),
         is_edited: is_edited(snapshot, revision_key),
         surge_lacks_room: surge_lacks_room(snapshot, limits, revision_key),
-        is_rollback: revisions::is_rollback(
-            &snapshot.lws,
-            &snapshot.revisions,
-            &snapshot.leaders,
-            revision_key,
-        ),
+        are_idle_groups_broken: snapshot
+            .idle_groups
+            .are_all_broken(revision_key, limits.desired_replicas),
+        is_rollback: is_rollback(snapshot, revision_key),
     }
+}
+
+fn is_rollback(snapshot: &LwsSnapshot, revision_key: &str) -> bool {
+    revisions::is_rollback(
+        &snapshot.lws,
+        &snapshot.revisions,
+        &snapshot.leaders,
+        revision_key,
+    )
 }
 
 fn surge_lacks_room(snapshot: &LwsSnapshot, limits: RolloutLimits, revision_key: &str) -> bool {
@@ -170,6 +194,7 @@ fn group(
     leader: &Pod,
     revision_key: &str,
     leader_sts: Option<&StatefulSet>,
+    giving_way: &BTreeSet<&Uid>,
     is_waiting: impl Fn(&Pod) -> bool,
 ) -> Option<OrdinalGroup> {
     let index = leader.meta.group_index()?;
@@ -192,5 +217,6 @@ fn group(
         is_terminating: view.is_terminating(),
         is_updated: view.is_updated(revision_key, leader_sts),
         is_exhausted: leader.is_exhausted(),
+        gives_way: giving_way.contains(&leader.meta.uid),
     })
 }

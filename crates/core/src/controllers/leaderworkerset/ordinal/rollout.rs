@@ -5,7 +5,8 @@
 //!
 //! - *Serving*: the ready groups. This preserves capacity.
 //! - *Kept*: the old groups, ready or not, plus the ready new ones. This paces the replacement of
-//!   unready groups, which may only be loading. `Rollout::min_kept` has one exception.
+//!   unready groups, which may only be loading. It leaves out those that give way, and
+//!   `Rollout::min_kept` has one exception.
 //!
 //! An old group at or above the partition is *exposed*: Kubernetes may delete it at any moment, so
 //! it is in neither count. See `docs/design/rollouts.md` for a worked example.
@@ -40,6 +41,8 @@ pub struct StsState {
     pub is_rollback: bool,
     /// Every surge group is unschedulable, or lacks pods because of a ResourceQuota.
     pub surge_lacks_room: bool,
+    /// A desired group [cannot serve](crate::room::cannot_serve), and none is merely loading.
+    pub are_idle_groups_broken: bool,
 }
 
 /// The settings to apply to the leader StatefulSet next.
@@ -57,12 +60,14 @@ pub struct RolloutStep {
 }
 
 /// The state of an existing group.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct GroupState {
     /// All of its pods are ready, for `minReadySeconds` if it is updated. It is not being deleted.
     pub is_ready: bool,
     /// Its leader was created from the current template.
     pub is_updated: bool,
+    /// It is old and unready, and [gives way](crate::room::IdleGroup) to a new group.
+    pub gives_way: bool,
 }
 
 impl GroupState {
@@ -112,7 +117,7 @@ pub fn next_step(
         replicas: current.replicas.min(limits.max_replicas()),
     };
     let next = if template_changed {
-        rollout.start()
+        rollout.start(current)
     } else {
         rollout.advance(current)
     };
@@ -145,6 +150,7 @@ pub fn replaceable(limits: RolloutLimits, applied: RolloutStep, groups: &GroupSt
             .range(range)
             .rev()
             .filter(move |(_, group)| group.is_old() && group.is_ready == is_ready)
+            .filter(move |(index, group)| !group.gives_way || **index >= partition)
             .map(|(index, _)| *index)
             .take(usize::try_from(limit).unwrap_or(usize::MAX))
     };
@@ -156,6 +162,12 @@ pub fn replaceable(limits: RolloutLimits, applied: RolloutStep, groups: &GroupSt
         // Missing groups are being replaced already.
         let below = limits.user_partition.min(partition)..partition;
         let missing = count_except(groups, below.clone(), |_| true);
+        indexes.extend(
+            groups
+                .range(below.clone())
+                .filter(|(_, group)| group.gives_way)
+                .map(|(index, _)| *index),
+        );
         let spare_kept = rollout.kept(partition).saturating_sub(rollout.min_kept());
         indexes.extend(old(below, false, spare_kept.saturating_sub(missing)));
     }
@@ -198,11 +210,14 @@ impl Rollout<'_> {
     /// The partition is above every existing desired group, so the write replaces none of them. It
     /// is also above those surge groups of an interrupted rollout that are needed to stay at the
     /// floor. Added groups are at or above it and start on the new template.
-    fn start(self) -> RolloutStep {
+    fn start(self, current: StsState) -> RolloutStep {
         let desired = self.limits.desired_replicas;
         let replicas = if self.replicas < desired {
             desired
-        } else if self.has_only_old_surge() {
+        } else if self.has_only_old_surge()
+            || (current.are_idle_groups_broken && self.floor >= desired)
+        {
+            // The second case begins a rollout [in place](Self::replaces_in_place).
             self.retain_serving(desired, self.replicas)
         } else {
             self.retain_serving(self.limits.replicas_for(desired), self.replicas)
@@ -375,8 +390,10 @@ impl Rollout<'_> {
             group.is_ready || group.is_updated
         });
         // `OnDelete` would also update a missing leader below the user's partition.
-        broken > 0
-            && self.kept(partition) > self.min_kept()
+        let gives_way = count(self.groups, user_partition..partition, |group| {
+            group.gives_way
+        }) > 0;
+        (gives_way || (broken > 0 && self.kept(partition) > self.min_kept()))
             && count_except(self.groups, 0..user_partition, |_| true) == 0
     }
 
@@ -394,8 +411,10 @@ impl Rollout<'_> {
     ///
     /// A missing group counts as old because the StatefulSet recreates it from the old template.
     fn kept(self, partition: u32) -> u32 {
-        count_except(self.groups, 0..partition, |group| group.is_updated)
-            .saturating_add(self.done())
+        count_except(self.groups, 0..partition, |group| {
+            group.is_updated || group.gives_way
+        })
+        .saturating_add(self.done())
     }
 
     /// Counts the groups that are updated and ready.

@@ -1,4 +1,4 @@
-//! Derives `status.workingRevisions`: the revisions whose failures can be the fault of a node.
+//! Derives `status.workingRevisions`: the revisions that [have worked](crate::room::has_worked).
 //!
 //! The list is stored, because the only group of a set may be the one that a bad node keeps down.
 
@@ -14,12 +14,8 @@ use crate::model::{GroupView, Pod};
 use crate::resources::group_size;
 
 /// Returns the keys of the revisions that have an available group, and then of those that had one.
-/// The list is empty without `capacityPolicy.avoidNodes`.
 pub(super) fn list(snapshot: &LwsSnapshot, now: Timestamp) -> Vec<String> {
     let lws = &snapshot.lws;
-    if lws.spec.avoid_nodes().is_none() {
-        return Vec::new();
-    }
     let available: BTreeSet<&str> = snapshot
         .leaders
         .iter()
@@ -95,13 +91,9 @@ mod tests {
     }
 
     #[test]
-    fn list_is_stored_once_and_only_under_the_policy() {
-        let lws = demo().spec(json!({"capacityPolicy": {"avoidNodes": {}}}));
-        let snapshot = converged(two_ready_groups(lws.build()));
+    fn list_is_stored_once() {
+        let snapshot = converged(two_ready_groups(default_lws()));
         assert_eq!(snapshot.lws.status.working_revisions.len(), 1);
         assert_eq!(reconcile(&snapshot).status_plan.steps, []);
-
-        let snapshot = converged(two_ready_groups(default_lws()));
-        assert!(snapshot.lws.status.working_revisions.is_empty());
     }
 }

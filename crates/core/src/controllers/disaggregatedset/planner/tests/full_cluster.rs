@@ -9,6 +9,21 @@ use crate::controllers::disaggregatedset::planner::StepKind;
 use crate::testing::slice::{SliceModel, make_room, ready, replicas};
 
 #[test]
+fn revision_with_a_role_that_cannot_serve_gives_way_as_a_whole() {
+    let mut slice = SliceModel::desired([1, 1])
+        .surge_only(1)
+        .old(replicas([1, 1]).ready([1, 0]))
+        .target(replicas([1, 1]));
+    assert_eq!(slice.decision(), Blocked);
+    slice.giving_way = Some(0);
+    assert_eq!(slice.next_step(), make_room().old([0, 0]).target([1, 1]));
+
+    // A revision that serves is kept, whatever was observed about its pods.
+    slice.old[0][1].set_ready(1);
+    assert_eq!(slice.decision(), Blocked);
+}
+
+#[test]
 fn only_old_group_makes_room_for_several_smaller_ones_if_the_limits_let_it_go() {
     let slice = SliceModel::desired([2, 2])
         .old(ready([1, 1]).baseline([1, 1]))

@@ -10,20 +10,23 @@ use lws_api::names::{annotation, label};
 use serde_json::{Value, json};
 
 use super::*;
+use crate::cache::Cache;
 use crate::controllers::leaderworkerset::LwsSnapshot;
+use crate::controllers::leaderworkerset::snapshot::idle_groups::IdleGroups;
 use crate::controllers::leaderworkerset::tests::fixture::{
     Reconciled, as_stored, key_of, reconcile, reconcile_at, reconcile_with, revision, store_status,
     stored_service, without_children,
 };
-use crate::model::{Kind, Lws, Members, Phase, Uid};
+use crate::model::{Kind, Lws, Phase, Uid};
 use crate::plan::{Intent, Reason};
 use crate::resources::leader_deployment::{DeploymentParameters, leader_deployment};
 use crate::resources::leader_template::LeaderTemplate;
 use crate::resources::service::shared_service;
-use crate::room::Shortage;
+use crate::room::Shortages;
 use crate::status::conditions::find_true;
 use crate::testing::{
-    NOW, StepExt, assert_requires_current, at, controlled_by, decode, demo_with, merged, rejecting,
+    CacheExt, NOW, StepExt, assert_requires_current, at, controlled_by, decode, demo_with, merged,
+    node, rejecting,
 };
 
 fn hash_lws(patch: Value) -> Lws {
@@ -641,13 +644,28 @@ fn rollback_removes_failed_groups_for_a_restored_one_that_has_no_room() {
         ("1 unready, 1 ready-outdated", 0, json!("25%")),
     ] {
         let mut snapshot = with_two_revisions(pods, 2);
-        let mut leader = snapshot.leaders[unschedulable].clone();
-        let pod = Arc::make_mut(&mut leader);
-        (pod.phase, pod.scheduling_failed) = (crate::model::Phase::Pending, true);
-        let workers = Vec::new();
-        let group = Members { leader, workers };
-        let shortage = Shortage::of(&group, &snapshot.lws, &Default::default());
-        snapshot.shortages.groups.push(shortage.unwrap());
+        let mut cache = Cache::default();
+        cache.put(node("n"));
+        cache.put(crate::model::Deployment::clone(
+            snapshot.deployment.as_ref().unwrap(),
+        ));
+        for (position, leader) in snapshot.leaders.iter().enumerate() {
+            let mut pod = crate::model::Pod::clone(leader);
+            // The cache checks the name and the owner.
+            pod.meta.key = testing::key(&format!("demo-{position}"));
+            pod.meta.controller_ref = None;
+            pod.node = "n".into();
+            // The cache has no workers, so only a group of one pod can be ready.
+            let size = string_map([(annotation::SIZE, "1")]);
+            pod.meta.annotations = CompactMap::all(Some(&size));
+            if position == unschedulable {
+                (pod.phase, pod.scheduling_failed) = (crate::model::Phase::Pending, true);
+                pod.node = "".into();
+            }
+            cache.put(pod);
+        }
+        let shortages = Shortages::observe(&snapshot.lws, &cache);
+        snapshot.idle_groups = IdleGroups::observe(&snapshot.lws, &shortages, &[], &cache);
         assert_eq!(
             max_unavailable(&snapshot),
             expected,

@@ -158,6 +158,7 @@ mod tests {
                     let state = GroupState {
                         is_ready: letter.is_ready,
                         is_updated: letter.is_updated,
+                        gives_way: false,
                     };
                     (index, state)
                 })

@@ -116,6 +116,7 @@ fn states(groups: &str) -> GroupStates {
     let state = |group: GroupLetter| GroupState {
         is_ready: group.is_ready,
         is_updated: group.is_updated,
+        gives_way: false,
     };
     parse_groups(groups)
         .map(|(index, group)| (index, state(group)))
@@ -802,5 +803,25 @@ fn unready_old_groups_are_replaced_in_place_if_the_surge_lacks_room() {
         let next = next_step(limits, Some(current), false, &states);
         let deleted = replaceable(limits, next, &states);
         assert_eq!((next.replicas, deleted), expected, "{groups}");
+    }
+}
+
+#[test]
+fn only_a_group_that_gives_way_is_replaced_below_the_floor() {
+    for (groups, giving_way, expected) in [
+        ("ooon", None, vec![]),
+        ("ooon", Some(0), vec![0]),
+        ("OoOn", Some(1), vec![1]),
+    ] {
+        let (limits, mut states) = (config(4, 0, 1).limits(), states(groups));
+        if let Some(group) = giving_way.and_then(|index| states.get_mut(&index)) {
+            group.gives_way = true;
+        }
+        let current = StsState {
+            replicas: 4,
+            ..four_groups(3)
+        };
+        let next = next_step(limits, Some(current), false, &states);
+        assert_eq!(replaceable(limits, next, &states), expected, "{groups}");
     }
 }

@@ -1,0 +1,83 @@
+//! Finds the groups that a rollout may retire because they [cannot serve](crate::room::cannot_serve).
+
+use std::sync::Arc;
+
+use lws_api::names::label;
+
+use crate::cache::Cache;
+use crate::model::numbers::count;
+use crate::model::{Lws, Pod};
+use crate::room::{IdleGroup, Shortages, WantedRoom};
+
+/// The idle groups of a LeaderWorkerSet in which a pod is blocked or lacks room.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct IdleGroups(Vec<Entry>);
+
+#[derive(Clone, Debug, PartialEq)]
+struct Entry {
+    leader: Arc<Pod>,
+    cannot_serve: bool,
+    /// A group with the revision of the leader workload waits for room that this one has.
+    is_in_the_way: bool,
+}
+
+impl IdleGroups {
+    pub(crate) fn observe(
+        lws: &Lws,
+        shortages: &Shortages,
+        blocked_pods: &[Arc<Pod>],
+        cache: &Cache,
+    ) -> Self {
+        // A healthy set is spared the visit of every pod.
+        if blocked_pods.is_empty() && *shortages == Shortages::default() {
+            return Self::default();
+        }
+        let workload = cache.leader_workload(lws);
+        let revision = workload.map_or("", |it| it.label(label::REVISION));
+        let is_current = |leader: &Pod| leader.meta.label(label::REVISION) == revision;
+        let mut waiting = Vec::from_iter(&shortages.groups);
+        waiting.retain(|shortage| is_current(&shortage.members.leader));
+        let idle = Vec::from_iter(IdleGroup::all(lws, cache));
+        let wanted = if idle.iter().all(|group| is_current(&group.members.leader)) {
+            WantedRoom::default()
+        } else {
+            WantedRoom::new(&waiting, &lws.spec.leader_worker_template, lws, cache)
+        };
+        let entries = idle.into_iter().map(|group| Entry {
+            cannot_serve: group.cannot_serve,
+            is_in_the_way: group.occupies(&wanted),
+            leader: group.members.leader,
+        });
+        Self(entries.collect())
+    }
+
+    /// Returns whether there are idle old groups below the index `desired`, and none of them can
+    /// serve. `revision` is the new one.
+    pub(crate) fn are_all_broken(&self, revision: &str, desired: u32) -> bool {
+        let is_desired = |group: &&Entry| group.leader.meta.group_index() < Some(desired);
+        let mut groups = self.old(revision).filter(is_desired).peekable();
+        groups.peek().is_some() && groups.all(|group| group.cannot_serve)
+    }
+
+    /// Counts the idle groups of other revisions than `revision`.
+    pub(crate) fn count_old(&self, revision: &str) -> u32 {
+        count(self.old(revision))
+    }
+
+    /// Iterates over the leaders of the old groups that give way to a group of `revision`. In a
+    /// rollback, every unready one does, because the user has given up on its revision.
+    pub(crate) fn giving_way(
+        &self,
+        revision: &str,
+        is_rollback: bool,
+    ) -> impl Iterator<Item = &Pod> {
+        self.old(revision)
+            .filter(move |group| group.is_in_the_way && (group.cannot_serve || is_rollback))
+            .map(|group| &*group.leader)
+    }
+
+    fn old(&self, revision: &str) -> impl Iterator<Item = &Entry> {
+        let groups = self.0.iter();
+        groups.filter(move |group| group.leader.meta.label(label::REVISION) != revision)
+    }
+}

@@ -1,0 +1,127 @@
+//! A group that cannot serve never keeps room from one that can.
+//!
+//! This module says which groups *give way* under that rule. A rollout retires such a group if it
+//! is outdated, whatever `maxUnavailable` is. Under a `capacityPolicy`, it yields where no rollout
+//! does that.
+
+use std::sync::Arc;
+
+use lws_api::leaderworkerset::LeaderWorkerTemplate;
+use lws_api::names::label;
+
+use super::{Lack, Pool, Shortage};
+use crate::cache::{Cache, RoleScope};
+use crate::model::{BlockedContainer, ContainerFault, IgnoredContainers, Lws, Members, Pod};
+use crate::status::conditions::{STALLED, find_true};
+use crate::status::progress::DEADLINE_EXCEEDED;
+
+/// Returns whether the revision of `leader` *has worked*: one of its groups has been available.
+pub fn has_worked(lws: &Lws, leader: &Pod) -> bool {
+    let revision = leader.meta.label(label::REVISION);
+    lws.status.working_revisions.iter().any(|it| it == revision)
+}
+
+/// Returns whether an unready group *cannot serve*: a container cannot start, or its revision has
+/// never worked, and crashes or has run out of room or time. A group that is merely loading may serve
+/// soon.
+pub fn cannot_serve(group: &Members, lws: &Lws, cache: &Cache) -> bool {
+    let is_crash = |it: &BlockedContainer| matches!(it.fault, ContainerFault::Crash(_));
+    let mut blocked = group
+        .pods()
+        .filter_map(|it| it.blocked_container.as_deref());
+    if blocked.any(|container| !is_crash(container)) {
+        return true;
+    }
+    // A worker can keep crashing only because it waits for a leader that loads.
+    let crashes = group.leader.blocked_container.is_some();
+    let lacks_room = || group.placed_at().is_none() && Shortage::of(group, lws, cache).is_some();
+    !has_worked(lws, &group.leader) && (crashes || lacks_room() || is_stalled(lws, cache))
+}
+
+/// A group that has a node, and is not ready.
+#[derive(Clone, Debug, PartialEq)]
+pub struct IdleGroup {
+    /// The existing pods of the group.
+    pub members: Members,
+    /// See [`cannot_serve`].
+    pub cannot_serve: bool,
+}
+
+impl IdleGroup {
+    /// Returns `None` if the group of `leader` is ready, has no node or is leaving.
+    pub fn of(leader: &Arc<Pod>, lws: &Lws, cache: &Cache) -> Option<Self> {
+        let (members, view) = (cache.members(leader), cache.group_view(leader));
+        let ignored = IgnoredContainers::of(lws.spec.failure_policy.as_ref());
+        if !view.is_active()
+            || !members.pods().any(Pod::is_bound)
+            || view.are_all_pods_ready(&members.workers, &ignored)
+        {
+            return None;
+        }
+        Some(Self {
+            cannot_serve: cannot_serve(&members, lws, cache),
+            members,
+        })
+    }
+
+    /// Iterates over the idle groups of `lws`. It visits every pod.
+    pub fn all<'a>(lws: &'a Lws, cache: &'a Cache) -> impl Iterator<Item = Self> + 'a {
+        cache
+            .leaders_of(lws.key())
+            .filter(move |leader| cache.is_member(lws, leader))
+            .filter_map(move |leader| Self::of(leader, lws, cache))
+    }
+
+    /// Returns whether the group has some of the `wanted` room.
+    pub fn occupies(&self, wanted: &WantedRoom) -> bool {
+        let is_wanted = |pod: &Pod| wanted.pools.iter().any(|pool| pool.contains(&pod.node));
+        wanted.quota || self.members.pods().any(is_wanted)
+    }
+}
+
+/// Returns whether the rollout of `lws` or of its DisaggregatedSet has stalled.
+pub fn is_stalled(lws: &Lws, cache: &Cache) -> bool {
+    let conditions = match RoleScope::of(lws, cache).role {
+        Some((ds, _)) => &ds.status.conditions,
+        None => &lws.status.conditions,
+    };
+    find_true(conditions, STALLED).is_some_and(|it| it.reason == DEADLINE_EXCEEDED)
+}
+
+/// The room that some groups of one template are waiting for.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct WantedRoom {
+    /// The pools of their unschedulable pods.
+    pools: Vec<Pool>,
+    /// A ResourceQuota rejects a pod, so every pod of the namespace has some of the room.
+    quota: bool,
+}
+
+impl WantedRoom {
+    /// Returns the room for the `shortages` of groups of `lws` that have this `template`.
+    pub fn new(
+        shortages: &[&Shortage],
+        template: &LeaderWorkerTemplate,
+        lws: &Lws,
+        cache: &Cache,
+    ) -> Self {
+        // No other group's node helps a pod whose volume keeps it from nodes that have room.
+        let unschedulable = shortages
+            .iter()
+            .filter(|shortage| !shortage.lacks(Lack::Volumes))
+            .flat_map(|shortage| shortage.members.pods())
+            .filter(|pod| pod.is_unschedulable());
+        let (leaders, workers): (Vec<_>, Vec<_>) = unschedulable.partition(|pod| pod.is_leader());
+        let mut pools = Vec::new();
+        if !leaders.is_empty() {
+            pools.push(Pool::of_template(template.leader_template(), lws, cache));
+        }
+        if !workers.is_empty() {
+            pools.push(Pool::of_template(&template.worker_template, lws, cache));
+        }
+        Self {
+            pools,
+            quota: lws.exceeds_quota(),
+        }
+    }
+}
