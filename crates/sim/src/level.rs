@@ -4,7 +4,7 @@
 ///
 /// Scripted scenarios have 8 seeds and inject faults for the odd ones, so they run once without
 /// faults and once with them.
-const SAMPLE: [u64; 2] = [0, 7];
+pub const SAMPLE: [u64; 2] = [0, 7];
 
 /// The sparse level runs one seed in this many. The number is prime, because scenarios derive their
 /// faults and crash points from the remainders of the seed.

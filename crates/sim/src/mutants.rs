@@ -125,6 +125,14 @@ pub enum Mutant {
     RewritesInitialReplicas,
     /// Deletes children with foreground propagation.
     DeletesInForeground,
+    /// With a `failurePolicy`, recreates a crashed group only once it is 400 seconds old.
+    RecreatesLate,
+    /// Makes a group leave a lost node although its pool has no other.
+    IgnoresNodePools,
+    /// Shortens every progress deadline to 1 second.
+    StallsAtOnce,
+    /// Keeps a spare group although it has no room.
+    KeepsPendingSpares,
 }
 
 /// The mutant that is active in a run, if any.
@@ -159,6 +167,11 @@ impl Mutation {
                     Arc::make_mut(sts).meta.controller_ref = Some(owner);
                 }
             }
+            Some(StallsAtOnce) => {
+                let spec = &mut Arc::make_mut(&mut snapshot.lws).spec;
+                spec.progress_deadline_seconds = spec.progress_deadline_seconds.and(Some(1));
+            }
+            Some(KeepsPendingSpares) => snapshot.moves.lacks_nodes = false,
             Some(IgnoresPredecessors) => snapshot.gates = Default::default(),
             Some(IgnoresStartOrder) => snapshot.gates.order = None,
             Some(IgnoresTerminatingGroups) => {
@@ -174,12 +187,19 @@ impl Mutation {
     pub(crate) fn mutate_group_snapshot(self, snapshot: &mut GroupSnapshot) {
         if let Some(lws) = &mut snapshot.lws {
             self.mutate_spec(lws);
+            // The backoff counts from the creation of the leader.
+            if self.is(RecreatesLate) && lws.spec.failure_policy.is_some() {
+                let backoff = json!({"baseSeconds": 400, "capSeconds": 400});
+                let template = &mut Arc::make_mut(lws).spec.leader_worker_template;
+                template.restart_backoff = serde_json::from_value(backoff).ok();
+            }
         }
         let (Some(mutant), Some(leader)) = (self.0, &mut snapshot.leader) else {
             return;
         };
         match mutant {
             IgnoresNamespaceDeletion => snapshot.namespace_terminating = false,
+            IgnoresNodePools => snapshot.pools = Default::default(),
             IgnoresLeaderReadiness => Arc::make_mut(leader).ready = true,
             SkipsBackoff => {
                 Arc::make_mut(leader).meta.creation_timestamp = Some(Timestamp::UNIX_EPOCH)

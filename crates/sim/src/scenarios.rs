@@ -70,7 +70,7 @@ mod prelude {
     pub use super::checks::*;
     pub use crate::actors::capacity::Capacity;
     pub use crate::actors::ds_user::{self, DsEdit, DsSpec, Role};
-    pub use crate::actors::kubelet::{BROKEN, Event};
+    pub use crate::actors::kubelet::{BROKEN, Event, MISTYPED};
     pub use crate::actors::user::UserAction::*;
     pub use crate::actors::user::*;
     pub use crate::actors::{annotation, controller, is_ready, label, number, uid};

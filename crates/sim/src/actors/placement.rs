@@ -60,7 +60,7 @@ fn meets_pod_affinity(store: &Store, key: &Key, pod: &Value, node: &str) -> bool
 }
 
 /// Returns whether a node is cordoned, tainted or not ready. Tolerations are not modeled.
-fn repels_pods(node: &Value) -> bool {
+pub fn repels_pods(node: &Value) -> bool {
     let mut taints = node["spec"]["taints"].as_array().into_iter().flatten();
     let is_lost = node["status"]["conditions"].is_array() && !is_condition_true(node, "Ready");
     is_lost

@@ -148,6 +148,9 @@ pub enum UserAction {
     Pod(Key, Event),
     /// Disrupts the pod selected by its group (0 has the oldest leader) and its worker index.
     DisruptPod(usize, usize, PodFault),
+    /// Restarts a container like [`Self::DisruptPod`], but counts only the groups of `demo` that
+    /// serve, and wraps around.
+    CrashServingGroup(usize, usize),
     /// Disrupts the pod with the lowest worker index on a node.
     DisruptPodOn(&'static str, PodFault),
     /// Kills the `lws-manager` replica that runs the controllers.

@@ -1,21 +1,29 @@
-//! Checks that the policies never leave a user worse off than without them.
+//! Checks the promise of the policies: never less serving, for the set or its neighbor, and every
+//! wait names its remedy.
 //!
 //! Each [`Story`] runs with its policies, and again as the *control*: without extensions and
-//! without the order of starts. The outcomes are compared at rest, and no room is added. So these
-//! scenarios need no idea of what should finish, and check no invariant.
+//! without the order of starts. No room is added. So these scenarios need no idea of what should
+//! finish, and check no invariant.
 
 mod examples;
 mod outcome;
 mod story;
 
-use self::outcome::{Outcome, Regression};
-use self::story::Story;
-use super::prelude::*;
-use crate::world::simulate;
+use strum::IntoEnumIterator as _;
 
-/// The number of schedules of the control that must agree, because one can be lucky. All of them
-/// run only for a story that fails.
-const CONTROL_SCHEDULES: u64 = 40;
+use self::outcome::{Loss, Outcome};
+use self::story::{LOAD_SECONDS, Story};
+use super::prelude::*;
+use crate::world::{Setup, simulate};
+
+/// The numbers of schedules after which both sides are compared. Chance decides who gets scarce
+/// nodes, so a story that looks worse gets the next number.
+const SCHEDULES: [u64; 4] = [2, 4, 8, 16];
+/// The standard errors by which the mean of all schedules must be worse.
+const STANDARD_ERRORS: f64 = 3.0;
+/// The serving time that each group may lose to timing: timers have whole seconds, a crash has a
+/// grace period, and a drain retries every 5 seconds.
+const MARGIN_SECONDS: i64 = 10;
 
 pub fn scenarios() -> Vec<Scenario> {
     let mut scenarios = vec![Scenario::random("random", [200, 2_000], |rng| {
@@ -32,64 +40,127 @@ pub fn scenarios() -> Vec<Scenario> {
 /// Runs a story with its policies, and checks the outcome against the control.
 fn compared(story: Story) -> Case {
     story.with_policies().check(move |world: &World| {
-        let outcome = Outcome::of(world, &story);
-        let (mut regressions, mut control) = (Regression::ALL.to_vec(), None);
-        for seed in 0..CONTROL_SCHEDULES {
-            let run = run_control(&story, &outcome, seed)?;
-            regressions.retain(|it| {
-                it.is_shown(&outcome, &run) && !is_intended(*it, &story, &outcome, &run)
-            });
-            if regressions.is_empty() {
+        let mut runs = Runs::default();
+        runs.add(&story, world)?;
+        if runs.is_tie(&story) {
+            return Ok(());
+        }
+        for schedules in SCHEDULES {
+            while (runs.outcomes.len() as u64) < schedules {
+                let mut setup = world.setup().clone();
+                setup.seed += runs.outcomes.len() as u64;
+                setup.trace = false;
+                runs.add(&story, &run(&setup)?)?;
+            }
+            if runs.regressions(&story, 0.0).is_empty() {
                 return Ok(());
             }
-            control = Some(run);
         }
-        Err(format!(
-            "{regressions:?} in {story:?}\nwith policies: {outcome:?}\ncontrol: {control:?}"
-        ))
+        match runs.regressions(&story, STANDARD_ERRORS).as_slice() {
+            [] => Ok(()),
+            found => Err(format!(
+                "{} in {story:?}\nwith policies: {:?}\ncontrol: {:?}",
+                found.join(", "),
+                runs.outcomes[0],
+                runs.controls[0]
+            )),
+        }
     })
 }
 
-/// Runs the control. A node returns only if its drain has also ended with the policies, so that the
-/// control has no more room.
-fn run_control(story: &Story, outcome: &Outcome, seed: u64) -> Result<Outcome, String> {
-    let case = story.control(&outcome.waiting_drains).seed(seed);
-    let (world, result) = simulate(&case.setup);
-    result.map_err(|violation| format!("the control failed: {}", violation.message))?;
-    Ok(Outcome::of(&world, story))
+fn run(setup: &Setup) -> Result<World, String> {
+    let (world, result) = simulate(setup);
+    result.map_err(|violation| format!("seed {} failed: {}", setup.seed, violation.message))?;
+    Ok(world)
 }
 
-/// The intended differences. `docs/design/testing.md` lists the same ones.
-fn is_intended(
-    regression: Regression,
-    story: &Story,
-    outcome: &Outcome,
-    control: &Outcome,
-) -> bool {
-    let keeps_surge = outcome.is_rolling && (1..=story.surge_pods()).contains(&outcome.extra_pods);
-    // `maxUnavailable: 0` makes a rollout wait for room. The control gets that room by losing a
-    // group to an eviction.
-    let waits_for_room = outcome.is_rolling
-        && outcome.extra_pods <= story.surge_pods()
-        && story.limits.1 == 0
-        && !story.has_room_for_surge()
-        && outcome.serving_groups >= control.serving_groups;
-    match regression {
-        // A budget keeps a group that serves while another one is down, and has nowhere to go. In
-        // the user's own budget, a surge group can be that other one.
-        Regression::DrainWaits => {
-            let is_budget_used = (outcome.lacks_groups && control.lacks_groups)
-                || (story.has_own_budget && keeps_surge);
-            is_budget_used && outcome.idle_drains.is_subset(&control.waiting_drains)
+/// The outcomes of both sides, by schedule.
+#[derive(Default)]
+struct Runs {
+    outcomes: Vec<Outcome>,
+    controls: Vec<Outcome>,
+}
+
+impl Runs {
+    /// Adds a run with the policies, and runs the control with its schedule. A node returns there
+    /// only if its drain has also ended with the policies, so that the control has no more room.
+    fn add(&mut self, story: &Story, world: &World) -> Result<(), String> {
+        let (outcome, seed) = (Outcome::of(world, story), world.setup().seed);
+        // This part of the promise needs no control, which would break it too.
+        if let Some(problem) = &outcome.wasted_room {
+            return Err(format!("{problem} with seed {seed} in {story:?}"));
         }
-        Regression::RolloutWaits | Regression::MorePodsHaveNodes => waits_for_room,
-        // A rollout that cannot finish keeps its surge next to the old groups that were saved.
-        Regression::ExtraPodsStay => {
-            waits_for_room || (keeps_surge && outcome.serving_groups > control.serving_groups)
+        let control = story.control(&outcome.waiting_drains).seed(seed);
+        self.controls
+            .push(Outcome::of(&run(&control.setup)?, story));
+        self.outcomes.push(outcome);
+        Ok(())
+    }
+
+    /// Returns whether the first schedule has the same losses on both sides. Further schedules are
+    /// for stories in which the policies matter, where an unlucky control could hide a fault.
+    fn is_tie(&self, story: &Story) -> bool {
+        let difference = |loss| self.outcomes[0].loss(loss) - self.controls[0].loss(loss);
+        Loss::iter().all(|loss| difference(loss).abs() <= timing_margin(loss, story))
+    }
+
+    /// Describes each loss whose mean exceeds that of the control by more than its margin and this
+    /// many standard errors.
+    fn regressions(&self, story: &Story, standard_errors: f64) -> Vec<String> {
+        let [(own, _), (control, _)] = [&self.outcomes, &self.controls]
+            .map(|runs| mean_and_variance(runs, Loss::NeighborSeconds));
+        let neighbor_gain = (control - own).max(0.0);
+        let mut found = Vec::new();
+        for loss in Loss::iter() {
+            let [(own, own_variance), (control, control_variance)] =
+                [&self.outcomes, &self.controls].map(|runs| mean_and_variance(runs, loss));
+            let noise = ((own_variance + control_variance) / self.outcomes.len() as f64).sqrt();
+            let margin = timing_margin(loss, story) + exemption(loss, story, neighbor_gain);
+            if own - control > margin + standard_errors * noise {
+                found.push(format!("{loss:?} is {own:.1} instead of {control:.1}"));
+            }
         }
+        found
+    }
+}
+
+fn mean_and_variance(runs: &[Outcome], loss: Loss) -> (f64, f64) {
+    let values = || runs.iter().map(|outcome| outcome.loss(loss));
+    let mean = values().sum::<f64>() / runs.len() as f64;
+    let squares: f64 = values().map(|value| (value - mean).powi(2)).sum();
+    (mean, squares / runs.len() as f64)
+}
+
+fn timing_margin(loss: Loss, story: &Story) -> f64 {
+    match loss {
+        Loss::ServingSeconds => (MARGIN_SECONDS * story.most_groups()) as f64,
+        Loss::NeighborSeconds => MARGIN_SECONDS as f64,
+        Loss::Groups | Loss::Drains | Loss::Rollout | Loss::ExtraPods => 0.0,
+    }
+}
+
+/// Returns the intended differences. `docs/design/testing.md` lists the same ones.
+fn exemption(loss: Loss, story: &Story, neighbor_gain: f64) -> f64 {
+    // A pending spare takes the next free nodes, like any pod, and an evicted group asks for nodes
+    // later than in the control. So either team can get those of a crashed neighbor.
+    let is_contested = story.has_neighbor_crash_during_a_move();
+    let termination = story.termination_seconds as i64;
+    match loss {
         // Nothing tells whether a lost node will return, so a Hash group leaves it after
-        // `nodeLost.afterSeconds`.
-        Regression::NeedlessRestart => story.is_hash && story.loses_node(),
-        Regression::FewerGroupsServe => false,
+        // `nodeLost.afterSeconds`. The workers of an evicted group stay until its leader has
+        // finished its requests.
+        Loss::ServingSeconds => {
+            let early = (termination + LOAD_SECONDS) * story.groups_leaving_too_early();
+            let seconds = (early + termination * story.groups_evicted_in_order()) as f64;
+            if is_contested {
+                seconds + neighbor_gain
+            } else {
+                seconds
+            }
+        }
+        Loss::NeighborSeconds if is_contested => f64::INFINITY,
+        Loss::NeighborSeconds | Loss::Groups | Loss::Drains | Loss::Rollout | Loss::ExtraPods => {
+            0.0
+        }
     }
 }

@@ -193,6 +193,7 @@ impl World {
             }
             UserAction::Pod(key, event) => self.kubelet(&key, event),
             UserAction::DisruptPod(group, worker, fault) => self.disrupt_pod(group, worker, fault),
+            UserAction::CrashServingGroup(group, worker) => self.crash_serving_group(group, worker),
             UserAction::DisruptPodOn(node, fault) => self.disrupt_pod_on(node, fault),
             UserAction::BindInOrder(nodes) => self.bind_in_order(&nodes),
             UserAction::LoseNode(node, seconds) => {

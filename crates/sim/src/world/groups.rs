@@ -12,13 +12,33 @@ use crate::actors::scheduler::{Operation, node_name, pods_on};
 use crate::actors::user::PodFault;
 use crate::actors::{Write, is_leader, label, uid};
 use crate::apiserver::{Cascade, Key, Kind, is_terminating, str_at};
-use crate::invariants::objects::{group_of, group_size, starts_deletion};
+use crate::invariants::objects::{group_of, group_size, is_serving, starts_deletion};
 
 impl World {
     /// Applies a fault to a pod of a group.
     pub(super) fn disrupt_pod(&mut self, group: usize, worker: usize, fault: PodFault) {
         if let Some(key) = self.find_pod(group, worker) {
             self.apply_fault(key, fault);
+        }
+    }
+
+    /// Restarts a container in a group that serves, if there is one.
+    pub(super) fn crash_serving_group(&mut self, group: usize, worker: usize) {
+        let pods = || self.store.list(Kind::Pod);
+        let mut serving = Vec::new();
+        for (_, leader) in self.leaders_by_age() {
+            let members = pods().filter(|(_, pod)| group_of(pod) == group_of(leader));
+            let members = Vec::from_iter(members.filter(|(_, pod)| is_serving(pod)));
+            if label(leader, labels::NAME).starts_with("demo")
+                && members.len() as i64 == group_size(leader)
+            {
+                let is_chosen = |pod: &Value| worker_index(pod) == worker % members.len();
+                let chosen = members.iter().find(|(_, pod)| is_chosen(pod));
+                serving.extend(chosen.map(|(key, _)| (*key).clone()));
+            }
+        }
+        if !serving.is_empty() {
+            self.kubelet(&serving[group % serving.len()], Event::Restart);
         }
     }
 
@@ -101,14 +121,7 @@ impl World {
     /// their leaders, and 0 is the oldest.
     fn find_pod(&self, group: usize, worker: usize) -> Option<Key> {
         let pods = || self.store.list(Kind::Pod);
-        let mut leaders: Vec<_> = pods().filter(|(_, pod)| is_leader(pod)).collect();
-        // Timestamps with fractions of different lengths do not sort correctly as strings.
-        let created = |pod| {
-            str_at(pod, "/metadata/creationTimestamp")?
-                .parse::<Timestamp>()
-                .ok()
-        };
-        leaders.sort_by_key(|(key, pod)| (created(pod), *key));
+        let leaders = self.leaders_by_age();
         let (key, leader) = leaders.get(group)?;
         if worker == 0 {
             return Some((*key).clone());
@@ -120,6 +133,19 @@ impl World {
                 && !is_terminating(pod)
         });
         found.map(|(key, _)| key.clone())
+    }
+
+    fn leaders_by_age(&self) -> Vec<(&Key, &Value)> {
+        let pods = self.store.list(Kind::Pod).map(|(key, pod)| (key, &**pod));
+        let mut leaders: Vec<_> = pods.filter(|(_, pod)| is_leader(pod)).collect();
+        // Timestamps with fractions of different lengths do not sort correctly as strings.
+        let created = |pod| {
+            str_at(pod, "/metadata/creationTimestamp")?
+                .parse::<Timestamp>()
+                .ok()
+        };
+        leaders.sort_by_key(|(key, pod)| (created(pod), *key));
+        leaders
     }
 
     /// Returns the UIDs of the deleted leaders, in order.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use lws_sim::invariants::Invariant::{self, *};
+use lws_sim::level::SAMPLE;
 use lws_sim::mutants::Mutant::{self, *};
 use lws_sim::mutants::Mutation;
 use lws_sim::scenarios;
@@ -73,10 +74,21 @@ const DETECTIONS: &[(Mutant, Invariant, &str)] = &[
     (IgnoresPredecessors, ReplacementGate, "gang/recreated_group_gets_a_new_pod_group"),
 ];
 
+/// Each mutant that violates no invariant, and a story that serves less with it.
+#[rustfmt::skip]
+const REGRESSIONS: &[(Mutant, &str)] = &[
+    (RecreatesLate, "differential/young_group_is_recreated_at_once"),
+    (IgnoresNodePools, "differential/group_stays_on_the_only_node_of_its_pool"),
+    (StallsAtOnce, "differential/deadline_does_not_stop_a_rollout_that_advances"),
+    (KeepsPendingSpares, "differential/spare_leaves_the_quota_to_a_crashed_group"),
+];
+
 #[test]
 fn every_mutant_and_invariant_is_listed() {
     for mutant in Mutant::iter() {
-        assert!(DETECTIONS.iter().any(|row| row.0 == mutant), "{mutant:?}");
+        let is_listed = DETECTIONS.iter().any(|row| row.0 == mutant)
+            || REGRESSIONS.iter().any(|row| row.0 == mutant);
+        assert!(is_listed, "{mutant:?}");
     }
     for invariant in Invariant::iter() {
         assert!(
@@ -110,4 +122,22 @@ fn every_mutant_violates_its_invariant() {
         }
     }
     assert!(undetected.is_empty(), "{undetected:#?}");
+}
+
+#[test]
+#[ignore = "suite seeds: plays each story until its loss is certain"]
+fn every_mutant_violates_the_promise_of_the_policies() {
+    let mut undetected = Vec::new();
+    for (mutant, name) in REGRESSIONS {
+        let fails = |seed: u64| {
+            let mut case = scenarios::find(name).case(seed);
+            case.setup.mutation = Mutation(Some(*mutant));
+            case.verify(&simulate(&case.setup).0).is_err()
+        };
+        // The quick level plays these seeds without the mutant.
+        if !SAMPLE.into_iter().any(fails) {
+            undetected.push(mutant);
+        }
+    }
+    assert!(undetected.is_empty(), "{undetected:?}");
 }

@@ -1,8 +1,8 @@
 //! Stories that once ended worse with the policies. The seed selects the variant of each.
 
 use super::story::Incident::*;
-use super::story::{Placement, Story, WAIT};
-use crate::scenarios::prelude::{BROKEN, json};
+use super::story::{Placement, Story, UNSCHEDULABLE, WAIT};
+use crate::scenarios::prelude::{BROKEN, MISTYPED, json};
 
 /// A name, and the story for a seed.
 type Example = (&'static str, fn(u64) -> Story);
@@ -21,8 +21,131 @@ fn ordinal_set(seed: u64) -> Story {
     any_set(2 * seed)
 }
 
+/// Any 4 successive seeds cover the README's policies in the same shapes as [`any_set`]. The
+/// LeaderWorkerSet or the first role has this many `groups`.
+fn readme_set(seed: u64, groups: i64) -> Story {
+    let mut story = Story::readme();
+    story.is_hash = seed % 2 == 1;
+    story.replicas = vec![groups];
+    if seed % 4 >= 2 {
+        story.replicas.push(1);
+        // A DisaggregatedSet that waits is reconciled every second, so its times are shortened.
+        story.policies["disruptionPolicy"]["waitForReplacementSeconds"] = json!(WAIT);
+        story.policies["progressDeadlineSeconds"] = json!(300);
+    }
+    story
+}
+
 pub fn all() -> Vec<Example> {
     vec![
+        ("corrected_image_starts_in_the_only_room", |seed| Story {
+            first_image: MISTYPED,
+            events: vec![(1, Rollout("v2"))],
+            ..readme_set(seed, 1)
+        }),
+        ("corrected_image_starts_beside_a_pending_group", |seed| {
+            Story {
+                first_image: MISTYPED,
+                events: vec![(1, Scale(2)), (10, Rollout("v2"))],
+                ..readme_set(seed, 1)
+            }
+        }),
+        ("corrected_selector_gets_the_nodes_of_old_leaders", |seed| {
+            Story {
+                first_image: UNSCHEDULABLE,
+                events: vec![(1, Rollout("v2"))],
+                ..readme_set(seed, 2)
+            }
+        }),
+        ("stalled_surge_gives_way_to_the_drained_group", |seed| {
+            let story = readme_set(seed, 1);
+            let deadline = story.policies["progressDeadlineSeconds"].as_u64();
+            Story {
+                spare_pods: 2 * story.replicas.len() as i64,
+                events: vec![
+                    (1, Rollout(BROKEN)),
+                    (deadline.unwrap() + 60, Drain(0, None)),
+                ],
+                ..story
+            }
+        }),
+        (
+            "mistyped_surge_gives_way_to_the_group_of_a_lost_node",
+            |seed| {
+                let story = readme_set(2 * seed + 1, 1);
+                Story {
+                    spare_pods: 2 * story.replicas.len() as i64,
+                    events: vec![(1, Rollout(MISTYPED)), (60, Outage(0, 100_000))],
+                    ..story
+                }
+            },
+        ),
+        ("mistyped_surge_gives_up_room_that_appears_later", |seed| {
+            Story {
+                has_neighbor: true,
+                events: vec![
+                    (1, Outage(0, 100_000)),
+                    (30, Rollout(MISTYPED)),
+                    (100, NeighborCrash),
+                ],
+                ..readme_set(2 * seed + 1, 1)
+            }
+        }),
+        ("pending_spare_ends_with_its_drain", |seed| Story {
+            has_neighbor: true,
+            events: vec![(1, CancelledDrain(0)), (10, NeighborCrash)],
+            ..readme_set(seed, 1)
+        }),
+        (
+            "group_that_never_loads_gives_way_after_the_deadline",
+            |seed| Story {
+                first_image: BROKEN,
+                policies: json!({"capacityPolicy": {}, "progressDeadlineSeconds": 300}),
+                events: vec![(1, Rollout("v2"))],
+                ..readme_set(seed, 1)
+            },
+        ),
+        (
+            "drain_gives_no_nodes_to_the_scale_up_of_another_role",
+            |_| Story {
+                replicas: vec![1, 1],
+                slices: 2,
+                limits: (1, 0),
+                spare_pods: 2,
+                termination_seconds: 0,
+                policies: json!({"disruptionPolicy": {"waitForReplacementSeconds": WAIT}}),
+                events: vec![
+                    (30, Drain(3, Some(0))),
+                    (0, Drain(6, Some(0))),
+                    (10, Crash(0, 1)),
+                    (1, Scale(3)),
+                ],
+                ..Story::default()
+            },
+        ),
+        ("deadline_does_not_stop_a_rollout_that_advances", |seed| {
+            Story {
+                is_hash: seed % 2 == 1,
+                replicas: vec![3],
+                limits: (1, 1),
+                first_image: BROKEN,
+                policies: json!({"progressDeadlineSeconds": 300}),
+                events: vec![(1, Rollout("v2"))],
+                ..Story::default()
+            }
+        }),
+        ("young_group_is_recreated_at_once", |seed| Story {
+            events: vec![(1, Crash(0, 1))],
+            ..any_set(seed)
+        }),
+        ("group_stays_on_the_only_node_of_its_pool", |_| Story {
+            is_hash: true,
+            replicas: vec![1],
+            pods_per_node: 2,
+            termination_seconds: 20,
+            events: vec![(1, Outage(0, 45))],
+            ..Story::default()
+        }),
         ("pending_spare_leaves_the_own_budget_open", |seed| Story {
             has_own_budget: true,
             events: vec![(1, Drain(0, Some(0)))],

@@ -1,160 +1,245 @@
-//! The outcome of a story for the user, and the ways in which it can be worse than the control.
+//! The outcome of a story for the user.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use jiff::SignedDuration;
 use lws_api::names::ds_label;
-use lws_core::plan::Reason;
 
-use super::story::Story;
+use super::story::{NEIGHBOR, Story, UNSCHEDULABLE};
+use crate::actors::kubelet::is_condition_true;
+use crate::actors::placement::repels_pods;
 use crate::actors::restarts;
-use crate::actors::scheduler::{is_live, node_name};
-use crate::invariants::objects::{group_of, group_size, starts_deletion};
+use crate::actors::scheduler::{is_live, is_unschedulable, node_name};
+use crate::invariants::objects::{group_of, group_size};
 use crate::invariants::updated::IMAGE;
 use crate::scenarios::prelude::*;
 
-/// The state at the end of a run. No count of groups includes those above the desired number.
+/// The states that name something for the user to do, with the remedy in their conditions.
+const WAITING_STATES: [&str; 8] = [
+    "Unschedulable",
+    "QuotaExceeded",
+    "Stalled",
+    "NodeLost",
+    "ImagePullError",
+    "CrashLoop",
+    "NotServing",
+    "PartlyAvailable",
+];
+
+/// The time in which a group that cannot serve must give way. It takes 15 seconds for the scheduler
+/// to settle and up to 20 to terminate, and a group can need the nodes of two others.
+const HANDOVER_SECONDS: u64 = 90;
+
+/// Something that a user loses in a run. Less is better.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::EnumIter)]
+pub enum Loss {
+    /// The seconds for which each desired group has not served.
+    ServingSeconds,
+    /// The same for the neighbor.
+    NeighborSeconds,
+    /// The desired groups that do not serve in the end.
+    Groups,
+    /// The drains that wait in the end, unless that keeps a group serving while the status shows
+    /// that another does not.
+    Drains,
+    /// 1 if the rollout of a good image has not finished, unless the status says why.
+    Rollout,
+    /// The pods that stay beyond the desired groups, apart from the surge of an unfinished rollout.
+    ExtraPods,
+}
+
+/// The history and the end of a run. No count of groups includes those above the desired number.
 #[derive(Debug)]
 pub struct Outcome {
     /// The nodes whose drain has not ended.
     pub waiting_drains: BTreeSet<&'static str>,
-    /// Those of them that have no pod of a group that serves.
-    pub idle_drains: BTreeSet<&'static str>,
-    /// Fewer groups serve than the set asks for.
-    pub lacks_groups: bool,
-    pub serving_groups: i64,
-    /// A pod has another image than the last one.
-    pub is_rolling: bool,
-    /// All desired groups serve, and have the last image.
-    is_rolled_out: bool,
-    /// The pods on nodes, apart from the nodes of `waiting_drains`.
-    placed_pods: usize,
-    /// The pods beyond those of the desired groups, with or without nodes.
-    pub extra_pods: i64,
-    /// The groups that were deleted after they had served.
-    restarts: usize,
-    /// How many of those the manager deleted without a crash, a rollout or a scale-down.
-    recreations: usize,
-    /// The sum of the time for which each group has served.
-    serving_seconds: f64,
-}
-
-/// A way in which the policies end worse than the control.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Regression {
-    DrainWaits,
-    RolloutWaits,
-    FewerGroupsServe,
-    /// More pods have nodes, but no more groups serve.
-    MorePodsHaveNodes,
-    /// The set keeps more pods than it needs.
-    ExtraPodsStay,
-    /// The manager recreated a group that the control kept, and gained no serving time.
-    NeedlessRestart,
-}
-
-impl Regression {
-    pub const ALL: [Self; 6] = [
-        Self::DrainWaits,
-        Self::RolloutWaits,
-        Self::FewerGroupsServe,
-        Self::MorePodsHaveNodes,
-        Self::ExtraPodsStay,
-        Self::NeedlessRestart,
-    ];
-
-    pub fn is_shown(self, outcome: &Outcome, control: &Outcome) -> bool {
-        match self {
-            Self::DrainWaits => !outcome.waiting_drains.is_subset(&control.waiting_drains),
-            Self::RolloutWaits => control.is_rolled_out && !outcome.is_rolled_out,
-            Self::FewerGroupsServe => outcome.serving_groups < control.serving_groups,
-            Self::MorePodsHaveNodes => {
-                outcome.placed_pods > control.placed_pods
-                    && outcome.serving_groups <= control.serving_groups
-            }
-            Self::ExtraPodsStay => outcome.extra_pods > control.extra_pods,
-            Self::NeedlessRestart => {
-                outcome.recreations > control.recreations
-                    && outcome.restarts > control.restarts
-                    && outcome.serving_seconds <= control.serving_seconds
-            }
-        }
-    }
+    /// Names a group that cannot serve, and has kept room from one that can.
+    pub wasted_room: Option<String>,
+    /// Those of the `waiting_drains` that have no pod of a group that serves.
+    idle_drains: usize,
+    /// The status names something for the user to do.
+    is_explained: bool,
+    missing_groups: i64,
+    /// The last image is good, but a pod has another.
+    lacks_rollout: bool,
+    extra_pods: i64,
+    lost_seconds: f64,
+    lost_neighbor_seconds: f64,
 }
 
 impl Outcome {
+    pub fn loss(&self, loss: Loss) -> f64 {
+        match loss {
+            Loss::ServingSeconds => self.lost_seconds,
+            Loss::NeighborSeconds => self.lost_neighbor_seconds,
+            Loss::Groups => self.missing_groups as f64,
+            Loss::Drains if self.is_explained || self.missing_groups > 0 => self.idle_drains as f64,
+            Loss::Drains => self.waiting_drains.len() as f64,
+            Loss::Rollout => f64::from(self.lacks_rollout && !self.is_explained),
+            Loss::ExtraPods => self.extra_pods as f64,
+        }
+    }
+
     pub fn of(world: &World, story: &Story) -> Self {
-        let desired = story.final_groups();
+        let desired = story.groups_after(u64::MAX);
         let total: i64 = desired.values().sum();
-        // A terminating pod stays on a lost node, but uses nothing that others could.
-        let pods = || objects(world, Kind::Pod).filter(|pod| is_live(pod) && !is_terminating(pod));
-        let serving_groups = count_serving(pods(), &desired);
-        let is_updated = |pod: &Value| str_at(pod, IMAGE) == Some(story.final_image());
-        let updated = pods().filter(|pod| is_updated(pod));
+        let pods = Vec::from_iter(objects(world, Kind::Pod).filter(|pod| is_running(pod)));
+        let own = || pods.iter().copied().filter(|pod| !is_neighbor(pod));
+        let is_updated = |pod: &&Value| image(pod) == story.final_image();
         let waiting_drains = world.unfinished_drains().clone();
-        let nodes = pods().filter_map(node_name);
-        let serving: BTreeSet<_> = serving_leaders(pods()).map(group_of).collect();
+        let serving = serving_groups(pods.iter().copied());
         let mut idle_drains = waiting_drains.clone();
-        for pod in pods().filter(|pod| serving.contains(&group_of(pod))) {
+        for pod in serving.values().flatten() {
             idle_drains.retain(|node| node_name(pod) != Some(node));
         }
-        let mut outcome = Self {
-            idle_drains,
-            lacks_groups: serving_groups < total,
-            serving_groups,
-            is_rolling: !pods().all(is_updated),
-            is_rolled_out: count_serving(updated, &desired) == total,
-            placed_pods: nodes.filter(|node| !waiting_drains.contains(node)).count(),
-            extra_pods: (pods().count() as i64 - total * story.size).max(0),
+        // A leader stays until its workers are gone, so a drain of its node also waits for a lost
+        // one, with or without policies. The condition `NodeLost` names the remedy.
+        let mut sets = objects(world, Kind::LeaderWorkerSet);
+        let has_lost_node = sets.any(|set| is_condition_true(set, "NodeLost"));
+        if has_lost_node {
+            idle_drains.retain(|node| pods.iter().any(|pod| node_name(pod) == Some(node)));
+        }
+        let set = world.store.get(&story.key());
+        let state = set.and_then(|set| str_at(set, "/status/state"));
+        let is_explained = WAITING_STATES.contains(&state.unwrap_or_default()) || has_lost_node;
+        let missing_groups = total - count_serving(own(), &desired);
+        // While groups are missing, a pending pod is no surplus.
+        let counted = own().filter(|pod| missing_groups == 0 || node_name(pod).is_some());
+        let is_rolling = !own().all(|pod| is_updated(&pod));
+        let surge = if is_rolling { story.surge_pods() } else { 0 };
+        let timeline = Timeline::of(world, story);
+        Self {
             waiting_drains,
-            restarts: 0,
-            recreations: 0,
-            serving_seconds: 0.0,
-        };
-        outcome.add_history(world, &desired);
-        outcome
-    }
-
-    /// Replays the writes of pods, to count the restarts and the serving time.
-    fn add_history(&mut self, world: &World, desired: &BTreeMap<&str, i64>) {
-        let mut pods: BTreeMap<&Key, &Value> = BTreeMap::new();
-        let mut have_served = BTreeSet::new();
-        let mut serving = 0;
-        for commit in commits(world, Kind::Pod) {
-            match commit.change {
-                Change::Deleted => pods.remove(&commit.key),
-                _ => pods.insert(&commit.key, &*commit.object),
-            };
-            let before = serving;
-            serving = count_serving(pods.values().copied(), desired);
-            // Each change holds until the end of the run, unless a later one reverses it.
-            let remaining = world.store.now().duration_since(commit.at);
-            self.serving_seconds += (serving - before) as f64 * remaining.as_secs_f64();
-
-            have_served.extend(serving_leaders(pods.values().copied()).map(uid));
-            if starts_deletion(commit) && have_served.contains(uid(&commit.object)) {
-                let reason = world.reasons.get(&commit.version).map(String::as_str);
-                let is_planned = [Reason::GroupBlocksRollout, Reason::GroupScaledDown]
-                    .iter()
-                    .any(|planned| reason == Some(planned.as_str()));
-                let mut members = pods
-                    .values()
-                    .filter(|pod| group_of(pod) == group_of(&commit.object));
-                let has_crashed = members.any(|pod| restarts(pod) > 0);
-                self.restarts += 1;
-                self.recreations +=
-                    usize::from(is_by_manager(commit) && !is_planned && !has_crashed);
-            }
+            wasted_room: timeline.wasted_room,
+            idle_drains: idle_drains.len(),
+            is_explained,
+            missing_groups,
+            lacks_rollout: is_good(story.final_image()) && is_rolling,
+            extra_pods: (counted.count() as i64 - total * story.size - surge).max(0),
+            lost_seconds: timeline.lost_seconds as f64,
+            lost_neighbor_seconds: timeline.lost_neighbor_seconds as f64,
         }
     }
+}
+
+/// What a run has cost since its first event.
+#[derive(Default)]
+struct Timeline {
+    lost_seconds: i64,
+    lost_neighbor_seconds: i64,
+    /// The first [`wasted_room`] that has lasted for more than [`HANDOVER_SECONDS`].
+    wasted_room: Option<String>,
+}
+
+impl Timeline {
+    /// Replays the writes, and looks at the objects once per second.
+    fn of(world: &World, story: &Story) -> Self {
+        let start = world.store.now() - SignedDuration::from_secs(story.seconds() as i64);
+        let neighbor = BTreeMap::from([("", i64::from(story.has_neighbor))]);
+        let kinds = [Kind::Pod, Kind::Node, story.key().kind];
+        let mut writes = kinds.map(|kind| commits(world, kind).peekable());
+        let (mut objects, mut desired) = (Objects::new(), BTreeMap::new());
+        let (mut missing, mut waste, mut waste_seconds) = ([0, 0], None, 0);
+        let mut timeline = Self::default();
+        for second in 0..story.seconds() {
+            let now = start + SignedDuration::from_secs(second as i64);
+            let previous = std::mem::replace(&mut desired, story.groups_after(second));
+            let mut has_changed = previous != desired;
+            for writes in &mut writes {
+                while let Some(commit) = writes.next_if(|commit| commit.at <= now) {
+                    match commit.change {
+                        Change::Deleted => objects.remove(&commit.key),
+                        _ => objects.insert(&commit.key, &*commit.object),
+                    };
+                    has_changed = true;
+                }
+            }
+            if has_changed {
+                missing = [(&desired, false), (&neighbor, true)].map(|(desired, of_neighbor)| {
+                    let pods = pods_in(&objects).filter(|pod| is_neighbor(pod) == of_neighbor);
+                    desired.values().sum::<i64>() - count_serving(pods, desired)
+                });
+                waste = wasted_room(&objects, story, story.image_after(second));
+            }
+            timeline.lost_seconds += missing[0];
+            timeline.lost_neighbor_seconds += missing[1];
+            waste_seconds = if waste.is_some() {
+                waste_seconds + 1
+            } else {
+                0
+            };
+            if waste_seconds > HANDOVER_SECONDS && timeline.wasted_room.is_none() {
+                timeline.wasted_room = waste.as_ref().map(|it| format!("{it} at second {second}"));
+            }
+        }
+        timeline
+    }
+}
+
+type Objects<'a> = BTreeMap<&'a Key, &'a Value>;
+
+fn pods_in<'a>(objects: &Objects<'a>) -> impl Iterator<Item = &'a Value> {
+    let pods = objects.iter().filter(|(key, _)| key.kind == Kind::Pod);
+    pods.map(|(_, pod)| *pod)
+}
+
+/// Looks for a pod of a good image that waits for a node, while groups that cannot serve have enough
+/// nodes for all the pods that its group lacks. `current` is the image in the spec.
+fn wasted_room(objects: &Objects<'_>, story: &Story, current: &str) -> Option<String> {
+    let is_usable = |node: &str| {
+        let node = objects.get(&Key::new(Kind::Node, "", node));
+        node.is_some_and(|node| !repels_pods(node))
+    };
+    let set = objects.get(&story.key())?;
+    let gives_way = |pod: &&Value| {
+        let cannot_serve = match image(pod) {
+            MISTYPED | UNSCHEDULABLE => true,
+            // This one looks as if it were loading.
+            BROKEN => is_condition_true(set, "Stalled"),
+            _ => false,
+        };
+        // Without a `capacityPolicy`, only a rollout that still advances removes a group.
+        let policy = ["/spec/capacityPolicy", "/spec/roles/0/spec/capacityPolicy"];
+        let has_policy = policy.iter().any(|path| set.pointer(path).is_some());
+        let is_replaced = image(pod) != current && !is_condition_true(set, "Stalled");
+        cannot_serve && (has_policy || is_replaced)
+    };
+    let pods = || pods_in(objects).filter(|pod| is_running(pod) && !is_neighbor(pod));
+    let holders = pods().filter(gives_way);
+    let held = Vec::from_iter(holders.filter(|pod| node_name(pod).is_some_and(is_usable)));
+    let waiting = || pods().filter(|pod| is_unschedulable(pod));
+    let pod = waiting().find(|pod| {
+        let group = waiting().filter(|other| group_of(other) == group_of(pod));
+        is_good(image(pod)) && story.is_anywhere() && group.count() <= held.len()
+    })?;
+    let name = |pod: &Value| pod["metadata"]["name"].to_string();
+    Some(format!("{} keeps a node from {}", name(held[0]), name(pod)))
+}
+
+/// A terminating pod stays on a lost node, but uses nothing that others could.
+fn is_running(pod: &Value) -> bool {
+    is_live(pod) && !is_terminating(pod)
+}
+
+fn image(pod: &Value) -> &str {
+    str_at(pod, IMAGE).unwrap_or_default()
+}
+
+fn is_good(image: &str) -> bool {
+    ![BROKEN, MISTYPED, UNSCHEDULABLE].contains(&image)
+}
+
+fn is_neighbor(pod: &Value) -> bool {
+    label(pod, labels::NAME) == NEIGHBOR
 }
 
 /// Counts the groups that serve, up to the `desired` number of each role.
 fn count_serving<'a>(pods: impl Iterator<Item = &'a Value>, desired: &BTreeMap<&str, i64>) -> i64 {
-    let leaders = Vec::from_iter(serving_leaders(pods));
+    let groups = serving_groups(pods);
     let of_role = |role: &str| {
-        let leaders = leaders.iter();
-        leaders
-            .filter(|it| label(it, ds_label::ROLE) == role)
+        let groups = groups.values();
+        groups
+            .filter(|pods| label(pods[0], ds_label::ROLE) == role)
             .count() as i64
     };
     desired
@@ -163,14 +248,15 @@ fn count_serving<'a>(pods: impl Iterator<Item = &'a Value>, desired: &BTreeMap<&
         .sum()
 }
 
-/// Returns the leaders of the groups all of whose pods serve.
-fn serving_leaders<'a>(pods: impl Iterator<Item = &'a Value>) -> impl Iterator<Item = &'a Value> {
+/// Returns the pods of each group all of whose pods serve. An engine does not survive the restart
+/// of one of its processes, although the container becomes ready again.
+fn serving_groups<'a>(
+    pods: impl Iterator<Item = &'a Value>,
+) -> BTreeMap<(&'a str, &'a str), Vec<&'a Value>> {
     let mut groups: BTreeMap<_, Vec<&Value>> = BTreeMap::new();
-    for pod in pods.filter(|pod| is_serving(pod)) {
+    for pod in pods.filter(|pod| is_serving(pod) && restarts(pod) == 0) {
         groups.entry(group_of(pod)).or_default().push(pod);
     }
+    groups.retain(|_, pods| pods.len() as i64 == group_size(pods[0]));
     groups
-        .into_values()
-        .filter(|pods| pods.len() as i64 == group_size(pods[0]))
-        .filter_map(|pods| pods.into_iter().find(|pod| is_leader(pod)))
 }

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use lws_api::extensions::EXTENSIONS;
+
 use crate::mutants::{Mutant, Mutation};
 use crate::scenarios::prelude::*;
 
@@ -14,12 +16,17 @@ const NODES: [&str; 24] = [
 ];
 /// The free room on the nodes of a cluster whose limit is a quota, in pods.
 const ROOM_UNDER_QUOTA: i64 = 9;
-const LOAD_SECONDS: i64 = 20;
+pub const LOAD_SECONDS: i64 = 20;
 /// `waitForReplacementSeconds`.
 pub const WAIT: u64 = 60;
-/// The seconds from the last event to the comparison. Kubernetes takes 300 of them to evict the
-/// pods of a lost node.
-const REST: u64 = 600;
+/// The seconds from the last event, and the end of any move, to the comparison. Kubernetes takes 300
+/// of them to evict the pods of a lost node.
+const REST: u64 = 500;
+
+/// The name of the neighbor, which sorts before that of the set.
+pub const NEIGHBOR: &str = "another";
+/// The image of a template whose workers select nodes that do not exist.
+pub const UNSCHEDULABLE: &str = "unschedulable";
 
 /// The input of one comparison. Its pods start on the same nodes in every run.
 #[derive(Clone, Debug)]
@@ -36,6 +43,10 @@ pub struct Story {
     pub placement: Placement,
     /// The extensions that each role has, unless this is the control.
     pub policies: Value,
+    /// The image of the first install. With any but `v1`, the events begin while no group serves.
+    pub first_image: &'static str,
+    /// Another team runs one group of the same size in the same pool, without policies.
+    pub has_neighbor: bool,
 
     pub pods_per_node: i64,
     /// The room beyond what the set needs at first, in pods. It is in a rack of its own.
@@ -68,14 +79,17 @@ pub enum Placement {
 pub enum Incident {
     /// `kubectl drain`. The node returns this many seconds after its drain has ended, if ever.
     Drain(usize, Option<u64>),
-    /// A drain that is interrupted after 3 seconds.
+    /// A drain that is interrupted after 3 seconds, and whose node is uncordoned.
     CancelledDrain(usize),
-    /// A crash in a group, by age, of the pod with this worker index.
+    /// A crash in the neighbor's group.
+    NeighborCrash,
+    /// A crash in a group that serves, by age, of the pod with this worker index.
     Crash(usize, usize),
     /// A pod on this node stays unready.
     Hang(usize),
     /// The node is unreachable for this many seconds.
     Outage(usize, u64),
+    /// A new image, or with `v1` an undo.
     Rollout(&'static str),
     /// The replicas of the first role change.
     Scale(i64),
@@ -98,6 +112,8 @@ impl Default for Story {
                 "disruptionPolicy": {"waitForReplacementSeconds": WAIT},
                 "capacityPolicy": {},
             }),
+            first_image: "v1",
+            has_neighbor: false,
             pods_per_node: 1,
             spare_pods: 0,
             has_quota: false,
@@ -110,7 +126,59 @@ impl Default for Story {
 }
 
 impl Story {
+    /// Returns the set of the README, with its times as they stand.
+    pub fn readme() -> Self {
+        let readme = include_str!("../../../../../README.md");
+        let block = readme.split("```").find_map(|it| it.strip_prefix("yaml"));
+        let manifest: Value = serde_saphyr::from_str(block.unwrap()).unwrap();
+        let spec = &manifest["spec"];
+        let number = |pointer: &str| spec.pointer(pointer).and_then(Value::as_i64).unwrap();
+        let limit = |name| {
+            number(&format!(
+                "/rolloutStrategy/rollingUpdateConfiguration/{name}"
+            ))
+        };
+        let policies = EXTENSIONS
+            .iter()
+            .filter_map(|&it| Some((it, spec.get(it)?.clone())));
+        Self {
+            replicas: vec![number("/replicas")],
+            size: number("/leaderWorkerTemplate/size"),
+            is_hash: spec["groupIdentity"] == "Hash",
+            limits: (limit("maxSurge"), limit("maxUnavailable")),
+            policies: policies.collect(),
+            ..Self::default()
+        }
+    }
+
     pub fn random(rng: &mut Rng) -> Self {
+        let mut story = match rng.u64(..12) {
+            0 => Self {
+                replicas: vec![rng.i64(1..=2)],
+                spare_pods: rng.choose(&[0, 2]),
+                ..Self::readme()
+            },
+            _ => Self::random_set(rng),
+        };
+        let shares_nodes = story.is_anywhere() && !story.has_quota && !story.has_own_budget;
+        story.has_neighbor = shares_nodes && rng.random_bool(0.25);
+        if story.is_anywhere() && !story.has_neighbor && rng.random_bool(0.1) {
+            story.first_image = story.bad_image(rng);
+            story.events = vec![(rng.choose(&[1, 100]), Incident::Rollout("v2"))];
+        } else {
+            story.events = story.random_events(rng);
+        }
+        story
+    }
+
+    fn bad_image(&self, rng: &mut Rng) -> &'static str {
+        match rng.choose(&[BROKEN, MISTYPED, UNSCHEDULABLE]) {
+            UNSCHEDULABLE if self.size == 1 => MISTYPED,
+            image => image,
+        }
+    }
+
+    fn random_set(rng: &mut Rng) -> Self {
         let mut story = Self {
             replicas: vec![rng.i64(1..=3)],
             size: rng.choose(&[1, 2, 2, 2, 3]),
@@ -137,8 +205,11 @@ impl Story {
         }
         if story.placement != Placement::Anywhere && rng.random_bool(0.5) {
             story.spare_pods = story.pods_per_rack();
+        } else if story.placement == Placement::ExclusiveSlice {
+            // A slice whose first pod lands in too small a rack stays there, with or without
+            // policies. Whether that happens depends only on the moment at which it starts.
+            story.spare_pods = 0;
         }
-        story.events = story.random_events(rng);
         story
     }
 
@@ -187,7 +258,8 @@ impl Story {
                     rng.u64(..2) as usize,
                     rng.u64(..2) as usize,
                 )],
-                4 => vec![Incident::Rollout(rng.choose(&["v2", "v2", BROKEN]))],
+                4 if rng.random_bool(0.5) => vec![Incident::Rollout("v2")],
+                4 => vec![Incident::Rollout(self.bad_image(rng))],
                 5 => vec![Incident::Scale(rng.i64(1..=3))],
                 _ => vec![Incident::AddPolicies],
             };
@@ -196,6 +268,13 @@ impl Story {
             for incident in incidents {
                 events.push((std::mem::take(&mut delay), incident));
             }
+        }
+        let has_rollout = events.iter().any(|it| matches!(it.1, Incident::Rollout(_)));
+        if has_rollout && rng.random_bool(0.3) {
+            events.push((rng.choose(&[10, 100]), Incident::Rollout("v1")));
+        }
+        if self.has_neighbor {
+            events.push((rng.choose(&[10, 100]), Incident::NeighborCrash));
         }
         events
     }
@@ -210,9 +289,67 @@ impl Story {
             .with(|setup| setup.mutation = Mutation(Some(Mutant::IgnoresStartOrder)))
     }
 
-    pub fn loses_node(&self) -> bool {
-        self.incidents()
-            .any(|it| matches!(it, Incident::Outage(..)))
+    /// Returns the most Hash groups that leave a lost node shortly before it returns. They do so
+    /// only if their pool has another node.
+    pub fn groups_leaving_too_early(&self) -> i64 {
+        let is_short =
+            |it: &Incident| matches!(it, Incident::Outage(_, seconds) if *seconds < REST);
+        let leaves = self.is_hash && self.policies.get("failurePolicy").is_some();
+        if leaves && self.nodes().len() > 1 && self.incidents().any(is_short) {
+            self.pods_per_node
+        } else {
+            0
+        }
+    }
+
+    /// Returns the most groups that a drain evicts under a `disruptionPolicy`.
+    pub fn groups_evicted_in_order(&self) -> i64 {
+        if self.size == 1 || self.policies.get("disruptionPolicy").is_none() {
+            return 0;
+        }
+        let drains = self
+            .incidents()
+            .filter(|it| matches!(it, Incident::Drain(..)));
+        (drains.count() as i64 * self.pods_per_node).min(self.most_groups())
+    }
+
+    /// Returns whether the neighbor crashes while a drain can be waiting for a spare, or its node
+    /// has yet to return from that wait.
+    pub fn has_neighbor_crash_during_a_move(&self) -> bool {
+        let Some(wait) = self.wait() else {
+            return false;
+        };
+        let (mut time, mut end) = (0, 0);
+        for (delay, incident) in &self.events {
+            time += delay;
+            match incident {
+                Incident::Drain(_, returns) => {
+                    end = time + wait + 2 * self.termination_seconds + returns.unwrap_or(0);
+                }
+                Incident::NeighborCrash => return time < end,
+                _ => {}
+            }
+        }
+        false
+    }
+
+    fn wait(&self) -> Option<u64> {
+        self.policies["disruptionPolicy"]["waitForReplacementSeconds"].as_u64()
+    }
+
+    /// Returns the seconds from the start of the events to the end of the run. Every wait of the
+    /// policies ends within that time.
+    pub fn seconds(&self) -> u64 {
+        let events: u64 = self.events.iter().map(|(delay, _)| delay).sum();
+        events + self.rest()
+    }
+
+    fn rest(&self) -> u64 {
+        REST + 2 * self.wait().unwrap_or(0)
+    }
+
+    pub fn is_anywhere(&self) -> bool {
+        self.placement == Placement::Anywhere
     }
 
     /// Returns the pods that `maxSurge` lets a rollout add.
@@ -220,33 +357,39 @@ impl Story {
         self.limits.0 * self.size * self.slices * self.replicas.len() as i64
     }
 
-    /// Returns whether the cluster has room for those pods until the end.
-    pub fn has_room_for_surge(&self) -> bool {
-        let takes_room = |incident: &Incident| {
-            matches!(
-                incident,
-                Incident::Drain(_, None) | Incident::Outage(..) | Incident::Scale(_)
-            )
-        };
-        self.spare_pods >= self.surge_pods() && !self.incidents().any(takes_room)
+    pub fn final_image(&self) -> &'static str {
+        self.image_after(u64::MAX)
     }
 
-    pub fn final_image(&self) -> &'static str {
-        let mut image = "v1";
-        for incident in self.incidents() {
-            if let Incident::Rollout(new) = incident {
+    /// Returns the image in the spec after some seconds of the events.
+    pub fn image_after(&self, seconds: u64) -> &'static str {
+        let (mut image, mut time) = (self.first_image, 0);
+        for (delay, incident) in &self.events {
+            time += delay;
+            if let Incident::Rollout(new) = incident
+                && time <= seconds
+            {
                 image = new;
             }
         }
         image
     }
 
-    /// Returns the groups that each role should have in the end, over all slices. The role of a
-    /// LeaderWorkerSet has an empty name.
-    pub fn final_groups(&self) -> BTreeMap<&'static str, i64> {
-        let mut replicas = self.replicas.clone();
-        for incident in self.incidents() {
-            if let Incident::Scale(new) = incident {
+    /// Returns the most groups that the set asks for at any time.
+    pub fn most_groups(&self) -> i64 {
+        let total = |seconds| self.groups_after(seconds).values().sum::<i64>();
+        total(0).max(total(u64::MAX))
+    }
+
+    /// Returns the groups that each role should have after some seconds of the events, over all
+    /// slices. The role of a LeaderWorkerSet has an empty name.
+    pub fn groups_after(&self, seconds: u64) -> BTreeMap<&'static str, i64> {
+        let (mut replicas, mut time) = (self.replicas.clone(), 0);
+        for (delay, incident) in &self.events {
+            time += delay;
+            if let Incident::Scale(new) = incident
+                && time <= seconds
+            {
                 replicas[0] = *new;
             }
         }
@@ -284,11 +427,15 @@ impl Story {
 
     fn nodes(&self) -> Vec<Node> {
         let mut racks = vec![self.pods_per_rack(); (self.pods() / self.pods_per_rack()) as usize];
+        let own_racks = racks.len();
         racks.push(if self.has_quota {
             ROOM_UNDER_QUOTA
         } else {
             self.spare_pods
         });
+        if self.has_neighbor {
+            racks.push(self.size);
+        }
         let mut nodes = Vec::new();
         for (rack, mut pods) in racks.iter().copied().enumerate() {
             while pods > 0 {
@@ -296,7 +443,7 @@ impl Story {
                     name: NODES[nodes.len()],
                     rack,
                     pods: pods.min(self.pods_per_node),
-                    is_spare: rack == racks.len() - 1,
+                    is_spare: rack >= own_racks,
                 });
                 pods -= self.pods_per_node;
             }
@@ -309,10 +456,10 @@ impl Story {
         let adds_policies = self.incidents().any(|it| *it == Incident::AddPolicies);
         let mut set = SetState {
             replicas: self.replicas.clone(),
-            image: "v1",
+            image: self.first_image,
             policies: if adds_policies { &none } else { policies },
         };
-        let mut case = self.running(&set);
+        let (mut case, mut elapsed) = (self.running(&set), 0);
         for (delay, incident) in &self.events {
             let script = match *incident {
                 Incident::Drain(node, Some(seconds)) if !gone.contains(NODES[node]) => {
@@ -320,15 +467,14 @@ impl Story {
                 }
                 Incident::Drain(node, _) => vec![Drain(NODES[node])],
                 Incident::CancelledDrain(node) => {
+                    elapsed += 3;
                     vec![Drain(NODES[node]), Wait(3), CancelDrain(NODES[node])]
                 }
-                Incident::Crash(group, worker) => {
-                    vec![DisruptPod(
-                        group,
-                        worker,
-                        PodFault::IfRunning(Event::Restart),
-                    )]
+                Incident::NeighborCrash => {
+                    let leader = key(Kind::Pod, &format!("{NEIGHBOR}-0"));
+                    vec![Pod(leader, Event::Restart)]
                 }
+                Incident::Crash(group, worker) => vec![CrashServingGroup(group, worker)],
                 Incident::Hang(node) => vec![DisruptPodOn(NODES[node], PodFault::StayUnready)],
                 Incident::Outage(node, seconds) => vec![LoseNode(NODES[node], seconds)],
                 Incident::Rollout(image) => {
@@ -346,7 +492,7 @@ impl Story {
             };
             case = case.then([Wait(*delay)]).then(script);
         }
-        case.then([Wait(REST), Stop])
+        case.then([Wait(self.rest() - elapsed), Stop])
     }
 
     /// Creates the cluster and the set, and waits until its groups serve.
@@ -377,19 +523,30 @@ impl Story {
             LwsSpec::default().manifest()
         };
         manifest["spec"] = self.spec(set);
-        let layout = nodes
+        let uncordon = nodes.iter().map(Node::uncordon);
+        if self.first_image != "v1" {
+            return case
+                .then(uncordon)
+                .then([Create(self.key(), manifest), Wait(60)]);
+        }
+        let mut layout: Vec<&str> = nodes
             .iter()
-            .flat_map(|node| std::iter::repeat_n(node.name, node.pods as usize));
-        case.then([
-            Create(self.key(), manifest),
-            Wait(20),
-            BindInOrder(layout.collect()),
-        ])
-        .then(nodes.iter().map(Node::uncordon))
-        .then([Wait(2 * LOAD_SECONDS as u64), UntilAvailable])
+            .flat_map(|node| std::iter::repeat_n(node.name, node.pods as usize))
+            .collect();
+        if self.has_neighbor {
+            let mut neighbor = LwsSpec::new(1, self.size)
+                .template(json!({"workerTemplate": {"spec": self.pod("v1")}}))
+                .manifest();
+            neighbor["metadata"]["name"] = json!(NEIGHBOR);
+            case = case.then([Create(key(Kind::LeaderWorkerSet, NEIGHBOR), neighbor)]);
+            layout.rotate_right(self.size as usize);
+        }
+        case.then([Create(self.key(), manifest), Wait(20), BindInOrder(layout)])
+            .then(uncordon)
+            .then([Wait(2 * LOAD_SECONDS as u64), UntilAvailable])
     }
 
-    fn key(&self) -> Key {
+    pub fn key(&self) -> Key {
         if self.is_disaggregated() {
             ds_user::key()
         } else {
@@ -416,10 +573,23 @@ impl Story {
     }
 
     fn role_spec(&self, set: &SetState<'_>, replicas: i64) -> Value {
+        let [leader, mut worker] = [(); 2].map(|()| json!({"spec": self.pod(set.image)}));
+        if set.image == UNSCHEDULABLE {
+            worker["spec"]["nodeSelector"]["pool"] = json!("gpus");
+        }
+        LwsSpec::new(replicas, self.size)
+            .limits(self.limits.0, self.limits.1)
+            .template(json!({"leaderTemplate": leader, "workerTemplate": worker}))
+            .with(json!({"groupIdentity": if self.is_hash { "Hash" } else { "Ordinal" }}))
+            .with(set.policies.clone())
+            .0
+    }
+
+    fn pod(&self, image: &str) -> Value {
         let resources = json!({"limits": {"example.com/gpu": "1"}});
         let mut pod = json!({
             "nodeSelector": {"pool": "gpu"},
-            "containers": [{"name": "main", "image": set.image, "resources": resources}],
+            "containers": [{"name": "main", "image": image, "resources": resources}],
         });
         if self.placement == Placement::RackAffinity {
             let term = json!({
@@ -430,12 +600,7 @@ impl Story {
             pod["affinity"] =
                 json!({"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}});
         }
-        LwsSpec::new(replicas, self.size)
-            .limits(self.limits.0, self.limits.1)
-            .template(json!({"workerTemplate": {"spec": pod}}))
-            .with(json!({"groupIdentity": if self.is_hash { "Hash" } else { "Ordinal" }}))
-            .with(set.policies.clone())
-            .0
+        pod
     }
 }
 
@@ -447,6 +612,9 @@ fn random_policies(rng: &mut Rng) -> Value {
     }
     if rng.random_bool(0.7) {
         policies["capacityPolicy"] = json!({"schedulingDeadlineSeconds": rng.choose(&[30, 100])});
+    }
+    if rng.random_bool(0.3) {
+        policies["progressDeadlineSeconds"] = json!(300);
     }
     match rng.u64(..5) {
         0 => {}
@@ -468,7 +636,7 @@ struct Node {
     rack: usize,
     /// The number of pods that it can hold.
     pods: i64,
-    /// No pod starts on it.
+    /// No pod of the set starts on it.
     is_spare: bool,
 }
 
