@@ -42,6 +42,7 @@ mod ds {
 mod capacity {
     mod avoidance;
     mod fixtures;
+    mod precedence;
     mod priority;
     mod quota;
     mod rollouts;
