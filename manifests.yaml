@@ -352,6 +352,12 @@ spec:
                                   minimum: 1
                                   type: integer
                               type: object
+                            preferWarmNodes:
+                              description: Makes new pods prefer the nodes on which
+                                the set has served, which may still have its image
+                                and model (alpha extension). Any other node preference
+                                wins. Defaults to true.
+                              type: boolean
                             schedulingDeadlineSeconds:
                               description: Seconds that a group may occupy nodes while
                                 one of its pods is unschedulable (alpha extension).
@@ -9586,6 +9592,14 @@ spec:
                       format: int32
                       maximum: 2147483647
                       type: integer
+                    warmNodes:
+                      description: Nodes on which any revision of the role has served,
+                        if capacityPolicy.preferWarmNodes is on (alpha extension).
+                      items:
+                        type: string
+                      maxItems: 56
+                      type: array
+                      x-kubernetes-list-type: atomic
                   required:
                   - name
                   type: object
@@ -9766,6 +9780,11 @@ spec:
                         minimum: 1
                         type: integer
                     type: object
+                  preferWarmNodes:
+                    description: Makes new pods prefer the nodes on which the set
+                      has served, which may still have its image and model (alpha
+                      extension). Any other node preference wins. Defaults to true.
+                    type: boolean
                   schedulingDeadlineSeconds:
                     description: Seconds that a group may occupy nodes while one of
                       its pods is unschedulable (alpha extension). It can then be
@@ -18842,10 +18861,19 @@ spec:
                 format: int32
                 maximum: 2147483647
                 type: integer
+              warmNodes:
+                description: Nodes on which the set has served, if capacityPolicy.preferWarmNodes
+                  is on. For a role of a DisaggregatedSet, they are in the status
+                  of that object (alpha extension).
+                items:
+                  type: string
+                maxItems: 56
+                type: array
+                x-kubernetes-list-type: atomic
               workingRevisions:
-                description: Revisions that have or recently had an available group,
-                  if capacityPolicy.avoidNodes is on. Only their failures count against
-                  a node (alpha extension).
+                description: Revisions that have or recently had an available group.
+                  Only their failures count against a node, and their groups come
+                  first when room is scarce (alpha extension).
                 items:
                   type: string
                 maxItems: 10

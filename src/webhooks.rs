@@ -8,6 +8,7 @@ use kube::Client;
 use lws_core::admission::eviction;
 use lws_core::controllers::leaderworkerset::LeaderDenial;
 use lws_core::model::{Capabilities, Kind, ObjectKey, Target};
+use lws_core::room::NodeHistory;
 use lws_webhook::certs::{
     CertObserver, CertSource, CertStore, CertificateError, Lifetimes, RotatorConfig,
 };
@@ -117,7 +118,7 @@ impl Webhooks {
                 PodPolicy {
                     has_disruption_policy: cache.has_disruption_policy(lws),
                     leader_denial: LeaderDenial::of(lws, cache),
-                    avoided_nodes: cache.nodes_to_avoid(lws, jiff::Timestamp::now()),
+                    node_history: NodeHistory::of(lws, cache, jiff::Timestamp::now()),
                 }
             })
         };

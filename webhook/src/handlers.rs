@@ -1,7 +1,5 @@
 //! Decodes AdmissionReviews, calls [`lws_core::admission`], and encodes the responses.
 
-use std::sync::Arc;
-
 use k8s_openapi::ByteString;
 use kube::core::admission::{
     AdmissionRequest, AdmissionResponse, AdmissionReview, META_API_VERSION_V1, META_KIND, Operation,
@@ -11,7 +9,8 @@ use lws_api::json_size::JsonSize;
 use lws_core::admission::template_edit::ObjectUpdate;
 use lws_core::admission::{pod, replicas, requester, set};
 use lws_core::controllers::leaderworkerset::LeaderDenial;
-use lws_core::model::{Capabilities, Kind, Meta, Node, ObjectKey, Target, decode};
+use lws_core::model::{Capabilities, Kind, Meta, ObjectKey, Target, decode};
+use lws_core::room::NodeHistory;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
@@ -33,8 +32,8 @@ pub struct PodPolicy {
     pub has_disruption_policy: bool,
     /// The leaders that are denied, because earlier groups of a rollout need their quota.
     pub leader_denial: Option<LeaderDenial>,
-    /// The nodes to which the pod should prefer any other.
-    pub avoided_nodes: Vec<Arc<Node>>,
+    /// The nodes that the pod should prefer or avoid.
+    pub node_history: NodeHistory,
 }
 
 /// Looks up the [`PodPolicy`] of a LeaderWorkerSet.
@@ -251,7 +250,7 @@ impl Webhook {
                     namespace,
                     random: random()?,
                     has_disruption_policy: is_leader && policy.has_disruption_policy,
-                    avoided_nodes: &policy.avoided_nodes,
+                    node_history: &policy.node_history,
                 };
                 match pod::mutate(&request, capabilities) {
                     Ok(patch) => patch,

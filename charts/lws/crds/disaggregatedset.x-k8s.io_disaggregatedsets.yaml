@@ -205,6 +205,12 @@ spec:
                                   minimum: 1
                                   type: integer
                               type: object
+                            preferWarmNodes:
+                              description: >-
+                                Makes new pods prefer the nodes on which the set has served, which may still
+                                have its image and model (alpha extension). Any other node preference wins.
+                                Defaults to true.
+                              type: boolean
                             schedulingDeadlineSeconds:
                               description: >-
                                 Seconds that a group may occupy nodes while one of its pods is unschedulable
@@ -9367,6 +9373,15 @@ spec:
                       format: int32
                       maximum: 2147483647
                       type: integer
+                    warmNodes:
+                      description: >-
+                        Nodes on which any revision of the role has served, if
+                        capacityPolicy.preferWarmNodes is on (alpha extension).
+                      items:
+                        type: string
+                      maxItems: 56
+                      type: array
+                      x-kubernetes-list-type: atomic
                   required:
                   - name
                   type: object

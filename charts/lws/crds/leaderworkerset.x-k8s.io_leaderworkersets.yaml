@@ -100,6 +100,12 @@ spec:
                         minimum: 1
                         type: integer
                     type: object
+                  preferWarmNodes:
+                    description: >-
+                      Makes new pods prefer the nodes on which the set has served, which may still
+                      have its image and model (alpha extension). Any other node preference wins.
+                      Defaults to true.
+                    type: boolean
                   schedulingDeadlineSeconds:
                     description: >-
                       Seconds that a group may occupy nodes while one of its pods is unschedulable
@@ -9157,10 +9163,21 @@ spec:
                 format: int32
                 maximum: 2147483647
                 type: integer
+              warmNodes:
+                description: >-
+                  Nodes on which the set has served, if capacityPolicy.preferWarmNodes is on. For
+                  a role of a DisaggregatedSet, they are in the status of that object (alpha
+                  extension).
+                items:
+                  type: string
+                maxItems: 56
+                type: array
+                x-kubernetes-list-type: atomic
               workingRevisions:
                 description: >-
-                  Revisions that have or recently had an available group, if
-                  capacityPolicy.avoidNodes is on. Only their failures count against a node (alpha extension).
+                  Revisions that have or recently had an available group. Only their failures
+                  count against a node, and their groups come first when room is scarce (alpha
+                  extension).
                 items:
                   type: string
                 maxItems: 10

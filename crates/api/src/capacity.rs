@@ -23,6 +23,10 @@ pub struct CapacityPolicy {
     /// Enabled by default. Set afterFailures to 0 to disable it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub avoid_nodes: Option<AvoidNodes>,
+    /// Makes new pods prefer the nodes on which the set has served, which may still have its image
+    /// and model (alpha extension). Any other node preference wins. Defaults to true.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub prefer_warm_nodes: Option<bool>,
 }
 
 impl CapacityPolicy {
@@ -80,6 +84,9 @@ impl AvoidNodes {
 /// The number of entries to which `status.nodeFailures` is trimmed, and so the maximum length of
 /// `status.avoidedNodes`.
 pub const MAX_NODE_FAILURES: usize = 100;
+/// The maximum length of `warmNodes` in a status. A pod's preference for that many host names has
+/// less than 4 KiB.
+pub const MAX_WARM_NODES: usize = 56;
 /// The maximum length of `status.workingRevisions`.
 pub const MAX_WORKING_REVISIONS: usize = 10;
 

@@ -13,7 +13,7 @@ use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::capacity::{MAX_NODE_FAILURES, NodeFailure};
+use crate::capacity::{MAX_NODE_FAILURES, MAX_WARM_NODES, NodeFailure};
 use crate::dry_run::DryRunFailure;
 use crate::leaderworkerset::LeaderWorkerSetSpec;
 use crate::packed::Packed;
@@ -541,6 +541,11 @@ pub struct RoleStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub sub_role_statuses: Vec<ReplicaStatus>,
+    /// Nodes on which any revision of the role has served, if capacityPolicy.preferWarmNodes is on
+    /// (alpha extension).
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = MAX_WARM_NODES), extend("x-kubernetes-list-type" = "atomic"))]
+    pub warm_nodes: Vec<String>,
 }
 
 /// Group counts of one role or sub-role.

@@ -26,7 +26,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::capacity::{
-    AvoidNodes, CapacityPolicy, MAX_NODE_FAILURES, MAX_WORKING_REVISIONS, NodeFailure, YieldStatus,
+    AvoidNodes, CapacityPolicy, MAX_NODE_FAILURES, MAX_WARM_NODES, MAX_WORKING_REVISIONS,
+    NodeFailure, YieldStatus,
 };
 use crate::dry_run::DryRunFailure;
 use crate::failure::{FailurePolicy, MAX_RECENT_FAILURES, RecentFailure, enabled};
@@ -265,6 +266,12 @@ impl LeaderWorkerSetSpec {
     /// Returns `capacityPolicy.avoidNodes`, if it is enabled.
     pub fn avoid_nodes(&self) -> Option<&AvoidNodes> {
         self.capacity_policy.as_ref()?.avoid_nodes()
+    }
+
+    /// Returns `capacityPolicy.preferWarmNodes`, which is true by default if there is a policy.
+    pub fn prefers_warm_nodes(&self) -> bool {
+        let policy = self.capacity_policy.as_ref();
+        policy.is_some_and(|policy| policy.prefer_warm_nodes != Some(false))
     }
 
     /// Returns `maxUnavailable` in groups or as a percentage, by default 1.
@@ -704,12 +711,17 @@ pub struct LeaderWorkerSetStatus {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = MAX_NODE_FAILURES), extend("x-kubernetes-list-type" = "atomic"))]
     pub avoided_nodes: Vec<String>,
+    /// Nodes on which the set has served, if capacityPolicy.preferWarmNodes is on. For a role of a
+    /// DisaggregatedSet, they are in the status of that object (alpha extension).
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = MAX_WARM_NODES), extend("x-kubernetes-list-type" = "atomic"))]
+    pub warm_nodes: Vec<String>,
     /// Failures that count against a node, by the UID of the rejected pod or of the crashed group's
     /// leader (alpha extension).
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub node_failures: BTreeMap<String, NodeFailure>,
-    /// Revisions that have or recently had an available group, if capacityPolicy.avoidNodes is on.
-    /// Only their failures count against a node (alpha extension).
+    /// Revisions that have or recently had an available group. Only their failures count against a
+    /// node, and their groups come first when room is scarce (alpha extension).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = MAX_WORKING_REVISIONS), extend("x-kubernetes-list-type" = "atomic"))]
     pub working_revisions: Vec<String>,

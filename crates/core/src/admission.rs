@@ -1,6 +1,6 @@
 //! The decisions of the admission webhooks: defaulting, validation and pod mutation.
 //!
-//! Except for those that enforce a `disruptionPolicy` or `avoidNodes`, a decision
+//! Except for those that enforce a `disruptionPolicy` or a `capacityPolicy`, a decision
 //! depends only on the request and on the [optional features](crate::model::Capabilities) of
 //! the installation. Objects arrive as untrusted JSON. Validation decodes them; mutation edits the
 //! JSON, so that fields of a newer API version are preserved.

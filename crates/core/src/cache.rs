@@ -133,6 +133,11 @@ impl Cache {
         GroupView::new(leader, self.worker_sts_of(leader).map(Arc::as_ref))
     }
 
+    /// Returns the leader of the group of `pod`, which may be that pod.
+    pub(crate) fn leader_of(&self, pod: &Pod) -> Option<&Arc<Pod>> {
+        self.pod(&pods::group_of(pod))
+    }
+
     /// Returns the workers that a group [owns](GroupView::owns_worker), ordered by name.
     pub fn workers_of(&self, group: GroupView<'_>) -> Vec<Arc<Pod>> {
         let Some(sts) = group.worker_sts() else {

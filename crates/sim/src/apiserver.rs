@@ -19,6 +19,7 @@ use jiff::Timestamp;
 pub use kind::{Key, Kind};
 use lws_core::model::Capabilities;
 use lws_core::plan::outcome::{ErrorKind, Failure};
+use lws_core::room::NodeHistory;
 use serde_json::{Map, Value, json};
 
 use self::foreign_webhook::ForeignWebhook;
@@ -98,6 +99,8 @@ pub struct Store {
     /// Number of names generated from `generateName`.
     generated: u64,
     admission: Capabilities,
+    /// What the cache of the webhook says about the next pod that is created.
+    pub(crate) node_history: NodeHistory,
     foreign_webhook: Option<ForeignWebhook>,
     now: Timestamp,
     objects: BTreeMap<Key, Arc<Value>>,
@@ -113,6 +116,7 @@ impl Store {
             instances: BTreeMap::new(),
             generated: 0,
             admission: Capabilities::default(),
+            node_history: NodeHistory::default(),
             foreign_webhook: None,
             now,
             objects: BTreeMap::new(),

@@ -174,6 +174,8 @@ pub struct World {
     load: Option<i64>,
     /// The nodes that the gang scheduler has reserved for pods that are not bound yet.
     reservations: scheduler::Reservations,
+    /// The models that have been loaded, each with its node.
+    loaded: BTreeSet<[String; 2]>,
     /// The possible actions of Kubernetes, cached for a store version. Version 0 invalidates them.
     cached_actions: (u64, Vec<(Arc<Action>, Actor)>),
     /// The next time at which the possible actions change without a write.
@@ -235,6 +237,7 @@ impl World {
             exploring: false,
             load: None,
             reservations: scheduler::Reservations::default(),
+            loaded: BTreeSet::new(),
             cached_actions: (0, Vec::new()),
             pod_timer: None,
             setup,

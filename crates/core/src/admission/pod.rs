@@ -2,18 +2,16 @@
 //!
 //! All pods of a StatefulSet or ReplicaSet come from one template, so whatever differs between
 //! groups has to be added at admission. Apart from [`PodRequest::has_disruption_policy`] and
-//! [`PodRequest::avoided_nodes`], only the pod itself is read, so a stale cache cannot affect its
+//! [`PodRequest::node_history`], only the pod itself is read, so a stale cache cannot affect its
 //! identity.
 
-mod avoided_nodes;
 mod compute_domain;
 mod env;
 mod gang;
+mod node_preferences;
 mod object;
 mod placement;
 mod tpu;
-
-use std::sync::Arc;
 
 use json_patch::Patch;
 use k8s_openapi::api::core::v1::{PodReadinessGate, PodSchedulingGate};
@@ -26,8 +24,9 @@ pub(super) use tpu::requests_tpus;
 
 use crate::model::identity::{group_key, hash_group_key, short_key, subgroup_index, subgroup_key};
 use crate::model::state::{self, Annotated};
-use crate::model::{Capabilities, Node, ObjectKey};
+use crate::model::{Capabilities, ObjectKey};
 use crate::plan::scheduling_gate::COST_WHILE_GATED;
+use crate::room::NodeHistory;
 
 /// Maximum number of bytes that admission adds to a pod. etcd stores 1.5 MiB per object by default.
 const MAX_ADDED_BYTES: usize = 1 << 20;
@@ -44,9 +43,8 @@ pub struct PodRequest<'a> {
     /// Whether the LeaderWorkerSet that [`led_lws`] names has a `disruptionPolicy`. False if that
     /// is not known yet, for which the PodDisruptionBudget compensates.
     pub has_disruption_policy: bool,
-    /// The nodes that the LeaderWorkerSet that [`labeled_lws`] names
-    /// [avoids](crate::cache::Cache::nodes_to_avoid).
-    pub avoided_nodes: &'a [Arc<Node>],
+    /// The history of the LeaderWorkerSet that [`labeled_lws`] names.
+    pub node_history: &'a NodeHistory,
 }
 
 /// The reason why a pod is denied.
@@ -131,7 +129,7 @@ pub fn mutate(
     if request.has_disruption_policy && size > 1 {
         add_readiness_gate(&mut pod);
     }
-    avoided_nodes::prefer_others(&mut pod, request.avoided_nodes);
+    node_preferences::add(&mut pod, request.node_history);
     gang::join(&mut pod, capabilities, request.random)?;
     compute_domain::join(&mut pod, capabilities.compute_domains, request.random);
     let tpu = tpu::variables(&pod, size)?;

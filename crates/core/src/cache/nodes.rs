@@ -218,7 +218,7 @@ impl Cache {
     }
 
     /// Returns the pods that are bound to a node.
-    pub(super) fn pods_on<'a>(
+    pub(crate) fn pods_on<'a>(
         &'a self,
         node: &str,
     ) -> impl Iterator<Item = &'a Arc<Pod>> + use<'a> {

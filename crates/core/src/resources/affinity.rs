@@ -1,5 +1,7 @@
 //! The pod affinity that colocates each slice of a DisaggregatedSet and separates it from others.
 
+use std::collections::BTreeSet;
+
 use k8s_openapi::api::core::v1::PodAffinityTerm;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
 use lws_api::disaggregatedset::{DisaggregatedSetSpec, PlacementType};
@@ -135,6 +137,14 @@ fn identifies_group(lws: &Lws, key: &str) -> bool {
         label::COMPUTE_DOMAIN => state::compute_domain::is_per_group(&lws.meta),
         _ => false,
     }
+}
+
+/// Returns the topology keys of all required pod affinity terms of `lws`.
+pub(crate) fn affinity_topologies(lws: &Lws) -> BTreeSet<String> {
+    let templates = &lws.spec.leader_worker_template;
+    let terms = [templates.leader_template(), &templates.worker_template].map(affinity_terms);
+    let terms = terms.into_iter().flatten().flatten();
+    terms.map(|term| term.topology_key).collect()
 }
 
 /// Decodes the required pod affinity terms of a template.

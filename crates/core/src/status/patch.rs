@@ -35,6 +35,7 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
         #[serde(skip_serializing_if = "Vec::is_empty")]
         recent_failures: &'a Vec<RecentFailure>,
         working_revisions: Option<&'a Vec<String>>,
+        warm_nodes: Option<&'a Vec<String>>,
         unreplaced_groups: Option<&'a Vec<String>>,
         hpa_pod_selector: Option<&'a String>,
         observed_generation: Option<NonZeroI64>,
@@ -52,6 +53,7 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
         observed_generation,
         recent_failures,
         working_revisions,
+        warm_nodes,
         unreplaced_groups,
         // The capacity controller writes these.
         node_failures: _,
@@ -69,6 +71,7 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
         replicas: NonZeroI32::new(*replicas),
         recent_failures,
         working_revisions: non_empty(working_revisions),
+        warm_nodes: non_empty(warm_nodes),
         unreplaced_groups: non_empty(unreplaced_groups),
         hpa_pod_selector: non_empty(hpa_pod_selector),
         observed_generation: NonZeroI64::new(*observed_generation),

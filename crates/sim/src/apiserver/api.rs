@@ -2,17 +2,13 @@
 
 use std::sync::Arc;
 
-use lws_api::disaggregatedset::DisaggregatedSet;
-use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::label;
 use lws_core::admission::template_edit::ObjectUpdate;
 use lws_core::admission::{disaggregatedset, lws, pod};
-use lws_core::model::state::node_failures::FailureLog;
-use lws_core::model::{ErrorList, Node, wire};
+use lws_core::model::ErrorList;
 use lws_core::plan::executor::Request;
 use lws_core::plan::outcome::{ErrorKind, Failure};
 use lws_core::plan::{Propagation, Subresource};
-use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::apiserver;
@@ -147,13 +143,12 @@ fn admit_pod(store: &Store, namespace: &str, pod: &mut Value) -> Result<(), Fail
     }
     let lws = pod::led_lws(pod, namespace)
         .and_then(|lws| store.get(&Key::new(Kind::LeaderWorkerSet, namespace, &lws.name)));
-    let avoided = avoided_nodes(store, namespace, pod).unwrap_or_default();
     let request = pod::PodRequest {
         pod,
         namespace,
         random: store.version().into(),
         has_disruption_policy: lws.is_some_and(|lws| !lws["spec"]["disruptionPolicy"].is_null()),
-        avoided_nodes: &avoided,
+        node_history: &store.node_history,
     };
     let patch =
         pod::mutate(&request, &store.admission()).map_err(|denial| rejected(denial.to_string()))?;
@@ -161,26 +156,6 @@ fn admit_pod(store: &Store, namespace: &str, pod: &mut Value) -> Result<(), Fail
         Some(patch) => json_patch::patch(pod, &patch).map_err(|error| rejected(error.to_string())),
         None => Ok(()),
     }
-}
-
-/// Returns the nodes that a webhook with a current cache finds in the status of the pod's set.
-fn avoided_nodes(store: &Store, namespace: &str, pod: &Value) -> Option<Vec<Arc<Node>>> {
-    let name = pod::labeled_lws(pod, namespace)?.name;
-    let lws = store.get(&Key::new(Kind::LeaderWorkerSet, namespace, &name))?;
-    let owner = apiserver::str_at(lws, "/metadata/ownerReferences/0/name");
-    let ds = owner.and_then(|name| store.get(&Key::new(Kind::DisaggregatedSet, namespace, name)));
-    ds.unwrap_or(lws).pointer("/status/nodeFailures")?;
-    let log = match ds {
-        Some(ds) => FailureLog::of_ds(&DisaggregatedSet::deserialize(&**ds).ok()?.into()),
-        None => FailureLog::of_lws(&LeaderWorkerSet::deserialize(&**lws).ok()?.into()),
-    };
-    let mut nodes = Vec::new();
-    for name in log.avoided_at(store.now()) {
-        let node = store.get(&Key::new(Kind::Node, "", name))?;
-        let node = Node::from(wire::WireNode::deserialize(&**node).ok()?);
-        nodes.push(Arc::new(node));
-    }
-    Some(nodes)
 }
 
 /// Creates an object from `generateName`. As in Kubernetes, admission sees no name.

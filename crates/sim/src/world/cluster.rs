@@ -4,6 +4,9 @@ use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 use lws_api::names::label as names;
+use lws_api::names::{ds_label, label::NAME};
+use lws_core::admission::pod::labeled_lws;
+use lws_core::room::NodeHistory;
 use serde_json::{Value, json};
 
 use super::nodes::OutageKind;
@@ -19,6 +22,9 @@ impl World {
     /// Performs a write as the client named `by`.
     pub(super) fn write(&mut self, by: &'static str, write: Write) {
         let rejects_pods = self.active_faults.pods_rejected > self.now;
+        if let Write::Create(key, body) | Write::Generate(key, body) = &write {
+            self.store.node_history = self.node_history(key, body).unwrap_or_default();
+        }
         match write {
             // Apart from ReplicaSets, only the StatefulSet controller creates objects by name.
             Write::Create(key, body) if key.kind != Kind::ReplicaSet => {
@@ -43,6 +49,13 @@ impl World {
             // A failed write is recomputed from the new state in a later step.
             write => drop(write.perform(&mut self.store, by)),
         }
+    }
+
+    /// Asks the webhook of a manager, whose cache may be stale.
+    fn node_history(&self, key: &Key, pod: &Value) -> Option<NodeHistory> {
+        let cache = self.processes.iter().flatten().next()?.runtime.cache();
+        let lws = cache.lws(&labeled_lws(pod, &key.namespace)?)?;
+        Some(NodeHistory::of(lws, cache, self.store.now()))
     }
 
     /// Resets or doubles a workload's backoff, like client-go's default rate limiter.
@@ -118,10 +131,14 @@ impl World {
 
     /// Returns the time at which a bound pod has loaded, if that takes any time.
     pub(super) fn load_time(&self, pod: &Value) -> Option<Timestamp> {
-        match self.setup.load_seconds {
-            0 => None,
-            seconds => Some(kubelet::bound_at(pod)? + SignedDuration::from_secs(seconds)),
+        if self.setup.load_seconds == 0 {
+            return None;
         }
+        let seconds = match self.setup.warm_load_seconds {
+            Some(seconds) if self.loaded.contains(&model_and_node(pod)) => seconds,
+            Some(_) | None => self.setup.load_seconds,
+        };
+        Some(kubelet::bound_at(pod)? + SignedDuration::from_secs(seconds))
     }
 
     /// Returns the next time at which a container has loaded or crashes, or a ReplicaSet counts a
@@ -145,6 +162,9 @@ impl World {
         let node = self.rng.choose(&NODES);
         let node = self.select_node(key, node).unwrap_or(node);
         let pod = self.store.get(key);
+        if event == Event::Ready && self.setup.warm_load_seconds.is_some() {
+            self.loaded.extend(pod.map(|pod| model_and_node(pod)));
+        }
         match pod.and_then(|pod| kubelet::write(key.clone(), pod, event, node, self.store.now())) {
             Some(write) => self.write("kubelet", write),
             None => self.store.finish_termination("kubelet", key),
@@ -256,4 +276,11 @@ fn workload_key(key: &Key, object: &Value) -> Key {
     };
     let name = owner["name"].as_str().unwrap_or_default();
     Key::new(kind, &key.namespace, name)
+}
+
+/// Returns the role of a pod, or else its set, and its node.
+fn model_and_node(pod: &Value) -> [String; 2] {
+    let labels = &pod["metadata"]["labels"];
+    let model = labels.get(ds_label::ROLE).unwrap_or(&labels[NAME]);
+    [model, &pod["spec"]["nodeName"]].map(Value::to_string)
 }

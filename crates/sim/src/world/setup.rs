@@ -37,6 +37,8 @@ pub struct Setup {
     pub trace: bool,
     /// Time from the binding of a pod until its containers can be ready. Requires `node_capacity`.
     pub load_seconds: i64,
+    /// That time on a node that has loaded the model before, if it differs.
+    pub warm_load_seconds: Option<i64>,
     /// Time that containers take to exit.
     pub termination_seconds: u64,
     /// First group index whose pods get a third-party scheduling gate.
@@ -83,6 +85,7 @@ impl Default for Setup {
             mutation: Mutation::default(),
             trace: false,
             load_seconds: 0,
+            warm_load_seconds: None,
             termination_seconds: 0,
             gated_from: None,
             capacity: Capacity::Unlimited,

@@ -1,12 +1,12 @@
 //! Fixtures for pod admission tests.
 
-mod avoided_nodes;
 mod compute_domain;
 mod denials;
 mod env;
 mod gang;
 mod groups;
 mod limits;
+mod node_preferences;
 mod placement;
 mod properties;
 mod tpu;
@@ -121,7 +121,7 @@ impl Pod {
             namespace: "default",
             random: 42,
             has_disruption_policy: false,
-            avoided_nodes: &[],
+            node_history: &Default::default(),
         };
         let patch = mutate(&request, &capabilities)?;
         let mut value = self.value.clone();

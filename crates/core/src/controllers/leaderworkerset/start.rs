@@ -10,6 +10,7 @@
 //! has observed the writes of the previous one.
 
 pub(super) mod order;
+pub(super) mod predecessors;
 #[cfg(test)]
 mod tests;
 pub(super) mod writes;
@@ -25,6 +26,7 @@ use self::order::OrderLimit;
 use super::snapshot::LwsSnapshot;
 use crate::controllers::awaited_domain::AwaitedDomain;
 use crate::controllers::hash_leaders::LeaderState;
+use crate::model::numbers::count;
 use crate::model::state::yields;
 use crate::model::{Pod, state};
 use crate::plan::RecordedFailure;
@@ -63,7 +65,8 @@ pub(crate) enum WaitReason {
     /// The previous group has yielded, and its replacement would take the same nodes back.
     Yielded,
     /// The replaced group still has its nodes, so the new group would need additional ones. With
-    /// Hash identity, this applies under `groupReplacementPolicy: PostTermination`.
+    /// Hash identity, this applies under `groupReplacementPolicy: PostTermination`. It can also be
+    /// one of the [`predecessors`] in another revision of a role.
     OldGroupTerminating { groups: usize },
     /// A stopped Hash rollout is being scaled, and the leader's ReplicaSet may be about to shrink.
     ReplicaSetScaling,
@@ -93,6 +96,8 @@ pub(super) fn decide<'a>(snapshot: &LwsSnapshot, places: Starts<'a>) -> Starts<'
     let gates = &snapshot.gates;
     let mut order = gates.order.clone();
     let mut batches: BTreeMap<&str, usize> = BTreeMap::new();
+    let free = places.iter().filter(|(_, place)| *place == Start::Now);
+    let mut admitted = gates.predecessors.admitted(count(free));
     let mut starts = Starts::new();
     for (leader, place) in places {
         let uid = &leader.meta.uid;
@@ -108,6 +113,9 @@ pub(super) fn decide<'a>(snapshot: &LwsSnapshot, places: Starts<'a>) -> Starts<'
             Start::Wait(WaitReason::PodGroupMissing)
         } else if let Some(domain) = snapshot.awaited_domains.get(uid) {
             Start::Wait(WaitReason::ComputeDomain(domain.clone()))
+        } else if admitted == 0 {
+            let groups = usize::try_from(gates.predecessors.groups).unwrap_or(usize::MAX);
+            Start::Wait(WaitReason::OldGroupTerminating { groups })
         } else if let Some(order) = &mut order
             && let Err(limit) = order.try_start(leader)
         {
@@ -116,6 +124,7 @@ pub(super) fn decide<'a>(snapshot: &LwsSnapshot, places: Starts<'a>) -> Starts<'
             Start::Wait(WaitReason::BatchLimit)
         } else {
             *batch_size += 1;
+            admitted -= 1;
             Start::Now
         };
         starts.push((leader, start));

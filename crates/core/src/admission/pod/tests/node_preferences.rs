@@ -1,0 +1,113 @@
+//! The preferred node affinity for warm nodes, and against the node `a` in the rack `r1` and the
+//! node `b`, which is in none.
+
+use lws_api::capacity::MAX_WARM_NODES;
+use serde_json::{Value, json};
+
+use super::{Pod, PodRequest, mutate};
+use crate::model::Capabilities;
+use crate::room::NodeHistory;
+use crate::testing::node;
+
+const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";
+
+fn admit(pod: Value) -> Value {
+    let avoided = vec![node("a").label("rack", "r1").shared(), node("b").shared()];
+    let warm = Vec::new();
+    admit_with(pod, &NodeHistory { avoided, warm })
+}
+
+fn admit_with(mut pod: Value, node_history: &NodeHistory) -> Value {
+    let request = PodRequest {
+        pod: &pod,
+        namespace: "default",
+        random: 1,
+        has_disruption_policy: false,
+        node_history,
+    };
+    if let Some(patch) = mutate(&request, &Capabilities::default()).unwrap() {
+        json_patch::patch(&mut pod, &patch).unwrap();
+    }
+    pod
+}
+
+fn other_nodes() -> Value {
+    let not = |name: &str| json!({"key": "metadata.name", "operator": "NotIn", "values": [name]});
+    json!({"weight": 100, "preference": {"matchFields": [not("a"), not("b")]}})
+}
+
+#[test]
+fn every_member_prefers_other_nodes_and_keeps_its_own_terms() {
+    let own = json!({"weight": 1, "preference": {}});
+    for pod in [
+        Pod::leader("demo-0", 2),
+        Pod::hash_leader(2),
+        Pod::worker("demo-0-1", 2),
+    ] {
+        let affinity = json!({"nodeAffinity": {PREFERRED: [own]}});
+        let once = admit(pod.with("/spec/affinity", affinity).value);
+        let expected = json!({"nodeAffinity": {PREFERRED: [own, other_nodes()]}});
+        assert_eq!(once["spec"]["affinity"], expected);
+        assert_eq!(admit(once)["spec"]["affinity"], expected);
+    }
+}
+
+#[test]
+fn exclusive_group_also_prefers_other_domains() {
+    let leader = admit(
+        Pod::leader("demo-0", 2)
+            .annotation("exclusive-topology", "rack")
+            .value,
+    );
+    let elsewhere = json!({"key": "rack", "operator": "NotIn", "values": ["r1"]});
+    let other_racks = json!({"weight": 100, "preference": {"matchExpressions": [elsewhere]}});
+    assert_eq!(
+        leader["spec"]["affinity"]["nodeAffinity"][PREFERRED],
+        json!([other_nodes(), other_racks])
+    );
+}
+
+#[test]
+fn pod_with_a_node_gets_no_affinity() {
+    let pod = Pod::worker("demo-0-1", 2).with("/spec/nodeName", json!("a"));
+    assert_eq!(admit(pod.value)["spec"]["affinity"], Value::Null);
+}
+
+fn warm(hosts: impl IntoIterator<Item = String>) -> NodeHistory {
+    let labeled = |host: String| node("n").label("kubernetes.io/hostname", &host).shared();
+    NodeHistory {
+        warm: hosts.into_iter().map(labeled).collect(),
+        ..NodeHistory::default()
+    }
+}
+
+#[test]
+fn warm_nodes_weigh_less_than_any_difference_of_the_own_terms() {
+    let history = warm(["host".to_owned()]);
+    for (own, expected) in [
+        (&[][..], &[1][..]),
+        (&[10, 50], &[10, 50, 1]),
+        (&[1], &[1, 1, 1]),
+        (&[10, 11], &[10, 11, 10, 11, 1]),
+    ] {
+        let term = |weight| json!({"weight": weight, "preference": {}});
+        let affinity = json!({"nodeAffinity": {PREFERRED: Vec::from_iter(own.iter().map(term))}});
+        let pod = Pod::worker("demo-0-1", 2).with("/spec/affinity", affinity);
+        let once = admit_with(pod.value, &history);
+        let terms = once["spec"]["affinity"]["nodeAffinity"][PREFERRED].clone();
+        let terms = terms.as_array().unwrap();
+        let weights = Vec::from_iter(terms.iter().map(|it| it["weight"].as_i64().unwrap()));
+        assert_eq!(weights, expected);
+        let hosts = &terms.last().unwrap()["preference"]["matchExpressions"][0]["values"];
+        assert_eq!(*hosts, json!(["host"]));
+        assert_eq!(admit_with(once.clone(), &history), once);
+    }
+}
+
+#[test]
+fn longest_list_of_warm_nodes_adds_less_than_4_kib() {
+    let history = warm((0..MAX_WARM_NODES).map(|index| format!("{index:063}")));
+    let [with, without] = [history, NodeHistory::default()]
+        .map(|history| admit_with(Pod::worker("demo-0-1", 2).value, &history).to_string());
+    assert!((3_500..4_096).contains(&(with.len() - without.len())));
+}
