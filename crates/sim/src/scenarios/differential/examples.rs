@@ -105,6 +105,12 @@ pub fn all() -> Vec<Example> {
                 ..readme_set(seed, 1)
             },
         ),
+        ("rollout_and_crash_return_to_warm_nodes", |seed| Story {
+            spare_pods: 6,
+            termination_seconds: 20,
+            events: vec![(1, Rollout("v2")), (200, Crash(0, 1))],
+            ..any_set(seed)
+        }),
         (
             "drain_gives_no_nodes_to_the_scale_up_of_another_role",
             |_| Story {

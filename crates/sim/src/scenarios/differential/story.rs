@@ -16,7 +16,8 @@ const NODES: [&str; 24] = [
 ];
 /// The free room on the nodes of a cluster whose limit is a quota, in pods.
 const ROOM_UNDER_QUOTA: i64 = 9;
-pub const LOAD_SECONDS: i64 = 20;
+/// The time to load on a cold node, which is four times that on a warm one.
+pub const LOAD_SECONDS: i64 = 40;
 /// `waitForReplacementSeconds`.
 pub const WAIT: u64 = 60;
 /// The seconds from the last event, and the end of any move, to the comparison. Kubernetes takes 300
@@ -168,7 +169,21 @@ impl Story {
         } else {
             story.events = story.random_events(rng);
         }
+        // An event that names a node would hit only the run whose groups return to that node.
+        if story.policies.get("capacityPolicy").is_some() && story.names_a_node_after_a_restart() {
+            story.policies["capacityPolicy"]["preferWarmNodes"] = json!(false);
+        }
         story
+    }
+
+    /// Returns whether a node is drained or lost after a group could have restarted on other nodes.
+    fn names_a_node_after_a_restart(&self) -> bool {
+        let is_later_on_a_node = |(delay, incident): &(u64, Incident)| {
+            use Incident::{CancelledDrain, Drain, Outage};
+            *delay > 0 && matches!(incident, Drain(..) | CancelledDrain(_) | Outage(..))
+        };
+        (self.spare_pods > 0 || self.has_quota)
+            && self.events.iter().skip(1).any(is_later_on_a_node)
     }
 
     fn bad_image(&self, rng: &mut Rng) -> &'static str {
@@ -505,6 +520,7 @@ impl Story {
                 setup.hash_identity = true;
                 setup.max_steps = 300_000;
                 setup.load_seconds = LOAD_SECONDS;
+                setup.warm_load_seconds = Some(LOAD_SECONDS / 4);
                 setup.max_unavailable_gate = self.max_unavailable_gate;
                 setup.node_capacity = Some([0; 3]);
                 if self.has_quota {
@@ -645,7 +661,11 @@ impl Node {
     fn create_cordoned(&self) -> UserAction {
         let node = json!({
             "kind": "Node",
-            "metadata": {"labels": {"pool": "gpu", "rack": format!("rack-{}", self.rack)}},
+            "metadata": {"labels": {
+                "pool": "gpu",
+                "rack": format!("rack-{}", self.rack),
+                "kubernetes.io/hostname": self.name,
+            }},
             "spec": {"unschedulable": true},
             "status": {"allocatable": {"pods": self.pods}},
         });
