@@ -38,6 +38,7 @@ mod scrape;
 mod state;
 mod tls;
 mod volcano;
+mod warm;
 mod xtask;
 
 pub use background::BackgroundCommand;

@@ -47,6 +47,7 @@ mod capacity {
     mod quota;
     mod rollouts;
     mod waiting;
+    mod warm;
     mod yields;
 }
 

@@ -1,0 +1,168 @@
+//! New pods return to the nodes on which their set has served, with the real scheduler.
+//!
+//! Each node fits one pod. Fixtures and terms are defined in [`lws_e2e`].
+
+use std::collections::BTreeSet;
+
+use anyhow::{Result, ensure};
+use lws_e2e::{
+    Kind, LwsBuilder, NamespaceState, Object, Shape, TestContext, on_own_cluster, on_shared_cluster,
+};
+use serde_json::json;
+
+use super::fixtures::{
+    OLD, first_group, pod, wait_for_only, wait_for_recovery, with_rack_affinity,
+};
+
+fn set(ctx: &TestContext, name: &str) -> LwsBuilder {
+    LwsBuilder::new(name, 1, 2)
+        .pod(pod(ctx, OLD, 1))
+        .spec(json!({"capacityPolicy": {}}))
+}
+
+fn values<'a>(state: &'a NamespaceState, pointer: &str) -> BTreeSet<&'a str> {
+    state.all(Kind::Pod).map(|it| it.str_at(pointer)).collect()
+}
+
+/// Recreates the first group without blaming a node.
+async fn recreate(ctx: &TestContext, groups: usize) -> Result<()> {
+    ctx.wait_for("the nodes are warm", NamespaceState::are_warm_nodes_stored)
+        .await?;
+    let (leader, _) = first_group(ctx)?;
+    ctx.delete(Kind::Pod, leader.name()).await?;
+    wait_for_recovery(ctx, &leader, groups).await?;
+    wait_for_only(ctx, OLD, 2 * groups).await
+}
+
+#[tokio::test]
+#[ignore = "suite capacity: three rollouts in every shape"]
+async fn only_the_first_surge_group_starts_cold() -> Result<()> {
+    let scenario = async |ctx: &TestContext, shape: Shape| {
+        ctx.add_gpu_nodes("a", 16, 1).await?;
+        ctx.ensure_warm_restarts(&ctx.gpu_pod(1), |lws| shape.build(lws), || Ok(()))
+            .await
+    };
+    on_shared_cluster(async |ctx| ctx.for_every_shape(1, scenario).await).await
+}
+
+#[tokio::test]
+#[ignore = "suite capacity: restarts the manager before each step"]
+async fn warm_nodes_outlast_the_manager() -> Result<()> {
+    on_own_cluster("warm", async |ctx| {
+        // Without leader election, a new manager need not wait for the Lease to expire.
+        let restart = || {
+            ctx.env().kill_manager()?;
+            let config = json!({"leaderElection": {"leaderElect": false}});
+            ctx.env().start_manager_configured(config)
+        };
+        ctx.add_gpu_nodes("a", 16, 1).await?;
+        let build = |lws| Shape::Disaggregated.build(lws);
+        ctx.ensure_warm_restarts(&ctx.gpu_pod(1), build, restart)
+            .await
+    })
+    .await
+}
+
+#[tokio::test]
+#[ignore = "suite capacity: runs each case in every shape"]
+async fn warm_nodes_only_break_ties() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        tokio::try_join!(
+            ctx.for_every_shape(1, each_set_returns_to_its_own_nodes),
+            ctx.for_every_shape(1, lowest_own_preference_wins),
+            ctx.for_every_shape(1, group_is_not_pulled_into_a_small_rack),
+            ctx.for_every_shape(1, turning_it_off_and_on_restarts_no_pod),
+        )
+        .map(drop)
+    })
+    .await
+}
+
+async fn each_set_returns_to_its_own_nodes(ctx: &TestContext, shape: Shape) -> Result<()> {
+    ctx.add_gpu_nodes("a", 12, 1).await?;
+    ctx.apply(shape.build(set(ctx, "llm"))).await?;
+    ctx.apply(set(ctx, "other")).await?;
+    wait_for_only(ctx, OLD, 4).await?;
+    let since = ctx.history_position();
+    ctx.apply(set(ctx, "other").spec(json!({"replicas": 0})))
+        .await?;
+    wait_for_only(ctx, OLD, 2).await?;
+    for _ in 0..3 {
+        recreate(ctx, 1).await?;
+    }
+    ctx.apply(set(ctx, "other")).await?;
+    wait_for_only(ctx, OLD, 4).await?;
+    ensure!(ctx.state().cold_starts(since) == 0);
+    Ok(())
+}
+
+async fn lowest_own_preference_wins(ctx: &TestContext, shape: Shape) -> Result<()> {
+    let in_rack = json!({"key": "rack", "operator": "In", "values": ["preferred"]});
+    let term = json!({"weight": 1, "preference": {"matchExpressions": [in_rack]}});
+    let affinity = json!({"preferredDuringSchedulingIgnoredDuringExecution": [term]});
+    let lws = set(ctx, "llm").pod(json!({"spec": {"affinity": {"nodeAffinity": affinity}}}));
+    ctx.add_gpu_nodes("a", 2, 1).await?;
+    ctx.apply(shape.build(lws)).await?;
+    wait_for_only(ctx, OLD, 2).await?;
+    ctx.add_gpu_nodes("preferred", 8, 1).await?;
+    ctx.wait_for_steady_state().await?;
+    recreate(ctx, 1).await?;
+    let is_preferred = |node: &&str| node.contains("preferred");
+    ensure!(
+        values(&ctx.state(), "/spec/nodeName")
+            .iter()
+            .all(is_preferred)
+    );
+
+    let since = ctx.history_position();
+    recreate(ctx, 1).await?;
+    ensure!(ctx.state().cold_starts(since) == 0);
+    Ok(())
+}
+
+async fn group_is_not_pulled_into_a_small_rack(ctx: &TestContext, shape: Shape) -> Result<()> {
+    let rack = ctx.add_gpu_nodes("a", 2, 1).await?;
+    ctx.apply(shape.build(with_rack_affinity(set(ctx, "llm"))))
+        .await?;
+    wait_for_only(ctx, OLD, 2).await?;
+    ctx.add_gpu_nodes("b", 8, 1).await?;
+    let since = ctx.history_position();
+    recreate(ctx, 1).await?;
+    ensure!(ctx.state().cold_starts(since) == 0);
+
+    // The scheduler can still choose the small rack by chance, so only the pod is checked.
+    ctx.kubectl(&["cordon", &rack[0]]).await?;
+    ctx.wait_for_steady_state().await?;
+    let (leader, _) = first_group(ctx)?;
+    ctx.delete(Kind::Pod, leader.name()).await?;
+    let is_next = |pod: &&Object| pod.is_leader() && pod.uid() != leader.uid();
+    ctx.wait_for("the next leader exists", |state| {
+        state.all(Kind::Pod).any(|pod| is_next(&pod))
+    })
+    .await?;
+    let state = ctx.state();
+    let mut next = state.all(Kind::Pod).filter(is_next);
+    ensure!(next.all(|pod| pod.at("/spec/affinity/nodeAffinity").is_null()));
+    Ok(())
+}
+
+async fn turning_it_off_and_on_restarts_no_pod(ctx: &TestContext, shape: Shape) -> Result<()> {
+    ctx.add_gpu_nodes("a", 2, 1).await?;
+    for is_on in [true, false, true] {
+        let policy = json!({"capacityPolicy": {"preferWarmNodes": is_on}});
+        ctx.apply(shape.build(set(ctx, "llm").spec(policy))).await?;
+        ctx.wait_for("the status follows the field", |state| {
+            let status = state.find(shape.kind(), "llm").map(|it| it.at("/status"));
+            status.is_some_and(|it| it.to_string().contains("warmNodes") == is_on)
+        })
+        .await?;
+    }
+    ctx.wait_for_steady_state().await?;
+    let uids = BTreeSet::from_iter(
+        ctx.state()
+            .versions(Kind::Pod)
+            .map(|it| it.uid().to_owned()),
+    );
+    ensure!(uids.len() == 2, "pods were replaced");
+    Ok(())
+}
