@@ -14,7 +14,7 @@ use crate::lag::status_lags;
 use crate::objects::{FIRST_LWS, NAMESPACE, PodMetadata, Shape};
 use crate::recorder::{ADMIN, Recorder, Recording, is_counted};
 use crate::report::{Limit, Measurement, Unit, median, table};
-use crate::{full_cluster, node_upgrade, recovery};
+use crate::{full_cluster, node_upgrade, recovery, warm_nodes};
 
 /// The number of workers that the `recreate` case deletes to measure the median latency.
 const DELETIONS: u32 = 11;
@@ -57,6 +57,8 @@ pub enum Case {
     FullCluster,
     /// Drain the nodes of all groups, with and without waitForReplacementSeconds.
     NodeUpgrade,
+    /// Restart groups in a large pool, with and without preferWarmNodes.
+    WarmNodes,
     /// Kill a real vLLM worker, with and without failurePolicy. Needs root; runs only if named.
     VllmRecovery,
 }
@@ -77,6 +79,7 @@ impl Case {
             Self::Groups1000 | Self::ColdStart => (1, 1000, 8),
             Self::FullCluster => (1, 4, 3),
             Self::NodeUpgrade => (1, 3, 3),
+            Self::WarmNodes => (1, 2, 3),
             Self::VllmRecovery => (1, 1, 2),
         }
     }
@@ -135,6 +138,11 @@ impl Benchmark {
             if let [case @ Case::NodeUpgrade] = cases {
                 let measurements = node_upgrade::measure(&self.start()?, self.cluster.progress)?;
                 results.extend(case.label(measurements, node_upgrade::WORKLOAD));
+                continue;
+            }
+            if let [case @ Case::WarmNodes] = cases {
+                let measurements = warm_nodes::measure(&self.start()?, self.cluster.progress)?;
+                results.extend(case.label(measurements, warm_nodes::WORKLOAD));
                 continue;
             }
             let fixture = self.set_up(cases)?;
@@ -219,7 +227,7 @@ impl Fixture {
             Case::Sets50 => self.creation(40.0)?,
             Case::Groups500 => self.creation(60.0)?,
             Case::Groups1000 => self.creation(80.0)?,
-            Case::FullCluster | Case::NodeUpgrade | Case::VllmRecovery => {
+            Case::FullCluster | Case::NodeUpgrade | Case::WarmNodes | Case::VllmRecovery => {
                 unreachable!("this case starts its own cluster")
             }
             Case::SteadyState => vec![self.steady_state()?],

@@ -10,6 +10,7 @@ mod objects;
 mod recorder;
 mod recovery;
 mod report;
+mod warm_nodes;
 mod watch;
 
 use std::fs;
