@@ -197,6 +197,7 @@ metadata: {name: c, namespace: prod}
             names,
             [
                 "vllm",
+                "vllm-local",
                 "vllm-pd",
                 "vllm",
                 "vllm-ray",

@@ -14,9 +14,10 @@ use lws_e2e::{Kind, NamespaceState, Object, TestContext, on_shared_cluster};
 use serde_json::json;
 
 /// Inference servers, whose launch commands are checked. All lists have a file and an object name.
-const SERVERS: [(&str, &str); 5] = [
+const SERVERS: [(&str, &str); 6] = [
     ("rendezvous/lws.yaml", "rendezvous"),
     ("vllm/gpu.yaml", "vllm"),
+    ("vllm/local-cache.yaml", "vllm-local"),
     ("vllm/ray.yaml", "vllm-ray"),
     ("sglang/lws.yaml", "sglang"),
     ("tensorrt-llm/lws.yaml", "tensorrt"),
