@@ -101,7 +101,7 @@ impl ObjectUpdate<'_> {
             return None;
         }
         self.owner(Kind::LeaderWorkerSet)?;
-        if is_deployment(self.old) {
+        if is_deployment(self.old) || recreates(self.new) {
             return self.keep_strategy();
         }
         if !self.exposes_leaders() {
@@ -335,8 +335,13 @@ fn is_deployment(workload: &Value) -> bool {
     workload.pointer(STS_STRATEGY).is_none()
 }
 
-fn recreates(deployment: &Value) -> bool {
-    raw(deployment, "/spec/strategy/type") == "Recreate"
+/// Returns whether a workload may replace all its pods at once. Kubernetes 1.38 lets a StatefulSet do
+/// so, and a later version may add another way. Test: `only_on_delete_is_safer_than_a_partition`.
+fn recreates(workload: &Value) -> bool {
+    match raw(workload, STS_STRATEGY_TYPE).as_str() {
+        Some(kind) => !["RollingUpdate", "OnDelete"].contains(&kind),
+        None => raw(workload, "/spec/strategy/type") == "Recreate",
+    }
 }
 
 fn has_group_gate(deployment: &Value) -> bool {
@@ -346,13 +351,16 @@ fn has_group_gate(deployment: &Value) -> bool {
 }
 
 /// Returns the lowest ordinal that the StatefulSet controller replaces by itself. It is `i64::MAX`
-/// under `OnDelete` and for a Deployment.
+/// under `OnDelete` and for a Deployment, and negative if the StatefulSet [`recreates`] its pods.
 fn partition(workload: &Value) -> i64 {
-    if raw(workload, STS_STRATEGY_TYPE) != "RollingUpdate" {
-        return i64::MAX;
+    match raw(workload, STS_STRATEGY_TYPE).as_str() {
+        None | Some("OnDelete") => i64::MAX,
+        Some("RollingUpdate") => {
+            let partition = raw(raw(workload, ROLLING_UPDATE), "/partition");
+            partition.as_i64().unwrap_or_default()
+        }
+        Some(_) => -1,
     }
-    let partition = raw(raw(workload, ROLLING_UPDATE), "/partition");
-    partition.as_i64().unwrap_or_default()
 }
 
 fn replicas(workload: &Value) -> i64 {

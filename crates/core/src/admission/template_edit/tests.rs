@@ -242,6 +242,26 @@ fn only_the_controller_lowers_the_partition() {
 }
 
 #[test]
+fn only_on_delete_is_safer_than_a_partition() {
+    let old = stateful_set("LeaderWorkerSet");
+    for (kind, is_kept) in [("OnDelete", true), ("Recreate", false), ("Future", false)] {
+        let new = merged(
+            old.clone(),
+            &strategy(json!({"type": kind, "rollingUpdate": null})),
+        );
+        for client in [OTHER, FIELD_MANAGER] {
+            let expected = if is_kept { &new } else { &old };
+            assert_eq!(
+                admit(new.clone(), &old, client).as_ref(),
+                Ok(expected),
+                "{kind}"
+            );
+        }
+        assert_eq!(admit(edited(&new), &old, OTHER).is_ok(), is_kept, "{kind}");
+    }
+}
+
+#[test]
 fn new_revision_is_denied_if_it_exposes_a_desired_leader() {
     let old = stateful_set("LeaderWorkerSet");
     let on_delete = strategy(json!({"type": "OnDelete", "rollingUpdate": null}));
