@@ -27,13 +27,14 @@ use anyhow::Result;
 
 pub use self::installation::manager;
 use self::outcome::{Check, CheckStatus};
+use self::switch_back::Release;
 use crate::cluster::Connection;
 use crate::output::{self, Cell, Colors, Format, Style, Table};
 
 const EXAMPLES: &str = "Examples:
   kubectl lws doctor
   kubectl lws doctor --system-namespace my-lws
-  kubectl lws doctor --switch-back
+  kubectl lws doctor --switch-back v0.10
   kubectl lws doctor -o json
 
 Exits with 1 if a check fails. Changes nothing: webhooks are tested with dry runs in the current namespace.";
@@ -45,9 +46,10 @@ pub struct Arguments {
     /// Namespace that the manager runs in.
     #[arg(long, value_name = "NAMESPACE", default_value = "lws-system")]
     system_namespace: String,
-    /// Also list what to do before switching back to the upstream controller.
-    #[arg(long)]
-    switch_back: bool,
+    /// Also list what switching back to this release of the upstream controller does to each set,
+    /// and what to do first. From v0.7 to v1.0.0.
+    #[arg(long, value_name = "RELEASE", value_parser = Release::parse)]
+    switch_back: Option<Release>,
     /// Output format.
     #[arg(short, long, value_enum, default_value_t)]
     output: Format,
@@ -66,8 +68,8 @@ pub async fn run(
     checks.extend(stored::checks(&cluster).await);
     checks.extend(rollout_defaults::checks(&cluster).await);
     checks.extend(disabled::checks(&cluster, &installation).await);
-    if arguments.switch_back {
-        checks.extend(switch_back::checks(&cluster).await);
+    if let Some(release) = arguments.switch_back {
+        checks.extend(switch_back::checks(&cluster, &installation, release).await);
     }
     let text = output::format(&checks, arguments.output, || render(&checks, colors))?;
     output::print(&text)?;

@@ -108,6 +108,7 @@ fn check_installation(ctx: &TestContext, image: &str) -> Result<()> {
     let file = map["data"][CONFIG_FILE].as_str().unwrap_or_default();
     assert_eq!(serde_saphyr::from_str::<Value>(file)?, configuration());
     let manager = get("deployment/lws-controller-manager")?;
+    assert_ne!(manager["spec"]["replicas"], 0);
     let pod = &manager["spec"]["template"]["spec"];
     assert_eq!(pod["containers"][0]["image"], image);
     assert!(pod["volumes"].to_string().contains("lws-manager-config"));

@@ -213,9 +213,21 @@ async fn doctor_reports_them_before_a_switch_back() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let annotations = json!({OVERRIDES: "groupIdentity: Hash"});
         ctx.create(manifest(Kind::Lws, annotations)).await?;
-        let output = ctx.plugin(&["doctor", "--switch-back"]).await?;
-        for problem in ["it has the annotation", "its Hash identity"] {
+        let output = ctx.plugin(&["doctor", "--switch-back", "v0.10"]).await?;
+        for problem in [
+            "it has the annotation",
+            "its Hash identity",
+            "v0.10 duplicates",
+        ] {
             let line = format!("{}/{NAME}: {problem}", ctx.namespace());
+            ensure!(output.stdout.contains(&line), "{output:?}");
+        }
+
+        ctx.create(LwsBuilder::new("plain", 1, 1)).await?;
+        ctx.wait_for_available("plain").await?;
+        for (release, effect) in [("v0.7", "replaces its pods"), ("v0.9", "keeps its pods")] {
+            let output = ctx.plugin(&["doctor", "--switch-back", release]).await?;
+            let line = format!("{}/plain: {release} {effect}", ctx.namespace());
             ensure!(output.stdout.contains(&line), "{output:?}");
         }
         Ok(())

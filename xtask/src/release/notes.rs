@@ -13,7 +13,7 @@ this order. Running groups are kept.
 
 Switching back to upstream v1.0.0 is not tested. Sets should keep their groups, except that a
 DisaggregatedSet is rolled out once if upstream would give its revision another name.
-`kubectl lws doctor --switch-back` lists those. See docs/getting-started/switch-back.md.
+`kubectl lws doctor --switch-back v1.0.0` lists those. See docs/getting-started/switch-back.md.
 ";
 
 /// Returns the release notes as Markdown: the changelog's section for `version`, or else its

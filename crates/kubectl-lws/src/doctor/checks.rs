@@ -81,11 +81,28 @@ fn crd(name: &str, lookup: &Lookup<CustomResourceDefinition>) -> Check {
     let crd = match lookup {
         Err(message) => return Check::unreadable(area, message),
         Ok(None) => {
-            return Check::broken(area, format!("{name} is missing"))
+            // Older releases of upstream have no other CRD, and switching adds them.
+            let status = if name == CRDS[0] {
+                Check::broken
+            } else {
+                Check::warning
+            };
+            return status(area, format!("{name} is missing"))
                 .advise("kubectl apply --server-side -k crds/");
         }
         Ok(Some(crd)) => crd,
     };
+    let annotations = crd.annotations();
+    if annotations.contains_key("meta.helm.sh/release-name")
+        && annotations
+            .get("helm.sh/resource-policy")
+            .is_none_or(|it| it != "keep")
+    {
+        let found = format!("Helm owns {name}, and would delete it with every set in an upgrade");
+        return Check::warning(area, found).advise(format!(
+            "kubectl annotate crd {name} helm.sh/resource-policy=keep"
+        ));
+    }
     let conditions = crd
         .status
         .as_ref()

@@ -1,25 +1,35 @@
-//! Lists what to do before the upstream controller (kubernetes-sigs/lws v1.0.0) takes over again.
+//! Lists what to do before the upstream controller (kubernetes-sigs/lws) takes over again.
+
+mod release;
 
 use std::collections::BTreeSet;
 
 use anyhow::Result;
-use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::apps::v1::{ControllerRevision, StatefulSet};
+use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::api::{ApiResource, DynamicObject, ListParams};
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::extensions::{PLACEMENT_POLICY, added_fields, specs};
 use lws_api::leaderworkerset::LeaderWorkerSet;
-use lws_api::names::{GROUP_READY, annotation, ds_annotation, ds_label, label, role};
+use lws_api::names::{
+    GROUP_READY, REPLACEMENT_GATE, annotation, ds_annotation, ds_label, label, role,
+};
 use lws_core::controllers::disaggregatedset::revision::upstream_hash;
 use lws_core::model::state::Annotated as _;
 use lws_core::model::state::compute_domain::{is_per_group, is_per_slice};
-use lws_core::model::{Ds, Meta, state};
+use lws_core::model::{Ds, Meta, Uid, state};
 use lws_core::status::conditions::{
     MOVING, NODE_LOST, PODS_FAILING, QUOTA_EXCEEDED, RECONCILING, RECREATION_DELAYED,
     REPLICA_FAILURE, STALLED,
 };
 use serde_json::{Value, json};
+use x509_parser::pem::Pem;
+use x509_parser::public_key::PublicKey;
 
+pub use self::release::Release;
+use self::release::{Outcome, SetFacts};
+use super::installation::Installation;
 use super::outcome::Check;
 use super::stored::list;
 use crate::cluster::Cluster;
@@ -48,13 +58,17 @@ const UPSTREAM_CLAIM_FIELDS: [(&str, &[&str]); 2] = [
 /// A problem with one object, and what to do about it.
 type Obstacle = (String, &'static str);
 
-/// Returns one warning for each obstacle, or a single passing check if there is none.
-pub async fn checks(cluster: &Cluster) -> Vec<Check> {
+/// Returns the outcome for each set under `release`, and one warning for each obstacle.
+pub async fn checks(
+    cluster: &Cluster,
+    installation: &Installation,
+    release: Release,
+) -> Vec<Check> {
     // The fields of a child are those of its role, so they are reported there.
     let standalone = format!("!{}", ds_label::NAME);
     let leaders = format!("{},{}={}", label::NAME, label::ROLE, role::LEADER);
     type FindObstacles = fn(&Value) -> Vec<Obstacle>;
-    let kinds: [(_, _, FindObstacles); 3] = [
+    let kinds: [(_, _, FindObstacles); 4] = [
         (
             ApiResource::erase::<LeaderWorkerSet>(&()),
             ListParams::default().labels(&standalone),
@@ -70,8 +84,18 @@ pub async fn checks(cluster: &Cluster) -> Vec<Check> {
             ListParams::default().labels(&leaders),
             in_leader_stateful_set,
         ),
+        (
+            ApiResource::erase::<Pod>(&()),
+            ListParams::default()
+                .labels(&format!("{}=0", label::WORKER_INDEX))
+                .fields("status.phase=Pending"),
+            in_leader,
+        ),
     ];
-    let mut checks = Vec::new();
+    let mut checks = match outcomes(cluster, release).await {
+        Ok(found) => found,
+        Err(error) => vec![Check::unreadable(AREA, &error.to_string())],
+    };
     for (resource, params, find) in kinds {
         match list(cluster, &resource, &params).await {
             Ok(objects) => {
@@ -83,61 +107,128 @@ pub async fn checks(cluster: &Cluster) -> Vec<Check> {
             Err(error) => checks.push(Check::unreadable(AREA, &error.to_string())),
         }
     }
-    match revision_checks(cluster).await {
-        Ok(found) => checks.extend(found),
-        Err(error) => checks.push(Check::unreadable(AREA, &error.to_string())),
-    }
+    checks.extend(certificate(installation));
     if checks.is_empty() {
-        checks.push(Check::good(AREA, "upstream can take over every set"));
+        checks.push(Check::good(AREA, "no set exists"));
     }
     checks
 }
 
-/// Warns of each DisaggregatedSet that upstream would roll out, because of its revision's name.
-async fn revision_checks(cluster: &Cluster) -> Result<Vec<Check>> {
-    let resource = ApiResource::erase::<DisaggregatedSet>(&());
-    let sets = list(cluster, &resource, &ListParams::default()).await?;
-    let labeled = ListParams::default().labels(ds_label::NAME);
-    let children: Vec<Meta> = list(
-        cluster,
-        &ApiResource::erase::<LeaderWorkerSet>(&()),
-        &labeled,
-    )
-    .await?
-    .iter()
-    .map(|child| Meta::filtered(&child.object.metadata))
-    .collect();
+/// Says for each set what `release` does to its pods.
+async fn outcomes(cluster: &Cluster, release: Release) -> Result<Vec<Check>> {
+    let all = async |resource: ApiResource, selector: &str| -> Result<Vec<DynamicObject>> {
+        let objects = list(cluster, &resource, &ListParams::default().labels(selector)).await?;
+        Ok(objects.into_iter().map(|it| it.object).collect())
+    };
+    let metadata = |objects: Vec<DynamicObject>| -> Vec<Meta> {
+        objects
+            .iter()
+            .map(|it| Meta::filtered(&it.metadata))
+            .collect()
+    };
+    let lws = || ApiResource::erase::<LeaderWorkerSet>(&());
+    let leaders = format!("{},{}={}", label::NAME, label::ROLE, role::LEADER);
+    let workloads = metadata(all(ApiResource::erase::<StatefulSet>(&()), &leaders).await?);
+    let revisions =
+        metadata(all(ApiResource::erase::<ControllerRevision>(&()), label::NAME).await?);
+    let children = metadata(all(lws(), ds_label::NAME).await?);
+
     let mut checks = Vec::new();
-    for set in sets {
+    for set in all(lws(), &format!("!{}", ds_label::NAME)).await? {
+        let uid = Meta::filtered(&set.metadata).uid;
+        let facts = SetFacts {
+            has_own_revision: has_own_revision(&uid, &workloads, &revisions),
+            ..facts(&json!(set))
+        };
+        checks.push(describe("LeaderWorkerSet", &set, facts, release));
+    }
+    for set in all(ApiResource::erase::<DisaggregatedSet>(&()), "").await? {
         // The check of the stored objects reports a set that cannot be decoded.
-        if let Ok(ds) = serde_json::from_value::<DisaggregatedSet>(json!(set.object)) {
-            let obstacles = in_revision(&Ds::from(ds), &children);
-            checks.extend(report(&resource.kind, &set.object, obstacles));
+        if let Ok(ds) = serde_json::from_value::<DisaggregatedSet>(json!(set)).map(Ds::from) {
+            let facts = SetFacts {
+                is_disaggregated: true,
+                has_own_revision: state::has_hash_version(&ds.meta),
+                is_renamed: is_renamed(&ds, &children),
+                ..facts(&json!(set))
+            };
+            checks.push(describe("DisaggregatedSet", &set, facts, release));
         }
     }
     Ok(checks)
 }
 
-/// Compares the revision of the `children` that belong to `ds` with the one that upstream expects.
-fn in_revision(ds: &Ds, children: &[Meta]) -> Vec<Obstacle> {
+/// Returns the facts that the spec of either kind of set shows.
+fn facts(set: &Value) -> SetFacts {
+    let all = || specs(set.get("spec").unwrap_or(&Value::Null)).map(|(_, spec)| spec);
+    let claims = |spec| items(spec, "/leaderWorkerTemplate/volumeClaimTemplates").len();
+    SetFacts {
+        has_hash_identity: all().any(is_hash),
+        has_claim_templates: all().any(|spec| claims(spec) > 0),
+        ..SetFacts::default()
+    }
+}
+
+/// Returns whether lws has created the revision that the leaders of a LeaderWorkerSet have. Only
+/// those revisions record their placement.
+fn has_own_revision(set: &Uid, workloads: &[Meta], revisions: &[Meta]) -> bool {
+    let workload = workloads.iter().find(|it| it.is_controlled_by(set));
+    revisions.iter().any(|revision| {
+        revision.is_controlled_by(set)
+            && workload
+                .is_none_or(|it| it.label(label::REVISION) == revision.label(label::REVISION))
+            && state::records_placement(revision)
+    })
+}
+
+/// Returns whether none of the `children` that belong to `ds` has the revision that a recent upstream
+/// expects.
+fn is_renamed(ds: &Ds, children: &[Meta]) -> bool {
     // Such a set still runs the revision that an early version of upstream created, and upstream
     // keeps that version's hash for it.
     if !state::has_hash_version(&ds.meta) {
-        return Vec::new();
+        return false;
     }
     let revisions: BTreeSet<&str> = children
         .iter()
         .filter(|child| child.is_controlled_by(&ds.meta.uid))
         .map(|child| child.label(ds_label::REVISION))
         .collect();
-    let problem = match upstream_hash(ds) {
-        Some(name) if revisions.is_empty() || revisions.contains(name.as_str()) => {
-            return Vec::new();
-        }
-        Some(name) => format!("upstream would name its revision {name}, which no child has"),
-        None => "its roles have fields that upstream cannot read".to_owned(),
-    };
-    vec![(problem, "expect one rollout under upstream")]
+    upstream_hash(ds).is_none_or(|name| !revisions.is_empty() && !revisions.contains(name.as_str()))
+}
+
+fn describe(kind: &str, set: &DynamicObject, facts: SetFacts, release: Release) -> Check {
+    let (namespace, name) = (set.namespace().unwrap_or_default(), set.name_any());
+    let found = |effect: &str| format!("{kind} {namespace}/{name}: {release} {effect}");
+    match Outcome::of(facts, release) {
+        Outcome::Stays => Check::good(AREA, found("keeps its pods")),
+        Outcome::Rolls => Check::warning(AREA, found("replaces its pods in a rollout"))
+            .advise("switch when it has room and time for one"),
+        Outcome::RollsWithNewClaims => Check::warning(
+            AREA,
+            found("replaces its pods, and gives them empty volumes"),
+        )
+        .advise("copy the data that you need first"),
+        Outcome::Duplicates => Check::broken(AREA, found("duplicates its groups")).advise(
+            "replace it with a set of Ordinal identity first, because that release lacks Hash",
+        ),
+        Outcome::Abandons => Check::broken(AREA, found("has no controller for it"))
+            .advise("replace it with a LeaderWorkerSet for each role first"),
+    }
+}
+
+/// Warns of a certificate with which upstream reports Ready, but serves no webhook.
+fn certificate(installation: &Installation) -> Option<Check> {
+    let secret = installation.secret.as_ref().ok()?.as_ref()?;
+    let pem = secret.data.as_ref()?.get("tls.crt")?;
+    let pem = Pem::iter_from_buffer(&pem.0).next()?.ok()?;
+    if let PublicKey::RSA(_) = pem.parse_x509().ok()?.public_key().parsed().ok()? {
+        return None;
+    }
+    let found = "the webhook's key is not RSA, so upstream would start nothing, and admit no pod";
+    Some(
+        Check::warning(AREA, found)
+            .advise("delete its Secret during the switch, as the guide does"),
+    )
 }
 
 fn report(kind: &str, object: &DynamicObject, obstacles: Vec<Obstacle>) -> Vec<Check> {
@@ -249,6 +340,17 @@ fn in_leader_stateful_set(sts: &Value) -> Vec<Obstacle> {
         ));
     }
     obstacles
+}
+
+fn in_leader(pod: &Value) -> Vec<Obstacle> {
+    let mut gates = items(pod, "/spec/schedulingGates");
+    if !gates.any(|gate| gate.get("name").and_then(Value::as_str) == Some(REPLACEMENT_GATE)) {
+        return Vec::new();
+    }
+    vec![(
+        "it has a scheduling gate that upstream may never remove".to_owned(),
+        "delete it after the switch, as the guide does",
+    )]
 }
 
 fn has_group_ready(template: &Value) -> bool {
@@ -372,7 +474,19 @@ mod tests {
             (&legacy, vec![child("pd-uid", "a")], 0),
             (&unreadable, vec![child("pd-uid", "a")], 1),
         ] {
-            assert_eq!(in_revision(ds, &children).len(), expected, "{children:?}");
+            assert_eq!(
+                usize::from(is_renamed(ds, &children)),
+                expected,
+                "{children:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn lists_leaders_with_the_gate_of_lws() {
+        for (gate, expected) in [(REPLACEMENT_GATE, 1), ("kueue.x-k8s.io/admission", 0)] {
+            let pod = json!({"spec": {"schedulingGates": [{"name": gate}]}});
+            assert_eq!(in_leader(&pod).len(), expected, "{gate}");
         }
     }
 

@@ -154,7 +154,7 @@ fn healthy_installation_passes() {
 #[test]
 fn reports_each_problem_with_advice() {
     // The message of each expected check is a substring of the actual one.
-    let cases: [(Mutation, Check); 23] = [
+    let cases: [(Mutation, Check); 25] = [
         (
             |state| {
                 state.configuration = configured("featureGates: {AutoComputeDomain: true}");
@@ -181,8 +181,23 @@ fn reports_each_problem_with_advice() {
             Check::broken("Kubernetes version", "cannot be read: connection refused"),
         ),
         (
-            |state| state.crds[1] = Ok(None),
+            |state| state.crds[0] = Ok(None),
             Check::broken(
+                "CRD",
+                "leaderworkersets.leaderworkerset.x-k8s.io is missing",
+            ),
+        ),
+        (
+            |state| {
+                let crd = state.crds[0].as_mut().unwrap().as_mut().unwrap();
+                let release = ("meta.helm.sh/release-name".to_owned(), "lws".to_owned());
+                crd.metadata.annotations = Some([release].into());
+            },
+            Check::warning("CRD", "would delete it with every set"),
+        ),
+        (
+            |state| state.crds[1] = Ok(None),
+            Check::warning(
                 "CRD",
                 "disaggregatedsets.disaggregatedset.x-k8s.io is missing",
             ),

@@ -24,6 +24,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata: {name: lws-controller-manager, namespace: lws-system}
 spec:
+  replicas: 1
   selector:
     matchLabels: &labels
       control-plane: controller-manager
