@@ -135,7 +135,7 @@ fn timing_margin(loss: Loss, story: &Story) -> f64 {
     match loss {
         Loss::ServingSeconds => (MARGIN_SECONDS * story.most_groups()) as f64,
         Loss::NeighborSeconds => MARGIN_SECONDS as f64,
-        Loss::Groups | Loss::Drains | Loss::Rollout | Loss::ExtraPods => 0.0,
+        Loss::Groups | Loss::Drains | Loss::Rollout | Loss::ExtraPods | Loss::FalseStall => 0.0,
     }
 }
 
@@ -159,8 +159,6 @@ fn exemption(loss: Loss, story: &Story, neighbor_gain: f64) -> f64 {
             }
         }
         Loss::NeighborSeconds if is_contested => f64::INFINITY,
-        Loss::NeighborSeconds | Loss::Groups | Loss::Drains | Loss::Rollout | Loss::ExtraPods => {
-            0.0
-        }
+        _ => 0.0,
     }
 }

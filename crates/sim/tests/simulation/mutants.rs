@@ -74,7 +74,7 @@ const DETECTIONS: &[(Mutant, Invariant, &str)] = &[
     (IgnoresPredecessors, ReplacementGate, "gang/recreated_group_gets_a_new_pod_group"),
 ];
 
-/// Each mutant that violates no invariant, and a story that serves less with it.
+/// Each mutant that violates no invariant, and a story that is worse with it.
 #[rustfmt::skip]
 const REGRESSIONS: &[(Mutant, &str)] = &[
     (RecreatesLate, "differential/young_group_is_recreated_at_once"),

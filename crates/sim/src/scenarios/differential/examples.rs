@@ -134,7 +134,6 @@ pub fn all() -> Vec<Example> {
                 is_hash: seed % 2 == 1,
                 replicas: vec![3],
                 limits: (1, 1),
-                first_image: BROKEN,
                 policies: json!({"progressDeadlineSeconds": 300}),
                 events: vec![(1, Rollout("v2"))],
                 ..Story::default()

@@ -46,6 +46,9 @@ pub enum Loss {
     Rollout,
     /// The pods that stay beyond the desired groups, apart from the surge of an unfinished rollout.
     ExtraPods,
+    /// 1 if the status has reported a missed progress deadline that cannot have passed yet. That
+    /// stops the rollout, and fails `helm --wait`.
+    FalseStall,
 }
 
 /// The history and the end of a run. No count of groups includes those above the desired number.
@@ -63,6 +66,7 @@ pub struct Outcome {
     /// The last image is good, but a pod has another.
     lacks_rollout: bool,
     extra_pods: i64,
+    has_stalled_early: bool,
     lost_seconds: f64,
     lost_neighbor_seconds: f64,
 }
@@ -77,6 +81,7 @@ impl Outcome {
             Loss::Drains => self.waiting_drains.len() as f64,
             Loss::Rollout => f64::from(self.lacks_rollout && !self.is_explained),
             Loss::ExtraPods => self.extra_pods as f64,
+            Loss::FalseStall => f64::from(self.has_stalled_early),
         }
     }
 
@@ -116,10 +121,24 @@ impl Outcome {
             missing_groups,
             lacks_rollout: is_good(story.final_image()) && is_rolling,
             extra_pods: (counted.count() as i64 - total * story.size - surge).max(0),
+            has_stalled_early: has_stalled_early(world, story),
             lost_seconds: timeline.lost_seconds as f64,
             lost_neighbor_seconds: timeline.lost_neighbor_seconds as f64,
         }
     }
+}
+
+/// Returns whether the set has missed its progress deadline while it was younger than that deadline.
+fn has_stalled_early(world: &World, story: &Story) -> bool {
+    let key = story.key();
+    let mut writes = commits(world, key.kind).filter(|commit| commit.key == key);
+    let deadline = story.policies["progressDeadlineSeconds"].as_i64();
+    let (Some(created), Some(deadline)) = (writes.next(), deadline) else {
+        return false;
+    };
+    // Timestamps in the status have whole seconds.
+    let earliest = created.at + SignedDuration::from_secs(deadline - 1);
+    writes.any(|commit| commit.at < earliest && is_condition_true(&commit.object, "Stalled"))
 }
 
 /// What a run has cost since its first event.
