@@ -138,7 +138,11 @@ fn has_stalled_early(world: &World, story: &Story) -> bool {
     };
     // Timestamps in the status have whole seconds.
     let earliest = created.at + SignedDuration::from_secs(deadline - 1);
-    writes.any(|commit| commit.at < earliest && is_condition_true(&commit.object, "Stalled"))
+    writes
+        .filter(|commit| commit.at < earliest)
+        .filter_map(|commit| commit.object.pointer("/status/conditions")?.as_array())
+        .flatten()
+        .any(|it| it["type"] == "Stalled" && it["reason"] == "ProgressDeadlineExceeded")
 }
 
 /// What a run has cost since its first event.
