@@ -300,6 +300,8 @@ fn await_replacement(
             (None, refusal) => return refusal.map(EvictionDecision::Refuse),
         },
     };
+    // If the cache lacks the cordon so far, a pending spare outlasts a cancelled drain until the
+    // wait ends.
     let (key, value) = state::encode_eviction_request(time, groups::is_drained(group, cache));
     Some(EvictionDecision::MarkLeader {
         leader: leader.key().clone(),
