@@ -252,24 +252,25 @@ impl Evictions {
         mut request: EvictionRequest,
         options: DeleteOptions,
     ) -> Result<Outcome, Outcome> {
-        if let EvictionDecision::Replaced { node, created } = &decision
-            && !node.is_empty()
-        {
-            // The pod has just replaced an evicted one, so it is evicted only if its node is being
-            // drained. Read the Node directly, because the cache may not show the cordon yet.
-            let nodes = Api::<WireNode>::all(self.client.clone());
-            let node = self.send(&request.pod, nodes.get_opt(node)).await?;
-            request.is_node_draining = node
-                .and_then(|node| node.spec)
-                .is_some_and(|spec| is_draining(&spec, *created));
-            decision = self.decide(&request).await;
-        }
         let pods = Api::<WirePod>::namespaced(self.client.clone(), &request.pod.namespace);
-        if decision == EvictionDecision::ReadLabels {
-            let stored = self
-                .send(&request.pod, pods.get_metadata(&request.pod.name))
-                .await?;
-            request.labels = Some(stored.metadata.labels.unwrap_or_default());
+        // Each read fills a field of the request, so neither is asked for twice.
+        loop {
+            match &decision {
+                EvictionDecision::ReadNode { node, created } => {
+                    let nodes = Api::<WireNode>::all(self.client.clone());
+                    let node = self.send(&request.pod, nodes.get_opt(node)).await?;
+                    let spec = node.and_then(|node| node.spec);
+                    request.is_node_draining =
+                        Some(spec.is_some_and(|spec| is_draining(&spec, *created)));
+                }
+                EvictionDecision::ReadLabels => {
+                    let stored = self
+                        .send(&request.pod, pods.get_metadata(&request.pod.name))
+                        .await?;
+                    request.labels = Some(stored.metadata.labels.unwrap_or_default());
+                }
+                _ => break,
+            }
             decision = self.decide(&request).await;
         }
         if let EvictionDecision::MarkLeader {
@@ -331,7 +332,7 @@ impl Evictions {
                     Some(_) => Outcome::Conflict,
                 }
             }
-            EvictionDecision::Replaced { node, .. } if node.is_empty() => {
+            EvictionDecision::Replaced { is_bound: false } => {
                 let stored = self.send(pod, pods.get_opt(&pod.name)).await?;
                 if stored.is_some_and(|stored| Pod::from(stored).is_bound()) {
                     Outcome::Waiting
@@ -339,7 +340,7 @@ impl Evictions {
                     Outcome::NotFound
                 }
             }
-            EvictionDecision::Replaced { .. } => Outcome::NotFound,
+            EvictionDecision::Replaced { is_bound: true } => Outcome::NotFound,
             EvictionDecision::Exited => Outcome::Stopped,
             EvictionDecision::Uncached => {
                 let stored = self.send(pod, pods.get_metadata_opt(&pod.name)).await?;
@@ -360,6 +361,7 @@ impl Evictions {
             }
             // The cache changed between two decisions, so the client's retry starts over.
             EvictionDecision::ReadLabels
+            | EvictionDecision::ReadNode { .. }
             | EvictionDecision::Delay
             | EvictionDecision::MarkLeader { .. }
             | EvictionDecision::EvictLeader { .. } => Outcome::Waiting,

@@ -179,14 +179,13 @@ async fn replacement_is_evicted_only_from_a_node_that_is_being_drained() {
     ] {
         let object =
             json!({"spec": {"unschedulable": is_cordoned}, "status": {"images": "not decoded"}});
-        let fixture = Fixture::new(object, move |request| {
-            if request.is_node_draining {
-                return evict_leader(request);
-            }
-            EvictionDecision::Replaced {
+        let fixture = Fixture::new(object, move |request| match request.is_node_draining {
+            Some(true) => evict_leader(request),
+            Some(false) => EvictionDecision::Replaced { is_bound: true },
+            None => EvictionDecision::ReadNode {
                 node: node.into(),
-                created: jiff::Timestamp::UNIX_EPOCH,
-            }
+                created: Timestamp::UNIX_EPOCH,
+            },
         });
         assert_eq!(
             fixture.evict(TOKEN, json!({})).await,
@@ -199,10 +198,7 @@ async fn replacement_is_evicted_only_from_a_node_that_is_being_drained() {
 
 #[tokio::test]
 async fn client_is_told_to_retry_if_the_cache_is_behind() {
-    let unscheduled = EvictionDecision::Replaced {
-        node: "".into(),
-        created: Timestamp::UNIX_EPOCH,
-    };
+    let unscheduled = EvictionDecision::Replaced { is_bound: false };
     let for_new = json!({"object": {"deleteOptions": {"preconditions": {"uid": "new"}}}});
     for (decision, uid, node, expected) in [
         (EvictionDecision::Conflict, "new", None, "429"),

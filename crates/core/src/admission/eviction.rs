@@ -49,9 +49,9 @@ pub struct EvictionRequest {
     pub preconditions: Preconditions,
     /// `deleteOptions.gracePeriodSeconds`.
     pub grace_period_seconds: Option<i64>,
-    /// Whether the pod's node is being drained. The caller starts with `false`, and looks the node
-    /// up with [`is_draining`] only after a [`EvictionDecision::Replaced`].
-    pub is_node_draining: bool,
+    /// Whether the pod's node [is being drained](is_draining), after a
+    /// [`EvictionDecision::ReadNode`].
+    pub is_node_draining: Option<bool>,
     /// All labels of the pod, after a [`EvictionDecision::ReadLabels`].
     pub labels: Option<BTreeMap<String, String>>,
     /// Whether the caller has followed a [`EvictionDecision::Delay`].
@@ -73,6 +73,17 @@ impl EvictionRequest {
     fn is_urgent(&self, pod: &Pod, group: &Members) -> bool {
         let longest = group.pods().map(|it| it.grace_period_seconds).max();
         self.overrides_grace_period(pod) && self.grace_period_seconds < longest.map(i64::from)
+    }
+
+    /// Returns the decision to read the node of `pod`, unless it has been read or there is none.
+    fn read_node(&self, pod: &Pod) -> Option<EvictionDecision> {
+        if self.is_node_draining.is_some() || !pod.is_bound() {
+            return None;
+        }
+        Some(EvictionDecision::ReadNode {
+            node: pod.node.clone(),
+            created: pod.meta.creation_timestamp?,
+        })
     }
 
     /// Returns whether `pod` meets the preconditions.
@@ -98,13 +109,12 @@ pub enum EvictionDecision {
     /// Read the pod from the API server, because it is not cached. Allowing the eviction could
     /// evict a replacement pod that is created meanwhile.
     Uncached,
-    /// Respond with 404 unless the node is being drained. The pod has just replaced an evicted one,
-    /// and clients that retry by name would otherwise evict the group again and again.
+    /// Respond with 404. The pod has just replaced an evicted one, and clients that retry by name
+    /// would otherwise evict the group again and again.
     Replaced {
-        /// The pod's node, which is empty until the cache shows that it is scheduled.
-        node: Box<str>,
-        /// The pod's creation time.
-        created: Timestamp,
+        /// Whether the cache shows the pod on a node. If not, respond with 429 if the stored pod
+        /// has one, because that node may be being drained.
+        is_bound: bool,
     },
     /// Respond with 404, because only the object of the pod is left, which is
     /// [retained](Pod::is_exhausted). After any other answer, a drain would wait for its removal.
@@ -113,6 +123,14 @@ pub enum EvictionDecision {
     Refuse(String),
     /// Read the labels of the pod from the API server, and decide again.
     ReadLabels,
+    /// Read the pod's node from the API server, and decide again. A drain evicts right after its
+    /// cordon, which the cache may not show yet.
+    ReadNode {
+        /// The name of the node.
+        node: Box<str>,
+        /// The pod's creation time.
+        created: Timestamp,
+    },
     /// Decide again in a moment, when the cache shows the evictions that arrived with this one.
     Delay,
     /// Start a [move](moves), or keep it from expiring.
@@ -193,15 +211,16 @@ pub fn decide(request: &EvictionRequest, cache: &Cache, now: Timestamp) -> Evict
     // A UID shows that the client means this very pod, and a drain that it must leave in any case.
     if uid.is_none()
         && !leader.meta.is_terminating()
-        && !request.is_node_draining
+        && request.is_node_draining != Some(true)
         && (cache.replaces_evicted_pod(lws, leader) || cache.replaces_evicted_pod(lws, pod))
         && let Some(created) = pod.meta.creation_timestamp
         && now.duration_since(created) < RETRY_WINDOW
     {
-        return EvictionDecision::Replaced {
-            node: pod.node.clone(),
-            created,
-        };
+        return request
+            .read_node(pod)
+            .unwrap_or(EvictionDecision::Replaced {
+                is_bound: pod.is_bound(),
+            });
     }
     decide_for_group(request, lws, &cache.members(leader), pod, cache, now)
 }
@@ -238,7 +257,7 @@ fn decide_for_group(
         && !request.is_urgent(pod, group)
         && !groups::has_replaced_worker(group)
         && !is_released
-        && let Some(decision) = await_replacement(lws, group, cache, now)
+        && let Some(decision) = await_replacement(request, lws, group, pod, cache, now)
     {
         return decision;
     }
@@ -278,8 +297,10 @@ fn decide_for_group(
 
 /// Starts or continues the move of a group. Returns `None` if its eviction need not wait.
 fn await_replacement(
+    request: &EvictionRequest,
     lws: &Lws,
     group: &Members,
+    pod: &Pod,
     cache: &Cache,
     now: Timestamp,
 ) -> Option<EvictionDecision> {
@@ -300,9 +321,13 @@ fn await_replacement(
             (None, refusal) => return refusal.map(EvictionDecision::Refuse),
         },
     };
-    // If the cache lacks the cordon so far, a pending spare outlasts a cancelled drain until the
-    // wait ends.
-    let (key, value) = state::encode_eviction_request(time, groups::is_drained(group, cache));
+    // Unless the mark names the drain, a pending spare outlasts its cancellation. Test:
+    // `mark_names_a_drain_that_the_cache_does_not_show_yet`.
+    let is_drain = request.is_node_draining == Some(true) || groups::is_drained(group, cache);
+    if !is_drain && let Some(decision) = request.read_node(pod) {
+        return Some(decision);
+    }
+    let (key, value) = state::encode_eviction_request(time, is_drain);
     Some(EvictionDecision::MarkLeader {
         leader: leader.key().clone(),
         patch: json!({"metadata": {

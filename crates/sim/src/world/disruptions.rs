@@ -182,14 +182,13 @@ impl World {
                 self.write("eviction-webhook", Write::Patch(key, patch));
                 Reply::Retry
             }
-            // A simulated request has its labels and its delay from the start, and no grace period.
+            // A simulated request has its reads and its delay behind it, and no grace period.
             EvictionDecision::ReadLabels
+            | EvictionDecision::ReadNode { .. }
             | EvictionDecision::Delay
             | EvictionDecision::DeleteWorker(_) => unreachable!(),
             EvictionDecision::Conflict if is_requested => Reply::Retry,
-            EvictionDecision::Replaced { node, .. } if node.is_empty() && is_scheduled => {
-                Reply::Retry
-            }
+            EvictionDecision::Replaced { is_bound: false } if is_scheduled => Reply::Retry,
             EvictionDecision::Uncached if self.is_new_pod(&request.pod) => Reply::Retry,
             EvictionDecision::Allow | EvictionDecision::Uncached => {
                 eviction::evict(&mut self.store, request)
@@ -235,12 +234,10 @@ impl World {
             is_delayed: true,
             ..EvictionRequest::default()
         };
-        if let EvictionDecision::Replaced { node, created } = decide(&request, cache, now) {
-            request.is_node_draining = self
-                .store
-                .get(&Key::new(Kind::Node, "", &node))
-                .and_then(|node| NodeSpec::deserialize(&node["spec"]).ok())
-                .is_some_and(|spec| is_draining(&spec, created));
+        if let EvictionDecision::ReadNode { node, created } = decide(&request, cache, now) {
+            let node = self.store.get(&Key::new(Kind::Node, "", &node));
+            let spec = node.and_then(|node| NodeSpec::deserialize(&node["spec"]).ok());
+            request.is_node_draining = Some(spec.is_some_and(|spec| is_draining(&spec, created)));
         }
         decide(&request, cache, now)
     }

@@ -274,7 +274,7 @@ fn replacement_on_a_draining_node_is_evicted_again() {
     ));
     let request = EvictionRequest {
         pod: key("x-0-1"),
-        is_node_draining: true,
+        is_node_draining: Some(true),
         ..EvictionRequest::default()
     };
     assert_eq!(decide(&request, &cache, at(0)), evict_leader("b"));

@@ -157,6 +157,28 @@ fn no_group_waits_in_a_stopped_rollout_of_its_disaggregated_set() {
 }
 
 #[test]
+fn mark_names_a_drain_that_the_cache_does_not_show_yet() {
+    let mut cache = cluster(&movable(1).build(), 0, "");
+    cache.put(leader("demo", 0).ready().on_node("n").created_at(NOW));
+    let evict = |is_node_draining| {
+        let request = EvictionRequest {
+            pod: key("demo-0"),
+            is_node_draining,
+            ..EvictionRequest::default()
+        };
+        decide(&request, &cache, NOW)
+    };
+    assert!(matches!(evict(None), EvictionDecision::ReadNode { .. }));
+    for is_draining in [false, true] {
+        let EvictionDecision::MarkLeader { patch, .. } = evict(Some(is_draining)) else {
+            panic!("the leader is not marked");
+        };
+        let (key, mark) = state::encode_eviction_request(NOW, is_draining);
+        assert_eq!(patch["metadata"]["annotations"][key], *mark);
+    }
+}
+
+#[test]
 fn eviction_of_a_worker_marks_the_leader_and_waits_unless_it_is_urgent_or_a_dry_run() {
     let message = |seconds: u32| {
         format!("waiting at most {seconds}s for a replacement of group demo-0 to become available")
