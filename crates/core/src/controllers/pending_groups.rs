@@ -202,7 +202,8 @@ struct RevisionOf<'a> {
 impl<'a> RevisionOf<'a> {
     fn group(set: &'a Lws, leader: &'a Pod, cache: &Cache) -> Self {
         let key = leader.meta.label(label::REVISION);
-        let stored = cache.revisions_of(set.key()).find(|it| it.key() == key);
+        let revisions = Vec::from_iter(cache.revisions_of(set.key()).cloned());
+        let stored = by_key(&revisions, &set.meta.uid, key);
         Self {
             key: set.meta.labels.get(ds_label::REVISION).unwrap_or(key),
             order: (set.meta.creation_timestamp, stored.map(|it| it.number)),

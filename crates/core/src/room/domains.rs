@@ -132,7 +132,7 @@ impl<'a> Tie<'a> {
         }
         match self.sets.iter().find(|set| is_of(set, pod)) {
             // A group that is starting is among `pods`.
-            Some(set) => is_placed(set, leader, cache),
+            Some(set) => keeps_its_nodes(set, leader, cache),
             None => cache.group_view(leader).is_active(),
         }
     }
@@ -145,13 +145,13 @@ pub(super) fn is_of(lws: &Lws, pod: &Pod) -> bool {
 
 fn unplaced_pods(lws: &Lws, cache: &Cache) -> u32 {
     let leaders = cache.leaders_of(lws.key());
-    let placed = count(leaders.filter(|leader| is_placed(lws, leader, cache)));
+    let placed = count(leaders.filter(|leader| keeps_its_nodes(lws, leader, cache)));
     let groups = unsigned(lws.spec.replicas()).saturating_sub(placed);
     groups.saturating_mul(group_size(&lws.spec))
 }
 
 /// Returns whether a group has all its nodes, and is not leaving them.
-pub(super) fn is_placed(lws: &Lws, leader: &Arc<Pod>, cache: &Cache) -> bool {
+pub(super) fn keeps_its_nodes(lws: &Lws, leader: &Arc<Pod>, cache: &Cache) -> bool {
     // Most groups of a large set are ready, which spares the visit of their workers.
     let group = cache.group_view(leader);
     (group.is_active() && group.is_ready())

@@ -1,4 +1,4 @@
-//! What a set remembers about nodes: where it keeps failing, and where it has served.
+//! The node history of a set: where it keeps failing, and where it has served.
 //!
 //! A node is *warm* for a set if one of its groups has served there, so that the node probably has
 //! the image, the weights and the compiled kernels. A LeaderWorkerSet stores such nodes in
@@ -72,7 +72,7 @@ fn is_settled_peer(pod: &Pod, lws: &Lws, cache: &Cache) -> bool {
         && newest == Some(pod.meta.label(label::REVISION))
         && cache
             .leader_of(pod)
-            .is_some_and(|leader| domains::is_placed(set, leader, cache))
+            .is_some_and(|leader| domains::keeps_its_nodes(set, leader, cache))
 }
 
 /// Returns the warm nodes of `lws` or of its role that are ready and not cordoned.

@@ -125,11 +125,15 @@ impl Moves {
                 Some(_) => None,
                 None => last_progress(lws, &members).and_then(|it| it.checked_add(full_wait).ok()),
             };
+            let marked_at = if is_stuck(&members, cache) {
+                None
+            } else {
+                state::eviction_requested_at(&leader.meta)
+            };
             groups.push(MovableGroup {
                 leader: leader.clone(),
                 index,
-                marked_at: state::eviction_requested_at(&leader.meta)
-                    .filter(|_| !is_stuck(&members, cache)),
+                marked_at,
                 has_drain_ended: state::is_requested_by_drain(&leader.meta)
                     && !is_drained(&members, cache),
                 available_at,
@@ -271,9 +275,7 @@ fn overcommitted_role(lws: &Lws, cache: &Cache) -> Option<Box<str>> {
             continue;
         }
         let groups = waiting.entry(role).or_default();
-        let lacking = count(Shortages::observe(peer, cache).groups.iter());
-        let spares = cache.leader_workload(peer).map_or(0, state::spare_replicas);
-        *groups += lacking.saturating_sub(spares);
+        *groups += groups_lacking_room(peer, cache).saturating_sub(spares_of(peer, cache));
         if *groups > max_unavailable(peer, cache) {
             return Some(role.into());
         }
@@ -284,10 +286,18 @@ fn overcommitted_role(lws: &Lws, cache: &Cache) -> Option<Box<str>> {
 fn is_contested(lws: &Lws, cache: &Cache) -> bool {
     let (mut waiting, mut spares) = (0, 0_u32);
     for set in competing_peers(lws, cache) {
-        waiting += count(Shortages::observe(set, cache).groups.iter());
-        spares = spares.saturating_add(cache.leader_workload(set).map_or(0, state::spare_replicas));
+        waiting += groups_lacking_room(set, cache);
+        spares = spares.saturating_add(spares_of(set, cache));
     }
     waiting > spares
+}
+
+fn groups_lacking_room(lws: &Lws, cache: &Cache) -> u32 {
+    count(Shortages::observe(lws, cache).groups.iter())
+}
+
+fn spares_of(lws: &Lws, cache: &Cache) -> u32 {
+    cache.leader_workload(lws).map_or(0, state::spare_replicas)
 }
 
 fn index_of(lws: &Lws, leader: &Pod) -> Option<u32> {

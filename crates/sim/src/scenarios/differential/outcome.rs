@@ -145,7 +145,7 @@ fn has_stalled_early(world: &World, story: &Story) -> bool {
         .any(|it| it["type"] == "Stalled" && it["reason"] == "ProgressDeadlineExceeded")
 }
 
-/// What a run has cost since its first event.
+/// The cost of a run since its first event.
 #[derive(Default)]
 struct Timeline {
     lost_seconds: i64,
