@@ -11,7 +11,7 @@ use lws_e2e::{
 use serde_json::json;
 
 use super::fixtures::{
-    OLD, first_group, pod, wait_for_only, wait_for_recovery, with_rack_affinity,
+    OLD, add_batch_pod, first_group, pod, wait_for_only, wait_for_recovery, with_rack_affinity,
 };
 
 fn set(ctx: &TestContext, name: &str) -> LwsBuilder {
@@ -71,6 +71,7 @@ async fn warm_nodes_only_break_ties() -> Result<()> {
             ctx.for_every_shape(1, each_set_returns_to_its_own_nodes),
             ctx.for_every_shape(1, lowest_own_preference_wins),
             ctx.for_every_shape(1, group_is_not_pulled_into_a_small_rack),
+            ctx.for_every_shape(1, group_leaves_a_warm_rack_that_another_workload_uses),
             ctx.for_every_shape(1, turning_it_off_and_on_restarts_no_pod),
         )
         .map(drop)
@@ -144,6 +145,33 @@ async fn group_is_not_pulled_into_a_small_rack(ctx: &TestContext, shape: Shape) 
     let mut next = state.all(Kind::Pod).filter(is_next);
     ensure!(next.all(|pod| pod.at("/spec/affinity/nodeAffinity").is_null()));
     Ok(())
+}
+
+async fn group_leaves_a_warm_rack_that_another_workload_uses(
+    ctx: &TestContext,
+    shape: Shape,
+) -> Result<()> {
+    // The deadline is longer than the test waits.
+    let policy = json!({"capacityPolicy": {"schedulingDeadlineSeconds": 3600}});
+    let lws = || with_rack_affinity(set(ctx, "llm")).spec(policy.clone());
+    ctx.add_gpu_nodes("a", 2, 1).await?;
+    ctx.apply(shape.build(lws())).await?;
+    wait_for_only(ctx, OLD, 2).await?;
+    ctx.wait_for("the nodes are warm", NamespaceState::are_warm_nodes_stored)
+        .await?;
+    let mut stopped = shape.build(lws());
+    match shape {
+        Shape::Disaggregated => stopped["spec"]["roles"][0]["spec"]["replicas"] = json!(0),
+        Shape::Ordinal | Shape::Hash => stopped["spec"]["replicas"] = json!(0),
+    }
+    ctx.apply(stopped).await?;
+    ctx.wait_for("no pod is left", |state| state.all(Kind::Pod).count() == 0)
+        .await?;
+    add_batch_pod(ctx, "batch").await?;
+    ctx.add_gpu_nodes("b", 4, 1).await?;
+    ctx.wait_for_steady_state().await?;
+    ctx.apply(shape.build(lws())).await?;
+    wait_for_only(ctx, OLD, 2).await
 }
 
 async fn turning_it_off_and_on_restarts_no_pod(ctx: &TestContext, shape: Shape) -> Result<()> {

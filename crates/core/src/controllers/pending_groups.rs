@@ -12,7 +12,9 @@ use crate::model::state::yields;
 use crate::model::{Lws, Members, Pod, Revision};
 use crate::resources::affinity::colocation_topology;
 use crate::resources::requests::Requests;
-use crate::room::{IdleGroup, Lack, Shortage, Shortages, WantedRoom, has_worked, is_stalled};
+use crate::room::{
+    IdleGroup, Lack, Shortage, Shortages, WantedRoom, has_worked, is_stalled, usable_warm_nodes,
+};
 
 /// The most extended resources of a pod that are considered.
 const MAX_RESOURCES: usize = 8;
@@ -30,6 +32,8 @@ pub struct PendingGroup {
     /// The topology domain to which its bound pods tie the group, if its set takes part in
     /// yielding.
     pub domain: Option<String>,
+    /// The group [is confined](Shortage::is_confined) to a `domain` in which it has a warm node.
+    pub is_in_warm_domain: bool,
 }
 
 impl PendingGroup {
@@ -111,16 +115,22 @@ pub fn pending_groups(lws: &Lws, shortages: &Shortages, cache: &Cache) -> Vec<Pe
         return Vec::new();
     }
     let revisions: Vec<_> = cache.revisions_of(lws.key()).cloned().collect();
+    let warm = usable_warm_nodes(lws, cache);
+    let is_on_warm_node = |pod: &Pod| warm.iter().any(|node| *node.meta.key.name == *pod.node);
     shortages
         .lacking(Lack::Nodes)
         .map(|shortage| {
             let members = shortage.members.clone();
             let revision = members.leader.meta.label(label::REVISION);
+            let domain = domain(lws, &members, cache);
             PendingGroup {
                 unschedulable_since: shortage.unschedulable_since,
                 may_yield: members.may_yield(lws),
                 revision: by_key(&revisions, &lws.meta.uid, revision).cloned(),
-                domain: domain(lws, &members, cache),
+                is_in_warm_domain: domain.is_some()
+                    && shortage.is_confined()
+                    && members.pods().any(is_on_warm_node),
+                domain,
                 members,
             }
         })
