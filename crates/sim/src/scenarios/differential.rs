@@ -148,10 +148,13 @@ fn exemption(loss: Loss, story: &Story, neighbor_gain: f64) -> f64 {
     match loss {
         // Nothing tells whether a lost node will return, so a Hash group leaves it after
         // `nodeLost.afterSeconds`. The workers of an evicted group stay until its leader has
-        // finished its requests.
+        // finished its requests. A budget keeps a group serving by draining nodes in turn, and a
+        // full cluster then lacks a group during each absence.
         Loss::ServingSeconds => {
             let early = (termination + LOAD_SECONDS) * story.groups_leaving_too_early();
-            let seconds = (early + termination * story.groups_evicted_in_order()) as f64;
+            let drains = termination * story.groups_evicted_in_order()
+                + story.seconds_of_consecutive_drains();
+            let seconds = (early + drains) as f64;
             if is_contested {
                 seconds + neighbor_gain
             } else {

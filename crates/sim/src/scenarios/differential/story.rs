@@ -328,6 +328,19 @@ impl Story {
         (drains.count() as i64 * self.pods_per_node).min(self.most_groups())
     }
 
+    /// Returns the seconds for which drained nodes can be away one after the other, because a
+    /// `disruptionPolicy` keeps their drains from overlapping. The first absence does not count.
+    pub fn seconds_of_consecutive_drains(&self) -> i64 {
+        if self.policies.get("disruptionPolicy").is_none() || self.has_room_for_a_group() {
+            return 0;
+        }
+        let absences = self.incidents().filter_map(|it| match it {
+            Incident::Drain(_, returns) => *returns,
+            _ => None,
+        });
+        absences.skip(1).sum::<u64>() as i64
+    }
+
     /// Returns whether the neighbor crashes while a drain can be waiting for a spare, or its node
     /// has yet to return from that wait.
     pub fn has_neighbor_crash_during_a_move(&self) -> bool {
@@ -346,6 +359,10 @@ impl Story {
             }
         }
         false
+    }
+
+    fn has_room_for_a_group(&self) -> bool {
+        self.has_quota || self.spare_pods >= self.size
     }
 
     fn wait(&self) -> Option<u64> {
