@@ -20,13 +20,13 @@ jobs:
         # Empty selects the suite's default version.
         kubernetes: [""]
         include:
-        - {suite: e2e, kubernetes: "1.37"}
-        - {suite: edge-cases, kubernetes: "1.37"}
-        - {suite: operations, kubernetes: "1.37"}
-        - {suite: capacity, kubernetes: "1.37"}
-        - {suite: disruption, kubernetes: "1.37"}
-        - {suite: smoke, kubernetes: "1.37"}
-        - {suite: dedicated, kubernetes: "1.37"}
+        - {suite: e2e, kubernetes: "1.38"}
+        - {suite: edge-cases, kubernetes: "1.38"}
+        - {suite: operations, kubernetes: "1.38"}
+        - {suite: capacity, kubernetes: "1.38"}
+        - {suite: disruption, kubernetes: "1.38"}
+        - {suite: smoke, kubernetes: "1.38"}
+        - {suite: dedicated, kubernetes: "1.38"}
     env:
       LWS_KUBERNETES: ${{ matrix.kubernetes }}
     steps:

@@ -4,7 +4,7 @@
 //! responses and the resulting objects must match. To run a single trace:
 //!
 //! ```sh
-//! LWS_TRACE=<seed> LWS_KUBERNETES=1.37 \
+//! LWS_TRACE=<seed> LWS_KUBERNETES=1.38 \
 //!     cargo test --features lws-e2e/e2e --test conformance -- --ignored
 //! ```
 

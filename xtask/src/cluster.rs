@@ -36,8 +36,8 @@ enum Command {
     Up {
         #[command(flatten)]
         name: Name,
-        /// Version of the control plane: 1.34 (prebuilt) or 1.37.
-        #[arg(long, value_name = "VERSION", default_value = "1.37", value_parser = parse_version)]
+        /// Version of the control plane: 1.34 (prebuilt) or 1.38.
+        #[arg(long, value_name = "VERSION", default_value = "1.38", value_parser = parse_version)]
         kubernetes: Kubernetes,
         /// Number of fake nodes.
         #[arg(long, default_value_t = 3)]

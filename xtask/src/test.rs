@@ -98,7 +98,7 @@ enum Suite {
     Harness,
     /// The suite e2e with every optional webhook and permission switched off.
     Minimal,
-    /// What needs Kubernetes 1.37, such as native gang scheduling. Compiles Kubernetes.
+    /// What needs the newest Kubernetes, such as native gang scheduling. Compiles Kubernetes.
     NewestKubernetes,
     /// The mdBook build, the GitHub workflows, and the licenses and sources of dependencies.
     Repository,

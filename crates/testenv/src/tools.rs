@@ -209,7 +209,7 @@ impl Assets {
             .find(|version| output.contains(&format!("v{}.", version.name())))
             .with_context(|| {
                 format!(
-                    "KUBEBUILDER_ASSETS holds unsupported {}; unset it or provide 1.34 or 1.37",
+                    "KUBEBUILDER_ASSETS holds unsupported {}; unset it or provide 1.34 or 1.38",
                     output.trim()
                 )
             })?;
@@ -453,10 +453,10 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("etcd"), "").unwrap();
         let mut assets = Assets::open(dir.path()).unwrap();
-        assert!(assets.binary(Tool::Etcd, Kubernetes::V1_37).is_some());
+        assert!(assets.binary(Tool::Etcd, Kubernetes::V1_38).is_some());
         assets.version = Some(Kubernetes::V1_34);
         assert!(assets.binary(Tool::Etcd, Kubernetes::V1_34).is_some());
-        assert!(assets.binary(Tool::Etcd, Kubernetes::V1_37).is_none());
+        assert!(assets.binary(Tool::Etcd, Kubernetes::V1_38).is_none());
         assert!(assets.binary(Tool::Kwok, Kubernetes::V1_34).is_none());
     }
 

@@ -118,7 +118,7 @@ pub fn template(release: &str, arguments: &[&str]) -> Documents {
 pub fn try_template(chart: &Path, release: &str, arguments: &[&str]) -> Result<Documents, String> {
     let mut command = Command::new(tool(Tool::Helm));
     command.args(["template", release]).arg(chart);
-    command.args(["--namespace=lws-system", "--kube-version=1.37.0"]);
+    command.args(["--namespace=lws-system", "--kube-version=1.38.0"]);
     command.args(arguments).current_dir(workspace_root());
     try_run(&mut command).map(|text| Documents::parse(&text))
 }

@@ -90,6 +90,8 @@ impl Module {
             let mut command = Command::new(program);
             command.current_dir(&self.dir);
             command.env("CGO_ENABLED", "0").env("GOWORK", "off");
+            // If `go.mod` requires a newer Go, this one downloads it from the module proxy.
+            command.env("GOTOOLCHAIN", "auto");
             command
         };
         let required = go_version(&self.dir)?;
@@ -110,8 +112,6 @@ impl Module {
         let mut command = in_module(&package.binary(cache, "go"));
         command
             .env_remove("GOROOT")
-            // A module that requires a newer patch release of Go gets it from the module proxy.
-            .env("GOTOOLCHAIN", "auto")
             .env("GOPATH", &home)
             .env("GOCACHE", home.join("build"))
             .env("XDG_CONFIG_HOME", home.join("config"))
@@ -256,7 +256,7 @@ mod tests {
         let flags = Module::new("kubernetes", KUBERNETES, ".")
             .linker_flags()
             .unwrap();
-        for part in ["gitVersion=v1.37.", "gitMajor=1 ", "gitMinor=37"] {
+        for part in ["gitVersion=v1.38.", "gitMajor=1 ", "gitMinor=38"] {
             assert!(flags.contains(part), "{flags}");
         }
         let kwok = Module::new("kwok", "sigs.k8s.io/kwok", ".");
