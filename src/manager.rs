@@ -516,7 +516,7 @@ async fn log_server_version(client: Client) {
             tracing::info!(target: "setup", version = info.git_version, "API server");
         }
         Ok(info) => {
-            tracing::warn!(target: "setup", version = info.git_version, "API server is outside the supported versions 1.34 to 1.37");
+            tracing::warn!(target: "setup", version = info.git_version, "API server is outside the supported versions 1.34 to 1.38");
         }
         Err(error) => {
             tracing::warn!(target: "setup", %error, "failed to get the API server version")

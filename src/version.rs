@@ -34,7 +34,7 @@ pub fn supports(major: &str, minor: &str) -> bool {
     major == "1"
         && minor
             .parse()
-            .is_ok_and(|minor: u32| (34..=37).contains(&minor))
+            .is_ok_and(|minor: u32| (34..=38).contains(&minor))
 }
 
 fn arch() -> &'static str {
@@ -61,8 +61,8 @@ mod tests {
             ("33", false),
             ("34", true),
             ("35+", true),
-            ("37", true),
-            ("38", false),
+            ("38", true),
+            ("39", false),
             ("", false),
         ] {
             assert_eq!(supports("1", minor), expected, "{minor}");

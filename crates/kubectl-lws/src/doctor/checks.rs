@@ -23,7 +23,7 @@ const WEBHOOKS: [(&str, &[&str]); 2] = [
 ];
 /// The supported range of Kubernetes minor versions.
 const MIN_MINOR: u32 = 34;
-const MAX_MINOR: u32 = 37;
+const MAX_MINOR: u32 = 38;
 /// Remaining certificate lifetime below which a warning is shown.
 const EXPIRY_WARNING: SignedDuration = SignedDuration::from_hours(14 * 24);
 /// Number of lease durations without renewal after which a Lease counts as abandoned.

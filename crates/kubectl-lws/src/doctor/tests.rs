@@ -320,7 +320,7 @@ fn reports_each_problem_with_advice() {
 fn harmless_differences_are_not_reported() {
     let cases: [Mutation; 7] = [
         |state| state.version = Ok("v1.34.0".to_owned()),
-        |state| state.version = Ok("v1.36.0".to_owned()),
+        |state| state.version = Ok("v1.38.0-rc.0".to_owned()),
         // A denial shows that the webhook is reachable.
         |state| state.pod_dry_run = DryRunResult::Rejected("denied the request: x".to_owned()),
         // The Workload API is needed only if both the provider and the feature gate are set.
