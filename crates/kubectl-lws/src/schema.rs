@@ -202,6 +202,20 @@ mod tests {
     }
 
     #[test]
+    fn reports_the_length_of_a_list_like_the_api_server() {
+        for (count, denial) in [
+            (0, "spec.roles: Too few: 0: must have at least 1 item"),
+            (11, "spec.roles: Too many: 11: must have at most 10 items"),
+        ] {
+            let spec = json!({"roles": vec![json!({"name": "a"}); count]});
+            let object =
+                json!({"apiVersion": "x", "kind": "y", "metadata": {"name": "llm"}, "spec": spec});
+            let errors = structural_errors(Kind::DisaggregatedSet, &object).unwrap();
+            assert_eq!(errors.as_deref(), Some(denial));
+        }
+    }
+
+    #[test]
     fn cel_rules_compare_with_the_old_object() {
         let object = |identity: &str, size: i64| {
             let group = json!({"size": size, "subGroupPolicy": {"subGroupSize": 4}});

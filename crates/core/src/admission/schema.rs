@@ -15,7 +15,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use crate::model::FieldError;
-use crate::model::FieldErrorType::{Duplicate, Invalid, Required, Unsupported};
+use crate::model::FieldErrorType::{Duplicate, Invalid, Required, TooFew, TooMany, Unsupported};
 
 /// The ways in which an object differs from its schema.
 #[derive(Debug, Default)]
@@ -183,29 +183,37 @@ fn check_keywords(path: &str, schema: &Value, value: &Value) -> Option<FieldErro
         let detail = format!("supported values: {}", known.join(", "));
         return Some(FieldError::new(path, Unsupported, detail).with_value(value));
     }
+    if let Value::Array(items) = value {
+        return check_item_count(path, schema, items.len());
+    }
     let detail = format!("{path} in body should {}", unmet_constraint(schema, value)?);
-    let error = FieldError::new(path, Invalid, detail);
-    Some(match value {
-        Value::Array(items) => error.with_value(items.len()),
-        _ => error.with_value(value),
-    })
+    Some(FieldError::new(path, Invalid, detail).with_value(value))
+}
+
+fn check_item_count(path: &str, schema: &Value, count: usize) -> Option<FieldError> {
+    let bound = |keyword: &str| usize::try_from(field_or_null(schema, keyword).as_u64()?).ok();
+    let (type_, side, limit) = match (bound("minItems"), bound("maxItems")) {
+        (Some(min), _) if count < min => (TooFew, "least", min),
+        (_, Some(max)) if count > max => (TooMany, "most", max),
+        _ => return None,
+    };
+    let unit = if limit == 1 { "item" } else { "items" };
+    let detail = format!("must have at {side} {limit} {unit}");
+    Some(FieldError::new(path, type_, detail).with_value(count))
 }
 
 /// Describes the bound, pattern or format that `value` does not meet.
 fn unmet_constraint(schema: &Value, value: &Value) -> Option<String> {
     let bound = |keyword: &str| field_or_null(schema, keyword).as_i64();
-    let size = |size: usize, min, max, unit| {
-        let size = i64::try_from(size).ok()?;
-        match (bound(min), bound(max)) {
-            (Some(min), _) if size < min => Some(format!("have at least {min} {unit}")),
-            (_, Some(max)) if size > max => Some(format!("have at most {max} {unit}")),
-            _ => None,
-        }
-    };
     match value {
-        Value::Array(items) => size(items.len(), "minItems", "maxItems", "items"),
-        Value::String(text) => size(text.chars().count(), "minLength", "maxLength", "characters")
-            .or_else(|| unmet_pattern(schema, text)),
+        Value::String(text) => {
+            let length = i64::try_from(text.chars().count()).ok()?;
+            match (bound("minLength"), bound("maxLength")) {
+                (Some(min), _) if length < min => Some(format!("have at least {min} characters")),
+                (_, Some(max)) if length > max => Some(format!("have at most {max} characters")),
+                _ => unmet_pattern(schema, text),
+            }
+        }
         _ => match (value.as_i64()?, bound("minimum"), bound("maximum")) {
             (number, Some(min), _) if number < min => {
                 Some(format!("be greater than or equal to {min}"))

@@ -29,6 +29,9 @@ pub enum FieldErrorType {
     /// The list has too many items.
     #[strum(to_string = "Too many")]
     TooMany,
+    /// The list has too few items.
+    #[strum(to_string = "Too few")]
+    TooFew,
 }
 
 /// An error in one field, displayed as `<path>: <type>[: <value>][: <detail>]`.
