@@ -1,6 +1,7 @@
 //! Starts, finds and stops local clusters.
 
 mod start;
+mod upgrade;
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -37,6 +38,9 @@ pub struct Options {
     pub name: String,
     /// The version of the control plane.
     pub kubernetes: Kubernetes,
+    /// Whether to run the etcd of the newest version, which [`Cluster::upgrade`] needs. That etcd
+    /// cannot take over the data of the prebuilt one, which is three minor versions older.
+    pub upgradable: bool,
     /// The number of fake nodes.
     pub nodes: usize,
     /// Whether to add a real node. It has the taint `type=real` if there are also fake nodes.
@@ -57,6 +61,7 @@ impl Options {
         Self {
             name: name.to_owned(),
             kubernetes: Kubernetes::default(),
+            upgradable: false,
             nodes: 3,
             real_node: false,
             gang_scheduling: true,
@@ -64,6 +69,10 @@ impl Options {
             progress: Progress::Quiet,
             interrupt: Interrupt::default(),
         }
+    }
+
+    pub(crate) fn has_gang_scheduling(&self) -> bool {
+        self.gang_scheduling && self.kubernetes.has_gang_scheduling()
     }
 
     /// Returns a string that must match for a running cluster to be reused.
@@ -166,7 +175,10 @@ impl Cluster {
 
     fn up_with_owner(options: &Options, owner: Option<ProcessId>) -> Result<Self> {
         let cache = Cache::from_env()?;
-        let tools = Tools::ensure(&cache, options.kubernetes, options.progress)?;
+        let mut tools = Tools::ensure(&cache, options.kubernetes, options.progress)?;
+        if options.upgradable {
+            tools.use_etcd_of(Kubernetes::default(), options.progress)?;
+        }
         Self::stop_orphans()?;
         remove_old_logs(&cache.clusters(), LOG_TTL)?;
 

@@ -27,6 +27,7 @@ pub struct TestEnv {
     manager: Mutex<Option<Manager>>,
     installation: Installation,
     cluster: Cluster,
+    has_gang_scheduling: bool,
     /// Stops a temporary cluster on drop.
     _temporary: Option<TemporaryCluster>,
 }
@@ -34,12 +35,12 @@ pub struct TestEnv {
 impl TestEnv {
     /// Starts a cluster that is stopped on drop, and installs lws. No manager is running yet.
     pub fn temporary(
-        cluster: &Options,
+        options: &Options,
         certificates: Certificates,
         manager: ManagerOptions,
     ) -> Result<Self> {
-        let cluster = Cluster::temporary(cluster)?;
-        let mut env = Self::install(cluster.clone(), certificates, manager)?;
+        let cluster = Cluster::temporary(options)?;
+        let mut env = Self::install(cluster.clone(), options, certificates, manager)?;
         env._temporary = Some(cluster);
         Ok(env)
     }
@@ -48,12 +49,12 @@ impl TestEnv {
     ///
     /// A running manager is replaced if its binary or its options have changed. Other processes
     /// may be using it, so it is not the main manager and cannot be stopped through this value.
-    pub fn shared(cluster: &Options, manager: ManagerOptions) -> Result<Self> {
-        let cluster = Cluster::up(cluster)?;
+    pub fn shared(options: &Options, manager: ManagerOptions) -> Result<Self> {
+        let cluster = Cluster::up(options)?;
         let _lock = files::lock(&cluster.dir().join("shared.lock"))?;
         let path = cluster.dir().join("manager-fingerprint");
         let fingerprint = format!("{manager:?} {:?}", manager.binary.metadata()?.modified()?);
-        let env = Self::install(cluster, Certificates::Files, manager)?;
+        let env = Self::install(cluster, options, Certificates::Files, manager)?;
         if let Some(running) = Manager::find(env.target(), &env.manager_options.name)? {
             if files::read(&path).is_ok_and(|recorded| recorded == fingerprint) {
                 return Ok(env);
@@ -68,6 +69,7 @@ impl TestEnv {
 
     fn install(
         cluster: Cluster,
+        cluster_options: &Options,
         certificates: Certificates,
         manager_options: ManagerOptions,
     ) -> Result<Self> {
@@ -80,6 +82,7 @@ impl TestEnv {
             manager: Mutex::new(None),
             installation: Installation::install(&cluster, &options)?,
             cluster,
+            has_gang_scheduling: cluster_options.has_gang_scheduling(),
             _temporary: None,
         })
     }
@@ -171,6 +174,11 @@ impl TestEnv {
     /// Returns the cluster.
     pub fn cluster(&self) -> &Cluster {
         &self.cluster
+    }
+
+    /// Returns whether the cluster serves the Workload and PodGroup APIs.
+    pub fn has_gang_scheduling(&self) -> bool {
+        self.has_gang_scheduling
     }
 
     /// Returns the administrator's access to the cluster.

@@ -231,6 +231,8 @@ pub struct Tools {
     cache: Cache,
     assets: Option<Assets>,
     version: Kubernetes,
+    /// The etcd of another version, if it replaces the one of `version`.
+    etcd: Option<PathBuf>,
 }
 
 impl Tools {
@@ -239,6 +241,7 @@ impl Tools {
             cache: cache.clone(),
             assets: Assets::from_env()?,
             version,
+            etcd: None,
         })
     }
 
@@ -282,6 +285,14 @@ impl Tools {
         Ok(tools)
     }
 
+    /// Selects the etcd of another version of Kubernetes, and installs it if it is missing.
+    pub(crate) fn use_etcd_of(&mut self, version: Kubernetes, progress: Progress) -> Result<()> {
+        let other = Self::new(&self.cache, version)?;
+        other.install(&[Tool::Etcd], progress)?;
+        self.etcd = Some(other.path(Tool::Etcd)?);
+        Ok(())
+    }
+
     /// Installs the missing binaries of a real node.
     pub(crate) fn ensure_node(
         cache: &Cache,
@@ -315,6 +326,9 @@ impl Tools {
     /// # Errors
     /// When no source has the binary, or its `go.mod` cannot be read.
     pub fn path(&self, tool: Tool) -> Result<PathBuf> {
+        if let (Tool::Etcd, Some(path)) = (tool, &self.etcd) {
+            return Ok(path.clone());
+        }
         let assets = self.assets.as_ref();
         if let Some(path) = assets.and_then(|assets| assets.binary(tool, self.version)) {
             return Ok(path);

@@ -83,27 +83,27 @@ impl Cluster {
         let progress = options.progress;
         progress.report(&format!("cluster {}: starting", self.name));
         self.prepare(state)?;
-        let kubectl = self.layout.kubectl();
-        symlink(tools.path(Tool::Kubectl)?, &kubectl).map_err(files::error("link", &kubectl))?;
+        self.link_kubectl(tools)?;
         let mut components = Component::CONTROL_PLANE.to_vec();
         if let Some(node) = node {
             node.prepare(&self.name, options.nodes > 0)?;
             components.extend(Component::NODE);
         }
+        let has_old_etcd = options.kubernetes == Kubernetes::V1_34 && !options.upgradable;
         for component in components {
             let mut argv = vec![component.binary(tools)?.display().to_string()];
             argv.extend(control_plane::arguments(
                 component,
                 &self.layout,
                 &state.ports,
-                options.gang_scheduling && options.kubernetes.has_gang_scheduling(),
+                options.has_gang_scheduling(),
             ));
             if component == Component::ApiServer && node.is_some() {
                 argv.extend(node::api_server_flags(&self.layout));
             }
-            if component == Component::ApiServer && options.kubernetes == Kubernetes::V1_34 {
+            if component == Component::ApiServer && has_old_etcd {
                 // The etcd that is downloaded for 1.34 cannot serve streaming lists, which would
-                // delay clients by seconds.
+                // delay clients by seconds. Kubernetes 1.38 locks this gate, and exits if it is off.
                 argv.push("--feature-gates=WatchList=false".to_owned());
             }
             argv.extend(options.flags.get(&component).cloned().unwrap_or_default());
@@ -124,6 +124,12 @@ impl Cluster {
         self.save(state)?;
         progress.report(&format!("cluster {}: ready", self.name));
         Ok(())
+    }
+
+    pub(super) fn link_kubectl(&self, tools: &Tools) -> Result<()> {
+        let link = self.layout.kubectl();
+        files::remove(&link)?;
+        symlink(tools.path(Tool::Kubectl)?, &link).map_err(files::error("link", &link))
     }
 
     /// Writes the state record, certificates, kubeconfigs and configuration files.
