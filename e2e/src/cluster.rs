@@ -8,8 +8,8 @@ use anyhow::{Context, Result, anyhow, ensure};
 use kube::Config;
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use lws_testenv::{
-    Certificates, Component, Kubernetes, MINIMAL_VARIABLE, ManagerOptions, Options, Target,
-    TestEnv, Tools, name_in_checkout,
+    Certificates, Kubernetes, MINIMAL_VARIABLE, ManagerOptions, Options, Target, TestEnv, Tools,
+    name_in_checkout,
 };
 use serde_json::{Value, json};
 
@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 pub(crate) fn shared() -> Result<Arc<TestEnv>> {
     static ENV: LazyLock<Result<Arc<TestEnv>>> = LazyLock::new(|| {
         let options = cluster_options(&name_in_checkout("e2e"));
-        TestEnv::shared(&options, manager_options()?).map(Arc::new)
+        TestEnv::shared(&options, manager_options(options.kubernetes)?).map(Arc::new)
     });
     ENV.as_ref()
         .cloned()
@@ -31,18 +31,12 @@ pub(crate) fn shared() -> Result<Arc<TestEnv>> {
 pub(crate) fn dedicated(
     name: &str,
     certificates: Certificates,
-    flags: &[(Component, &str)],
+    configure: impl FnOnce(&mut Options),
 ) -> Result<TestEnv> {
     // The name is the same in every run, so that a run replaces the logs of the previous one.
     let mut options = cluster_options(&name_in_checkout(&format!("e2e-{name}")));
-    for &(component, flag) in flags {
-        options
-            .flags
-            .entry(component)
-            .or_default()
-            .push(flag.to_owned());
-    }
-    let env = TestEnv::temporary(&options, certificates, manager_options()?)?;
+    configure(&mut options);
+    let env = TestEnv::temporary(&options, certificates, manager_options(options.kubernetes)?)?;
     if certificates == Certificates::Files {
         env.start_manager()?;
     }
@@ -56,7 +50,7 @@ pub async fn client_config(kubeconfig: &Path) -> Result<Config> {
 }
 
 /// Returns the version under test: `$LWS_KUBERNETES`, or the one that needs no compiling.
-pub(crate) fn kubernetes() -> Kubernetes {
+fn kubernetes() -> Kubernetes {
     static VERSION: LazyLock<Kubernetes> =
         LazyLock::new(|| Tools::version_under_test().expect("a usable version of Kubernetes"));
     *VERSION
@@ -75,7 +69,7 @@ fn cluster_options(name: &str) -> Options {
     }
 }
 
-fn manager_options() -> Result<ManagerOptions> {
+fn manager_options(version: Kubernetes) -> Result<ManagerOptions> {
     let mut options = ManagerOptions::new(&build_manager()?);
     if std::env::var_os(MINIMAL_VARIABLE).is_some() {
         let gates = "--feature-gates=ClaimDeletion=false,DisruptionPolicy=false";
@@ -83,7 +77,7 @@ fn manager_options() -> Result<ManagerOptions> {
         return Ok(options);
     }
     // Native gang scheduling affects only objects that set `spec.scheduling`.
-    if kubernetes().has_gang_scheduling() {
+    if version.has_gang_scheduling() {
         options.config = json!({
             "featureGates": {"WorkloadAwareScheduling": true},
             "gangSchedulingManagement": {"schedulerProvider": "kubernetes"},

@@ -22,7 +22,7 @@ use k8s_openapi::api::core::v1::{Namespace, Node, ServiceAccount};
 use kube::Client;
 use kube::api::{Api, DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams};
 use kube::runtime::{WatchStreamExt, watcher};
-use lws_testenv::{Certificates, Component, MANAGER_USER, TestEnv};
+use lws_testenv::{Certificates, Component, Kubernetes, MANAGER_USER, Options, TestEnv};
 use parking_lot::{Mutex, MutexGuard};
 use serde_json::{Value, json};
 use tokio::sync::{Semaphore, mpsc, watch};
@@ -75,7 +75,14 @@ pub async fn on_own_cluster(
     name: &'static str,
     test: impl AsyncFnOnce(&TestContext) -> Result<()>,
 ) -> Result<()> {
-    start_own_cluster(name, generated_namespace(), Certificates::Files, &[], test).await
+    start_own_cluster(
+        name,
+        generated_namespace(),
+        Certificates::Files,
+        |_| {},
+        test,
+    )
+    .await
 }
 
 /// Runs a test on a dedicated cluster with an empty certificate Secret and no manager.
@@ -83,7 +90,14 @@ pub async fn on_new_installation(
     name: &'static str,
     test: impl AsyncFnOnce(&TestContext) -> Result<()>,
 ) -> Result<()> {
-    start_own_cluster(name, generated_namespace(), Certificates::Secret, &[], test).await
+    start_own_cluster(
+        name,
+        generated_namespace(),
+        Certificates::Secret,
+        |_| {},
+        test,
+    )
+    .await
 }
 
 /// Runs a test like [`on_own_cluster`], in a namespace with the given name.
@@ -93,7 +107,7 @@ pub async fn on_own_cluster_in(
     test: impl AsyncFnOnce(&TestContext) -> Result<()>,
 ) -> Result<()> {
     let metadata = json!({"name": namespace});
-    start_own_cluster(name, metadata, Certificates::Files, &[], test).await
+    start_own_cluster(name, metadata, Certificates::Files, |_| {}, test).await
 }
 
 /// Runs a test like [`on_own_cluster`], with additional flags for the cluster's components.
@@ -103,7 +117,28 @@ pub async fn on_own_cluster_with(
     test: impl AsyncFnOnce(&TestContext) -> Result<()>,
 ) -> Result<()> {
     let metadata = generated_namespace();
-    start_own_cluster(name, metadata, Certificates::Files, flags, test).await
+    let configure = move |options: &mut Options| {
+        for &(component, flag) in flags {
+            let flags = options.flags.entry(component).or_default();
+            flags.push(flag.to_owned());
+        }
+    };
+    start_own_cluster(name, metadata, Certificates::Files, configure, test).await
+}
+
+/// Runs a test like [`on_own_cluster`], on a cluster that starts with `version` whichever version
+/// is under test, and that the test can [upgrade](lws_testenv::Cluster::upgrade).
+pub async fn on_upgradable_cluster(
+    name: &'static str,
+    version: Kubernetes,
+    test: impl AsyncFnOnce(&TestContext) -> Result<()>,
+) -> Result<()> {
+    let metadata = generated_namespace();
+    let configure = move |options: &mut Options| {
+        options.kubernetes = version;
+        options.upgradable = true;
+    };
+    start_own_cluster(name, metadata, Certificates::Files, configure, test).await
 }
 
 /// Runs a blocking test that starts its own cluster, while no other dedicated cluster is running.
@@ -116,12 +151,12 @@ async fn start_own_cluster(
     name: &'static str,
     namespace: Value,
     certificates: Certificates,
-    flags: &'static [(Component, &'static str)],
+    configure: impl FnOnce(&mut Options) + Send + 'static,
     test: impl AsyncFnOnce(&TestContext) -> Result<()>,
 ) -> Result<()> {
     let _permit = CLUSTER_PERMITS.acquire().await?;
-    let env = tokio::task::spawn_blocking(move || cluster::dedicated(name, certificates, flags))
-        .await??;
+    let start = move || cluster::dedicated(name, certificates, configure);
+    let env = tokio::task::spawn_blocking(start).await??;
     TestContext::run(Arc::new(env), namespace, test).await
 }
 
@@ -159,14 +194,14 @@ impl TestContext {
         let state = Arc::new(Mutex::new(NamespaceState::default()));
         let (sender, changes) = watch::channel(());
         let sender = Arc::new(sender);
-        let (listed, mut lists) = mpsc::channel(Kind::served().count());
+        let (listed, mut lists) = mpsc::channel(Kind::served(&env).count());
         let mut watches = JoinSet::new();
-        for kind in Kind::served() {
+        for kind in Kind::served(&env) {
             let api = kind.api(client.clone(), &namespace);
             let (state, sender, listed) = (state.clone(), sender.clone(), listed.clone());
             watches.spawn(observe(kind, api, state, sender, listed));
         }
-        for _ in Kind::served() {
+        for _ in Kind::served(&env) {
             lists.recv().await.context("a watch stopped")?;
         }
         // The API server rejects pods until their ServiceAccount exists.

@@ -48,7 +48,8 @@ pub use cluster::{
 };
 pub use context::{
     CommandOutput, Denial, RESERVED_TAINT, TestContext, on_new_installation, on_own_cluster,
-    on_own_cluster_in, on_own_cluster_with, on_shared_cluster, run_exclusively, wait_for,
+    on_own_cluster_in, on_own_cluster_with, on_shared_cluster, on_upgradable_cluster,
+    run_exclusively, wait_for,
 };
 pub use foreign_webhook::ForeignWebhook;
 pub use gpus::{GPU, Shape};

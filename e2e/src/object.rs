@@ -7,10 +7,9 @@ use std::sync::Arc;
 use kube::Client;
 use kube::api::{Api, ApiResource, DynamicObject, GroupVersionKind, TypeMeta};
 use lws_api::names::label;
+use lws_testenv::TestEnv;
 use serde_json::Value;
 use strum::{EnumIter, IntoEnumIterator};
-
-use crate::cluster::kubernetes;
 
 /// A watched kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, EnumIter)]
@@ -40,9 +39,9 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// Returns the kinds that the Kubernetes version under test serves.
-    pub(crate) fn served() -> impl Iterator<Item = Self> {
-        let has_gangs = kubernetes().has_gang_scheduling();
+    /// Returns the kinds that a cluster serves.
+    pub(crate) fn served(env: &TestEnv) -> impl Iterator<Item = Self> + use<> {
+        let has_gangs = env.has_gang_scheduling();
         let all = Self::iter();
         all.filter(move |kind| has_gangs || !matches!(kind, Self::Workload | Self::PodGroup))
     }

@@ -29,6 +29,7 @@ mod operations {
     mod image;
     mod install;
     mod kserve;
+    mod kubernetes_upgrade;
     mod leader_election;
     mod manager_crash;
     mod manager_restart;

@@ -60,7 +60,11 @@ const SMOKE_TESTS: [&str; 6] = [
     "operations::upstream_takeover::",
 ];
 /// The modules of the dedicated tests whose ignored tests need the newest Kubernetes.
-const NEWEST_TESTS_ON_DEDICATED_CLUSTERS: [&str; 2] = ["gang::unavailable::", "operations::rbac::"];
+const NEWEST_TESTS_ON_DEDICATED_CLUSTERS: [&str; 3] = [
+    "gang::unavailable::",
+    "operations::kubernetes_upgrade::",
+    "operations::rbac::",
+];
 
 /// Arguments of `cargo xtask test`.
 #[derive(Args)]

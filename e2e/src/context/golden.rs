@@ -58,7 +58,7 @@ impl TestContext {
             GroupVersionKind::gvk("apps", "v1", "ReplicaSet"),
             GroupVersionKind::gvk("policy", "v1", "PodDisruptionBudget"),
         ];
-        let kinds = Kind::served().filter(|kind| *kind != Kind::Event);
+        let kinds = Kind::served(&self.env).filter(|kind| *kind != Kind::Event);
         let resources = kinds
             .map(Kind::resource)
             .chain(unwatched.iter().map(ApiResource::from_gvk));

@@ -36,7 +36,7 @@ impl TestContext {
         let (version, name) = (text("apiVersion")?, text("kind")?);
         let (group, version) = version.rsplit_once('/').unwrap_or(("", version));
         let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, name));
-        let watched = Kind::served().find(|kind| kind.resource() == resource);
+        let watched = Kind::served(&self.env).find(|kind| kind.resource() == resource);
         let api = Api::namespaced_with(self.client(), self.namespace(), &resource);
         Ok((watched, api))
     }
