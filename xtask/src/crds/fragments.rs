@@ -11,6 +11,7 @@ use anyhow::{Context, Result, bail};
 use serde_json::{Map, Value, json};
 
 use crate::generated::Files;
+use crate::repository;
 
 const PREFIX: &str = "#/components/schemas/";
 const POD_TEMPLATE: &str = "#/components/schemas/io.k8s.api.core.v1.PodTemplateSpec";
@@ -50,11 +51,46 @@ pub fn derive(source: &Path) -> Result<Files> {
     let mut files = Files::new();
     for (name, reference) in [("pod-template", POD_TEMPLATE), ("claim-template", CLAIM)] {
         let mut fragment = resolve(schemas, reference)?;
-        fragment.sort_all_objects();
         let path = format!("crates/api/schema/{name}.json");
+        let committed: Value = serde_json::from_str(&repository::read(&path)?)?;
+        keep_compatible(&mut fragment, &committed);
+        fragment.sort_all_objects();
         files.push((path, format!("{fragment:#}\n")));
     }
     Ok(files)
+}
+
+/// Keeps the meaning of stored objects: a field of the `committed` schema keeps its default, which
+/// is part of the revision hashes, and no field becomes required. Kubernetes 1.38, for example,
+/// gives `iscsi.lun` a default and requires `storageos.volumeName`.
+fn keep_compatible(fragment: &mut Value, committed: &Value) {
+    let (Some(fragment), Some(committed)) = (fragment.as_object_mut(), committed.as_object())
+    else {
+        return;
+    };
+    match committed.get("default") {
+        Some(default) => fragment.insert("default".into(), default.clone()),
+        None => fragment.remove("default"),
+    };
+    if let Some(Value::Array(required)) = fragment.get_mut("required") {
+        let before = committed.get("required").and_then(Value::as_array);
+        required.retain(|name| before.is_some_and(|names| names.contains(name)));
+        if required.is_empty() {
+            fragment.remove("required");
+        }
+    }
+    for keyword in ["items", "additionalProperties"] {
+        if let (Some(inner), Some(before)) = (fragment.get_mut(keyword), committed.get(keyword)) {
+            keep_compatible(inner, before);
+        }
+    }
+    if let Some(Value::Object(properties)) = fragment.get_mut("properties") {
+        for (name, inner) in properties {
+            if let Some(before) = committed.get("properties").and_then(|all| all.get(name)) {
+                keep_compatible(inner, before);
+            }
+        }
+    }
 }
 
 /// Converts the schema that `reference` names.
@@ -236,5 +272,27 @@ mod tests {
             json!([{"type": "integer"}, {"type": "string"}])
         );
         assert!(schema["pattern"].is_string());
+    }
+
+    #[test]
+    fn existing_fields_keep_their_defaults_and_stay_optional() {
+        let list = |items: Value| json!({"items": items});
+        let added = json!({"required": ["a"], "default": 1});
+        let committed = list(json!({
+            "required": ["kept", "relaxed"],
+            "properties": {"lun": {}, "name": {"default": ""}, "source": {}},
+        }));
+        let mut fragment = list(json!({
+            "required": ["kept", "name"],
+            "properties": {
+                "lun": {"default": 0}, "name": {}, "source": {"required": ["a"]}, "added": added,
+            },
+        }));
+        keep_compatible(&mut fragment, &committed);
+        let expected = list(json!({
+            "required": ["kept"],
+            "properties": {"lun": {}, "name": {"default": ""}, "source": {}, "added": added},
+        }));
+        assert_eq!(fragment, expected);
     }
 }

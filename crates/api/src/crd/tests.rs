@@ -500,3 +500,22 @@ fn ds_rule_messages_match_upstream() {
         "replicas must be omitted when scaling.mode is External"
     );
 }
+
+#[test]
+fn pod_templates_keep_the_fields_of_kubernetes_1_38() {
+    for (file, spec) in [(LWS, "spec"), (DS, "spec.roles[].spec")] {
+        let schema = schema(file);
+        for template in ["leaderTemplate", "workerTemplate"] {
+            for name in [
+                "podNetwork",
+                "securityContext.seccompProfile.oci.ref",
+                "containers[].hostCgroupNamespace",
+                "containers[].securityContext.cgroupOptions.mountMode",
+                "initContainers[].securityContext.seccompProfile.oci.baseProfile.type",
+            ] {
+                let path = format!("{spec}.leaderWorkerTemplate.{template}.spec.{name}");
+                assert!(field(&schema, &path)["type"].is_string(), "{path}");
+            }
+        }
+    }
+}
