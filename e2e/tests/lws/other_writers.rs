@@ -212,6 +212,30 @@ async fn edits_of_every_workload_are_paced_reverted_or_denied() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "suite newest-kubernetes: needs the StatefulSet strategy Recreate"]
+async fn strategy_recreate_is_undone_during_a_rollout() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.create_and_make_ready(LwsBuilder::new("demo", 4, 2))
+            .await?;
+        let (since, last) = (ctx.history_position(), ctx.state().group_uids("demo", 3));
+        ctx.update_image("demo", "nginx:1.28").await?;
+        ctx.wait_for("the first group is replaced", |state| {
+            state.is_replaced("demo", 3, &last)
+        })
+        .await?;
+
+        let recreate = json!({"type": "Recreate", "rollingUpdate": null});
+        let patch = json!({"spec": {"updateStrategy": recreate}});
+        let stored = ctx.patch(Kind::StatefulSet, "demo", patch).await?;
+        assert_eq!(stored.at("/spec/updateStrategy/type"), "RollingUpdate");
+        ctx.drive_until_available("demo").await?;
+        assert_eq!(ctx.state().min_ready_groups("demo", since), 3);
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
 async fn scaling_that_a_webhook_undoes_is_reported() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let limit = |object: &mut Value| object["spec"]["replicas"] = json!(1);
