@@ -1,4 +1,4 @@
-//! The StatefulSet controller of Kubernetes 1.37.
+//! The StatefulSet controller of Kubernetes 1.38.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -58,7 +58,8 @@ pub fn next(store: &Store, key: &Key, feature_gate: bool) -> Option<Write> {
 }
 
 /// Returns the possible next writes on a cluster that can deny pods. A denied pod does not block
-/// the status update, but it does block the deletion of the pods above `replicas`.
+/// the status update. Before Kubernetes 1.38, it does block the deletion of the pods above
+/// `replicas`. That is simulated, because it is the harder case for the manager.
 pub fn next_if_creates_fail(store: &Store, key: &Key, feature_gate: bool) -> Vec<Write> {
     let (Some(sts), Some(write)) = (store.get(key), next(store, key, feature_gate)) else {
         return Vec::new();
@@ -317,16 +318,15 @@ impl Sync<'_> {
     }
 
     /// Deletes outdated pods within `maxUnavailable`. With `Parallel`, unavailable ones are deleted
-    /// first and regardless of that limit.
+    /// first and regardless of that limit. Pods below the partition do not count against it.
     fn update_many(&self) -> Option<Write> {
         let from = self.start() + self.partition();
-        let desired_pods = || self.ordinals().filter_map(|n| self.pods.get(&n));
-        let unavailable = desired_pods().filter(|pod| !is_available(pod)).count();
-        let old = || {
-            let pods = self.ordinals().rev().filter(|n| *n >= from);
-            let pods = pods.filter_map(|n| self.pods.get(&n));
-            pods.filter(|pod| self.is_old(pod) && !is_terminating(pod))
+        let exposed = || {
+            let ordinals = self.ordinals().rev().filter(|n| *n >= from);
+            ordinals.filter_map(|n| self.pods.get(&n))
         };
+        let unavailable = exposed().filter(|pod| !is_available(pod)).count();
+        let old = || exposed().filter(|pod| self.is_old(pod) && !is_terminating(pod));
         if !self.is_ordered()
             && let Some(pod) = old().find(|pod| !is_available(pod))
         {
@@ -337,11 +337,12 @@ impl Sync<'_> {
             .then(|| self.delete(pod))
     }
 
-    /// Returns `maxUnavailable`, rounded up and at least 1.
+    /// Returns `maxUnavailable`, which is at least 1. A percentage refers to the pods from the
+    /// partition on, and is rounded down.
     fn max_unavailable(&self) -> i64 {
         let max_unavailable =
             &self.sts["spec"]["updateStrategy"]["rollingUpdate"]["maxUnavailable"];
-        resolve(max_unavailable, self.replicas(), true).max(1)
+        resolve(max_unavailable, self.replicas() - self.partition(), false).max(1)
     }
 
     fn delete(&self, pod: &Value) -> Write {
