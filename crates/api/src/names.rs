@@ -185,6 +185,14 @@ pub mod annotation {
     pub const GROUP_TEMPLATE_NAME: &str = "scheduling.k8s.io/group-template-name";
     /// Name of the parent CompositePodGroup of the LeaderWorkerSet's PodGroups.
     pub const PARENT_COMPOSITE_POD_GROUP: &str = "scheduling.k8s.io/parent-compositepodgroup";
+    /// Name of the Workload that has the template [`GROUP_TEMPLATE_NAME`]. Only Kubernetes reads it.
+    pub const PARENT_WORKLOAD_NAME: &str = "scheduling.k8s.io/workload-name";
+    /// The annotations by which an object delegates its scheduling to a parent Workload.
+    pub const DELEGATION: [&str; 3] = [
+        GROUP_TEMPLATE_NAME,
+        PARENT_COMPOSITE_POD_GROUP,
+        PARENT_WORKLOAD_NAME,
+    ];
     /// Deletion cost that ReplicaSets read.
     pub const POD_DELETION_COST: &str = "controller.kubernetes.io/pod-deletion-cost";
 }

@@ -8,6 +8,7 @@ pub(super) fn is_cached_key(key: &str) -> bool {
         || key == annotation::CHANGE_CAUSE
         || key == annotation::POD_DELETION_COST
         || key == annotation::VOLCANO_GROUP_NAME
+        || annotation::DELEGATION.contains(&key)
         || key == label::POD_TEMPLATE_HASH
         || key == label::CONTROLLER_REVISION_HASH
 }

@@ -4,11 +4,12 @@ use k8s_openapi::api::apps::v1::{
     Deployment, DeploymentSpec, DeploymentStrategy, RollingUpdateDeployment,
 };
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use serde_json::Value;
+use lws_api::names::annotation::DELEGATION;
+use serde_json::{Value, json};
 
 use super::leader_template::{LeaderTemplate, readiness_gates};
 use super::{group_size, int32, match_labels, set_spec_field, to_json};
-use crate::model::{IntOrPercent, Lws, state};
+use crate::model::{IntOrPercent, Lws, Meta, state};
 use crate::plan::ownership::leader_selector;
 
 /// Annotations with this prefix belong to the Deployment controller.
@@ -47,7 +48,7 @@ pub fn leader_deployment(leaders: &LeaderTemplate<'_>, parameters: DeploymentPar
     let lws = leaders.lws;
     let mut metadata = leaders.workload_metadata(parameters.replicas);
     if let Some(annotations) = &mut metadata.annotations {
-        annotations.retain(|key, _| !key.starts_with(DEPLOYMENT_PREFIX));
+        annotations.retain(|key, _| !is_read_by_kubernetes(key));
     }
     let mut spec = DeploymentSpec {
         replicas: Some(int32(parameters.replicas.saturating_add(parameters.spares))),
@@ -70,6 +71,25 @@ pub fn leader_deployment(leaders: &LeaderTemplate<'_>, parameters: DeploymentPar
     });
     set_spec_field(&mut deployment, "template", template(leaders));
     deployment
+}
+
+/// Returns whether Kubernetes acts on this annotation of a Deployment. The Deployment does not
+/// inherit those, because the user has addressed them to the set. Kubernetes 1.38, for example,
+/// rejects a Deployment that has `group-template-name` without `workload-name`.
+/// Test: `delegation_annotations_do_not_reach_a_deployment`.
+fn is_read_by_kubernetes(key: &str) -> bool {
+    key.starts_with(DEPLOYMENT_PREFIX) || DELEGATION.contains(&key)
+}
+
+/// Adds the [`DELEGATION`] annotations of the `stored` Deployment to `desired`. Upstream and earlier
+/// releases copied them from the set, and Kubernetes 1.38 rejects an apply that removes them.
+/// Test: `deployment_keeps_only_the_delegation_annotations_that_it_has`.
+pub(crate) fn keep_delegation(stored: &Meta, desired: &mut Value) {
+    for key in DELEGATION {
+        if let Some(value) = stored.annotations.get(key) {
+            json_patch::merge(desired, &json!({"metadata": {"annotations": {key: value}}}));
+        }
+    }
 }
 
 fn strategy(lws: &Lws, max_unavailable: Option<u32>) -> DeploymentStrategy {
@@ -109,7 +129,6 @@ pub fn template(leaders: &LeaderTemplate<'_>) -> Value {
 mod tests {
     use lws_api::names::GROUP_READY;
     use lws_api::names::annotation;
-    use serde_json::json;
 
     use super::*;
     use crate::testing::demo_with;
@@ -131,13 +150,17 @@ mod tests {
     }
 
     #[test]
-    fn does_not_copy_deployment_controller_annotations() {
-        let custom =
-            json!({"metadata": {"annotations": {"deployment.kubernetes.io/revision": "7"}}});
-        assert_eq!(
-            built(custom)["metadata"]["annotations"],
-            json!({"note": "a", annotation::REPLICAS: "2"})
-        );
+    fn does_not_copy_annotations_that_kubernetes_reads() {
+        for key in DELEGATION
+            .into_iter()
+            .chain(["deployment.kubernetes.io/revision"])
+        {
+            let custom = json!({"metadata": {"annotations": {key: "7"}}});
+            assert_eq!(
+                built(custom)["metadata"]["annotations"],
+                json!({"note": "a", annotation::REPLICAS: "2"})
+            );
+        }
     }
 
     #[test]

@@ -137,6 +137,9 @@ impl<'a> HashRollout<'a> {
             retry.mark_leader_workload(&mut desired);
         }
         let deployment = context.snapshot.deployment.as_ref();
+        if let Some(stored) = deployment {
+            leader_deployment::keep_delegation(&stored.meta, &mut desired);
+        }
         let scales_down =
             deployment.is_some_and(|stored| context.lws.spec.replicas() < stored.replicas);
         let was_paused = deployment.is_some_and(|stored| stored.is_paused);

@@ -94,6 +94,26 @@ fn paused_halfway() -> LwsSnapshot {
 }
 
 #[test]
+fn deployment_keeps_only_the_delegation_annotations_that_it_has() {
+    let key = annotation::GROUP_TEMPLATE_NAME;
+    let annotated = |value: Option<&str>| match value {
+        Some(value) => json!({"metadata": {"annotations": {key: value}}}),
+        None => json!({}),
+    };
+    for on_set in [None, Some("new")] {
+        for stored in [None, Some("old")] {
+            let mut snapshot = running(hash_lws(annotated(on_set)), Vec::new());
+            let deployment = merged(stored_deployment(&snapshot.lws), annotated(stored));
+            snapshot.deployment = Some(Arc::new(decode(deployment)));
+            Arc::make_mut(&mut snapshot.lws).spec.replicas = Some(3);
+            let result = reconcile(&snapshot);
+            let applied = result.body("Deployment");
+            assert_eq!(applied["metadata"]["annotations"][key].as_str(), stored);
+        }
+    }
+}
+
+#[test]
 fn deployment_is_paused_only_while_it_has_old_groups() {
     let mut snapshot = paused_halfway();
     let result = reconcile(&snapshot);
