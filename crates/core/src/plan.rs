@@ -6,6 +6,7 @@
 pub(crate) mod batch;
 mod cause;
 pub mod denial;
+pub mod dropped_fields;
 pub mod events;
 pub mod executor;
 mod expected_controller;

@@ -1,13 +1,14 @@
 //! `kubectl lws doctor`: checks the installation.
 //!
 //! [`installation`] inspects the cluster with reads and dry runs, and [`checks`] evaluates the
-//! results. [`watches`], [`stored`], [`rollout_defaults`], [`disabled`] and [`switch_back`] read
-//! and evaluate their own objects.
+//! results. [`watches`], [`stored`], [`dropped_fields`], [`rollout_defaults`], [`disabled`] and
+//! [`switch_back`] read and evaluate their own objects.
 
 mod checks;
 mod compute_domains;
 mod configuration;
 mod disabled;
+mod dropped_fields;
 mod gang;
 mod installation;
 mod outcome;
@@ -66,6 +67,7 @@ pub async fn run(
     let mut checks = checks::checks(&installation);
     checks.extend(watches::checks(&cluster, &arguments.system_namespace).await);
     checks.extend(stored::checks(&cluster).await);
+    checks.extend(dropped_fields::checks(&cluster).await);
     checks.extend(rollout_defaults::checks(&cluster).await);
     checks.extend(disabled::checks(&cluster, &installation).await);
     if let Some(release) = arguments.switch_back {

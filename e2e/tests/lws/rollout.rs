@@ -5,11 +5,13 @@
 //!
 //! Fixtures and terms are defined in [`lws_e2e`].
 
+use std::collections::BTreeSet;
+
 use anyhow::Result;
 use lws_api::names::{annotation, label};
 use lws_e2e::{
-    DsBuilder, Kind, LwsBuilder, NamespaceState, RESERVED_TAINT, TestContext, on_shared_cluster,
-    stored_max_unavailable,
+    DsBuilder, Kind, LwsBuilder, NamespaceState, Object, RESERVED_TAINT, TestContext,
+    on_shared_cluster, stored_max_unavailable,
 };
 use serde_json::{Value, json};
 
@@ -466,6 +468,57 @@ async fn rejected_template_scales_down_no_role() -> Result<()> {
 
         ctx.replace_ds_spec(set.image("nginx:1.28")).await?;
         ctx.wait_for_ds_available("demo").await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn dropped_template_field_is_reported_by_an_event_and_by_doctor() -> Result<()> {
+    const FIELD: &str = "spec.containers[0].lifecycle.stopSignal";
+    on_shared_cluster(async |ctx| {
+        // Apart from the signal, these are values that the API server omits or reformats.
+        let container = json!({
+            "name": "c", "image": "nginx:1.27", "lifecycle": {"stopSignal": "SIGINT"},
+            "tty": false, "args": [], "env": [{"name": "EMPTY", "value": ""}],
+            "resources": {"requests": {"cpu": "0.001"}},
+        });
+        let pod = json!({"spec": {"os": {"name": "linux"}, "containers": [container]}});
+        let lws = LwsBuilder::new("demo", 1, 2).default_leader_template();
+        let ds = DsBuilder::new("roles", &[("prefill", 1), ("decode", 1)]);
+        ctx.create_and_wait(lws.clone()).await?;
+        ctx.create_ds_and_wait(ds.clone()).await?;
+
+        ctx.replace_spec(lws.pod(pod.clone())).await?;
+        let role = json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": pod}}});
+        ctx.replace_ds_spec(ds.role("decode", role)).await?;
+        ctx.wait_for("both sets are rolled out", |state| {
+            let is_new = |pod: &&Object| pod.at("/spec/os/name") == "linux";
+            state.is_available("demo")
+                && state.is_ds_available("roles")
+                && state.all(Kind::Pod).filter(is_new).count() == 2
+        })
+        .await?;
+        ctx.wait_for_steady_state().await?;
+
+        // Kubernetes 1.34 drops the signal, and 1.38 keeps it.
+        let is_dropped =
+            ctx.state().pod("demo-0-1").container("c")["lifecycle"]["stopSignal"].is_null();
+        let expected = if is_dropped { 2 } else { 0 };
+        ctx.wait_for("each set that loses the signal has a warning", |state| {
+            let notes = BTreeSet::from_iter(state.events("TemplateFieldsDropped"));
+            notes.len() == expected
+                && notes
+                    .iter()
+                    .all(|note| note.ends_with(&format!(": {FIELD}")))
+        })
+        .await?;
+
+        let report = ctx.plugin(&["doctor"]).await?.stdout;
+        for set in ["demo", "roles, role decode"] {
+            let finding = format!("{}/{set}: the cluster drops {FIELD}", ctx.namespace());
+            assert_eq!(report.contains(&finding), is_dropped, "{report}");
+        }
+        Ok(())
     })
     .await
 }

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 
 use crate::model::{Kind, Meta, Target, Uid, wire};
 use crate::plan::denial::ApiDenial;
+use crate::plan::dropped_fields::with_free_name;
 use crate::plan::outcome::{ErrorKind, Expectation, Failure, Outcome, StepResult, Written};
 use crate::plan::ownership::{Ownership, classify};
 use crate::plan::{
@@ -126,7 +127,8 @@ impl Request {
                 upgrade_managed_fields,
                 ..
             } => !upgrade_managed_fields,
-            Self::Patch { .. } | Self::MergeStatus { .. } | Self::DryRun { .. } => true,
+            Self::Patch { .. } | Self::MergeStatus { .. } => true,
+            Self::DryRun { target, .. } => target.kind == Kind::Pod,
             // The response to a DELETE can be a `Status`.
             Self::Read { .. } | Self::Apply { .. } | Self::Delete { .. } | Self::Evict { .. } => {
                 false
@@ -157,6 +159,8 @@ enum State {
     Paging(String),
     /// A create found the name taken, and the existing object is read.
     ReadingExisting,
+    /// A dry run found the name taken, and is repeated with a free one to get an answer.
+    RepeatingDryRun,
     /// The `managedFields` are read so that they can be upgraded before an apply.
     ReadingManagedFields,
     /// The `managedFields` are upgraded before an apply.
@@ -216,6 +220,13 @@ impl Executor {
                 request
             }
             (State::Paging(page), intent) => request(intent.clone(), page),
+            (State::RepeatingDryRun, intent) => match request(intent.clone(), "") {
+                Request::DryRun { target, body } => Request::DryRun {
+                    target,
+                    body: Arc::new(with_free_name(&body)),
+                },
+                other => other,
+            },
             (State::ReadingExisting | State::ReadingManagedFields, _) => Request::Read { target },
             (State::UpgradingBeforeApply | State::UpgradingAfterCreate, _) => Request::Patch {
                 target,
@@ -254,6 +265,10 @@ impl Executor {
         match (self.state.clone(), response) {
             (State::Ready | State::Sent | State::Paging(_), Ok(object)) => {
                 self.handle_success(&step, object)
+            }
+            // The object has passed under its real name, so a failure here does not count.
+            (State::RepeatingDryRun, answer) => {
+                self.handle_success(&step, answer.unwrap_or_default())
             }
             (State::ReadingExisting, Ok(object)) => self.check_existing(&step, object),
             (State::ReadingManagedFields, Ok(object)) => self.upgrade_before_apply(&step, object),
@@ -328,7 +343,15 @@ impl Executor {
                     return self.fail_with_event(step, failure, Some(ApiDenial::AboveHardLimit));
                 }
             }
-            Intent::DryRun { .. } => {}
+            Intent::DryRun { on_dropped, .. } => {
+                if let Some((expected, warning)) = on_dropped.as_deref() {
+                    let dropped = expected.dropped_from(&object);
+                    if !dropped.is_empty() {
+                        let warning = warning.clone().with_error(&dropped.join(", "));
+                        self.outcome.events.push(warning);
+                    }
+                }
+            }
         }
         self.outcome.events.extend(step.on_success.iter().cloned());
         match &step.intent {
@@ -340,8 +363,8 @@ impl Executor {
                 self.upgrading = Some(object);
                 self.state = State::UpgradingAfterCreate;
             }
-            // A plan can verify hundreds of a tenant's objects, each of which can be large.
-            Intent::Verify { .. } => {
+            // A plan can check hundreds of a tenant's objects, each of which can be large.
+            Intent::Verify { .. } | Intent::DryRun { .. } => {
                 self.record(StepResult::Performed(Value::Null));
                 self.advance();
             }
@@ -364,9 +387,10 @@ impl Executor {
             // The budget is closed, which is no error.
             (Intent::Evict { .. }, ErrorKind::Throttled) => self.advance(),
             (_, ErrorKind::Rejected) => self.handle_rejection(step, failure),
-            (Intent::DryRun { .. }, ErrorKind::AlreadyExists) => {
-                self.handle_success(step, Value::Null)
-            }
+            (Intent::DryRun { on_dropped, .. }, ErrorKind::AlreadyExists) => match on_dropped {
+                Some(_) => self.state = State::RepeatingDryRun,
+                None => self.handle_success(step, Value::Null),
+            },
             (
                 Intent::Delete {
                     target,

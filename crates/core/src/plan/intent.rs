@@ -5,6 +5,7 @@ use std::sync::Arc;
 use serde_json::{Map, Value};
 
 use super::Requirement;
+use super::dropped_fields::ExpectedTemplate;
 use super::events::Event;
 use super::expected_controller::ExpectedController;
 use super::quota::GroupUsage;
@@ -35,6 +36,8 @@ pub enum Intent {
         /// The warning to record if the manager may not create the object. The step then succeeds,
         /// because that says nothing about the object.
         on_unauthorized: Box<Event>,
+        /// For a workload: its pod template, and the warning to record if the answer lacks a field.
+        on_dropped: Option<Arc<(ExpectedTemplate, Event)>>,
     },
     /// LIST of the ResourceQuotas of a namespace. The step is rejected like a dry run if one of
     /// them can never admit the group. It succeeds if the manager may not list them.
@@ -131,11 +134,17 @@ impl Intent {
 
     /// Builds the check that the API server would accept the creation of `body`. `on_unauthorized`
     /// is recorded if the manager lacks the permission to find out.
-    pub fn dry_run(target: Target, body: Value, on_unauthorized: Event) -> Self {
+    pub fn dry_run(
+        target: Target,
+        body: Value,
+        on_unauthorized: Event,
+        on_dropped: Option<(ExpectedTemplate, Event)>,
+    ) -> Self {
         Self::DryRun {
             target,
             body: Arc::new(body),
             on_unauthorized: Box::new(on_unauthorized),
+            on_dropped: on_dropped.map(Arc::new),
         }
     }
 

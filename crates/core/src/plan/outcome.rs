@@ -107,8 +107,7 @@ pub enum StepResult {
     /// The step was not reached, or ended without effect and without an error: for example, it
     /// conflicted, or the object to delete was already gone.
     Skipped,
-    /// The request succeeded with this response, which is null for a verification and for a
-    /// tolerated denial of a dry run.
+    /// The request succeeded with this response, which is null for a verification and a dry run.
     Performed(Value),
     /// A create found this object and accepted it. Its content may differ from the desired one.
     Found(Value),

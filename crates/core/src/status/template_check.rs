@@ -18,6 +18,7 @@ use serde_json::{Value, json};
 use crate::model::identity::group_key;
 use crate::model::{Kind, Lws, Meta, Pod, Target, clock, wire};
 use crate::plan::denial::ApiDenial;
+use crate::plan::dropped_fields::ExpectedTemplate;
 use crate::plan::events::{Action, Event, Reference};
 use crate::plan::outcome::{Outcome, StepResult};
 use crate::plan::ownership::controller_reference;
@@ -29,6 +30,7 @@ use crate::resources::leader_sts::{LeaderSts, leader_sts};
 use crate::resources::leader_template::LeaderTemplate;
 use crate::resources::requests::Requests;
 use crate::resources::worker_sts::{WorkerSts, worker_sts};
+use crate::revision::normalize;
 use crate::status::conditions::{ConditionDetail, STALLED, find_changed, find_true};
 
 /// Reason of the `Stalled` condition while the API server rejects a template.
@@ -104,10 +106,19 @@ pub(crate) fn is_skipped(object: &Meta) -> bool {
 /// Events are about `set`, which is `lws` or its DisaggregatedSet.
 pub(crate) fn steps(set: impl Into<Reference>, lws: &Lws, revision: &str) -> Vec<Step> {
     let note = format!("Revision {revision} is rolled out without a complete dry run");
-    let warning = Event::warning(set, "DryRunForbidden", Action::Ignore, note);
-    let dry_runs = objects(lws, revision)
-        .into_iter()
-        .map(|(target, body)| Intent::dry_run(target, body, warning.clone()));
+    let set: Reference = set.into();
+    let forbidden = Event::warning(set.clone(), "DryRunForbidden", Action::Ignore, note);
+    let dry_runs = objects(lws, revision).into_iter().map(|(target, body)| {
+        let note = format!(
+            "The API server drops fields from the pod template of {} {}. An upgrade of Kubernetes \
+             that enables them can replace every group",
+            target.kind.name(),
+            target.key.name
+        );
+        let dropped = Event::warning(set.clone(), "TemplateFieldsDropped", Action::Ignore, note);
+        let on_dropped = expected_template(&body).map(|expected| (expected, dropped));
+        Intent::dry_run(target, body, forbidden.clone(), on_dropped)
+    });
     let leader = lws.key().sibling(&format!("{}-0", lws.key().name));
     let quotas = Intent::CheckQuotas {
         target: Target::new(Kind::Pod, leader),
@@ -120,6 +131,15 @@ pub(crate) fn steps(set: impl Into<Reference>, lws: &Lws, revision: &str) -> Vec
             .on_error(OnError::SkipToStatus)
     };
     dry_runs.chain([quotas]).map(step).collect()
+}
+
+/// Returns the fields that the API server should keep of one of the [`objects`]. A pod has none,
+/// because admission changes pods in many ways.
+pub fn expected_template(object: &Value) -> Option<ExpectedTemplate> {
+    let mut normalized = normalize(&json!({"workerTemplate": object.pointer("/spec/template")?}));
+    Some(ExpectedTemplate::new(
+        normalized.get_mut("workerTemplate")?.take(),
+    ))
 }
 
 /// Returns what one group of `lws` counts against a ResourceQuota. The dry run of a pod cannot show
@@ -380,4 +400,111 @@ fn pod(workload: &Value, name: &str) -> Value {
         json_patch::merge(&mut pod, &json!({"spec": spec}));
     }
     pod
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::executor::{Executor, Request};
+    use crate::plan::outcome::{ErrorKind, Failure};
+    use crate::testing::{default_lws, failure};
+
+    fn dropped(sent: &Value, answer: &Value) -> Vec<String> {
+        let workload = |pod: &Value| json!({"spec": {"template": {"spec": pod}}});
+        let expected = expected_template(&workload(sent)).unwrap();
+        expected.dropped_from(&workload(answer))
+    }
+
+    #[test]
+    fn finds_any_field_that_the_answer_lacks() {
+        let sent = json!({
+            "containers": [{"name": "c", "lifecycle": {"stopSignal": "SIGINT"}}],
+            "hostUsers": false,
+            "tolerations": [{"key": "a", "future": 1}],
+            "volumes": [{"name": "model", "image": {}}, {"name": "shm", "emptyDir": {"mode": 0}}],
+        });
+        let answer = json!({
+            "containers": [{"name": "injected"}, {"name": "c"}],
+            "tolerations": [{"key": "a"}],
+            "volumes": [{"name": "shm", "emptyDir": {}}],
+        });
+        assert_eq!(
+            dropped(&sent, &answer),
+            [
+                "spec.containers[0].lifecycle.stopSignal",
+                "spec.hostUsers",
+                "spec.tolerations[0].future",
+                "spec.volumes[0].image",
+                "spec.volumes[0].name",
+                "spec.volumes[1].emptyDir.mode",
+            ]
+        );
+    }
+
+    #[test]
+    fn zero_values_defaults_and_changed_values_are_not_dropped_fields() {
+        let mounts = json!([{"name": "v", "subPath": "a"}, {"name": "v", "readOnly": true}]);
+        let sent = json!({
+            "containers": [{
+                "name": "c", "image": "a:1", "args": [], "tty": false, "volumeMounts": mounts,
+                "env": [{"name": "EMPTY", "value": ""}],
+                "readinessProbe": {"initialDelaySeconds": 0},
+                "resources": {"limits": {"cpu": "1000m", "example.com/gpu": 0}, "requests": {}},
+            }],
+            "hostNetwork": false, "nodeSelector": {}, "affinity": null,
+            "tolerations": [{"key": "a", "value": "b"}],
+        });
+        let answer = json!({
+            "containers": [{
+                "name": "c", "image": "a@sha256:1", "volumeMounts": mounts,
+                "env": [{"name": "INJECTED", "value": "1"}, {"name": "EMPTY"}],
+                "readinessProbe": {"periodSeconds": 10},
+                "resources": {"limits": {"cpu": "1", "example.com/gpu": "0"}},
+            }],
+            "tolerations": [{"key": "injected"}, {"key": "a", "value": "b"}],
+        });
+        assert_eq!(dropped(&sent, &answer), [""; 0]);
+    }
+
+    /// Executes the dry runs of a set whose objects exist. `answer` gets those with a free name.
+    fn execute_with_taken_names(answer: impl Fn(Value) -> Result<Value, Failure>) -> Outcome {
+        let lws = default_lws();
+        let mut executor = Executor::new(steps(&lws, &lws, "r1"));
+        while let Some(request) = executor.next_request() {
+            executor.handle_response(match &request {
+                Request::DryRun { body, .. } if body["metadata"]["name"].is_null() => {
+                    assert!(!request.reads_metadata_only());
+                    answer((**body).clone())
+                }
+                Request::DryRun { .. } => Err(failure(ErrorKind::AlreadyExists, "exists")),
+                _ => Ok(json!({"items": []})),
+            });
+        }
+        executor.finish()
+    }
+
+    #[test]
+    fn each_workload_that_loses_a_field_gets_a_warning_although_its_name_is_taken() {
+        let outcome = execute_with_taken_names(|mut workload| {
+            workload["spec"]["template"]["spec"]["containers"][0]["image"].take();
+            Ok(workload)
+        });
+        assert!(outcome.is_complete());
+        assert_eq!(outcome.events.len(), 2);
+        for event in &outcome.events {
+            assert_eq!(event.reason, "TemplateFieldsDropped");
+            assert!(event.note.ends_with(": spec.containers[0].image"));
+        }
+    }
+
+    #[test]
+    fn complete_answer_or_denial_of_the_free_name_has_no_effect() {
+        for outcome in [
+            execute_with_taken_names(Ok),
+            execute_with_taken_names(|_| Err(failure(ErrorKind::Rejected, "is invalid"))),
+        ] {
+            assert!(outcome.is_complete());
+            assert!(outcome.events.is_empty());
+        }
+    }
 }

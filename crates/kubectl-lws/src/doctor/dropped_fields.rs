@@ -1,0 +1,127 @@
+//! Finds the sets whose pod templates have fields that this cluster drops. See
+//! [`lws_core::plan::dropped_fields`].
+
+use std::collections::BTreeSet;
+
+use anyhow::Result;
+use kube::api::{Api, ApiResource, DynamicObject, GroupVersionKind, ListParams, PostParams};
+use lws_api::leaderworkerset::LeaderWorkerSet;
+use lws_api::names::ds_label;
+use lws_core::model::Lws;
+use lws_core::plan::dropped_fields::with_free_name;
+use lws_core::status::template_check;
+use serde_json::{Value, json};
+
+use super::outcome::Check;
+use super::stored;
+use crate::cluster::Cluster;
+
+const AREA: &str = "dropped fields";
+const ADVICE: &str = "an upgrade of Kubernetes that enables these fields can replace every group; \
+    remove them before, which starts a rollout";
+
+/// Returns one warning for each such set or role, or a single passing check if there is none.
+pub async fn checks(cluster: &Cluster) -> Vec<Check> {
+    let resource = ApiResource::erase::<LeaderWorkerSet>(&());
+    let sets = match stored::list(cluster, &resource, &ListParams::default()).await {
+        Ok(sets) => sets,
+        Err(error) => return vec![Check::unreadable(AREA, &error.to_string())],
+    };
+    // The slices of a DisaggregatedSet have the same findings.
+    let mut findings = BTreeSet::new();
+    let mut errors = Vec::new();
+    for set in sets {
+        // The check of the stored objects reports a set that cannot be decoded.
+        let Ok(lws) = serde_json::from_value::<LeaderWorkerSet>(json!(set.object)) else {
+            continue;
+        };
+        let lws = Lws::from(lws);
+        match dropped_fields(cluster, &lws).await {
+            Ok(fields) if fields.is_empty() => {}
+            Ok(fields) => {
+                let fields = Vec::from_iter(fields).join(", ");
+                findings.insert(format!("{}: the cluster drops {fields}", describe(&lws)));
+            }
+            Err(error) => errors.push(format!("{}: {error}", describe(&lws))),
+        }
+    }
+    summarize(findings, &errors)
+}
+
+/// Creates the workloads of a group in dry runs, and returns the fields that they lose.
+async fn dropped_fields(cluster: &Cluster, lws: &Lws) -> Result<BTreeSet<String>> {
+    let parameters = PostParams {
+        dry_run: true,
+        ..PostParams::default()
+    };
+    let mut fields = BTreeSet::new();
+    for (target, body) in template_check::objects(lws, "doctor") {
+        let Some(expected) = template_check::expected_template(&body) else {
+            continue;
+        };
+        let kind = GroupVersionKind::gvk("apps", "v1", target.kind.name());
+        let api = Api::<DynamicObject>::namespaced_with(
+            cluster.client.clone(),
+            &target.key.namespace,
+            &ApiResource::from_gvk(&kind),
+        );
+        let workload = serde_json::from_value(with_free_name(&body))?;
+        let answer: Value = api.create(&parameters, &workload).await?.data;
+        fields.extend(expected.dropped_from(&answer));
+    }
+    Ok(fields)
+}
+
+/// Names the object that the user edits.
+fn describe(lws: &Lws) -> String {
+    match lws.meta.ds_key() {
+        Some(ds) => format!(
+            "DisaggregatedSet {ds}, role {}",
+            lws.meta.label(ds_label::ROLE)
+        ),
+        None => format!("LeaderWorkerSet {}", lws.key()),
+    }
+}
+
+fn summarize(findings: BTreeSet<String>, errors: &[String]) -> Vec<Check> {
+    let warning = |found| Check::warning(AREA, found);
+    let mut checks: Vec<Check> = findings.into_iter().map(warning).collect();
+    if let Some(last) = checks.last_mut() {
+        last.advice = Some(ADVICE.to_owned());
+    }
+    // A missing permission fails every set alike.
+    if let Some(first) = errors.first() {
+        let found = format!(
+            "not checked for {} of the sets, such as {first}",
+            errors.len()
+        );
+        checks.push(Check::unknown(AREA, found));
+    }
+    if checks.is_empty() {
+        checks.push(Check::good(
+            AREA,
+            "the cluster keeps all fields of the pod templates",
+        ));
+    }
+    checks
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::doctor::outcome::CheckStatus::{Good, Unknown, Warning};
+
+    #[test]
+    fn passes_only_if_every_set_was_checked_and_loses_no_field() {
+        for (findings, errors, expected) in [
+            (0, 0, vec![Good]),
+            (0, 2, vec![Unknown]),
+            (2, 0, vec![Warning, Warning]),
+            (1, 1, vec![Warning, Unknown]),
+        ] {
+            let texts = |count: u8| (0..count).map(|number| number.to_string());
+            let checks = summarize(texts(findings).collect(), &Vec::from_iter(texts(errors)));
+            assert_eq!(Vec::from_iter(checks.iter().map(|it| it.status)), expected);
+        }
+    }
+}
