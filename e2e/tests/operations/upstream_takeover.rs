@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::Result;
-use lws_api::names::{annotation, ds_annotation, label, role};
-use lws_e2e::{Kind, TestContext, Verb, on_own_cluster_in};
+use lws_api::names::{annotation, ds_annotation, ds_label, label, role};
+use lws_e2e::{Kind, TestContext, Verb, on_own_cluster_in, wait_for};
 use lws_testenv::Component;
 use serde_json::{Value, json};
 
@@ -239,6 +239,75 @@ async fn ds_takeover_restarts_no_pod() -> Result<()> {
             let is_new = |name: &&str| !children.contains(name);
             state.child_names("nginx-disagg").iter().all(is_new)
                 && state.is_ds_available("nginx-disagg")
+        })
+        .await
+    })
+    .await
+}
+
+/// Returns [`RECORDED_DS`] as upstream v0.9 would have created it: without a slice in any name or
+/// label, and without a status of the DisaggregatedSet.
+fn recorded_without_slices() -> Result<String> {
+    let recorded = RECORDED_DS
+        .replace("nginx-disagg-0-", "nginx-disagg-")
+        .replace(&format!(r#","{}":"0""#, ds_label::SLICE), "")
+        .replace(&format!(r#","f:{}":{{}}"#, ds_label::SLICE), "");
+    assert!(!recorded.contains(ds_label::SLICE));
+    let mut lines = Vec::new();
+    for line in recorded.lines() {
+        let mut object: Value = serde_json::from_str(line)?;
+        if object["kind"] == "DisaggregatedSet" {
+            object["status"] = Value::Null;
+        }
+        lines.push(object.to_string());
+    }
+    Ok(lines.join("\n"))
+}
+
+#[tokio::test]
+async fn ds_without_slices_is_adopted_in_place() -> Result<()> {
+    const DS: &str = "nginx-disagg";
+    on_own_cluster_in(NAMESPACE, "upgrade-no-slices", async |ctx| {
+        restore(ctx, &recorded_without_slices()?).await?;
+        let before = preserved_state(ctx);
+        assert_eq!(before.pods.len(), 5);
+        ctx.env().installation().add_webhooks()?;
+        ctx.env().start_manager()?;
+        ctx.wait_for_role(DS, "decode", 2).await?;
+        ctx.wait_for_steady_state().await?;
+        assert_eq!(preserved_state(ctx), before);
+        let children = [
+            "nginx-disagg-59e828fe-decode",
+            "nginx-disagg-59e828fe-prefill",
+        ];
+        assert_eq!(ctx.state().child_names(DS), children);
+
+        let set = async |path: &str, value| ctx.set_field("dset/nginx-disagg", path, value).await;
+        set("/spec/roles/1/spec/replicas", json!(3)).await?;
+        ctx.wait_for_role(DS, "decode", 3).await?;
+        assert_eq!(ctx.state().child_names(DS), children);
+
+        let policy = json!({"maxUnavailable": 1});
+        set("/spec/roles/1/spec/disruptionPolicy", policy).await?;
+        set("/spec/slices", json!(2)).await?;
+        ctx.wait_for_role(DS, "decode", 6).await?;
+        wait_for("the budget counts the pods of both slices", async || {
+            let healthy = "get pdb -o jsonpath={.items[*].status.currentHealthy}";
+            Ok(ctx.kubectl_line(healthy).await?.trim() == "12")
+        })
+        .await?;
+        let pods = ctx.state().ds_pod_uids(DS);
+        for (name, uid) in &before.pods {
+            assert_eq!(pods.get(name), Some(uid), "{name}");
+        }
+
+        let template = "/spec/roles/0/spec/leaderWorkerTemplate/workerTemplate";
+        let image = format!("{template}/spec/containers/0/image");
+        set(&image, json!("nginx:1.28")).await?;
+        ctx.wait_for("the old children and their Services are gone", |state| {
+            let is_left =
+                |name: &&str| state.has(Kind::Lws, name) || state.has(Kind::Service, name);
+            !children.iter().any(is_left) && state.is_ds_available(DS)
         })
         .await
     })

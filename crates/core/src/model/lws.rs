@@ -1,6 +1,8 @@
 //! LeaderWorkerSets.
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use lws_api::leaderworkerset::{LeaderWorkerSet, LeaderWorkerSetSpec, LeaderWorkerSetStatus};
+use lws_api::names::ds_label;
 
 use super::numbers::unsigned;
 use super::{Meta, ObjectKey, state};
@@ -9,7 +11,8 @@ use crate::model::unsupported::Unsupported;
 /// A cached LeaderWorkerSet.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Lws {
-    /// Metadata with all labels and annotations, because workloads inherit them.
+    /// Metadata with all labels and annotations, because workloads inherit them. A child that
+    /// [predates slices](Self::predates_slices) has the label of slice 0 here.
     pub meta: Meta,
     /// The spec. It may have bypassed defaulting and validation, so use its accessors. Its
     /// placement policy includes the effect of the exclusive-topology annotations.
@@ -30,6 +33,12 @@ impl Lws {
     /// `spec.replicas`.
     pub fn full_size(&self) -> u32 {
         state::initial_replicas(&self.meta).unwrap_or(unsigned(self.spec.replicas()))
+    }
+
+    /// Returns whether this is the child of a DisaggregatedSet that upstream v0.9 created. That
+    /// release had no slices, so the child has none in its name and in the labels of its pods.
+    pub(crate) fn predates_slices(&self) -> bool {
+        is_named_without_slice(&self.key().name, |key| self.meta.labels.get(key))
     }
 
     /// Returns whether the set has ever been available. Until then, the condition is `Unknown` or
@@ -70,6 +79,7 @@ impl From<LeaderWorkerSet> for Lws {
         if lws.metadata.deletion_timestamp.is_some() {
             limit_claim_templates(&mut lws.spec);
         }
+        default_slice(&mut lws.metadata);
         Self {
             meta: Meta::all(&lws.metadata),
             spec: lws
@@ -78,6 +88,26 @@ impl From<LeaderWorkerSet> for Lws {
             status: lws.status.unwrap_or_default(),
             unsupported: Unsupported::default(),
         }
+    }
+}
+
+/// Puts a child that [predates slices](Lws::predates_slices) into slice 0, as upstream v0.10 does.
+/// Its pod templates stay as they are, because a new label would restart the pods.
+/// Test: `children_without_slices_are_adopted_as_slice_0`.
+fn default_slice(metadata: &mut ObjectMeta) {
+    if let (Some(name), Some(labels)) = (&metadata.name, &mut metadata.labels)
+        && is_named_without_slice(name, |key| labels.get(key).map(String::as_str))
+    {
+        let slice = labels.entry(ds_label::SLICE.to_owned());
+        slice.or_insert_with(|| "0".to_owned());
+    }
+}
+
+/// Returns whether `name` is `<set>-<revision>-<role>`. `label` looks up a label of the object.
+fn is_named_without_slice<'a>(name: &str, label: impl Fn(&str) -> Option<&'a str>) -> bool {
+    match [ds_label::NAME, ds_label::REVISION, ds_label::ROLE].map(label) {
+        [Some(set), Some(revision), Some(role)] => name == format!("{set}-{revision}-{role}"),
+        _ => false,
     }
 }
 

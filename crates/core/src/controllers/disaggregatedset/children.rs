@@ -9,6 +9,7 @@ use lws_api::names::{ds_annotation, ds_label};
 
 use crate::model::{Lws, Uid, state};
 use crate::plan::batch::BATCH_SIZE;
+use crate::resources::child_lws;
 
 /// Annotations that record a child's sub-roles.
 const SUB_ROLE_ANNOTATIONS: [&str; 4] = [
@@ -45,6 +46,14 @@ impl DsChild {
     /// Returns the name, which is normally `<set>-<slice>-<revision>-<role>`.
     pub fn name(&self) -> &Arc<str> {
         &self.lws.key().name
+    }
+
+    /// Returns the value of the `app` label that a controller has generated for this child of `ds`.
+    pub(super) fn default_app(&self, ds: &str) -> String {
+        if self.lws.predates_slices() {
+            return format!("{ds}-{}", self.role());
+        }
+        child_lws::default_app(ds, self.slice, self.role())
     }
 
     /// Returns the value of an annotation, if it is present.
@@ -111,7 +120,7 @@ impl DsChild {
 pub struct DsChildren {
     /// Children with a valid slice label, sorted by name.
     pub list: Vec<DsChild>,
-    /// Names of the others, which are ignored. Upstream created them before it had slices.
+    /// Names of the others, whose slice label was removed or edited. They are ignored.
     pub without_slice: Vec<Arc<str>>,
 }
 

@@ -12,3 +12,4 @@ mod stale_spec;
 mod stopped;
 mod sub_roles;
 mod timing;
+mod without_slices;

@@ -13,7 +13,7 @@ use crate::controllers::disaggregatedset::children::DsChild;
 use crate::model::compute_domain::set_slice_domain;
 use crate::model::state::compute_domain::{ENABLED, is_disabled};
 use crate::model::{CompactMap, Ds, state};
-use crate::resources::child_lws::{APP_LABEL, default_app};
+use crate::resources::child_lws::APP_LABEL;
 use crate::resources::compute_domain::{needs_domain, remove_claim};
 use crate::resources::{affinity, int32, string_map, to_json};
 use crate::revision::ds_hash::{canonical_json, canonical_spec, templates};
@@ -40,7 +40,7 @@ pub(super) fn distance(ds: &Ds, role: &Role, child: &DsChild, is_edited: bool) -
     if claims_channel != child.lws.slice_domain().is_some() {
         return None;
     }
-    let app = default_app(&ds.key().name, child.slice, child.role());
+    let app = child.default_app(&ds.key().name);
     // Upstream overwrites the user's `app` label, so its children do not show that value.
     let drops_app = child.content_hash().is_none() && child.lws.meta.label(APP_LABEL) == app;
     let strip = |spec| {
@@ -106,7 +106,7 @@ pub(super) fn is_legacy(ds: &Ds) -> bool {
 
 /// Derives the role that `child` was created from. Its [`distance`] from the child is minimal.
 pub(crate) fn original_role(ds: &Ds, child: &DsChild) -> Option<Role> {
-    let app = default_app(&ds.key().name, child.slice, child.role());
+    let app = child.default_app(&ds.key().name);
     let user_defined = |map: &CompactMap| {
         let map = string_map(
             map.iter()

@@ -25,9 +25,9 @@ impl<'a> DsOrphans<'a> {
             .filter_map(DsChild::from_lws)
             .filter(|child| {
                 let pods = &child.lws.spec.leader_worker_template.worker_template;
+                let expected = child_lws::name(name, child.slice, child.revision(), child.role());
                 pods.labels().get(ds_label::NAME).map(String::as_str) == Some(&**name)
-                    && **child.name()
-                        == child_lws::name(name, child.slice, child.revision(), child.role())
+                    && (**child.name() == expected || child.lws.predates_slices())
             })
             .collect();
         let scalers = snapshot
