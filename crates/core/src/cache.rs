@@ -119,9 +119,9 @@ impl Cache {
     /// Returns the worker StatefulSet that `leader` controls.
     ///
     /// It is named after the leader's hostname. Earlier builds of kubernetes-sigs/lws named it
-    /// after the leader pod, and such a StatefulSet stays in use.
+    /// after the leader pod, and such a StatefulSet stays in use if it is the only one.
     pub fn worker_sts_of(&self, leader: &Pod) -> Option<&Arc<StatefulSet>> {
-        [&*leader.key().name, leader.hostname_or_name()]
+        [leader.hostname_or_name(), &*leader.key().name]
             .into_iter()
             .filter_map(|name| self.stateful_set(&leader.key().sibling(name)))
             .find(|sts| sts.meta.is_controlled_by(&leader.meta.uid))

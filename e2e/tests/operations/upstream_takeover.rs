@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use lws_api::names::{annotation, ds_annotation, ds_label, label, role};
-use lws_e2e::{Kind, TestContext, Verb, on_own_cluster_in, wait_for};
+use lws_e2e::{Kind, LwsBuilder, Object, TestContext, Verb, on_own_cluster_in, wait_for};
 use lws_testenv::Component;
 use serde_json::{Value, json};
 
@@ -310,6 +310,118 @@ async fn ds_without_slices_is_adopted_in_place() -> Result<()> {
             !children.iter().any(is_left) && state.is_ds_available(DS)
         })
         .await
+    })
+    .await
+}
+
+/// Returns a StatefulSet of one pod of the set `demo`, as upstream v0.x creates it for `owner`.
+fn added_sts(owner: &Object, start: u32, labels: &Value, annotations: &Value) -> Value {
+    let is_leader = start == 0;
+    let (api_version, kind) = if is_leader {
+        ("leaderworkerset.x-k8s.io/v1", "LeaderWorkerSet")
+    } else {
+        ("v1", "Pod")
+    };
+    let reference = json!({"apiVersion": api_version, "kind": kind, "name": owner.name(),
+        "uid": owner.uid(), "controller": true});
+    let mut pod_labels = labels.clone();
+    // No webhook runs that would add these labels.
+    pod_labels[label::WORKER_INDEX] = json!(start.to_string());
+    if is_leader {
+        pod_labels[label::GROUP_INDEX] = json!("0");
+    }
+    json!({
+        "apiVersion": "apps/v1",
+        "kind": "StatefulSet",
+        "metadata": {"name": owner.name(), "labels": labels, "ownerReferences": [reference]},
+        "spec": {
+            "ordinals": {"start": start},
+            "selector": {"matchLabels": labels},
+            "template": {
+                "metadata": {"labels": pod_labels, "annotations": annotations},
+                "spec": {"containers": [{"name": "main", "image": "nginx:1.27"}]},
+            },
+        },
+    })
+}
+
+/// Stops the manager, does to the Hash set `demo` what upstream v0.x does, and waits for the pods.
+async fn duplicate(ctx: &TestContext) -> Result<()> {
+    ctx.env().terminate_manager()?;
+    ctx.remove_webhooks().await?;
+    let lws = ctx.state().lws("demo").clone();
+    let labels = json!({label::NAME: "demo", label::WORKER_INDEX: "0"});
+    let size = json!({annotation::SIZE: "2"});
+    ctx.create(added_sts(&lws, 0, &labels, &size)).await?;
+    ctx.wait_for_object(Kind::Pod, "demo-0").await?;
+    for leader in leaders(ctx) {
+        let mut labels = json!({});
+        for key in [
+            label::NAME,
+            label::GROUP_INDEX,
+            label::GROUP_KEY,
+            label::REVISION,
+        ] {
+            labels[key] = json!(leader.label(key).unwrap_or_default());
+        }
+        let annotations = json!({annotation::SIZE: "2", annotation::LEADER_NAME: leader.name()});
+        ctx.create(added_sts(&leader, 1, &labels, &annotations))
+            .await?;
+    }
+    ctx.wait_for("five pods are ready", |state| {
+        state.pods_of("demo").filter(|pod| pod.is_ready()).count() == 5
+            && state
+                .stateful_set("demo")
+                .int_at("/status/availableReplicas")
+                == 1
+    })
+    .await
+}
+
+fn leaders(ctx: &TestContext) -> Vec<Object> {
+    let state = ctx.state();
+    let leaders = state.pods_of("demo").filter(|pod| pod.is_leader());
+    leaders.cloned().collect()
+}
+
+/// Waits until only the set's own group is left. Some leader must have been ready all the time.
+async fn wait_for_recovery(ctx: &TestContext, since: usize) -> Result<()> {
+    ctx.wait_for("the duplicates are gone", |state| {
+        state.pods_of("demo").count() == 2
+            && !state.has(Kind::StatefulSet, "demo")
+            && state.is_available("demo")
+    })
+    .await?;
+    ctx.wait_for_steady_state().await?;
+    assert!(ctx.state().min_ready_pods(since, Object::is_leader) >= 1);
+    Ok(())
+}
+
+#[tokio::test]
+async fn duplicated_hash_set_recovers() -> Result<()> {
+    on_own_cluster_in(NAMESPACE, "duplicated", async |ctx| {
+        let set = LwsBuilder::new("demo", 1, 2).identity("Hash");
+        ctx.create(set).await?;
+        ctx.wait_for_available("demo").await?;
+        ctx.wait_for_steady_state().await?;
+        let before = ctx.state().pod_uids("demo");
+        let (env, since) = (ctx.env(), ctx.history_position());
+        duplicate(ctx).await?;
+        env.installation().add_webhooks()?;
+        env.start_manager()?;
+        wait_for_recovery(ctx, since).await?;
+        assert_eq!(ctx.state().pod_uids("demo"), before);
+
+        // Now the set's own leader is lost, and its replacement must start beside the duplicate.
+        let lost = leaders(ctx).remove(0);
+        duplicate(ctx).await?;
+        // The ReplicaSet must not replace the leader before the webhooks are back.
+        env.stop(Component::ControllerManager)?;
+        ctx.delete(Kind::Pod, lost.name()).await?;
+        env.installation().add_webhooks()?;
+        env.start_manager()?;
+        env.start(Component::ControllerManager)?;
+        wait_for_recovery(ctx, since).await
     })
     .await
 }

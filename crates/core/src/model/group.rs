@@ -9,6 +9,7 @@ use lws_api::leaderworkerset::StartupPolicy;
 use lws_api::names::label;
 
 pub use self::placement::{Members, Placement};
+use super::identity::parse_ordinal;
 use super::membership::worker_ordinal_of;
 use super::numbers::count;
 use super::state::UnreadyRecord;
@@ -368,8 +369,20 @@ impl<'a> GroupView<'a> {
         let Some(ordinal) = worker_ordinal_of(self.leader, pod) else {
             return false;
         };
-        self.last_worker_ordinal()
-            .is_none_or(|last| ordinal <= last)
+        !self.is_duplicate(pod)
+            && self
+                .last_worker_ordinal()
+                .is_none_or(|last| ordinal <= last)
+    }
+
+    /// Returns whether `pod` is named after the leader pod, although the group's workers are not.
+    /// Upstream v0.x adds such workers to a Hash group. They are not members, so neither they nor
+    /// their deletion fail the group. Test: `duplicate_workers_do_not_affect_the_group`.
+    pub(crate) fn is_duplicate(self, pod: &Pod) -> bool {
+        let leader = &*self.leader.key().name;
+        self.worker_sts
+            .is_some_and(|sts| *sts.key().name != *leader)
+            && parse_ordinal(&pod.key().name).is_some_and(|(parent, _)| parent == leader)
     }
 
     /// Returns the leader, and then those of `pods` that

@@ -136,6 +136,7 @@ impl<'a> GroupContext<'a> {
     /// Owners are ignored: a worker is not lost when it is orphaned, or when the StatefulSet watch
     /// lags behind the pod watch.
     pub(super) fn first_workers(&self, count: usize) -> Vec<&'a Pod> {
+        let group = GroupView::new(self.leader, self.snapshot.worker_sts.as_deref());
         let is_among_first = |pod: &&Pod| {
             worker_ordinal_of(self.leader, pod).is_some_and(|ordinal| {
                 usize::try_from(ordinal).is_ok_and(|ordinal| ordinal <= count)
@@ -146,6 +147,7 @@ impl<'a> GroupContext<'a> {
             .iter()
             .map(|pod| &**pod)
             .filter(is_among_first)
+            .filter(|pod| !group.is_duplicate(pod))
             .collect()
     }
 

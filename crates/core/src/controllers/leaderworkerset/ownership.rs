@@ -2,12 +2,14 @@
 //! backup, a deletion with `--cascade=orphan`, or a migration from upstream.
 
 pub(super) mod claims;
+mod duplicates;
 
 use std::collections::BTreeMap;
 
 use lws_api::names::label;
 use serde_json::{Map, Value, json};
 
+use self::duplicates::Duplicate;
 use super::context::LwsContext;
 use super::leader_workload::{WorkloadOwnership, workload_kind};
 use super::snapshot::LwsSnapshot;
@@ -24,8 +26,8 @@ use crate::plan::{Intent, OnError, Purpose, Reason, Step};
 use crate::resources::claims::retain_always;
 use crate::resources::service::shared_selector;
 
-/// The writes that repair worker StatefulSets, enforce claim retention, and adopt or delete
-/// orphans.
+/// The writes that repair worker StatefulSets, enforce claim retention, adopt or delete orphans,
+/// and delete duplicates.
 #[derive(Default)]
 pub(super) struct Corrections {
     pub steps: Vec<Step>,
@@ -52,6 +54,7 @@ impl Corrections {
             .filter_map(|sts| repair_worker_sts(lws, sts))
             .chain(claims::plan(snapshot))
             .chain(resolve_orphans(snapshot))
+            .chain(duplicates::find(snapshot).into_iter().map(Duplicate::step))
             .map(|step| step.purpose(Purpose::LwsChild).warn_on_failure(lws))
             .collect();
         Self {

@@ -144,7 +144,15 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<LwsSnapshot> {
     let deployment = cache.deployment(key);
     let blocked_pods = cache.blocked_pods(&lws);
     let idle_groups = IdleGroups::observe(&lws, &shortages, &blocked_pods, cache);
-    let is_listed = |pod: &&Arc<Pod>| cache.is_member(&lws, pod) && !node_loss.is_stuck(pod);
+    // The workers of a leader that is not a member would pass for a terminating group, although
+    // nothing deletes them. Test: `groups_of_a_duplicate_block_no_leader`.
+    let is_listed = |pod: &&Arc<Pod>| {
+        cache.is_member(&lws, pod)
+            && cache
+                .leader_of(pod)
+                .is_none_or(|leader| cache.is_member(&lws, leader))
+            && !node_loss.is_stuck(pod)
+    };
     let needs_pods = gated.iter().any(|leader| leader.is_hash())
         || (lws.spec.group_identity() == GroupIdentity::Hash
             && leaderless(&leaders, cache.pods_of(key)).any(|pod| is_listed(&pod)));

@@ -26,7 +26,7 @@ fn children(ds: &Ds) -> Vec<DsChild> {
         let owner = owner("DisaggregatedSet", "nginx-disagg", "nginx-disagg-uid");
         let mut spec = json!(role.spec);
         spec["leaderWorkerTemplate"]["workerTemplate"]["metadata"] = json!({"labels": labels});
-        let metadata = json!({"labels": labels, "ownerReferences": [owner]});
+        let metadata = json!({"labels": labels, "ownerReferences": owner});
         let name = format!("nginx-disagg-{REVISION}-{}", role.name);
         let object = lws(&name, json!({"metadata": metadata, "spec": spec}));
         children.push(DsChild::from_lws(&object).expect("a slice"));

@@ -270,6 +270,28 @@ fn sts_named_after_the_leader_pod_stays_in_use() {
 }
 
 #[test]
+fn duplicate_workers_do_not_affect_the_group() {
+    let mut fixture = serving(json!({}));
+    // This settles the worker record, which a second set of workers must not break.
+    fixture.reconcile(LEADER);
+    let sts = stateful_set(LEADER).uid("duplicate").of_lws("x");
+    fixture.add(sts.controlled_by("Pod", LEADER, LEADER).replicas(2));
+    let name = format!("{LEADER}-1");
+    fixture.add(
+        member(worker("x", KEY, 1), &name, KEY)
+            .size(3)
+            .annotation(annotation::LEADER_NAME, LEADER)
+            .controlled_by("StatefulSet", LEADER, "duplicate")
+            .unready(),
+    );
+    assert_no_op(&fixture.reconcile(LEADER));
+    fixture.remove(Kind::Pod, &name);
+    fixture.remove(Kind::StatefulSet, LEADER);
+    assert_no_op(&fixture.reconcile(LEADER));
+    assert_eq!(group_ready(&fixture), READY);
+}
+
+#[test]
 fn sts_of_another_leader_is_never_adopted() {
     let mut fixture = with_leader(json!({}));
     add_worker_sts(&mut fixture, "x-rs-bbbbb", HOST);
