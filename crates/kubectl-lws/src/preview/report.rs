@@ -11,7 +11,7 @@ use lws_core::preview::disaggregatedset::{SliceOutcome, SlicePreview};
 use lws_core::preview::hash::HashPreview;
 use lws_core::preview::ordinal::{InitialState, LwsPreviewError};
 use lws_core::preview::slice::SliceStep;
-use lws_core::preview::{disaggregatedset, ordinal};
+use lws_core::preview::{comparable_spec, disaggregatedset, ordinal};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -478,13 +478,18 @@ fn changes(old: Option<&Value>, new: &Value) -> Vec<String> {
     let Some(old) = old else {
         return Vec::new();
     };
+    // A typed client or webhook, such as upstream's, stores a manifest in another form. Test:
+    // `another_form_of_the_same_template_is_no_change`.
+    let [old, new] = [old, new].map(|set| comparable_spec(set.get("spec").unwrap_or(&Value::Null)));
     let mut paths = Vec::new();
-    for path in ["spec", "spec.leaderWorkerTemplate"] {
-        let pointer = format!("/{}", path.replace('.', "/"));
-        let fields = |object: &Value| object.pointer(&pointer).and_then(Value::as_object).cloned();
+    for (path, pointer) in [
+        ("spec", ""),
+        ("spec.leaderWorkerTemplate", "/leaderWorkerTemplate"),
+    ] {
+        let fields = |spec: &Value| spec.pointer(pointer).and_then(Value::as_object).cloned();
         let (old, new) = (
-            fields(old).unwrap_or_default(),
-            fields(new).unwrap_or_default(),
+            fields(&old).unwrap_or_default(),
+            fields(&new).unwrap_or_default(),
         );
         let names = old
             .keys()
@@ -575,6 +580,26 @@ mod tests {
         let groups = report.groups.unwrap();
         assert!(!groups.template_changed && groups.replaced.is_empty());
         assert_eq!(groups.steps[0].created, [4]);
+    }
+
+    #[test]
+    fn another_form_of_the_same_template_is_no_change() {
+        let limit = |gpus: Value| json!({"resources": {"limits": {"nvidia.com/gpu": gpus}}});
+        for (stored, written, is_change) in [
+            (json!({"resources": {}}), json!({}), false),
+            (limit(json!("4")), limit(json!(4)), false),
+            (limit(json!("4")), limit(json!(8)), true),
+        ] {
+            let specs = [&stored, &written].map(|container| {
+                let pod = json!({"spec": {"containers": [container]}});
+                json!({"leaderWorkerTemplate": {"workerTemplate": pod}})
+            });
+            let as_lws = specs.clone().map(|spec| json!({"spec": spec}));
+            let as_ds = specs.map(|spec| json!({"spec": {"roles": [{"spec": spec}]}}));
+            for [old, new] in [as_lws, as_ds] {
+                assert_eq!(changes(Some(&old), &new).is_empty(), !is_change, "{new}");
+            }
+        }
     }
 
     #[test]
