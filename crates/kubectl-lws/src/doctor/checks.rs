@@ -34,6 +34,7 @@ pub fn checks(installation: &Installation) -> Vec<Check> {
     let mut checks = vec![version(installation)];
     for (name, lookup) in CRDS.iter().zip(&installation.crds) {
         checks.push(crd(name, lookup));
+        checks.extend(helm_ownership(name, lookup));
     }
     checks.extend(webhooks(installation));
     checks.push(webhook_rules::check(installation));
@@ -92,17 +93,6 @@ fn crd(name: &str, lookup: &Lookup<CustomResourceDefinition>) -> Check {
         }
         Ok(Some(crd)) => crd,
     };
-    let annotations = crd.annotations();
-    if annotations.contains_key("meta.helm.sh/release-name")
-        && annotations
-            .get("helm.sh/resource-policy")
-            .is_none_or(|it| it != "keep")
-    {
-        let found = format!("Helm owns {name}, and would delete it with every set in an upgrade");
-        return Check::warning(area, found).advise(format!(
-            "kubectl annotate crd {name} helm.sh/resource-policy=keep"
-        ));
-    }
     let conditions = crd
         .status
         .as_ref()
@@ -121,6 +111,20 @@ fn crd(name: &str, lookup: &Lookup<CustomResourceDefinition>) -> Check {
     }
     Check::broken(area, format!("{name} does not serve v1"))
         .advise(format!("kubectl describe crd {name}"))
+}
+
+/// Warns of a CRD among the templates of a Helm release, as in upstream's chart v0.7.0.
+fn helm_ownership(name: &str, lookup: &Lookup<CustomResourceDefinition>) -> Option<Check> {
+    let annotations = lookup.as_ref().ok()?.as_ref()?.annotations();
+    let policy = annotations.get("helm.sh/resource-policy");
+    if !annotations.contains_key("meta.helm.sh/release-name")
+        || policy.is_some_and(|it| it == "keep")
+    {
+        return None;
+    }
+    let found = format!("Helm owns {name}, and would delete it with every set in an upgrade");
+    let advice = format!("kubectl annotate crd {name} helm.sh/resource-policy=keep");
+    Some(Check::warning("CRD", found).advise(advice))
 }
 
 fn webhooks(installation: &Installation) -> Vec<Check> {

@@ -58,55 +58,62 @@ const UPSTREAM_CLAIM_FIELDS: [(&str, &[&str]); 2] = [
 /// A problem with one object, and what to do about it.
 type Obstacle = (String, &'static str);
 
+/// The objects of all namespaces that the checks read.
+struct Objects {
+    /// The LeaderWorkerSets that are not children. The fields of a child are reported for its role.
+    sets: Vec<DynamicObject>,
+    children: Vec<DynamicObject>,
+    disaggregated_sets: Vec<DynamicObject>,
+    leader_stateful_sets: Vec<DynamicObject>,
+    revisions: Vec<DynamicObject>,
+    pending_leaders: Vec<DynamicObject>,
+}
+
+impl Objects {
+    async fn read(cluster: &Cluster) -> Result<Self> {
+        let all = async |resource: ApiResource, params: ListParams| -> Result<Vec<DynamicObject>> {
+            let objects = list(cluster, &resource, &params).await?;
+            Ok(objects.into_iter().map(|it| it.object).collect())
+        };
+        let labeled = |selector: &str| ListParams::default().labels(selector);
+        let leaders = labeled(&format!("{},{}={}", label::NAME, label::ROLE, role::LEADER));
+        let pending = labeled(&format!("{}=0", label::WORKER_INDEX)).fields("status.phase=Pending");
+        let (children, sets) = all(
+            ApiResource::erase::<LeaderWorkerSet>(&()),
+            ListParams::default(),
+        )
+        .await?
+        .into_iter()
+        .partition(|set| set.labels().contains_key(ds_label::NAME));
+        Ok(Self {
+            sets,
+            children,
+            disaggregated_sets: all(
+                ApiResource::erase::<DisaggregatedSet>(&()),
+                ListParams::default(),
+            )
+            .await?,
+            leader_stateful_sets: all(ApiResource::erase::<StatefulSet>(&()), leaders).await?,
+            revisions: all(
+                ApiResource::erase::<ControllerRevision>(&()),
+                labeled(label::NAME),
+            )
+            .await?,
+            pending_leaders: all(ApiResource::erase::<Pod>(&()), pending).await?,
+        })
+    }
+}
+
 /// Returns the outcome for each set under `release`, and one warning for each obstacle.
 pub async fn checks(
     cluster: &Cluster,
     installation: &Installation,
     release: Release,
 ) -> Vec<Check> {
-    // The fields of a child are those of its role, so they are reported there.
-    let standalone = format!("!{}", ds_label::NAME);
-    let leaders = format!("{},{}={}", label::NAME, label::ROLE, role::LEADER);
-    type FindObstacles = fn(&Value) -> Vec<Obstacle>;
-    let kinds: [(_, _, FindObstacles); 4] = [
-        (
-            ApiResource::erase::<LeaderWorkerSet>(&()),
-            ListParams::default().labels(&standalone),
-            in_set,
-        ),
-        (
-            ApiResource::erase::<DisaggregatedSet>(&()),
-            ListParams::default(),
-            in_set,
-        ),
-        (
-            ApiResource::erase::<StatefulSet>(&()),
-            ListParams::default().labels(&leaders),
-            in_leader_stateful_set,
-        ),
-        (
-            ApiResource::erase::<Pod>(&()),
-            ListParams::default()
-                .labels(&format!("{}=0", label::WORKER_INDEX))
-                .fields("status.phase=Pending"),
-            in_leader,
-        ),
-    ];
-    let mut checks = match outcomes(cluster, release).await {
-        Ok(found) => found,
+    let mut checks = match Objects::read(cluster).await {
+        Ok(objects) => [outcomes(&objects, release), obstacles(&objects)].concat(),
         Err(error) => vec![Check::unreadable(AREA, &error.to_string())],
     };
-    for (resource, params, find) in kinds {
-        match list(cluster, &resource, &params).await {
-            Ok(objects) => {
-                for decoded in objects {
-                    let obstacles = find(&json!(decoded.object));
-                    checks.extend(report(&resource.kind, &decoded.object, obstacles));
-                }
-            }
-            Err(error) => checks.push(Check::unreadable(AREA, &error.to_string())),
-        }
-    }
     checks.extend(certificate(installation));
     if checks.is_empty() {
         checks.push(Check::good(AREA, "no set exists"));
@@ -115,34 +122,23 @@ pub async fn checks(
 }
 
 /// Says for each set what `release` does to its pods.
-async fn outcomes(cluster: &Cluster, release: Release) -> Result<Vec<Check>> {
-    let all = async |resource: ApiResource, selector: &str| -> Result<Vec<DynamicObject>> {
-        let objects = list(cluster, &resource, &ListParams::default().labels(selector)).await?;
-        Ok(objects.into_iter().map(|it| it.object).collect())
-    };
-    let metadata = |objects: Vec<DynamicObject>| -> Vec<Meta> {
-        objects
-            .iter()
-            .map(|it| Meta::filtered(&it.metadata))
-            .collect()
-    };
-    let lws = || ApiResource::erase::<LeaderWorkerSet>(&());
-    let leaders = format!("{},{}={}", label::NAME, label::ROLE, role::LEADER);
-    let workloads = metadata(all(ApiResource::erase::<StatefulSet>(&()), &leaders).await?);
-    let revisions =
-        metadata(all(ApiResource::erase::<ControllerRevision>(&()), label::NAME).await?);
-    let children = metadata(all(lws(), ds_label::NAME).await?);
-
+fn outcomes(objects: &Objects, release: Release) -> Vec<Check> {
+    let [workloads, revisions, children] = [
+        &objects.leader_stateful_sets,
+        &objects.revisions,
+        &objects.children,
+    ]
+    .map(|all| Vec::from_iter(all.iter().map(|it| Meta::filtered(&it.metadata))));
     let mut checks = Vec::new();
-    for set in all(lws(), &format!("!{}", ds_label::NAME)).await? {
+    for set in &objects.sets {
         let uid = Meta::filtered(&set.metadata).uid;
         let facts = SetFacts {
             has_own_revision: has_own_revision(&uid, &workloads, &revisions),
             ..facts(&json!(set))
         };
-        checks.push(describe("LeaderWorkerSet", &set, facts, release));
+        checks.push(describe("LeaderWorkerSet", set, facts, release));
     }
-    for set in all(ApiResource::erase::<DisaggregatedSet>(&()), "").await? {
+    for set in &objects.disaggregated_sets {
         // The check of the stored objects reports a set that cannot be decoded.
         if let Ok(ds) = serde_json::from_value::<DisaggregatedSet>(json!(set)).map(Ds::from) {
             let facts = SetFacts {
@@ -151,10 +147,31 @@ async fn outcomes(cluster: &Cluster, release: Release) -> Result<Vec<Check>> {
                 is_renamed: is_renamed(&ds, &children),
                 ..facts(&json!(set))
             };
-            checks.push(describe("DisaggregatedSet", &set, facts, release));
+            checks.push(describe("DisaggregatedSet", set, facts, release));
         }
     }
-    Ok(checks)
+    checks
+}
+
+fn obstacles(objects: &Objects) -> Vec<Check> {
+    type FindObstacles = fn(&Value) -> Vec<Obstacle>;
+    let kinds: [(_, _, FindObstacles); 4] = [
+        ("LeaderWorkerSet", &objects.sets, in_set),
+        ("DisaggregatedSet", &objects.disaggregated_sets, in_set),
+        (
+            "StatefulSet",
+            &objects.leader_stateful_sets,
+            in_leader_stateful_set,
+        ),
+        ("Pod", &objects.pending_leaders, in_leader),
+    ];
+    let mut checks = Vec::new();
+    for (kind, all, find) in kinds {
+        for object in all {
+            checks.extend(report(kind, object, find(&json!(object))));
+        }
+    }
+    checks
 }
 
 /// Returns the facts that the spec of either kind of set shows.
@@ -219,9 +236,7 @@ fn describe(kind: &str, set: &DynamicObject, facts: SetFacts, release: Release) 
 /// Warns of a certificate with which upstream reports Ready, but serves no webhook.
 fn certificate(installation: &Installation) -> Option<Check> {
     let secret = installation.secret.as_ref().ok()?.as_ref()?;
-    let pem = secret.data.as_ref()?.get("tls.crt")?;
-    let pem = Pem::iter_from_buffer(&pem.0).next()?.ok()?;
-    if let PublicKey::RSA(_) = pem.parse_x509().ok()?.public_key().parsed().ok()? {
+    if is_rsa(&secret.data.as_ref()?.get("tls.crt")?.0)? {
         return None;
     }
     let found = "the webhook's key is not RSA, so upstream would start nothing, and admit no pod";
@@ -229,6 +244,14 @@ fn certificate(installation: &Installation) -> Option<Check> {
         Check::warning(AREA, found)
             .advise("delete its Secret during the switch, as the guide does"),
     )
+}
+
+/// Returns whether the first certificate in a PEM chain has an RSA key, if there is one.
+fn is_rsa(pem: &[u8]) -> Option<bool> {
+    let pem = Pem::iter_from_buffer(pem).next()?.ok()?;
+    let certificate = pem.parse_x509().ok()?;
+    let key = certificate.public_key().parsed().ok()?;
+    Some(matches!(key, PublicKey::RSA(_)))
 }
 
 fn report(kind: &str, object: &DynamicObject, obstacles: Vec<Obstacle>) -> Vec<Check> {
@@ -480,6 +503,24 @@ mod tests {
                 "{children:?}"
             );
         }
+    }
+
+    #[test]
+    fn tells_the_certificate_of_lws_from_that_of_upstream() {
+        let rsa = "\
+-----BEGIN CERTIFICATE-----
+MIIBFDCBvwIUGE/Hg8yiwt7mupXk7aK4+6q1AJswDQYJKoZIhvcNAQELBQAwDDEK
+MAgGA1UEAwwBYTAeFw0yNjEyMzExNTUzMjJaFw0yNzAxMDExNTUzMjJaMAwxCjAI
+BgNVBAMMAWEwXDANBgkqhkiG9w0BAQEFAANLADBIAkEAqZs4qEpWi3UJuCiMHKp0
+kLKEjzi4qHWRmdmeDRwdXbeLfwJ5ulBy2R97Rys2iPd4Tyax+f+jcwRNWO66jhVx
+HQIDAQABMA0GCSqGSIb3DQEBCwUAA0EAE7CMdKaSaHdIZjtmYPkUXYJjPZh+Pq6K
+VuvrC5KB/t6hspRj22HSTaCdX32kbwOmva6SW/2+RWDR+hOFTvUc0A==
+-----END CERTIFICATE-----
+";
+        let ecdsa = rcgen::generate_simple_self_signed(["lws".to_owned()]).unwrap();
+        assert_eq!(is_rsa(rsa.as_bytes()), Some(true));
+        assert_eq!(is_rsa(ecdsa.cert.pem().as_bytes()), Some(false));
+        assert_eq!(is_rsa(b""), None);
     }
 
     #[test]

@@ -340,6 +340,23 @@ fn harmless_differences_are_not_reported() {
 }
 
 #[test]
+fn helm_warning_hides_no_other_problem_of_a_crd() {
+    for (policy, expected) in [
+        ("", &[CheckStatus::Broken, CheckStatus::Warning][..]),
+        ("keep", &[CheckStatus::Broken]),
+    ] {
+        let mut installation = healthy();
+        let crd = installation.crds[0].as_mut().unwrap().as_mut().unwrap();
+        crd.status = None;
+        crd.metadata.annotations = from_json(
+            json!({"meta.helm.sh/release-name": "lws", "helm.sh/resource-policy": policy}),
+        );
+        let found = Vec::from_iter(problems(&installation).into_iter().map(|it| it.status));
+        assert_eq!(found, expected, "{policy}");
+    }
+}
+
+#[test]
 fn forbidden_reads_are_inconclusive() {
     let mut installation = healthy();
     installation.secret = Err("secrets is forbidden".to_owned());
