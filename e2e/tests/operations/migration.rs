@@ -7,8 +7,8 @@
 use std::fs;
 use std::path::Path;
 
-use anyhow::{Result, ensure};
-use lws_api::names::annotation;
+use anyhow::{Context, Result, ensure};
+use lws_api::names::{REPLACEMENT_GATE, annotation};
 use lws_e2e::{Kind, LwsBuilder, TestContext, on_own_cluster_in};
 use lws_testenv::{Progress, Tool, Tools, workspace_root};
 use serde_json::{Value, json};
@@ -21,61 +21,167 @@ use super::upstream_takeover::{
 
 const CONFIG_MAP: &str = "configmap/lws-manager-config";
 const CONFIG_FILE: &str = "controller_manager_config.yaml";
+const WEBHOOKS: &str = "mutatingwebhookconfigurations,validatingwebhookconfigurations";
 /// Provides the files that the guides use, and removes the permissions of the test environment.
 const PREPARE: &str = r#"
 mkdir bin upstream
 ln -s "$KUBECTL" bin/kubectl
 ln -s "$HELM" bin/helm
-cp -R "$ROOT"/{charts,config,crds} .
+cp -R "$ROOT"/{charts,config,crds,examples} .
 cp -R "$ROOT/e2e/testdata/upstream-chart" upstream/lws
 cp -R charts/lws/crds upstream/lws
 kubectl apply -f "$ROOT/e2e/testdata/volcano-podgroup.yaml"
 kubectl delete clusterroles,clusterrolebindings,roles,rolebindings,serviceaccounts -A -l lws-testenv
 "#;
 
+/// Leaves what a running lws would: a certificate, and a leader that still has its gate.
+const LEAVE_BEHIND: &str = r#"
+kubectl patch secret lws-webhook-server-cert -n lws-system -p '{"stringData": {"tls.crt": "lws"}}'
+kubectl run gated -n golden --image=nginx:1.27 -l leaderworkerset.sigs.k8s.io/worker-index=0 \
+  --overrides '{"spec": {"schedulingGates": [{"name": "GATE"}]}}'
+"#;
+
+/// A way in which upstream was installed.
+#[derive(Clone, Copy)]
+struct Upstream {
+    install: &'static str,
+    /// The heading of the guides' section for it.
+    method: &'static str,
+}
+
+const MANIFESTS: Upstream = Upstream {
+    install: "helm template lws upstream/lws > upstream/manifests.yaml
+        kubectl apply --server-side -f upstream/manifests.yaml",
+    method: "With manifests",
+};
+/// The Deployment of v0.7.0 selects its pods by one label.
+const OLD_MANIFESTS: Upstream = Upstream {
+    install: "helm template lws upstream/lws | grep -v app.kubernetes.io > upstream/manifests.yaml
+        kubectl apply --server-side -f upstream/manifests.yaml",
+    ..MANIFESTS
+};
+const CHART: Upstream = Upstream {
+    install: "helm install lws upstream/lws -n lws-system --skip-crds \
+        --set gangSchedulingManagement.schedulerProvider=volcano,image.manager.tag=v1",
+    method: "With Helm",
+};
+/// The chart v0.7.0 has no directory `crds`, and its release owns the CRD.
+const OLD_CHART: Upstream = Upstream {
+    install: "mv upstream/lws/crds/leaderworkerset* upstream/lws/templates
+        rm -r upstream/lws/crds
+        crd=crd/leaderworkersets.leaderworkerset.x-k8s.io
+        kubectl label --overwrite $crd app.kubernetes.io/managed-by=Helm
+        kubectl annotate $crd meta.helm.sh/release-{name=lws,namespace=lws-system}
+        helm install lws upstream/lws -n lws-system --server-side=false \
+        --set gangSchedulingManagement.schedulerProvider=volcano,image.manager.tag=v1",
+    ..CHART
+};
+
+#[derive(Clone, Copy)]
+enum Lws {
+    Runs,
+    NeverStarts,
+}
+
 #[tokio::test]
 async fn switch_with_manifests_keeps_the_configuration_and_the_pods() -> Result<()> {
-    let install = "helm template lws upstream/lws > upstream/manifests.yaml
-        kubectl apply --server-side -f upstream/manifests.yaml";
-    on_own_cluster_in(NAMESPACE, "switch", async |ctx| {
-        switch_and_switch_back(ctx, install, "With manifests").await
-    })
-    .await
+    switch_and_switch_back("switch", MANIFESTS, Lws::Runs).await
 }
 
 #[tokio::test]
 async fn switch_with_helm_keeps_the_configuration_and_the_pods() -> Result<()> {
-    let install = "helm install lws upstream/lws -n lws-system --skip-crds \
-        --set gangSchedulingManagement.schedulerProvider=volcano,image.manager.tag=v1";
-    on_own_cluster_in(NAMESPACE, "switch-helm", async |ctx| {
-        switch_and_switch_back(ctx, install, "With Helm").await
+    switch_and_switch_back("switch-helm", CHART, Lws::Runs).await
+}
+
+#[tokio::test]
+async fn failed_switch_from_old_manifests_has_a_way_out() -> Result<()> {
+    switch_and_switch_back("switch-old", OLD_MANIFESTS, Lws::NeverStarts).await
+}
+
+#[tokio::test]
+async fn failed_switch_from_an_old_chart_has_a_way_out() -> Result<()> {
+    switch_and_switch_back("switch-old-helm", OLD_CHART, Lws::NeverStarts).await
+}
+
+async fn switch_and_switch_back(cluster: &str, upstream: Upstream, lws: Lws) -> Result<()> {
+    on_own_cluster_in(NAMESPACE, cluster, async |ctx| {
+        let scratch = tempfile::tempdir()?;
+        let (dir, target) = (scratch.path(), ctx.env().target());
+        restore(ctx, RECORDED_LWS).await?;
+        bash(ctx, dir, &format!("{PREPARE}{}", upstream.install)).await?;
+        let edit = json!({"data": {CONFIG_FILE: serde_saphyr::to_string(&configuration())?}});
+        target.kubectl(&["patch", CONFIG_MAP, "-nlws-system", "-p", &edit.to_string()])?;
+        let before = preserved_state(ctx).pods;
+        assert!(!before.is_empty());
+
+        switch(ctx, dir, upstream.method, lws).await?;
+        switch_back(ctx, dir, upstream.method).await?;
+        ctx.sync_watches().await?;
+        let state = ctx.state();
+        for (name, uid) in &before {
+            let pod = state.get(Kind::Pod, name);
+            assert!(pod.uid() == uid && !pod.is_terminating(), "{name}");
+        }
+        Ok(())
     })
     .await
 }
 
-async fn switch_and_switch_back(ctx: &TestContext, install: &str, method: &str) -> Result<()> {
-    let scratch = tempfile::tempdir()?;
-    let (dir, target) = (scratch.path(), ctx.env().target());
-    restore(ctx, RECORDED_LWS).await?;
-    bash(ctx, dir, &format!("{PREPARE}{install}")).await?;
-    let edit = json!({"data": {CONFIG_FILE: serde_saphyr::to_string(&configuration())?}});
-    target.kubectl(&["patch", CONFIG_MAP, "-nlws-system", "-p", &edit.to_string()])?;
-    let before = preserved_state(ctx).pods;
-    assert!(!before.is_empty());
-
-    follow(ctx, dir, "migration.md", method).await?;
-    check_installation(ctx, "REGISTRY/lws:TAG")?;
-    run_manager(ctx).await?;
-
-    follow(ctx, dir, "switch-back.md", method).await?;
-    check_installation(ctx, "example.com/upstream:v1")?;
-    ctx.sync_watches().await?;
-    let state = ctx.state();
-    for (name, uid) in &before {
-        let pod = state.get(Kind::Pod, name);
-        assert!(pod.uid() == uid && !pod.is_terminating(), "{name}");
+async fn switch(ctx: &TestContext, dir: &Path, method: &str, lws: Lws) -> Result<()> {
+    let [steps, verify] = guide("migration.md", method)?;
+    match lws {
+        Lws::Runs => {
+            follow(ctx, dir, &steps).await?;
+            follow(ctx, dir, &verify).await?;
+            check_installation(ctx, "REGISTRY/lws:TAG")?;
+            run_manager(ctx).await
+        }
+        // Fake nodes pull any image, so a cordon keeps the pods of lws from starting instead.
+        Lws::NeverStarts => {
+            bash(
+                ctx,
+                dir,
+                "kubectl get nodes -o name | xargs -L1 kubectl cordon",
+            )
+            .await?;
+            follow(ctx, dir, &steps).await?;
+            let status = "kubectl rollout status deploy/lws-controller-manager -n lws-system";
+            assert!(
+                bash(ctx, dir, &format!("{status} --timeout=5s"))
+                    .await
+                    .is_err()
+            );
+            check_installation(ctx, "REGISTRY/lws:TAG")
+        }
     }
-    Ok(())
+}
+
+async fn switch_back(ctx: &TestContext, dir: &Path, method: &str) -> Result<()> {
+    let target = ctx.env().target();
+    let [steps, verify] = guide("switch-back.md", method)?;
+    bash(ctx, dir, &LEAVE_BEHIND.replace("GATE", REPLACEMENT_GATE)).await?;
+    follow(ctx, dir, &steps).await?;
+    check_installation(ctx, "example.com/upstream:v1")?;
+    let secret = target.kubectl_json(&["get", "secret/lws-webhook-server-cert", "-nlws-system"])?;
+    assert_eq!(secret["data"], Value::Null);
+    let rules = target.kubectl_json(&["get", "clusterrole/lws-manager-role"])?["rules"].to_string();
+    assert!(
+        !rules.contains("statefulsets"),
+        "not the stand-in's rules: {rules}"
+    );
+    let hooks = ctx
+        .kubectl(&["get", WEBHOOKS, "-ojsonpath={.items[*].webhooks[*].name}"])
+        .await?;
+    assert_eq!(hooks.trim(), "mpod.kb.io vpod.kb.io");
+
+    // The last check needs a controller, so the manager also stands in for that of upstream.
+    let prepare = "kubectl get nodes -o name | xargs -L1 kubectl uncordon
+        kubectl create clusterrolebinding stand-in --clusterrole=cluster-admin \
+        --serviceaccount=lws-system:lws-controller-manager";
+    bash(ctx, dir, prepare).await?;
+    start_manager(ctx).await?;
+    follow(ctx, dir, &verify).await?;
+    ctx.wait_for_removal(Kind::Pod, "gated").await
 }
 
 /// Returns the user's configuration. No value of upstream's chart sets `clientConnection`.
@@ -90,15 +196,22 @@ fn configuration() -> Value {
     })
 }
 
-/// Runs a guide. Of its sections "With …", only the one with the heading `method` applies.
-async fn follow(ctx: &TestContext, dir: &Path, page: &str, method: &str) -> Result<()> {
+/// Returns the steps of a guide before its section "Verify", and the rest. Of its sections
+/// "With …", only the one with the heading `method` applies.
+fn guide(page: &str, method: &str) -> Result<[Tutorial; 2]> {
     let page = fs::read_to_string(workspace_root().join("docs/getting-started").join(page))?;
-    let applicable: String = page
+    let (steps, verify) = page
+        .split_once("\n## Verify")
+        .context("no section Verify")?;
+    let applicable: String = steps
         .split("\n## ")
         .filter(|section| section.starts_with(method) || !section.starts_with("With "))
         .collect();
-    let guide = Tutorial::parse(&applicable)?;
-    guide.check(&bash(ctx, dir, &guide.script).await?)
+    Ok([Tutorial::parse(&applicable)?, Tutorial::parse(verify)?])
+}
+
+async fn follow(ctx: &TestContext, dir: &Path, steps: &Tutorial) -> Result<()> {
+    steps.check(&bash(ctx, dir, &steps.script).await?)
 }
 
 fn check_installation(ctx: &TestContext, image: &str) -> Result<()> {
@@ -117,16 +230,18 @@ fn check_installation(ctx: &TestContext, image: &str) -> Result<()> {
     Ok(())
 }
 
-/// Runs the manager until it has taken over the recorded sets and started a group with Volcano.
-async fn run_manager(ctx: &TestContext) -> Result<()> {
+async fn start_manager(ctx: &TestContext) -> Result<()> {
     // Outside the cluster, the webhooks have another address and certificate.
-    let webhooks = "mutatingwebhookconfigurations,validatingwebhookconfigurations";
-    ctx.kubectl(&["delete", webhooks, "--all"]).await?;
+    ctx.kubectl(&["delete", WEBHOOKS, "--all"]).await?;
     ctx.env().installation().add_webhooks()?;
     let mut config = configuration();
     config["internalCertManagement"]["enable"] = json!(false);
-    ctx.env().start_manager_configured(config)?;
+    ctx.env().start_manager_configured(config)
+}
 
+/// Runs the manager until it has taken over the recorded sets and started a group with Volcano.
+async fn run_manager(ctx: &TestContext) -> Result<()> {
+    start_manager(ctx).await?;
     wait_for_takeover(ctx).await?;
     ctx.create(LwsBuilder::new("demo", 1, 2)).await?;
     ctx.wait_for_available("demo").await?;

@@ -8,6 +8,23 @@ data:
     gangSchedulingManagement: {{ toJson .Values.gangSchedulingManagement }}
 ---
 apiVersion: v1
+kind: Secret
+metadata: {name: lws-webhook-server-cert, namespace: lws-system}
+{{- range $kind, $hook := dict "Mutating" "mpod.kb.io" "Validating" "vpod.kb.io" }}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: {{ $kind }}WebhookConfiguration
+metadata:
+  name: lws-{{ lower $kind }}-webhook-configuration
+webhooks:                          # without rules, because nothing serves them
+- name: {{ $hook }}
+  admissionReviewVersions: [v1]
+  sideEffects: None
+  clientConfig:
+    service: {name: lws-webhook-service, namespace: lws-system}
+{{- end }}
+---
+apiVersion: v1
 kind: ServiceAccount
 metadata: {name: lws-controller-manager, namespace: lws-system}
 ---
