@@ -28,8 +28,8 @@ const REQUESTS_PER_CREATED_GROUP: u32 = 3 + 2;
 /// stops.
 const REQUESTS_PER_REPLACED_GROUP: u32 = REQUESTS_PER_CREATED_GROUP + 3 + 2 + 1 + 1;
 /// The manager's requests per LeaderWorkerSet: 4 writes (ControllerRevisions, Service, leader
-/// StatefulSet), 6 dry runs or LISTs of events, 4 events, and 3 status updates for conditions.
-const REQUESTS_PER_SET: u32 = 4 + 6 + 4 + 3;
+/// StatefulSet), 4 dry runs or LISTs of events, 4 events, and 3 status updates for conditions.
+const REQUESTS_PER_SET: u32 = 4 + 4 + 4 + 3;
 
 #[derive(Clone, Copy, PartialEq, ValueEnum)]
 pub enum Case {
