@@ -56,7 +56,7 @@ const SMOKE_TESTS: [&str; 6] = [
     "lws::node_loss::groups_on_a_lost_node",
     "operations::getting_started::",
     "operations::steady_state::converged_objects",
-    "operations::upgrade::upgrade_from_earlier_releases",
+    "operations::upgrade::upgrade_from_the_previous_release",
     "operations::upstream_takeover::",
 ];
 /// The modules of the dedicated tests whose ignored tests need the newest Kubernetes.

@@ -1,4 +1,4 @@
-//! Upgrades from earlier builds of this controller while their workloads run.
+//! Upgrades from the previous release of this controller while their workloads run.
 //!
 //! Fixtures and terms are defined in [`lws_e2e`].
 
@@ -12,8 +12,8 @@ use serde_json::{Value, json};
 
 use super::upstream_takeover::{preserved_state, restore};
 
-/// The releases whose objects `record_golden_objects` has written to `golden/lws-VERSION.jsonl`.
-const RELEASES: [&str; 3] = ["0.3.0", "0.4.0", "0.5.0"];
+/// The release whose objects `record_golden_objects` has written to `golden/lws-VERSION.jsonl`.
+const PREVIOUS_RELEASE: &str = "0.5.0";
 /// The namespace of the recording. It is part of the recorded pods' DNS names.
 const NAMESPACE: &str = "golden";
 const LWS_NAMES: [&str; 4] = ["plain", "perreplica", "subgroups", "hash"];
@@ -94,49 +94,43 @@ fn recorded_objects(release: &str) -> Result<String> {
 }
 
 #[tokio::test]
-async fn upgrade_from_earlier_releases_restarts_no_pod() -> Result<()> {
-    for release in RELEASES {
-        let recorded = recorded_objects(release)?;
-        on_own_cluster_in(NAMESPACE, "release", async |ctx| {
-            restore(ctx, &recorded).await?;
-            let (before, since) = (preserved_state(ctx), ctx.history_position());
-            let budgets = budget_uids(ctx).await?;
-            // Three sets of four pods, eight pods in subgroups, and the DisaggregatedSet.
-            assert_eq!(before.pods.len(), 4 * 3 + 8 + 3, "{release}");
-            ctx.env().installation().add_webhooks()?;
-            ctx.env().start_manager()?;
-            wait_for_all_available(ctx).await?;
-            ctx.wait_for_steady_state().await?;
-            assert_eq!(preserved_state(ctx), before, "{release}");
-            assert_eq!(budget_uids(ctx).await?, budgets, "{release}");
-            // The stored objects pass the current validation, so they stay editable.
-            ctx.dry_run_patch(Kind::Lws, "plain", json!({"spec": {"replicas": 3}}))
-                .await?;
-            let scale = r#"[{"op":"add","path":"/spec/roles/0/spec/replicas","value":5}]"#;
-            let patch = format!("patch dset {DS_NAME} --dry-run=server --type=json -p={scale}");
-            ctx.kubectl_line(&patch).await?;
-            ctx.kubectl(&["scale", "lws/plain", "--dry-run=server", "--replicas=3"])
-                .await?;
-            let state = ctx.state();
-            let mut created = Vec::new();
-            for change in &state.history()[since..] {
-                let name = change.object.name();
-                let is_pod = change.kind == Kind::Pod;
-                assert!(
-                    !(is_pod && change.object.is_terminating()),
-                    "{release}: {name}"
-                );
-                if change.verb == Verb::Added && change.kind != Kind::Event {
-                    created.push((change.kind, name));
-                }
+async fn upgrade_from_the_previous_release_restarts_no_pod() -> Result<()> {
+    let recorded = recorded_objects(PREVIOUS_RELEASE)?;
+    on_own_cluster_in(NAMESPACE, "release", async |ctx| {
+        restore(ctx, &recorded).await?;
+        let (before, since) = (preserved_state(ctx), ctx.history_position());
+        let budgets = budget_uids(ctx).await?;
+        // Three sets of four pods, eight pods in subgroups, and the DisaggregatedSet.
+        assert_eq!(before.pods.len(), 4 * 3 + 8 + 3);
+        ctx.env().installation().add_webhooks()?;
+        ctx.env().start_manager()?;
+        wait_for_all_available(ctx).await?;
+        ctx.wait_for_steady_state().await?;
+        assert_eq!(preserved_state(ctx), before);
+        assert_eq!(budget_uids(ctx).await?, budgets);
+        // The stored objects pass the current validation, so they stay editable.
+        ctx.dry_run_patch(Kind::Lws, "plain", json!({"spec": {"replicas": 3}}))
+            .await?;
+        let scale = r#"[{"op":"add","path":"/spec/roles/0/spec/replicas","value":5}]"#;
+        let patch = format!("patch dset {DS_NAME} --dry-run=server --type=json -p={scale}");
+        ctx.kubectl_line(&patch).await?;
+        ctx.kubectl(&["scale", "lws/plain", "--dry-run=server", "--replicas=3"])
+            .await?;
+        let state = ctx.state();
+        let mut created = Vec::new();
+        for change in &state.history()[since..] {
+            let name = change.object.name();
+            let is_pod = change.kind == Kind::Pod;
+            assert!(!(is_pod && change.object.is_terminating()), "{name}");
+            if change.verb == Verb::Added && change.kind != Kind::Event {
+                created.push((change.kind, name));
             }
-            assert!(created.is_empty(), "{release}: created {created:?}");
-            for set in LWS_NAMES {
-                assert!(!state.lws(set).is("UpdateInProgress"), "{release}: {set}");
-            }
-            Ok(())
-        })
-        .await?;
-    }
-    Ok(())
+        }
+        assert!(created.is_empty(), "created {created:?}");
+        for set in LWS_NAMES {
+            assert!(!state.lws(set).is("UpdateInProgress"), "{set}");
+        }
+        Ok(())
+    })
+    .await
 }

@@ -1,6 +1,7 @@
-# The defaults of the chart in release 0.4.0.
+# The defaults of the chart in release 0.5.0.
 nameOverride: ""
 fullnameOverride: ""
+commonLabels: {}
 enablePrometheus: false
 serviceMonitor:
   extraLabels: {}
@@ -15,6 +16,9 @@ grafanaDashboard:
     grafana_dashboard: "1"
 enableCertManager: false
 replicaCount: 2
+deploymentAnnotations: {}
+strategy: {}
+revisionHistoryLimit: null
 pdb:
   enabled: true
   minAvailable: 1
@@ -31,6 +35,7 @@ image:
     tag: ""
     digest: ""
     pullPolicy: IfNotPresent
+podLabels: {}
 podAnnotations: {}
 podSecurityContext:
   runAsNonRoot: true
@@ -43,6 +48,7 @@ securityContext:
   seccompProfile:
     type: RuntimeDefault
 serviceAccount:
+  create: true
   name: ""
   annotations: {}
 service:
@@ -55,6 +61,9 @@ webhook:
 rbac:
   aggregateToEdit: true
   gangScheduling: true
+hostNetwork: false
+dnsPolicy: ""
+dnsConfig: {}
 networkPolicy:
   enabled: false
   webhookFrom: []
@@ -67,10 +76,13 @@ priorityClassName: ""
 nodeSelector: {}
 tolerations: []
 affinity: {}
+topologySpreadConstraints: []
 logLevel: 2
 extraArgs: []
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
 gangSchedulingManagement: {}
 computeDomainManagement:
   enabled: false
 featureGates: {}
-config: {}
