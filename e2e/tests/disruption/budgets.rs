@@ -358,33 +358,3 @@ async fn closed_budget_is_reported_and_an_exhausted_group_blocks_no_drain() -> R
     })
     .await
 }
-
-#[tokio::test]
-async fn budget_of_a_slice_is_replaced_by_that_of_its_role() -> Result<()> {
-    on_shared_cluster(async |ctx| {
-        let set = Set {
-            shape: Shape::Disaggregated,
-            size: 2,
-        };
-        ctx.add_gpu_nodes("a", 1, set.gpus()).await?;
-        set.start(ctx).await?;
-        let api: Api<PodDisruptionBudget> = Api::namespaced(ctx.client(), ctx.namespace());
-        let owners = api.get(&set.budget()).await?.metadata.owner_references;
-        let labels = json!({
-            ds_label::NAME: set.name(), ds_label::SLICE: "0", ds_label::ROLE: "a",
-            label::WORKER_INDEX: "0",
-        });
-        let name = format!("{}-0-a-groups", set.name());
-        let of_slice: PodDisruptionBudget = serde_json::from_value(json!({
-            "metadata": {"name": name, "labels": labels, "ownerReferences": owners},
-            "spec": {"selector": {"matchLabels": labels}, "minAvailable": 1},
-        }))?;
-        api.create(&Default::default(), &of_slice).await?;
-        wait_for("the budget of the slice is deleted", async || {
-            Ok(api.get_opt(&name).await?.is_none())
-        })
-        .await?;
-        set.wait_for_budget(ctx, 1).await
-    })
-    .await
-}

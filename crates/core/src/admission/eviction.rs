@@ -263,9 +263,7 @@ fn decide_for_group(
     }
 
     // The other reasons to keep the group, apart from the budget that the API server consults.
-    if has_overlapping_budgets(lws, cache)
-        || (leader.ready && !is_released && has_unreserved_worker(lws, cache, now))
-    {
+    if leader.ready && !is_released && has_unreserved_worker(lws, cache, now) {
         return EvictionDecision::Wait;
     }
     if let Counting::Blocked(budget) = counting {
@@ -426,22 +424,6 @@ fn leaders_with_same_budget<'a>(
         }
     }
     sets.into_iter().flat_map(move |key| cache.leaders_of(key))
-}
-
-/// Returns whether the budget of a role is replacing those of its slices. The API server responds
-/// with 500 for a pod that two budgets select, which would abort a drain.
-fn has_overlapping_budgets(lws: &Lws, cache: &Cache) -> bool {
-    let Some(ds) = lws.meta.controller_of_kind(Kind::DisaggregatedSet) else {
-        return false;
-    };
-    let role = lws.meta.label(ds_label::ROLE);
-    let of_role = || {
-        cache.pdbs_controlled_by(&ds.uid).filter(|pdb| {
-            pdb.meta.key.namespace == lws.key().namespace && pdb.meta.label(ds_label::ROLE) == role
-        })
-    };
-    of_role().any(|pdb| pdb.is_for_slice_of(role))
-        && !of_role().all(|pdb| pdb.is_for_slice_of(role))
 }
 
 /// Returns whether the node is being drained of a pod that was created at `created`. A pod that is

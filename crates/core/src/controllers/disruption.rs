@@ -218,14 +218,7 @@ impl DisruptionBudgets {
                     users.is_ceded(group)
                 })
             };
-            let coverage = self.coverage(name, scope);
-            // A pod that two budgets select cannot be evicted, whereas one that none selects is
-            // unprotected. So the per-slice budgets of earlier builds are deleted only once their
-            // replacement exists.
-            if !matches!(coverage, Coverage::Owned(..) | Coverage::UserProvided(_)) {
-                needed.extend(self.slice_budgets(scope));
-            }
-            match coverage {
+            match self.coverage(name, scope) {
                 Coverage::Missing(users) => {
                     if let Some(spec) = desired(&users) {
                         writes.push(PdbWrite::Create(name, &scope.labels, spec));
@@ -264,14 +257,6 @@ impl DisruptionBudgets {
             pdb.meta.key.name.ends_with("-groups")
                 && *pdb.meta.label(name_label) == *self.owner.key.name
         })
-    }
-
-    /// Returns the names of the budgets that earlier builds created for each slice of a role.
-    fn slice_budgets(&self, scope: &Scope) -> Vec<&str> {
-        self.managed()
-            .filter(|pdb| pdb.is_for_slice_of(&scope.role))
-            .map(|pdb| &*pdb.meta.key.name)
-            .collect()
     }
 
     /// Builds the step that carries out `write`.
@@ -355,9 +340,6 @@ impl DisruptionBudgets {
             }
             Coverage::Owned(_, users) | Coverage::UserProvided(users) => users,
         };
-        if let Some(superseded) = self.slice_budgets(scope).first() {
-            return pending(superseded, "deleted");
-        }
         let Some(user) = users.name else {
             let message = "Evictions are limited by disruptionPolicy";
             return (Protection::BudgetManaged, message.to_owned());

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use k8s_openapi::api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use lws_api::names::{ds_label, label};
+use lws_api::names::label;
 use lws_api::packed::Packed;
 
 use super::{Kind, Lws, Meta, Pod};
@@ -47,12 +47,6 @@ impl Pdb {
     /// Returns whether it has `minAvailable: 0`, so that it refuses no eviction.
     pub fn is_unlimited(&self) -> bool {
         self.spec.unpack().min_available == Some(IntOrString::Int(0))
-    }
-
-    /// Returns whether it is labeled as the budget of one slice of a DisaggregatedSet `role`. Only
-    /// earlier builds created such budgets.
-    pub fn is_for_slice_of(&self, role: &str) -> bool {
-        self.meta.label(ds_label::ROLE) == role && !self.meta.label(ds_label::SLICE).is_empty()
     }
 }
 

@@ -353,23 +353,6 @@ fn pdb(name: &str, allowed: u32) -> Builder<Pdb> {
 }
 
 #[test]
-fn eviction_waits_while_the_budgets_of_a_slice_and_of_its_role_overlap() {
-    let of_role = |name: &str| {
-        pdb(name, 1)
-            .label(ds_label::ROLE, "a")
-            .controlled_by("DisaggregatedSet", "pd", "pd-uid")
-    };
-    let of_slice = of_role("pd-0-a-groups").label(ds_label::SLICE, 0);
-    let mut cache = running(protected_child());
-    cache.put(of_slice.clone());
-    assert_eq!(evict(&cache, "x-0", None, 0), EvictionDecision::Allow);
-    cache.put(of_role("pd-a-groups"));
-    assert_eq!(evict(&cache, "x-0", None, 0), EvictionDecision::Wait);
-    cache.delete(of_slice);
-    assert_eq!(evict(&cache, "x-0", None, 0), EvictionDecision::Allow);
-}
-
-#[test]
 fn closed_budget_is_reported_on_the_set_that_has_the_policy() {
     for (lws, is_ready, allowed, expected) in [
         (protected(), true, 0, Some("x")),

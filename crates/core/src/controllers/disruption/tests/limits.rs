@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::cache::Cache;
 use crate::controllers::disruption::{BUDGET_MANAGED, DisruptionBudgets};
 use crate::model::{Kind, Lws, Pdb, Pod};
-use crate::plan::{Intent, Reason};
+use crate::plan::Reason;
 use crate::testing::{
     Builder, CacheExt, StepExt, disaggregated_set, key, leader, lws, merged, pod, step_reasons,
     worker,
@@ -348,27 +348,6 @@ fn role_has_one_budget_for_all_its_children() {
 }
 
 #[test]
-fn budget_of_a_slice_is_deleted_only_once_that_of_its_role_exists() {
-    let mut cache = role_with_two_children();
-    let of_role = created(&observe_role(&cache));
-    let metadata = json!({"name": "pd-0-a-groups", "labels": {ds_label::SLICE: "0"}});
-    let of_slice = merged(of_role.clone(), json!({"metadata": metadata}));
-    cache.put_json(Kind::PodDisruptionBudget, of_slice);
-    for (replicas, expected) in [(None, vec![]), (Some(4), vec![Reason::PdbMissing])] {
-        let steps = observe_role(&cache).plan(|_| replicas);
-        assert_eq!(step_reasons(&steps), expected);
-    }
-
-    cache.put_json(Kind::PodDisruptionBudget, of_role);
-    let steps = observe_role(&cache).plan(|_| Some(4));
-    assert_eq!(step_reasons(&steps), [Reason::PdbObsolete]);
-    assert!(
-        matches!(&steps[0].intent, Intent::Delete { target, .. } if target.key == key("pd-0-a-groups"))
-    );
-    assert!(crate::testing::deletes_only_if_unchanged(&steps[0]));
-}
-
-#[test]
 fn removed_role_keeps_its_budget_while_it_has_children() {
     let mut cache = role_with_two_children();
     let pdb = created(&observe_role(&cache));
@@ -395,4 +374,5 @@ fn removed_role_keeps_its_budget_while_it_has_children() {
     }
     let steps = observe_role(&cache).plan(|_| Some(0));
     assert_eq!(step_reasons(&steps), [Reason::PdbObsolete]);
+    assert!(crate::testing::deletes_only_if_unchanged(&steps[0]));
 }
