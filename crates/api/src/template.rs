@@ -91,14 +91,6 @@ impl PodTemplate {
             .is_some_and(|group| !group.is_null())
     }
 
-    /// Returns whether `spec.readinessGates` has a gate for this condition type.
-    pub fn has_readiness_gate(&self, condition_type: &str) -> bool {
-        self.spec_list("readinessGates")
-            .iter()
-            .filter_map(|gate| gate.get("conditionType"))
-            .any(|found| found == condition_type)
-    }
-
     /// Returns `spec.resourceClaims`.
     pub fn resource_claims(&self) -> Vec<Value> {
         self.spec_list("resourceClaims")

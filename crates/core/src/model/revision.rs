@@ -30,12 +30,6 @@ impl Revision {
         self.meta.label(label::REVISION)
     }
 
-    /// Returns whether the leader template of this revision lists the `group-ready` readiness gate
-    /// for a `disruptionPolicy`. Only earlier builds created such revisions.
-    pub fn has_template_gate(&self) -> bool {
-        self.data.get::<bool>("/leaderReadinessGate").is_some()
-    }
-
     /// Returns whether each group of this revision gets a ComputeDomain.
     pub fn has_compute_domains(&self) -> bool {
         self.data

@@ -4,11 +4,10 @@ use k8s_openapi::api::apps::v1::{
     RollingUpdateStatefulSetStrategy, StatefulSet, StatefulSetSpec, StatefulSetUpdateStrategy,
 };
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use lws_api::names::GROUP_READY;
 use serde_json::{Value, json};
 
 use super::claims::add_claims;
-use super::leader_template::{LeaderTemplate, readiness_gates};
+use super::leader_template::LeaderTemplate;
 use super::{int32, match_labels, set_spec_field, to_json};
 use crate::plan::ownership::leader_selector;
 
@@ -79,9 +78,5 @@ pub(crate) fn on_delete_patch() -> Value {
 pub fn template(leaders: &LeaderTemplate<'_>) -> Value {
     let spec = &leaders.lws.spec;
     let template = spec.leader_worker_template.leader_template();
-    let mut patch = leaders.patch();
-    if leaders.keeps_template_gate && !template.has_readiness_gate(GROUP_READY) {
-        patch.spec.readiness_gates = Some(readiness_gates(template));
-    }
-    patch.apply(template)
+    leaders.patch().apply(template)
 }

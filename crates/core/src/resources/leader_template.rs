@@ -21,9 +21,6 @@ pub struct LeaderTemplate<'a> {
     pub revision_key: &'a str,
     /// Whether leaders are annotated with the `Parallel` termination policy.
     pub parallel_termination: bool,
-    /// Whether the template of an Ordinal set keeps the `group-ready` readiness gate that it
-    /// [already has](crate::model::Revision::has_template_gate).
-    pub keeps_template_gate: bool,
     /// The PodGroup settings of the leaders, if gang scheduling is enabled.
     pub pod_group: Option<&'a PodGroupRef>,
     /// The start of the names of the groups' own ComputeDomains, if they get any.
@@ -37,7 +34,6 @@ impl<'a> LeaderTemplate<'a> {
             lws,
             revision_key,
             parallel_termination: false,
-            keeps_template_gate: false,
             pod_group: None,
             domain_prefix: None,
         }

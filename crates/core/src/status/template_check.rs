@@ -165,9 +165,8 @@ fn prefix(revision: &str) -> String {
 
 /// Returns the stored rejection of `revision`, unless the spec changed since.
 ///
-/// `failure` is absent if an outdated CRD prunes `status.dryRunFailure`, or if the previous build
-/// of the manager wrote the status. The rejection then stands until the next dry run shows whether
-/// it is permanent.
+/// `failure` is absent if an outdated CRD prunes `status.dryRunFailure`. The rejection then stands
+/// until the next dry run shows whether it is permanent.
 pub(crate) fn recorded(
     object: &Meta,
     conditions: &[Condition],

@@ -92,23 +92,8 @@ impl<'a> LwsContext<'a> {
             lws: self.lws,
             revision_key: &self.revision.key,
             parallel_termination: self.parallel_termination(),
-            keeps_template_gate: self.keeps_template_gate(),
             pod_group,
             domain_prefix: self.domain_prefix.as_deref(),
-        }
-    }
-
-    /// Returns whether the leader template of the current revision already has the `group-ready`
-    /// readiness gate. Removing it would restart the leaders, so it stays until the next revision.
-    fn keeps_template_gate(&self) -> bool {
-        if let Some(workload) = self.workload.owned()
-            && workload.meta.label(label::REVISION) == self.revision.key
-        {
-            return workload.has_template_gate();
-        }
-        match &self.revision.object {
-            RevisionObject::Existing(revision) => revision.has_template_gate(),
-            RevisionObject::New(_) => false,
         }
     }
 
@@ -210,7 +195,6 @@ fn template(lws: &Lws, kind: Kind, workload: &LeaderWorkload<'_>) -> Value {
         lws,
         revision_key: workload.meta.label(label::REVISION),
         parallel_termination: workload.has_parallel_termination(),
-        keeps_template_gate: workload.has_template_gate(),
         // Gang annotations are derived from other fields, so they need no comparison.
         pod_group: None,
         domain_prefix: domain_prefix.as_deref(),

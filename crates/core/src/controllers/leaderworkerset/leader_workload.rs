@@ -7,7 +7,7 @@ pub(super) mod verdict;
 
 use jiff::Timestamp;
 use lws_api::leaderworkerset::GroupIdentity;
-use lws_api::names::{GROUP_READY, annotation};
+use lws_api::names::annotation;
 use lws_api::packed::Packed;
 use serde_json::{Value, json};
 
@@ -148,13 +148,6 @@ impl LeaderWorkload<'_> {
     /// Returns whether the pod template is annotated with `podTerminationPolicy: Parallel`.
     pub fn has_parallel_termination(&self) -> bool {
         state::has_parallel_termination(self.template_annotations)
-    }
-
-    /// Returns whether the pod template lists the `group-ready` readiness gate.
-    pub fn has_template_gate(&self) -> bool {
-        self.template
-            .and_then(|template| template.get::<Vec<Value>>("/spec/readinessGates"))
-            .is_some_and(|gates| gates.contains(&json!({"conditionType": GROUP_READY})))
     }
 
     /// Returns whether both the desired and the stored object are unchanged since the last apply.

@@ -215,7 +215,7 @@ pub(crate) fn keep_templates(
 ) -> Option<Event> {
     let templates = lws.spec.leader_worker_template.claim_templates();
     let stored_templates = stored.unpack_claim_templates();
-    // The comparison ignores labels, which earlier builds copied to the StatefulSet.
+    // The comparison ignores labels, but those that a webhook has added are immutable too.
     let has_labels = stored_templates
         .iter()
         .any(|template| template.pointer("/metadata/labels").is_some());

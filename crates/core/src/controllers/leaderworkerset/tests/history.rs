@@ -6,19 +6,15 @@
 use std::sync::Arc;
 
 use lws_api::names::annotation::{CHANGE_CAUSE, EXCLUSIVE_TOPOLOGY};
-use lws_api::names::{GROUP_READY, label};
-use lws_api::packed::Packed;
+use lws_api::names::label;
 use serde_json::{Value, json};
 
 use super::fixture::{
-    Replicas, add_group, as_stored, converged, key_of, reconcile, revision, running,
-    two_ready_groups, without_children,
+    Replicas, add_group, converged, key_of, reconcile, revision, running, two_ready_groups,
 };
 use crate::controllers::leaderworkerset::template::history::{entries, undo_patch};
 use crate::model::Lws;
 use crate::plan::Reason;
-use crate::resources::leader_sts::{LeaderSts, leader_sts};
-use crate::resources::leader_template::LeaderTemplate;
 use crate::testing::{
     NOW, StepExt, cached_map, decode, deletes_only_if_unchanged, demo, demo_with,
 };
@@ -121,50 +117,6 @@ fn disruption_policy_changes_neither_the_revision_nor_the_leader_template() {
         reconcile(&snapshot).body("StatefulSet")
     });
     assert_eq!(plain, protected);
-}
-
-/// Earlier builds put the gate of `disruptionPolicy` into the leader template, and marked the
-/// revision.
-#[test]
-fn readiness_gate_of_a_stored_template_stays_until_the_next_revision() {
-    let gates = json!([{"conditionType": GROUP_READY}]);
-    let mut marked = revision(&with_policy(), "gated", 1);
-    let mut data = marked.data.unpack();
-    data["leaderReadinessGate"] = json!(true);
-    Arc::make_mut(&mut marked).data = Packed::new(&data);
-    let workload = |lws: &Lws, key: &str, keeps_template_gate: bool| {
-        let leaders = LeaderTemplate {
-            keeps_template_gate,
-            ..LeaderTemplate::new(lws, key)
-        };
-        let sts = leader_sts(&LeaderSts::new(leaders, 2));
-        Some(Arc::new(decode(as_stored(sts))))
-    };
-    let gated = workload(&with_policy(), "gated", true);
-    let newer = workload(&with_size(9), "newer", false);
-    for (case, lws, sts, has_revision, is_kept) in [
-        ("upgrade", with_policy(), &gated, true, true),
-        ("policy removed", demo().build(), &gated, true, true),
-        ("revision missing", with_policy(), &gated, false, true),
-        ("workload missing", with_policy(), &None, true, true),
-        ("rollback", with_policy(), &newer, true, true),
-        ("new template", with_size(4), &gated, true, false),
-    ] {
-        let mut snapshot = without_children(lws);
-        snapshot.leader_sts = sts.clone();
-        snapshot.revisions = vec![revision(&with_size(9), "newer", 2)];
-        if has_revision {
-            snapshot.revisions.push(marked.clone());
-        }
-        let template = &reconcile(&snapshot).body("StatefulSet")["spec"]["template"];
-        let key = &template["metadata"]["labels"][label::REVISION];
-        assert_eq!(key == "gated", is_kept, "{case}");
-        assert_eq!(
-            template["spec"]["readinessGates"] == gates,
-            is_kept,
-            "{case}"
-        );
-    }
 }
 
 #[test]
