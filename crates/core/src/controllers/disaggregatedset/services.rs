@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::children::{DsChild, DsChildren};
-use super::snapshot::DsSnapshot;
 use crate::cache::Cache;
 use crate::model::{Ds, Kind, Meta, Service};
 use crate::plan::metadata_patch::MetadataPatch;
@@ -65,14 +64,14 @@ impl DsServices {
 
     /// Returns the writes that delete the unused Services, and return a retained one to a child
     /// that a rollback or an added slice needs again.
-    pub(super) fn release(&self, snapshot: &DsSnapshot) -> Vec<Step> {
+    pub(super) fn release(&self, target_children: &[&DsChild]) -> Vec<Step> {
         let mut steps = Vec::new();
         for service in &self.unused {
             let intent = Intent::delete_unchanged(Kind::Service, &service.meta);
             steps.push(Step::new(Reason::ServiceUnused, intent).on_error(OnError::Continue));
         }
         for service in &self.retained {
-            let mut children = snapshot.target_children();
+            let mut children = target_children.iter();
             if let Some(child) = children.find(|child| *child.lws.key() == service.meta.key)
                 && !child.is_terminating()
             {

@@ -103,7 +103,8 @@ impl DsWrites<'_> {
 
     /// Gives up the Services that no deleted child's pods need any more.
     pub fn release_services(&mut self) {
-        for step in self.snapshot.services.release(self.snapshot) {
+        let children: Vec<_> = self.snapshot.target_children().collect();
+        for step in self.snapshot.services.release(&children) {
             self.push_change(step);
         }
     }

@@ -7,6 +7,7 @@
 pub(super) mod compute_domains;
 mod derived_fields;
 pub mod history;
+mod list_items;
 pub mod revisions;
 pub(super) mod stored_template;
 pub(super) mod template_check;

@@ -8,7 +8,7 @@
 
 use serde_json::Value;
 
-use super::stored_template::{by_key, key_of};
+use super::list_items::{by_key, key_of};
 
 /// The lists of a pod spec whose items can have an image. Each has the pointer from an item to the
 /// object with the image, and the names of that object's fields for the image and its pull policy.

@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 use super::derived_fields::{
     default_pull_policies, default_volume_sources, mirror_service_account,
 };
+use super::list_items::{by_key, items, key_of};
 use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::controllers::leaderworkerset::leader_workload::mutated_write;
 use crate::controllers::leaderworkerset::leader_workload::{
@@ -311,18 +312,4 @@ fn merge_key(list: &str) -> Option<&'static str> {
         "volumeMounts" => Some("mountPath"),
         _ => None,
     }
-}
-
-/// Indexes the items of a list by their field `key`.
-pub(super) fn by_key<'a>(list: &'a Value, key: &str) -> BTreeMap<&'a str, &'a Value> {
-    items(list).map(|item| (key_of(item, key), item)).collect()
-}
-
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
-}
-
-/// Returns the field `key` of a list item, or an empty string.
-pub(super) fn key_of<'a>(item: &'a Value, key: &str) -> &'a str {
-    item.get(key).and_then(Value::as_str).unwrap_or_default()
 }
