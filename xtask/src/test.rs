@@ -1,6 +1,9 @@
-//! `cargo xtask test`: runs the default suites or the named ones.
+//! `cargo xtask test`: runs the default tests or the named suites.
+//!
+//! A [`Suite`] groups tests by what they need. It consists of [`Part`]s, which can also run alone.
 
 mod report;
+mod suite;
 
 use std::process::Command;
 
@@ -12,14 +15,16 @@ use lws_testenv::{
 };
 
 use self::report::Report;
+use self::suite::Suite;
 use crate::check::{CHECKS, REPOSITORY_CHECKS};
 use crate::repository::{self, cargo};
 use crate::{fuzz, simulate};
 
 const EXAMPLES: &str = "Examples:
-  cargo xtask test                    the default suites: unit and e2e
-  cargo xtask test --suite failover   one suite
-  cargo xtask test --full             every suite
+  cargo xtask test                      the default parts: unit and e2e
+  cargo xtask test --suite scheduling   one suite
+  cargo xtask test --suite capacity     one part of that suite
+  cargo xtask test --full               every suite
 
 Suites run on the prebuilt Kubernetes, or on $LWS_KUBERNETES, unless they need a specific version.
 Missing tools are downloaded or built once (see `cargo xtask cluster --help`).";
@@ -30,7 +35,7 @@ const E2E_THREADS: &str = "6";
 const VERSION_VARIABLE: &str = "LWS_KUBERNETES";
 /// The name prefix of the cluster that most end-to-end tests share.
 const CLUSTER: &str = "e2e";
-/// The shared-cluster tests that form the suite `edge-cases`, by the start of their path.
+/// The shared-cluster tests that form the part `edge-cases`, by the start of their path.
 const EDGE_CASE_TESTS: [&str; 9] = [
     "ds::history::",
     "ds::rollout::rollout_of_20_groups",
@@ -42,15 +47,15 @@ const EDGE_CASE_TESTS: [&str; 9] = [
     "lws::rejected_pods::",
     "lws::rejected_writes::",
 ];
-/// The module of the shared-cluster tests that forms the suite `operations`.
+/// The module of the shared-cluster tests that forms the part `operations`.
 const OPERATIONS_TESTS: &str = "operations::";
-/// The module whose ignored tests form the suite `capacity`.
+/// The module whose ignored tests form the part `capacity`.
 const CAPACITY_TESTS: &str = "capacity::";
-/// The modules whose ignored tests belong to the suite `scale`. All remaining ignored tests of the
+/// The modules whose ignored tests belong to the part `scale`. All remaining ignored tests of the
 /// shared cluster need the newest Kubernetes.
 const SCALE_TESTS_ON_SHARED_CLUSTER: [&str; 2] = ["ds::rollout::", "lws::name_reuse::"];
-/// The dedicated tests that form the suite `smoke`, by the start of their path. All others are in
-/// the suite `dedicated`, so that a new cluster does not slow down every change.
+/// The dedicated tests that form the part `smoke`, by the start of their path. All others are in
+/// the part `dedicated`, so that a new cluster does not slow down every change.
 const SMOKE_TESTS: [&str; 6] = [
     "lws::disruption_policy::concurrent_drains",
     "lws::node_loss::groups_on_a_lost_node",
@@ -70,16 +75,17 @@ const NEWEST_TESTS_ON_DEDICATED_CLUSTERS: [&str; 3] = [
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Arguments {
-    /// Run this suite instead of the default ones. Can be repeated.
-    #[arg(long, value_name = "NAME", value_delimiter = ',')]
-    suite: Vec<Suite>,
+    /// Run this suite, or this part of one, instead of the default parts. Can be repeated.
+    #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = suite::names())]
+    suite: Vec<String>,
     /// Run every suite.
     #[arg(long, conflicts_with = "suite")]
     full: bool,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Suite {
+/// The tests of a [`Suite`] that have one subject. The workflows run each part as a job.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Part {
     /// Unit tests and a sample of the simulator's seeds (default).
     Unit,
     /// The main features on a prebuilt control plane with fake nodes (default).
@@ -100,7 +106,7 @@ enum Suite {
     Dedicated,
     /// The unit tests of the benchmark and the soak test.
     Harness,
-    /// The suite e2e with every optional webhook and permission switched off.
+    /// The part e2e with every optional webhook and permission switched off.
     Minimal,
     /// What needs the newest Kubernetes, such as native gang scheduling. Compiles Kubernetes.
     NewestKubernetes,
@@ -143,15 +149,15 @@ enum Suite {
 
 /// Runs the selected suites. A failed step does not stop the others.
 pub fn run(arguments: &Arguments) -> Result<()> {
-    let suites = match arguments.suite.as_slice() {
-        [] if arguments.full => Suite::value_variants(),
-        [] => &Suite::DEFAULT,
-        named => named,
+    let parts = match arguments.suite.as_slice() {
+        [] if arguments.full => Part::value_variants().to_vec(),
+        [] => Part::DEFAULT.to_vec(),
+        names => suite::select(names),
     };
     let version = Tools::version_under_test()?;
     let mut report = Report::new(Interrupt::on_signal()?);
-    for suite in suites {
-        suite.run(&mut report, version);
+    for part in parts {
+        part.run(&mut report, version);
     }
     // Ctrl-C kills the test processes before they can stop their dedicated clusters.
     let stopped = Cluster::stop_orphans();
@@ -164,31 +170,23 @@ pub fn run(arguments: &Arguments) -> Result<()> {
     Ok(())
 }
 
-/// Lists the suites that the default run leaves out.
+/// Lists the suites, each with the parts that the default run leaves out.
 fn omitted_suites() -> String {
-    const NAMES_PER_LINE: usize = 8;
-    let long: Vec<String> = Suite::value_variants()
-        .iter()
-        .filter(|suite| !Suite::DEFAULT.contains(suite) && !Suite::ALSO_IN_CI.contains(suite))
-        .map(|suite| suite.name())
-        .collect();
-    let lines: Vec<String> = long
-        .chunks(NAMES_PER_LINE)
-        .map(|names| names.join(" "))
-        .collect();
-    format!(
-        "\nOther suites (run one with --suite NAME; --help describes them):\n\
-         in CI:  {}\n\
-         longer: {}\n",
-        Suite::ALSO_IN_CI.map(Suite::name).join(" "),
-        lines.join("\n        ")
-    )
+    let mut lines = vec!["Not run (select a suite or a part with --suite NAME):".to_owned()];
+    for suite in Suite::value_variants() {
+        let parts = suite.parts().iter().copied();
+        let omitted = parts.filter(|part| !Part::DEFAULT.contains(part));
+        let names: Vec<String> = omitted.map(Part::name).collect();
+        lines.push(format!("  {:<14}{}", suite.name(), names.join(" ")));
+    }
+    let in_ci = Part::ALSO_IN_CI.map(Part::name).join(" ");
+    format!("\n{}\n.ci/run also runs: {in_ci}\n", lines.join("\n"))
 }
 
-impl Suite {
-    /// The suites that need nothing beyond the prebuilt control plane of the demo.
+impl Part {
+    /// The parts that need nothing beyond the prebuilt control plane of the demo.
     const DEFAULT: [Self; 2] = [Self::Unit, Self::E2e];
-    /// The suites that `.ci/run` runs after the default ones.
+    /// The parts that `.ci/run` runs after the default ones.
     const ALSO_IN_CI: [Self; 5] = [
         Self::Lint,
         Self::Seeds,
@@ -429,8 +427,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ci_runs_the_default_suites_and_then_the_others() {
-        let others = Suite::ALSO_IN_CI.map(Suite::name);
+    fn ci_runs_the_default_parts_and_then_the_others() {
+        let others = Part::ALSO_IN_CI.map(Part::name);
         let script = repository::read(".ci/run").unwrap();
         let commands: Vec<&str> = script
             .lines()
@@ -440,19 +438,14 @@ mod tests {
         assert_eq!(commands, ["cargo xtask test", &rest]);
 
         let workflow = repository::read(".github/workflows/ci.yaml").unwrap();
-        let default = Suite::DEFAULT.map(Suite::name);
+        let default = Part::DEFAULT.map(Part::name);
         let matrix = format!("suite: [{}, {}", default.join(", "), others.join(", "));
         assert!(workflow.contains(&matrix), "{matrix}");
     }
 
     #[test]
-    fn workflows_run_every_suite_that_needs_no_root() {
-        let need_root = [
-            Suite::RealNode,
-            Suite::Image,
-            Suite::Vllm,
-            Suite::PrefillDecode,
-        ];
+    fn workflows_run_every_part_that_needs_no_root() {
+        let need_root = [Suite::Containers.parts(), Suite::Engines.parts()].concat();
         let workflows = [
             ".github/workflows/ci.yaml",
             ".github/workflows/nightly.yaml",
@@ -465,14 +458,14 @@ mod tests {
             .filter_map(|line| line.trim().strip_prefix("suite: ["))
             .flat_map(|list| list.trim_end_matches(']').split(", "))
             .collect();
-        for suite in Suite::value_variants() {
-            let name = suite.name();
+        for part in Part::value_variants() {
+            let name = part.name();
             let is_listed = listed.contains(&name.as_str());
-            assert_eq!(is_listed, !need_root.contains(suite), "{name}");
+            assert_eq!(is_listed, !need_root.contains(part), "{name}");
         }
     }
 
-    /// A renamed test would otherwise move to another suite unnoticed.
+    /// A renamed test would otherwise move to another part unnoticed.
     #[test]
     fn listed_tests_exist() {
         for path in SMOKE_TESTS.into_iter().chain(EDGE_CASE_TESTS) {
@@ -484,11 +477,11 @@ mod tests {
     }
 
     #[test]
-    fn summary_names_each_suite_that_did_not_run() {
+    fn summary_names_each_part_that_did_not_run() {
         let summary = omitted_suites();
-        for suite in Suite::value_variants() {
-            let is_listed = summary.split_whitespace().any(|word| word == suite.name());
-            assert_eq!(is_listed, !Suite::DEFAULT.contains(suite), "{summary}");
+        for part in Part::value_variants() {
+            let is_listed = summary.split_whitespace().any(|word| word == part.name());
+            assert_eq!(is_listed, !Part::DEFAULT.contains(part), "{summary}");
         }
     }
 }
