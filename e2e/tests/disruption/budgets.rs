@@ -10,7 +10,7 @@ use anyhow::Result;
 use futures::future::try_join_all;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::Api;
-use lws_api::names::{ds_label, label};
+use lws_api::names::label;
 use lws_e2e::{
     DsBuilder, Kind, LwsBuilder, NamespaceState, Object, Shape, TestContext, on_own_cluster,
     on_shared_cluster, standalone_pod, wait_for,
