@@ -1,7 +1,6 @@
 //! Determines the revision that all slices roll out to.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::slice;
 use std::sync::Arc;
 
 use lws_api::names::ds_label;
@@ -42,18 +41,10 @@ impl TargetRevision {
         Self::resolve_with_history(ds, children, &[])
     }
 
-    /// Keeps the last target if its roles are equivalent to the current ones. Otherwise picks the
-    /// revision whose children record the current hash. Without one, picks a revision whose
-    /// recorded roles, name or children match the roles, or else a new revision.
+    /// Picks the revision whose children record the current hash. Without one, picks a revision
+    /// whose recorded roles, name or children match the roles, or else a new revision.
     pub fn resolve_with_history(ds: &Ds, children: &DsChildren, history: &[Arc<Revision>]) -> Self {
         let hash = ds_hash::hash(&ds.spec.roles);
-        if let Some(revision) = equivalent_last_target(ds, &hash, children, history) {
-            return Self {
-                revision: revision.to_owned(),
-                needs_adoption: true,
-                hash,
-            };
-        }
         if let Some(child) = child_with_hash(&hash, children) {
             return Self {
                 revision: child.revision().to_owned(),
@@ -120,34 +111,6 @@ fn is_taken(name: &str, ds: &Ds, children: &DsChildren, history: &[Arc<Revision>
 fn records_current_roles(object: &Revision, ds: &Ds) -> bool {
     ds_revision::roles(&object.data.unpack())
         .is_ok_and(|roles| ds_hash::are_equivalent(&roles, &ds.spec.roles))
-}
-
-/// Returns the last target in the history, if its roles are equivalent to the current ones and none
-/// of its children records `hash` yet.
-///
-/// An old revision can have that hash too, because earlier builds hashed a `disruptionPolicy`.
-/// Picking it would reverse the rollout that added the policy.
-fn equivalent_last_target<'a>(
-    ds: &Ds,
-    hash: &str,
-    children: &'a DsChildren,
-    history: &[Arc<Revision>],
-) -> Option<&'a str> {
-    let last = history
-        .iter()
-        .filter(|object| object.meta.is_controlled_by(&ds.meta.uid))
-        .max_by_key(|object| object.number)?;
-    let has_hash = |child: &DsChild| child.content_hash() == Some(hash);
-    // Most reconciles end here, without parsing the recorded roles.
-    if state::content_hash(&last.meta) == Some(hash) || children.list.iter().all(has_hash) {
-        return None;
-    }
-    let revision = recorded_equivalent(ds, children, slice::from_ref(last))?;
-    let is_adopted = children
-        .list
-        .iter()
-        .any(|child| child.revision() == revision && has_hash(child));
-    if is_adopted { None } else { Some(revision) }
 }
 
 /// Finds the newest child that was created or adopted for `hash`.
@@ -441,56 +404,6 @@ mod tests {
         let mut labeled = other.clone();
         labeled[0] = patched(&labeled[0], json!({"metadata": {"labels": {"queue": "q"}}}));
         assert_eq!(target(&ds, labeled.to_vec()), (NAME.to_owned(), false));
-    }
-
-    /// Earlier builds included the readiness gate of a `disruptionPolicy` in the hash.
-    #[test]
-    fn upgrade_keeps_the_children_of_a_role_with_a_disruption_policy() {
-        let fields =
-            json!({"leaderWorkerTemplate": {"size": 2}, "disruptionPolicy": {"maxUnavailable": 1}});
-        let ds = nginx(fields, json!({}));
-        let mut children = ["prefill", "decode"].map(|role| built_child(&ds, 0, "cccccccc", role));
-        for child in &mut children {
-            set_content_hash(child, "cccccccc");
-        }
-        assert_eq!(
-            target(&ds, children.to_vec()),
-            ("cccccccc".to_owned(), true)
-        );
-    }
-
-    #[test]
-    fn upgrade_continues_the_rollout_that_added_a_disruption_policy() {
-        let ds = nginx(
-            json!({"disruptionPolicy": {"maxUnavailable": 1}}),
-            json!({}),
-        );
-        let child = |revision: &str, hash: &str, year: u32| {
-            let metadata = json!({
-                "creationTimestamp": format!("{year}-01-01T00:00:00Z"),
-                "annotations": {ds_annotation::CONTENT_HASH: hash},
-            });
-            let built = built_child(&ds, 0, revision, "prefill");
-            patched(&built, json!({"metadata": metadata}))
-        };
-        let new = "cccccccc";
-        // The hash on the new child, and the number of the old revision in the history.
-        for (new_hash, old_number, expected) in [
-            (new, 1, (new, true)),
-            (HASH, 1, (new, false)),
-            (HASH, 3, (new, false)),
-            // The rollout had been undone before the upgrade.
-            (new, 3, (HASH, false)),
-        ] {
-            let children = owned(vec![child(HASH, HASH, 2024), child(new, new_hash, 2025)]);
-            let history = [
-                recorded(&default_ds(), HASH, old_number),
-                recorded(&ds, new, 2),
-            ];
-            let target = TargetRevision::resolve_with_history(&ds, &children, &history);
-            let found = (target.revision.as_str(), target.needs_adoption);
-            assert_eq!(found, expected, "{new_hash} {old_number}");
-        }
     }
 
     #[test]
