@@ -1,6 +1,6 @@
 //! Filters out the watch events that need no reconcile, like controller-runtime's predicates.
 //!
-//! A healthy group of 8 pods causes about 30 pod and StatefulSet updates while it starts.
+//! A group of 8 pods causes about 30 pod and StatefulSet updates during a normal start.
 
 use lws_api::failure::FailureAction;
 use lws_api::names::{EXHAUSTED_FINALIZER, label};
@@ -11,9 +11,9 @@ use super::pods::group_of;
 use crate::model::{GroupView, Kind, Phase, Pod, StatefulSet, state};
 
 impl Cache {
-    /// Returns whether a worker was created, scheduled or became ready in a healthy group.
+    /// Returns whether a worker was created, scheduled or became ready in a group without failures.
     ///
-    /// In an unhealthy group every update matters, because recreating it can depend on whether the
+    /// After a failure, every update matters, because recreating it can depend on whether the
     /// other workers have started.
     pub(super) fn is_routine_update(&self, delta: &Delta<Pod>) -> bool {
         let Some(new) = &delta.new else {
@@ -36,7 +36,7 @@ impl Cache {
             return false;
         }
         // A pending response to a failure may depend on this pod.
-        if !old.is_none_or(is_healthy) || !self.is_group_healthy(new) {
+        if !old.is_none_or(needs_no_action) || !self.is_group_routine(new) {
             return false;
         }
         !self.completes_group(old, new)
@@ -84,15 +84,15 @@ impl Cache {
             })
     }
 
-    /// Returns whether all pods are healthy and no deleted worker (tombstone) awaits a reconcile.
-    fn is_group_healthy(&self, worker: &Pod) -> bool {
+    /// Returns whether no pod needs an action and no deleted worker awaits a reconcile.
+    fn is_group_routine(&self, worker: &Pod) -> bool {
         let key = group_of(worker);
         let (Some(leader), Some(group)) = (self.pod(&key), self.group(&key)) else {
             return false;
         };
-        is_healthy(leader)
+        needs_no_action(leader)
             && group.tombstones().next().is_none()
-            && group.workers(self).all(|worker| is_healthy(worker))
+            && group.workers(self).all(|worker| needs_no_action(worker))
     }
 }
 
@@ -104,7 +104,7 @@ fn gate_inputs(pod: &Pod) -> (bool, Option<bool>) {
 }
 
 /// Returns whether the pod requires no action from the group controller.
-fn is_healthy(pod: &Pod) -> bool {
+fn needs_no_action(pod: &Pod) -> bool {
     let has_label = |key| pod.meta.labels.get(key).is_some();
     matches!(pod.phase, Phase::Pending | Phase::Running)
         && pod.restarts.is_empty()

@@ -1,7 +1,7 @@
 //! Decides whether the groups on lost nodes could be scheduled on other nodes.
 //!
 //! Accelerator nodes are often a minority that shares a network, so they can all be cut off while
-//! the cluster as a whole looks healthy. Their pods keep running, and are worth more than
+//! the cluster as a whole looks fine. Their pods keep running, and are worth more than
 //! replacements that cannot be scheduled.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -33,8 +33,8 @@ pub(super) enum Removal<'a> {
     /// A pod crashed, was deleted or missed a deadline. Decided in `group::verdict`, like the next
     /// seven.
     PodFailed(PodFailureCause),
-    /// A worker was replaced while no controller ran, and the group is whole again. It counts against
-    /// the `disruptionPolicy`, so it is evicted.
+    /// A worker was replaced while no controller ran, and the group is serving again. Its
+    /// recreation counts against the `disruptionPolicy`, so the leader is evicted.
     WorkerReplaced(PodFailureCause),
     /// A pod failed, and the group has no restart left. A finalizer keeps its
     /// [exhausted](Pod::is_exhausted) leader, so the group is not replaced.

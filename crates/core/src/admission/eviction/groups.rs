@@ -1,4 +1,4 @@
-//! Decides which groups are whole, and protects the last slice of a DisaggregatedSet that answers.
+//! Decides which groups are serving, and protects the last slice of a DisaggregatedSet that serves.
 //! A PodDisruptionBudget cannot do that, because it knows only one role.
 
 use std::collections::BTreeMap;
@@ -43,11 +43,10 @@ impl Limit {
     }
 }
 
-/// Returns whether a group is whole, and has a `disruptionPolicy` that lets such a group go sooner
-/// or later.
+/// Returns whether a group is serving, and its `disruptionPolicy` lets it go sooner or later.
 pub(crate) fn is_evictable(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
     lws.spec.disruption_policy.is_some()
-        && is_whole(lws, leader, cache)
+        && is_serving(lws, leader, cache)
         && max_unavailable(lws, cache) > 0
 }
 
@@ -56,8 +55,8 @@ pub(super) fn max_unavailable(lws: &Lws, cache: &Cache) -> u32 {
     Limit::of(lws, cache).map_or(0, |limit| limit.desired.saturating_sub(limit.min_available))
 }
 
-/// Returns whether all pods of a group are ready, and it has not failed.
-pub(super) fn is_whole(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
+/// Returns whether a group is *serving*: it is ready, is not terminating and has not failed.
+pub(super) fn is_serving(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
     let members: Vec<&Pod> = cache
         .pods_with_index(lws.key(), leader.meta.label(label::GROUP_INDEX))
         .map(|pod| &**pod)
@@ -74,7 +73,7 @@ pub(super) fn is_drained(group: &Members, cache: &Cache) -> bool {
 }
 
 /// Returns whether a worker was replaced while no manager was watching. The group controller evicts
-/// such a group, which may look whole but is unlikely to work.
+/// such a group, which may look serving but is unlikely to work.
 pub(super) fn has_replaced_worker(group: &Members) -> bool {
     let workers: Vec<&Pod> = group.workers.iter().map(Arc::as_ref).collect();
     state::WorkerRecord::read(&group.leader.meta)
@@ -85,31 +84,31 @@ fn has_failed(leader: &Pod) -> bool {
     leader.is_recreate_pending() || leader.is_exhausted() || RecordedFailure::read(leader).is_some()
 }
 
-/// Returns the leaders of the groups that are [whole](is_whole).
-pub(super) fn whole_groups<'a>(
+/// Returns the leaders of the groups that are [serving](is_serving).
+pub(super) fn serving_groups<'a>(
     lws: &'a Lws,
     cache: &'a Cache,
 ) -> impl Iterator<Item = &'a Arc<Pod>> {
     let leaders = cache.leaders_of(lws.key());
-    leaders.filter(move |leader| is_whole(lws, leader, cache))
+    leaders.filter(move |leader| is_serving(lws, leader, cache))
 }
 
-/// Returns whether one revision of a slice has a whole group of each of its `roles`.
-pub(super) fn answers(roles: &[&Lws], cache: &Cache) -> bool {
+/// Returns whether one revision of a slice *serves*: each of its `roles` has a serving group.
+pub(super) fn revision_serves(roles: &[&Lws], cache: &Cache) -> bool {
     roles
         .iter()
-        .all(|role| whole_groups(role, cache).next().is_some())
+        .all(|role| serving_groups(role, cache).next().is_some())
 }
 
-/// The effect of a group's eviction on the ability of its DisaggregatedSet to answer, which takes a
-/// whole group of every role in one slice and revision.
+/// The effect of a group's eviction on whether some slice of its DisaggregatedSet
+/// [serves](revision_serves).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SliceLoss {
-    /// The set keeps answering, the policy lets all groups go, or waiting would not help.
+    /// The set keeps serving, the policy lets all groups go, or waiting would not help.
     Acceptable,
-    /// The highest slice that answers would stop, and the set would rely on a lower one.
+    /// The highest slice that serves would stop, and the set would rely on a lower one.
     Highest,
-    /// The last slice that answers would stop, while another is on its way back.
+    /// The last slice that serves would stop, while another is on its way back.
     Last,
 }
 
@@ -127,8 +126,8 @@ impl SliceLoss {
         }
         let own = slice_and_revision(lws);
         let own_roles = slices.remove(&own);
-        if !own_roles.is_some_and(|roles| answers(&roles, cache))
-            || whole_groups(lws, cache).any(|other| other.meta.uid != leader.meta.uid)
+        if !own_roles.is_some_and(|roles| revision_serves(&roles, cache))
+            || serving_groups(lws, cache).any(|other| other.meta.uid != leader.meta.uid)
             || Limit::of(lws, cache).is_some_and(|limit| limit.min_available == 0)
         {
             return Self::Acceptable;
@@ -139,7 +138,10 @@ impl SliceLoss {
                 .filter(|leader| leader.is_exhausted());
             role.has_been_available() && unsigned(role.spec.replicas()) > count(exhausted)
         };
-        match slices.iter().rfind(|(_, roles)| answers(roles, cache)) {
+        match slices
+            .iter()
+            .rfind(|(_, roles)| revision_serves(roles, cache))
+        {
             Some((other, _)) if *other < own => Self::Highest,
             None if slices.values().any(|roles| roles.iter().all(will_return)) => Self::Last,
             Some(_) | None => Self::Acceptable,

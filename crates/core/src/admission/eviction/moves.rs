@@ -17,7 +17,7 @@ use jiff::{SignedDuration, Timestamp};
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::ds_label;
 
-use super::groups::{is_drained, is_whole, max_unavailable};
+use super::groups::{is_drained, is_serving, max_unavailable};
 use crate::cache::{Cache, RoleScope};
 use crate::model::availability::until_next;
 use crate::model::numbers::{count, unsigned};
@@ -62,14 +62,14 @@ pub(crate) struct MovableGroup {
     pub marked_at: Option<Timestamp>,
     /// A drain has marked it, and none of its nodes is cordoned any more.
     pub has_drain_ended: bool,
-    /// The time from which it is available, or `None` unless it is whole.
+    /// The time from which it is available, or `None` unless it is serving.
     pub available_at: Option<Timestamp>,
     /// It has all the nodes that it needs for now.
     pub is_placed: bool,
     /// It [is settled](is_settled).
     pub is_settled: bool,
-    /// The time from which it is *overdue*: it is not whole, and its start has made no progress for
-    /// `waitForReplacementSeconds`. `None` if it is whole, or has yet to ask for room.
+    /// The time from which it is *overdue*: it is not serving, and its start has made no progress for
+    /// `waitForReplacementSeconds`. `None` if it is serving, or has yet to ask for room.
     pub overdue_at: Option<Timestamp>,
 }
 
@@ -83,7 +83,7 @@ impl MovableGroup {
     }
 }
 
-/// The point that the move of a whole group has reached.
+/// The point that the move of a serving group has reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum MoveStage {
     /// No eviction waits for the group.
@@ -115,7 +115,7 @@ impl Moves {
                 continue;
             }
             let members = cache.members(leader);
-            let available_at = if is_whole(lws, leader, cache) {
+            let available_at = if is_serving(lws, leader, cache) {
                 let view = cache.group_view(leader);
                 view.available_at(&members.workers, &ignored, lws.spec.min_ready_seconds)
             } else {

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use lws_api::names::ds_label;
 
-use super::groups::{answers, max_unavailable, whole_groups};
+use super::groups::{max_unavailable, revision_serves, serving_groups};
 use crate::cache::Cache;
 use crate::model::numbers::{count, unsigned};
 use crate::model::{Lws, Pod};
@@ -55,10 +55,10 @@ fn leaving_slices<'a>(lws: &'a Lws, cache: &'a Cache) -> Vec<Vec<&'a Lws>> {
         slices.entry(slice).or_default().push(set);
     }
     let total = count(slices.values());
-    let answering = slices
+    let serving = slices
         .values()
-        .filter(|sets| any_revision_answers(sets, cache));
-    let mut down = total.saturating_sub(count(answering));
+        .filter(|sets| any_revision_serves(sets, cache));
+    let mut down = total.saturating_sub(count(serving));
 
     let mut leaving = Vec::new();
     for sets in slices.into_values() {
@@ -71,7 +71,7 @@ fn leaving_slices<'a>(lws: &'a Lws, cache: &'a Cache) -> Vec<Vec<&'a Lws>> {
             continue;
         }
         // The limit counts slices here. A slice that is down already has nothing to lose.
-        if any_revision_answers(&sets, cache) {
+        if any_revision_serves(&sets, cache) {
             // An outage is worth it only if no pod stays behind and keeps the slice in its domain.
             let is_last = down + 1 == total;
             if down >= limit
@@ -90,7 +90,7 @@ fn leaving_slices<'a>(lws: &'a Lws, cache: &'a Cache) -> Vec<Vec<&'a Lws>> {
 /// Returns whether `set` is tied to a domain, and lacks a node for a group that is not a spare.
 fn is_stranded(set: &Lws, cache: &Cache) -> bool {
     lacks(set, Lack::Nodes, cache)
-        && count(whole_groups(set, cache)) < unsigned(set.spec.replicas())
+        && count(serving_groups(set, cache)) < unsigned(set.spec.replicas())
         && ties_groups(set)
 }
 
@@ -105,14 +105,16 @@ fn lacks(set: &Lws, lack: Lack, cache: &Cache) -> bool {
     shortages.lacking(lack).next().is_some()
 }
 
-/// Returns whether a revision of a slice has a whole group of each of its roles.
-fn any_revision_answers(slice: &[&Lws], cache: &Cache) -> bool {
+/// Returns whether a revision of a slice has a serving group of each of its roles.
+fn any_revision_serves(slice: &[&Lws], cache: &Cache) -> bool {
     let mut revisions: BTreeMap<&str, Vec<&Lws>> = BTreeMap::new();
     for &set in slice.iter().filter(|set| set.full_size() > 0) {
         let revision = set.meta.label(ds_label::REVISION);
         revisions.entry(revision).or_default().push(set);
     }
-    revisions.values().any(|roles| answers(roles, cache))
+    revisions
+        .values()
+        .any(|roles| revision_serves(roles, cache))
 }
 
 fn is_drained(pod: &Pod, cache: &Cache) -> bool {

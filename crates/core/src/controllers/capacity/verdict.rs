@@ -439,15 +439,15 @@ fn highest_index<'s, 'c, 'a>(
         .unwrap_or(&candidate)
 }
 
-/// How much a DisaggregatedSet needs a partial group. The set serves only if every role has a whole
-/// group.
+/// How much a DisaggregatedSet needs a partial group. The set can serve only if every role has a
+/// placed group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Need {
-    /// The role has a whole group, or the set is not part of a DisaggregatedSet.
+    /// The role has a placed group, or the set is not part of a DisaggregatedSet.
     Extra,
-    /// The role has no whole group, but another of its groups is closer to being placed.
+    /// The role has no placed group, but another of its groups is closer to being placed.
     Fallback,
-    /// The role has no whole group, and this group is the closest to being placed.
+    /// The role has no placed group, and this group is the closest to being placed.
     First,
 }
 

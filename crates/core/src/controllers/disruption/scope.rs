@@ -17,9 +17,9 @@ use crate::resources::group_size;
 /// The maximum number of LeaderWorkerSets and groups that a selector lists. The cache drops a
 /// selector that has more than 1,000 terms.
 const MAX_LISTED: usize = 900;
-/// The maximum number of whole groups that a selector lists. A larger set nearly always has a group
-/// that is starting, and would write a long list for each.
-const MAX_WHOLE_LISTED: usize = 100;
+/// The maximum number of serving groups that a selector lists. A larger set nearly always has a
+/// group that is starting, and would write a long list for each.
+const MAX_SERVING_LISTED: usize = 100;
 
 /// The groups that one budget counts: those of a LeaderWorkerSet, or those of one role of a
 /// DisaggregatedSet in all slices and revisions.
@@ -99,8 +99,8 @@ impl Scope {
     /// policy. It selects these `members` of each group, unless the group `is_ceded` to a user's
     /// budget.
     ///
-    /// `minAvailable` is the number of groups that must stay whole, plus the
-    /// [reserve](KeyedGroup::reserve) of every selected group. Each whole group then adds one
+    /// `minAvailable` is the number of groups that must stay serving, plus the
+    /// [reserve](KeyedGroup::reserve) of every selected group. Each serving group then adds one
     /// allowed disruption and no other group adds any, however these groups change before the next
     /// update. For example, 4 groups of 2 pods with `maxUnavailable: 1` need 3 + 4 = 7 pods.
     pub fn spec(
@@ -110,30 +110,30 @@ impl Scope {
         is_ceded: impl Fn(&KeyedGroup) -> bool,
     ) -> Option<PodDisruptionBudgetSpec> {
         let min_groups = disruption_budget::min_available(&self.policy, replicas)?;
-        let is_open = count(self.groups.iter().filter(|group| group.is_whole())) > min_groups;
+        let is_open = count(self.groups.iter().filter(|group| group.is_serving())) > min_groups;
         let sets = self.listed_sets();
         let room = MAX_LISTED.saturating_sub(sets.len());
         let existing = count(self.groups.iter().filter_map(KeyedGroup::leader));
         let missing = replicas.saturating_sub(existing);
         let reserve_of_new_group = members.count(self.largest_size()).saturating_sub(1);
 
-        let whole: BTreeSet<&str> = self
+        let serving: BTreeSet<&str> = self
             .groups
             .iter()
-            .filter(|group| group.is_whole() && !is_ceded(group))
+            .filter(|group| group.is_serving() && !is_ceded(group))
             .filter_map(KeyedGroup::listable_key)
             .collect();
-        let expects_groups = missing > 0 || !self.groups.iter().all(KeyedGroup::is_whole);
+        let expects_groups = missing > 0 || !self.groups.iter().all(KeyedGroup::is_serving);
         // While the budget allows an eviction and more groups are expected, it selects only the
-        // whole groups. It has no reserve for the others, so each of their workers would allow one
+        // serving groups. It has no reserve for the others, so each of their workers would allow one
         // more disruption.
         let groups = if is_open
             && min_groups > 0
             && expects_groups
             && reserve_of_new_group > 0
-            && (1..=MAX_WHOLE_LISTED.min(room)).contains(&whole.len())
+            && (1..=MAX_SERVING_LISTED.min(room)).contains(&serving.len())
         {
-            SelectedGroups::Only(whole)
+            SelectedGroups::Only(serving)
         } else {
             // The groups of a user's budget are excluded first, because a pod that two budgets
             // select cannot be evicted.
@@ -152,7 +152,7 @@ impl Scope {
         for group in &self.groups {
             if groups.includes(&group.key) && members.count(group.size()) > 0 {
                 reserve = reserve.saturating_add(group.reserve(members));
-            } else if group.is_whole() {
+            } else if group.is_serving() {
                 needed_groups = needed_groups.saturating_sub(1);
             }
         }
@@ -174,17 +174,17 @@ impl Scope {
         Some(disruption_budget::spec(&selection, min_pods))
     }
 
-    /// Returns whether `group` is not whole, and would block an eviction that the policy allows if
-    /// the budget selected it. The budget *is open* if the policy lets one more whole group go.
+    /// Returns whether `group` is not serving, and would block an eviction that the policy allows if
+    /// the budget selected it. The budget *is open* if the policy lets one more serving group go.
     fn obstructs(&self, group: &KeyedGroup, members: SelectedMembers, is_open: bool) -> bool {
         if group.is_released {
             return true;
         }
-        if group.is_whole() {
+        if group.is_serving() {
             return false;
         }
         // In an open budget, each pod that the group lacks would use up the disruption that is
-        // meant for a whole group.
+        // meant for a serving group.
         if is_open {
             return group.reserve(members) > 0;
         }
@@ -226,24 +226,25 @@ impl Scope {
 }
 
 impl KeyedGroup {
-    /// Returns how many of its selected pods can be healthy while the group is not whole. This
+    /// Returns how many of its selected pods can be healthy while the group is not serving. This
     /// *reserve* is usually the number of its workers.
     fn reserve(&self, members: SelectedMembers) -> u32 {
         let pods = self.members.iter().chain(&self.non_members);
         let healthy = count(pods.filter(|pod| members.includes(pod) && is_healthy(pod)));
-        if self.is_whole() {
+        if self.is_serving() {
             return healthy.saturating_sub(1);
         }
         healthy.max(members.count(self.size()).saturating_sub(1))
     }
 
-    /// Returns whether the group is *whole*: all its pods exist and are [healthy](is_healthy), and
-    /// it is not released and does not wait to be recreated after a backoff.
+    /// Returns whether the budget counts the group as serving: all its pods exist and are
+    /// [healthy](is_healthy), and it is not released and does not wait to be recreated after a
+    /// backoff.
     ///
     /// A worker may be unready because of an ignored container. Its leader stays ready then, so a
     /// budget that counted the group as unavailable would allow no eviction, not even of this
     /// group.
-    fn is_whole(&self) -> bool {
+    fn is_serving(&self) -> bool {
         let pods: Vec<&Pod> = self.members.iter().map(Arc::as_ref).collect();
         self.leader().is_some_and(|leader| {
             GroupView::of_leader(leader).is_ready_by_labels(&pods, &self.ignored)

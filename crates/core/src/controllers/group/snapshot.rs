@@ -80,7 +80,7 @@ pub struct GroupSnapshot {
     pub cannot_serve: bool,
     /// The other groups, if this one may be recreated for a deadline.
     pub pacing: Option<PacingSnapshot>,
-    /// Whether the group is whole, and its `disruptionPolicy` lets it be evicted sooner or later.
+    /// Whether the group is serving, and its `disruptionPolicy` lets it be evicted sooner or later.
     pub is_evictable: bool,
     /// The failures that count against nodes, if `avoidNodes` is set.
     pub failure_log: Option<FailureLog>,

@@ -230,7 +230,6 @@ fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'
     //    backoff, and no rule of `failurePolicy` ignores it. `RecreateGroupAfterStart` postpones a
     //    restart until the group has started, and forgives the retries of init containers until
     //    then.
-    //    A group that is whole again after an eviction serves until its budget has room.
     if let Some(failure) = detection.failed {
         if detection.is_only_evicted && group.snapshot.is_evictable {
             timers.requeue(EVICTION_INTERVAL);

@@ -85,7 +85,7 @@ fn group_waits_until_it_has_a_spare_of_its_own_or_the_wait_is_over() {
         (1, "ready@-100 ready ready", Some(Replaced)),
         // The last group is being scaled down.
         (0, "ready@0 ready ready", waiting(100)),
-        // The oldest valid mark of a whole group has the spare.
+        // The oldest valid mark of a serving group has the spare.
         (1, "ready@-1 ready@0 ready", Some(Replaced)),
         (1, "ready@0 ready@-1 ready", waiting(100)),
         (1, "ready@0 evicted@-1 ready", waiting(100)),

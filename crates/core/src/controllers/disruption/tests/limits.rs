@@ -21,7 +21,7 @@ fn protected(size: i32, max_unavailable: u32) -> Builder<Lws> {
         .spec(json!({"disruptionPolicy": {"maxUnavailable": max_unavailable}}))
 }
 
-/// Starts the pods of a whole group, the leader first.
+/// Starts the pods of a serving group, the leader first.
 fn group(lws: &str, index: usize, size: u32) -> Vec<Builder<Pod>> {
     let gates = json!({"readinessGates": [{"conditionType": GROUP_READY}]});
     let workers = (1..size).map(|ordinal| worker(lws, index, ordinal));
@@ -35,7 +35,7 @@ fn group(lws: &str, index: usize, size: u32) -> Vec<Builder<Pod>> {
         .collect()
 }
 
-/// Returns a cache with `lws` and a whole group of each size.
+/// Returns a cache with `lws` and a serving group of each size.
 fn running(lws: Builder<Lws>, sizes: &[u32]) -> Cache {
     let mut cache = Cache::default();
     cache.put(lws);

@@ -1,4 +1,4 @@
-//! Groups that are whole although a worker was replaced while no controller was running.
+//! Groups that are serving although a worker was replaced while no controller was running.
 //!
 //! In the [fixture](super::fixture), LeaderWorkerSet `x` has the leaders `x-0` and `x-1`.
 
