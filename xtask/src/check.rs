@@ -7,6 +7,7 @@ use anyhow::{Result, ensure};
 use clap::Args;
 use lws_testenv::{Progress, Tool, Tools};
 
+use crate::citations;
 use crate::crds;
 use crate::docs;
 use crate::manifests;
@@ -21,8 +22,9 @@ pub struct Arguments {}
 pub type Check = (&'static str, fn() -> Result<()>);
 
 /// The checks of the `lint` suite, quickest first.
-pub const CHECKS: [Check; 9] = [
+pub const CHECKS: [Check; 10] = [
     ("format", format),
+    ("cited tests", citations::check),
     ("dependency features", dependency_features),
     ("documentation", docs::check),
     ("links", links),

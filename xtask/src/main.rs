@@ -6,6 +6,7 @@ use clap::{Parser, Subcommand};
 
 mod bench;
 mod check;
+mod citations;
 mod cluster;
 mod crds;
 mod demo;
