@@ -58,12 +58,16 @@ pub(super) fn detect<'a>(group: &GroupContext<'a>) -> Detection<'a> {
         detection.handled_tombstones = group.snapshot.tombstone_uids().collect();
         return detection;
     }
+    // The group is in its backoff, and the pod that failed may be gone by now. Test:
+    // `backoff_continues_without_the_tombstone`.
     if group.leader.is_recreate_pending() {
         detection.failed = Some(PodFailure::new(group.leader, FailureKind::RecreatePending));
         return detection;
     }
     // An exited Hash leader is the failure, even if its workers have crashed since. An exited
-    // Ordinal leader is deleted by its StatefulSet.
+    // Ordinal leader is deleted by its StatefulSet. Tests:
+    // `eviction_by_the_kubelet_has_the_same_outcome_on_every_rank`,
+    // `failed_leader_is_left_to_its_stateful_set`.
     if group.leader.is_terminal() && group.lws.spec.group_identity() == GroupIdentity::Hash {
         detection.failed = Some(leader_exit::failure(group, group.leader));
         return detection;
@@ -72,6 +76,8 @@ pub(super) fn detect<'a>(group: &GroupContext<'a>) -> Detection<'a> {
     let has_started = record.is_some_and(|record| record.started);
     let has_lost_worker =
         record.is_some_and(|record| !record.matches(&group.first_workers(record.count)));
+    // `RecreateGroupAfterStart` keeps a group until all its pods have started. Test:
+    // `after_start_waits_for_a_pending_worker`.
     let is_starting = |pod: &Pod| group.waits_for_start() && !has_started && is_pending(group, pod);
 
     let mut failures = Vec::new();
@@ -84,7 +90,8 @@ pub(super) fn detect<'a>(group: &GroupContext<'a>) -> Detection<'a> {
     }
 
     // A newly elected manager can still hold tombstones from before the group started. They are
-    // ignored if the workers that were recorded at the start still exist.
+    // ignored if the workers that were recorded at the start still exist. Test:
+    // `tombstone_that_predates_the_record_counts_only_if_failures_before_the_start_do`.
     let deleted_before_start = group.waits_for_start() && has_started && !has_lost_worker;
     let has_backoff = group
         .lws
@@ -97,14 +104,16 @@ pub(super) fn detect<'a>(group: &GroupContext<'a>) -> Detection<'a> {
         if deleted_before_start || !belongs_to_group(group, tombstone) {
             detection.handled_tombstones.push(pod.meta.uid.clone());
         } else if pod.is_rejected && has_backoff && group.waits_for_start() && record.is_none() {
-            // Repeated rejections of a worker fail the group before its start, or it would neither
-            // start nor back off. The tombstone is kept, so that the next rejection continues its
-            // count.
+            // A kubelet keeps rejecting a worker, so the group never starts. It fails after a few
+            // rejections, or it would never back off. The tombstone stays, because the next
+            // rejection continues its count. Test:
+            // `group_that_has_not_started_fails_at_the_third_rejection_of_a_worker`.
             if tombstone.rejections >= REJECTIONS_BEFORE_START {
                 failures.push(deletion(group, pod));
             }
         } else if is_starting(pod) {
             // The replacement starts with the rest of the group, so this deletion never counts.
+            // Test: `after_start_counts_a_deleted_worker_unless_it_was_replaced`.
             detection.postponed = true;
             detection.handled_tombstones.push(pod.meta.uid.clone());
         } else {
@@ -114,6 +123,8 @@ pub(super) fn detect<'a>(group: &GroupContext<'a>) -> Detection<'a> {
     }
 
     if has_lost_worker {
+        // After a crash, the group is not worth keeping until its budget has room. Test:
+        // `group_that_is_unready_or_has_crashed_is_deleted`.
         detection.is_only_evicted = failures.iter().all(|failure| {
             failure.kind == FailureKind::Deleted
                 && failure.restart.is_none()
@@ -128,7 +139,7 @@ pub(super) fn detect<'a>(group: &GroupContext<'a>) -> Detection<'a> {
             }];
         } else if failures.is_empty() {
             // The worker record is the last resort, because it shows neither which worker was lost
-            // nor why.
+            // nor why. Test: `tombstone_of_a_recorded_worker_names_the_failed_pod`.
             failures.push(PodFailure::new(group.leader, FailureKind::WorkerLost));
         }
     }
@@ -138,7 +149,8 @@ pub(super) fn detect<'a>(group: &GroupContext<'a>) -> Detection<'a> {
 
 /// Returns whether a lost worker is assumed to have been evicted, which would explain the crashes
 /// among `failures`. This applies under a `disruptionPolicy`, because an eviction that no manager
-/// watched leaves no other trace.
+/// watched leaves no other trace. Test:
+/// `worker_that_is_lost_unseen_under_a_disruption_policy_is_not_counted`.
 fn may_be_unseen_eviction(group: &GroupContext<'_>, failures: &[PodFailure<'_>]) -> bool {
     group.lws.spec.disruption_policy.is_some()
         && failures
@@ -147,7 +159,8 @@ fn may_be_unseen_eviction(group: &GroupContext<'_>, failures: &[PodFailure<'_>])
 }
 
 /// Returns the failures of existing pods. Workers of a previous leader are ignored, or their
-/// termination would recreate every replacement group.
+/// termination would recreate every replacement group. Test:
+/// `worker_of_the_previous_leader_is_ignored`.
 fn existing_pod_failures<'a>(group: &GroupContext<'a>) -> Vec<PodFailure<'a>> {
     let workers = group
         .snapshot
@@ -201,12 +214,14 @@ fn select<'a>(
         return None;
     }
     // The kubelet does not delete a pod that it evicts, so others can crash before the deletion.
+    // Test: `crash_counts_only_if_it_precedes_an_eviction`.
     let evicted = group
         .members()
         .filter(|pod| pod.is_terminal() && pod.conditions.is_disrupted());
     failures.extend(evicted.map(|pod| deletion(group, pod)));
 
-    // Crashes after a disruption are its consequence, and must not override its action.
+    // Crashes after a disruption are its consequence, and must not override its action. Test:
+    // `crash_counts_only_if_it_precedes_an_eviction`.
     let first_disruption = failures
         .iter()
         .filter(|failed| failed.is_disruption())
@@ -225,7 +240,9 @@ fn select<'a>(
         .min_by_key(|failed| (Reverse(failed.action), failed.time()))
 }
 
-/// Returns whether a deleted pod was a worker of the current leader.
+/// Returns whether a deleted pod was a worker of the current leader. Tests:
+/// `deleted_worker_of_another_revision_is_not_a_failure`,
+/// `copy_of_a_worker_never_recreates_the_group`.
 fn belongs_to_group(group: &GroupContext<'_>, tombstone: &Tombstone) -> bool {
     tombstone.pod.meta.label(label::REVISION) == group.leader.meta.label(label::REVISION)
         && group.snapshot.has_worker_name(&tombstone.pod)
@@ -265,11 +282,14 @@ pub(super) fn exceeded_deadline<'a>(
         let seconds = policy.unready_deadline_seconds()?;
         let since = unready_since(group, timers.now)?;
         // A group that has waited for a lost node gets the whole period once that node is back.
+        // Test: `unready_deadline_waits_for_a_lost_node_and_starts_again_when_it_returns`.
         let start = since.max(group.snapshot.nodes_ready_since.unwrap_or(since));
         (FailureKind::UnreadyDeadline, seconds, since, start)
     } else {
         // With `startupPolicy: LeaderReady`, a leader that hangs never gets workers, so its startup
-        // deadline runs without waiting for them.
+        // deadline runs without waiting for them. Tests:
+        // `startup_deadline_waits_for_missing_workers`,
+        // `startup_deadline_covers_a_leader_that_starts_before_its_workers`.
         if !group.starts_alone() && !group.is_complete() {
             return None;
         }
@@ -294,7 +314,9 @@ pub(super) fn unready_since(group: &GroupContext<'_>, now: Timestamp) -> Option<
 }
 
 /// Returns whether the group has a lost node and either `nodeLost` handles it or the group cannot
-/// be replaced. The deadlines do not apply in either case.
+/// be replaced. The deadlines do not apply in either case. Tests:
+/// `deadline_waits_for_a_lost_node_that_the_policy_handles_or_that_blocks_a_replacement`,
+/// `deadline_waits_for_a_lost_pool`.
 fn awaits_node(group: &GroupContext<'_>, policy: &FailurePolicy) -> bool {
     let nodes = &group.snapshot.lost_nodes;
     let template = &group.spec.leader_worker_template;

@@ -17,7 +17,7 @@ use crate::model::state::RestartCounts;
 use crate::model::{Pod, Uid};
 
 /// The time for which the tombstone of a failed leader waits for a replacement. A scale-down, for
-/// example, leaves it without one.
+/// example, leaves it without one. Test: `rejected_leader_without_a_replacement_is_forgotten`.
 const REPLACEMENT_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
 
 /// The effect of the previous Ordinal leader's exit on its replacement.
@@ -30,7 +30,9 @@ pub(super) enum Inherited<'a> {
 }
 
 /// Returns whether the exit of `leader` is a failure of the workload, to which the rules and the
-/// restart limit apply. A rejection or a lost node says nothing about the workload.
+/// restart limit apply. A rejection or a lost node says nothing about the workload. Tests:
+/// `leader_that_ends_with_its_node_is_not_counted`,
+/// `replacement_of_a_rejected_ordinal_leader_waits_without_using_the_restart_limit`.
 pub(super) fn is_workload_failure(group: &GroupContext<'_>, leader: &Pod) -> bool {
     group.recreates_on_failure()
         && !leader.is_rejected
@@ -51,19 +53,22 @@ pub(super) fn failure<'a>(group: &GroupContext<'_>, leader: &'a Pod) -> PodFailu
 }
 
 /// Returns whether the replacement of an exited Hash leader gets a scheduling gate. A pod with
-/// `nodeName` cannot have one, so failed replacements would pile up during a backoff.
+/// `nodeName` cannot have one, so failed replacements would pile up during a backoff. Test:
+/// `rejected_hash_leader_is_deleted_at_once_if_it_is_old_or_its_replacement_has_no_gate`.
 pub(super) fn is_replacement_gated(group: &GroupContext<'_>) -> bool {
     let template = group.lws.spec.leader_worker_template.leader_template();
     template.spec_field("nodeName").is_none_or(|it| it == "")
 }
 
 /// Applies the rules, the restart limit and the backoff to the exit of the previous Ordinal leader.
-/// Returns `None` if nothing is left to do.
+/// Returns `None` if nothing is left to do. Test:
+/// `eviction_by_the_kubelet_has_the_same_outcome_on_every_rank`.
 pub(super) fn inherited<'a>(group: &GroupContext<'a>, timers: &Timers) -> Option<Inherited<'a>> {
     let previous = predecessor(group.snapshot)?;
     let (revision, index) = (group.leader.meta.label(label::REVISION), group.index());
     let is_rejection = previous.is_rejected && group.recreates_on_failure();
     // A leader of another revision inherits nothing, because that revision may fix the failure.
+    // Test: `replacement_that_is_admitted_or_of_another_revision_does_not_wait`.
     if previous.meta.label(label::REVISION) != revision
         || !(is_rejection || is_workload_failure(group, previous))
     {
@@ -83,6 +88,8 @@ pub(super) fn inherited<'a>(group: &GroupContext<'a>, timers: &Timers) -> Option
     {
         return Some(Inherited::Failure(failure));
     }
+    // A replacement without its gate has already started, so a backoff would come too late. Test:
+    // `replacement_that_is_admitted_or_of_another_revision_does_not_wait`.
     if group.leader.is_gated()
         && let Some(backoff) = backoff
         && let created = previous.meta.creation_timestamp

@@ -39,6 +39,8 @@ pub(super) fn stalled_deletions<'a>(
         if !is_lingering_worker_sts(sts) || !has_abandoned_workers(snapshot, sts) {
             continue;
         }
+        // A foreground deletion would take the claims along. Test:
+        // `worker_sts_is_not_deleted_again_while_that_would_delete_claims`.
         if snapshot.terminating_with_claims.contains(&sts.meta.uid) {
             timers.requeue(CLAIMS_INTERVAL);
         } else {
@@ -67,6 +69,8 @@ impl StalledDeletion<'_> {
     }
 }
 
+/// Returns whether `sts` is a deleted worker StatefulSet that only another program keeps. Test:
+/// `only_a_worker_sts_that_nothing_but_another_program_keeps_is_deleted_again`.
 fn is_lingering_worker_sts(sts: &StatefulSet) -> bool {
     let meta = &sts.meta;
     meta.stalls_collection()
@@ -75,7 +79,8 @@ fn is_lingering_worker_sts(sts: &StatefulSet) -> bool {
 }
 
 /// Returns whether `sts` has a pod that is not terminating, although its leader has exited or is
-/// gone. The workers of a running leader may be serving, and could not be replaced.
+/// gone. The workers of a running leader may be serving, and could not be replaced. Test:
+/// `workers_stop_once_their_leader_has_exited`.
 fn has_abandoned_workers(snapshot: &GroupSnapshot, sts: &StatefulSet) -> bool {
     if let Some(leader) = &snapshot.leader
         && sts.meta.is_controlled_by(&leader.meta.uid)
@@ -90,6 +95,8 @@ fn has_abandoned_workers(snapshot: &GroupSnapshot, sts: &StatefulSet) -> bool {
 }
 
 /// Returns an exited Hash leader whose foreground deletion waits for a StatefulSet without pods.
+/// Tests: `exited_hash_leader_does_not_wait_for_a_worker_sts_without_pods`,
+/// `hash_leader_is_not_deleted_again_while_it_has_another_reason_to_remain`.
 fn waiting_leader(snapshot: &GroupSnapshot) -> Option<&Pod> {
     let leader = snapshot.leader.as_deref()?;
     let sts = snapshot.owned_worker_sts()?;

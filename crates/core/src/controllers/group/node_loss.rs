@@ -55,7 +55,7 @@ impl<'a> LostPod<'a> {
 
     /// Returns whether the replacement of the group would wait for this node. An Ordinal group
     /// needs the name of the pod, which only its kubelet, the deletion of the Node or a force
-    /// deletion can free.
+    /// deletion can free. Test: `default_recreates_only_a_group_that_can_be_replaced`.
     pub(super) fn blocks_replacement(self, lws: &Lws) -> bool {
         if lws.spec.group_identity() == GroupIdentity::Hash || self.node == NodeState::Deleted {
             return false;
@@ -76,9 +76,11 @@ impl<'a> LostPod<'a> {
     ///
     /// In a graceful shutdown, that report is the only sign until the pod's containers have exited.
     /// By the time that the pod gets the condition `DisruptionTarget`, its peers have crashed.
+    /// Test: `crash_during_the_shutdown_of_a_peers_node_is_not_counted`.
     ///
     /// A pod that tolerates the node's taints can be scheduled there afterwards. Such a pod does
-    /// not count, or its group could crash forever without a backoff or a limit.
+    /// not count, or its group could crash forever without a backoff or a limit. Test:
+    /// `crash_is_counted_if_the_node_was_not_ready_before_the_pod_existed`.
     fn is_interrupted_by_kubelet(self) -> bool {
         let NodeState::NotReady(since) = self.node else {
             return false;
@@ -90,6 +92,7 @@ impl<'a> LostPod<'a> {
     ///
     /// The delay also runs from the loss of the node, and from the end of a cluster-wide outage:
     /// nodes return one by one, and the last ones must not be overdue as soon as half are back.
+    /// Test: `delay_restarts_after_a_cluster_wide_outage`.
     fn is_overdue(
         self,
         snapshot: &GroupSnapshot,
@@ -105,7 +108,8 @@ impl<'a> LostPod<'a> {
     }
 }
 
-/// Returns `failurePolicy`, unless the spec has settings that this version cannot interpret.
+/// Returns `failurePolicy`, unless the spec has settings that this version cannot interpret. Test:
+/// `pod_is_not_force_deleted_while_the_failure_handling_is_not_understood`.
 fn policy(lws: &Lws) -> Option<&FailurePolicy> {
     if lws.unsupported.is_undecodable() || lws.unsupported.blocks_recreation() {
         return None;
@@ -118,7 +122,8 @@ fn policy(lws: &Lws) -> Option<&FailurePolicy> {
 ///
 /// A group that `has_failed` does not wait. Its other pods often crash before `afterSeconds` have
 /// passed, and that must not count as a restart. For a node that is
-/// [shutting down](LostPod::is_interrupted_by_kubelet), this holds without any policy.
+/// [shutting down](LostPod::is_interrupted_by_kubelet), this holds without any policy. Test:
+/// `pod_that_crashes_after_the_loss_uses_no_restart_limit`.
 pub(super) fn lost_member<'a>(
     group: &GroupContext<'a>,
     has_failed: bool,
@@ -135,7 +140,8 @@ pub(super) fn lost_member<'a>(
     };
     let mut pods: Vec<&Pod> = group.members().collect();
     if has_failed {
-        // The failure may be the deletion of the very pod whose node is lost.
+        // The failure may be the deletion of the very pod whose node is lost. Test:
+        // `pod_that_is_removed_with_its_node_uses_no_restart_limit`.
         for tombstone in &snapshot.tombstones {
             if was_worker_of(&group.leader.meta, tombstone) {
                 pods.push(&tombstone.pod);
@@ -146,7 +152,8 @@ pub(super) fn lost_member<'a>(
         let Some(lost) = LostPod::find(snapshot, pod) else {
             continue;
         };
-        // A pod that never ran cannot have caused the failure.
+        // A pod that never ran cannot have caused the failure. Test:
+        // `crash_is_not_blamed_on_a_node_that_cannot_have_caused_it`.
         let explains_failure = has_failed && pod.phase != Phase::Pending;
         let is_due = match after {
             Some(after) => {
@@ -158,8 +165,9 @@ pub(super) fn lost_member<'a>(
         if !is_due {
             continue;
         }
-        // The check of the node can fail because it is Ready again. That Node update enqueues only
-        // groups that still have a pod on it, so other groups need a requeue.
+        // If the node is Ready again, the check before the deletion fails. The Node's update
+        // enqueues only the groups that still have a pod on it, so any other group needs a requeue.
+        // Test: `check_of_a_deleted_workers_node_requeues_the_group`.
         if snapshot.pods().all(|other| other.node != pod.node) {
             timers.requeue(Duration::from_secs(1));
         }
@@ -170,6 +178,7 @@ pub(super) fn lost_member<'a>(
 
 /// Returns whether a group that has not failed may leave its lost node. Unless the user has set
 /// `afterSeconds`, a group that cannot be replaced stays, and serves again when the node returns.
+/// Test: `default_recreates_only_a_group_that_can_be_replaced`.
 fn may_leave(lws: &Lws, lost: LostPod<'_>) -> bool {
     has_explicit_delay(lws) || !lost.blocks_replacement(lws)
 }
@@ -177,9 +186,9 @@ fn may_leave(lws: &Lws, lost: LostPod<'_>) -> bool {
 /// Returns whether a pod has waited for its node as long as `afterSeconds` requires.
 ///
 /// A pod that tolerates the node's taints can be scheduled there again. It then waits as long as
-/// the node had been lost when the pod was created, which doubles the delay with each attempt.
-/// For example, with `afterSeconds: 60` and a node that is lost at 0 s, the group is recreated at
-/// about 60 s, 120 s and 240 s.
+/// the node had been lost when the pod was created, which doubles the delay with each attempt. For
+/// example, with `afterSeconds: 60` and a node that is lost at 0 s, the group is recreated at about
+/// 60 s, 120 s and 240 s. Test: `pod_that_was_placed_on_a_lost_node_backs_off`.
 fn has_waited(
     snapshot: &GroupSnapshot,
     lost: LostPod<'_>,
@@ -190,10 +199,14 @@ fn has_waited(
     let start = lost.pod.meta.creation_timestamp.unwrap_or(since).max(since);
     let delay = after.max(start.duration_since(since));
     // The state of the pool does not matter for a deleted node. Its pods cannot return, and a node
-    // autoscaler replaces the node only for pending pods.
+    // autoscaler replaces the node only for pending pods. Test:
+    // `deleted_node_ends_the_wait_for_a_lost_pool`.
     if lost.node == NodeState::Deleted {
         return lost.is_overdue(snapshot, start, delay, timers);
     }
+    // The pods may still serve, so they stay while a replacement has nowhere to go. Tests:
+    // `group_leaves_its_lost_nodes_only_if_it_has_somewhere_to_go`,
+    // `delay_restarts_when_the_pool_returns`.
     let Some(usable_since) = snapshot.pools.of(lost.pod).usable_since() else {
         return false;
     };
@@ -211,6 +224,8 @@ pub(super) enum StuckPod<'a> {
 }
 
 /// Returns the stuck pods that are due for a deletion. This applies whatever the group's verdict.
+/// Workers stay while their deletion would take their claims along. Test:
+/// `workers_of_a_stuck_leader_are_kept_while_their_deletion_would_delete_claims`.
 pub(super) fn stuck_pods<'a>(
     snapshot: &'a GroupSnapshot,
     timers: &mut Timers,
@@ -232,7 +247,9 @@ pub(super) fn stuck_pods<'a>(
 }
 
 /// Returns the leader if it is on a lost node and its grace period has ended. Kubernetes itself
-/// removes a leader whose node was deleted.
+/// removes a leader whose node was deleted. Tests:
+/// `workers_of_a_leader_terminating_on_a_lost_node_are_deleted_without_a_policy`,
+/// `workers_are_left_to_kubernetes_if_it_is_about_to_delete_them`.
 fn overdue_leader<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> Option<LostPod<'a>> {
     let leader = LostPod::find(snapshot, snapshot.leader.as_ref()?)?;
     let deadline = leader.pod.meta.deletion_timestamp?;
@@ -245,10 +262,12 @@ fn overdue_leader<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> Optio
 }
 
 /// Returns the pod for which `afterSeconds` would recreate the group, if its leader were not
-/// terminating already. An eviction must not make the recovery from a lost node slower.
+/// terminating already. An eviction must not make the recovery from a lost node slower. Test:
+/// `workers_of_an_evicted_leader_stop_when_a_lost_node_would_recreate_the_group`.
 fn overdue_member<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> Option<LostPod<'a>> {
     let (lws, leader) = (snapshot.owning_lws()?, snapshot.leader.as_ref()?);
-    // A foreground deletion already stops the workers.
+    // A foreground deletion already stops the workers. Test:
+    // `workers_are_left_to_kubernetes_if_it_is_about_to_delete_them`.
     if leader.meta.has_finalizer(FOREGROUND_FINALIZER) {
         return None;
     }
@@ -270,14 +289,19 @@ fn unreachable_pod<'a>(
     let lws = snapshot.owning_lws()?;
     let policy = policy(lws)?;
     let lost = LostPod::find(snapshot, pod)?;
-    // A kubelet that still reports can finish the deletion.
+    // A kubelet that still reports can finish the deletion. Test:
+    // `pod_is_not_force_deleted_unless_it_is_safe_and_enabled`.
     if !matches!(lost.node, NodeState::Unreachable(_) | NodeState::Deleted) {
         return None;
     }
-    // Another deletion would either change nothing or override the request to orphan.
+    // Another deletion would either change nothing or override the request to orphan. Tests:
+    // `pod_is_not_force_deleted_unless_it_is_safe_and_enabled`,
+    // `orphaning_pod_and_pod_outside_the_group_are_not_force_deleted`.
     if pod.awaits_only_finalizers || pod.meta.orphans_dependents() {
         return None;
     }
+    // Anyone can give a pod the labels of a member. Test:
+    // `pod_of_an_unrelated_workload_is_not_force_deleted`.
     let is_member = is_leader(lws, &pod.meta) || is_worker(lws, &pod.meta);
     if !is_member || snapshot.has_foreign_controller(lws, pod) {
         return None;
@@ -289,7 +313,8 @@ fn unreachable_pod<'a>(
     }
     // Kubernetes force-deletes the pods of a deleted node too, but only about a minute later. No
     // kubelet uses their grace period, and the replacement waits for them. Like any force deletion,
-    // this one must be enabled, here by setting `nodeLost`.
+    // this one must be enabled, here by setting `nodeLost`. Test:
+    // `pod_on_a_deleted_node_is_force_deleted_only_under_a_policy_and_after_its_delay`.
     if lost.node == NodeState::Deleted
         && policy.node_lost.is_some()
         && let Some(delay) = policy.node_lost_after_seconds(&lws.spec.leader_worker_template)
@@ -301,7 +326,7 @@ fn unreachable_pod<'a>(
 }
 
 /// Builds the deletions for stuck pods. Each has its own batch of steps, so that a failed check
-/// skips only that deletion.
+/// skips only that deletion. Test: `each_force_deletion_depends_only_on_its_own_checks`.
 pub(super) fn remove(stuck_pods: &[StuckPod<'_>]) -> Vec<Step> {
     let mut all = Vec::new();
     for (batch, stuck) in (1..).zip(stuck_pods) {

@@ -34,6 +34,7 @@ pub struct PacingSnapshot {
     other_group: Option<(Timestamp, ObjectKey)>,
     /// The time of the last recreation for that deadline. The age of the youngest leader cannot
     /// stand in for it, because a scale-up or a crash loop would then keep a hung group waiting.
+    /// Test: `only_a_recent_recreation_for_the_deadline_in_the_same_role_delays_a_group`.
     last_recreation: Option<Timestamp>,
     /// The creation time of the youngest group that has become ready.
     latest_start: Option<Timestamp>,
@@ -108,7 +109,8 @@ impl PacingSnapshot {
     /// A quarter of the groups are recreated in each period. The period is the unready deadline
     /// once a new group has become ready, which shows that recreating helps. Until then it is the
     /// startup deadline, if that is longer. The next group does not wait for the replacement, which
-    /// can also fail to start for a reason of its own.
+    /// can also fail to start for a reason of its own. Test:
+    /// `period_is_the_startup_deadline_until_a_replacement_is_ready`.
     ///
     /// For example, 4 groups with deadlines of 120 s and 1800 s become unready at 0 s. The first is
     /// recreated at 120 s. If it is ready at 700 s, the others follow by 820 s, 940 s and 1060 s.
@@ -129,6 +131,7 @@ impl PacingSnapshot {
         let per_period = i32::try_from(self.groups.div_ceil(PERIODS)).unwrap_or(i32::MAX);
         let interval = period.checked_div(per_period).unwrap_or(period);
         // A time far in the future comes from a wrong clock, and must not stop all recreations.
+        // Test: `only_a_recent_recreation_for_the_deadline_in_the_same_role_delays_a_group`.
         let wait = if let Some(elapsed) = last.map(|last| now.duration_since(last))
             && elapsed.abs() < interval
         {
@@ -140,13 +143,15 @@ impl PacingSnapshot {
         } else {
             return None;
         };
-        // No watch event tells this group that another one has become ready.
+        // No watch event tells this group that another one has become ready. Test:
+        // `overdue_group_is_checked_again_within_the_unready_deadline`.
         Some(wait.min(self.unready_deadline).unsigned_abs())
     }
 }
 
 /// Returns the leaders whose groups a deadline can still recreate. Waiting for any other group
-/// would never end.
+/// would never end. Tests: `group_waits_only_for_an_earlier_one_that_the_deadline_can_recreate`,
+/// `starting_group_waits_only_for_an_earlier_one_that_the_deadline_can_recreate`.
 fn candidates<'a>(
     lws: &'a Lws,
     was_ready: bool,

@@ -124,7 +124,8 @@ fn emit(snapshot: &GroupSnapshot, verdict: GroupVerdict<'_>, now: Timestamp, pla
             plan.steps.extend(exhausted::terminate(&group, None));
         }
         GroupVerdict::Exhausted(group, Exhausted::Finalize { counts, retained }) => {
-            // The count is cleared first, so that the new group starts at 0.
+            // The count is cleared first, so that the new group starts at 0. Test:
+            // `recovery_clears_the_count_and_finalizes_the_leader_last`.
             if let Some(counts) = counts {
                 let clear = steps::patch_lws(group.lws, counts.patch(), Reason::GroupFinalized);
                 plan.steps.push(clear);
@@ -141,6 +142,7 @@ fn emit(snapshot: &GroupSnapshot, verdict: GroupVerdict<'_>, now: Timestamp, pla
         }
         GroupVerdict::Respond(group, response) => emit_response(&group, response, now, plan),
         // A leader can exit during the backoff after a crash, so the crash grace period may apply.
+        // Test: `grace_period_after_a_crash_applies_if_the_leader_exits_later`.
         GroupVerdict::Recreate(group, removal @ Removal::LeaderExited(_)) => {
             plan.steps.extend(recreate::after_failure(&group, &removal));
         }
@@ -155,7 +157,8 @@ fn emit(snapshot: &GroupSnapshot, verdict: GroupVerdict<'_>, now: Timestamp, pla
 fn emit_response(group: &GroupContext<'_>, response: Response, now: Timestamp, plan: &mut Plan) {
     match response {
         Response::Recreate { cause, counts } => {
-            // The count is stored first, so that a crash cannot cause an uncounted restart.
+            // The count is stored first, so that a crash cannot cause an uncounted restart. Test:
+            // `count_is_stored_with_a_precondition_before_the_deletion`.
             if let Some(counts) = counts {
                 plan.steps.push(respond::store_counts(group, &counts));
             }
@@ -178,6 +181,7 @@ fn emit_response(group: &GroupContext<'_>, response: Response, now: Timestamp, p
         }
         Response::ExhaustedByMaxRestarts(cause) => {
             // Only a user can recover an exhausted group, so the limit and count must be current.
+            // Test: `group_is_not_exhausted_by_a_stale_limit`.
             plan.steps
                 .push(check_owner(Kind::LeaderWorkerSet, &group.lws.meta));
             plan.steps.extend(blame::record(group, now));

@@ -10,9 +10,10 @@ use crate::plan::{Intent, OnError, PodFailureKind, Propagation, Reason, Recorded
 
 /// Builds the `removal` of a group in which a pod failed.
 ///
-/// After a crash, `failurePolicy.crashGracePeriodSeconds` shortens the grace period of the
-/// pods. A second deletion does not shorten a termination that the kubelet has started, so the
-/// workers are then deleted before their leader, whose deletion starts the garbage collector.
+/// After a crash, `failurePolicy.crashGracePeriodSeconds` shortens the grace period of the pods. A
+/// second deletion does not shorten a termination that the kubelet has started, so the workers are
+/// then deleted before their leader, whose deletion starts the garbage collector. Test:
+/// `crash_deletes_workers_first_and_never_extends_a_grace_period`.
 pub(super) fn after_failure(group: &GroupContext<'_>, removal: &Removal<'_>) -> Vec<Step> {
     let mut steps = Vec::new();
     let mut leader_grace_period = None;
@@ -38,7 +39,8 @@ pub(super) fn after_failure(group: &GroupContext<'_>, removal: &Removal<'_>) -> 
     steps
 }
 
-/// Returns the grace period of the failure policy, in seconds, if a container has crashed.
+/// Returns the grace period of the failure policy, in seconds, if a container has crashed. Test:
+/// `crash_during_the_backoff_of_an_eviction_changes_neither_count_nor_grace_period`.
 fn crash_grace_period(group: &GroupContext<'_>) -> Option<u32> {
     let policy = group.lws.spec.failure_policy.as_ref()?;
     let seconds = policy.crash_grace_period_seconds()?;
@@ -50,7 +52,7 @@ fn crash_grace_period(group: &GroupContext<'_>) -> Option<u32> {
 
 /// Shortens the grace period in the worker StatefulSet's template, because it may replace deleted
 /// workers before the leader is deleted. `OnDelete` keeps this change from starting a rolling
-/// update.
+/// update. Test: `only_longer_grace_periods_are_shortened`.
 fn shorten_replacements(group: &GroupContext<'_>, seconds: u32) -> Option<Step> {
     let sts = group.snapshot.owned_worker_sts()?;
     let body = json!({"spec": {
@@ -58,6 +60,7 @@ fn shorten_replacements(group: &GroupContext<'_>, seconds: u32) -> Option<Step> 
         "template": {"spec": {"terminationGracePeriodSeconds": seconds}},
     }});
     let step = steps::patch(Kind::StatefulSet, &sts.meta, body, Reason::GroupCrashed);
-    // An admission policy that rejects the patch must not prevent the recovery.
+    // An admission policy that rejects the patch must not prevent the recovery. Test:
+    // `recreation_continues_if_the_grace_period_cannot_be_shortened`.
     Some(step.on_error(OnError::Continue))
 }

@@ -78,7 +78,8 @@ pub(super) fn choose(
     };
     let leader = &group.leader.meta;
     let (revision, index) = (leader.label(label::REVISION), group.index());
-    // This leader's restart is already counted, but its deletion failed or was interrupted.
+    // This leader's restart is already counted, but its deletion failed or was interrupted. Test:
+    // `interrupted_recreation_is_not_counted_or_delayed_again`.
     if counts.is_charged(revision, index, &leader.uid) {
         return uncounted(cause);
     }
@@ -116,8 +117,10 @@ pub(super) fn choose(
 
 /// Returns the time from which the `delay` runs, which is usually the creation of the leader.
 ///
-/// The replacement of an exited Hash leader spends that leader's delay behind its gate. If it exits
-/// too, its own delay therefore runs from that exit, up to one delay later.
+/// The replacement of an exited Hash leader is created at once, and waits behind its gate for that
+/// leader's delay. If it exits too, a delay from its creation would already be over. So its delay
+/// runs from its exit, but starts at most one delay after its creation. Test:
+/// `rejected_hash_leader_stays_for_the_backoff_without_using_the_restart_limit`.
 fn backoff_start(leader: &Pod, delay: Duration, now: Timestamp) -> Option<Timestamp> {
     let created = leader.meta.creation_timestamp?;
     if !leader.is_terminal() || !leader.is_hash() {
@@ -133,7 +136,8 @@ fn backoff_start(leader: &Pod, delay: Duration, now: Timestamp) -> Option<Timest
 /// The delay runs from the leader's creation, so it needs no stored timer, and a group that fails
 /// after running for a long time is recreated immediately. See `docs/design/failure-handling.md`.
 ///
-/// A creation time in the future counts as `now`, so the result never exceeds the full delay.
+/// A creation time in the future counts as `now`, so the result never exceeds the full delay. Test:
+/// `delay_runs_from_the_creation_of_the_leader`.
 pub fn remaining_backoff(
     backoff: &RestartBackoff,
     count: i32,
@@ -172,7 +176,8 @@ pub(super) fn record_failure(
 ) -> Vec<Step> {
     let mut steps = vec![verify_failure_policy(group.lws)];
     // Unlike a restart, unreadiness can be temporary, so verify that the cached worker is current.
-    // The patch of the leader has its own precondition.
+    // The patch of the leader has its own precondition. Test:
+    // `deadline_checks_that_the_worker_is_still_unready`.
     if matches!(
         failed.kind,
         FailureKind::StartupDeadline | FailureKind::UnreadyDeadline

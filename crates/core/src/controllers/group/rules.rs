@@ -13,7 +13,8 @@ pub(super) fn action(
     pod: &Pod,
     restart: Option<&Restart>,
 ) -> FailureAction {
-    // The cluster removed the pod, as in an eviction, a preemption or a `NoExecute` taint.
+    // The cluster removed the pod, as in an eviction, a preemption or a `NoExecute` taint. That
+    // says nothing about the workload. Test: `no_disruption_is_counted_under_a_disruption_policy`.
     if restart.is_none()
         && group.lws.spec.disruption_policy.is_some()
         && pod.conditions.is_disrupted()
@@ -25,7 +26,8 @@ pub(super) fn action(
     };
     for rule in &policy.rules {
         let action = rule.action.unwrap_or_default();
-        // A replacement pod cannot rejoin a running group, so a deletion is never ignored.
+        // A replacement pod cannot rejoin a running group, so a deletion is never ignored. Test:
+        // `deleted_pod_is_never_ignored`.
         if restart.is_none() && action == FailureAction::Ignore {
             continue;
         }
@@ -65,7 +67,8 @@ fn matches_code(codes: &ExitCodes, code: i32) -> bool {
     match codes.operator {
         Some(ExitCodeOperator::In) => codes.values.contains(&code),
         // Exit code 0 never matches, because it says nothing about the cause: a worker of the vLLM
-        // inference server exits with 0 even when its process is killed.
+        // inference server exits with 0 even when its process is killed. Test:
+        // `first_matching_rule_applies_per_container_and_the_most_severe_action_wins`.
         Some(ExitCodeOperator::NotIn) => code != 0 && !codes.values.contains(&code),
         None => false,
     }
@@ -85,7 +88,8 @@ pub(super) fn worst_restart<'a>(
 }
 
 /// Returns whether `restart` is an [init retry](Restart::is_init_retry) that precedes the start of
-/// a group under `RecreateGroupAfterStart`.
+/// a group under `RecreateGroupAfterStart`. Test:
+/// `after_start_forgives_init_retries_only_before_the_start`.
 ///
 /// Other early restarts are only postponed, because a peer may have connected to the process that
 /// exited, and would wait for it forever.
@@ -103,7 +107,8 @@ pub(super) fn newly_ignored<'a>(group: &GroupContext<'_>, pod: &'a Pod) -> Optio
     new_restarts(pod).next()
 }
 
-/// Returns the restarts that are not recorded as ignored.
+/// Returns the restarts that are not recorded as ignored. Test:
+/// `removed_ignore_rule_affects_only_later_restarts`.
 fn new_restarts(pod: &Pod) -> impl Iterator<Item = &Restart> {
     let ignored = IgnoredRestarts::read(&pod.meta);
     pod.restarts

@@ -105,9 +105,11 @@ pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> As
     let all_tombstones = || snapshot.tombstone_uids().collect();
     let lws = match snapshot.owning_lws() {
         // Kubernetes deletes a namespace's pods before anything else in it, so a retained pod that
-        // waited for the deletion of its LeaderWorkerSet would block the namespace forever.
+        // waited for the deletion of its LeaderWorkerSet would block the namespace forever. Test:
+        // `exhausted_group_is_finalized_when_its_namespace_terminates`.
         Some(lws) if !lws.meta.is_terminating() && !snapshot.namespace_terminating => lws,
-        // The watch of the set may lag. If the set is deleted, the tombstones go with the leader.
+        // The set may be missing only because its watch lags, so the tombstones stay. If it really
+        // is deleted, they go with the leader. Test: `tombstone_is_kept_until_the_set_is_cached`.
         _ if snapshot.has_uncached_lws() => return assess_deleted(snapshot).keeping_tombstones(),
         _ => return assess_deleted(snapshot).handling(all_tombstones()),
     };
@@ -116,6 +118,7 @@ pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> As
         return GroupVerdict::tear_down(None, abandoned).keeping_tombstones();
     }
     // Workers without a leader are about to be garbage collected, or the leader is not cached yet.
+    // Test: `workers_without_a_leader_are_ignored`.
     let Some(leader) = &snapshot.leader else {
         let errors = detect::missing_leader_errors(snapshot, lws);
         if errors.is_empty() {
@@ -123,6 +126,9 @@ pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> As
         }
         return GroupVerdict::Invalid(errors).handling(all_tombstones());
     };
+    // A spec that cannot be read justifies no deletion, and neither does a pod that only copies a
+    // leader's labels. Tests: `failure_is_handled_once_the_spec_is_decodable_again`,
+    // `workers_of_a_terminating_pod_that_only_resembles_a_leader_are_kept`.
     if lws.unsupported.is_undecodable() || !is_leader(lws, &leader.meta) {
         return GroupVerdict::Wait.keeping_tombstones();
     }
@@ -135,23 +141,29 @@ pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> As
         };
         return verdict.handling(all_tombstones());
     }
-    // The group is already being replaced or removed, so its failures are not counted.
+    // The group is already being replaced or removed, so its failures are not counted. Test:
+    // `terminating_leader_is_neither_deleted_nor_counted`.
     if leader.meta.is_terminating() {
         let workers = workers_to_stop(snapshot, leader, is_parallel(lws));
-        // The deletion waits until the LeaderWorkerSet controller has removed the StatefulSet from
-        // the owners of its claims.
+        // The worker StatefulSet still owns its claims, and its deletion would take them along. It
+        // waits until the LeaderWorkerSet controller has removed that owner. Test:
+        // `workers_are_not_terminated_early_while_their_deletion_would_delete_claims`.
         if workers.is_some() && snapshot.endangers_claims {
             timers.requeue(OWNERSHIP_INTERVAL);
             return GroupVerdict::Wait.handling(all_tombstones());
         }
         return GroupVerdict::tear_down(workers, Vec::new()).handling(all_tombstones());
     }
+    // Names are reused, so the leader may belong to another workload. Test:
+    // `foreign_leader_is_ignored`.
     if !snapshot.is_leader_owned(lws) {
         return GroupVerdict::Wait.keeping_tombstones();
     }
     // Wait for the LeaderWorkerSet controller to fix the ownership of the group's objects. Also
     // wait if the leader's ordinal is beyond the replicas: either the StatefulSet controller is
-    // about to delete it, or the cached StatefulSet is stale.
+    // about to delete it, or the cached StatefulSet is stale. Tests:
+    // `recreation_waits_until_claims_are_safe_and_orphans_are_adopted`,
+    // `leader_gets_workers_only_once_its_ordinal_is_desired`.
     if snapshot.awaits_ownership(lws, leader) || snapshot.is_out_of_range(lws, leader) {
         timers.requeue(OWNERSHIP_INTERVAL);
         return GroupVerdict::Wait.keeping_tombstones();
@@ -176,8 +188,11 @@ pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> As
 ///
 /// [`Removal`] has the deletion for each, and the reasons of the LeaderWorkerSet controller.
 fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'a> {
-    // 1. A Hash leader has exited for good, and that is not a failure for case 4. Only one that its
-    //    kubelet rejected has a backoff.
+    // 1. A Hash leader has exited. Its ReplicaSet never deletes it, so its workers would keep
+    //    running. If the workload is to blame and the replacement can wait behind a gate, case 4
+    //    handles the exit. Otherwise the leader is deleted here, after a backoff if its kubelet
+    //    rejected it. Tests: `leader_in_phase_failed_is_deleted`,
+    //    `leader_that_ends_with_its_node_is_not_counted`.
     let at_own_revision = GroupContext::new(group.snapshot, group.lws, group.leader).at_revision();
     if group.leader.is_terminal()
         && group.lws.spec.group_identity() == GroupIdentity::Hash
@@ -198,14 +213,17 @@ fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'
         Err(error) => return GroupVerdict::Invalid(vec![error]).keeping_tombstones(),
     };
 
-    // 2. An earlier reconcile recorded a failure, whose evidence may be gone by now.
+    // 2. An earlier reconcile recorded a failure, whose evidence may be gone by now. Tests:
+    //    `crash_during_the_backoff_of_an_eviction_changes_neither_count_nor_grace_period`,
+    //    `recorded_failure_waits_while_the_restart_policy_is_unknown`.
     if group.recreates_on_failure()
         && let Some(recorded) = RecordedFailure::read(group.leader)
     {
         let response = respond::choose(&group, recorded.cause, recorded.action, timers);
         return GroupVerdict::respond(group, response).keeping_tombstones();
     }
-    //    If the previous Ordinal leader has exited, this one inherits that failure.
+    //    If the previous Ordinal leader has exited, this one inherits that failure. Test:
+    //    `eviction_by_the_kubelet_has_the_same_outcome_on_every_rank`.
     match leader_exit::inherited(&group, timers) {
         Some(Inherited::Failure(failure)) => {
             return GroupVerdict::Record(group, failure).keeping_tombstones();
@@ -219,7 +237,8 @@ fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'
 
     // 3. A pod has been on a lost node for `failurePolicy.nodeLost.afterSeconds`, or such a node
     //    explains a failure. This precedes 4, because the crashes that a lost node causes in the
-    //    other pods must not count as restarts.
+    //    other pods must not count as restarts. Test:
+    //    `pod_that_crashes_after_the_loss_uses_no_restart_limit`.
     let detection = detect::detect(&group);
     let handled = detection.handled_tombstones;
     if let Some(lost) = node_loss::lost_member(&group, detection.failed.is_some(), timers) {
@@ -231,6 +250,9 @@ fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'
     //    restart until the group has started, and forgives the retries of init containers until
     //    then.
     if let Some(failure) = detection.failed {
+        // A worker was evicted, and the group is serving again with its replacement. The group
+        // stays until its budget has room, because many groups can be in that state at once. Test:
+        // `whole_group_is_evicted_until_the_budget_allows_it`.
         if detection.is_only_evicted && group.snapshot.is_evictable {
             timers.requeue(EVICTION_INTERVAL);
             let removal = Removal::WorkerReplaced(failure.cause());
@@ -240,7 +262,8 @@ fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'
     }
 
     // 5. A pod has not become ready, or has stayed unready, within a deadline of `failurePolicy`.
-    //    Groups that miss the same deadline together are recreated one after another.
+    //    Groups that miss the same deadline together are recreated one after another. Test:
+    //    `quarter_of_the_groups_is_recreated_in_each_period`.
     let mut delayed_since = None;
     if let Some((failure, since)) = detect::exceeded_deadline(&group, timers) {
         if let Some(pacing) = &group.snapshot.pacing
@@ -259,7 +282,8 @@ fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'
         return GroupVerdict::Recreate(group, removal).handling(handled);
     }
 
-    // 7. The workers wait in another gang than their leader, so neither can become complete.
+    // 7. The workers wait in another gang than their leader, so neither can become complete. Test:
+    //    `group_whose_leader_and_workers_join_different_gangs_is_recreated`.
     let children = children::assess(&group, timers);
     if matches!(children.workers, Workers::InAnotherGang) {
         return GroupVerdict::Recreate(group, Removal::SplitGang).handling(handled);
@@ -274,7 +298,9 @@ fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'
 }
 
 /// Returns the yield that the status of the LeaderWorkerSet asks for, unless the group has found
-/// room or may not yield for another reason by now.
+/// room or may not yield for another reason by now. Tests:
+/// `group_is_kept_if_the_yield_no_longer_applies`,
+/// `group_does_not_give_way_unless_it_is_told_to_and_still_cannot_serve`.
 fn due_yield<'a>(group: &GroupContext<'a>, now: Timestamp) -> Option<Removal<'a>> {
     let entry = yields::due(group.lws, &group.leader.meta, now)?;
     let pods = group.snapshot.pods_with_index.iter();
@@ -307,14 +333,17 @@ fn assess_failure<'a>(
 ) -> Assessment<'a> {
     // Under a failure policy, the response can take many writes that destroy the evidence, so the
     // failure is stored first. An eviction is stored too, or it would count as a restart after a
-    // backoff. A pending recreation is already stored.
+    // backoff. A pending recreation is already stored. Tests:
+    // `crash_during_the_backoff_of_an_eviction_changes_neither_count_nor_grace_period`,
+    // `backoff_that_predates_the_policy_ends_without_a_recorded_failure`.
     let needs_record =
         group.failure_policy().is_some() || failure.action != FailureAction::default();
     if needs_record && failure.kind != FailureKind::RecreatePending {
         return GroupVerdict::Record(group, failure).handling(handled_tombstones);
     }
     let response = respond::choose(&group, failure.cause(), failure.action, timers);
-    // After an error, the tombstone is the only evidence that the next attempt has.
+    // After an error, the tombstone is the only evidence that the next attempt has. Test:
+    // `tombstone_is_kept_while_recreation_fails`.
     if !matches!(response, Response::InvalidCounts(_)) {
         let tombstones = group.snapshot.tombstone_uids();
         handled_tombstones.extend(tombstones.filter(|uid| *uid == failure.pod.meta.uid));
@@ -332,14 +361,16 @@ fn assess_deleted(snapshot: &GroupSnapshot) -> GroupVerdict<'_> {
         return GroupVerdict::tear_down(None, retained);
     }
     let by_spec = snapshot.owning_lws().is_some_and(|lws| is_parallel(lws));
-    // The leader has a copy of the policy, which outlives the LeaderWorkerSet.
+    // The leader has a copy of the policy, which outlives the LeaderWorkerSet. Test:
+    // `termination_annotation_of_the_leader_applies_once_the_lws_is_gone`.
     let by_annotation = state::has_parallel_termination(&leader.meta.annotations);
     let workers = workers_to_stop(snapshot, leader, by_spec || by_annotation);
     GroupVerdict::tear_down(workers, retained)
 }
 
 /// Returns the worker StatefulSet of a terminating leader, if it must not wait until the leader is
-/// gone. `Sequential` termination waits for the leader's containers, not for its finalizers.
+/// gone. `Sequential` termination waits for the leader's containers, not for its finalizers. Test:
+/// `sequential_policy_waits_for_the_containers_of_the_leader_but_not_for_its_finalizers`.
 fn workers_to_stop<'a>(
     snapshot: &'a GroupSnapshot,
     leader: &Pod,

@@ -12,10 +12,11 @@ use super::fixture::{
     COUNT_AND_DELETE, Fixture, Reconciled, assert_no_op, assert_waits, restarted, time,
     unknown_restart_policy,
 };
+use super::hash::{LEADER, serving};
 use super::node_loss::{one_pod_per_node, set_node};
 use crate::controllers::group::failure::{FailureKind, PodFailure};
 use crate::model::{EVICTED, Kind};
-use crate::plan::{Intent, Reason, RecordedFailure};
+use crate::plan::{Intent, OnError, Reason, RecordedFailure};
 use crate::testing::owner;
 
 const PODS: [&str; 3] = ["x-0", "x-0-1", "x-0-2"];
@@ -479,4 +480,47 @@ fn grace_period_after_a_crash_does_not_apply_to_force_deletions() {
         fixture.now_seconds = 1000;
         assert_eq!(deletions(&fixture.reconcile("x-0")), expected, "{stuck}");
     }
+}
+
+#[test]
+fn deadline_checks_that_the_worker_is_still_unready() {
+    let mut fixture = with_deadlines();
+    for pod in PODS {
+        set_condition(&mut fixture, pod, "ContainersReady", "True", 5);
+    }
+    fixture.reconcile("x-0");
+    set_condition(&mut fixture, "x-0-1", "ContainersReady", "False", 500);
+    fixture.now_seconds = 510;
+    let result = fixture.reconcile("x-0");
+    let reasons: Vec<_> = result.steps().iter().map(|step| step.reason).collect();
+    assert_eq!(
+        reasons,
+        [
+            Reason::OwnerCheck,
+            Reason::WorkersUnready,
+            Reason::FailureRecorded
+        ]
+    );
+}
+
+#[test]
+fn recreation_continues_if_the_grace_period_cannot_be_shortened() {
+    let mut fixture = with_rules();
+    fixture.restart("x-0");
+    decide(&mut fixture);
+    let result = fixture.reconcile("x-0");
+    assert_eq!(result.writes()[0], "patch StatefulSet x-0");
+    assert_eq!(result.steps()[0].on_error, OnError::Continue);
+}
+
+#[test]
+fn grace_period_after_a_crash_applies_if_the_leader_exits_later() {
+    let mut fixture = serving(json!({"failurePolicy": {"crashGracePeriodSeconds": 2}}));
+    fixture.restart(LEADER);
+    fixture.reconcile(LEADER);
+    // The leader ends with its node, so its exit is no failure of the workload.
+    set_node(&mut fixture, "n", "False", 0);
+    fixture.set_phase(LEADER, "Failed");
+    let result = fixture.reconcile(LEADER);
+    assert_eq!(deletions(&result).last(), Some(&(LEADER, Some(2))));
 }

@@ -433,3 +433,23 @@ fn workers_of_an_evicted_leader_stop_when_a_lost_node_would_recreate_the_group()
         assert_eq!(stopped, due, "{pod} {is_deleted} {policy}");
     }
 }
+
+#[test]
+fn workers_are_left_to_kubernetes_if_it_is_about_to_delete_them() {
+    let mut deleted_node = one_pod_per_node(json!({}));
+    deleted_node.cache.delete(node("x-0"));
+
+    let mut foreground = with_policy();
+    set_node(&mut foreground, "x-0-1", "Unknown", 0);
+    foreground.edit_pod(
+        "x-0",
+        json!({"metadata": {"finalizers": ["foregroundDeletion"]}}),
+    );
+
+    for mut fixture in [deleted_node, foreground] {
+        fixture.terminate(Kind::Pod, "x-0");
+        fixture.now_seconds = 1000;
+        fixture.reconcile("x-0");
+        assert!(!fixture.is_terminating(Kind::StatefulSet, "x-0"));
+    }
+}

@@ -624,3 +624,23 @@ fn crash_within_the_grace_period_before_a_kubelet_reports_a_disruption_is_its_co
         assert_eq!(recorded_action(&fixture, "x-0"), Some(expected));
     }
 }
+
+#[test]
+fn deleted_node_ends_the_wait_for_a_lost_pool() {
+    let mut fixture = with_lost_pool();
+    fixture.cache.delete(node("x-0-1"));
+    assert_eq!(fixture.reconcile("x-0").writes(), recreation("x-0-1"));
+}
+
+#[test]
+fn overdue_group_is_checked_again_within_the_unready_deadline() {
+    let policy = json!({"unreadyDeadlineSeconds": 10, "startupDeadlineSeconds": 100});
+    let mut fixture = ready_groups(2, policy);
+    fixture.now_seconds = 100;
+    for leader in ["x-0", "x-1"] {
+        set_unready(&mut fixture, leader, &["c"]);
+    }
+    fixture.now_seconds = 110;
+    fixture.reconcile("x-0");
+    assert_eq!(fixture.reconcile("x-1").requeue_seconds(), Some(10));
+}
