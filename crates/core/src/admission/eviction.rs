@@ -70,6 +70,7 @@ impl EvictionRequest {
 
     /// Returns whether the request for `pod` shortens a grace period of its `group`, which suggests
     /// that the node is about to go. Cluster Autoscaler only repeats the pod's own grace period.
+    /// Test: `eviction_of_a_worker_marks_the_leader_and_waits_unless_it_is_urgent_or_a_dry_run`.
     fn is_urgent(&self, pod: &Pod, group: &Members) -> bool {
         let longest = group.pods().map(|it| it.grace_period_seconds).max();
         self.overrides_grace_period(pod) && self.grace_period_seconds < longest.map(i64::from)
@@ -185,19 +186,22 @@ pub fn decide(request: &EvictionRequest, cache: &Cache, now: Timestamp) -> Evict
     let Some(lws) = lws else {
         return EvictionDecision::Allow;
     };
-    // A pod that only copies the labels must not get a group evicted.
+    // A pod that only copies the labels must not get a group evicted. Test:
+    // `eviction_of_a_pod_that_no_protected_leader_controls_is_allowed`.
     if !cache.is_member(lws, pod) {
         return EvictionDecision::Allow;
     }
     // The API server never sees an eviction that is redirected, so its preconditions are checked
-    // here.
+    // here. Test: `leader_is_evicted_only_if_the_resource_version_of_the_worker_matches`.
     if !is_requested {
         return EvictionDecision::Conflict;
     }
     let uid = request.preconditions.uid.as_deref();
     if pod.meta.is_terminating() {
-        // Without a UID precondition, the API server could apply the eviction to the replacement
-        // pod. That is the lesser harm if the node is about to go.
+        // The pod is already terminating. An eviction without a UID waits, because the API server
+        // could apply it to the replacement pod. One with its own grace period takes that risk,
+        // because the node is about to go. Tests: `terminating_worker_does_not_evict_its_leader`,
+        // `requested_grace_period_reaches_the_worker_once_its_leader_is_evicted`.
         return if uid.is_some() || request.overrides_grace_period(pod) {
             EvictionDecision::Allow
         } else {
@@ -208,7 +212,10 @@ pub fn decide(request: &EvictionRequest, cache: &Cache, now: Timestamp) -> Evict
         Ok(leader) => leader,
         Err(decision) => return decision,
     };
-    // A UID shows that the client means this very pod, and a drain that it must leave in any case.
+    // The pod has just replaced an evicted one, so the request is probably a retry for that one,
+    // and must not evict the group again. It does apply if it names this pod's UID, or if this
+    // pod's node is being drained too. Tests: `retried_eviction_never_evicts_the_replacement_pod`,
+    // `replacement_on_a_draining_node_is_evicted_again`.
     if uid.is_none()
         && !leader.meta.is_terminating()
         && request.is_node_draining != Some(true)
@@ -252,7 +259,9 @@ fn decide_for_group(
     }
 
     let is_released = stranded::is_released(lws, leader, cache);
-    // A move comes first, because its spare group also opens a closed budget.
+    // A move comes first, because its spare group also opens a closed budget. It is skipped if the
+    // node is about to go, the group is due for recreation anyway, or the spare would find no node.
+    // Tests: `group_with_a_replaced_worker_does_not_wait`, `released_group_waits_for_no_spare`.
     if !request.skips_move
         && !request.is_urgent(pod, group)
         && !groups::has_replaced_worker(group)
@@ -285,8 +294,9 @@ fn decide_for_group(
             then: Box::new(after_leader),
         };
     }
-    // A drain evicts all pods of a node at once, and no budget spans several roles. So one slice is
-    // decided after the others.
+    // A drain evicts all pods of a node at once, and each of two slices would rely on the other. So
+    // the highest slice is decided a moment later, when the cache shows the other evictions. Test:
+    // `last_slice_that_answers_is_kept_while_another_is_on_its_way_back`.
     if loss == SliceLoss::Highest && !request.is_delayed {
         return EvictionDecision::Delay;
     }
@@ -371,7 +381,8 @@ pub fn is_new(pod: &Meta, now: Timestamp) -> bool {
         .is_some_and(|created| now.duration_since(created) < NEW_POD_AGE)
 }
 
-/// Decides the eviction of a pod that an exhausted group retains, with or without a policy.
+/// Decides the eviction of a pod that an exhausted group retains, with or without a policy. Test:
+/// `retained_pod_counts_as_gone_once_it_has_exited`.
 fn decide_retained(pod: &Arc<Pod>, cache: &Cache, now: Timestamp) -> Option<EvictionDecision> {
     if !pod.meta.has_finalizer(EXHAUSTED_FINALIZER) {
         return None;
@@ -391,7 +402,8 @@ fn decide_retained(pod: &Arc<Pod>, cache: &Cache, now: Timestamp) -> Option<Evic
 }
 
 /// Returns whether the budget of `lws` may allow a disruption only because it selects a new worker
-/// of a group that is still starting. The controller's next update corrects that.
+/// of a group that is still starting. The controller's next update corrects that. Test:
+/// `eviction_waits_while_an_open_budget_selects_a_new_worker_of_a_starting_group`.
 fn has_unreserved_worker(lws: &Lws, cache: &Cache, now: Timestamp) -> bool {
     let ds = lws.meta.controller_of_kind(Kind::DisaggregatedSet);
     let selectors: Vec<_> = cache
@@ -428,6 +440,7 @@ fn leaders_with_same_budget<'a>(
 
 /// Returns whether the node is being drained of a pod that was created at `created`. A pod that is
 /// younger than the drain's taint tolerates it, and would return to the node after each eviction.
+/// Test: `node_drain_applies_only_to_pods_that_are_older_than_its_taint`.
 pub fn is_draining(node: &NodeSpec, created: Timestamp) -> bool {
     let mut taints = node.taints.iter().flatten();
     match taints.find(|taint| DRAIN_TAINTS.contains(&taint.key.as_str())) {
@@ -447,11 +460,13 @@ fn protected_lws<'a>(key: &ObjectKey, cache: &'a Cache) -> Option<&'a Lws> {
     if !cache.has_disruption_policy(lws) || lws.meta.is_terminating() {
         return None;
     }
-    // The group survives the loss of a worker, so evicting its leader would do more harm.
+    // The group survives the loss of a worker, so evicting its leader would do more harm. Test:
+    // `worker_eviction_evicts_the_leader_only_with_a_disruption_policy`.
     if !lws.spec.leader_worker_template.recreates_groups() {
         return None;
     }
-    // The pods of an unrelated workload can have the names and labels of members.
+    // The pods of an unrelated workload can have the names and labels of members. Test:
+    // `leader_of_an_unrelated_workload_is_not_evicted`.
     if has_foreign_workload(lws, sts, deployment) {
         return None;
     }
@@ -459,7 +474,8 @@ fn protected_lws<'a>(key: &ObjectKey, cache: &'a Cache) -> Option<&'a Lws> {
 }
 
 /// Returns whether `pod` is named like a leader or worker of a [`protected_lws`] with
-/// `groupIdentity: Ordinal`.
+/// `groupIdentity: Ordinal`. Test:
+/// `worker_eviction_evicts_the_leader_only_with_a_disruption_policy`.
 fn has_member_name(pod: &ObjectKey, cache: &Cache) -> bool {
     let parents = std::iter::successors(parse_ordinal(&pod.name), |(parent, _)| {
         parse_ordinal(parent)
@@ -481,7 +497,8 @@ fn leader_of<'a>(
         return Ok(pod);
     }
     // The garbage collector may never delete a pod with an invented owner, so only a new pod waits
-    // for an unknown one. The budget still applies to the pod itself.
+    // for an unknown one. The budget still applies to the pod itself. Test:
+    // `pod_with_an_invented_owner_waits_only_while_it_is_new`.
     let without_owner = || {
         if is_new(&pod.meta, now) {
             EvictionDecision::Wait
@@ -515,7 +532,8 @@ fn leader_of<'a>(
     }
 }
 
-/// Waits for a terminating pod, unless a finalizer or a lost node keeps it indefinitely.
+/// Waits for a terminating pod, unless a finalizer or a lost node keeps it indefinitely. Test:
+/// `terminating_worker_does_not_evict_its_leader`.
 fn wait_for(pod: &Pod, now: Timestamp) -> EvictionDecision {
     match pod.meta.deletion_timestamp {
         Some(deadline) if now.duration_since(deadline) > STUCK_AFTER => EvictionDecision::Allow,

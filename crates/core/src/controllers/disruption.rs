@@ -99,7 +99,8 @@ impl DisruptionBudgets {
         let controller = lws.meta.controller_ref.as_ref();
         let is_child = controller.is_some_and(|owner| owner.kind == Kind::DisaggregatedSet.name());
         let mut scopes = BTreeMap::new();
-        // The budgets of a DisaggregatedSet cover its children.
+        // The budgets of a DisaggregatedSet cover its children. Test:
+        // `child_of_a_disaggregated_set_has_no_pdb_of_its_own`.
         if !is_child && let Some(policy) = &lws.spec.disruption_policy {
             let labels = string_map([(label::NAME, &lws.key().name)]);
             let scope = Scope::observe("", policy, labels, vec![lws.clone()], cache);
@@ -177,7 +178,9 @@ impl DisruptionBudgets {
     ///
     /// Orphans and leftovers are checked first, because they also select the pods and would be
     /// mistaken for a user's budget. If users' budgets select every pod, they take precedence over
-    /// the owned budget, which is then deleted.
+    /// the owned budget, which is then deleted. Tests:
+    /// `repairs_only_its_own_pdb_and_adopts_only_an_orphan`,
+    /// `own_pdb_is_deleted_if_a_users_pdb_selects_all_pods`.
     fn coverage<'a>(&'a self, name: &str, scope: &'a Scope) -> Coverage<'a> {
         let same_name = self.others.iter().find(|pdb| *pdb.meta.key.name == *name);
         if let Some(pdb) = same_name {
@@ -247,7 +250,8 @@ impl DisruptionBudgets {
     }
 
     /// Returns the budgets that this controller created. Another controller may give its own budget
-    /// the same owner, so this checks the name and a label.
+    /// the same owner, so this checks the name and a label. Test:
+    /// `only_a_pdb_that_the_controller_created_is_deleted_with_the_policy`.
     fn managed(&self) -> impl Iterator<Item = &Pdb> {
         let name_label = match self.owner_kind {
             Kind::DisaggregatedSet => ds_label::NAME,

@@ -50,6 +50,7 @@ impl<'a> Budgets<'a> {
     }
 
     /// Decides about `pod`, a member of `group`. `stored` has all its labels, if they were read.
+    /// Test: `budget_of_the_user_counts_every_eviction_of_a_worker_that_it_selects`.
     pub fn counting(
         &self,
         group: &Members,
@@ -70,6 +71,8 @@ impl<'a> Budgets<'a> {
             .candidates
             .iter()
             .partition(|(_, selector)| selects(selector, pod));
+        // The other pods go too, so their budgets apply while the group is ready. Test:
+        // `closed_budget_of_a_worker_protects_its_leader_unless_the_group_is_broken`.
         for (pdb, selector) in &others {
             if pdb.is_closed()
                 && group.pods().all(|member| member.ready)
@@ -79,7 +82,8 @@ impl<'a> Budgets<'a> {
             }
         }
         // By default, a closed budget also keeps unready pods. A group that does not serve has no
-        // requests to finish, so its workers need not wait for such a leader.
+        // requests to finish, so its workers need not wait for such a leader. Test:
+        // `closed_budget_of_an_unready_leader_does_not_keep_its_workers`.
         let keeps_leader = |(pdb, selector): &&(&Pdb, PodSelector)| {
             !pdb.is_managed() && pdb.is_closed() && selects(selector, &group.leader)
         };
@@ -106,7 +110,8 @@ impl<'a> Budgets<'a> {
     }
 
     /// Returns the number of groups that may go at once under the policies of the sets in which
-    /// `selector` can match a pod. It is known to match `pod`.
+    /// `selector` can match a pod. It is known to match `pod`. Test:
+    /// `budget_of_the_user_is_compared_only_with_the_policies_of_sets_that_it_can_select`.
     fn evictable_groups(&self, selector: &PodSelector, pod: &Pod) -> i32 {
         let (cache, namespace) = (self.cache, &*self.lws.key().namespace);
         let labels = MemberLabels::of(self.lws);

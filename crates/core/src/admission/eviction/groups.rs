@@ -43,7 +43,8 @@ impl Limit {
     }
 }
 
-/// Returns whether a group is serving, and its `disruptionPolicy` lets it go sooner or later.
+/// Returns whether a group is serving, and its `disruptionPolicy` lets it go sooner or later. Test:
+/// `group_is_deleted_without_a_policy_or_if_its_budget_can_never_open`.
 pub(crate) fn is_evictable(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
     lws.spec.disruption_policy.is_some()
         && is_serving(lws, leader, cache)
@@ -73,7 +74,8 @@ pub(super) fn is_drained(group: &Members, cache: &Cache) -> bool {
 }
 
 /// Returns whether a worker was replaced while no manager was watching. The group controller evicts
-/// such a group, which may look serving but is unlikely to work.
+/// such a group, which may look serving but is unlikely to work. Test:
+/// `group_with_a_replaced_worker_does_not_wait`.
 pub(super) fn has_replaced_worker(group: &Members) -> bool {
     let workers: Vec<&Pod> = group.workers.iter().map(Arc::as_ref).collect();
     state::WorkerRecord::read(&group.leader.meta)
@@ -113,6 +115,8 @@ pub(super) enum SliceLoss {
 }
 
 impl SliceLoss {
+    /// Returns the effect of evicting the group of `leader`. Test:
+    /// `last_slice_that_answers_is_kept_while_another_is_on_its_way_back`.
     pub fn of(lws: &Lws, leader: &Pod, cache: &Cache) -> Self {
         let mut slices: BTreeMap<_, Vec<&Lws>> = BTreeMap::new();
         for child in cache.peers_of(lws) {

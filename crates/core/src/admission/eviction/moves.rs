@@ -26,7 +26,7 @@ use crate::room::{Shortages, competing_peers};
 use crate::status::conditions::{STALLED, UPDATE_IN_PROGRESS, find_true};
 
 /// A mark outlasts the wait by at least this time, so that a retry finds the wait over. Clients
-/// retry within 10 s.
+/// retry within 10 s. Test: `mark_of_a_short_wait_lasts_until_the_next_retry`.
 const MIN_EXPIRY_DELAY: SignedDuration = SignedDuration::from_secs(15);
 
 /// The state of the moves of one LeaderWorkerSet. It has no groups unless the set uses moves.
@@ -188,8 +188,10 @@ impl Moves {
         self.wait.max(MIN_EXPIRY_DELAY)
     }
 
-    /// Returns the time for a new mark whose wait is just over, if that of `leader` nears its
-    /// expiry. A drain that a budget blocks would otherwise lose its spare, and wait anew.
+    /// Returns a later time for the mark of `leader`, if that nears its expiry. With the new time,
+    /// the wait has just ended. Without a renewal, a drain that a budget blocks would lose its
+    /// spare, and wait anew. Test:
+    /// `eviction_of_a_worker_marks_the_leader_and_waits_unless_it_is_urgent_or_a_dry_run`.
     pub(crate) fn renewal(&self, leader: &Pod, now: Timestamp) -> Option<Timestamp> {
         let renewed = now.checked_sub(self.wait).ok()?;
         let overdue = renewed.duration_since(state::eviction_requested_at(&leader.meta)?);
@@ -207,7 +209,8 @@ impl Moves {
         self.groups.iter().filter(move |it| it.is_available(now))
     }
 
-    /// Returns the stage of the group of `leader`, or `None` if its eviction never waits.
+    /// Returns the stage of the group of `leader`, or `None` if its eviction never waits. Test:
+    /// `group_waits_until_it_has_a_spare_of_its_own_or_the_wait_is_over`.
     pub(crate) fn stage(&self, leader: &Pod, now: Timestamp) -> Option<MoveStage> {
         let is_requested = |group: &MovableGroup| group.leader.meta.uid == leader.meta.uid;
         let group = self.groups.iter().find(|group| is_requested(group))?;
@@ -360,6 +363,8 @@ fn is_rolling(lws: &Lws, workload: Option<&Meta>, cache: &Cache) -> bool {
 }
 
 /// Returns whether no replacement is expected until the user acts, so that waiting would not help.
+/// Tests: `no_group_waits_without_the_field_or_in_a_set_that_needs_its_user`,
+/// `no_group_waits_in_a_stopped_rollout_of_its_disaggregated_set`.
 fn needs_user(lws: &Lws, is_rolling: bool, cache: &Cache) -> bool {
     let ds = RoleScope::of(lws, cache).role.map(|(ds, _)| ds);
     let is_ds_stopped = ds.is_some_and(|ds| {

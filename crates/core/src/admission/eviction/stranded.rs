@@ -17,7 +17,7 @@ use crate::resources::affinity::ties_groups;
 use crate::room::{Lack, Shortages};
 
 /// Returns whether the group of `leader` is released. It waits for no spare, which would be tied to
-/// the same domain.
+/// the same domain. Test: `released_group_waits_for_no_spare`.
 pub(super) fn is_released(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
     let released = released_leaders(lws, cache);
     released.iter().any(|it| it.meta.uid == leader.meta.uid)
@@ -36,9 +36,11 @@ pub(crate) fn released_leaders<'a>(lws: &'a Lws, cache: &'a Cache) -> Vec<&'a Po
         .collect()
 }
 
-/// Returns the sets of each stranded slice that the policy of `lws` lets go.
+/// Returns the sets of each stranded slice that the policy of `lws` lets go. Test:
+/// `budget_releases_the_cordoned_groups_of_one_stranded_slice_at_a_time`.
 fn leaving_slices<'a>(lws: &'a Lws, cache: &'a Cache) -> Vec<Vec<&'a Lws>> {
-    // `minAvailable` promises a capacity, whereas `maxUnavailable` only sets a pace.
+    // `minAvailable` promises a capacity, whereas `maxUnavailable` only sets a pace. Test:
+    // `only_a_positive_max_unavailable_releases_groups`.
     let policy = lws.spec.disruption_policy.as_ref();
     if policy.is_none_or(|policy| policy.min_available.is_some())
         || !cache.peers_of(lws).any(|set| is_stranded(set, cache))
@@ -72,7 +74,8 @@ fn leaving_slices<'a>(lws: &'a Lws, cache: &'a Cache) -> Vec<Vec<&'a Lws>> {
         }
         // The limit counts slices here. A slice that is down already has nothing to lose.
         if any_revision_serves(&sets, cache) {
-            // An outage is worth it only if no pod stays behind and keeps the slice in its domain.
+            // If this is the last slice that serves, its release causes an outage. That is worth it
+            // only if all its pods leave, because any that stays keeps the slice in its domain.
             let is_last = down + 1 == total;
             if down >= limit
                 || (is_last && !staying.is_empty())
@@ -88,6 +91,7 @@ fn leaving_slices<'a>(lws: &'a Lws, cache: &'a Cache) -> Vec<Vec<&'a Lws>> {
 }
 
 /// Returns whether `set` is tied to a domain, and lacks a node for a group that is not a spare.
+/// Test: `groups_of_a_leader_worker_set_are_released_only_if_they_attract_each_other`.
 fn is_stranded(set: &Lws, cache: &Cache) -> bool {
     lacks(set, Lack::Nodes, cache)
         && count(serving_groups(set, cache)) < unsigned(set.spec.replicas())

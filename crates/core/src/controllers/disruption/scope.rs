@@ -18,7 +18,8 @@ use crate::resources::group_size;
 /// selector that has more than 1,000 terms.
 const MAX_LISTED: usize = 900;
 /// The maximum number of serving groups that a selector lists. A larger set nearly always has a
-/// group that is starting, and would write a long list for each.
+/// group that is starting, and would write a long list for each. Test:
+/// `large_set_lists_the_groups_that_are_not_whole`.
 const MAX_SERVING_LISTED: usize = 100;
 
 /// The groups that one budget counts: those of a LeaderWorkerSet, or those of one role of a
@@ -102,7 +103,8 @@ impl Scope {
     /// `minAvailable` is the number of groups that must stay serving, plus the
     /// [reserve](KeyedGroup::reserve) of every selected group. Each serving group then adds one
     /// allowed disruption and no other group adds any, however these groups change before the next
-    /// update. For example, 4 groups of 2 pods with `maxUnavailable: 1` need 3 + 4 = 7 pods.
+    /// update. For example, 4 groups of 2 pods with `maxUnavailable: 1` need 3 + 4 = 7 pods. Test:
+    /// `stale_budget_never_allows_more_than_the_policy_and_a_current_one_no_less`.
     pub fn spec(
         &self,
         replicas: u32,
@@ -125,8 +127,9 @@ impl Scope {
             .collect();
         let expects_groups = missing > 0 || !self.groups.iter().all(KeyedGroup::is_serving);
         // While the budget allows an eviction and more groups are expected, it selects only the
-        // serving groups. It has no reserve for the others, so each of their workers would allow one
-        // more disruption.
+        // serving groups. It has no reserve for the others, so each of their workers would allow
+        // one more disruption. Test:
+        // `open_budget_allows_no_more_when_the_workers_of_a_replacement_become_ready`.
         let groups = if is_open
             && min_groups > 0
             && expects_groups
@@ -136,7 +139,7 @@ impl Scope {
             SelectedGroups::Only(serving)
         } else {
             // The groups of a user's budget are excluded first, because a pod that two budgets
-            // select cannot be evicted.
+            // select cannot be evicted. Test: `budget_selects_the_pods_that_users_budgets_leave`.
             let ceded = self.groups.iter().filter(|group| is_ceded(group));
             let obstructing = self
                 .groups
@@ -157,7 +160,8 @@ impl Scope {
             }
         }
         // A budget that allows no eviction also reserves the pods of the groups that are about to
-        // be created, so that it needs no update while they start.
+        // be created, so that it needs no update while they start. Test:
+        // `closed_budget_stays_the_same_while_a_group_is_recreated`.
         if !is_open {
             reserve = reserve.saturating_add(missing.saturating_mul(reserve_of_new_group));
         }
@@ -184,14 +188,16 @@ impl Scope {
             return false;
         }
         // In an open budget, each pod that the group lacks would use up the disruption that is
-        // meant for a serving group.
+        // meant for a serving group. Test: `large_set_lists_the_groups_that_are_not_whole`.
         if is_open {
             return group.reserve(members) > 0;
         }
         // A closed budget refuses to evict the healthy pods of the group. That blocks nothing if
         // the webhook evicts the leader in their place, and the `group-ready` gate keeps that
         // leader unready. If the budget selects only workers, a user's budget may refuse to evict
-        // the leader too.
+        // the leader too. Tests:
+        // `broken_group_is_left_out_of_a_closed_budget_if_no_gate_lets_it_go`,
+        // `broken_group_is_left_out_of_a_closed_budget_if_the_user_has_one_for_the_leaders`.
         let recreates_groups = |lws: &Arc<Lws>| lws.spec.leader_worker_template.recreates_groups();
         if members == SelectedMembers::Workers || !self.sets.iter().all(recreates_groups) {
             return group.members.iter().any(|pod| is_healthy(pod));
@@ -202,7 +208,8 @@ impl Scope {
     }
 
     /// Returns the LeaderWorkerSets that the selector has to name. The pods of a deleted child keep
-    /// the labels of their role, and would count until they have exited.
+    /// the labels of their role, and would count until they have exited. Test:
+    /// `role_has_one_budget_for_all_its_children`.
     fn listed_sets(&self) -> Vec<&str> {
         if self.labels.contains_key(label::NAME) || self.sets.len() > MAX_LISTED {
             return Vec::new();
@@ -243,7 +250,7 @@ impl KeyedGroup {
     ///
     /// A worker may be unready because of an ignored container. Its leader stays ready then, so a
     /// budget that counted the group as unavailable would allow no eviction, not even of this
-    /// group.
+    /// group. Test: `group_counts_as_whole_while_only_an_ignored_container_of_a_worker_is_down`.
     fn is_serving(&self) -> bool {
         let pods: Vec<&Pod> = self.members.iter().map(Arc::as_ref).collect();
         self.leader().is_some_and(|leader| {
