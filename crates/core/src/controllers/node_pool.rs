@@ -59,6 +59,8 @@ impl NodePools {
         if lws.spec.failure_policy.is_none() || cache.are_most_nodes_lost() {
             return Self::default();
         }
+        // A user who sets `afterSeconds` wants the group to leave even a full pool. Test:
+        // `group_stays_while_a_peer_has_been_unschedulable_since_before_the_loss`.
         if !has_explicit_delay(lws) && is_full(lws, cache) {
             return Self {
                 leaders: PoolState::Full,
@@ -117,7 +119,9 @@ pub(super) fn has_explicit_delay(lws: &Lws) -> bool {
 
 /// Returns whether a group that competes for the nodes of `lws` was unschedulable before any of
 /// them was lost. A group that became unschedulable later does not count: it may replace another
-/// lost group, and recoveries must not wait for each other.
+/// lost group, and recoveries must not wait for each other. Tests:
+/// `group_stays_while_a_peer_has_been_unschedulable_since_before_the_loss`,
+/// `group_stays_for_another_role_only_if_that_needs_the_same_nodes`.
 fn is_full(lws: &Lws, cache: &Cache) -> bool {
     let first_loss = lost_pods(lws, cache)
         .map(|pod| cache.node(&pod.node)?.state.lost_since())
@@ -140,7 +144,8 @@ fn is_full(lws: &Lws, cache: &Cache) -> bool {
 type NodesByName<'a> = BTreeMap<&'a str, &'a Node>;
 
 /// Assesses the pool of a template whose pods are on the `lost` nodes. `is_one_node` says whether
-/// the whole scope has lost only one node, which is no sign of a shared cause.
+/// the whole scope has lost only one node, which is no sign of a shared cause. Test:
+/// `group_leaves_its_lost_nodes_only_if_it_has_somewhere_to_go`.
 fn assess(
     template: &PodTemplate,
     lost: &NodesByName<'_>,

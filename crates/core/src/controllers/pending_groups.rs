@@ -140,8 +140,9 @@ pub fn pending_groups(lws: &Lws, shortages: &Shortages, cache: &Cache) -> Vec<Pe
 /// Returns the groups of `lws` that [give way](IdleGroup) by a yield, each with the leader of a
 /// group that waits for its nodes. That group is in the same set or DisaggregatedSet.
 ///
-/// A group yields only to a revision that has worked, or to a later one in a stalled rollout. So two
-/// revisions that have never worked do not take the room from each other in turn.
+/// A group yields only to a revision that has worked, or to a later one in a stalled rollout. So
+/// two revisions that have never worked do not take the room from each other in turn. Test:
+/// `revision_that_cannot_serve_yields_at_once_only_to_one_that_has_worked`.
 pub fn giving_way(lws: &Lws, cache: &Cache) -> Vec<(Members, Arc<Pod>)> {
     if !cache.peers_of(lws).any(|peer| cache.lacks_room(peer)) {
         return Vec::new();

@@ -127,6 +127,8 @@ enum Record {
 }
 
 impl Removal<'_> {
+    /// Returns how this removal is carried out. Test:
+    /// `each_removal_checks_its_guards_before_it_deletes`.
     fn rule(&self) -> Rule<'_> {
         match self {
             // No guard is needed, because the pod has failed even if the cache is stale.
@@ -375,6 +377,8 @@ impl Deletion {
                 Propagation::Background,
                 seconds,
             ),
+            // A background deletion would let the replacement start beside the old workers. Test:
+            // `force_deleted_leader_still_waits_for_its_workers`.
             Self::Force if pod.meta.has_finalizer(FOREGROUND_FINALIZER) => {
                 (same_pod, Propagation::Foreground, Some(0))
             }
@@ -420,7 +424,8 @@ pub(super) fn verify_node(name: &str, state: NodeState) -> Step {
 }
 
 /// Checks that the cached `failurePolicy` is current, before a write that it alone justifies. If it
-/// is not, the watch event of the new policy triggers the next reconcile.
+/// is not, the watch event of the new policy triggers the next reconcile. Tests:
+/// `action_of_an_outdated_rule_is_not_recorded`, `outdated_policy_force_deletes_no_pod`.
 pub(super) fn verify_failure_policy(lws: &Lws) -> Step {
     let requirement = Requirement::FailurePolicy {
         generation: lws.meta.generation,
@@ -431,7 +436,8 @@ pub(super) fn verify_failure_policy(lws: &Lws) -> Step {
 }
 
 /// Builds the check that several nodes may mount a PersistentVolumeClaim. It is read from the API
-/// server, because only claims from `volumeClaimTemplates` are cached.
+/// server, because only claims from `volumeClaimTemplates` are cached. Test:
+/// `force_deletion_follows_checks_of_all_claims_and_the_node`.
 fn verify_claim(lws: &Lws, pod: &Pod, claim: &str) -> Step {
     let target = Target::new(Kind::PersistentVolumeClaim, pod.key().sibling(claim));
     let intent = Intent::verify(target, Requirement::SharedClaim);

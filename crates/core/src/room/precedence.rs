@@ -22,8 +22,8 @@ pub fn has_worked(lws: &Lws, leader: &Pod) -> bool {
 }
 
 /// Returns whether an unready group *cannot serve*: a container cannot start, or its revision has
-/// never worked, and crashes or has run out of room or time. A group that is merely loading may serve
-/// soon.
+/// never worked, and crashes or has run out of room or time. A group that is merely loading may
+/// serve soon. Test: `only_a_group_that_cannot_start_or_has_never_worked_cannot_serve`.
 pub fn cannot_serve(group: &Members, lws: &Lws, cache: &Cache) -> bool {
     let is_crash = |it: &BlockedContainer| matches!(it.fault, ContainerFault::Crash(_));
     let mut blocked = group
@@ -105,7 +105,8 @@ impl WantedRoom {
         lws: &Lws,
         cache: &Cache,
     ) -> Self {
-        // No other group's node helps a pod whose volume keeps it from nodes that have room.
+        // No other group's node helps a pod whose volume keeps it from nodes that have room. Test:
+        // `pod_that_its_volume_holds_back_wants_no_room`.
         let unschedulable = shortages
             .iter()
             .filter(|shortage| !shortage.lacks(Lack::Volumes))

@@ -137,3 +137,19 @@ fn pools_compete_if_they_share_a_node_and_a_resource() {
         assert_eq!(competes, expected, "{one} {other}");
     }
 }
+
+#[test]
+fn pod_that_its_volume_holds_back_wants_no_room() {
+    let lws = demo().size(2).build();
+    for (message, wants_room) in [
+        ("1 Insufficient nvidia.com/gpu", true),
+        ("1 node(s) had volume node affinity conflict", false),
+    ] {
+        let message = format!("0/1 nodes are available: {message}.");
+        let cache = with_worker(&lws, unschedulable(worker("demo", 0, 1), &message));
+        let shortages = Shortages::observe(&lws, &cache);
+        let template = &lws.spec.leader_worker_template;
+        let room = WantedRoom::new(&[&shortages.groups[0]], template, &lws, &cache);
+        assert_eq!(room != WantedRoom::default(), wants_room, "{message}");
+    }
+}

@@ -135,6 +135,8 @@ fn stage(lws: &Lws, yielded: &YieldedGroup, may_yield: &[&Members], cache: &Cach
     let is_yielded = |pod: &Pod| yields::is_about(yielded, &pod.meta);
     let pods = || cache.pods_with_index(lws.key(), &yielded.group);
     if pods().any(|pod| is_yielded(pod) && !pod.meta.is_terminating()) {
+        // The group may have found room since it was chosen. Test:
+        // `yield_is_withdrawn_if_the_group_finds_room_first`.
         if may_yield.iter().any(|group| is_yielded(&group.leader)) {
             return YieldStage::Due;
         }

@@ -47,12 +47,14 @@ pub(super) struct Choice<'a> {
 pub(super) fn decide(snapshot: &CapacitySnapshot, now: Timestamp) -> YieldVerdict<'_> {
     let sets = &snapshot.pending_sets;
 
-    // One group yields at a time, because its room may be enough for all others.
+    // One group yields at a time, because its room may be enough for all others. Test:
+    // `groups_yield_one_at_a_time_and_are_ungated_together`.
     if let Some(until) = yield_awaited_until(snapshot, now) {
         return YieldVerdict::Wait { until };
     }
 
-    // A group that cannot serve has nothing to gain from a deadline.
+    // A group that cannot serve has nothing to gain from a deadline. Test:
+    // `revision_that_cannot_serve_yields_at_once_only_to_one_that_has_worked`.
     if let Some(choice) = choose_giving_way(sets, now) {
         return match settle_ends(sets, now).into_iter().max() {
             Some(until) if until > now => YieldVerdict::Wait { until },
@@ -61,7 +63,8 @@ pub(super) fn decide(snapshot: &CapacitySnapshot, now: Timestamp) -> YieldVerdic
     }
 
     // Groups that start together reach their deadlines moments apart. The choice waits for the last
-    // of them, so that it does not depend on which deadline happened to come first.
+    // of them, so that it does not depend on which deadline happened to come first. Test:
+    // `choice_waits_for_a_deadline_that_is_about_to_end`.
     let (competitors, later): (Vec<_>, Vec<_>) = partial_groups(sets, now)
         .into_iter()
         .partition(|it| it.deadline <= after(now, settle_time(it.set)));
@@ -81,6 +84,7 @@ pub(super) fn decide(snapshot: &CapacitySnapshot, now: Timestamp) -> YieldVerdic
     };
 
     // While the scheduler is binding pods, such as to new nodes, no yield may be needed at all.
+    // Test: `deadline_starts_with_the_first_binding_and_waits_for_the_scheduler`.
     let deadlines = competitors.iter().map(|group| group.deadline);
     match deadlines.chain(settle_ends(sets, now)).max() {
         Some(until) if until > now => YieldVerdict::Wait { until },
@@ -100,10 +104,13 @@ fn yield_awaited_until(snapshot: &CapacitySnapshot, now: Timestamp) -> Option<Ti
                 continue;
             };
             match (stage, &group.vacated_time) {
+                // No group wants the room, so there is nothing to wait for. Test:
+                // `replacement_is_ungated_if_the_yield_is_stuck_or_pointless`.
                 (YieldStage::Vacated, _) if !is_room_wanted => {}
                 (YieldStage::Vacated, Some(vacated)) => {
-                    // A short deadline must not end the wait before the scheduler has retried a
-                    // pod that is in its backoff, or the replacement would get the room back.
+                    // A short deadline must not end the wait before the scheduler has retried a pod
+                    // that is in its backoff, or the replacement would get the room back. Test:
+                    // `short_deadline_ends_the_wait_for_the_scheduler_only_once_it_has_bound_a_pod`.
                     let is_room_used = last_binding > group.time.as_ref().map(|time| time.0);
                     let wait = if is_room_used {
                         settle_time(set)
@@ -138,7 +145,9 @@ fn last_binding(snapshot: &CapacitySnapshot) -> Option<Timestamp> {
 ///
 /// With `startupPolicy: LeaderReady`, such a group becomes partial only once its leader is ready.
 /// If the round ended before that, the ungated leaders could take the room of every later yield
-/// too, and no group would ever be completed.
+/// too, and no group would ever be completed. Tests:
+/// `leader_that_takes_the_freed_room_yields_in_the_same_round`,
+/// `round_waits_for_a_starting_leader_only_while_that_can_help`.
 fn start_awaited_until(snapshot: &CapacitySnapshot, now: Timestamp) -> Option<Timestamp> {
     let sets = &snapshot.pending_sets;
     if snapshot.last_start? < round_start(sets, now)? || !is_room_wanted(sets) {
@@ -169,7 +178,8 @@ fn settle_ends(sets: &[PendingSet], now: Timestamp) -> Vec<Timestamp> {
     for set in sets {
         let pods = set.pending.iter().flat_map(|group| group.members.pods());
         let bindings = pods.filter_map(|pod| pod.conditions.scheduled_at());
-        // A time far in the future would stop all yields.
+        // A time far in the future would stop all yields. Test:
+        // `binding_in_the_future_delays_no_yield`.
         let plausible = bindings.filter(|time| *time <= after(now, SETTLE_TIME));
         times.extend(plausible.map(|time| after(time, settle_time(set))));
     }
@@ -222,12 +232,15 @@ fn partial_groups(sets: &[PendingSet], now: Timestamp) -> Vec<Competitor<'_>> {
     competitors
 }
 
-/// Returns false if the set is in backoff or has too many gated replacements.
+/// Returns false if the set is in backoff or has too many gated replacements. Tests:
+/// `rounds_that_help_nobody_back_off_exponentially`,
+/// `no_group_yields_if_the_status_has_no_room_to_record_it`.
 fn can_yield(set: &PendingSet, now: Timestamp) -> bool {
     yields::backoff_end(&set.lws, now).is_none() && set.in_round(now).count() < MAX_YIELDED_GROUPS
 }
 
-/// A group that could not be deleted in time is not chosen again in the same round.
+/// A group that could not be deleted in time is not chosen again in the same round. Test:
+/// `replacement_is_ungated_if_the_yield_is_stuck_or_pointless`.
 fn is_listed(set: &PendingSet, leader: &Pod, now: Timestamp) -> bool {
     set.in_round(now)
         .any(|(yielded, _)| yields::is_about(yielded, &leader.meta))
@@ -280,7 +293,8 @@ fn deadline(
             bindings.min().unwrap_or(unschedulable).max(unschedulable)
         }
         // A leader that was bound during the round has waited since its creation. Its conditions no
-        // longer show that, and its workers may be new.
+        // longer show that, and its workers may be new. Test:
+        // `leader_that_takes_the_freed_room_yields_in_the_same_round`.
         Some(round_start) if leader.conditions.scheduled_at() >= Some(round_start) => {
             leader.meta.creation_timestamp.unwrap_or(unschedulable)
         }
@@ -300,7 +314,8 @@ fn resource_shares<'a>(
     resources: BTreeMap<String, Share>,
 ) -> BTreeMap<Resource<'a>, Share> {
     // No pod of another group can enter an exclusive group's domain, so a yield of another group
-    // frees nothing that it could use.
+    // frees nothing that it could use. Test:
+    // `exclusive_group_waits_for_its_backoff_and_makes_no_other_group_yield`.
     if group.domain.is_some() && state::exclusive_topology(&group.members.leader.meta).is_some() {
         return BTreeMap::new();
     }
@@ -322,7 +337,8 @@ fn top_level_owner(lws: &Lws) -> &Uid {
 }
 
 /// Chooses a group that is tied to a topology domain. Its leader was placed without regard to the
-/// workers, so it yields even without a competitor.
+/// workers, so it yields even without a competitor. Test:
+/// `exclusive_group_yields_alone_and_tries_each_domain_in_sequence`.
 fn choose_for_topology<'a>(competitors: &[Competitor<'a>]) -> Option<Choice<'a>> {
     let chosen = competitors
         .iter()
@@ -394,6 +410,7 @@ impl<'a> GroupShare<'_, 'a> {
 ///
 /// For example, four groups of 3 pods occupy 2, 2, 1 and 1 nodes. One of the last two yields. If
 /// its node completes the first group, the two that remain occupy 2 and 1, and the last yields too.
+/// Test: `yield_must_be_able_to_complete_another_group`.
 fn choose<'a>(shares: &[GroupShare<'_, 'a>]) -> Option<Choice<'a>> {
     let freeable = shares
         .iter()
@@ -423,7 +440,8 @@ fn choose<'a>(shares: &[GroupShare<'_, 'a>]) -> Option<Choice<'a>> {
 /// Returns the candidate with the highest index in the set of `candidate`, or `candidate` with Hash
 /// identity.
 ///
-/// A scale-down removes the highest indexes, so the groups that serve should be the lowest.
+/// A scale-down removes the highest indexes, so the groups that serve should be the lowest. Test:
+/// `highest_partial_index_yields_if_another_can_be_completed`.
 fn highest_index<'s, 'c, 'a>(
     candidate: &'s GroupShare<'c, 'a>,
     candidates: &[&'s GroupShare<'c, 'a>],
@@ -452,7 +470,7 @@ enum Need {
 }
 
 /// Returns the leaders of the groups that yield last, because their DisaggregatedSet can give up
-/// one that it needs less.
+/// one that it needs less. Test: `role_without_a_whole_group_yields_last`.
 fn yielding_last<'a>(shares: &[GroupShare<'_, 'a>]) -> BTreeSet<&'a Uid> {
     let mut most_advanced: BTreeMap<&Uid, &GroupShare<'_, 'a>> = BTreeMap::new();
     for group in shares.iter().filter(|it| it.competitor.set.is_starved_role) {

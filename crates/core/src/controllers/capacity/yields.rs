@@ -56,7 +56,8 @@ fn groups_in_round(own: &PendingSet, now: Timestamp) -> Vec<YieldedGroup> {
         let mut group = stored.clone();
         if stage != YieldStage::Vacated {
             // The time is reset, because a pending worker of the group can still take a freed node
-            // before that worker is deleted.
+            // before that worker is deleted. Test:
+            // `group_has_not_left_while_one_of_its_workers_takes_a_node`.
             group.vacated_time = None;
         } else if group.vacated_time.is_none() {
             group.vacated_time = Some(stored_time(now));
@@ -79,7 +80,8 @@ fn record(status: &mut YieldStatus, choice: &Choice<'_>, now: Timestamp) {
         return;
     };
     // A group lands in a listed domain if it has tried all others. One of those may have room by
-    // now, so the search starts over.
+    // now, so the search starts over. Test:
+    // `exclusive_group_yields_alone_and_tries_each_domain_in_sequence`.
     let avoided = &mut status.avoided_domains;
     if avoided.contains(domain) || avoided.len() >= MAX_AVOIDED_DOMAINS {
         avoided.clear();

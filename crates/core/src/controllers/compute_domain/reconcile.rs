@@ -85,13 +85,15 @@ impl DomainSnapshot {
             };
         };
         if domain.meta.is_terminating() {
-            // Pods without a node wait for a new domain of this name, so waiting for them
-            // would never end.
+            // Pods without a node wait for a new domain of this name, so waiting for them would
+            // never end. Test: `deleted_domain_is_finalized_once_no_pod_runs_in_it`.
             if domain.meta.has_finalizer(COMPUTE_DOMAIN_FINALIZER) && !self.has_running_pod {
                 return DomainVerdict::Finalize(domain);
             }
             return DomainVerdict::Keep;
         }
+        // Terminating pods still use the domain, so it outlives its set. Tests:
+        // `foreign_domain_is_never_changed`, `domain_outlives_its_set_until_the_last_pod_is_gone`.
         if domain.is_managed() && !self.is_referenced {
             return DomainVerdict::Delete(domain);
         }
@@ -107,7 +109,8 @@ impl DomainSnapshot {
             DomainVerdict::Delete(domain) => {
                 // The driver disconnects the pods as soon as the deletion starts, whatever the
                 // finalizers. So the API server is asked for pods too: the cache may lack a new pod
-                // of the set, and it holds no pods of other workloads.
+                // of the set, and it holds no pods of other workloads. Test:
+                // `domain_is_kept_if_the_api_server_has_a_pod_that_the_cache_lacks`.
                 let target = Target::of(Kind::ComputeDomain, &domain.meta);
                 for intent in [
                     Intent::verify(target.clone(), Requirement::NoPodInDomain),

@@ -614,3 +614,34 @@ fn revision_that_cannot_serve_yields_at_once_only_to_one_that_has_worked() {
         assert_eq!(namespace.reconcile(START + 15), expected, "{bad} {good}");
     }
 }
+
+#[test]
+fn choice_waits_for_a_deadline_that_is_about_to_end() {
+    let mut namespace = Namespace::of(set("a"), &[2, 1, 1]);
+    namespace.cache.put(bound(member("a", 2, 0), START + 5));
+    assert!(namespace.reconcile(OVERDUE).is_empty());
+    assert_eq!(namespace.reconcile(OVERDUE + 5), ["a-2"]);
+}
+
+#[test]
+fn binding_in_the_future_delays_no_yield() {
+    let mut namespace = Namespace::of(set("a"), &[2, 1]);
+    namespace
+        .cache
+        .put(bound(member("a", 0, 1), OVERDUE + 9000));
+    assert_eq!(namespace.reconcile(OVERDUE), ["a-1"]);
+}
+
+#[test]
+fn group_has_not_left_while_one_of_its_workers_takes_a_node() {
+    let has_left = |it: &Namespace| it.status("a").unwrap().groups[0].vacated_time.is_some();
+    let mut namespace = Namespace::of(set("a"), &[2, 1]);
+    namespace.reconcile(OVERDUE);
+    namespace.remove_group("a", 1);
+    namespace.reconcile(OVERDUE + 1);
+    assert!(has_left(&namespace));
+
+    namespace.cache.put(bound(member("a", 1, 1), OVERDUE + 2));
+    namespace.reconcile(OVERDUE + 2);
+    assert!(!has_left(&namespace));
+}
