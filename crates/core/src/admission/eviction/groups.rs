@@ -74,7 +74,7 @@ pub(super) fn is_drained(group: &Members, cache: &Cache) -> bool {
 }
 
 /// Returns whether a worker was replaced while no manager was watching. The group controller evicts
-/// such a group, which may look serving but is unlikely to work. Test:
+/// such a group, which may be ready but is unlikely to work. Test:
 /// `group_with_a_replaced_worker_does_not_wait`.
 pub(super) fn has_replaced_worker(group: &Members) -> bool {
     let workers: Vec<&Pod> = group.workers.iter().map(Arc::as_ref).collect();

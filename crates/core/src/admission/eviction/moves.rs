@@ -68,8 +68,8 @@ pub(crate) struct MovableGroup {
     pub is_placed: bool,
     /// It [is settled](is_settled).
     pub is_settled: bool,
-    /// The time from which it is *overdue*: it is not serving, and its start has made no progress for
-    /// `waitForReplacementSeconds`. `None` if it is serving, or has yet to ask for room.
+    /// The time from which it is *overdue*: it is not serving, and its start has made no progress
+    /// for `waitForReplacementSeconds`. `None` if it is serving, or has yet to ask for room.
     pub overdue_at: Option<Timestamp>,
 }
 

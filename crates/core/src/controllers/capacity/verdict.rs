@@ -93,6 +93,7 @@ pub(super) fn decide(snapshot: &CapacitySnapshot, now: Timestamp) -> YieldVerdic
 }
 
 /// Returns the time until which an earlier yield is waited for, or `None` if all have finished.
+/// Test: `short_deadline_ends_the_wait_for_the_scheduler_only_once_it_has_bound_a_pod`.
 fn yield_awaited_until(snapshot: &CapacitySnapshot, now: Timestamp) -> Option<Timestamp> {
     let sets = &snapshot.pending_sets;
     let last_binding = last_binding(snapshot);
@@ -109,8 +110,7 @@ fn yield_awaited_until(snapshot: &CapacitySnapshot, now: Timestamp) -> Option<Ti
                 (YieldStage::Vacated, _) if !is_room_wanted => {}
                 (YieldStage::Vacated, Some(vacated)) => {
                     // A short deadline must not end the wait before the scheduler has retried a pod
-                    // that is in its backoff, or the replacement would get the room back. Test:
-                    // `short_deadline_ends_the_wait_for_the_scheduler_only_once_it_has_bound_a_pod`.
+                    // that is in its backoff, or the replacement would get the room back.
                     let is_room_used = last_binding > group.time.as_ref().map(|time| time.0);
                     let wait = if is_room_used {
                         settle_time(set)

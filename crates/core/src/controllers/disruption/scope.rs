@@ -178,8 +178,9 @@ impl Scope {
         Some(disruption_budget::spec(&selection, min_pods))
     }
 
-    /// Returns whether `group` is not serving, and would block an eviction that the policy allows if
-    /// the budget selected it. The budget *is open* if the policy lets one more serving group go.
+    /// Returns whether `group` is not serving, and would block an eviction that the policy allows
+    /// if the budget selected it. The budget *is open* if the policy lets one more serving group
+    /// go.
     fn obstructs(&self, group: &KeyedGroup, members: SelectedMembers, is_open: bool) -> bool {
         if group.is_released {
             return true;

@@ -1,8 +1,8 @@
 //! The budgets of groups that pod affinity ties to each other.
 //!
-//! A slice is written as the groups of its roles `p` and `d`, such as `"?c w"`. A group is serving on
-//! a schedulable node (`w`), serving on a cordoned node (`c`), loading (`l`), or unschedulable with
-//! (`?`) or without (`!`) room in another domain.
+//! A slice is written as the groups of its roles `p` and `d`, such as `"?c w"`. A group is serving
+//! on a schedulable node (`w`), serving on a cordoned node (`c`), loading (`l`), or unschedulable
+//! with (`?`) or without (`!`) room in another domain.
 
 use std::iter::zip;
 
