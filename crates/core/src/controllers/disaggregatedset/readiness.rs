@@ -186,7 +186,7 @@ pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
 
 /// Returns the ready groups that the child's status guarantees after any pending scale-down.
 ///
-/// This detects a stalled pod or StatefulSet watch. It would make a healthy revision look unready,
+/// This detects a stalled pod or StatefulSet watch. It would make a ready revision look unready,
 /// and an unready revision is retired immediately.
 ///
 /// For example, the status has 5 groups of which 4 are ready, and `spec.replicas` is 3. The 2 that

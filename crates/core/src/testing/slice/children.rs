@@ -233,7 +233,7 @@ impl Slice {
                 created.set_initial(Some(*initial_replicas));
                 let in_spec = self.roles.iter().find(|found| found.role == *role).unwrap();
                 if !in_spec.sub_role_counts().is_empty() {
-                    let unlabeled = |ordinal| (ordinal, LabeledGroup::healthy(None));
+                    let unlabeled = |ordinal| (ordinal, LabeledGroup::ready(None));
                     created.sub_role_state = Some(Ok(SubRoleState {
                         replicas: *replicas,
                         initial: Some(*initial_replicas),
@@ -295,7 +295,7 @@ impl SubRoleState {
         if !self.is_hash {
             self.groups.retain(|ordinal, _| *ordinal < write.replicas);
             for ordinal in 0..write.replicas {
-                let new = LabeledGroup::healthy(None);
+                let new = LabeledGroup::ready(None);
                 self.groups.entry(ordinal).or_insert(new);
             }
         }

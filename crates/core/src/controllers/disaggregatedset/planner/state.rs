@@ -177,16 +177,15 @@ fn serving(full_sizes: impl Iterator<Item = u64>, groups: Vec<u64>) -> Vec<u64> 
 }
 
 /// An old child whose groups are divided among sub-roles.
-///
-/// A group is *healthy* if it is ready and not about to be removed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SharedChild {
     /// Position of its revision in [`SliceRollout::old`].
     pub revision: usize,
     /// Every sub-role of its role, including those that only other revisions have.
     pub sub_roles: Vec<SharedSubRole>,
-    /// The positions of its healthy groups. A scale-down to n replicas keeps those below n.
-    pub healthy_positions: Vec<u64>,
+    /// The positions of its ready groups that are not about to be removed. A scale-down to n
+    /// replicas keeps those below n.
+    pub remaining_ready_positions: Vec<u64>,
 }
 
 /// One sub-role of a [`SharedChild`].
@@ -203,18 +202,18 @@ pub struct SharedSubRole {
 pub struct SubRoleGroups {
     /// Its part of the child's replicas.
     pub replicas: u64,
-    /// Its healthy groups.
-    pub healthy: u64,
+    /// Its ready groups that are not about to be removed.
+    pub remaining_ready: u64,
     /// Its unready groups that are known to be above the child's highest ready ordinal.
     pub unready_tail: u64,
 }
 
 impl SubRoleGroups {
-    /// Returns the healthy groups that the sub-role would be sure to keep at `replicas` if it had a
+    /// Returns the ready groups that the sub-role would be sure to keep at `replicas` if it had a
     /// child of its own.
-    pub fn healthy_at(self, replicas: u64) -> u64 {
+    pub fn ready_at(self, replicas: u64) -> u64 {
         let lost = self.replicas.saturating_sub(replicas + self.unready_tail);
-        self.healthy.saturating_sub(lost).min(replicas)
+        self.remaining_ready.saturating_sub(lost).min(replicas)
     }
 }
 

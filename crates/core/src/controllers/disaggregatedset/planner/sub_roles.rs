@@ -74,8 +74,9 @@ pub(super) fn assess(rollout: &SliceRollout, step: &ReplicaStep) -> SubRoleRetir
 
 /// Returns the counts of the active revision without the unsafe part of the retirement.
 ///
-/// In a child that would exceed a `maxUnavailable`, each sub-role keeps a replica for every
-/// unhealthy group that it has, so that it passes none of them on to another sub-role.
+/// In a child that would exceed a `maxUnavailable`, each sub-role keeps a replica for each of its
+/// groups that is unready or about to be removed, so that it passes none of them on to another
+/// sub-role.
 fn safe_replicas(rollout: &SliceRollout, step: &ReplicaStep) -> Vec<u64> {
     let mut counts = step.old.clone();
     for child in &rollout.shared_children {
@@ -86,25 +87,25 @@ fn safe_replicas(rollout: &SliceRollout, step: &ReplicaStep) -> Vec<u64> {
         }
         for sub_role in &child.sub_roles {
             if let Some(count) = counts.get_mut(sub_role.role) {
-                let unhealthy = sub_role
+                let unready = sub_role
                     .groups
                     .replicas
-                    .saturating_sub(sub_role.groups.healthy);
-                *count = (*count).max(unhealthy);
+                    .saturating_sub(sub_role.groups.remaining_ready);
+                *count = (*count).max(unready);
             }
         }
     }
     counts
 }
 
-/// Checks whether a retirement to `counts` can leave a sub-role of `child` with too few healthy
+/// Checks whether a retirement to `counts` can leave a sub-role of `child` with too few ready
 /// groups.
 fn exceeds_max_unavailable(rollout: &SliceRollout, child: &SharedChild, counts: &[u64]) -> bool {
     let next = |sub_role: &SharedSubRole| counts.get(sub_role.role).copied().unwrap_or_default();
-    let expected = |sub_role: &SharedSubRole| sub_role.groups.healthy_at(next(sub_role));
+    let expected = |sub_role: &SharedSubRole| sub_role.groups.ready_at(next(sub_role));
     let replicas: u64 = child.sub_roles.iter().map(next).sum();
     let remaining: u64 = child
-        .healthy_positions
+        .remaining_ready_positions
         .iter()
         .map(|position| u64::from(*position < replicas))
         .sum();
@@ -133,11 +134,11 @@ mod tests {
     /// Builds the sub-roles `x` and `y`. Old ordinals 0 and 1 are broken groups of `x`, and 2 and 3
     /// are ready groups of `y`.
     fn with_broken_low_ordinals(slice: SliceModel) -> SliceRollout {
-        let sub_role = |role, healthy| SharedSubRole {
+        let sub_role = |role, remaining_ready| SharedSubRole {
             role,
             groups: SubRoleGroups {
                 replicas: 2,
-                healthy,
+                remaining_ready,
                 unready_tail: 0,
             },
         };
@@ -146,7 +147,7 @@ mod tests {
             shared_children: vec![SharedChild {
                 revision: 0,
                 sub_roles: vec![sub_role(0, 0), sub_role(1, 2)],
-                healthy_positions: vec![2, 3],
+                remaining_ready_positions: vec![2, 3],
             }],
             ..slice.surge_only(1).old(old).rollout()
         }

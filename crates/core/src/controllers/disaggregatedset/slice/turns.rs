@@ -105,7 +105,7 @@ struct SliceProgress {
     old_revisions: usize,
     /// An old revision has replicas.
     has_old_groups: bool,
-    /// A group of the target is not known to be committed, or a stopped rollout has lost all of
+    /// A group of the target is not known to be available, or a stopped rollout has lost all of
     /// them to a scale-down. Either way, the target has yet to show that it works.
     is_starting: bool,
     /// Groups of the target find no room, and none is loading.

@@ -354,10 +354,13 @@ fn child_condition(snapshot: &DsSnapshot, kind: &str) -> Option<ConditionDetail>
         !child.is_terminating() && child.lws.status.observed_generation >= child.lws.meta.generation
     });
     // A spare group that a quota rejects takes nothing from the set.
-    let has_healthy_move = |child: &DsChild| {
+    let is_available_and_moving = |child: &DsChild| {
         child.lws.is_moving() && find_true(&child.lws.status.conditions, AVAILABLE).is_some()
     };
-    first_condition(current.filter(|child| !has_healthy_move(child)), kind)
+    first_condition(
+        current.filter(|child| !is_available_and_moving(child)),
+        kind,
+    )
 }
 
 fn first_condition<'a>(

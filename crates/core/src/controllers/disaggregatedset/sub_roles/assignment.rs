@@ -8,33 +8,33 @@ use super::state::{LabeledGroup, SubRoleState};
 
 /// Assigns the groups that remain at `counts`, changing as few labels as `ready_floor` allows.
 ///
-/// [Healthy](LabeledGroup::is_healthy) groups are assigned first, so that an unhealthy group is the
-/// one that changes its sub-role or is left without one.
+/// Groups that are [ready and remain](LabeledGroup::is_ready_and_remains) are assigned first, so
+/// that one of the others changes its sub-role or is left without one.
 pub(super) fn assign(
     state: &SubRoleState,
     counts: &SubRoleCounts,
     ready_floor: &SubRoleCounts,
 ) -> BTreeMap<u64, Arc<str>> {
-    let (healthy, unhealthy): (Vec<_>, Vec<_>) = state
+    let (ready, others): (Vec<_>, Vec<_>) = state
         .candidates(counts)
-        .partition(|(_, group)| group.is_healthy());
+        .partition(|(_, group)| group.is_ready_and_remains());
     let labeled = |groups: &[(u64, &LabeledGroup)], name: &str| -> u64 {
         groups
             .iter()
             .map(|(_, group)| u64::from(group.sub_role.as_deref() == Some(name)))
             .sum()
     };
-    // Each round distributes the remaining healthy groups up to a limit per sub-role. In order of
-    // priority: keep each sub-role serving, meet its floor, keep the labels of healthy groups, keep
-    // those of unhealthy groups, and fill the rest.
+    // Each round distributes the remaining ready groups up to a limit per sub-role. In order of
+    // priority: keep each sub-role serving, meet its floor, keep the labels of ready groups, keep
+    // those of the others, and fill the rest.
     let rounds = [
         ready_floor.map(|_, floor| floor.min(1)),
         ready_floor.clone(),
-        counts.map(|name, _| labeled(&healthy, name)),
-        counts.map(|name, count| count.saturating_sub(labeled(&unhealthy, name))),
+        counts.map(|name, _| labeled(&ready, name)),
+        counts.map(|name, count| count.saturating_sub(labeled(&others, name))),
         counts.clone(),
     ];
-    let mut remaining = state.healthy_candidates(counts);
+    let mut remaining = state.ready_candidates(counts);
     let mut shares = counts.map(|_, _| 0);
     for limits in rounds {
         for (name, share) in shares.iter_mut() {
@@ -46,7 +46,7 @@ pub(super) fn assign(
     }
     let rest = counts.map(|name, count| count - shares.get(name));
     let mut assigned = BTreeMap::new();
-    for (groups, counts) in [(healthy, shares), (unhealthy, rest)] {
+    for (groups, counts) in [(ready, shares), (others, rest)] {
         let names = assign_sticky(
             groups.iter().map(|(_, group)| group.sub_role.as_ref()),
             &counts,

@@ -108,7 +108,7 @@ impl SubRoleState {
             let groups = usize::try_from(count).unwrap_or(usize::MAX);
             std::iter::repeat_n(name.clone(), groups)
         });
-        let group = |name| LabeledGroup::healthy(Some(name));
+        let group = |name| LabeledGroup::ready(Some(name));
         Self {
             replicas: counts.sum(),
             initial: Some(baseline.sum()),
@@ -155,16 +155,16 @@ impl SubRoleState {
             .filter(|(_, group)| !group.is_terminating)
     }
 
-    /// Counts the healthy groups that can remain at `counts`.
-    pub fn healthy_candidates(&self, counts: &SubRoleCounts) -> u64 {
+    /// Counts the ready groups that can remain at `counts`.
+    pub fn ready_candidates(&self, counts: &SubRoleCounts) -> u64 {
         self.candidates(counts)
-            .map(|(_, group)| u64::from(group.is_healthy()))
+            .map(|(_, group)| u64::from(group.is_ready_and_remains()))
             .sum()
     }
 
-    /// Returns the healthy groups that each sub-role is sure to keep when scaled down to `counts`.
+    /// Returns the ready groups that each sub-role is sure to keep when scaled down to `counts`.
     pub fn floor_at(&self, counts: &SubRoleCounts) -> SubRoleCounts {
-        counts.map(|name, count| self.groups_of(name).healthy_at(count))
+        counts.map(|name, count| self.groups_of(name).ready_at(count))
     }
 
     /// Returns the planner's counts for a sub-role, or for `None` those of the groups that belong
@@ -191,7 +191,7 @@ impl SubRoleState {
             ready,
             committed: self.available(name),
             unready: replicas
-                .saturating_sub(self.healthy(name))
+                .saturating_sub(self.remaining_ready(name))
                 .min(whole.unready),
             unready_tail: replicas.saturating_sub(ready + outside_tail),
         }
@@ -204,16 +204,18 @@ impl SubRoleState {
         revision: usize,
         sub_roles: impl Iterator<Item = (usize, &'a str)>,
     ) -> SharedChild {
-        let healthy = self
+        let remaining_ready = self
             .groups
             .iter()
-            .filter(|(_, group)| group.is_healthy() && !group.is_terminating)
+            .filter(|(_, group)| group.is_ready_and_remains() && !group.is_terminating)
             .map(|(key, _)| *key);
-        let healthy_positions = if self.is_hash {
-            // A ReplicaSet removes its healthy groups last.
-            (0..).take(healthy.count()).collect()
+        let remaining_ready_positions = if self.is_hash {
+            // A ReplicaSet removes its ready groups last.
+            (0..).take(remaining_ready.count()).collect()
         } else {
-            healthy.filter(|ordinal| *ordinal < self.replicas).collect()
+            remaining_ready
+                .filter(|ordinal| *ordinal < self.replicas)
+                .collect()
         };
         let sub_role = |(role, name)| SharedSubRole {
             role,
@@ -222,14 +224,14 @@ impl SubRoleState {
         SharedChild {
             revision,
             sub_roles: sub_roles.map(sub_role).collect(),
-            healthy_positions,
+            remaining_ready_positions,
         }
     }
 
     fn groups_of(&self, sub_role: &str) -> SubRoleGroups {
         SubRoleGroups {
             replicas: self.replicas_of(sub_role),
-            healthy: self.healthy(sub_role),
+            remaining_ready: self.remaining_ready(sub_role),
             unready_tail: self.unready_tail(sub_role),
         }
     }
@@ -277,7 +279,7 @@ impl SubRoleState {
     }
 
     /// Counts the ready groups of a sub-role that will remain.
-    pub fn healthy(&self, sub_role: &str) -> u64 {
+    pub fn remaining_ready(&self, sub_role: &str) -> u64 {
         self.groups
             .values()
             .map(|group| u64::from(group.serves(sub_role) && group.will_remain))
@@ -287,7 +289,7 @@ impl SubRoleState {
 
 impl LabeledGroup {
     /// Builds a ready group whose pods all have the label `sub_role`.
-    pub(crate) fn healthy(sub_role: Option<Arc<str>>) -> Self {
+    pub(crate) fn ready(sub_role: Option<Arc<str>>) -> Self {
         Self {
             sub_role,
             has_consistent_labels: true,
@@ -301,8 +303,8 @@ impl LabeledGroup {
         self.has_consistent_labels && self.is_ready && self.sub_role.as_deref() == Some(sub_role)
     }
 
-    /// Checks whether the group is healthy, as [`SharedChild`] defines it.
-    pub(super) fn is_healthy(&self) -> bool {
+    /// Checks whether the group is ready and not about to be removed.
+    pub(super) fn is_ready_and_remains(&self) -> bool {
         self.is_ready && self.will_remain
     }
 
@@ -422,7 +424,7 @@ mod tests {
         };
         let mut observation = current_observation(3, groups);
         let current = state(&observation);
-        assert_eq!((current.ready("x"), current.healthy("x")), (2, 1));
+        assert_eq!((current.ready("x"), current.remaining_ready("x")), (2, 1));
         assert_eq!(current.ready("y"), 0, "only a worker has this label");
         assert_eq!(current.groups[&4].sub_role, None);
         assert!(
@@ -431,7 +433,11 @@ mod tests {
         observation.is_observed = false;
         let unobserved = state(&observation);
         assert_eq!(unobserved.ready("x"), 2);
-        assert_eq!(unobserved.healthy("x"), 0, "any group may be removed");
+        assert_eq!(
+            unobserved.remaining_ready("x"),
+            0,
+            "any group may be removed"
+        );
         assert!(!unobserved.is_observed);
     }
 
@@ -441,7 +447,7 @@ mod tests {
             replicas: 3,
             current_counts: counts(r#"{"x":3}"#),
             groups: (0..3)
-                .map(|key| (key, LabeledGroup::healthy(Some("x".into()))))
+                .map(|key| (key, LabeledGroup::ready(Some("x".into()))))
                 .collect(),
             ..SubRoleState::default()
         }

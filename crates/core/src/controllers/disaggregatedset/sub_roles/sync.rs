@@ -192,13 +192,13 @@ fn start_resize(
     let floor = state.floor_at(&target);
     let ready_floor = if state.is_hash {
         Some(floor)
-    } else if state.healthy_candidates(&target) == state.retained(&target) {
-        // Any assignment of healthy groups meets the floor.
+    } else if state.ready_candidates(&target) == state.retained(&target) {
+        // Any assignment of ready groups meets the floor.
         None
     } else {
         Some(floor.map(|name, floor| {
             let keeps_one =
-                request.is_only_revision && target.get(name) > 0 && state.healthy(name) > 0;
+                request.is_only_revision && target.get(name) > 0 && state.remaining_ready(name) > 0;
             if keeps_one { floor.max(1) } else { floor }
         }))
     };
@@ -311,10 +311,10 @@ fn is_outdated(state: &SubRoleState, counts: &SubRoleCounts) -> bool {
     let required = match &state.ready_floor {
         None => state.retained(counts),
         Some(floor) if state.is_hash => floor.sum(),
-        // An Ordinal plan has a floor only if it already accepted unhealthy groups.
+        // An Ordinal plan has a floor only if it already accepted unready groups.
         Some(_) => 0,
     };
-    state.healthy_candidates(counts) < required
+    state.ready_candidates(counts) < required
 }
 
 /// Removes the labels, then the marks, and then the annotations.

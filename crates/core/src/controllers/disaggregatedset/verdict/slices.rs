@@ -169,7 +169,7 @@ fn changes_group_size(snapshot: &DsSnapshot, slice: u32, role: &RoleTarget) -> b
 fn summarize(snapshot: &DsSnapshot, child: &DsChild, now: Timestamp) -> ChildSummary {
     let observation = snapshot.observation(child);
     let unschedulable_since = observation.and_then(|observed| observed.unschedulable_since);
-    // Stale pods would make a healthy revision look unready, so their counts are omitted.
+    // Stale pods would make a ready revision look unready, so their counts are omitted.
     let known = observation.filter(|observed| !observed.is_stale);
     let counts = known.map(|observed| ReplicaCounts {
         initial: child.full_size().into(),

@@ -28,7 +28,7 @@ impl IdleGroups {
         blocked_pods: &[Arc<Pod>],
         cache: &Cache,
     ) -> Self {
-        // A healthy set is spared the visit of every pod.
+        // Without a blocked pod or a shortage there is nothing to find, so no pod is visited.
         if blocked_pods.is_empty() && *shortages == Shortages::default() {
             return Self::default();
         }

@@ -17,8 +17,9 @@ const TIMED_OUT: &str = "ReplacementTimedOut";
 
 /// Adds the moves to `summary`.
 ///
-/// A move is healthy. While enough groups are available, the set therefore has exactly its desired
-/// counts, which deployment tools, autoscalers and a DisaggregatedSet compare with the spec.
+/// A move is not a fault. While enough groups are available, the set therefore has exactly its
+/// desired counts, which deployment tools, autoscalers and a DisaggregatedSet compare with the
+/// spec.
 pub(super) fn summarize(
     summary: StatusSummary,
     snapshot: &LwsSnapshot,
@@ -30,13 +31,14 @@ pub(super) fn summarize(
     let updated = moves
         .available(now)
         .filter(|group| group.leader.meta.label(label::REVISION) == revision_key);
-    let is_healthy = count(updated) >= summary.desired.max(1)
+    let has_enough_available = count(updated) >= summary.desired.max(1)
         && !summary.is_degraded
         && !summary.conditions.contains(&UPDATING);
     // The counts still include a spare for a while after the workload was scaled down.
     let is_settled = summary.conditions.contains(&AVAILABLE)
         && [summary.replicas, summary.ready, summary.updated] == [desired; 3];
-    let is_finishing = moves.spares > 0 || (snapshot.lws.is_moving() && is_healthy && !is_settled);
+    let is_finishing =
+        moves.spares > 0 || (snapshot.lws.is_moving() && has_enough_available && !is_settled);
     let oldest = moves.marked(now).find_map(|it| describe(moves, it, now));
     let (reason, mut message) = match oldest {
         Some(described) => described,
@@ -50,7 +52,7 @@ pub(super) fn summarize(
         message = format!("{message}. {pending}");
     }
     let moving = Some((reason, message));
-    if !is_healthy {
+    if !has_enough_available {
         return StatusSummary { moving, ..summary };
     }
     StatusSummary {

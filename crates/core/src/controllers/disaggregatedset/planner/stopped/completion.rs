@@ -1,8 +1,8 @@
 //! Gives an old revision the roles that it lacks, if a stopped rollout has no complete revision.
 //!
 //! For example, the new prefill role is broken, and `maxUnavailable` has let the only old decode
-//! group go. The old prefill is ready, but no request can be answered until decode runs in the old
-//! revision again. Test: `stalled_rollout_returns_retired_engines_to_the_old_revision`.
+//! group go. The old prefill is ready, but the old revision does not serve until decode runs in it
+//! again. Test: `stalled_rollout_returns_retired_engines_to_the_old_revision`.
 
 use std::iter::zip;
 

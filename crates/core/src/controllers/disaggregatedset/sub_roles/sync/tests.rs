@@ -24,7 +24,7 @@ fn with_sub_roles(current_counts: &str, labels: &str) -> SubRoleState {
 fn groups(labels: &str) -> BTreeMap<u64, LabeledGroup> {
     let group = |word: SubRoleWord<'_>| LabeledGroup {
         is_ready: word.is_ready,
-        ..LabeledGroup::healthy(word.label.map(Into::into))
+        ..LabeledGroup::ready(word.label.map(Into::into))
     };
     (0..).zip(parse_sub_roles(labels).map(group)).collect()
 }
