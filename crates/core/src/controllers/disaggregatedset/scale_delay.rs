@@ -28,6 +28,7 @@ struct ScaleDelay {
     /// The replicas that apply during the delay.
     counts: SubRoleCounts,
     /// Later changes do not move this time, or a busy autoscaler could postpone them forever.
+    /// Test: `changes_are_applied_together_two_seconds_after_the_first`.
     ends_at: Timestamp,
 }
 
@@ -44,6 +45,7 @@ impl ScaleDelays {
     ) -> Self {
         let delay = spec.sub_role_scale_delay();
         // A rollout sets its own pace. Admission allows scalers only with a single slice.
+        // Test: `rollout_is_not_delayed`.
         if delay.is_zero() || is_rollout || spec.slices() != 1 {
             return Self::default();
         }
@@ -58,6 +60,7 @@ impl ScaleDelays {
             let new_end = now.checked_add(delay).unwrap_or(now);
             let ends_at = match self.0.get(&role.role) {
                 // The spec may have shortened the delay.
+                // Test: `shorter_delay_applies_to_a_change_that_is_waiting`.
                 Some(running) if running.counts == counts => running.ends_at.min(new_end),
                 Some(_) | None => new_end,
             };
@@ -117,11 +120,12 @@ fn has_delayable_change(role: &DesiredRole, applied: &SubRoleCounts) -> bool {
         .filter_map(|unit| Some((unit.key.sub_role.clone()?, unit.replicas?)))
         .collect();
     // A scale-up from 0 is not delayed, because no group could serve that sub-role meanwhile.
+    // Test: `sub_role_without_groups_is_scaled_up_at_once`.
     let scales_from_zero = desired
         .iter()
         .any(|(name, count)| count > 0 && applied.get(name) == 0);
     // The removal of a sub-role is not delayed, because the spec no longer has a place for its
-    // groups.
+    // groups. Test: `only_several_sub_roles_with_a_scaler_are_delayed`.
     let removes_sub_role = applied.iter().any(|(name, _)| !desired.contains(name));
     let is_changed = desired
         .iter()

@@ -25,6 +25,7 @@ pub(super) enum DsVerdict<'a> {
     Terminating,
     /// Nothing else is planned until the orphans are adopted, because the snapshot ignores the
     /// groups of such a child and the replicas of such a scaler.
+    /// Test: `nothing_is_deleted_until_orphans_are_adopted`.
     AdoptOrphans(DsOrphans<'a>),
     /// Children match the spec under another revision label. That is recorded before other writes,
     /// because their revision would no longer match the spec once one of them is deleted.
@@ -67,6 +68,8 @@ pub(super) fn assess(snapshot: &DsSnapshot, now: Timestamp) -> DsVerdict<'_> {
         return DsVerdict::Terminating;
     }
     // An undecodable spec blocks even an adoption, because that compares specs.
+    // Tests: `nothing_is_adopted_while_the_spec_is_undecodable`,
+    // `nothing_is_deleted_while_an_own_scaler_is_undecodable`.
     if has_undecodable_spec(snapshot) {
         return DsVerdict::StatusOnly(DsDecisions::new(snapshot, now));
     }
@@ -200,5 +203,6 @@ fn allows_only_status(snapshot: &DsSnapshot) -> bool {
         return true;
     }
     // Existing children can still be scaled, because that does not copy a template.
+    // Test: `unknown_rollout_setting_pauses_deletions_unless_every_role_has_its_target_child`.
     ds.unsupported.blocks_rollout() && !(0..snapshot.slices()).all(has_children)
 }

@@ -69,6 +69,7 @@ impl Bounds {
 
         for row in &mut rows {
             // Based on the desired size, so that old groups keep serving during a scale-up.
+            // Test: `scale_up_keeps_old_groups_until_the_floor_of_the_new_size_is_met`.
             row.floor = row.role.desired.saturating_sub(row.role.max_unavailable);
         }
         Self {
@@ -128,6 +129,7 @@ impl RoleBounds {
     ///
     /// A role with `maxUnavailable: 0` relies on added capacity for that first group. It may be
     /// waiting for a node of its own pool, which no other role could give it.
+    /// Test: `surge_group_is_not_withdrawn_for_a_role_that_has_freed_nothing`.
     pub fn is_owed_room(&self) -> bool {
         let first = self.role.max_unavailable.min(1);
         self.role.is_unschedulable && self.target.committed < self.freed().max(first)
@@ -156,6 +158,7 @@ impl RoleBounds {
 ///
 /// Without surge, a role with one group can only be replaced by stopping that group, and the
 /// revision with it. A `maxUnavailable` that covers the whole role permits this.
+/// Test: `roles_of_one_and_two_groups_need_no_spare_capacity`.
 fn allows_outage(rows: &[RoleBounds]) -> bool {
     rows.iter()
         .any(|row| row.baseline > 0 && row.role.may_lose_all_groups())
@@ -219,6 +222,7 @@ fn add_old_revision(rows: &mut [RoleBounds], revision: &[ReplicaCounts], is_acti
 /// A role that shrinks from 8 to 4 groups already occupies the capacity for 8, so its ceiling is
 /// `8 + maxSurge`. The ceiling is `4 + maxSurge` only if that capacity must be freed during the
 /// rollout.
+/// Test: `ceiling_of_a_shrinking_role_is_based_on_its_old_size_unless_the_capacity_is_needed`.
 fn set_ceilings(rows: &mut [RoleBounds], policy: ScaleDownPolicy) {
     let is_immediate = policy == ScaleDownPolicy::Immediate;
     let some_role_grows = rows.iter().any(|row| row.role.desired > row.old_size);

@@ -12,6 +12,7 @@ use super::{retire, scale_down};
 
 /// Retires all of the revision that [gives way](SliceRollout::giving_way). No floor protects its
 /// ready groups, because they serve nothing without the role that cannot.
+/// Test: `revision_with_a_role_that_cannot_serve_gives_way_as_a_whole`.
 pub(super) fn retire_broken_revision(rollout: &SliceRollout) -> Option<ReplicaStep> {
     let old = rollout.old.get(rollout.giving_way?)?;
     let serving = ReplicaCounts::serving(old, |counts| counts.ready);
@@ -27,7 +28,8 @@ pub(super) fn retire_broken_revision(rollout: &SliceRollout) -> Option<ReplicaSt
     })
 }
 
-/// Frees capacity for the target, in the way that costs least.
+/// Frees capacity for the target, in the way that costs least. It does so only once waiting cannot
+/// help. Test: `only_old_group_makes_room_for_several_smaller_ones_if_the_limits_let_it_go`.
 pub(super) fn make_room(rollout: &SliceRollout, active: usize) -> Option<ReplicaStep> {
     let is_starved = rollout.roles.iter().any(|role| role.is_unschedulable);
     if !is_starved || !rollout.is_at_standstill() {
@@ -61,6 +63,7 @@ pub(super) fn make_room(rollout: &SliceRollout, active: usize) -> Option<Replica
 
 /// Bases the floor of each growing role on its old size, as a LeaderWorkerSet does. A percentage
 /// was resolved against the new size, so no more than one group is given up.
+/// Test: `only_old_group_makes_room_for_several_smaller_ones_if_the_limits_let_it_go`.
 pub(super) fn in_place(mut bounds: Bounds) -> Bounds {
     for row in &mut bounds.rows {
         if row.old_size == 0 || row.role.desired <= row.old_size {
@@ -76,7 +79,7 @@ pub(super) fn in_place(mut bounds: Bounds) -> Bounds {
 }
 
 /// Retires one old group of a role that has more ready groups than it would have in place, even if
-/// that role is ahead of the others.
+/// that role is ahead of the others. Test: `old_group_is_retired_once_its_replacement_is_ready`.
 fn retire_replaced_group(bounds: &Bounds) -> Option<Vec<u64>> {
     for (index, row) in bounds.rows.iter().enumerate() {
         // The revision stops serving with the last group of a role.
@@ -96,6 +99,7 @@ fn retire_replaced_group(bounds: &Bounds) -> Option<Vec<u64>> {
 /// [owed room](RoleBounds::is_owed_room).
 ///
 /// Groups that are pending occupy nothing. They stay, so that a node autoscaler sees them.
+/// Test: `surge_group_gives_back_the_room_that_another_role_freed`.
 pub(super) fn withdrawn(bounds: &Bounds, row: &RoleBounds) -> u64 {
     match growth_limit(bounds, row) {
         Some(limit) if row.target.committed > limit || row.role.has_partial_group => {
@@ -107,6 +111,7 @@ pub(super) fn withdrawn(bounds: &Bounds, row: &RoleBounds) -> u64 {
 
 /// Returns the most replicas that a role of the target gets while another role is owed room, or
 /// `None` if no other is. Without this limit, withdrawn groups would come back at once.
+/// Test: `surge_group_gives_back_the_room_that_another_role_freed`.
 pub(super) fn growth_limit(bounds: &Bounds, row: &RoleBounds) -> Option<u64> {
     if bounds.owed_roles <= usize::from(row.is_owed_room()) || row.role.desired == 0 {
         return None;
@@ -114,4 +119,23 @@ pub(super) fn growth_limit(bounds: &Bounds, row: &RoleBounds) -> Option<u64> {
     // A role that may lose no group cannot advance without one surge group.
     let needed_surge = u64::from(row.role.max_unavailable == 0);
     Some((row.freed() + needed_surge).max(1))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::slice::{SliceModel, ready, replicas};
+
+    #[test]
+    fn old_group_is_retired_once_its_replacement_is_ready() {
+        for (new_ready, expected) in [([1, 0], Some(vec![3, 4])), ([0, 0], None)] {
+            let slice = SliceModel::desired([4, 4])
+                .max_surge(1)
+                .max_unavailable(1)
+                .old(ready([4, 4]))
+                .target(replicas([1, 1]).ready(new_ready));
+            let bounds = Bounds::new(&slice.rollout(), Some(0));
+            assert_eq!(retire_replaced_group(&bounds), expected, "{slice:?}");
+        }
+    }
 }

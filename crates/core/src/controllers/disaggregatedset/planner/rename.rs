@@ -3,6 +3,7 @@
 //!
 //! On its own, a removed role has a floor of 0 and an added role has no old groups to wait for, so
 //! the first would stop at once and the second start at full size.
+//! Test: `renaming_all_roles_takes_the_steps_of_a_template_change`.
 
 use std::cmp::Reverse;
 use std::iter::zip;

@@ -44,6 +44,7 @@ pub(super) fn lowest_safe(bounds: &Bounds) -> Vec<u64> {
         required_serving(row).saturating_sub(row.serving_elsewhere())
     };
     // If any role depends on this revision, every required role must keep a ready group in it.
+    // Test: `role_whose_new_groups_meet_its_floor_keeps_a_ready_old_group_for_the_other_role`.
     let must_serve = bounds.rows.iter().any(|row| needed_serving(row) > 0);
     let lowest = |row: &RoleBounds| {
         let serving = if must_serve && row.baseline > 0 {
@@ -62,12 +63,14 @@ pub(super) fn lowest_safe(bounds: &Bounds) -> Vec<u64> {
 
 /// Returns the serving groups that a role must keep over all revisions: its floor, or what it has
 /// if that is less. The second case lets a rollout replace a revision that is already broken.
+/// Test: `unready_groups_can_be_retired`.
 fn required_serving(row: &RoleBounds) -> u64 {
     row.floor.min(row.total_serving)
 }
 
 /// Returns the ready groups that a role must keep, even in revisions that do not serve. They can
 /// take minutes to start, and serve again as soon as the missing role recovers.
+/// Test: `ready_old_groups_count_even_if_another_role_of_their_revision_has_no_groups`.
 fn required_ready(row: &RoleBounds) -> u64 {
     row.floor.min(row.total_ready)
 }
@@ -77,6 +80,7 @@ fn required_ready(row: &RoleBounds) -> u64 {
 /// The StatefulSet or ReplicaSet picks the groups to remove. Beyond the unready tail, assume that
 /// each is ready. To leave 2 ready groups of 3 replicas with 2 ready, the count is therefore 2 if
 /// the unready group has the highest ordinal, and 3 otherwise.
+/// Test: `role_below_its_floor_retires_only_its_unready_tail_and_only_in_a_rollback`.
 fn min_replicas(active: ReplicaCounts, ready: u64, needed: u64) -> u64 {
     if needed == 0 {
         return 0;
@@ -96,12 +100,13 @@ enum UnreadyOldGroups {
 ///
 /// Retiring an unready group costs nothing at that moment, but old revisions never grow again. A
 /// stalled rollout would therefore lose a group for good with every crash, eviction or failed
-/// probe.
+/// probe. Tests: `unready_old_groups_are_kept_while_new_groups_are_unavailable`,
+/// `unready_old_groups_make_way_for_a_target_that_has_worked`.
 fn unready_old_groups(rollout: &SliceRollout) -> UnreadyOldGroups {
     let roles = &rollout.roles;
     if !roles.iter().any(|role| role.is_starting()) {
-        // No new group can still fail to start. This includes the first step of a rollout, so a
-        // fix can replace a broken revision on a full cluster.
+        // No new group can still fail to start. This includes the first step of a rollout, so a fix
+        // can replace a broken revision on a full cluster. Test: `unready_groups_can_be_retired`.
         return UnreadyOldGroups::Retire;
     }
     let target_serves = rollout.target_serving().iter().any(|count| *count > 0);
@@ -119,6 +124,7 @@ fn unready_old_groups(rollout: &SliceRollout) -> UnreadyOldGroups {
         && rollout.old.iter().flatten().all(|old| old.ready == 0)
     {
         // The restored revision does not serve yet, but only it has any ready group.
+        // Test: `rollback_retires_a_failed_revision_while_a_restored_role_is_unready`.
         return UnreadyOldGroups::Retire;
     }
     UnreadyOldGroups::Keep
@@ -133,6 +139,7 @@ fn keep_unready(bounds: &Bounds, counts: &mut [u64]) {
     for (row, count) in zip(&bounds.rows, counts) {
         let replacements = if is_complete && !bounds.allows_outage {
             // The old groups could serve again, so only groups that serve replace them.
+            // Test: `target_that_does_not_serve_replaces_old_groups_only_if_they_can_never_serve_again`.
             row.target_serving
         } else {
             row.target.committed
@@ -144,6 +151,7 @@ fn keep_unready(bounds: &Bounds, counts: &mut [u64]) {
 }
 
 /// Keeps each role from retiring far ahead of the others, except for its excess.
+/// Test: `role_above_its_ceiling_retires_ahead_only_if_the_capacity_is_needed`.
 fn keep_within_window(bounds: &Bounds, counts: &mut [u64]) {
     let window = window(bounds, counts);
     for (row, count) in zip(&bounds.rows, counts) {
@@ -170,6 +178,7 @@ pub(super) fn lowest_in_window(window: Option<Window>, row: &RoleBounds, exempt:
 
 /// Keeps one group of every required role until all roles can reach 0 together. Otherwise the
 /// remaining groups would occupy capacity without serving.
+/// Test: `roles_give_up_their_last_groups_together`.
 fn keep_complete(bounds: &Bounds, counts: &mut [u64]) {
     if bounds.allows_outage || counts.iter().all(|count| *count == 0) {
         return;
@@ -183,6 +192,8 @@ fn keep_complete(bounds: &Bounds, counts: &mut [u64]) {
 ///
 /// The requirement counts all ready groups, but only committed ones can meet it, so a group that
 /// the previous retirement is still removing cannot justify the next retirement.
+/// Tests: `terminating_groups_do_not_justify_a_retirement`,
+/// `uncommitted_target_groups_do_not_justify_a_retirement`.
 pub(super) fn is_safe(bounds: &Bounds, counts: &[u64]) -> bool {
     if zip(&bounds.rows, counts).all(|(row, count)| row.active.lost_at(*count) == 0) {
         return true;
@@ -203,6 +214,7 @@ fn keeps_ready(row: &RoleBounds, lost: u64) -> bool {
 /// Checks whether a role has enough serving groups once the active revision has only `left`.
 fn keeps_serving(row: &RoleBounds, lost: u64, left: u64) -> bool {
     // A role that loses no group itself is affected only if its revision stops serving.
+    // Test: `role_that_loses_no_group_does_not_block_the_retirement_of_another`.
     if lost == 0 && left > 0 {
         return true;
     }
@@ -211,6 +223,7 @@ fn keeps_serving(row: &RoleBounds, lost: u64, left: u64) -> bool {
 
 /// Returns the serving groups of the active revision at `counts`. All are 0 if a required role
 /// loses its last ready group.
+/// Test: `retirement_that_takes_the_last_ready_group_of_a_required_role_is_unsafe`.
 fn serving_after(bounds: &Bounds, counts: &[u64]) -> Vec<u64> {
     let mut serving = Vec::new();
     for (row, count) in zip(&bounds.rows, counts) {
@@ -242,5 +255,15 @@ mod tests {
         bounds.rows[1].floor = 1;
         assert!(is_safe(&bounds, &[1, 1]));
         assert!(!is_safe(&bounds, &[0, 1]));
+    }
+
+    #[test]
+    fn roles_give_up_their_last_groups_together() {
+        let slice = SliceModel::template_change([2, 2]).surge_only(1);
+        let bounds = Bounds::new(&slice.rollout(), Some(0));
+        for (mut counts, expected) in [([1, 0], [1, 1]), ([0, 0], [0, 0])] {
+            keep_complete(&bounds, &mut counts);
+            assert_eq!(counts, expected);
+        }
     }
 }

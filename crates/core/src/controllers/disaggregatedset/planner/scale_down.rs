@@ -12,6 +12,7 @@ use super::state::SliceRollout;
 ///
 /// The autoscaler counts old and new groups together, so its scale-down does not apply to the
 /// target until the role has no old replicas.
+/// Test: `only_the_immediate_policy_applies_a_scale_down_by_an_autoscaler`.
 pub fn deferred_replicas(desired: u64, target_replicas: u64, old_replicas: u64) -> u64 {
     if old_replicas > 0 {
         desired.max(target_replicas)
@@ -22,6 +23,7 @@ pub fn deferred_replicas(desired: u64, target_replicas: u64, old_replicas: u64) 
 
 /// Returns the target's counts as close to `goal` as availability allows. Returns `None` if the
 /// goal is to change nothing, or if no scale-down is safe.
+/// Test: `target_shrinks_only_while_its_remaining_groups_are_known_to_serve`.
 pub(super) fn towards(
     rollout: &SliceRollout,
     bounds: &Bounds,
@@ -59,12 +61,14 @@ pub(super) fn scaled_down(policy: ScaleDownPolicy, row: &RoleBounds) -> u64 {
         return desired;
     }
     // Surplus new groups can replace old ones, so only those above the ceiling are removed.
+    // Test: `target_keeps_its_groups_within_max_surge_or_while_scale_downs_are_deferred`.
     let headroom = (desired + row.role.max_surge).saturating_sub(row.old_replicas);
     keep_started_groups(row, headroom)
 }
 
 /// Raises `goal` to the desired replicas, so that groups that are starting and will be needed later
 /// are kept. If no pod is bound to a node yet, one group is enough.
+/// Test: `immediate_policy_retires_before_it_shrinks_the_target`.
 fn keep_started_groups(row: &RoleBounds, goal: u64) -> u64 {
     let desired = row.role.desired;
     let kept = if row.role.is_unscheduled {

@@ -61,13 +61,14 @@ pub(super) fn needed_replicas(row: &RoleBounds) -> u64 {
 ///
 /// Unready old groups count, so that a failure alone adds nothing. For example, with 4 old groups
 /// and 10 desired, the result is 6.
+/// Test: `unready_groups_of_all_old_revisions_count_towards_an_immediate_scale_up`.
 pub(super) fn immediate_replicas(bounds: &Bounds, row: &RoleBounds) -> u64 {
     if bounds.scale_up_policy == ScaleUpPolicy::Deferred {
         return 0;
     }
     let missing = row.role.desired.saturating_sub(row.old_replicas);
     // On a full cluster, the added groups must not take the room that another role needs to finish
-    // the rollout.
+    // the rollout. Test: `immediate_scale_up_gives_back_the_room_that_another_role_freed`.
     missing.min(capacity::growth_limit(bounds, row).unwrap_or(u64::MAX))
 }
 
@@ -79,9 +80,11 @@ fn allowed_replicas(bounds: &Bounds, row: &RoleBounds, largest: u64) -> u64 {
     let starting = max_starting(size(row), role.max_surge + role.max_unavailable, largest);
     let paced = if row.old_replicas > 0 {
         // Growth stays close to the ready groups, so a broken revision stalls after a few groups.
+        // Test: `only_an_immediate_scale_up_adds_groups_while_new_ones_are_unready`.
         row.target.committed + starting
     } else {
         // The role is new or already retired, so only the window paces it.
+        // Test: `added_role_starts_at_full_size`.
         below_ceiling
     };
     role.desired

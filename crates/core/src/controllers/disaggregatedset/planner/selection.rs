@@ -11,6 +11,8 @@ use super::step;
 ///
 /// Revisions without a ready group come first, because removing them costs no availability. Then
 /// newer ones precede older ones, which keeps the longest-running revision for a rollback.
+/// Tests: `unready_revision_retires_before_newer_ones`,
+/// `second_update_retires_the_newer_revision_first`.
 pub(super) fn candidates(rollout: &SliceRollout) -> Vec<usize> {
     let mut old: Vec<_> = rollout.old.iter().enumerate().collect();
     old.retain(|(_, roles)| roles.iter().any(|role| role.replicas > 0));
@@ -25,6 +27,7 @@ pub(super) fn ordinary(rollout: &SliceRollout, candidates: &[usize]) -> Option<R
         match step::ordinary(rollout, Some(*active)) {
             Some(step) if !shrinks_target(rollout, &step) => return Some(step),
             // Prefer removing old groups to removing updated ones.
+            // Test: `retiring_takes_precedence_over_shrinking_the_target`.
             Some(step) => shrinking = shrinking.or(Some(step)),
             None => {}
         }

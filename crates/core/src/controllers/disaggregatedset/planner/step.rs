@@ -1,4 +1,5 @@
-//! Builds the ordinary step, and the three exceptions for a rollout that has none.
+//! Builds the ordinary step, and three of the four exceptions for a rollout that has none. The
+//! other one is [`make_room`](super::capacity::make_room).
 //!
 //! Each function takes the position of the active revision, and returns `None` if its step does not
 //! apply or would change nothing.
@@ -16,6 +17,7 @@ pub(super) fn ordinary(rollout: &SliceRollout, active: Option<usize>) -> Option<
     let old = retire::next_replicas(rollout, &bounds);
     let mut target = scale_up::next_replicas(&bounds, &scale_up::limits(&bounds));
     // A retirement relies on the target's ready groups, so the target shrinks only without one.
+    // Test: `immediate_policy_retires_before_it_shrinks_the_target`.
     let goal = |row: &RoleBounds| scale_down::scaled_down(rollout.policy, row);
     if old == bounds.active_replicas()
         && let Some(shrunk) = scale_down::towards(rollout, &bounds, goal)
@@ -33,7 +35,7 @@ pub(super) fn ordinary(rollout: &SliceRollout, active: Option<usize>) -> Option<
 /// [`bootstrap`] step.
 ///
 /// The user sets `maxSurge`, whereas the window is internal, so the window is exceeded first. The
-/// floors still apply.
+/// floors still apply. Test: `window_is_exceeded_before_max_surge`.
 pub(super) fn unblock(rollout: &SliceRollout, active: usize) -> Option<ReplicaStep> {
     let bootstrapped = bootstrap(rollout, active)?.target;
     let bounds = Bounds::new(rollout, Some(active));
@@ -62,8 +64,10 @@ pub(super) fn unblock(rollout: &SliceRollout, active: usize) -> Option<ReplicaSt
 /// For example, a role of 4 groups with `maxUnavailable: 1` has 3 old groups and 1 new one, which
 /// is its ceiling. Old group 0 is broken, so it is also at its floor of 3, and a scale-down would
 /// remove the ready group 2. A second new group lets the retirement continue.
+/// Test: `broken_old_group_does_not_block_a_ready_target`.
 pub(super) fn bootstrap(rollout: &SliceRollout, active: usize) -> Option<ReplicaStep> {
     // An ordinary step may become possible once the previous scale-down has been observed.
+    // Test: `bootstrap_waits_until_the_last_scale_down_is_observed`.
     if rollout
         .old
         .iter()
@@ -85,6 +89,8 @@ pub(super) fn bootstrap(rollout: &SliceRollout, active: usize) -> Option<Replica
         }
         // Without a first group of this role, the target can never serve. Any further group waits
         // for those that are starting, because they may yet allow a retirement.
+        // Tests: `bootstrap_protects_the_last_ready_group`,
+        // `broken_old_group_does_not_block_a_ready_target`.
         if row.target.replicas == 0 || is_target_ready {
             limit.allowed += 1;
         }
@@ -101,11 +107,13 @@ pub(super) fn bootstrap(rollout: &SliceRollout, active: usize) -> Option<Replica
 pub(super) fn fallback(rollout: &SliceRollout, active: usize) -> Option<ReplicaStep> {
     if rollout.has_exiting_pod {
         // Wait for the terminating pod, because the room that it frees may be enough.
+        // Test: `unschedulable_group_above_max_surge_causes_a_fallback_step`.
         return None;
     }
     let strict = Bounds::new(rollout, Some(active));
     let relaxed = fallback_bounds(strict.clone());
     // The roles that are not stuck keep their floors, unless the others cannot retire without them.
+    // Test: `fallback_takes_a_group_of_another_role_only_if_the_stuck_one_cannot_retire_alone`.
     let mut relaxed_if_stuck = relaxed.clone();
     for (row, strict) in zip(&mut relaxed_if_stuck.rows, &strict.rows) {
         if !row.is_surge_stuck() {
@@ -122,7 +130,7 @@ pub(super) fn fallback(rollout: &SliceRollout, active: usize) -> Option<ReplicaS
 }
 
 /// Relaxes `bounds` for a fallback. Serving stops only if a role's `maxUnavailable` covers all its
-/// groups.
+/// groups. Test: `fallback_lowers_a_floor_to_zero_only_to_end_an_outage`.
 pub(super) fn fallback_bounds(mut bounds: Bounds) -> Bounds {
     let is_down = bounds.allows_outage && bounds.rows.iter().all(|row| row.total_serving == 0);
     for row in &mut bounds.rows {
@@ -140,6 +148,7 @@ pub(super) fn fallback_bounds(mut bounds: Bounds) -> Bounds {
 }
 
 /// Checks whether retiring to `counts` frees capacity for unschedulable groups above `maxSurge`.
+/// Test: `fallback_gives_up_no_group_that_the_limits_protect`.
 pub(super) fn frees_capacity(bounds: &Bounds, counts: &[u64]) -> bool {
     zip(&bounds.rows, counts)
         .any(|(row, count)| *count < row.active.replicas && row.is_surge_stuck())

@@ -91,6 +91,7 @@ impl RunningSlice {
         };
         // A target that was scaled to 0 keeps a baseline of 0 until it gets a group. That
         // distinguishes it from a target whose rollout is about to begin.
+        // Test: `rollout_that_missed_its_deadline_returns_from_0_replicas_on_the_old_revision`.
         if revision.is_target && (desired == 0 || counts.baseline() == 0) {
             return 0;
         }
@@ -102,7 +103,7 @@ impl RunningSlice {
         } else {
             // The baseline rises only to a size that the role has reached. On a full cluster, a
             // rollout makes room based on the old size, and would assume capacity that the role
-            // never had.
+            // never had. Test: `resumed_rollout_still_makes_room_for_several_smaller_groups`.
             self.counts(role).map(|counts| counts.committed).sum()
         };
         let baseline = counts.initial.max(reached.min(desired));
@@ -129,6 +130,7 @@ impl RunningSlice {
     }
 
     /// Checks whether every ready group is committed, so that it is known which groups serve.
+    /// Test: `scale_down_waits_until_the_last_write_is_observed`.
     pub fn is_settled(&self) -> bool {
         let mut counts = self.revisions.iter().flat_map(|r| r.roles.iter().flatten());
         !counts.any(|counts| counts.has_unobserved_write())
@@ -184,6 +186,7 @@ impl RunningSlice {
     ///
     /// For example, 4 old groups serve next to a broken surge group. A scale-up to 5 leaves no
     /// group missing, but with `maxUnavailable: 0` all 5 must serve.
+    /// Test: `broken_surge_group_does_not_take_the_place_of_one_that_serves`.
     fn groups_below_floor(&self, role: usize, growing: usize, serves: &[bool]) -> u64 {
         let (Some(&Some(desired)), Some(limit)) = (self.desired.get(role), self.limits.get(role))
         else {
@@ -227,6 +230,7 @@ impl RunningSlice {
     }
 
     /// Returns the part of an added role's `desired` groups that removed roles no longer cover.
+    /// Test: `renamed_role_keeps_its_groups_and_its_new_name_only_its_share`.
     fn new_name_share(&self, desired: u64) -> u64 {
         let mut share = desired;
         for (role, in_spec) in self.desired.iter().enumerate() {
@@ -245,6 +249,7 @@ impl RunningSlice {
 
     /// Checks whether the user has lowered the replicas of `role`. The total does not show that,
     /// because a rollout can stop with surge groups.
+    /// Test: `slice_that_is_not_scaled_keeps_its_groups_and_needs_no_requeue`.
     fn is_scaled_down(&self, role: usize, desired: u64) -> bool {
         let target = self.revisions.iter().find(|revision| revision.is_target);
         let recorded = match target.and_then(|target| target.role(role)) {
@@ -261,6 +266,8 @@ impl RunningSlice {
     ///
     /// For example, 3 old groups serve and 1 new group is broken. For 2 replicas the result is 2
     /// old groups and the new one: removing another old group would leave only 1 that serves.
+    /// Tests: `scaling_down_and_up_again_loses_no_serving_group`,
+    /// `scale_down_removes_unready_groups_first_and_divides_the_rest`.
     fn shrunk(&self, role: usize, desired: u64, serves: &[bool]) -> Vec<u64> {
         let mut rows: Vec<(ReplicaCounts, bool, u64)> = zip(self.counts(role), serves)
             .map(|(counts, serves)| (counts, *serves, counts.replicas.min(desired)))

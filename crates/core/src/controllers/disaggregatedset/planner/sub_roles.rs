@@ -17,6 +17,7 @@ pub(super) enum SubRoleRetirement {
     /// No sub-role drops below its floor.
     Safe,
     /// The step makes progress without the unsafe part, so it retires only to `old`.
+    /// Test: `broken_groups_below_the_ready_groups_of_another_sub_role_are_kept`.
     Partial { old: Vec<u64> },
     /// Groups above `maxSurge` cannot be scheduled, so the whole retirement proceeds to free
     /// capacity.
@@ -26,6 +27,7 @@ pub(super) enum SubRoleRetirement {
     /// Nothing is retired. The target gets one more group instead, even above `maxSurge`.
     Bootstrap { old: Vec<u64>, target: Vec<u64> },
     /// The target is complete and ready, so nothing can make the retirement safer, and it proceeds.
+    /// Test: `retirement_is_not_postponed_if_the_target_can_neither_grow_nor_become_more_ready`.
     Unavoidable,
 }
 

@@ -26,8 +26,10 @@ const READINESS_UNKNOWN: &str = "waiting until the readiness of all groups is kn
 enum RolloutStage<'a> {
     /// These children of the target revision are missing. Nothing is retired until all exist, so a
     /// rejected create costs no capacity.
+    /// Test: `nothing_is_scaled_until_all_target_children_exist`.
     CreateTarget(Vec<MissingChild>),
     /// A child of the target is terminating, and its replacement needs the same name.
+    /// Test: `rollout_waits_for_a_terminating_target_child`.
     AwaitDeletion,
     /// Planning would take too long.
     TooLarge,
@@ -35,6 +37,7 @@ enum RolloutStage<'a> {
     /// sub-role is not reliable enough to plan a step.
     SyncSubRoles(Vec<(&'a ChildSummary, ChildSync)>),
     /// The cached pods of a child are stale or cannot be read.
+    /// Test: `unknown_readiness_blocks_the_rollout`.
     AwaitObservation,
     /// The planner has decided on this input.
     Planned(SliceRollout, Result<RolloutDecision, Violation>),
@@ -355,7 +358,7 @@ impl<'a> RolloutWrites<'a> {
     fn delete_retired(&mut self) {
         let old = self.revisions.old.as_slice();
         // Only an old child shows that a rollout is in progress, so the newest revision stays until
-        // the target is ready.
+        // the target is ready. Test: `newest_retired_revision_remains_until_completion`.
         let keeps_newest =
             self.verdict != SliceVerdict::Complete && old.iter().all(|old| old.is_retired());
         let deletable = match old {
@@ -364,6 +367,8 @@ impl<'a> RolloutWrites<'a> {
         };
         for revision in deletable.iter().filter(|old| old.is_retired()) {
             for child in &revision.children {
+                // A volume claim that the child still owns would be deleted with it.
+                // Test: `retired_child_is_not_deleted_while_it_owns_a_claim`.
                 if !child.is_deletion_blocked {
                     let child = child.name.clone();
                     self.actions.push(SliceAction::Delete { child });

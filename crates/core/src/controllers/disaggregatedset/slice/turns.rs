@@ -176,12 +176,13 @@ impl SliceProgress {
 
     /// Checks whether the slice counts against `maxConcurrentSliceUpdates`. An updated slice counts
     /// while it cannot serve. Otherwise a revision that fails late would take down one slice after
-    /// another.
+    /// another. Test: `slices_wait_while_others_use_all_turns`.
     fn uses_turn(&self) -> bool {
         !self.needs_turn() && (self.old_revisions > 0 || !self.target_serves)
     }
 
     /// Checks whether the target has taken over, so that a stop would protect nothing.
+    /// Test: `pause_stops_every_slice_that_has_something_to_replace`.
     fn has_nothing_to_replace(&self) -> bool {
         self.has_begun && (self.old_revisions == 0 || (!self.has_old_groups && self.target_serves))
     }
@@ -189,6 +190,7 @@ impl SliceProgress {
     /// Checks whether the target itself may be why the slice makes no progress. A target that
     /// serves in some slice and only lacks room is not broken, and would never get that room if it
     /// were stopped.
+    /// Test: `missed_deadline_does_not_stop_a_revision_that_serves_and_only_lacks_room`.
     fn may_be_broken(&self, target_serves: bool) -> bool {
         self.lacks_children || (self.is_starting && !(self.is_starved && target_serves))
     }
@@ -219,6 +221,9 @@ fn queue(slices: &[SliceProgress], pacing: SlicePacing) -> Vec<usize> {
         .count();
     let mut queue = Vec::new();
     for (index, slice) in candidates {
+        // After a missed deadline the target may be broken, so no slice begins while groups of the
+        // target are starting.
+        // Test: `missed_deadline_stops_a_slice_until_its_new_groups_are_ready`.
         let may_begin = if pacing.is_overdue && is_starting {
             false
         } else if slice.is_rollback
@@ -226,11 +231,13 @@ fn queue(slices: &[SliceProgress], pacing: SlicePacing) -> Vec<usize> {
         {
             // A rollback begins without a turn. Only the last slice that serves waits, until the
             // restored revision serves elsewhere.
+            // Test: `rollback_waits_only_if_it_would_stop_the_last_slice_that_serves`.
             true
         } else if slice.is_down() && (target_serves || !is_starting) {
             // A slice that does not serve begins without a turn, unless the target is still
             // starting and serves nowhere. The target may then be broken, and a slice that has only
             // lost a pod would give up the revision with which it can recover.
+            // Test: `slice_that_cannot_serve_needs_no_turn_unless_the_target_is_on_trial`.
             true
         } else {
             free > 0

@@ -35,6 +35,7 @@ pub(crate) fn baseline(
         .unwrap_or(limits.desired_replicas);
     // A Deployment that is scaled during a rollout adds old groups too. Once they are ready, they
     // are capacity that the rollout must preserve.
+    // Test: `baseline_is_kept_while_old_groups_may_exist`.
     let ready_old = snapshot
         .leaders
         .iter()
@@ -54,7 +55,7 @@ fn is_rolling(snapshot: &LwsSnapshot, deployment: &Deployment, revision: &Curren
         return true;
     }
     // The pod cache can lag behind the Deployment, so a recorded rollout ends only once the status
-    // of the Deployment agrees.
+    // of the Deployment agrees. Test: `baseline_is_kept_while_old_groups_may_exist`.
     let status = deployment.status;
     let may_have_old =
         status.observed_generation < deployment.meta.generation || status.updated < status.replicas;
@@ -79,6 +80,7 @@ pub(super) fn lowered_floor(
         .filter(|leader| GroupView::of_leader(leader).is_ready_in_deployment());
     let available = u32::try_from(ready.clone().count().saturating_sub(unconfirmed)).unwrap_or(0);
     // Only the restored revision works, so no old group is worth waiting for.
+    // Test: `rollback_lowers_the_floor_if_only_the_restored_revision_has_ready_groups`.
     if is_rollback && available > 0 && !ready.clone().any(|leader| is_old(leader, key)) {
         return floor.min(available);
     }
@@ -86,8 +88,9 @@ pub(super) fn lowered_floor(
     if giving_way == 0 {
         return floor;
     }
-    // The Deployment removes no available group below its floor. Of the others, a ReplicaSet removes
-    // those without a node first, so the floor must not count them either.
+    // Some old groups give way to a new one, so the floor drops to the groups that are ready or
+    // still loading. Old groups without a node are not counted either, because a ReplicaSet removes
+    // those first. Test: `rollback_removes_failed_groups_for_a_restored_one_that_has_no_room`.
     let loading = snapshot.idle_groups.count_old(key) - giving_way;
     floor.min(count(ready).saturating_add(loading))
 }

@@ -30,7 +30,8 @@ pub(super) fn seconds(snapshot: &LwsSnapshot, unconfirmed: &[&Pod], now: Timesta
     if seconds == 0 {
         return 0;
     }
-    // Without workers, the Deployment sees the whole group.
+    // A group without workers needs no margin, because the Deployment sees its only pod.
+    // Test: `min_ready_seconds_is_raised_only_for_a_live_ready_leader_with_workers`.
     if !unconfirmed.is_empty() && group_size(spec) > 1 {
         let delays = unconfirmed
             .iter()
@@ -61,6 +62,7 @@ pub(super) fn unconfirmed<'a>(
 ///
 /// A worker can fail and recover before its leader is marked unready. `minReadySeconds` then starts
 /// again for the group, but not for the Deployment.
+/// Test: `worker_that_became_ready_after_its_leader_raises_min_ready_seconds`.
 fn worker_delay(snapshot: &LwsSnapshot, leader: &Pod, now: Timestamp) -> Option<i32> {
     let period = snapshot.lws.spec.min_ready_seconds;
     let delay = match snapshot.availability.available_at(leader) {

@@ -48,11 +48,12 @@ pub(super) fn places<'a>(
     let ranked = with_slots(input, gated);
     // Leaders of a ReplicaSet are interchangeable, so each terminating group that gets a
     // replacement keeps one leader at the end of the queue gated. The other leaders, such as those
-    // of a scale-up, need not wait.
+    // of a scale-up, need not wait. Test: `leaders_wait_for_a_slot_and_for_terminating_groups`.
     let groups = blocking_groups(input);
     let free = ranked.len().saturating_sub(groups);
     // A group that has yielded keeps one leader gated. It picks a new-revision leader first, so
-    // that an old group can still recover.
+    // that an old group can still recover. Tests: `each_yielded_group_blocks_one_leader`,
+    // `yield_does_not_delay_the_recovery_of_an_old_group`.
     let mut yielded = Vec::from_iter((0..free).rev());
     yielded.sort_by_key(|rank| matches!(ranked.get(*rank), Some((_, Slot::Old))));
     yielded.truncate(gated_replacements(input));
@@ -94,6 +95,7 @@ enum Slot {
 ///
 /// The replacement of an exited leader is the newest leader of the same ReplicaSet. It is not
 /// queued, or a terminating group would block it instead of a leader that could otherwise start.
+/// Test: `leaders_wait_for_a_slot_and_for_terminating_groups`.
 fn gated_leaders(pods: &[Arc<Pod>]) -> (Vec<&Arc<Pod>>, Vec<&Arc<Pod>>) {
     let mut gated: Vec<_> = leaders(pods)
         .filter(|leader| LeaderState::from_pod(leader) == LeaderState::Gated)
@@ -110,7 +112,7 @@ fn gated_leaders(pods: &[Arc<Pod>]) -> (Vec<&Arc<Pod>>, Vec<&Arc<Pod>>) {
 }
 
 /// Sorts the `gated` leaders by slot, then by age. By age alone, leaders that stay gated anyway
-/// could starve those that have a slot.
+/// could starve those that have a slot. Test: `leaders_wait_for_a_slot_and_for_terminating_groups`.
 fn with_slots<'a>(
     input: &ReplacementInput<'a>,
     gated: Vec<&'a Arc<Pod>>,
@@ -149,8 +151,9 @@ fn with_slots<'a>(
 /// A failed old group is then replaced on its own revision. Otherwise a stuck rollout would lose
 /// its serving groups one by one.
 ///
-/// The test is the Deployment's own: it removes an old group only while it has more groups than the
+/// The rule is the Deployment's own: it removes an old group only while it has more groups than the
 /// floor plus the new ones that are still starting.
+/// Test: `failed_old_group_is_replaced_while_the_rollout_is_stuck`.
 fn keeps_old_groups(input: &ReplacementInput<'_>) -> bool {
     let live = || leaders(input.pods).filter(|leader| LeaderState::from_pod(leader).is_live());
     let starting = live()
@@ -193,7 +196,7 @@ fn blocking_groups(input: &ReplacementInput<'_>) -> usize {
 /// The result is stored in the status, because it cannot be derived later. For example, a set is
 /// scaled from 3 groups to 1, and the remaining group fails. Once its pods are gone, its
 /// replacement would seem to replace one of the two groups that are still terminating, and would
-/// wait for it.
+/// wait for it. Test: `replacement_waits_only_for_the_group_that_it_replaces`.
 pub(super) fn unreplaced_groups(input: &ReplacementInput<'_>, places: usize) -> Vec<String> {
     if input.policy == GroupReplacementPolicy::Immediate {
         return Vec::new();
@@ -207,7 +210,9 @@ pub(super) fn unreplaced_groups(input: &ReplacementInput<'_>, places: usize) -> 
             && !leader.is_terminal()
     });
     let vacancies = places.saturating_sub(admitted.count());
-    // The groups that have failed get a replacement first, and then those that were deleted last.
+    // More groups may be terminating than there are vacant places. Those that have failed get the
+    // places first, and then those that were deleted last. The rest get no replacement.
+    // Test: `group_whose_place_is_vacant_gets_a_replacement`.
     others.sort_by_cached_key(|(_, members)| {
         let has_failed = members
             .iter()
@@ -252,6 +257,8 @@ fn gated_replacements(input: &ReplacementInput<'_>) -> usize {
 /// ReplicaSets scale concurrently, so a new leader can appear before the old one terminates.
 /// Leaders without a controller are excluded because nothing will delete them, and exited ones
 /// because their replacements count for them.
+/// Tests: `leaders_wait_for_a_slot_and_for_terminating_groups`,
+/// `leader_removed_from_its_replica_set_is_replaced`.
 fn surplus_groups(input: &ReplacementInput<'_>) -> usize {
     leaders(input.pods)
         .filter(|leader| {
@@ -280,6 +287,7 @@ impl GroupId<'_> {
 
 /// Returns the pods of each group that has no live leader, except for groups that have exited and
 /// are only [lingering](Pod::is_lingering). [`gated_replacements`] counts the `yielded` ones.
+/// Test: `replacement_waits_for_containers_but_not_for_the_finalizers_of_other_programs`.
 fn terminating_groups<'a>(
     pods: &'a [Arc<Pod>],
     yielded: &[&'a str],

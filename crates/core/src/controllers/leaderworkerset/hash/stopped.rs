@@ -51,6 +51,8 @@ impl<'a> HashStop<'a> {
             .workload
             .owned()
             .and(snapshot.deployment.as_deref())?;
+        // Without old groups, a stop would protect nothing.
+        // Test: `deployment_is_paused_only_while_it_has_old_groups`.
         if !has_old_replicas(context) {
             return None;
         }
@@ -243,6 +245,9 @@ impl Scaling {
         if desired == 0 || shares.iter().all(|share| share.is_idle()) {
             return Self::to(desired);
         }
+        // Kubernetes spreads a scale-up over all ReplicaSets. Record the size to which the idle
+        // ones return afterwards.
+        // Test: `scale_up_gives_the_added_groups_to_a_replica_set_that_serves`.
         if desired > stored.replicas {
             let idle_limit = match idle_replicas(shares) {
                 0 => canary(shares).map(|(_, new)| stored.idle_limit.unwrap_or(new.replicas)),
@@ -254,6 +259,8 @@ impl Scaling {
             };
         }
         let mut limit = stored.idle_limit;
+        // In a scale-down, idle groups keep only the places that no serving group needs.
+        // Test: `scale_down_keeps_idle_groups_that_displace_no_serving_one`.
         if desired < stored.replicas {
             let serving = sum(shares.iter().map(|share| share.ready)).min(desired);
             let room = limits.max_replicas().saturating_sub(serving);
@@ -268,6 +275,7 @@ impl Scaling {
         };
         // Wait until Kubernetes has distributed the previous change, or it could distribute the
         // next one by the old sizes.
+        // Test: `idle_replica_set_shrinks_only_once_kubernetes_has_distributed_the_replicas`.
         if !stored.is_settled {
             return waiting;
         }
@@ -283,7 +291,7 @@ impl Scaling {
 impl Shrink {
     /// Shrinks the [`canary`] to the size that it had before a scale-up, but keeps its ready
     /// groups. Returns `None` if it would then be the largest ReplicaSet, and get the replicas
-    /// back.
+    /// back. Test: `scale_up_does_not_grow_a_new_revision_that_serves`.
     fn of_canary(shares: &[ReplicaSetShare], limit: u32) -> Option<Self> {
         let (position, new) = canary(shares)?;
         let replicas = limit.max(new.ready);
@@ -311,6 +319,7 @@ impl Shrink {
             position,
             // The ReplicaSet must end up smaller than one that serves, because Kubernetes gives the
             // freed replicas to the largest.
+            // Test: `oldest_idle_replica_set_shrinks_to_below_the_largest_that_serves`.
             replicas: idle
                 .replicas
                 .saturating_sub(excess)

@@ -99,11 +99,13 @@ impl<'a> HashRollout<'a> {
             .is_some_and(|groups| groups < limits.desired_replicas);
         let max_unavailable = if has_grown || self.floor < limits.floor(self.baseline) {
             // Every group above the floor may be unavailable.
+            // Test: `scale_up_with_a_new_template_lets_added_groups_be_unavailable`.
             Some(limits.desired_replicas.saturating_sub(self.floor))
         } else {
             None
         };
         // A higher `minReadySeconds` is needed only during a rollout.
+        // Test: `min_ready_seconds_is_raised_until_all_pods_of_a_new_group_are_available`.
         let unconfirmed: &[&Pod] = match self.baseline {
             Some(_) => &self.unconfirmed,
             None => &[],
@@ -145,6 +147,7 @@ impl<'a> HashRollout<'a> {
         let was_paused = deployment.is_some_and(|stored| stored.is_paused);
         WorkloadVerdict {
             // During a rollout, the limits decide how many old groups the Deployment removes.
+            // Test: `stale_spec_removes_no_group`.
             removes_groups: scales_down || was_paused || self.baseline.is_some(),
             unneeded_spares: self.spares.unneeded.clone(),
             workarounds: Vec::from_iter(self.stop.as_ref().and_then(HashStop::shrink)),
@@ -166,6 +169,7 @@ impl<'a> HashRollout<'a> {
         } else {
             // The Deployment does not count new groups that are ready but not yet available, so it
             // keeps one more old group for each.
+            // Test: `failed_old_group_is_replaced_while_the_new_one_is_not_available`.
             groups(self.floor).saturating_add(self.unconfirmed.len())
         };
         let (limits, spares) = (context.limits, &self.spares);

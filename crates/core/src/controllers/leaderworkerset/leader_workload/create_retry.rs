@@ -35,6 +35,7 @@ pub(crate) struct CreateRetry<'a> {
     /// The leader StatefulSet with the leaders above its replicas, if there are any. The
     /// StatefulSet controller does not delete them while it fails to create a leader, although that
     /// leader may need their quota.
+    /// Test: `scaled_down_group_is_deleted_only_while_its_stateful_set_cannot_create_a_leader`.
     pub surplus: Option<(&'a StatefulSet, Vec<&'a Pod>)>,
 }
 

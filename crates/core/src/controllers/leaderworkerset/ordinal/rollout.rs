@@ -99,6 +99,7 @@ pub fn next_step(
     let Some(current) = current else {
         // Groups exist only if their StatefulSet was deleted without them. The partition protects
         // them until it is known whether they match the template.
+        // Test: `groups_that_outlived_their_stateful_set_are_not_exposed`.
         let existing = groups
             .keys()
             .next_back()
@@ -155,11 +156,15 @@ pub fn replaceable(limits: RolloutLimits, applied: RolloutStep, groups: &GroupSt
             .take(usize::try_from(limit).unwrap_or(usize::MAX))
     };
     // A group may have failed since the partition was lowered, so check the floor again.
+    // Test: `unready_group_is_replaced_before_an_exposed_group_that_the_floor_needs`.
     let spare_serving = rollout.serving(replicas).saturating_sub(rollout.floor);
     // Deleting an exposed, unready group lowers neither count.
     let mut indexes: Vec<u32> = old(partition..replicas, false, u32::MAX).collect();
     if on_delete {
-        // Missing groups are being replaced already.
+        // A missing group is already being replaced, so it counts against the limit. A group that
+        // gives way is deleted regardless of the limit, because a new group needs its room.
+        // Tests: `unready_old_groups_are_replaced_out_of_order`,
+        // `only_a_group_that_gives_way_is_replaced_below_the_floor`.
         let below = limits.user_partition.min(partition)..partition;
         let missing = count_except(groups, below.clone(), |_| true);
         indexes.extend(
@@ -179,6 +184,7 @@ pub fn replaceable(limits: RolloutLimits, applied: RolloutStep, groups: &GroupSt
 ///
 /// An LWS can be scaled up while the user's partition pauses its rollout. The baseline grows with
 /// it. Otherwise resuming would replace all the added groups at the same time.
+/// Test: `groups_added_while_paused_are_not_all_replaced_at_once`.
 fn baseline(
     limits: RolloutLimits,
     current: StsState,
@@ -217,7 +223,9 @@ impl Rollout<'_> {
         } else if self.has_only_old_surge()
             || (current.are_idle_groups_broken && self.floor >= desired)
         {
-            // The second case begins a rollout [in place](Self::replaces_in_place).
+            // In the second case, the old groups cannot serve and `maxUnavailable` is 0. They are
+            // replaced [in place](Self::replaces_in_place), so no surge group is added.
+            // Test: `rollout_of_broken_groups_begins_without_surge`.
             self.retain_serving(desired, self.replicas)
         } else {
             self.retain_serving(self.limits.replicas_for(desired), self.replicas)
@@ -234,6 +242,7 @@ impl Rollout<'_> {
 
     /// Returns whether a rollout is undone before it has replaced a desired group. Its surge groups
     /// then need no update, and could take the room of a desired group that has failed.
+    /// Test: `undo_removes_a_surge_group_instead_of_updating_it_unless_it_serves`.
     fn has_only_old_surge(self) -> bool {
         let desired = 0..self.limits.desired_replicas;
         count_except(self.groups, desired, |group| group.is_updated) == 0
@@ -247,10 +256,11 @@ impl Rollout<'_> {
         if current.is_edited && !current.is_unobserved {
             // An admission webhook normally raises the partition together with such an edit, but it
             // may have been unavailable.
+            // Test: `partition_changes_only_once_the_stateful_set_is_observed`.
             partition = partition.max(self.safe_partition());
         }
         // Scaling is a step of its own and exposes no group. The next reconcile decides that from
-        // the resized StatefulSet.
+        // the resized StatefulSet. Test: `scaling_during_a_rollout_exposes_no_further_old_group`.
         let is_scaled = self.replicas < desired || current.desired_replicas != desired;
         if is_scaled {
             return RolloutStep {
@@ -259,7 +269,9 @@ impl Rollout<'_> {
                 ..RolloutStep::default()
             };
         }
-        // Outdated leaders may still look updated and would be counted as serving, so wait.
+        // Until the StatefulSet controller has seen the last write, outdated leaders may look
+        // updated and would be counted as serving, so wait.
+        // Test: `partition_changes_only_once_the_stateful_set_is_observed`.
         if current.is_unobserved {
             return RolloutStep {
                 partition,
@@ -290,6 +302,7 @@ impl Rollout<'_> {
     ///
     /// A surge group must not get those nodes: once it served, it could never give them back to the
     /// last desired group. So the surge returns only when the desired groups are ready.
+    /// Test: `unready_old_groups_are_replaced_in_place_if_the_surge_lacks_room`.
     fn replaces_in_place(self, current: StsState) -> bool {
         let desired = self.limits.desired_replicas;
         let updatable = self.limits.user_partition..desired;
@@ -306,8 +319,9 @@ impl Rollout<'_> {
             }) > 0
     }
 
-    /// Returns the floor of the kept count. Without surge, one unready group at a time may be
-    /// replaced.
+    /// Returns the floor of the kept count. Without surge groups, one unready group at a time may
+    /// be replaced, or a rollout with `maxUnavailable: 0` could never advance in place.
+    /// Test: `unready_old_groups_are_replaced_in_place_if_the_surge_lacks_room`.
     fn min_kept(self) -> u32 {
         if self.replicas == self.limits.desired_replicas {
             self.floor.min(self.replicas.saturating_sub(1))
@@ -325,9 +339,11 @@ impl Rollout<'_> {
     }
 
     /// Returns the next replica count. Surge is added only while an old group is not yet exposed.
+    /// Test: `surge_is_added_only_to_replace_old_groups`.
     fn next_replicas(self, partition: u32) -> u32 {
         let desired = self.limits.desired_replicas;
         // Desired groups are created before surge groups, which compete for the same resources.
+        // Test: `scale_up_adds_desired_groups_before_surge_groups`.
         if self.replicas < desired {
             return desired;
         }
@@ -342,6 +358,7 @@ impl Rollout<'_> {
     }
 
     /// Raises `replicas` so that no surge group is removed that the floor depends on.
+    /// Test: `surge_groups_that_the_floor_needs_stay`.
     fn retain_serving(self, replicas: u32, partition: u32) -> u32 {
         let needed = self.floor.min(self.serving(partition));
         first_accepted(replicas..self.replicas, |replicas| {
@@ -364,9 +381,11 @@ impl Rollout<'_> {
     fn next_partition(self, current: u32, is_rollback: bool) -> u32 {
         // Failures can push a count below the floor. Steps that do not lower it further are still
         // allowed, so that a broken revision can be replaced.
+        // Test: `unready_groups_are_replaced_gradually`.
         let serving = self.floor.min(self.serving(current));
-        // Failed groups are not kept once only the restored revision serves. See
-        // `revisions::is_rollback`.
+        // After a rollback (see `revisions::is_rollback`), only groups of the restored revision may
+        // serve. The unready old groups are then broken and not loading, so all may go at once.
+        // Test: `rollback_replaces_a_failed_revision_despite_unready_restored_groups`.
         let is_restored = is_rollback && self.done() > 0 && self.serving(current) == self.done();
         let kept = if is_restored {
             0
@@ -382,14 +401,17 @@ impl Rollout<'_> {
     ///
     /// Such a group consumes `maxUnavailable`, so the partition cannot pass the ready groups above
     /// it, and the rollout would deadlock. Replacing it first costs no serving capacity.
+    /// Test: `unready_old_groups_are_replaced_out_of_order`.
     fn needs_on_delete(self, partition: u32) -> bool {
         // An exposed group is not deleted while the floor depends on it, so it blocks as well.
+        // Test: `unready_group_is_replaced_before_an_exposed_group_that_the_floor_needs`.
         let partition = partition.max(self.safe_partition());
         let user_partition = self.limits.user_partition;
         let broken = count_except(self.groups, user_partition..partition, |group| {
             group.is_ready || group.is_updated
         });
         // `OnDelete` would also update a missing leader below the user's partition.
+        // Test: `unready_old_groups_are_replaced_out_of_order`.
         let gives_way = count(self.groups, user_partition..partition, |group| {
             group.gives_way
         }) > 0;

@@ -151,6 +151,7 @@ impl<'a> OrdinalRollout<'a> {
             }),
             // Workarounds wait until the StatefulSet has this step, or it would recreate a deleted
             // leader from the old template.
+            // Test: `scaled_down_leader_is_not_deleted_by_a_reconcile_that_writes_its_stateful_set`.
             workarounds: match (&verdict.change, self.sts) {
                 (WorkloadChange::Unchanged, Some(sts)) => self.workarounds(context, sts, retry),
                 _ => Vec::new(),

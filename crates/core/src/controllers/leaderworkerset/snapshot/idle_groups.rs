@@ -66,6 +66,7 @@ impl IdleGroups {
 
     /// Iterates over the leaders of the old groups that give way to a group of `revision`. In a
     /// rollback, every unready one does, because the user has given up on its revision.
+    /// Test: `rollback_removes_failed_groups_for_a_restored_one_that_has_no_room`.
     pub(crate) fn giving_way(
         &self,
         revision: &str,

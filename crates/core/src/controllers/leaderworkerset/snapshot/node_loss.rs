@@ -70,8 +70,8 @@ impl NodeLoss {
     /// Returns whether only a lost node keeps a deleted pod from being removed. Such a pod holds no
     /// capacity that a replacement could use.
     pub(crate) fn is_stuck(&self, pod: &Pod) -> bool {
-        // Foreground deletion keeps a leader that has already exited until its last worker is
-        // gone.
+        // Foreground deletion keeps a leader that has already exited until its last worker is gone.
+        // Test: `leader_on_a_healthy_node_is_stuck_only_if_exited_with_a_worker_on_a_lost_node`.
         let waits_for_workers =
             pod.awaits_only_finalizers && self.groups.contains(pod.meta.label(label::GROUP_INDEX));
         pod.meta.is_terminating() && !pod.is_exhausted() && (self.affects(pod) || waits_for_workers)

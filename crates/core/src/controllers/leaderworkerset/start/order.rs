@@ -54,10 +54,13 @@ impl StartOrder {
     pub fn try_start(&mut self, leader: &Pod) -> Result<(), OrderLimit> {
         // Two kinds of leader skip the order. One with an old template restores a group that has
         // already served. One with a foreign gate waits for a queue, which admits whole groups.
+        // Tests: `failed_group_recovers_ahead_of_the_new_groups_that_wait`,
+        // `leader_with_a_foreign_gate_neither_waits_for_the_order_nor_takes_freed_room`.
         if !self.template.describes(leader) || leader.has_foreign_gate() {
             return Ok(());
         }
         // A gang that spans several groups is placed only once all of them have started.
+        // Test: `group_does_not_wait_for_the_gang_that_it_completes`.
         let completes_gang = leader
             .gang()
             .is_some_and(|gang| self.pending_gangs.contains(gang));
@@ -70,6 +73,7 @@ impl StartOrder {
     }
 
     /// Checks whether one more new group may ask for room.
+    /// Test: `new_groups_take_the_freed_room_and_then_start_one_at_a_time`.
     fn check_next(&self) -> Result<(), OrderLimit> {
         // Each old group that was removed makes room for one new group. A new group that has failed
         // is not counted, so the next one gets its room.
@@ -92,9 +96,11 @@ impl StartOrder {
     /// Returns whether `leader` may take freed room ahead of groups that cannot use it because of
     /// their volumes. A surge index may get no volume, or a group's volumes may tie it to other
     /// nodes. Waiting for such a group would leave the room unused.
+    /// Test: `freed_room_does_not_wait_for_a_group_that_lacks_a_volume`.
     fn may_overtake_groups_without_volumes(&self, leader: &Pod) -> bool {
         // The freed room is for the replaced indexes. The child of a DisaggregatedSet replaces no
         // index, so any of its groups may take that room.
+        // Test: `freed_room_of_a_role_does_not_wait_for_a_group_that_cannot_use_it`.
         let is_entitled = match self.reused_indexes {
             0 => !leader.is_hash(),
             reused => leader
@@ -111,6 +117,7 @@ impl StartOrder {
 ///
 /// A gated leader counts against a quota. So the leaders that wait for the order are then deleted,
 /// and [denied](LeaderDenial) when their workload creates them again.
+/// Test: `waiting_leaders_give_up_the_quota_that_a_group_ahead_needs`.
 pub(crate) fn is_quota_needed(lws: &Lws, cache: &Cache) -> bool {
     let mut rejected = cache.peers_of(lws).filter(|set| set.exceeds_quota());
     rejected.any(|set| {
@@ -140,7 +147,9 @@ impl LeaderDenial {
             return None;
         }
         let order = StartOrder::observe(lws, cache)?;
-        // A missing leader may be the only one that can use the room.
+        // The next group may start, or a started one lacks a volume and can be overtaken. A missing
+        // leader may then be the only one that can use the room, so none is denied.
+        // Test: `only_a_new_leader_that_would_wait_and_is_retried_is_denied`.
         if order.check_next().is_ok() || order.started.lacking_volumes > 0 {
             return None;
         }
@@ -151,6 +160,7 @@ impl LeaderDenial {
     ///
     /// A leader without a controller is the dry run of a template, or is restored from a backup.
     /// Nothing would create it again.
+    /// Test: `only_a_new_leader_that_would_wait_and_is_retried_is_denied`.
     pub fn message_for(&self, leader: &Value) -> Option<&'static str> {
         let owners = leader.pointer("/metadata/ownerReferences")?.as_array()?;
         let labels = leader.pointer("/metadata/labels")?;

@@ -28,12 +28,15 @@ pub struct Predecessors {
 }
 
 impl Predecessors {
+    /// Finds the predecessors of the groups of `lws`.
+    /// Test: `leader_waits_only_for_a_group_that_it_replaces_on_warm_nodes`.
     pub(crate) fn observe(lws: &Lws, cache: &Cache) -> Self {
         let shares = |key, peer: &Lws| peer.meta.label(key) == lws.meta.label(key);
         let mut others = Vec::from_iter(cache.peers_of(lws).filter(|it| it.key() != lws.key()));
         others.retain(|peer| shares(ds_label::SLICE, peer) && shares(ds_label::ROLE, peer));
-        // The old pods of a slice keep the new ones in its domain. Once all were gone, the first new
-        // pod could choose a domain that is too small.
+        // If affinity ties the groups of a slice to one domain, no leader waits. The old pods keep
+        // the new ones in that domain. Once all were gone, the first new pod could choose a domain
+        // that is too small.
         if others.is_empty()
             || lws.spec.group_replacement_policy() == GroupReplacementPolicy::Immediate
             || ties_groups(lws)

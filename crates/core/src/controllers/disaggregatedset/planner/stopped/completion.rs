@@ -21,6 +21,7 @@ pub(super) struct Completion<'a> {
 impl<'a> Completion<'a> {
     /// Picks the longest-running revision that can be completed, unless one is complete. After a
     /// rollback there is none, because the user has rejected the revisions after the target.
+    /// Test: `old_revision_gets_back_the_role_that_the_rollout_has_retired`.
     pub fn find(slice: &'a RunningSlice) -> Option<Self> {
         let is_complete = |revision: &RunningRevision| {
             slice.serves(revision) && empty_roles(slice, revision).is_empty()
@@ -95,11 +96,14 @@ impl<'a> Completion<'a> {
             return needed;
         }
         // The target may only be restarting a group, so it makes room for no more than one.
+        // Test: `paused_target_gives_up_at_most_one_group_while_its_router_is_down`.
         let room = self.ceiling(role).saturating_sub(1);
         needed.max(self.target_replicas(role).min(room))
     }
 
     /// Returns the groups of an empty role without which the target could not recover.
+    /// Tests: `old_revision_gets_back_the_role_that_the_rollout_has_retired`,
+    /// `old_revision_gets_the_role_that_was_scaled_up_from_0`.
     fn needed_by_broken_target(&self, role: usize) -> u64 {
         let Some(target) = self.target() else {
             return 0;

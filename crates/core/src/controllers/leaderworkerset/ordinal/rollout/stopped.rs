@@ -29,6 +29,8 @@ pub(crate) fn next_step(
         replicas: current.replicas.min(limits.max_replicas()),
     };
     let stopped = StoppedRollout { rollout, current };
+    // With a new template, the partition is above every group, so that the write replaces none.
+    // Test: `new_template_raises_the_partition_above_every_group`.
     let (replicas, partition) = if template_changed {
         let replicas = stopped.replicas(false);
         (replicas, replicas)
@@ -62,6 +64,7 @@ struct StoppedRollout<'a> {
 
 impl StoppedRollout<'_> {
     /// Returns whether a scale-up uses the new revision. It has to be the only one that serves.
+    /// Test: `paused_rollout_adds_new_groups_only_if_the_old_revision_is_down`.
     fn adds_new_groups(self) -> bool {
         let old_serves = count(
             self.rollout.groups,
@@ -79,7 +82,7 @@ impl StoppedRollout<'_> {
             return rollout.replicas.max(desired);
         }
         // A failing surge group must not take the place of a desired one, so `maxSurge` is used to
-        // make up for failing groups.
+        // make up for failing groups. Test: `stalled_rollout_replaces_nothing_and_adds_old_groups`.
         let needed = if adds_new {
             desired
         } else {
@@ -110,7 +113,9 @@ impl StoppedRollout<'_> {
         let groups = self.rollout.groups;
         let existing = replicas.min(self.rollout.replicas);
         let current = self.current.partition.min(existing);
-        // Outdated leaders may still look updated.
+        // Until the StatefulSet controller has seen the last write, outdated leaders may look
+        // updated, so the partition is not lowered.
+        // Test: `partition_stays_until_the_stateful_set_is_observed`.
         let lowest = if self.current.is_unobserved {
             current
         } else {
@@ -240,6 +245,38 @@ mod tests {
                 max_surge: 0,
             };
             assert_eq!(stopped.step(true), (replicas, replicas));
+        }
+    }
+
+    #[test]
+    fn new_template_raises_the_partition_above_every_group() {
+        let stopped = Stopped {
+            groups: "OONN",
+            partition: 2,
+            desired: [4, 4],
+            max_surge: 0,
+        };
+        assert_eq!(stopped.step(true), (4, 4));
+    }
+
+    #[test]
+    fn partition_stays_until_the_stateful_set_is_observed() {
+        let updated = GroupState {
+            is_ready: true,
+            is_updated: true,
+            gives_way: false,
+        };
+        let groups = GroupStates::from([(0, updated), (1, updated)]);
+        for (is_unobserved, partition) in [(true, 2), (false, 0)] {
+            let current = StsState {
+                replicas: 2,
+                partition: 2,
+                desired_replicas: 2,
+                is_unobserved,
+                ..StsState::default()
+            };
+            let step = next_step(limits_for(2), current, false, &groups);
+            assert_eq!(step.partition, partition, "{current:?}");
         }
     }
 

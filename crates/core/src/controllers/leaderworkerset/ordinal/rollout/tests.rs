@@ -825,3 +825,27 @@ fn only_a_group_that_gives_way_is_replaced_below_the_floor() {
         assert_eq!(replaceable(limits, next, &states), expected, "{groups}");
     }
 }
+
+#[test]
+fn groups_that_outlived_their_stateful_set_are_not_exposed() {
+    let step = next_step(config(4, 1, 0).limits(), None, false, &states("OOO"));
+    assert_eq!((step.replicas, step.partition), (4, 3));
+}
+
+#[test]
+fn rollout_of_broken_groups_begins_without_surge() {
+    for (are_idle_groups_broken, replicas) in [(false, 5), (true, 4)] {
+        let current = StsState {
+            are_idle_groups_broken,
+            ..four_groups(0)
+        };
+        let limits = config(4, 0, 1).limits();
+        let step = next_step(limits, Some(current), true, &states("oooo"));
+        assert_eq!(step.replicas, replicas, "{current:?}");
+    }
+}
+
+#[test]
+fn scale_up_adds_desired_groups_before_surge_groups() {
+    config(4, 1, 2).scaled((2, 2), "OO", 2, (4, 2));
+}

@@ -49,6 +49,7 @@ impl StartOrder {
 }
 
 /// Returns whether both limits are above 0, for `lws` or for one of its sub-roles.
+/// Test: `limits_of_sub_roles_override_those_of_their_child`.
 fn has_surge_and_unavailable(lws: &Lws, limits: RolloutLimits, cache: &Cache) -> bool {
     let roles = parent(lws, cache).map_or(&[][..], |ds| &ds.spec.roles);
     let role = roles
@@ -92,19 +93,22 @@ impl Scope {
             GroupIdentity::Ordinal => {
                 let sts = cache.stateful_set(lws.key())?;
                 // A move is not a rollout, so its spares must not delay the recovery of a group.
+                // Test: `spare_groups_delay_no_recovery`.
                 let is_move = state::spare_replicas(&sts.meta) > 0;
                 (&sts.meta, !is_move && sts.replicas > lws.spec.replicas())
             }
             GroupIdentity::Hash => (&cache.deployment(lws.key())?.meta, false),
         };
         let old = template.old_groups(lws, cache);
+        // Surge indexes outlast the old groups, and could still take the room of a desired index.
+        // Test: `surge_indexes_keep_their_order_after_the_last_old_group`.
         if old == 0 && !has_surge_indexes {
             return None;
         }
         let size = match state::rollout_baseline(workload) {
             Some(baseline) if old > limits.user_partition => baseline.min(limits.desired_replicas),
             // A rollout can stay at its partition for days, so the groups of a scale-up then start
-            // at once.
+            // at once. Test: `scale_up_does_not_wait_for_a_rollout_that_has_reached_its_partition`.
             _ => limits.desired_replicas,
         };
         Some(Self {
@@ -152,6 +156,7 @@ impl Scope {
 
 /// Returns whether a child runs the latest ControllerRevision of its DisaggregatedSet. The age of
 /// the children cannot tell, because a rollback returns to older ones.
+/// Test: `groups_of_an_old_child_recover_in_any_order`.
 fn has_target_revision(child: &Lws, cache: &Cache) -> bool {
     let (Some(ds), Some(owner)) = (child.meta.ds_key(), &child.meta.controller_ref) else {
         return false;
@@ -171,8 +176,10 @@ fn has_target_revision(child: &Lws, cache: &Cache) -> bool {
 /// as much, and old roles are scaled down in proportion. So `child` may reach the fraction that the
 /// other role frees next. For example, 2 of 8 new prefill groups are placed, with
 /// `maxUnavailable: 2`. Prefill frees 4/8 next, so 2 of 4 decode groups may start.
+/// Test: `role_does_not_take_the_room_that_another_frees`.
 fn limit_from_role(child: &Lws, other: &Lws, cache: &Cache) -> Option<u32> {
     // A role that has all its groups needs no room, and may be waiting for `child` to catch up.
+    // Test: `role_waits_neither_for_one_that_is_ready_nor_for_another_slice`.
     if other.status.ready_replicas >= other.spec.replicas() {
         return None;
     }
@@ -255,6 +262,7 @@ impl NewTemplate {
 
     /// Counts the old groups that the workload keeps. A failed one counts even while it has no
     /// leader, because its room is not free for a new group.
+    /// Test: `failed_group_recovers_ahead_of_the_new_groups_that_wait`.
     fn old_groups(&self, lws: &Lws, cache: &Cache) -> u32 {
         let existing = count(self.old_leaders(lws, cache));
         match lws.spec.group_identity() {
@@ -307,7 +315,9 @@ impl StartedGroups {
             match group.placement(lws) {
                 Placement::Ended | Placement::Gated => {}
                 Placement::Placed | Placement::Queued => counts.placed += 1,
-                // Waiting for this group would leave room unused that the next one can take.
+                // The bound pods of this group keep its other pods from the free room. The next
+                // group can use that room, so it does not wait.
+                // Test: `no_group_waits_for_one_whose_bound_pods_keep_it_from_free_room`.
                 Placement::Unschedulable
                     if shortage.as_ref().is_some_and(Shortage::is_confined) => {}
                 Placement::AwaitingLeader => awaiting_leader += 1,
@@ -337,8 +347,9 @@ impl StartedGroups {
 /// Returns whether the rollout began on a cluster that was not full.
 ///
 /// With `startupPolicy: LeaderReady`, a group asks for most of its room only once its leader has
-/// loaded. Always waiting for that would cancel the surge. Never waiting would let the leaders
-/// take the nodes of each other's workers.
+/// loaded. Always waiting for that would cancel the surge. Never waiting would let the leaders take
+/// the nodes of each other's workers.
+/// Test: `loading_leader_delays_the_next_group_only_on_a_full_cluster`.
 fn had_spare_room(lws: &Lws, groups: &[Members]) -> bool {
     let began = match find_true(&lws.status.conditions, UPDATING.kind) {
         Some(updating) => Some(updating.last_transition_time.0),
