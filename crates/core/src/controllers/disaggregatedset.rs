@@ -18,7 +18,7 @@
 //!
 //! 1. `planner/state.rs`: the counts that go in and come out.
 //! 2. `planner.rs`: all decisions, in order.
-//! 3. `planner/step.rs`: the ordinary step and three exceptions. `planner/capacity.rs` has a fourth.
+//! 3. `planner/step.rs`: the ordinary step and three exceptions. The fourth is in `capacity.rs`.
 //! 4. `planner/bounds.rs`: the fewest and the most groups of each role.
 //! 5. `planner/retire.rs`: how far an old revision shrinks, and whether its unready groups stay.
 //! 6. `planner/scale_up.rs`: how far the new revision grows.

@@ -29,6 +29,7 @@ pub(super) fn for_hash(moves: &Moves, limits: RolloutLimits, now: Timestamp) -> 
     let slots = requested(moves, limits, now);
     // The replicas stay until the evicted leader is gone. By then, the ReplicaSet has replaced it
     // with a gated leader, which it removes first.
+    // Test: `hash_replicas_stay_until_the_evicted_leader_is_gone`.
     let evicted = count(
         moves
             .marked(now)
@@ -69,6 +70,7 @@ pub(super) fn for_ordinal(moves: &Moves, limits: RolloutLimits, now: Timestamp) 
     let requested = requested(moves, limits, now);
     let needed = usize::try_from(returning.saturating_add(requested)).unwrap_or(usize::MAX);
     // A StatefulSet removes its highest indexes, so keeping a spare keeps those below it.
+    // Test: `ordinal_spare_with_nodes_stays_until_the_evicted_index_is_available_or_overdue`.
     let keeping = |is_useful: &dyn Fn(&MovableGroup) -> bool| {
         let useful = moves.groups.iter().filter(|group| is_useful(group));
         let mut offsets: Vec<u32> = useful
@@ -88,8 +90,11 @@ pub(super) fn for_ordinal(moves: &Moves, limits: RolloutLimits, now: Timestamp) 
 ///
 /// A spare that lacks nodes takes room and quota from other groups, and counts as unavailable in a
 /// user's own budget. So it is requested only while an eviction waits for it, its drain has not
-/// ended, and every desired group has its nodes. Test: `pending_spare_ends_with_its_drain`.
+/// ended, and every desired group has its nodes. Tests: `pending_spare_ends_with_its_drain`,
+/// `spare_without_nodes_is_requested_only_while_its_eviction_waits_and_no_other_group_needs_room`.
 fn requested(moves: &Moves, limits: RolloutLimits, now: Timestamp) -> u32 {
+    // During a rollout, the rollout alone decides on extra groups.
+    // Test: `each_mark_gets_a_spare_within_max_surge_and_none_during_a_rollout`.
     if moves.is_rolling {
         return 0;
     }

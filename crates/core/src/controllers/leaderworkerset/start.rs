@@ -77,6 +77,7 @@ pub(crate) enum WaitReason {
     /// Test: `leader_waits_for_the_workers_of_its_index_unless_nothing_deletes_them`.
     OldGroupTerminating { groups: usize },
     /// A stopped Hash rollout is being scaled, and the leader's ReplicaSet may be about to shrink.
+    /// Test: `new_leader_stays_gated_while_a_stopped_rollout_is_scaled_up`.
     ReplicaSetScaling,
     /// The leader or its workers have yet to be adopted, for example after a restore.
     /// Test: `foreign_and_surplus_leaders_keep_their_gates`.

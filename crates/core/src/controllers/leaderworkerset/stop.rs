@@ -42,9 +42,10 @@ impl StopCause {
         if !is_overdue {
             return None;
         }
-        // The deadline also passes while the controller cannot write. So a stop begins only if a
-        // new group is failing, because only the recovery of such a group ends it. The stop
-        // continues if a scale-down removes that group.
+        // The deadline can also pass while the controller cannot write, with no group at fault. A
+        // stop ends when the new groups recover, so it begins only if one of them is failing. If a
+        // scale-down then removes that group, the stop continues.
+        // Test: `stop_needs_a_failing_group_to_begin_and_outlasts_it`.
         let is_failing = match new.requested {
             0 => was_stalled,
             requested => new.available < requested,
@@ -59,8 +60,9 @@ impl StopCause {
 
 /// Returns the target of `status.rolloutProgress` for the revision `revision_key`.
 ///
-/// It includes the rolling update configuration. Editing that is how users unblock a rollout, so
-/// it must restart the deadline and thereby end a stop.
+/// It includes the rolling update configuration. Editing that is how users unblock a rollout, so it
+/// must restart the deadline and thereby end a stop.
+/// Test: `other_limits_restart_the_deadline_of_an_incomplete_rollout_only`.
 pub(super) fn progress_target(lws: &Lws, revision_key: &str) -> String {
     let spec = &lws.spec;
     let [unavailable, surge] =

@@ -107,7 +107,7 @@ impl<'a> LwsVerdict<'a> {
             &context.revision.object,
             RevisionObject::New(new) if new.reason == RevisionReason::Missing
         );
-        // A stale spec could weaken the budget.
+        // A stale spec could weaken the budget. Test: `added_disruption_budget_is_not_deleted`.
         let changes_pdb = self
             .pdbs
             .iter()

@@ -131,6 +131,7 @@ fn unready_old_groups(rollout: &SliceRollout) -> UnreadyOldGroups {
 }
 
 /// Keeps the replicas that each role needs for its floor, whether or not they are ready.
+/// Test: `target_that_does_not_serve_replaces_old_groups_only_if_they_can_never_serve_again`.
 fn keep_unready(bounds: &Bounds, counts: &mut [u64]) {
     let is_complete = bounds
         .rows
@@ -139,7 +140,6 @@ fn keep_unready(bounds: &Bounds, counts: &mut [u64]) {
     for (row, count) in zip(&bounds.rows, counts) {
         let replacements = if is_complete && !bounds.allows_outage {
             // The old groups could serve again, so only groups that serve replace them.
-            // Test: `target_that_does_not_serve_replaces_old_groups_only_if_they_can_never_serve_again`.
             row.target_serving
         } else {
             row.target.committed

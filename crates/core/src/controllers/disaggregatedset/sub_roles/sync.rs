@@ -78,8 +78,8 @@ impl From<ChildPatch> for SyncResult {
 /// Returns the next step. A recorded plan is finished before a new request is considered, so that a
 /// fluctuating autoscaler cannot keep groups moving back and forth.
 ///
-/// # Errors
-/// Fails if the recorded counts do not add up to `spec.replicas`.
+/// # Errors Fails if the recorded counts do not add up to `spec.replicas`.
+/// Test: `recorded_plan_finishes_before_a_new_request`.
 pub fn sync(state: &SubRoleState, request: &SyncRequest) -> Result<SyncResult, SubRoleCountsError> {
     let is_requested = request
         .spec_counts
@@ -197,6 +197,8 @@ fn start_resize(
         None
     } else {
         Some(floor.map(|name, floor| {
+            // No other revision serves this sub-role, so it keeps a ready group.
+            // Test: `shrinking_sub_role_keeps_a_ready_group_if_no_other_revision_serves`.
             let keeps_one =
                 request.is_only_revision && target.get(name) > 0 && state.remaining_ready(name) > 0;
             if keeps_one { floor.max(1) } else { floor }
@@ -246,6 +248,7 @@ fn converge(state: &SubRoleState, counts: &SubRoleCounts) -> SyncResult {
     };
 
     // A pod's readiness may depend on its label, so missing and mixed labels are repaired first.
+    // Test: `missing_and_mixed_labels_are_repaired_first`.
     let mut repairs = relabel(state, desired);
     repairs.retain(|key, _| {
         state
@@ -258,7 +261,7 @@ fn converge(state: &SubRoleState, counts: &SubRoleCounts) -> SyncResult {
     }
 
     // A child without groups may never get a StatefulSet or Deployment, for example if it is
-    // invalid.
+    // invalid. Test: `child_without_a_stateful_set_can_be_retired`.
     let is_observed = state.is_observed || state.groups.is_empty();
     let is_pending = state.current_counts.as_ref() != Some(counts);
     let has_surplus = state.candidates(counts).count() > assigned.len();
@@ -299,6 +302,7 @@ fn converge(state: &SubRoleState, counts: &SubRoleCounts) -> SyncResult {
     } else if state.is_hash && is_pending {
         // The ReplicaSet may remove unmarked leaders. Keep the plan, so that its ready floor still
         // applies when the remaining groups are relabeled.
+        // Test: `hash_scale_down_converges_whichever_leader_the_replica_set_removes`.
         scale_to(state, counts).into()
     } else {
         scale_to(state, counts).without_plan().into()
@@ -307,6 +311,7 @@ fn converge(state: &SubRoleState, counts: &SubRoleCounts) -> SyncResult {
 
 /// Returns whether groups that the plan relies on have failed. Such a plan is dropped and decided
 /// again, because they may never recover.
+/// Test: `sub_role_plan_relabels_one_group_at_a_time_and_is_dropped_if_a_group_is_lost`.
 fn is_outdated(state: &SubRoleState, counts: &SubRoleCounts) -> bool {
     let required = match &state.ready_floor {
         None => state.retained(counts),

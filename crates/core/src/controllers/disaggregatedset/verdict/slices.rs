@@ -26,6 +26,7 @@ use crate::plan::batch::CreateBatch;
 use crate::resources::requests::Requests;
 
 /// The time for which a pod must be unschedulable before a rollout may exceed `maxUnavailable`.
+/// Test: `retirement_exceeds_max_unavailable_once_pods_are_unschedulable_for_a_minute`.
 const UNSCHEDULABLE_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
 
 /// The decision for one slice in this reconcile.
@@ -150,6 +151,7 @@ fn pacing(snapshot: &DsSnapshot, now: Timestamp) -> SlicePacing {
 /// A waiting slice does not apply such replicas to its old groups. For example, from 1 group with 4
 /// GPUs to 2 groups with 2, the slice would double its GPUs, and take the room that the updating
 /// slice frees. In reverse, it would lose half its capacity.
+/// Test: `waiting_slice_is_scaled_only_if_its_groups_keep_their_size`.
 fn changes_group_size(snapshot: &DsSnapshot, slice: u32, role: &RoleTarget) -> bool {
     let Some(spec) = snapshot
         .role(&role.role)
@@ -241,6 +243,7 @@ fn has_nodes(placement: Placement) -> bool {
 ///
 /// The rollout does wait for a child that competes with that role for nodes. The child may have
 /// taken the role's room, and is then scaled down once it is ready, which costs no old group.
+/// Test: `room_is_made_although_a_role_on_other_nodes_waits_for_the_starved_one`.
 fn may_wait_for_starved_role(snapshot: &DsSnapshot, child: &DsChild) -> bool {
     let is_starved = |role: &Observation| {
         role.unschedulable_since.is_some()

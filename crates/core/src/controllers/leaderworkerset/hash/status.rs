@@ -1,7 +1,7 @@
 //! Derives the status of a LeaderWorkerSet with `groupIdentity: Hash`.
 //!
 //! A readiness gate keeps each leader unready until its workers are ready, so the Deployment's
-//! replica counts describe whole groups.
+//! replica counts describe groups, not leader pods.
 
 use std::sync::Arc;
 

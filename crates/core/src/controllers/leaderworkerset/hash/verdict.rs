@@ -165,6 +165,7 @@ impl<'a> HashRollout<'a> {
         let stored = context.snapshot.deployment.as_ref();
         let min_ready = if stored.is_some_and(|stored| stored.is_paused) {
             // A paused Deployment keeps every old group.
+            // Test: `failed_old_group_is_replaced_while_the_deployment_is_paused`.
             usize::MAX
         } else {
             // The Deployment does not count new groups that are ready but not yet available, so it

@@ -53,6 +53,8 @@ pub(crate) enum WorkloadChange<'a> {
 
 impl WorkloadVerdict<'_> {
     /// Returns whether the verdict would do harm if the cached LWS were stale.
+    /// Tests: `scale_up_is_not_reverted`, `paused_rollout_is_not_advanced`,
+    /// `unready_old_group_is_not_replaced`.
     pub fn needs_current_spec(&self, context: &LwsContext<'_>) -> bool {
         let for_write = match &self.change {
             WorkloadChange::Unchanged | WorkloadChange::Blocked(_) => false,
@@ -61,6 +63,7 @@ impl WorkloadVerdict<'_> {
             WorkloadChange::Create => RetentionPolicy::new(&context.lws.spec).when_deleted,
             // The LWS may just have been deleted with `--cascade=orphan`. After an adoption, the
             // garbage collector would delete the leaders that the user meant to keep.
+            // Test: `orphaned_deployment_is_adopted`.
             WorkloadChange::Apply(workload) if workload.meta.controller_ref.is_none() => true,
             WorkloadChange::Apply(_) => self.removes_groups || context.revision.template_changed,
         };

@@ -3,7 +3,7 @@
 //!
 //! As in a Deployment, no step takes either of two counts below the [floor](RolloutLimits::floor):
 //!
-//! - The groups that serve. This preserves capacity.
+//! - Serving: the groups that serve. This preserves capacity.
 //! - *Kept*: the old groups, ready or not, plus the ready new ones. This paces the replacement of
 //!   unready groups, which may only be loading. It leaves out those that give way, and
 //!   `Rollout::min_kept` has one exception.
@@ -99,7 +99,7 @@ pub fn next_step(
     let Some(current) = current else {
         // Groups exist only if their StatefulSet was deleted without them. The partition protects
         // them until it is known whether they match the template.
-        // Test: `groups_that_outlived_their_stateful_set_are_not_exposed`.
+        // Test: `recreated_stateful_set_gets_a_partition_above_the_existing_leaders`.
         let existing = groups
             .keys()
             .next_back()

@@ -70,12 +70,14 @@ impl<'a> OrdinalRollout<'a> {
             None => rollout::next_step(limits, current, changed, &states),
         };
         // The surge of a rollout outlasts its old groups, and only the rollout may remove it.
+        // Test: `surge_group_stays_until_the_last_new_group_is_ready`.
         let has_surge = step.replicas > limits.desired_replicas && snapshot.moves.spares == 0;
         let (next, spares) = if changed || stop.is_some() || step.baseline.is_some() || has_surge {
             (step, 0)
         } else {
             let mut spares = spares::for_ordinal(&snapshot.moves, limits, now);
             // A spare that the pod cache has yet to show may be the only group that serves.
+            // Test: `ordinal_spare_stays_while_the_pod_cache_lacks_it`.
             if sts.is_some_and(|sts| unsigned(sts.status.replicas) > count(groups.iter())) {
                 spares = spares.max(snapshot.moves.spares);
             }
@@ -102,6 +104,7 @@ impl<'a> OrdinalRollout<'a> {
     }
 
     /// Returns the StatefulSet for the next step, and the leaders that its controller skips.
+    /// Test: `blocked_leader_is_deleted_only_if_the_stateful_set_would_recreate_it_as_updated`.
     pub fn workload(
         &self,
         context: &LwsContext<'a>,
@@ -114,6 +117,7 @@ impl<'a> OrdinalRollout<'a> {
         let next = match self.current {
             // A write that restores the template raises the partition, as for a new template, so
             // that it replaces no group.
+            // Test: `template_of_another_revision_is_not_relabeled_but_replaced`.
             Some(current) if template.restores() => RolloutStep {
                 partition: self.next.partition.max(current.replicas),
                 ..self.next
@@ -151,7 +155,6 @@ impl<'a> OrdinalRollout<'a> {
             }),
             // Workarounds wait until the StatefulSet has this step, or it would recreate a deleted
             // leader from the old template.
-            // Test: `scaled_down_leader_is_not_deleted_by_a_reconcile_that_writes_its_stateful_set`.
             workarounds: match (&verdict.change, self.sts) {
                 (WorkloadChange::Unchanged, Some(sts)) => self.workarounds(context, sts, retry),
                 _ => Vec::new(),
@@ -162,6 +165,7 @@ impl<'a> OrdinalRollout<'a> {
 
     /// Returns whether enough of the last write took effect that a leader can be deleted. If a
     /// policy forces `OnDelete`, a deleted leader still returns on the new template.
+    /// Test: `leader_is_not_deleted_if_a_mutated_write_would_bring_it_back_outdated`.
     fn is_step_in_effect(&self, context: &LwsContext<'_>) -> bool {
         mutated_write::last(context).is_none_or(|mutated| {
             mutated.field == UPDATE_STRATEGY && self.sts.is_some_and(|sts| sts.on_delete)
@@ -172,6 +176,8 @@ impl<'a> OrdinalRollout<'a> {
     ///
     /// That controller waits while leaders are unready or cannot be created, even if they need the
     /// resources of old or scaled-down groups. It also never updates a leader below the partition.
+    /// Tests: `leader_below_the_partition_is_deleted_only_under_on_delete`,
+    /// `exposed_leader_is_deleted_while_the_stateful_set_waits_for_a_terminating_one`.
     fn workarounds(
         &self,
         context: &LwsContext<'a>,
@@ -195,6 +201,7 @@ impl<'a> OrdinalRollout<'a> {
     }
 
     /// Returns the leaders of the old groups that the controller has to delete itself.
+    /// Test: `blocked_leader_is_deleted_only_if_the_stateful_set_would_recreate_it_as_updated`.
     fn blocked_groups<'s>(&self, context: &LwsContext<'s>, sts: &StatefulSet) -> Vec<&'s Pod> {
         let leaders = context.snapshot.leaders.iter().filter(|leader| {
             leader.meta.is_controlled_by(&sts.meta.uid) && !leader.meta.is_terminating()
@@ -203,6 +210,7 @@ impl<'a> OrdinalRollout<'a> {
             .clone()
             .filter(|leader| leader.is_running_and_ready());
         // While all leaders are ready, the StatefulSet controller makes progress by itself.
+        // Test: `old_leader_above_the_partition_is_deleted_only_while_a_leader_is_unready`.
         if !sts.on_delete && i32::try_from(ready.count()) == Ok(sts.replicas) {
             return Vec::new();
         }

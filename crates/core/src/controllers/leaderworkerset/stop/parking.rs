@@ -4,6 +4,7 @@
 //! all later leaders from its new template. So the rollout is *parked*: the write that removes the
 //! last groups restores the template that served. The leader workload gets the new one again after
 //! it has been scaled up, as if the template had changed during the stop.
+//! Test: `stopped_rollout_keeps_the_old_template_through_0_replicas`.
 
 use jiff::Timestamp;
 use lws_api::names::label;

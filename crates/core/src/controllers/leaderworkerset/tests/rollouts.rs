@@ -357,3 +357,12 @@ fn on_delete_is_kept_while_needed_and_then_exposes_groups_one_at_a_time() {
         assert_eq!(written["rollingUpdate"]["partition"].as_i64(), partition);
     }
 }
+
+#[test]
+fn surge_group_stays_until_the_last_new_group_is_ready() {
+    for (groups, replicas) in [("nNN", 3), ("NNN", 2)] {
+        let lws = demo().replicas(2).max_surge(1).max_unavailable(0).build();
+        let result = reconcile(&running(lws, Replicas(3).partition(0), groups));
+        assert_eq!(result.written_sts(), Replicas(replicas).partition(0));
+    }
+}

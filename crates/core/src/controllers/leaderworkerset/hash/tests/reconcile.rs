@@ -748,3 +748,32 @@ fn old_revision_is_pruned_only_while_no_group_is_exhausted() {
         );
     }
 }
+
+#[test]
+fn new_leader_stays_gated_while_a_stopped_rollout_is_scaled_up() {
+    for (replicas, starts) in [(4, true), (8, false)] {
+        let mut snapshot = paused_halfway();
+        let leader = labeled(gated("d", 10), label::REVISION, &key_of(&snapshot.lws));
+        snapshot.leaders[3] = leader;
+        snapshot.pods = snapshot.leaders.clone();
+        Arc::make_mut(&mut snapshot.lws).spec.replicas = Some(replicas);
+        let writes = reconcile(&snapshot).writes_to("Pod");
+        assert_eq!(!writes.is_empty(), starts, "{replicas}");
+    }
+}
+
+#[test]
+fn failed_old_group_is_replaced_while_the_deployment_is_paused() {
+    for is_paused in [true, false] {
+        let mut snapshot = paused_halfway();
+        let key = key_of(&snapshot.lws);
+        let old = hash_leader("b").revision("r0").gated();
+        snapshot.leaders[1] = old.controlled_by("ReplicaSet", "rs0", "rs0").shared();
+        snapshot.leaders[2] = labeled(ready("c"), label::REVISION, &key);
+        snapshot.leaders[3] = labeled(ready("d"), label::REVISION, &key);
+        snapshot.pods = snapshot.leaders.clone();
+        Arc::make_mut(snapshot.deployment.as_mut().unwrap()).is_paused = is_paused;
+        let writes = reconcile(&snapshot).writes_to("Pod");
+        assert_eq!(!writes.is_empty(), is_paused);
+    }
+}

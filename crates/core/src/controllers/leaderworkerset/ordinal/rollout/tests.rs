@@ -827,12 +827,6 @@ fn only_a_group_that_gives_way_is_replaced_below_the_floor() {
 }
 
 #[test]
-fn groups_that_outlived_their_stateful_set_are_not_exposed() {
-    let step = next_step(config(4, 1, 0).limits(), None, false, &states("OOO"));
-    assert_eq!((step.replicas, step.partition), (4, 3));
-}
-
-#[test]
 fn rollout_of_broken_groups_begins_without_surge() {
     for (are_idle_groups_broken, replicas) in [(false, 5), (true, 4)] {
         let current = StsState {
