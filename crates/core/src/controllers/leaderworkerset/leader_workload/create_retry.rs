@@ -2,6 +2,9 @@
 //!
 //! After a rejected pod, they back off for up to 1000 seconds, and they do not notice that a
 //! ResourceQuota has room again. Any change of their object ends that wait.
+//!
+//! Kubernetes can charge a pod to a quota twice, until it recounts the usage within 5 minutes. If
+//! the quota fits exactly, the last group waits for that recount.
 
 use std::time::Duration;
 

@@ -11,6 +11,10 @@
 //! An old group at or above the partition is *exposed*: Kubernetes may delete it at any moment, so
 //! it is in neither count. See `docs/design/rollouts.md` for a worked example.
 //!
+//! A standby manager that takes over while its watch of pods lags can take a ready old group for an
+//! unready one. The rollout then replaces that group early, can restart another one twice, and
+//! still finishes. The simulator allows for this in `random_rollout`.
+//!
 //! The module `stopped` takes over while the rollout is paused or past its progress deadline.
 
 pub(super) mod stopped;

@@ -1,4 +1,7 @@
 //! Reads the [`StartOrder`] of a rollout from the cache.
+//!
+//! A standby manager that takes over while its watch of pods lags can start too many groups. If
+//! they block each other, `schedulingDeadlineSeconds` makes one yield.
 
 use std::collections::BTreeSet;
 
