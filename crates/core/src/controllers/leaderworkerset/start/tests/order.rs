@@ -50,7 +50,7 @@ fn leader_with_a_foreign_gate_neither_waits_for_the_order_nor_takes_freed_room()
     }
 }
 
-/// The worked example of `docs/design/rollouts.md`.
+/// The worked example of `docs/design/capacity.md`.
 #[test]
 fn hash_leader_waits_for_a_terminating_group_and_then_for_the_order() {
     let (terminating, order) = ("for 1 terminating group", "until an earlier new group");
