@@ -163,7 +163,7 @@ pub struct Slice {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RoleStep {
-    /// One of the following, which `docs/design/disaggregatedset.md` describes in detail:
+    /// One of the following, which `docs/design/disaggregatedset.md` explains:
     ///
     /// - `ordinary`: stays within all limits of the rollout.
     /// - `release`: scales down one old group of a role ahead of the other roles.
