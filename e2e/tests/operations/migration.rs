@@ -103,7 +103,7 @@ async fn failed_switch_from_an_old_chart_has_a_way_out() -> Result<()> {
     switch_and_switch_back("switch-old-helm", OLD_CHART, Lws::NeverStarts).await
 }
 
-async fn switch_and_switch_back(cluster: &str, upstream: Upstream, lws: Lws) -> Result<()> {
+async fn switch_and_switch_back(cluster: &'static str, upstream: Upstream, lws: Lws) -> Result<()> {
     on_own_cluster_in(NAMESPACE, cluster, async |ctx| {
         let scratch = tempfile::tempdir()?;
         let (dir, target) = (scratch.path(), ctx.env().target());
