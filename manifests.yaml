@@ -1189,6 +1189,8 @@ spec:
                                               type: object
                                             type: array
                                             x-kubernetes-list-type: atomic
+                                          hostCgroupNamespace:
+                                            type: boolean
                                           image:
                                             type: string
                                           imagePullPolicy:
@@ -1615,6 +1617,11 @@ spec:
                                                     type: array
                                                     x-kubernetes-list-type: atomic
                                                 type: object
+                                              cgroupOptions:
+                                                properties:
+                                                  mountMode:
+                                                    type: string
+                                                type: object
                                               privileged:
                                                 type: boolean
                                               procMount:
@@ -1644,6 +1651,22 @@ spec:
                                                 properties:
                                                   localhostProfile:
                                                     type: string
+                                                  oci:
+                                                    properties:
+                                                      baseProfile:
+                                                        properties:
+                                                          localhostProfile:
+                                                            type: string
+                                                          type:
+                                                            type: string
+                                                        required:
+                                                        - type
+                                                        type: object
+                                                      ref:
+                                                        type: string
+                                                    required:
+                                                    - ref
+                                                    type: object
                                                   type:
                                                     type: string
                                                 required:
@@ -1960,6 +1983,8 @@ spec:
                                               type: object
                                             type: array
                                             x-kubernetes-list-type: atomic
+                                          hostCgroupNamespace:
+                                            type: boolean
                                           image:
                                             type: string
                                           imagePullPolicy:
@@ -2386,6 +2411,11 @@ spec:
                                                     type: array
                                                     x-kubernetes-list-type: atomic
                                                 type: object
+                                              cgroupOptions:
+                                                properties:
+                                                  mountMode:
+                                                    type: string
+                                                type: object
                                               privileged:
                                                 type: boolean
                                               procMount:
@@ -2415,6 +2445,22 @@ spec:
                                                 properties:
                                                   localhostProfile:
                                                     type: string
+                                                  oci:
+                                                    properties:
+                                                      baseProfile:
+                                                        properties:
+                                                          localhostProfile:
+                                                            type: string
+                                                          type:
+                                                            type: string
+                                                        required:
+                                                        - type
+                                                        type: object
+                                                      ref:
+                                                        type: string
+                                                    required:
+                                                    - ref
+                                                    type: object
                                                   type:
                                                     type: string
                                                 required:
@@ -2764,6 +2810,8 @@ spec:
                                               type: object
                                             type: array
                                             x-kubernetes-list-type: atomic
+                                          hostCgroupNamespace:
+                                            type: boolean
                                           image:
                                             type: string
                                           imagePullPolicy:
@@ -3190,6 +3238,11 @@ spec:
                                                     type: array
                                                     x-kubernetes-list-type: atomic
                                                 type: object
+                                              cgroupOptions:
+                                                properties:
+                                                  mountMode:
+                                                    type: string
+                                                type: object
                                               privileged:
                                                 type: boolean
                                               procMount:
@@ -3219,6 +3272,22 @@ spec:
                                                 properties:
                                                   localhostProfile:
                                                     type: string
+                                                  oci:
+                                                    properties:
+                                                      baseProfile:
+                                                        properties:
+                                                          localhostProfile:
+                                                            type: string
+                                                          type:
+                                                            type: string
+                                                        required:
+                                                        - type
+                                                        type: object
+                                                      ref:
+                                                        type: string
+                                                    required:
+                                                    - ref
+                                                    type: object
                                                   type:
                                                     type: string
                                                 required:
@@ -3407,6 +3476,8 @@ spec:
                                         pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                                         x-kubernetes-int-or-string: true
                                       type: object
+                                    podNetwork:
+                                      type: string
                                     preemptionPolicy:
                                       type: string
                                     priority:
@@ -3537,6 +3608,22 @@ spec:
                                           properties:
                                             localhostProfile:
                                               type: string
+                                            oci:
+                                              properties:
+                                                baseProfile:
+                                                  properties:
+                                                    localhostProfile:
+                                                      type: string
+                                                    type:
+                                                      type: string
+                                                  required:
+                                                  - type
+                                                  type: object
+                                                ref:
+                                                  type: string
+                                              required:
+                                              - ref
+                                              type: object
                                             type:
                                               type: string
                                           required:
@@ -4131,7 +4218,6 @@ spec:
                                             required:
                                             - targetPortal
                                             - iqn
-                                            - lun
                                             type: object
                                           name:
                                             type: string
@@ -4456,7 +4542,6 @@ spec:
                                             required:
                                             - gateway
                                             - system
-                                            - secretRef
                                             type: object
                                           secret:
                                             properties:
@@ -4819,8 +4904,6 @@ spec:
                                             type: string
                                           targetVolumeAttributesClassName:
                                             type: string
-                                        required:
-                                        - status
                                         type: object
                                       phase:
                                         type: string
@@ -5419,6 +5502,8 @@ spec:
                                               type: object
                                             type: array
                                             x-kubernetes-list-type: atomic
+                                          hostCgroupNamespace:
+                                            type: boolean
                                           image:
                                             type: string
                                           imagePullPolicy:
@@ -5845,6 +5930,11 @@ spec:
                                                     type: array
                                                     x-kubernetes-list-type: atomic
                                                 type: object
+                                              cgroupOptions:
+                                                properties:
+                                                  mountMode:
+                                                    type: string
+                                                type: object
                                               privileged:
                                                 type: boolean
                                               procMount:
@@ -5874,6 +5964,22 @@ spec:
                                                 properties:
                                                   localhostProfile:
                                                     type: string
+                                                  oci:
+                                                    properties:
+                                                      baseProfile:
+                                                        properties:
+                                                          localhostProfile:
+                                                            type: string
+                                                          type:
+                                                            type: string
+                                                        required:
+                                                        - type
+                                                        type: object
+                                                      ref:
+                                                        type: string
+                                                    required:
+                                                    - ref
+                                                    type: object
                                                   type:
                                                     type: string
                                                 required:
@@ -6190,6 +6296,8 @@ spec:
                                               type: object
                                             type: array
                                             x-kubernetes-list-type: atomic
+                                          hostCgroupNamespace:
+                                            type: boolean
                                           image:
                                             type: string
                                           imagePullPolicy:
@@ -6616,6 +6724,11 @@ spec:
                                                     type: array
                                                     x-kubernetes-list-type: atomic
                                                 type: object
+                                              cgroupOptions:
+                                                properties:
+                                                  mountMode:
+                                                    type: string
+                                                type: object
                                               privileged:
                                                 type: boolean
                                               procMount:
@@ -6645,6 +6758,22 @@ spec:
                                                 properties:
                                                   localhostProfile:
                                                     type: string
+                                                  oci:
+                                                    properties:
+                                                      baseProfile:
+                                                        properties:
+                                                          localhostProfile:
+                                                            type: string
+                                                          type:
+                                                            type: string
+                                                        required:
+                                                        - type
+                                                        type: object
+                                                      ref:
+                                                        type: string
+                                                    required:
+                                                    - ref
+                                                    type: object
                                                   type:
                                                     type: string
                                                 required:
@@ -6994,6 +7123,8 @@ spec:
                                               type: object
                                             type: array
                                             x-kubernetes-list-type: atomic
+                                          hostCgroupNamespace:
+                                            type: boolean
                                           image:
                                             type: string
                                           imagePullPolicy:
@@ -7420,6 +7551,11 @@ spec:
                                                     type: array
                                                     x-kubernetes-list-type: atomic
                                                 type: object
+                                              cgroupOptions:
+                                                properties:
+                                                  mountMode:
+                                                    type: string
+                                                type: object
                                               privileged:
                                                 type: boolean
                                               procMount:
@@ -7449,6 +7585,22 @@ spec:
                                                 properties:
                                                   localhostProfile:
                                                     type: string
+                                                  oci:
+                                                    properties:
+                                                      baseProfile:
+                                                        properties:
+                                                          localhostProfile:
+                                                            type: string
+                                                          type:
+                                                            type: string
+                                                        required:
+                                                        - type
+                                                        type: object
+                                                      ref:
+                                                        type: string
+                                                    required:
+                                                    - ref
+                                                    type: object
                                                   type:
                                                     type: string
                                                 required:
@@ -7637,6 +7789,8 @@ spec:
                                         pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                                         x-kubernetes-int-or-string: true
                                       type: object
+                                    podNetwork:
+                                      type: string
                                     preemptionPolicy:
                                       type: string
                                     priority:
@@ -7767,6 +7921,22 @@ spec:
                                           properties:
                                             localhostProfile:
                                               type: string
+                                            oci:
+                                              properties:
+                                                baseProfile:
+                                                  properties:
+                                                    localhostProfile:
+                                                      type: string
+                                                    type:
+                                                      type: string
+                                                  required:
+                                                  - type
+                                                  type: object
+                                                ref:
+                                                  type: string
+                                              required:
+                                              - ref
+                                              type: object
                                             type:
                                               type: string
                                           required:
@@ -8361,7 +8531,6 @@ spec:
                                             required:
                                             - targetPortal
                                             - iqn
-                                            - lun
                                             type: object
                                           name:
                                             type: string
@@ -8686,7 +8855,6 @@ spec:
                                             required:
                                             - gateway
                                             - system
-                                            - secretRef
                                             type: object
                                           secret:
                                             properties:
@@ -10600,6 +10768,8 @@ spec:
                                     type: object
                                   type: array
                                   x-kubernetes-list-type: atomic
+                                hostCgroupNamespace:
+                                  type: boolean
                                 image:
                                   type: string
                                 imagePullPolicy:
@@ -11026,6 +11196,11 @@ spec:
                                           type: array
                                           x-kubernetes-list-type: atomic
                                       type: object
+                                    cgroupOptions:
+                                      properties:
+                                        mountMode:
+                                          type: string
+                                      type: object
                                     privileged:
                                       type: boolean
                                     procMount:
@@ -11055,6 +11230,22 @@ spec:
                                       properties:
                                         localhostProfile:
                                           type: string
+                                        oci:
+                                          properties:
+                                            baseProfile:
+                                              properties:
+                                                localhostProfile:
+                                                  type: string
+                                                type:
+                                                  type: string
+                                              required:
+                                              - type
+                                              type: object
+                                            ref:
+                                              type: string
+                                          required:
+                                          - ref
+                                          type: object
                                         type:
                                           type: string
                                       required:
@@ -11371,6 +11562,8 @@ spec:
                                     type: object
                                   type: array
                                   x-kubernetes-list-type: atomic
+                                hostCgroupNamespace:
+                                  type: boolean
                                 image:
                                   type: string
                                 imagePullPolicy:
@@ -11797,6 +11990,11 @@ spec:
                                           type: array
                                           x-kubernetes-list-type: atomic
                                       type: object
+                                    cgroupOptions:
+                                      properties:
+                                        mountMode:
+                                          type: string
+                                      type: object
                                     privileged:
                                       type: boolean
                                     procMount:
@@ -11826,6 +12024,22 @@ spec:
                                       properties:
                                         localhostProfile:
                                           type: string
+                                        oci:
+                                          properties:
+                                            baseProfile:
+                                              properties:
+                                                localhostProfile:
+                                                  type: string
+                                                type:
+                                                  type: string
+                                              required:
+                                              - type
+                                              type: object
+                                            ref:
+                                              type: string
+                                          required:
+                                          - ref
+                                          type: object
                                         type:
                                           type: string
                                       required:
@@ -12175,6 +12389,8 @@ spec:
                                     type: object
                                   type: array
                                   x-kubernetes-list-type: atomic
+                                hostCgroupNamespace:
+                                  type: boolean
                                 image:
                                   type: string
                                 imagePullPolicy:
@@ -12601,6 +12817,11 @@ spec:
                                           type: array
                                           x-kubernetes-list-type: atomic
                                       type: object
+                                    cgroupOptions:
+                                      properties:
+                                        mountMode:
+                                          type: string
+                                      type: object
                                     privileged:
                                       type: boolean
                                     procMount:
@@ -12630,6 +12851,22 @@ spec:
                                       properties:
                                         localhostProfile:
                                           type: string
+                                        oci:
+                                          properties:
+                                            baseProfile:
+                                              properties:
+                                                localhostProfile:
+                                                  type: string
+                                                type:
+                                                  type: string
+                                              required:
+                                              - type
+                                              type: object
+                                            ref:
+                                              type: string
+                                          required:
+                                          - ref
+                                          type: object
                                         type:
                                           type: string
                                       required:
@@ -12818,6 +13055,8 @@ spec:
                               pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                               x-kubernetes-int-or-string: true
                             type: object
+                          podNetwork:
+                            type: string
                           preemptionPolicy:
                             type: string
                           priority:
@@ -12948,6 +13187,22 @@ spec:
                                 properties:
                                   localhostProfile:
                                     type: string
+                                  oci:
+                                    properties:
+                                      baseProfile:
+                                        properties:
+                                          localhostProfile:
+                                            type: string
+                                          type:
+                                            type: string
+                                        required:
+                                        - type
+                                        type: object
+                                      ref:
+                                        type: string
+                                    required:
+                                    - ref
+                                    type: object
                                   type:
                                     type: string
                                 required:
@@ -13542,7 +13797,6 @@ spec:
                                   required:
                                   - targetPortal
                                   - iqn
-                                  - lun
                                   type: object
                                 name:
                                   type: string
@@ -13867,7 +14121,6 @@ spec:
                                   required:
                                   - gateway
                                   - system
-                                  - secretRef
                                   type: object
                                 secret:
                                   properties:
@@ -14226,8 +14479,6 @@ spec:
                                   type: string
                                 targetVolumeAttributesClassName:
                                   type: string
-                              required:
-                              - status
                               type: object
                             phase:
                               type: string
@@ -14826,6 +15077,8 @@ spec:
                                     type: object
                                   type: array
                                   x-kubernetes-list-type: atomic
+                                hostCgroupNamespace:
+                                  type: boolean
                                 image:
                                   type: string
                                 imagePullPolicy:
@@ -15252,6 +15505,11 @@ spec:
                                           type: array
                                           x-kubernetes-list-type: atomic
                                       type: object
+                                    cgroupOptions:
+                                      properties:
+                                        mountMode:
+                                          type: string
+                                      type: object
                                     privileged:
                                       type: boolean
                                     procMount:
@@ -15281,6 +15539,22 @@ spec:
                                       properties:
                                         localhostProfile:
                                           type: string
+                                        oci:
+                                          properties:
+                                            baseProfile:
+                                              properties:
+                                                localhostProfile:
+                                                  type: string
+                                                type:
+                                                  type: string
+                                              required:
+                                              - type
+                                              type: object
+                                            ref:
+                                              type: string
+                                          required:
+                                          - ref
+                                          type: object
                                         type:
                                           type: string
                                       required:
@@ -15597,6 +15871,8 @@ spec:
                                     type: object
                                   type: array
                                   x-kubernetes-list-type: atomic
+                                hostCgroupNamespace:
+                                  type: boolean
                                 image:
                                   type: string
                                 imagePullPolicy:
@@ -16023,6 +16299,11 @@ spec:
                                           type: array
                                           x-kubernetes-list-type: atomic
                                       type: object
+                                    cgroupOptions:
+                                      properties:
+                                        mountMode:
+                                          type: string
+                                      type: object
                                     privileged:
                                       type: boolean
                                     procMount:
@@ -16052,6 +16333,22 @@ spec:
                                       properties:
                                         localhostProfile:
                                           type: string
+                                        oci:
+                                          properties:
+                                            baseProfile:
+                                              properties:
+                                                localhostProfile:
+                                                  type: string
+                                                type:
+                                                  type: string
+                                              required:
+                                              - type
+                                              type: object
+                                            ref:
+                                              type: string
+                                          required:
+                                          - ref
+                                          type: object
                                         type:
                                           type: string
                                       required:
@@ -16401,6 +16698,8 @@ spec:
                                     type: object
                                   type: array
                                   x-kubernetes-list-type: atomic
+                                hostCgroupNamespace:
+                                  type: boolean
                                 image:
                                   type: string
                                 imagePullPolicy:
@@ -16827,6 +17126,11 @@ spec:
                                           type: array
                                           x-kubernetes-list-type: atomic
                                       type: object
+                                    cgroupOptions:
+                                      properties:
+                                        mountMode:
+                                          type: string
+                                      type: object
                                     privileged:
                                       type: boolean
                                     procMount:
@@ -16856,6 +17160,22 @@ spec:
                                       properties:
                                         localhostProfile:
                                           type: string
+                                        oci:
+                                          properties:
+                                            baseProfile:
+                                              properties:
+                                                localhostProfile:
+                                                  type: string
+                                                type:
+                                                  type: string
+                                              required:
+                                              - type
+                                              type: object
+                                            ref:
+                                              type: string
+                                          required:
+                                          - ref
+                                          type: object
                                         type:
                                           type: string
                                       required:
@@ -17044,6 +17364,8 @@ spec:
                               pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                               x-kubernetes-int-or-string: true
                             type: object
+                          podNetwork:
+                            type: string
                           preemptionPolicy:
                             type: string
                           priority:
@@ -17174,6 +17496,22 @@ spec:
                                 properties:
                                   localhostProfile:
                                     type: string
+                                  oci:
+                                    properties:
+                                      baseProfile:
+                                        properties:
+                                          localhostProfile:
+                                            type: string
+                                          type:
+                                            type: string
+                                        required:
+                                        - type
+                                        type: object
+                                      ref:
+                                        type: string
+                                    required:
+                                    - ref
+                                    type: object
                                   type:
                                     type: string
                                 required:
@@ -17768,7 +18106,6 @@ spec:
                                   required:
                                   - targetPortal
                                   - iqn
-                                  - lun
                                   type: object
                                 name:
                                   type: string
@@ -18093,7 +18430,6 @@ spec:
                                   required:
                                   - gateway
                                   - system
-                                  - secretRef
                                   type: object
                                 secret:
                                   properties:

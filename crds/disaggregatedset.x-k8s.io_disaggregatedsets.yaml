@@ -1013,6 +1013,8 @@ spec:
                                               type: object
                                             type: array
                                             x-kubernetes-list-type: atomic
+                                          hostCgroupNamespace:
+                                            type: boolean
                                           image:
                                             type: string
                                           imagePullPolicy:
@@ -1441,6 +1443,11 @@ spec:
                                                     type: array
                                                     x-kubernetes-list-type: atomic
                                                 type: object
+                                              cgroupOptions:
+                                                properties:
+                                                  mountMode:
+                                                    type: string
+                                                type: object
                                               privileged:
                                                 type: boolean
                                               procMount:
@@ -1470,6 +1477,22 @@ spec:
                                                 properties:
                                                   localhostProfile:
                                                     type: string
+                                                  oci:
+                                                    properties:
+                                                      baseProfile:
+                                                        properties:
+                                                          localhostProfile:
+                                                            type: string
+                                                          type:
+                                                            type: string
+                                                        required:
+                                                        - type
+                                                        type: object
+                                                      ref:
+                                                        type: string
+                                                    required:
+                                                    - ref
+                                                    type: object
                                                   type:
                                                     type: string
                                                 required:
@@ -1787,6 +1810,8 @@ spec:
                                               type: object
                                             type: array
                                             x-kubernetes-list-type: atomic
+                                          hostCgroupNamespace:
+                                            type: boolean
                                           image:
                                             type: string
                                           imagePullPolicy:
@@ -2215,6 +2240,11 @@ spec:
                                                     type: array
                                                     x-kubernetes-list-type: atomic
                                                 type: object
+                                              cgroupOptions:
+                                                properties:
+                                                  mountMode:
+                                                    type: string
+                                                type: object
                                               privileged:
                                                 type: boolean
                                               procMount:
@@ -2244,6 +2274,22 @@ spec:
                                                 properties:
                                                   localhostProfile:
                                                     type: string
+                                                  oci:
+                                                    properties:
+                                                      baseProfile:
+                                                        properties:
+                                                          localhostProfile:
+                                                            type: string
+                                                          type:
+                                                            type: string
+                                                        required:
+                                                        - type
+                                                        type: object
+                                                      ref:
+                                                        type: string
+                                                    required:
+                                                    - ref
+                                                    type: object
                                                   type:
                                                     type: string
                                                 required:
@@ -2594,6 +2640,8 @@ spec:
                                               type: object
                                             type: array
                                             x-kubernetes-list-type: atomic
+                                          hostCgroupNamespace:
+                                            type: boolean
                                           image:
                                             type: string
                                           imagePullPolicy:
@@ -3022,6 +3070,11 @@ spec:
                                                     type: array
                                                     x-kubernetes-list-type: atomic
                                                 type: object
+                                              cgroupOptions:
+                                                properties:
+                                                  mountMode:
+                                                    type: string
+                                                type: object
                                               privileged:
                                                 type: boolean
                                               procMount:
@@ -3051,6 +3104,22 @@ spec:
                                                 properties:
                                                   localhostProfile:
                                                     type: string
+                                                  oci:
+                                                    properties:
+                                                      baseProfile:
+                                                        properties:
+                                                          localhostProfile:
+                                                            type: string
+                                                          type:
+                                                            type: string
+                                                        required:
+                                                        - type
+                                                        type: object
+                                                      ref:
+                                                        type: string
+                                                    required:
+                                                    - ref
+                                                    type: object
                                                   type:
                                                     type: string
                                                 required:
@@ -3240,6 +3309,8 @@ spec:
                                           ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                                         x-kubernetes-int-or-string: true
                                       type: object
+                                    podNetwork:
+                                      type: string
                                     preemptionPolicy:
                                       type: string
                                     priority:
@@ -3372,6 +3443,22 @@ spec:
                                           properties:
                                             localhostProfile:
                                               type: string
+                                            oci:
+                                              properties:
+                                                baseProfile:
+                                                  properties:
+                                                    localhostProfile:
+                                                      type: string
+                                                    type:
+                                                      type: string
+                                                  required:
+                                                  - type
+                                                  type: object
+                                                ref:
+                                                  type: string
+                                              required:
+                                              - ref
+                                              type: object
                                             type:
                                               type: string
                                           required:
@@ -3970,7 +4057,6 @@ spec:
                                             required:
                                             - targetPortal
                                             - iqn
-                                            - lun
                                             type: object
                                           name:
                                             type: string
@@ -4296,7 +4382,6 @@ spec:
                                             required:
                                             - gateway
                                             - system
-                                            - secretRef
                                             type: object
                                           secret:
                                             properties:
@@ -4656,8 +4741,6 @@ spec:
                                             type: string
                                           targetVolumeAttributesClassName:
                                             type: string
-                                        required:
-                                        - status
                                         type: object
                                       phase:
                                         type: string
@@ -5257,6 +5340,8 @@ spec:
                                               type: object
                                             type: array
                                             x-kubernetes-list-type: atomic
+                                          hostCgroupNamespace:
+                                            type: boolean
                                           image:
                                             type: string
                                           imagePullPolicy:
@@ -5685,6 +5770,11 @@ spec:
                                                     type: array
                                                     x-kubernetes-list-type: atomic
                                                 type: object
+                                              cgroupOptions:
+                                                properties:
+                                                  mountMode:
+                                                    type: string
+                                                type: object
                                               privileged:
                                                 type: boolean
                                               procMount:
@@ -5714,6 +5804,22 @@ spec:
                                                 properties:
                                                   localhostProfile:
                                                     type: string
+                                                  oci:
+                                                    properties:
+                                                      baseProfile:
+                                                        properties:
+                                                          localhostProfile:
+                                                            type: string
+                                                          type:
+                                                            type: string
+                                                        required:
+                                                        - type
+                                                        type: object
+                                                      ref:
+                                                        type: string
+                                                    required:
+                                                    - ref
+                                                    type: object
                                                   type:
                                                     type: string
                                                 required:
@@ -6031,6 +6137,8 @@ spec:
                                               type: object
                                             type: array
                                             x-kubernetes-list-type: atomic
+                                          hostCgroupNamespace:
+                                            type: boolean
                                           image:
                                             type: string
                                           imagePullPolicy:
@@ -6459,6 +6567,11 @@ spec:
                                                     type: array
                                                     x-kubernetes-list-type: atomic
                                                 type: object
+                                              cgroupOptions:
+                                                properties:
+                                                  mountMode:
+                                                    type: string
+                                                type: object
                                               privileged:
                                                 type: boolean
                                               procMount:
@@ -6488,6 +6601,22 @@ spec:
                                                 properties:
                                                   localhostProfile:
                                                     type: string
+                                                  oci:
+                                                    properties:
+                                                      baseProfile:
+                                                        properties:
+                                                          localhostProfile:
+                                                            type: string
+                                                          type:
+                                                            type: string
+                                                        required:
+                                                        - type
+                                                        type: object
+                                                      ref:
+                                                        type: string
+                                                    required:
+                                                    - ref
+                                                    type: object
                                                   type:
                                                     type: string
                                                 required:
@@ -6838,6 +6967,8 @@ spec:
                                               type: object
                                             type: array
                                             x-kubernetes-list-type: atomic
+                                          hostCgroupNamespace:
+                                            type: boolean
                                           image:
                                             type: string
                                           imagePullPolicy:
@@ -7266,6 +7397,11 @@ spec:
                                                     type: array
                                                     x-kubernetes-list-type: atomic
                                                 type: object
+                                              cgroupOptions:
+                                                properties:
+                                                  mountMode:
+                                                    type: string
+                                                type: object
                                               privileged:
                                                 type: boolean
                                               procMount:
@@ -7295,6 +7431,22 @@ spec:
                                                 properties:
                                                   localhostProfile:
                                                     type: string
+                                                  oci:
+                                                    properties:
+                                                      baseProfile:
+                                                        properties:
+                                                          localhostProfile:
+                                                            type: string
+                                                          type:
+                                                            type: string
+                                                        required:
+                                                        - type
+                                                        type: object
+                                                      ref:
+                                                        type: string
+                                                    required:
+                                                    - ref
+                                                    type: object
                                                   type:
                                                     type: string
                                                 required:
@@ -7484,6 +7636,8 @@ spec:
                                           ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                                         x-kubernetes-int-or-string: true
                                       type: object
+                                    podNetwork:
+                                      type: string
                                     preemptionPolicy:
                                       type: string
                                     priority:
@@ -7616,6 +7770,22 @@ spec:
                                           properties:
                                             localhostProfile:
                                               type: string
+                                            oci:
+                                              properties:
+                                                baseProfile:
+                                                  properties:
+                                                    localhostProfile:
+                                                      type: string
+                                                    type:
+                                                      type: string
+                                                  required:
+                                                  - type
+                                                  type: object
+                                                ref:
+                                                  type: string
+                                              required:
+                                              - ref
+                                              type: object
                                             type:
                                               type: string
                                           required:
@@ -8214,7 +8384,6 @@ spec:
                                             required:
                                             - targetPortal
                                             - iqn
-                                            - lun
                                             type: object
                                           name:
                                             type: string
@@ -8540,7 +8709,6 @@ spec:
                                             required:
                                             - gateway
                                             - system
-                                            - secretRef
                                             type: object
                                           secret:
                                             properties:

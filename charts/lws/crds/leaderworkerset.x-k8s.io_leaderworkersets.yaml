@@ -908,6 +908,8 @@ spec:
                                     type: object
                                   type: array
                                   x-kubernetes-list-type: atomic
+                                hostCgroupNamespace:
+                                  type: boolean
                                 image:
                                   type: string
                                 imagePullPolicy:
@@ -1336,6 +1338,11 @@ spec:
                                           type: array
                                           x-kubernetes-list-type: atomic
                                       type: object
+                                    cgroupOptions:
+                                      properties:
+                                        mountMode:
+                                          type: string
+                                      type: object
                                     privileged:
                                       type: boolean
                                     procMount:
@@ -1365,6 +1372,22 @@ spec:
                                       properties:
                                         localhostProfile:
                                           type: string
+                                        oci:
+                                          properties:
+                                            baseProfile:
+                                              properties:
+                                                localhostProfile:
+                                                  type: string
+                                                type:
+                                                  type: string
+                                              required:
+                                              - type
+                                              type: object
+                                            ref:
+                                              type: string
+                                          required:
+                                          - ref
+                                          type: object
                                         type:
                                           type: string
                                       required:
@@ -1682,6 +1705,8 @@ spec:
                                     type: object
                                   type: array
                                   x-kubernetes-list-type: atomic
+                                hostCgroupNamespace:
+                                  type: boolean
                                 image:
                                   type: string
                                 imagePullPolicy:
@@ -2110,6 +2135,11 @@ spec:
                                           type: array
                                           x-kubernetes-list-type: atomic
                                       type: object
+                                    cgroupOptions:
+                                      properties:
+                                        mountMode:
+                                          type: string
+                                      type: object
                                     privileged:
                                       type: boolean
                                     procMount:
@@ -2139,6 +2169,22 @@ spec:
                                       properties:
                                         localhostProfile:
                                           type: string
+                                        oci:
+                                          properties:
+                                            baseProfile:
+                                              properties:
+                                                localhostProfile:
+                                                  type: string
+                                                type:
+                                                  type: string
+                                              required:
+                                              - type
+                                              type: object
+                                            ref:
+                                              type: string
+                                          required:
+                                          - ref
+                                          type: object
                                         type:
                                           type: string
                                       required:
@@ -2489,6 +2535,8 @@ spec:
                                     type: object
                                   type: array
                                   x-kubernetes-list-type: atomic
+                                hostCgroupNamespace:
+                                  type: boolean
                                 image:
                                   type: string
                                 imagePullPolicy:
@@ -2917,6 +2965,11 @@ spec:
                                           type: array
                                           x-kubernetes-list-type: atomic
                                       type: object
+                                    cgroupOptions:
+                                      properties:
+                                        mountMode:
+                                          type: string
+                                      type: object
                                     privileged:
                                       type: boolean
                                     procMount:
@@ -2946,6 +2999,22 @@ spec:
                                       properties:
                                         localhostProfile:
                                           type: string
+                                        oci:
+                                          properties:
+                                            baseProfile:
+                                              properties:
+                                                localhostProfile:
+                                                  type: string
+                                                type:
+                                                  type: string
+                                              required:
+                                              - type
+                                              type: object
+                                            ref:
+                                              type: string
+                                          required:
+                                          - ref
+                                          type: object
                                         type:
                                           type: string
                                       required:
@@ -3135,6 +3204,8 @@ spec:
                                 ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                               x-kubernetes-int-or-string: true
                             type: object
+                          podNetwork:
+                            type: string
                           preemptionPolicy:
                             type: string
                           priority:
@@ -3267,6 +3338,22 @@ spec:
                                 properties:
                                   localhostProfile:
                                     type: string
+                                  oci:
+                                    properties:
+                                      baseProfile:
+                                        properties:
+                                          localhostProfile:
+                                            type: string
+                                          type:
+                                            type: string
+                                        required:
+                                        - type
+                                        type: object
+                                      ref:
+                                        type: string
+                                    required:
+                                    - ref
+                                    type: object
                                   type:
                                     type: string
                                 required:
@@ -3865,7 +3952,6 @@ spec:
                                   required:
                                   - targetPortal
                                   - iqn
-                                  - lun
                                   type: object
                                 name:
                                   type: string
@@ -4191,7 +4277,6 @@ spec:
                                   required:
                                   - gateway
                                   - system
-                                  - secretRef
                                   type: object
                                 secret:
                                   properties:
@@ -4551,8 +4636,6 @@ spec:
                                   type: string
                                 targetVolumeAttributesClassName:
                                   type: string
-                              required:
-                              - status
                               type: object
                             phase:
                               type: string
@@ -5152,6 +5235,8 @@ spec:
                                     type: object
                                   type: array
                                   x-kubernetes-list-type: atomic
+                                hostCgroupNamespace:
+                                  type: boolean
                                 image:
                                   type: string
                                 imagePullPolicy:
@@ -5580,6 +5665,11 @@ spec:
                                           type: array
                                           x-kubernetes-list-type: atomic
                                       type: object
+                                    cgroupOptions:
+                                      properties:
+                                        mountMode:
+                                          type: string
+                                      type: object
                                     privileged:
                                       type: boolean
                                     procMount:
@@ -5609,6 +5699,22 @@ spec:
                                       properties:
                                         localhostProfile:
                                           type: string
+                                        oci:
+                                          properties:
+                                            baseProfile:
+                                              properties:
+                                                localhostProfile:
+                                                  type: string
+                                                type:
+                                                  type: string
+                                              required:
+                                              - type
+                                              type: object
+                                            ref:
+                                              type: string
+                                          required:
+                                          - ref
+                                          type: object
                                         type:
                                           type: string
                                       required:
@@ -5926,6 +6032,8 @@ spec:
                                     type: object
                                   type: array
                                   x-kubernetes-list-type: atomic
+                                hostCgroupNamespace:
+                                  type: boolean
                                 image:
                                   type: string
                                 imagePullPolicy:
@@ -6354,6 +6462,11 @@ spec:
                                           type: array
                                           x-kubernetes-list-type: atomic
                                       type: object
+                                    cgroupOptions:
+                                      properties:
+                                        mountMode:
+                                          type: string
+                                      type: object
                                     privileged:
                                       type: boolean
                                     procMount:
@@ -6383,6 +6496,22 @@ spec:
                                       properties:
                                         localhostProfile:
                                           type: string
+                                        oci:
+                                          properties:
+                                            baseProfile:
+                                              properties:
+                                                localhostProfile:
+                                                  type: string
+                                                type:
+                                                  type: string
+                                              required:
+                                              - type
+                                              type: object
+                                            ref:
+                                              type: string
+                                          required:
+                                          - ref
+                                          type: object
                                         type:
                                           type: string
                                       required:
@@ -6733,6 +6862,8 @@ spec:
                                     type: object
                                   type: array
                                   x-kubernetes-list-type: atomic
+                                hostCgroupNamespace:
+                                  type: boolean
                                 image:
                                   type: string
                                 imagePullPolicy:
@@ -7161,6 +7292,11 @@ spec:
                                           type: array
                                           x-kubernetes-list-type: atomic
                                       type: object
+                                    cgroupOptions:
+                                      properties:
+                                        mountMode:
+                                          type: string
+                                      type: object
                                     privileged:
                                       type: boolean
                                     procMount:
@@ -7190,6 +7326,22 @@ spec:
                                       properties:
                                         localhostProfile:
                                           type: string
+                                        oci:
+                                          properties:
+                                            baseProfile:
+                                              properties:
+                                                localhostProfile:
+                                                  type: string
+                                                type:
+                                                  type: string
+                                              required:
+                                              - type
+                                              type: object
+                                            ref:
+                                              type: string
+                                          required:
+                                          - ref
+                                          type: object
                                         type:
                                           type: string
                                       required:
@@ -7379,6 +7531,8 @@ spec:
                                 ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                               x-kubernetes-int-or-string: true
                             type: object
+                          podNetwork:
+                            type: string
                           preemptionPolicy:
                             type: string
                           priority:
@@ -7511,6 +7665,22 @@ spec:
                                 properties:
                                   localhostProfile:
                                     type: string
+                                  oci:
+                                    properties:
+                                      baseProfile:
+                                        properties:
+                                          localhostProfile:
+                                            type: string
+                                          type:
+                                            type: string
+                                        required:
+                                        - type
+                                        type: object
+                                      ref:
+                                        type: string
+                                    required:
+                                    - ref
+                                    type: object
                                   type:
                                     type: string
                                 required:
@@ -8109,7 +8279,6 @@ spec:
                                   required:
                                   - targetPortal
                                   - iqn
-                                  - lun
                                   type: object
                                 name:
                                   type: string
@@ -8435,7 +8604,6 @@ spec:
                                   required:
                                   - gateway
                                   - system
-                                  - secretRef
                                   type: object
                                 secret:
                                   properties:
