@@ -380,8 +380,11 @@ impl<'a> GroupView<'a> {
     /// their deletion fail the group. Test: `duplicate_workers_do_not_affect_the_group`.
     pub(crate) fn is_duplicate(self, pod: &Pod) -> bool {
         let leader = &*self.leader.key().name;
-        self.worker_sts
-            .is_some_and(|sts| *sts.key().name != *leader)
+        let hostname = self.leader.hostname_or_name();
+        hostname != leader
+            && self
+                .worker_sts
+                .is_some_and(|sts| *sts.key().name == *hostname)
             && parse_ordinal(&pod.key().name).is_some_and(|(parent, _)| parent == leader)
     }
 

@@ -158,8 +158,7 @@ fn no_group_waits_in_a_stopped_rollout_of_its_disaggregated_set() {
 
 #[test]
 fn mark_names_a_drain_that_the_cache_does_not_show_yet() {
-    let mut cache = cluster(&movable(1).build(), 0, "");
-    cache.put(leader("demo", 0).ready().on_node("n").created_at(NOW));
+    let cache = cluster(&movable(1).build(), 0, "ready");
     let evict = |is_node_draining| {
         let request = EvictionRequest {
             pod: key("demo-0"),
