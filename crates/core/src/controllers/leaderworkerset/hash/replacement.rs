@@ -33,6 +33,8 @@ pub(super) struct ReplacementInput<'a> {
     pub yielded: Vec<&'a str>,
     /// The stored result of [`unreplaced_groups`].
     pub unreplaced: &'a [String],
+    /// The revisions that [have worked](crate::room::has_worked).
+    pub working_revisions: &'a [String],
 }
 
 /// Returns whether the place of each gated leader is free, in order of priority. `is_shrinking`
@@ -51,11 +53,15 @@ pub(super) fn places<'a>(
     // of a scale-up, need not wait. Test: `leaders_wait_for_a_slot_and_for_terminating_groups`.
     let groups = blocking_groups(input);
     let free = ranked.len().saturating_sub(groups);
-    // A group that has yielded keeps one leader gated. It picks a new-revision leader first, so
-    // that an old group can still recover. Tests: `each_yielded_group_blocks_one_leader`,
-    // `yield_does_not_delay_the_recovery_of_an_old_group`.
+    // A group that has yielded keeps one leader gated. That is last of all an old one whose revision
+    // has worked, so that its group can recover. Tests: `each_yielded_group_blocks_one_leader`,
+    // `yield_delays_an_old_group_only_if_its_revision_has_never_worked`.
+    let is_recovery = |(leader, slot): &(&Arc<Pod>, Slot)| {
+        let mut working = input.working_revisions.iter();
+        *slot == Slot::Old && working.any(|it| it == leader.meta.label(label::REVISION))
+    };
     let mut yielded = Vec::from_iter((0..free).rev());
-    yielded.sort_by_key(|rank| matches!(ranked.get(*rank), Some((_, Slot::Old))));
+    yielded.sort_by_key(|rank| ranked.get(*rank).is_some_and(is_recovery));
     yielded.truncate(gated_replacements(input));
 
     let mut places = Starts::new();

@@ -186,6 +186,7 @@ impl<'a> HashRollout<'a> {
                 .map(|it| it.group.as_str())
                 .collect(),
             unreplaced: &context.lws.status.unreplaced_groups,
+            working_revisions: &context.lws.status.working_revisions,
         }
     }
 }

@@ -38,6 +38,7 @@ fn decide_by_name(
         policy,
         yielded: vec![],
         unreplaced: &[],
+        working_revisions: &[],
     };
     let mut decisions: Vec<_> = places(&input, |_| false)
         .into_iter()
@@ -110,6 +111,7 @@ fn one_replica<'a>(pods: &'a [Arc<Pod>], unreplaced: &'a [String]) -> Replacemen
         policy: PostTermination,
         yielded: vec![],
         unreplaced,
+        working_revisions: &[],
     }
 }
 
@@ -209,6 +211,7 @@ fn leader_removed_from_its_replica_set_is_replaced() {
             policy: PostTermination,
             yielded: vec![],
             unreplaced: &[],
+            working_revisions: &[],
         };
         places(&input, |_| false).remove(0).1
     };
@@ -244,6 +247,7 @@ fn each_yielded_group_blocks_one_leader() {
             policy,
             yielded: vec!["yielded"],
             unreplaced: &[],
+            working_revisions: &[],
         };
         let decisions: Vec<_> = places(&input, |_| false)
             .into_iter()
@@ -276,6 +280,7 @@ fn failed_old_group_is_replaced_while_the_rollout_is_stuck() {
             policy: PostTermination,
             yielded: vec![],
             unreplaced: &[],
+            working_revisions: &[],
         };
         assert_eq!(
             places(&input, |_| false)[0].1,
@@ -286,21 +291,25 @@ fn failed_old_group_is_replaced_while_the_rollout_is_stuck() {
 }
 
 #[test]
-fn yield_does_not_delay_the_recovery_of_an_old_group() {
+fn yield_delays_an_old_group_only_if_its_revision_has_never_worked() {
     let pods = [
         gated("new", 1),
         labeled(gated("old", 2), label::REVISION, "r0"),
     ];
-    let input = ReplacementInput {
-        max_groups: 2,
-        min_ready: 1,
-        yielded: vec!["yielded"],
-        ..one_replica(&pods, &[])
-    };
-    assert_eq!(
-        places(&input, |_| false),
-        [(&pods[0], Wait(Yielded)), (&pods[1], Now)]
-    );
+    for (working, new, old) in [("r0", Wait(Yielded), Now), ("other", Now, Wait(Yielded))] {
+        let working_revisions = [working.to_owned()];
+        let input = ReplacementInput {
+            max_groups: 2,
+            min_ready: 1,
+            yielded: vec!["yielded"],
+            working_revisions: &working_revisions,
+            ..one_replica(&pods, &[])
+        };
+        assert_eq!(
+            places(&input, |_| false),
+            [(&pods[0], new), (&pods[1], old)]
+        );
+    }
 }
 
 #[test]
