@@ -141,9 +141,9 @@ fn timing_margin(loss: Loss, story: &Story) -> f64 {
 
 /// Returns the intended differences. `docs/design/testing.md` lists the same ones.
 fn exemption(loss: Loss, story: &Story, neighbor_gain: f64) -> f64 {
-    // A pending spare takes the next free nodes, like any pod, and an evicted group asks for nodes
-    // later than in the control. So either team can get those of a crashed neighbor.
-    let is_contested = story.has_neighbor_crash_during_a_move();
+    // A pending spare or replacement takes the next free nodes, like any pod, and an evicted group
+    // asks for nodes later than in the control. So either team can get those of a crashed neighbor.
+    let is_contested = story.has_neighbor_crash_beside_a_pending_group();
     let termination = story.termination_seconds as i64;
     match loss {
         // Nothing tells whether a lost node will return, so a Hash group leaves it after
@@ -162,6 +162,8 @@ fn exemption(loss: Loss, story: &Story, neighbor_gain: f64) -> f64 {
             }
         }
         Loss::NeighborSeconds if is_contested => f64::INFINITY,
+        // The neighbor can be waiting for a drained node, which returns that much later.
+        Loss::NeighborSeconds => (termination * story.groups_evicted_in_order()) as f64,
         _ => 0.0,
     }
 }

@@ -20,8 +20,10 @@ const ROOM_UNDER_QUOTA: i64 = 9;
 pub const LOAD_SECONDS: i64 = 40;
 /// `waitForReplacementSeconds`.
 pub const WAIT: u64 = 60;
-/// The seconds from the last event, and the end of any move, to the comparison. Kubernetes takes 300
-/// of them to evict the pods of a lost node.
+/// The seconds after which Kubernetes evicts the pods of a lost node.
+const LOST_NODE_TOLERATION: u64 = 300;
+/// The seconds from the last event, and the end of any move, to the comparison. They include
+/// [`LOST_NODE_TOLERATION`].
 const REST: u64 = 500;
 
 /// The name of the neighbor, which sorts before that of the set.
@@ -309,8 +311,7 @@ impl Story {
     pub fn groups_leaving_too_early(&self) -> i64 {
         let is_short =
             |it: &Incident| matches!(it, Incident::Outage(_, seconds) if *seconds < REST);
-        let leaves = self.is_hash && self.policies.get("failurePolicy").is_some();
-        if leaves && self.nodes().len() > 1 && self.incidents().any(is_short) {
+        if self.leaves_lost_nodes() && self.nodes().len() > 1 && self.incidents().any(is_short) {
             self.pods_per_node
         } else {
             0
@@ -341,24 +342,28 @@ impl Story {
         absences.skip(1).sum::<u64>() as i64
     }
 
-    /// Returns whether the neighbor crashes while a drain can be waiting for a spare, or its node
-    /// has yet to return from that wait.
-    pub fn has_neighbor_crash_during_a_move(&self) -> bool {
-        let Some(wait) = self.wait() else {
-            return false;
-        };
+    /// Returns whether the neighbor crashes while only the policies give the set a pending group.
+    /// That is while a drain can be waiting for a spare, or its node has yet to return from that
+    /// wait, and while a Hash group has left a lost node on which the control still waits.
+    pub fn has_neighbor_crash_beside_a_pending_group(&self) -> bool {
         let (mut time, mut end) = (0, 0);
         for (delay, incident) in &self.events {
             time += delay;
-            match incident {
-                Incident::Drain(_, returns) => {
-                    end = time + wait + 2 * self.termination_seconds + returns.unwrap_or(0);
+            let duration = match (incident, self.wait()) {
+                (Incident::Drain(_, returns), Some(wait)) => wait + returns.unwrap_or(0),
+                (Incident::Outage(_, seconds), _) if self.leaves_lost_nodes() => {
+                    LOST_NODE_TOLERATION.min(*seconds)
                 }
-                Incident::NeighborCrash => return time < end,
-                _ => {}
-            }
+                (Incident::NeighborCrash, _) => return time < end,
+                _ => continue,
+            };
+            end = end.max(time + duration + 2 * self.termination_seconds);
         }
         false
+    }
+
+    fn leaves_lost_nodes(&self) -> bool {
+        self.is_hash && self.policies.get("failurePolicy").is_some()
     }
 
     fn has_room_for_a_group(&self) -> bool {
