@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use super::{TestContext, wait_for};
 use crate::builders::{DsBuilder, LwsBuilder, standalone_pod};
 use crate::object::{Kind, Object};
+use crate::state::Verb;
 
 const FIELD_MANAGER: &str = "e2e";
 
@@ -313,7 +314,9 @@ impl TestContext {
             state.history().iter().rev().any(|change| {
                 change.kind == kind
                     && change.object.uid() == object.uid()
-                    && change.object.version() >= object.version()
+                    // Kubernetes 1.38 answers the removal of the last finalizer with the version of
+                    // the deletion, which the history does not keep.
+                    && (change.verb == Verb::Deleted || change.object.version() >= object.version())
             })
         })
         .await?;
