@@ -60,6 +60,9 @@ pub enum Outcome {
 
 impl Outcome {
     pub fn of(set: SetFacts, release: Release) -> Self {
+        if set.is_disaggregated && release <= Release::V0_8 {
+            return Self::Abandons;
+        }
         if set.has_hash_identity && release < Release::V1_0 {
             return Self::Duplicates;
         }
@@ -69,9 +72,6 @@ impl Outcome {
                 return Self::Rolls;
             }
             return Self::Stays;
-        }
-        if release <= Release::V0_8 {
-            return Self::Abandons;
         }
         // Up to v0.10, the name of a revision follows from fewer fields.
         let is_renamed = set.is_renamed || (set.has_own_revision && release <= Release::V0_10);
@@ -128,9 +128,9 @@ mod tests {
         };
         for (set, expected) in [
             (untouched, [Stays, Stays, Stays, Stays]),
+            (roles(hash), [Abandons, Duplicates, Duplicates, Stays]),
             (own, [Rolls, Stays, Stays, Stays]),
             (hash, [Duplicates, Duplicates, Duplicates, Stays]),
-            (roles(hash), [Duplicates, Duplicates, Duplicates, Stays]),
             (roles(untouched), [Abandons, Stays, Stays, Stays]),
             (roles(own), [Abandons, Rolls, Rolls, Stays]),
             (
