@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 use super::outcome::Check;
 use super::stored;
 use crate::cluster::Cluster;
+use crate::output::format_error;
 
 const AREA: &str = "dropped fields";
 const ADVICE: &str = "an upgrade of Kubernetes that enables these fields can replace every group; \
@@ -42,7 +43,7 @@ pub async fn checks(cluster: &Cluster) -> Vec<Check> {
                 let fields = Vec::from_iter(fields).join(", ");
                 findings.insert(format!("{}: the cluster drops {fields}", describe(&lws)));
             }
-            Err(error) => errors.push(format!("{}: {error}", describe(&lws))),
+            Err(error) => errors.push(format_error(&error.context(describe(&lws)))),
         }
     }
     summarize(findings, &errors)
