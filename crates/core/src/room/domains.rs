@@ -18,6 +18,7 @@ use crate::resources::group_size;
 /// Returns those of the `warm` nodes whose domains have a free warm node for each pod that could
 /// follow the first. lws sees neither the size of a node nor the pods of other workloads, so it
 /// assumes that a node fits one pod, and is free unless it has a pod of a set.
+/// Test: `tied_group_prefers_only_racks_with_room_for_all_that_can_land_there`.
 pub(super) fn with_room(mut warm: Vec<Arc<Node>>, lws: &Lws, cache: &Cache) -> Vec<Arc<Node>> {
     if warm.is_empty() {
         return warm;
@@ -72,6 +73,7 @@ impl<'a> Tie<'a> {
             }));
         }
         // Affinity alone keeps no other group out, so all that start could choose the same domain.
+        // Test: `tied_group_prefers_only_racks_with_room_for_all_that_can_land_there`.
         for topology in affinity_topologies(lws) {
             let mut sets = vec![lws];
             if ties_groups(lws) {

@@ -37,6 +37,7 @@ impl NodeHistory {
         warm.retain(|node| !avoided.iter().any(|it| it.meta.key == node.meta.key));
         // Pods that are smaller than a node would otherwise all join the first group on its node. If
         // no group seems to be missing, the pod replaces one whose deletion the cache has yet to see.
+        // Test: `node_of_a_group_that_stays_is_not_preferred`.
         if !warm.is_empty() && lacks_a_group(lws, cache) {
             warm.retain(|node| {
                 let mut pods = cache.pods_on(&node.meta.key.name);
@@ -58,6 +59,7 @@ fn lacks_a_group(lws: &Lws, cache: &Cache) -> bool {
 
 /// Returns whether `pod` is in a placed group that has the newest template of `lws` or of its role.
 /// An outdated group does not count, because its replacement can be created before it is deleted.
+/// Test: `node_of_a_group_that_stays_is_not_preferred`.
 fn is_settled_peer(pod: &Pod, lws: &Lws, cache: &Cache) -> bool {
     let shares = |key, set: &Lws| set.meta.label(key) == lws.meta.label(key);
     let mut peers = cache.peers_of(lws);
@@ -81,6 +83,7 @@ pub fn usable_warm_nodes(lws: &Lws, cache: &Cache) -> Vec<Arc<Node>> {
         return Vec::new();
     }
     // A ReplicaSet replaces a leader before the status can record the nodes that its group leaves.
+    // Test: `full_list_makes_room_for_the_nodes_of_a_leaving_group`.
     let names = match parent(lws, cache) {
         Some(ds) => WarmNodes::of_role(ds, lws.meta.label(ds_label::ROLE), cache).recall(cache),
         None => WarmNodes::of_set(lws).recall(cache),
@@ -153,6 +156,7 @@ impl<'a> WarmNodes<'a> {
                 suspect.extend(members.pods().map(|pod| pod.node.to_string()));
             } else if self.stored.len() >= MAX_WARM_NODES {
                 // A large set has more nodes than the list, and needs those that become free.
+                // Test: `full_list_makes_room_for_the_nodes_of_a_leaving_group`.
                 let started = members.pods().filter(|pod| pod.phase != Phase::Pending);
                 left.extend(started.map(|pod| pod.node.to_string()));
             }

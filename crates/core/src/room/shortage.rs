@@ -65,7 +65,7 @@ impl Shortage {
         })
     }
 
-    /// Returns whether `lack` is among the reasons.
+    /// Returns whether `lack` is among the reasons. Test: `shortage_says_what_a_group_lacks`.
     pub fn lacks(&self, lack: Lack) -> bool {
         self.lacks.contains(&lack)
     }

@@ -68,6 +68,8 @@ pub(super) fn requeue_after(log: &FailureLog, now: Timestamp) -> Option<Duration
 
 /// Returns the stored failures that still count, as far as there is room for them. Each node has
 /// its own limit, so that a node that keeps failing does not displace the others.
+/// Tests: `expired_and_invalid_failures_are_removed`,
+/// `oldest_failures_beyond_the_limits_are_removed`.
 fn retained(log: &FailureLog, now: Timestamp) -> BTreeMap<String, NodeFailure> {
     let mut retained = BTreeMap::new();
     let Some(period) = log.policies.iter().map(AvoidNodes::period).max() else {

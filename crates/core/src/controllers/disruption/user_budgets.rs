@@ -56,6 +56,7 @@ impl<'a> UserBudgets<'a> {
         }
 
         // If no leader or no worker exists yet, the labels of a future one are matched instead.
+        // Test: `own_pdb_is_deleted_if_a_users_pdb_selects_all_pods`.
         let mut selects_all = |is_leader: bool| {
             let pods = || scope.members().filter(|pod| pod.is_leader() == is_leader);
             if pods().next().is_some() {
@@ -81,6 +82,7 @@ impl<'a> UserBudgets<'a> {
 
     /// Returns whether the controller's budget has to leave out all of `group`, because a user's
     /// budget selects some of its [remaining](Self::remainder) members.
+    /// Test: `budget_selects_the_pods_that_users_budgets_leave`.
     pub fn is_ceded(&self, group: &KeyedGroup) -> bool {
         group
             .members

@@ -20,6 +20,7 @@ use crate::status::patch::patch_failure_log;
 ///
 /// It must precede the first write to a pod, so that a manager that stops in between leaves the
 /// evidence for the next one. The key is the leader's UID, so a group counts only once.
+/// Test: `crash_is_stored_between_the_restart_count_and_the_deletion`.
 pub(super) fn record(group: &GroupContext<'_>, now: Timestamp) -> Option<Step> {
     let (log, mut failure) = assess(group)?;
     failure.time = Some(Time(now));
@@ -33,7 +34,7 @@ pub(super) fn record(group: &GroupContext<'_>, now: Timestamp) -> Option<Step> {
 fn assess<'a>(group: &GroupContext<'a>) -> Option<(&'a FailureLog, NodeFailure)> {
     let (log, leader) = (group.snapshot.failure_log.as_ref()?, group.leader);
     // Only the first reconcile that sees a failure blames a node, because later ones also see the
-    // crashes that it has caused.
+    // crashes that it has caused. Test: `first_crash_counts_once_whatever_the_response`.
     if log.failures.contains_key(leader.meta.uid.as_str())
         || leader.is_recreate_pending()
         || RecordedFailure::read(leader).is_some()
@@ -54,6 +55,8 @@ fn assess<'a>(group: &GroupContext<'a>) -> Option<(&'a FailureLog, NodeFailure)>
 
 /// Returns whether a member was deleted, evicted or rejected, is on a lost node or is
 /// unschedulable. The other pods then crash because of that member, and not because of their nodes.
+/// Tests: `crash_with_another_explanation_blames_no_node`,
+/// `crash_after_an_unwatched_deletion_blames_no_node`.
 fn lacks_a_peer(group: &GroupContext<'_>) -> bool {
     let (snapshot, leader) = (group.snapshot, &group.leader.meta);
     let is_absent = |pod: &Pod| {
@@ -74,12 +77,14 @@ fn lacks_a_peer(group: &GroupContext<'_>) -> bool {
 
 /// Returns whether all peers that the `crashed` pod needs had started. A process can exit on any
 /// node because it cannot reach a peer that is missing or still pulls its image.
+/// Test: `crash_with_another_explanation_blames_no_node`.
 fn have_peers_started(group: &GroupContext<'_>, crashed: &Pod) -> bool {
     if group.size() <= 1 || group.starts_alone() {
         return true;
     }
     // `RecreateGroupAfterStart` postpones an early crash until the peers have started, so only the
     // worker record shows whether they had started before the crash.
+    // Test: `crash_that_was_postponed_until_the_start_blames_no_node`.
     if group.waits_for_start() {
         return WorkerRecord::read(&group.leader.meta).is_some_and(|record| record.started);
     }
@@ -89,6 +94,7 @@ fn have_peers_started(group: &GroupContext<'_>, crashed: &Pod) -> bool {
 
 /// Returns the pod that crashed first, which the others usually follow. Returns `None` if pods on
 /// different nodes crashed in the same second, because their common cause is likely not a node.
+/// Test: `crash_with_another_explanation_blames_no_node`.
 fn first_crash<'a>(group: &GroupContext<'a>) -> Option<(&'a Pod, &'a Restart)> {
     let crashes: Vec<_> = group
         .members()

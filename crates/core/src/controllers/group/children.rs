@@ -60,6 +60,7 @@ pub(super) fn assess<'a>(group: &GroupContext<'a>, timers: &mut Timers) -> Group
     }
     if group.leader.is_gated() {
         // The LeaderWorkerSet controller removes the gate, once the Service and PodGroups exist.
+        // Test: `gated_leader_gets_only_its_service`.
         return unprepared(preparations, gang.event, Obstacle::Pending);
     }
     GroupChildren {

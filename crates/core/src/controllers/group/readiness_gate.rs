@@ -28,7 +28,7 @@ pub(super) enum GateUpdate<'a> {
 
 /// The cached object that makes a group unready. It is confirmed before a gate closes, because a
 /// manager that has just started may have a stale copy, and must not take a serving group out of
-/// its Services.
+/// its Services. Test: `unready_worker_makes_its_leader_unready`.
 pub(super) enum Unreadiness<'a> {
     Pod(&'a Pod),
     Node(LostPod<'a>),
@@ -62,6 +62,7 @@ pub(super) fn assess<'a>(
 }
 
 /// Closes the open gates of a group that cannot serve, even if its leader is terminating or gone.
+/// Test: `gates_close_while_the_lws_is_being_deleted`.
 pub(super) fn close_if_broken(snapshot: &GroupSnapshot) -> Option<GateUpdate<'_>> {
     let pods = open_gates(snapshot);
     if pods.is_empty() || can_serve(snapshot) {
@@ -75,6 +76,8 @@ pub(super) fn close_if_broken(snapshot: &GroupSnapshot) -> Option<GateUpdate<'_>
 fn open<'a>(snapshot: &'a GroupSnapshot, leader: &'a Pod) -> Option<GateUpdate<'a>> {
     // The workers of a previous leader have the same names, so only owned ones can open a gate. An
     // open gate does not depend on owners, which may be uncached or awaiting adoption.
+    // Tests: `workers_of_a_previous_leader_do_not_open_the_gate`,
+    // `group_stays_ready_while_its_sts_is_uncached`.
     let sts = snapshot.owned_worker_sts();
     let is_owned = |pod: &Pod| sts.is_some_and(|sts| pod.meta.is_controlled_by(&sts.meta.uid));
     if !named_workers(snapshot).all(is_owned) {
@@ -83,6 +86,7 @@ fn open<'a>(snapshot: &'a GroupSnapshot, leader: &'a Pod) -> Option<GateUpdate<'
     // The leader is last, because its readiness lets a rollout continue. Only the leader's gate
     // waits for a rolling update of the worker StatefulSet, because that update cannot proceed
     // until the workers are ready.
+    // Test: `gates_of_workers_do_not_block_an_update_of_their_stateful_set`.
     let mut pods: Vec<&Pod> = named_workers(snapshot).collect();
     if sts.is_none_or(StatefulSet::has_one_revision) {
         pods.push(leader);

@@ -30,11 +30,12 @@ pub(super) struct GroupSync<'a> {
 /// An annotation that later failure detection relies on, and that is not stored yet.
 enum MissingAnnotation<'a> {
     /// The leader's [`WorkerRecord`], which reveals a worker that is replaced while no manager is
-    /// watching.
+    /// watching. Test: `missing_or_replaced_worker_is_a_counted_failure`.
     Workers { pods: Vec<&'a Pod>, started: bool },
     /// The [`IgnoredRestarts`] of these pods. A restart count never resets, so without them the
     /// removal of a rule would recreate every group that it ever applied to, and the start of a
     /// group would make the retries of its init containers count.
+    /// Test: `removed_ignore_rule_affects_only_later_restarts`.
     IgnoredRestarts(Vec<(&'a Pod, &'a Restart)>),
 }
 
@@ -49,12 +50,14 @@ pub(super) fn assess<'a>(
     let gates = match children.workers {
         // The readiness gates are left to the reconcile that a change of the children triggers.
         // Without such a change they are updated now, because the obstacle may last.
+        // Test: `service_conflict_does_not_block_readiness`.
         Workers::Unprepared(_) if children.has_changes() => None,
         _ => readiness_gate::assess(group, children.creates_workers()),
     };
     // Restarts are recorded with a resourceVersion precondition, which an earlier write could
     // invalidate. The worker record is written after them, because init retries are no longer
     // forgiven once the start is recorded.
+    // Test: `ignored_restart_is_recorded_before_the_worker_uids`.
     let record = if children.has_changes() || gates.is_some() {
         None
     } else {
@@ -175,6 +178,7 @@ impl GroupSync<'_> {
 /// The scheduler and the kubelet update the leader at just this time, so a resourceVersion
 /// precondition would often fail. None is needed: however stale the cache is, `workers` were once
 /// the complete group of this leader, and the loss of any of them since then is a failure.
+/// Test: `recording_the_worker_uids_does_not_conflict_with_updates_of_the_leader`.
 fn record_workers(leader: &Pod, workers: &[&Pod], started: bool) -> Step {
     let record = WorkerRecord::encode(&leader.meta, workers, started);
     let body = MetadataPatch::annotations(record).body();

@@ -68,6 +68,7 @@ impl Corrections {
 /// program keeps the child, whose last groups would otherwise run on beside their replacements.
 ///
 /// This is the deletion that the garbage collector would make, so leaders still stop first.
+/// Test: `deleted_child_stops_its_groups_while_only_another_program_keeps_it`.
 pub(super) fn stop_lingering_child(snapshot: &LwsSnapshot) -> Option<Step> {
     let lws = &*snapshot.lws;
     let is_child = lws
@@ -96,6 +97,7 @@ pub(super) fn stop_lingering_child(snapshot: &LwsSnapshot) -> Option<Step> {
 /// Removes what the upstream controller (kubernetes-sigs/lws) copied from the LWS: the claim
 /// retention policy, and the labels and annotations by which deployment tools such as Argo CD track
 /// their objects. The pod template is unchanged, so no pod restarts.
+/// Test: `deployment_tool_metadata_is_not_inherited_and_is_removed_from_existing_workers`.
 fn repair_worker_sts(lws: &Lws, sts: &StatefulSet) -> Option<Step> {
     let removals = |lws_metadata: &CompactMap| -> Map<String, Value> {
         sts.tool_keys
@@ -134,6 +136,7 @@ fn repair_worker_sts(lws: &Lws, sts: &StatefulSet) -> Option<Step> {
 /// An orphan belongs to the LWS only if its name, labels and selector are those that the controller
 /// would give it. A restore creates objects in any order, so nothing waits for a missing leader:
 /// the rest of its group is deleted, and is recreated if the leader appears.
+/// Test: `adopts_or_deletes_only_orphans_of_this_lws`.
 ///
 /// The leader workload and the gang scheduling Workload are adopted by the code that creates them.
 /// Pods are adopted by their StatefulSet or ReplicaSet.
@@ -196,6 +199,7 @@ fn adopt_or_delete_worker_sts(
 }
 
 /// Deletes an ownerless worker pod, unless the worker StatefulSet of its leader can adopt it.
+/// Test: `deletes_only_orphaned_workers_that_cannot_join_a_leader`.
 fn delete_unadoptable_worker(
     snapshot: &LwsSnapshot,
     leaders: &Leaders<'_>,
@@ -222,6 +226,7 @@ fn delete_unadoptable_worker(
 ///
 /// A leader with a scheduling gate has not started, so they belong to its predecessor. The leader
 /// address that they were given is wrong after a restore into another namespace.
+/// Test: `orphaned_workers_join_only_a_started_leader_that_they_were_created_for`.
 fn can_join(leader: &Pod, workers: &Meta, annotations: &CompactMap) -> bool {
     let address = format!(
         "{}.{}.{}",

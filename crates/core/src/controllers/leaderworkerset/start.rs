@@ -89,6 +89,7 @@ pub(crate) enum WaitReason {
     /// Test: `leader_waits_for_its_pod_group`.
     PodGroupMissing,
     /// The ComputeDomain that the pods claim is missing or unusable.
+    /// Test: `domains_live_from_before_their_pods_start_until_they_are_gone`.
     ComputeDomain(AwaitedDomain),
     /// Other groups of the rollout go first, so that they do not divide the room that it frees.
     /// Test: `new_groups_take_the_freed_room_and_then_start_one_at_a_time`.

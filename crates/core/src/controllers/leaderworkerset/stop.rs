@@ -35,6 +35,7 @@ impl StopCause {
                     && exceeded(Some(progress), deadline, now).is_some()
             }
             // A rejected template clears the progress, but leaves the previous rollout in place.
+            // Test: `rollout_past_its_deadline_stays_stopped_until_a_template_is_accepted`.
             None => {
                 was_stalled && context.reports_rejection() && !context.revision.template_changed
             }

@@ -20,11 +20,14 @@ pub(super) enum SubRoleRetirement {
     /// Test: `broken_groups_below_the_ready_groups_of_another_sub_role_are_kept`.
     Partial { old: Vec<u64> },
     /// Groups above `maxSurge` cannot be scheduled, so the whole retirement proceeds to free
-    /// capacity.
+    /// capacity. Test:
+    /// `retirement_takes_from_another_sub_role_only_if_groups_above_max_surge_are_unschedulable`.
     Fallback,
-    /// Groups that are starting may make the retirement safe.
+    /// Groups that are starting may make the retirement safe. Test:
+    /// `retirement_takes_from_another_sub_role_only_if_groups_above_max_surge_are_unschedulable`.
     Wait,
     /// Nothing is retired. The target gets one more group instead, even above `maxSurge`.
+    /// Test: `unsafe_retirement_is_replaced_by_growth_of_the_roles_below_their_desired_replicas`.
     Bootstrap { old: Vec<u64>, target: Vec<u64> },
     /// The target is complete and ready, so nothing can make the retirement safer, and it proceeds.
     /// Test: `retirement_is_not_postponed_if_the_target_can_neither_grow_nor_become_more_ready`.

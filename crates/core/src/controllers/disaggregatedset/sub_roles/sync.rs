@@ -77,9 +77,10 @@ impl From<ChildPatch> for SyncResult {
 
 /// Returns the next step. A recorded plan is finished before a new request is considered, so that a
 /// fluctuating autoscaler cannot keep groups moving back and forth.
-///
-/// # Errors Fails if the recorded counts do not add up to `spec.replicas`.
 /// Test: `recorded_plan_finishes_before_a_new_request`.
+///
+/// # Errors
+/// Fails if the recorded counts do not add up to `spec.replicas`.
 pub fn sync(state: &SubRoleState, request: &SyncRequest) -> Result<SyncResult, SubRoleCountsError> {
     let is_requested = request
         .spec_counts

@@ -172,6 +172,7 @@ fn summarize(snapshot: &DsSnapshot, child: &DsChild, now: Timestamp) -> ChildSum
     let observation = snapshot.observation(child);
     let unschedulable_since = observation.and_then(|observed| observed.unschedulable_since);
     // Stale pods would make a ready revision look unready, so their counts are omitted.
+    // Test: `stale_cache_blocks_the_rollout`.
     let known = observation.filter(|observed| !observed.is_stale);
     let counts = known.map(|observed| ReplicaCounts {
         initial: child.full_size().into(),

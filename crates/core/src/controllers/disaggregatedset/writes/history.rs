@@ -21,10 +21,12 @@ impl<'a> DsWrites<'a> {
         let (ds, snapshot) = (self.ds(), self.snapshot);
         // The spec has a field or enum value that this version does not know. A ControllerRevision
         // would lack it, so an undo could not restore it.
+        // Test: `history_is_unchanged_while_a_rollout_setting_is_unknown`.
         if ds.unsupported.blocks_rollout() {
             return;
         }
         // The next number is not known until the orphans are part of the history.
+        // Test: `history_is_unchanged_until_its_orphans_are_adopted`.
         let orphans = self.orphaned_revisions();
         if !orphans.is_empty() {
             self.adopt_history(&orphans);
@@ -65,6 +67,7 @@ impl<'a> DsWrites<'a> {
     fn obsolete_revisions(&self, entries: &[DsHistoryEntry]) -> Vec<&'a Revision> {
         let ds = self.ds();
         // An undo needs the last good revision until a rollout has completed.
+        // Test: `keeps_all_revisions_until_a_rollout_completes`.
         let is_complete = find_true(&ds.status.conditions, AVAILABLE)
             .is_some_and(|available| available.observed_generation == Some(ds.meta.generation));
         if !is_complete {

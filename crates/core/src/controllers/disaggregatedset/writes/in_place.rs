@@ -67,6 +67,7 @@ fn limits_patch_if_changed(
 /// they differ.
 fn policies_patch(role: &LeaderWorkerSetSpec, child: &LeaderWorkerSetSpec) -> Option<Value> {
     // Admission rejects restart settings on an old child whose policy never recreates groups.
+    // Test: `restart_and_replacement_settings_are_patched_in_place`.
     let syncs_restarts = child.leader_worker_template.recreates_groups();
     let syncs_failure = syncs_restarts || !role.leader_worker_template.recreates_groups();
     let syncs_replacement = child.group_identity() == GroupIdentity::Hash

@@ -33,7 +33,7 @@ const CONFLICT_RETRY: Duration = Duration::from_secs(30);
 
 impl<'a> DsWrites<'a> {
     /// Adds the writes of each slice as one batch, so that a failed write does not affect other
-    /// slices.
+    /// slices. Test: `failed_write_skips_only_the_rest_of_its_slice`.
     pub fn reconcile_slices(
         &mut self,
         slices: &[SliceDecision<'_>],
@@ -271,6 +271,7 @@ impl<'a> DsWrites<'a> {
                 .add_event(child, events::scaling(self.ds(), child, scale.to));
         }
         // A percentage can round to 0 at the new size, and admission rejects two limits of 0.
+        // Test: `scaling_replaces_percentages_with_integers`.
         if has_percentages(&child.lws.spec) {
             let body = limits_patch(resolve_limits(role_and_replicas(
                 self.snapshot,
@@ -317,6 +318,7 @@ impl SliceWrites<'_, '_> {
 
     /// Adds the creation of a `child`. The garbage collector removes the child of a set that has
     /// been deleted meanwhile, but not the PVCs of its pods.
+    /// Test: `child_with_claims_is_not_created_for_a_deleted_set`.
     fn push_creation(&mut self, step: Step, child: &Value) {
         let claim = child.pointer("/spec/leaderWorkerTemplate/volumeClaimTemplates/0");
         self.is_destructive |= claim.is_some();
@@ -347,9 +349,11 @@ fn has_percentages(spec: &LeaderWorkerSetSpec) -> bool {
 
 /// Builds the deletion of a child. It must be unchanged, because a stale cache may hide that it
 /// was orphaned, that it is orphaning its pods, or that a rollback has scaled it up again.
+/// Test: `children_and_scalers_that_were_orphaned_since_they_were_cached_are_not_deleted`.
 fn delete(child: &DsChild, reason: Reason, event: Event) -> Step {
     // Foreground deletion stops all pods concurrently. With background deletion, the workers are
     // collected only after their leader has finished its requests and exited.
+    // Test: `child_is_deleted_in_the_foreground_only_for_parallel_termination`.
     let propagation = if child.lws.spec.pod_termination_policy() == PodTerminationPolicy::Parallel {
         Propagation::Foreground
     } else {

@@ -5,10 +5,11 @@
 //! `whenScaled: Delete` the claims of desired groups are annotated with the LWS's UID, and only
 //! annotated claims are deleted once their group is gone. A group index at or above `replicas` is
 //! not enough, because the claim may have been retained by an earlier policy or LWS, or belong to a
-//! surge group.
+//! surge group. Test: `adopts_and_deletes_only_claims_that_this_lws_used`.
 //!
 //! A DisaggregatedSet scales down and deletes its child LWSs in every rollout. For a child, the
 //! policy therefore refers to the DisaggregatedSet, which takes the LWS's place as the owner.
+//! Test: `claims_of_a_child_follow_the_policy_of_its_role`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -97,6 +98,7 @@ fn assess(
 
     // The StatefulSet controller would restore its owner reference until the retention policy of
     // the leader StatefulSet has been changed to `Retain`.
+    // Test: `claim_is_not_taken_from_a_leader_stateful_set_that_would_take_it_back`.
     let leader_sts = snapshot.leader_sts.as_ref();
     if leader_sts.is_some_and(|sts| sts.deletes_claims && meta.is_controlled_by(&sts.meta.uid)) {
         return None;
@@ -112,6 +114,7 @@ fn assess(
         policy.when_scaled && (is_annotated || i64::from(group) < i64::from(replicas));
     let controller = meta.controller_ref.as_ref().map(|owner| &owner.uid);
     // An ownerless claim of a group that this LWS does not run may be left from an earlier LWS.
+    // Test: `adopts_and_deletes_only_claims_that_this_lws_used`.
     let with_surge = replicas.max(leader_sts.map_or(0, |sts| sts.replicas));
     if controller.is_none() && !is_annotated && i64::from(group) >= i64::from(with_surge) {
         return None;
@@ -176,6 +179,7 @@ fn update(lws: &Lws, retention: &Retention, claim: &VolumeClaim, should_annotate
     let on_error = match &claim.meta.controller_ref {
         // Replacing a group would delete a claim that its StatefulSet still owns, so the rollout
         // must wait until this patch succeeds.
+        // Test: `takes_a_claim_from_its_stateful_set_and_keeps_other_owners`.
         Some(owner) if owner.uid != lws.meta.uid && owner.uid != policy_owner.uid => {
             OnError::SkipToStatus
         }
@@ -187,10 +191,12 @@ fn update(lws: &Lws, retention: &Retention, claim: &VolumeClaim, should_annotate
 
 /// Returns whether a group is neither desired nor running. Kubernetes keeps a deleted claim until
 /// the last terminating worker has stopped using it.
+/// Test: `claim_is_deleted_only_once_nothing_wants_or_runs_its_group`.
 fn is_scaled_down(snapshot: &LwsSnapshot, running: &BTreeSet<u32>, group: u32) -> bool {
     let excludes = |replicas: i32| i64::from(group) >= i64::from(replicas);
     // A rollout lowers the `replicas` of a child. Only scaling its role lowers the
     // `initial-replicas` annotation.
+    // Test: `claim_is_deleted_only_once_nothing_wants_or_runs_its_group`.
     let meta = &snapshot.lws.meta;
     let role_excludes = meta.ds_key().is_none()
         || state::initial_replicas(meta).is_some_and(|replicas| group >= replicas);
@@ -208,6 +214,7 @@ fn is_scaled_down(snapshot: &LwsSnapshot, running: &BTreeSet<u32>, group: u32) -
 
 /// Puts the stored claim templates into the desired leader StatefulSet, and returns a warning if
 /// they differ from the LWS's. They are immutable, so a change would block scaling and rollouts.
+/// Test: `leaders_keep_their_claim_templates_with_a_warning`.
 pub(crate) fn keep_templates(
     lws: &Lws,
     stored: &StatefulSet,
@@ -216,6 +223,7 @@ pub(crate) fn keep_templates(
     let templates = lws.spec.leader_worker_template.claim_templates();
     let stored_templates = stored.unpack_claim_templates();
     // The comparison ignores labels, but those that a webhook has added are immutable too.
+    // Test: `claim_labels_stay_only_in_a_leader_stateful_set_that_has_them`.
     let has_labels = stored_templates
         .iter()
         .any(|template| template.pointer("/metadata/labels").is_some());
@@ -246,6 +254,7 @@ pub(crate) fn keep_templates(
 
 /// Returns the LWS with the claim templates that its leaders really get, so that a dry run rejects
 /// a mount of a template that was added after the leader StatefulSet was created.
+/// Test: `dry_run_has_no_volume_for_a_claim_template_that_leaders_lack`.
 pub(crate) fn with_stored_templates(snapshot: &LwsSnapshot) -> Lws {
     let mut lws = Lws::clone(&snapshot.lws);
     if let Some(sts) = &snapshot.leader_sts

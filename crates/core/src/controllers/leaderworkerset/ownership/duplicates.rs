@@ -35,6 +35,7 @@ impl Duplicate<'_> {
 /// Returns the duplicates that can be deleted now.
 pub(super) fn find(snapshot: &LwsSnapshot) -> Vec<Duplicate<'_>> {
     // An unknown `groupIdentity` counts as Ordinal, so either workload may be the right one.
+    // Test: `deployment_is_the_duplicate_of_a_set_that_lost_its_identity`.
     if snapshot.lws.unsupported.blocks_rollout() {
         return Vec::new();
     }
@@ -65,11 +66,13 @@ fn leaders(snapshot: &LwsSnapshot) -> Option<Duplicate<'_>> {
         }
     };
     // Another program can give its own workload the same name and owner, but runs no leaders in it.
+    // Test: `only_live_workloads_of_the_set_are_deleted`.
     let runs_leaders = selector.as_ref()?.get(label::WORKER_INDEX) == Some("0");
     if !meta.is_controlled_by(&lws.meta.uid) || !runs_leaders || meta.is_terminating() {
         return None;
     }
     // The Services select the duplicate groups too, so these may be the only ones that serve.
+    // Test: `duplicates_stay_while_the_set_needs_them`.
     let ready = own_leaders(snapshot).filter(|leader| is_ready(snapshot, leader));
     if ready_leaders > 0 && count(ready) < unsigned(lws.spec.replicas()) {
         return None;
