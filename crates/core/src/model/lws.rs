@@ -12,7 +12,7 @@ use crate::model::unsupported::Unsupported;
 #[derive(Clone, Debug, PartialEq)]
 pub struct Lws {
     /// Metadata with all labels and annotations, because workloads inherit them. A child that
-    /// [predates slices](Self::predates_slices) has the label of slice 0 here.
+    /// predates slices has the label of slice 0 here.
     pub meta: Meta,
     /// The spec. It may have bypassed defaulting and validation, so use its accessors. Its
     /// placement policy includes the effect of the exclusive-topology annotations.
