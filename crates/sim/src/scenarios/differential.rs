@@ -12,7 +12,7 @@ mod story;
 use strum::IntoEnumIterator as _;
 
 use self::outcome::{Loss, Outcome};
-use self::story::{LOAD_SECONDS, Story};
+use self::story::{LOAD_SECONDS, REST, Story};
 use super::prelude::*;
 use crate::world::{Setup, simulate};
 
@@ -161,6 +161,8 @@ fn exemption(loss: Loss, story: &Story, neighbor_gain: f64) -> f64 {
                 seconds
             }
         }
+        // The neighbor serves in place of one group for the rest of the story.
+        Loss::Groups if is_contested && neighbor_gain > (REST / 2) as f64 => 1.0,
         Loss::NeighborSeconds if is_contested => f64::INFINITY,
         // The neighbor can be waiting for a drained node, which returns that much later.
         Loss::NeighborSeconds => (termination * story.groups_evicted_in_order()) as f64,

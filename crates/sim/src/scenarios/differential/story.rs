@@ -24,7 +24,7 @@ pub const WAIT: u64 = 60;
 const LOST_NODE_TOLERATION: u64 = 300;
 /// The seconds from the last event, and the end of any move, to the comparison. They include
 /// [`LOST_NODE_TOLERATION`].
-const REST: u64 = 500;
+pub const REST: u64 = 500;
 
 /// The name of the neighbor, which sorts before that of the set.
 pub const NEIGHBOR: &str = "another";
@@ -325,7 +325,7 @@ impl Story {
         }
         let drains = self
             .incidents()
-            .filter(|it| matches!(it, Incident::Drain(..)));
+            .filter(|it| matches!(it, Incident::Drain(..) | Incident::CancelledDrain(_)));
         (drains.count() as i64 * self.pods_per_node).min(self.most_groups())
     }
 
@@ -342,15 +342,17 @@ impl Story {
         absences.skip(1).sum::<u64>() as i64
     }
 
-    /// Returns whether the neighbor crashes while only the policies give the set a pending group.
-    /// That is while a drain can be waiting for a spare, or its node has yet to return from that
-    /// wait, and while a Hash group has left a lost node on which the control still waits.
+    /// Returns whether the neighbor crashes while the set has a pending group in only one run. That
+    /// is while a drain can be waiting for a spare, its node has yet to return from that wait, or
+    /// its group terminates in order, and while a Hash group has left a lost node on which the
+    /// control still waits.
     pub fn has_neighbor_crash_beside_a_pending_group(&self) -> bool {
         let (mut time, mut end) = (0, 0);
         for (delay, incident) in &self.events {
             time += delay;
             let duration = match (incident, self.wait()) {
                 (Incident::Drain(_, returns), Some(wait)) => wait + returns.unwrap_or(0),
+                (Incident::Drain(..), None) if self.groups_evicted_in_order() > 0 => 0,
                 (Incident::Outage(_, seconds), _) if self.leaves_lost_nodes() => {
                     LOST_NODE_TOLERATION.min(*seconds)
                 }
