@@ -6,8 +6,8 @@ use anyhow::{Context, Result};
 use clap::ValueEnum;
 use jiff::Timestamp;
 use lws_testenv::{
-    Certificates, Cluster, Component, MANAGER_USER, Manager, ManagerOptions, Options, Request,
-    TestEnv,
+    Certificates, Cluster, Component, Kubernetes, MANAGER_USER, Manager, ManagerOptions, Options,
+    Request, TestEnv,
 };
 
 use crate::lag::status_lags;
@@ -141,7 +141,10 @@ impl Benchmark {
                 continue;
             }
             if let [case @ Case::WarmNodes] = cases {
-                let measurements = warm_nodes::measure(&self.start()?, self.cluster.progress)?;
+                // The scheduler of 1.38 does not choose at random among equal nodes, so in this idle
+                // pool, even the baseline would return to its nodes.
+                let env = self.start_on(Kubernetes::V1_34)?;
+                let measurements = warm_nodes::measure(&env, self.cluster.progress)?;
                 results.extend(case.label(measurements, warm_nodes::WORKLOAD));
                 continue;
             }
@@ -183,7 +186,15 @@ impl Benchmark {
 
     /// Starts a cluster and the manager.
     fn start(&self) -> Result<TestEnv> {
-        let env = TestEnv::temporary(&self.cluster, Certificates::Files, self.manager.clone())?;
+        self.start_on(self.cluster.kubernetes)
+    }
+
+    fn start_on(&self, kubernetes: Kubernetes) -> Result<TestEnv> {
+        let options = Options {
+            kubernetes,
+            ..self.cluster.clone()
+        };
+        let env = TestEnv::temporary(&options, Certificates::Files, self.manager.clone())?;
         // A binary passed with --manager may need more permissions than config/rbac grants.
         let (role, user) = (
             "--clusterrole=cluster-admin",
