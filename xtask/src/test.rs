@@ -108,7 +108,7 @@ enum Part {
     Harness,
     /// The part e2e with every optional webhook and permission switched off.
     Minimal,
-    /// What needs the newest Kubernetes, such as native gang scheduling. Compiles Kubernetes.
+    /// Tests that need the newest Kubernetes, such as native gang scheduling. Compiles Kubernetes.
     NewestKubernetes,
     /// The mdBook build, the GitHub workflows, and the licenses and sources of dependencies.
     Repository,

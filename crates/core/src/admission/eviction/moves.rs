@@ -190,7 +190,7 @@ impl Moves {
 
     /// Returns a later time for the mark of `leader`, if that nears its expiry. With the new time,
     /// the wait has just ended. Without a renewal, a drain that a budget blocks would lose its
-    /// spare, and wait anew. Test:
+    /// spare, and wait again. Test:
     /// `eviction_of_a_worker_marks_the_leader_and_waits_unless_it_is_urgent_or_a_dry_run`.
     pub(crate) fn renewal(&self, leader: &Pod, now: Timestamp) -> Option<Timestamp> {
         let renewed = now.checked_sub(self.wait).ok()?;
