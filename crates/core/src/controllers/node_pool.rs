@@ -23,9 +23,8 @@ pub enum PoolState {
     NoOtherNode,
     /// The pods have lost several nodes, and most of the pool is lost.
     MostlyLost,
-    /// Another group already found no room before the node was lost. A replacement would be
-    /// unschedulable too. When the node returns, the two groups could each get part of the nodes,
-    /// so that neither serves.
+    /// Another group already finds no room, so a replacement would be unschedulable too. When the
+    /// node returns, the two groups could each get part of the nodes, so that neither serves.
     Full,
 }
 
@@ -60,7 +59,7 @@ impl NodePools {
             return Self::default();
         }
         // A user who sets `afterSeconds` wants the group to leave even a full pool. Test:
-        // `group_stays_while_a_peer_has_been_unschedulable_since_before_the_loss`.
+        // `group_stays_while_a_peer_is_unschedulable_unless_that_may_be_a_recovery`.
         if !has_explicit_delay(lws) && is_full(lws, cache) {
             return Self {
                 leaders: PoolState::Full,
@@ -117,10 +116,11 @@ pub(super) fn has_explicit_delay(lws: &Lws) -> bool {
     node_lost.is_some_and(|it| it.after_seconds.is_some())
 }
 
-/// Returns whether a group that competes for the nodes of `lws` was unschedulable before any of
-/// them was lost. A group that became unschedulable later does not count: it may replace another
-/// lost group, and recoveries must not wait for each other. Tests:
-/// `group_stays_while_a_peer_has_been_unschedulable_since_before_the_loss`,
+/// Returns whether a group that competes for the nodes of `lws` is unschedulable.
+///
+/// Recoveries must not wait for each other. So once another group has left a lost node, only the
+/// groups that were unschedulable before the loss count. Tests:
+/// `group_stays_while_a_peer_is_unschedulable_unless_that_may_be_a_recovery`,
 /// `group_stays_for_another_role_only_if_that_needs_the_same_nodes`.
 fn is_full(lws: &Lws, cache: &Cache) -> bool {
     let first_loss = lost_pods(lws, cache)
@@ -129,14 +129,19 @@ fn is_full(lws: &Lws, cache: &Cache) -> bool {
     let Some(Some(first_loss)) = first_loss else {
         return false;
     };
-    competing_peers(lws, cache).into_iter().any(|set| {
+    let peers = competing_peers(lws, cache);
+    let has_group_left = peers
+        .iter()
+        .flat_map(|set| cache.pods_on_lost_nodes(set.key()))
+        .any(|pod| pod.meta.is_terminating());
+    let counts = |since: Timestamp| since < first_loss || !has_group_left;
+    peers.into_iter().any(|set| {
         let lost_groups: BTreeSet<&str> = lost_pods(set, cache)
             .map(|pod| pod.meta.label(label::GROUP_INDEX))
             .collect();
         Shortages::observe(set, cache).groups.iter().any(|group| {
             let index = group.members.leader.meta.label(label::GROUP_INDEX);
-            group.unschedulable_since.is_some_and(|it| it < first_loss)
-                && !lost_groups.contains(index)
+            group.unschedulable_since.is_some_and(counts) && !lost_groups.contains(index)
         })
     })
 }

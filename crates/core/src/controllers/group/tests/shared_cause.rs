@@ -13,7 +13,7 @@ use crate::cache::Triggers;
 use crate::model::Kind;
 use crate::model::state::UnreadyRecord;
 use crate::plan::RecordedFailure;
-use crate::testing::{CacheExt, disaggregated_set, key, leader, lws, node, owner};
+use crate::testing::{CacheExt, disaggregated_set, key, leader, lws, node, owner, worker};
 
 /// Reports which of the containers `c` and `log` are unready. As the kubelet does, this changes the
 /// time of a condition only with its status.
@@ -403,12 +403,14 @@ fn group_leaves_its_lost_nodes_only_if_it_has_somewhere_to_go() {
 }
 
 #[test]
-fn group_stays_while_a_peer_has_been_unschedulable_since_before_the_loss() {
-    for (since, revision, after_seconds, stays) in [
-        (-1, REVISION, None, true),
-        (1, REVISION, None, false),
-        (-1, "new", None, true),
-        (-1, REVISION, Some(30), false),
+fn group_stays_while_a_peer_is_unschedulable_unless_that_may_be_a_recovery() {
+    for (since, has_group_left, revision, after_seconds, stays) in [
+        (-1, false, REVISION, None, true),
+        (1, false, REVISION, None, true),
+        (-1, true, REVISION, None, true),
+        (1, true, REVISION, None, false),
+        (-1, false, "new", None, true),
+        (-1, false, REVISION, Some(30), false),
     ] {
         let mut fixture = on_gpu_pool();
         let node_lost = json!({"afterSeconds": after_seconds, "forceDeleteAfterSeconds": 30});
@@ -425,13 +427,18 @@ fn group_stays_while_a_peer_has_been_unschedulable_since_before_the_loss() {
                 "lastTransitionTime": time(since),
             }));
         fixture.cache.put(peer.clone());
+        if has_group_left {
+            let on_lost_node = json!({"spec": {"nodeName": "x-0-1"}});
+            let left = worker("x", 2, 1).terminating().patch(on_lost_node);
+            fixture.cache.put(left);
+        }
         set_gpu_node(&mut fixture, "x-0-1", "Unknown", 0);
         fixture.now_seconds = 100;
         fixture.reconcile("x-0");
         assert_eq!(
             fixture.is_terminating(Kind::Pod, "x-0"),
             !stays,
-            "{since} {revision}"
+            "{since} {has_group_left} {revision}"
         );
         if stays {
             assert!(fixture.cache.delete(peer).groups.contains(&key("x-0")));
