@@ -253,12 +253,18 @@ pub(super) fn stuck_pods<'a>(
 fn overdue_leader<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> Option<LostPod<'a>> {
     let leader = LostPod::find(snapshot, snapshot.leader.as_ref()?)?;
     let deadline = leader.pod.meta.deletion_timestamp?;
-    if leader.node == NodeState::Deleted
-        || !leader.is_overdue(snapshot, deadline, SignedDuration::ZERO, timers)
-    {
-        return None;
-    }
-    Some(leader)
+    let grace_period = SignedDuration::from_secs(leader.pod.grace_period_seconds.into());
+    let deleted_at = deadline.checked_sub(grace_period).unwrap_or(deadline);
+    let due = match leader.node {
+        NodeState::Deleted => return None,
+        // No kubelet has seen the deletion, so the leader is not finishing its requests. Test:
+        // `workers_do_not_wait_for_a_leader_that_was_deleted_while_unreachable`.
+        NodeState::Unreachable(since) if since <= deleted_at => deleted_at,
+        _ => deadline,
+    };
+    leader
+        .is_overdue(snapshot, due, SignedDuration::ZERO, timers)
+        .then_some(leader)
 }
 
 /// Returns the pod for which `afterSeconds` would recreate the group, if its leader were not

@@ -142,16 +142,32 @@ fn check_of_a_deleted_workers_node_requeues_the_group() {
 
 #[test]
 fn workers_of_a_leader_terminating_on_a_lost_node_are_deleted_without_a_policy() {
+    // The kubelet has seen the deletion at second 300, so the leader has its grace period.
+    for (ready, since) in [("False", 0), ("Unknown", 310)] {
+        let mut fixture = one_pod_per_node(json!({}));
+        fixture.now_seconds = 300;
+        fixture.terminate(Kind::Pod, "x-0");
+        fixture.now_seconds = 310;
+        set_node(&mut fixture, "x-0", ready, since);
+        assert_eq!(
+            due_at(&mut fixture, 330),
+            ["verify Node x-0", "delete StatefulSet x-0"]
+        );
+        assert_no_op(&fixture.reconcile("x-0"));
+    }
+}
+
+#[test]
+fn workers_do_not_wait_for_a_leader_that_was_deleted_while_unreachable() {
     let mut fixture = one_pod_per_node(json!({}));
     set_node(&mut fixture, "x-0", "Unknown", 0);
     fixture.now_seconds = 300;
     assert_no_op(&fixture.reconcile("x-0"));
     fixture.terminate(Kind::Pod, "x-0");
     assert_eq!(
-        due_at(&mut fixture, 330),
+        fixture.reconcile("x-0").writes(),
         ["verify Node x-0", "delete StatefulSet x-0"]
     );
-    assert_no_op(&fixture.reconcile("x-0"));
 }
 
 /// Builds a group whose grace period ends at second 30, with `pod` on an unreachable node.
