@@ -107,20 +107,41 @@ impl Runs {
     /// Describes each loss whose mean exceeds that of the control by more than its margin and this
     /// many standard errors.
     fn regressions(&self, story: &Story, standard_errors: f64) -> Vec<String> {
-        let [(own, _), (control, _)] = [&self.outcomes, &self.controls]
-            .map(|runs| mean_and_variance(runs, Loss::NeighborSeconds));
-        let neighbor_gain = (control - own).max(0.0);
         let mut found = Vec::new();
         for loss in Loss::iter() {
             let [(own, own_variance), (control, control_variance)] =
                 [&self.outcomes, &self.controls].map(|runs| mean_and_variance(runs, loss));
             let noise = ((own_variance + control_variance) / self.outcomes.len() as f64).sqrt();
-            let margin = timing_margin(loss, story) + exemption(loss, story, neighbor_gain);
+            let margin =
+                timing_margin(loss, story) + exemption(loss, story) + self.transfer(loss, story);
             if own - control > margin + standard_errors * noise {
                 found.push(format!("{loss:?} is {own:.1} instead of {control:.1}"));
             }
         }
         found
+    }
+
+    /// Returns what one team may lose because the other gains it. A pending group takes the next
+    /// free nodes, like any pod, so the scheduler decides who gets those of a crashed neighbor.
+    fn transfer(&self, loss: Loss, story: &Story) -> f64 {
+        let mut runs = self.outcomes.iter().chain(&self.controls);
+        if !runs.any(|run| run.is_contested) {
+            return 0.0;
+        }
+        let gain = |loss| {
+            let [(own, _), (control, _)] =
+                [&self.outcomes, &self.controls].map(|runs| mean_and_variance(runs, loss));
+            (control - own).max(0.0)
+        };
+        // The team that waits then starts on other nodes.
+        let restart = (story.termination_seconds as i64 + LOAD_SECONDS) as f64;
+        match loss {
+            Loss::ServingSeconds => gain(Loss::NeighborSeconds) + restart,
+            Loss::NeighborSeconds => gain(Loss::ServingSeconds) + restart,
+            // The neighbor serves in place of one group for the rest of the story.
+            Loss::Groups if gain(Loss::NeighborSeconds) > (REST / 2) as f64 => 1.0,
+            _ => 0.0,
+        }
     }
 }
 
@@ -140,10 +161,7 @@ fn timing_margin(loss: Loss, story: &Story) -> f64 {
 }
 
 /// Returns the intended differences. `docs/design/testing.md` lists the same ones.
-fn exemption(loss: Loss, story: &Story, neighbor_gain: f64) -> f64 {
-    // A pending spare or replacement takes the next free nodes, like any pod, and an evicted group
-    // asks for nodes later than in the control. So either team can get those of a crashed neighbor.
-    let is_contested = story.has_neighbor_crash_beside_a_pending_group();
+fn exemption(loss: Loss, story: &Story) -> f64 {
     let termination = story.termination_seconds as i64;
     match loss {
         // Nothing tells whether a lost node will return, so a Hash group leaves it after
@@ -154,16 +172,8 @@ fn exemption(loss: Loss, story: &Story, neighbor_gain: f64) -> f64 {
             let early = (termination + LOAD_SECONDS) * story.groups_leaving_too_early();
             let drains = termination * story.groups_evicted_in_order()
                 + story.seconds_of_consecutive_drains();
-            let seconds = (early + drains) as f64;
-            if is_contested {
-                seconds + neighbor_gain
-            } else {
-                seconds
-            }
+            (early + drains) as f64
         }
-        // The neighbor serves in place of one group for the rest of the story.
-        Loss::Groups if is_contested && neighbor_gain > (REST / 2) as f64 => 1.0,
-        Loss::NeighborSeconds if is_contested => f64::INFINITY,
         // The neighbor can be waiting for a drained node, which returns that much later.
         Loss::NeighborSeconds => (termination * story.groups_evicted_in_order()) as f64,
         _ => 0.0,

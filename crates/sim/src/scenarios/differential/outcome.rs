@@ -44,7 +44,8 @@ pub enum Loss {
     Drains,
     /// 1 if the rollout of a good image has not finished, unless the status says why.
     Rollout,
-    /// The pods that stay beyond the desired groups, apart from the surge of an unfinished rollout.
+    /// The pods that stay beyond the desired groups, apart from the surge of an unfinished rollout
+    /// and the spare of a drain that the user's own budget refuses.
     ExtraPods,
     /// 1 if the status has reported a missed progress deadline that cannot have passed yet. That
     /// stops the rollout, and fails `helm --wait`.
@@ -58,6 +59,8 @@ pub struct Outcome {
     pub waiting_drains: BTreeSet<&'static str>,
     /// Names a group that cannot serve, and has kept room from one that can.
     pub wasted_room: Option<String>,
+    /// The set had a pending group while the neighbor restarted, so either could get its nodes.
+    pub is_contested: bool,
     /// Those of the `waiting_drains` that have no pod of a group that serves.
     idle_drains: usize,
     /// The status names something for the user to do.
@@ -112,15 +115,22 @@ impl Outcome {
         let counted = own().filter(|pod| missing_groups == 0 || node_name(pod).is_some());
         let is_rolling = !own().all(|pod| is_updated(&pod));
         let surge = if is_rolling { story.surge_pods() } else { 0 };
+        // A pending group closes the user's own budget, so a drain waits and keeps its spare.
+        let spares = if story.has_own_budget && is_explained && own().any(is_unschedulable) {
+            waiting_drains.len() as i64
+        } else {
+            0
+        };
         let timeline = Timeline::of(world, story);
         Self {
             waiting_drains,
             wasted_room: timeline.wasted_room,
+            is_contested: timeline.is_contested,
             idle_drains: idle_drains.len(),
             is_explained,
             missing_groups,
             lacks_rollout: is_good(story.final_image()) && is_rolling,
-            extra_pods: (counted.count() as i64 - total * story.size - surge).max(0),
+            extra_pods: (counted.count() as i64 - (total + spares) * story.size - surge).max(0),
             has_stalled_early: has_stalled_early(world, story),
             lost_seconds: timeline.lost_seconds as f64,
             lost_neighbor_seconds: timeline.lost_neighbor_seconds as f64,
@@ -152,6 +162,7 @@ struct Timeline {
     lost_neighbor_seconds: i64,
     /// The first [`wasted_room`] that has lasted for more than [`HANDOVER_SECONDS`].
     wasted_room: Option<String>,
+    is_contested: bool,
 }
 
 impl Timeline {
@@ -163,7 +174,7 @@ impl Timeline {
         let mut writes = kinds.map(|kind| commits(world, kind).peekable());
         let (mut objects, mut desired) = (Objects::new(), BTreeMap::new());
         let (mut missing, mut waste, mut waste_seconds) = ([0, 0], None, 0);
-        let mut timeline = Self::default();
+        let (mut timeline, mut is_pending) = (Self::default(), false);
         for second in 0..story.seconds() {
             let now = start + SignedDuration::from_secs(second as i64);
             let previous = std::mem::replace(&mut desired, story.groups_after(second));
@@ -183,6 +194,9 @@ impl Timeline {
                     desired.values().sum::<i64>() - count_serving(pods, desired)
                 });
                 waste = wasted_room(&objects, story, story.image_after(second));
+                let was_pending = is_pending;
+                is_pending = needs_pending_group(&objects, missing[0]);
+                timeline.is_contested |= missing[1] > 0 && (was_pending || is_pending);
             }
             timeline.lost_seconds += missing[0];
             timeline.lost_neighbor_seconds += missing[1];
@@ -204,6 +218,14 @@ type Objects<'a> = BTreeMap<&'a Key, &'a Value>;
 fn pods_in<'a>(objects: &Objects<'a>) -> impl Iterator<Item = &'a Value> {
     let pods = objects.iter().filter(|(key, _)| key.kind == Kind::Pod);
     pods.map(|(_, pod)| *pod)
+}
+
+/// Returns whether the set has a pending group that it needs: it has `missing` groups, or a node is
+/// being drained.
+fn needs_pending_group(objects: &Objects<'_>, missing: i64) -> bool {
+    let is_cordoned = |object: &&Value| object["spec"]["unschedulable"] == true;
+    (missing > 0 || objects.values().any(is_cordoned))
+        && pods_in(objects).any(|pod| !is_neighbor(pod) && is_unschedulable(pod))
 }
 
 /// Looks for a pod of a good image that waits for a node, while groups that cannot serve have enough

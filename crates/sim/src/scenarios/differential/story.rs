@@ -20,10 +20,8 @@ const ROOM_UNDER_QUOTA: i64 = 9;
 pub const LOAD_SECONDS: i64 = 40;
 /// `waitForReplacementSeconds`.
 pub const WAIT: u64 = 60;
-/// The seconds after which Kubernetes evicts the pods of a lost node.
-const LOST_NODE_TOLERATION: u64 = 300;
-/// The seconds from the last event, and the end of any move, to the comparison. They include
-/// [`LOST_NODE_TOLERATION`].
+/// The seconds from the last event, and the end of any move, to the comparison. They include the
+/// 300 after which Kubernetes evicts the pods of a lost node.
 pub const REST: u64 = 500;
 
 /// The name of the neighbor, which sorts before that of the set.
@@ -269,7 +267,16 @@ impl Story {
                 }
                 2 => {
                     affected.push(node);
-                    vec![Incident::Outage(node, rng.choose(&[45, 10 * REST]))]
+                    let outage = Incident::Outage(node, rng.choose(&[45, 10 * REST]));
+                    // After a cancelled drain, the group is still there in only one run.
+                    let has_left = |(_, earlier): &(u64, Incident)| match *earlier {
+                        Incident::CancelledDrain(other) => self.share_a_group(node, other),
+                        _ => false,
+                    };
+                    if self.wait().is_some() && events.iter().any(has_left) {
+                        continue;
+                    }
+                    vec![outage]
                 }
                 3 => vec![Incident::Crash(
                     rng.u64(..2) as usize,
@@ -342,26 +349,12 @@ impl Story {
         absences.skip(1).sum::<u64>() as i64
     }
 
-    /// Returns whether the neighbor crashes while the set has a pending group in only one run. That
-    /// is while a drain can be waiting for a spare, its node has yet to return from that wait, or
-    /// its group terminates in order, and while a Hash group has left a lost node on which the
-    /// control still waits.
-    pub fn has_neighbor_crash_beside_a_pending_group(&self) -> bool {
-        let (mut time, mut end) = (0, 0);
-        for (delay, incident) in &self.events {
-            time += delay;
-            let duration = match (incident, self.wait()) {
-                (Incident::Drain(_, returns), Some(wait)) => wait + returns.unwrap_or(0),
-                (Incident::Drain(..), None) if self.groups_evicted_in_order() > 0 => 0,
-                (Incident::Outage(_, seconds), _) if self.leaves_lost_nodes() => {
-                    LOST_NODE_TOLERATION.min(*seconds)
-                }
-                (Incident::NeighborCrash, _) => return time < end,
-                _ => continue,
-            };
-            end = end.max(time + duration + 2 * self.termination_seconds);
-        }
-        false
+    /// Returns whether a group starts with pods on both nodes.
+    fn share_a_group(&self, one: usize, other: usize) -> bool {
+        let nodes = self.nodes();
+        let pods_before = |node: usize| nodes[..node].iter().map(|it| it.pods).sum::<i64>();
+        let last_of_lower = pods_before(one.min(other) + 1) - 1;
+        last_of_lower / self.size == pods_before(one.max(other)) / self.size
     }
 
     fn leaves_lost_nodes(&self) -> bool {
