@@ -1,5 +1,6 @@
 //! The groups that the scheduler cannot place, and the resources that they occupy and lack.
 
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -115,7 +116,7 @@ pub fn pending_groups(lws: &Lws, shortages: &Shortages, cache: &Cache) -> Vec<Pe
         return Vec::new();
     }
     let revisions: Vec<_> = cache.revisions_of(lws.key()).cloned().collect();
-    let warm = usable_warm_nodes(lws, cache);
+    let warm = LazyCell::new(|| usable_warm_nodes(lws, cache));
     let is_on_warm_node = |pod: &Pod| warm.iter().any(|node| *node.meta.key.name == *pod.node);
     shortages
         .lacking(Lack::Nodes)
