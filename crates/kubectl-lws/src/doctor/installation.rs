@@ -24,6 +24,7 @@ use super::configuration;
 use super::permissions::{self, Permission};
 use crate::cluster::Cluster;
 use crate::objects;
+use crate::output::format_error;
 
 /// The CRDs of an installation.
 pub const CRDS: [&str; 3] = [
@@ -214,10 +215,7 @@ async fn leases(client: &Client) -> Result<Vec<Lease>, String> {
 }
 
 fn error_message(error: kube::Error) -> String {
-    match error {
-        kube::Error::Api(status) => status.message.clone(),
-        other => other.to_string(),
-    }
+    format_error(&error.into())
 }
 
 /// Creates an object in a dry run. `is_mutated` recognizes the webhook's change in the response.
