@@ -122,10 +122,10 @@ impl NamespaceState {
                 groups.entry(group).or_default().push(pod);
             }
         }
-        let is_whole = |pods: &Vec<&Object>| {
+        let has_all_pods = |pods: &Vec<&Object>| {
             pods[0].annotation(annotation::SIZE) == Some(pods.len().to_string().as_str())
         };
-        groups.into_values().filter(is_whole).collect()
+        groups.into_values().filter(has_all_pods).collect()
     }
 
     /// Returns the UIDs of the pods of all [serving groups](Self::serving_groups).

@@ -98,7 +98,7 @@ async fn one_of_two_sets_serves(ctx: &TestContext, shape: Shape) -> Result<()> {
     }
     ctx.wait_for_event("Normal", "GroupYielded", "such as that of")
         .await?;
-    let is_whole = |state: &NamespaceState| {
+    let has_both_nodes = |state: &NamespaceState| {
         let placed: Vec<_> = state
             .all(Kind::Pod)
             .filter(|pod| pod.is("PodScheduled") && !pod.is_terminating())
@@ -106,10 +106,11 @@ async fn one_of_two_sets_serves(ctx: &TestContext, shape: Shape) -> Result<()> {
             .collect();
         matches!(placed[..], [one, other] if one == other)
     };
-    ctx.wait_for("one set has both nodes", is_whole).await?;
+    ctx.wait_for("one set has both nodes", has_both_nodes)
+        .await?;
     // The replacement is ungated, so that a node autoscaler sees it.
     wait_for_unschedulable(ctx, 1).await?;
-    assert!(is_whole(&ctx.state()));
+    assert!(has_both_nodes(&ctx.state()));
     Ok(())
 }
 

@@ -417,13 +417,13 @@ async fn serving_domains(
         let state = ctx.state();
         let mut serving = pods(&state, selector);
         serving.retain(|pod| pod.is_ready() && !pod.is_terminating());
-        let is_whole = |name: &String| {
+        let has_all_pods = |name: &String| {
             let members = serving
                 .iter()
                 .filter(|pod| claimed(pod) == Some(name.as_str()));
             members.count() == size
         };
-        Ok(names.len() == count && names.iter().all(is_whole))
+        Ok(names.len() == count && names.iter().all(has_all_pods))
     })
     .await?;
     domains(ctx, selector).await

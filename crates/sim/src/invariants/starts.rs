@@ -143,7 +143,7 @@ impl History {
             if label(leader, labels::NAME) != set
                 || !is_updated(store, leader)
                 || has_replacement_gate(leader)
-                || self.is_whole(store, leader, |pod| node_name(pod).is_some())
+                || self.all_pods_meet(store, leader, |pod| node_name(pod).is_some())
             {
                 continue;
             }
@@ -176,7 +176,7 @@ impl History {
     /// leaders that a workload would create if the pod webhook admitted them.
     pub fn check_quiet(&mut self, store: &Store, denied: &[(Key, Value)]) -> Result<(), Violation> {
         for leader in leaders(store) {
-            if self.is_whole(store, leader, is_serving) {
+            if self.all_pods_meet(store, leader, is_serving) {
                 self.served.insert(uid(leader).into());
             }
         }
@@ -211,12 +211,12 @@ impl History {
         leaders(store)
             .filter(|leader| label(leader, labels::NAME) == label(pod, labels::NAME))
             .filter(|leader| label(leader, labels::REVISION) == label(pod, labels::REVISION))
-            .filter(|leader| self.is_whole(store, leader, |pod| node_name(pod).is_some()))
+            .filter(|leader| self.all_pods_meet(store, leader, |pod| node_name(pod).is_some()))
             .count()
     }
 
     /// Returns whether all pods of a group exist and meet a condition.
-    fn is_whole(&self, store: &Store, leader: &Value, condition: fn(&Value) -> bool) -> bool {
+    fn all_pods_meet(&self, store: &Store, leader: &Value, condition: fn(&Value) -> bool) -> bool {
         let members = pods(store).filter(|pod| self.group(pod) == uid(leader) && condition(pod));
         members.count() as i64 == group_size(leader)
     }
