@@ -20,6 +20,7 @@ struct Limit {
 
 impl Limit {
     /// Returns `None` without a valid policy.
+    /// Test: `limit_of_a_role_follows_its_current_policy_and_desired_groups`.
     fn of(lws: &Lws, cache: &Cache) -> Option<Self> {
         let RoleScope { role, mut sets } = RoleScope::of(lws, cache);
         // The budget does not count the groups of a deleted child either.

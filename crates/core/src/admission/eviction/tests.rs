@@ -4,6 +4,7 @@
 use lws_api::names::{annotation, ds_label, label};
 use serde_json::{Value, json};
 
+use super::groups::max_unavailable;
 use super::{EvictionDecision, EvictionRequest, decide, is_draining, refusal};
 use crate::cache::Cache;
 use crate::model::{Lws, Node, Pdb, Pod};
@@ -222,6 +223,35 @@ fn disruption_policy_of_a_role_protects_its_child() {
                 .build(),
         );
         assert_eq!(evict(&cache, "x-0-1", None, 0), expected);
+    }
+}
+
+#[test]
+fn limit_of_a_role_follows_its_current_policy_and_desired_groups() {
+    let child = |name: &str| {
+        lws(name)
+            .spec(policy())
+            .replicas(4)
+            .labels(json!({ds_label::NAME: "pd", ds_label::ROLE: "a"}))
+            .controlled_by("DisaggregatedSet", "pd", "pd-uid")
+    };
+    let roles = json!([{"name": "a", "spec": {"disruptionPolicy": {"maxUnavailable": "50%"}}}]);
+    for (case, other, desired, expected) in [
+        ("no status", child("y"), None, 4),
+        ("deleted child", child("y").terminating(), None, 2),
+        ("surge", child("y"), Some(6), 3),
+    ] {
+        let status = json!({"roleStatuses": [{"name": "a", "desiredReplicas": desired}]});
+        let mut cache = Cache::default();
+        cache.put(
+            disaggregated_set("pd")
+                .spec(json!({"roles": roles}))
+                .status(status),
+        );
+        cache.put(child("x"));
+        cache.put(other);
+        let limit = max_unavailable(&child("x").build(), &cache);
+        assert_eq!(limit, expected, "{case}");
     }
 }
 
