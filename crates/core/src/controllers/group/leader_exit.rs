@@ -130,7 +130,9 @@ pub(super) fn handled_leader(
     Some(failed.uid.clone())
 }
 
-/// Returns the failed leader, if the current one comes from the same StatefulSet.
+/// Returns the failed leader, if the current one comes from the same StatefulSet. A set that is
+/// recreated under the same name must not inherit the failures of the deleted one.
+/// Test: `leader_of_a_recreated_stateful_set_inherits_no_failure`.
 fn predecessor(snapshot: &GroupSnapshot) -> Option<&Pod> {
     let leader = snapshot.leader.as_ref()?;
     snapshot

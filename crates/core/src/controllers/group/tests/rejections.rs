@@ -10,7 +10,7 @@ use super::fixture::{Fixture, Reconciled, assert_no_op, assert_waits, time};
 use super::hash::{HOST, LEADER, serving};
 use crate::model::Kind;
 use crate::plan::Reason;
-use crate::testing::key;
+use crate::testing::{key, owner};
 
 const REASON: &str = "UnexpectedAdmissionError";
 
@@ -208,6 +208,18 @@ fn replacement_that_is_admitted_or_of_another_revision_does_not_wait() {
         assert!(!reasons(&result).contains(&Reason::FailureRecorded));
         assert_reports(&result, "x-0");
     }
+}
+
+#[test]
+fn leader_of_a_recreated_stateful_set_inherits_no_failure() {
+    let mut fixture = Fixture::running(with_backoff(json!({})));
+    replace_rejected_leader(&mut fixture);
+    fixture.edit(Kind::StatefulSet, "x", json!({"metadata": {"uid": "new"}}));
+    fixture.set_owners(Kind::Pod, "x-0", &owner("StatefulSet", "x", "new"));
+    assert!(fixture.snapshot("x-0").failed_leader.is_some());
+    let result = fixture.reconcile("x-0");
+    assert_eq!(reasons(&result), []);
+    assert_eq!(result.plan.failure, None);
 }
 
 #[test]
