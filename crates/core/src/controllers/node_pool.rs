@@ -101,6 +101,7 @@ impl NodePools {
 
 /// Returns the members of `set` that are on lost nodes. A terminating pod does not count: it stays
 /// until its node returns, and no longer serves.
+/// Test: `terminating_or_foreign_pod_on_another_lost_node_does_not_hold_a_group_back`.
 fn lost_pods<'a>(set: &'a Lws, cache: &'a Cache) -> impl Iterator<Item = &'a Pod> {
     cache
         .pods_on_lost_nodes(set.key())

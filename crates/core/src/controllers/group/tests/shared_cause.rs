@@ -489,6 +489,25 @@ fn with_lost_pool() -> Fixture {
 }
 
 #[test]
+fn terminating_or_foreign_pod_on_another_lost_node_does_not_hold_a_group_back() {
+    let other = || worker("x", 1, 1).on_node("a").ready();
+    for (case, pod, moves) in [
+        ("member", other(), false),
+        ("terminating", other().terminating_at(time(0)), true),
+        ("not a member", other().name("copy"), true),
+    ] {
+        let mut fixture = on_gpu_pool();
+        fixture.add(pod);
+        for name in ["x-0-1", "a", "b"] {
+            set_gpu_node(&mut fixture, name, "Unknown", 0);
+        }
+        fixture.now_seconds = 100;
+        fixture.reconcile("x-0");
+        assert_eq!(fixture.is_terminating(Kind::Pod, "x-0"), moves, "{case}");
+    }
+}
+
+#[test]
 fn delay_restarts_when_the_pool_returns() {
     let mut fixture = with_lost_pool();
     set_gpu_node(&mut fixture, "a", "True", 90);
