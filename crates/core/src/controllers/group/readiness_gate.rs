@@ -50,6 +50,8 @@ pub(super) fn assess<'a>(
     // An absent condition also closes the gate, so only the leader gets an initial value. With
     // `groupIdentity: Ordinal`, that waits for the next reconcile, because this one may remove the
     // scheduling gate and so change the resourceVersion.
+    // Tests: `worker_sts_is_named_after_the_leader_hostname`,
+    // `leader_does_not_wait_for_its_own_gate`.
     let has_workers =
         snapshot.owned_worker_sts().is_some() || (leader.is_hash() && creates_workers);
     if leader.has_group_gate && leader.group_ready.is_none() && has_workers {
@@ -86,7 +88,8 @@ fn open<'a>(snapshot: &'a GroupSnapshot, leader: &'a Pod) -> Option<GateUpdate<'
     // The leader is last, because its readiness lets a rollout continue. Only the leader's gate
     // waits for a rolling update of the worker StatefulSet, because that update cannot proceed
     // until the workers are ready.
-    // Test: `gates_of_workers_do_not_block_an_update_of_their_stateful_set`.
+    // Tests: `leader_gate_opens_last_and_only_closing_needs_an_unchanged_pod`,
+    // `gates_of_workers_do_not_block_an_update_of_their_stateful_set`.
     let mut pods: Vec<&Pod> = named_workers(snapshot).collect();
     if sts.is_none_or(StatefulSet::has_one_revision) {
         pods.push(leader);
@@ -100,6 +103,8 @@ fn open<'a>(snapshot: &'a GroupSnapshot, leader: &'a Pod) -> Option<GateUpdate<'
 
 /// Returns the pods of the LeaderWorkerSet whose gate is open. A terminating pod is left out,
 /// because it has already left the endpoints.
+/// Tests: `gates_close_after_one_check_of_the_cause_unless_it_needs_none`,
+/// `gate_of_a_pod_that_only_resembles_a_worker_is_not_closed`.
 fn open_gates(snapshot: &GroupSnapshot) -> Vec<&Pod> {
     let Some(lws) = snapshot.owning_lws() else {
         return Vec::new();
@@ -132,6 +137,7 @@ fn named_workers(snapshot: &GroupSnapshot) -> impl Iterator<Item = &Pod> {
 }
 
 /// Returns the object to confirm before the `open` gates are closed.
+/// Test: `gates_close_after_one_check_of_the_cause_unless_it_needs_none`.
 fn evidence<'a>(snapshot: &'a GroupSnapshot, open: &[&Pod]) -> Option<Unreadiness<'a>> {
     let first_written = open.first()?;
     let group = snapshot.view()?;
@@ -181,6 +187,7 @@ fn set_condition(pod: &Pod, is_ready: bool, now: Timestamp) -> Step {
         ("False", "WorkerStatefulSetNotReady")
     };
     // A stale snapshot must not mark a serving group as unready.
+    // Test: `leader_gate_opens_last_and_only_closing_needs_an_unchanged_pod`.
     let precondition = if is_ready {
         Precondition::same_object(&pod.meta)
     } else {

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::fixture::{Fixture, REVISION, assert_no_op};
 use super::node_loss::{one_pod_per_node, set_node};
 use crate::model::Kind;
+use crate::plan::Intent;
 use crate::testing::{CacheExt, key, node};
 
 const PODS: [&str; 3] = ["x-0", "x-0-1", "x-0-2"];
@@ -79,6 +80,72 @@ fn any_unready_deleted_or_unreachable_pod_closes_all_readiness_gates() {
             assert_no_op(&fixture.reconcile("x-0"));
         }
     }
+}
+
+/// Makes the containers of a pod unready, and leaves its gate open.
+fn fail_probe(fixture: &mut Fixture, pod: &str) {
+    let conditions = json!([
+        {"type": "ContainersReady", "status": "False"},
+        {"type": GROUP_READY, "status": "True"},
+    ]);
+    fixture.edit_pod(pod, json!({"status": {"conditions": conditions}}));
+}
+
+/// Reconciles, and returns each pod whose condition is set, with whether it must be unchanged.
+fn set_conditions(fixture: &mut Fixture) -> Vec<(String, bool)> {
+    let mut pods = Vec::new();
+    for step in fixture.reconcile("x-0").steps() {
+        if let Intent::SetCondition { precondition, .. } = &step.intent {
+            let name = step.intent.target().key.name.to_string();
+            pods.push((name, precondition.resource_version.is_some()));
+        }
+    }
+    pods
+}
+
+#[test]
+fn leader_gate_opens_last_and_only_closing_needs_an_unchanged_pod() {
+    let mut fixture = with_gates(&PODS);
+    let opened = ["x-0-1", "x-0-2", "x-0"].map(|pod| (pod.to_owned(), false));
+    assert_eq!(set_conditions(&mut fixture), opened);
+    fail_probe(&mut fixture, "x-0");
+    let closed = PODS.map(|pod| (pod.to_owned(), true));
+    assert_eq!(set_conditions(&mut fixture), closed);
+}
+
+#[test]
+fn gates_close_after_one_check_of_the_cause_unless_it_needs_none() {
+    for (fault, check, closed) in [
+        ("unready worker", Some("patch Pod x-0-1"), &PODS[..]),
+        ("lost node", Some("verify Node x-0-1"), &PODS[..]),
+        ("unready leader", None, &PODS[..]),
+        ("terminating worker", None, &PODS[..2]),
+    ] {
+        let mut fixture = with_gates(&PODS);
+        fixture.reconcile("x-0");
+        match fault {
+            "unready worker" => fail_probe(&mut fixture, "x-0-1"),
+            "lost node" => drop(set_node(&mut fixture, "x-0-1", "Unknown", 0)),
+            "unready leader" => fail_probe(&mut fixture, "x-0"),
+            _ => {
+                fail_probe(&mut fixture, "x-0-2");
+                fixture.terminate(Kind::Pod, "x-0-2");
+            }
+        }
+        let mut expected = Vec::from_iter(check.map(str::to_owned));
+        expected.extend(closed.iter().map(|pod| format!("condition Pod {pod}")));
+        assert_eq!(fixture.reconcile("x-0").writes(), expected, "{fault}");
+    }
+}
+
+#[test]
+fn gate_of_a_pod_that_only_resembles_a_worker_is_not_closed() {
+    let mut fixture = with_gates(&PODS);
+    fixture.reconcile("x-0");
+    fixture.copy_pod("x-0-1", "copy", json!({}));
+    fail_probe(&mut fixture, "x-0");
+    let closed = PODS.map(|pod| (pod.to_owned(), true));
+    assert_eq!(set_conditions(&mut fixture), closed);
 }
 
 #[test]
