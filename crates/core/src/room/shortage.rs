@@ -33,6 +33,7 @@ pub struct Shortage {
 impl Shortage {
     /// Returns the shortage of a group of `lws`, or `None` if it lacks no room. A group whose
     /// leader is terminating asks for none.
+    /// Test: `group_whose_leader_is_terminating_lacks_no_room`.
     pub fn of(members: &Members, lws: &Lws, cache: &Cache) -> Option<Self> {
         if members.leader.meta.is_terminating() {
             return None;
@@ -49,6 +50,9 @@ impl Shortage {
         if reports().any(|report| report.mentions_other_pods) {
             lacks.push(Lack::Topology);
         }
+        // The set reports the quota for all its groups. One without a worker StatefulSet has not
+        // asked for workers, so none was rejected.
+        // Test: `group_lacks_quota_only_if_it_has_asked_for_a_worker_that_is_missing`.
         let has_asked = || cache.worker_sts_of(&members.leader).is_some();
         if lws.exceeds_quota() && members.lacks_pods() && has_asked() {
             lacks.push(Lack::Quota);

@@ -1,3 +1,5 @@
+use std::sync::Arc;
+
 use serde_json::{Value, json};
 
 use super::*;
@@ -61,6 +63,44 @@ fn shortage_says_what_a_group_lacks() {
     }
     let cache = with_worker(&lws, worker("demo", 0, 1).on_node("b"));
     assert_eq!(Shortages::observe(&lws, &cache), Shortages::default());
+}
+
+#[test]
+fn group_whose_leader_is_terminating_lacks_no_room() {
+    let lws = demo().size(2).build();
+    let cache = with_worker(&lws, unschedulable(worker("demo", 0, 1), ""));
+    let mut members = cache.members(cache.pod(&key("demo-0")).unwrap());
+    assert!(Shortage::of(&members, &lws, &cache).is_some());
+    Arc::make_mut(&mut members.leader).meta.deletion_timestamp = Some(NOW);
+    assert_eq!(Shortage::of(&members, &lws, &cache), None);
+}
+
+#[test]
+fn group_lacks_quota_only_if_it_has_asked_for_a_worker_that_is_missing() {
+    for (case, exceeded, has_sts, has_worker, expected) in [
+        ("rejected", "True", true, false, true),
+        ("within the quota", "False", true, false, false),
+        ("complete", "True", true, true, false),
+        ("has not asked", "True", false, false, false),
+    ] {
+        let condition = json!({
+            "type": "QuotaExceeded", "status": exceeded, "reason": "r", "message": "",
+            "lastTransitionTime": NOW.to_string(),
+        });
+        let status = json!({"conditions": [condition]});
+        let lws = demo().size(2).status(status).build();
+        let mut cache = with_worker(&lws, worker("demo", 0, 1).on_node("b"));
+        if !has_worker {
+            cache.delete(worker("demo", 0, 1));
+        }
+        if !has_sts {
+            cache.delete(worker_sts("demo", 0));
+        }
+        let members = cache.members(cache.pod(&key("demo-0")).unwrap());
+        let shortage = Shortage::of(&members, &lws, &cache);
+        let lacks_quota = shortage.is_some_and(|it| it.lacks(Lack::Quota));
+        assert_eq!(lacks_quota, expected, "{case}");
+    }
 }
 
 #[test]

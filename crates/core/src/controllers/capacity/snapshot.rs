@@ -143,6 +143,8 @@ fn stage(lws: &Lws, yielded: &YieldedGroup, may_yield: &[&Members], cache: &Cach
         return YieldStage::Withdrawn;
     }
     // After a failover, a manager with a stale cache may have admitted the replacement too early.
+    // Its pods have the same group index, and the round must not wait for them to leave.
+    // Test: `group_has_left_once_its_replacement_is_admitted`.
     let is_replaced = pods().any(|pod| pod.is_leader() && !is_yielded(pod) && !pod.is_gated());
     if !is_replaced && pods().any(|pod| pod.is_bound() && !pod.is_terminal()) {
         return YieldStage::Leaving;

@@ -645,3 +645,21 @@ fn group_has_not_left_while_one_of_its_workers_takes_a_node() {
     namespace.reconcile(OVERDUE + 2);
     assert!(!has_left(&namespace));
 }
+
+#[test]
+fn group_has_left_once_its_replacement_is_admitted() {
+    let replacement = || member("a", 1, 0).uid("replacement");
+    for (leader, expected) in [
+        (replacement().gated(), YieldStage::Leaving),
+        (bound(replacement(), OVERDUE + 1), YieldStage::Vacated),
+    ] {
+        let mut namespace = Namespace::of(set("a"), &[2, 1]);
+        assert_eq!(namespace.reconcile(OVERDUE), ["a-1"]);
+        namespace.remove_group("a", 1);
+        namespace.cache.put(leader);
+        namespace.cache.put(bound(member("a", 1, 1), OVERDUE + 1));
+        let snapshot = capacity::observe(&key("").namespace, &namespace.cache).unwrap();
+        let stages = Vec::from_iter(snapshot.pending_sets[0].stages.values().copied());
+        assert_eq!(stages, [expected]);
+    }
+}
