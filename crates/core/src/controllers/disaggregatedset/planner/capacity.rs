@@ -117,6 +117,7 @@ pub(super) fn growth_limit(bounds: &Bounds, row: &RoleBounds) -> Option<u64> {
         return None;
     }
     // A role that may lose no group cannot advance without one surge group.
+    // Test: `role_keeps_one_surge_group_if_it_may_lose_none`.
     let needed_surge = u64::from(row.role.max_unavailable == 0);
     Some((row.freed() + needed_surge).max(1))
 }
@@ -136,6 +137,20 @@ mod tests {
                 .target(replicas([1, 1]).ready(new_ready));
             let bounds = Bounds::new(&slice.rollout(), Some(0));
             assert_eq!(retire_replaced_group(&bounds), expected, "{slice:?}");
+        }
+    }
+
+    #[test]
+    fn role_keeps_one_surge_group_if_it_may_lose_none() {
+        for (max_unavailable, expected) in [(1, 1), (0, 2)] {
+            let slice = SliceModel::desired([3, 3])
+                .max_surge(1)
+                .max_unavailables([max_unavailable, 1])
+                .old(ready([2, 2]))
+                .target(replicas([2, 2]).ready([2, 0]))
+                .unschedulable_role(1);
+            let bounds = Bounds::new(&slice.rollout(), Some(0));
+            assert_eq!(withdrawn(&bounds, &bounds.rows[0]), expected, "{slice:?}");
         }
     }
 }

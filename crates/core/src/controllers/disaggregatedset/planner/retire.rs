@@ -180,6 +180,8 @@ pub(super) fn lowest_in_window(window: Option<Window>, row: &RoleBounds, exempt:
 /// remaining groups would occupy capacity without serving.
 /// Test: `roles_give_up_their_last_groups_together`.
 fn keep_complete(bounds: &Bounds, counts: &mut [u64]) {
+    // A role of one group without surge can only be replaced if it goes before the others.
+    // Test: `roles_of_one_and_two_groups_need_no_spare_capacity`.
     if bounds.allows_outage || counts.iter().all(|count| *count == 0) {
         return;
     }

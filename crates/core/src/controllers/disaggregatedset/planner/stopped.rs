@@ -84,6 +84,8 @@ impl RunningSlice {
 
     /// Returns the next baseline of `role` in `revision`. It falls only once the replicas are
     /// final, because until then it is the record of a scale-down.
+    /// Tests: `scale_down_waits_until_the_last_write_is_observed`,
+    /// `rollout_continues_from_the_size_to_which_the_slice_was_scaled`.
     fn baseline(&self, revision: &RunningRevision, role: usize, is_final: bool) -> u64 {
         let counts = revision.role(role).unwrap_or_default();
         let Some(&Some(desired)) = self.desired.get(role) else {
@@ -99,6 +101,7 @@ impl RunningSlice {
             desired
         } else if counts.baseline() == 0 {
             // A baseline would make the revision depend on a role that it never ran.
+            // Test: `old_revision_gets_no_baseline_for_a_role_that_it_never_ran`.
             0
         } else {
             // The baseline rises only to a size that the role has reached. On a full cluster, a
@@ -115,7 +118,7 @@ impl RunningSlice {
     }
 
     /// Checks whether every role that `revision` requires has a ready group. Groups of the target
-    /// count only once they are committed.
+    /// count only once they are committed. Test: `target_grows_only_once_its_groups_are_committed`.
     pub fn serves(&self, revision: &RunningRevision) -> bool {
         let mut required = self.required_roles(revision).peekable();
         required.peek().is_some()
@@ -139,7 +142,7 @@ impl RunningSlice {
     /// Returns the positions of the revisions that may get more groups, in the order of preference.
     fn growing_revisions(&self, serves: &[bool], is_settled: bool) -> Vec<usize> {
         // No revision grows until the last write has been observed, because the preferred revision
-        // may turn out to serve.
+        // may turn out to serve. Test: `target_grows_only_once_its_groups_are_committed`.
         if !is_settled && serves.first() != Some(&true) {
             return Vec::new();
         }
@@ -150,6 +153,8 @@ impl RunningSlice {
                 .collect();
         }
         // Groups are of no use in a revision that would still lack one of its roles.
+        // Tests: `revision_that_would_still_lack_a_role_does_not_grow`,
+        // `pause_between_retirement_and_growth_restores_the_old_groups`.
         let can_serve = |revision: &RunningRevision| {
             self.required_roles(revision).all(|role| {
                 revision
@@ -192,7 +197,11 @@ impl RunningSlice {
         else {
             return 0;
         };
-        // An unfinished scale-down would take the groups away again before they are ready.
+        // More groups help only a revision that is known to serve, and an added role gets no more
+        // than its share. An unfinished scale-down would take the groups away again before they are
+        // ready.
+        // Tests: `floor_is_restored_only_in_a_serving_revision_and_once_the_slice_has_settled`,
+        // `renamed_role_keeps_its_groups_and_its_new_name_only_its_share`.
         if serves.get(growing) != Some(&true)
             || !self.is_settled()
             || self.is_added(role)
@@ -249,7 +258,8 @@ impl RunningSlice {
 
     /// Checks whether the user has lowered the replicas of `role`. The total does not show that,
     /// because a rollout can stop with surge groups.
-    /// Test: `slice_that_is_not_scaled_keeps_its_groups_and_needs_no_requeue`.
+    /// Tests: `slice_that_is_not_scaled_keeps_its_groups_and_needs_no_requeue`,
+    /// `old_revision_above_the_desired_size_shrinks_even_if_the_target_records_that_size`.
     fn is_scaled_down(&self, role: usize, desired: u64) -> bool {
         let target = self.revisions.iter().find(|revision| revision.is_target);
         let recorded = match target.and_then(|target| target.role(role)) {
@@ -308,6 +318,7 @@ impl RunningSlice {
     }
 
     /// Lists the roles without which `revision` cannot serve.
+    /// Test: `revision_serves_without_a_role_that_is_scaled_to_0`.
     fn required_roles(&self, revision: &RunningRevision) -> impl Iterator<Item = usize> {
         self.desired
             .iter()

@@ -155,6 +155,71 @@ fn broken_surge_group_does_not_take_the_place_of_one_that_serves() {
 }
 
 #[test]
+fn floor_is_restored_only_in_a_serving_revision_and_once_the_slice_has_settled() {
+    let broken = surging([4]).old(replicas([4])).target(replicas([1]));
+    assert_eq!(paused(broken.scaled_to([5])), [4, 1], "nothing serves");
+
+    let mut unobserved = surging([4]).old(ready([4])).target(ready([1]));
+    unobserved.roles[0].target.committed = 0;
+    assert_eq!(paused(unobserved.scaled_to([5])), [4, 1], "unobserved");
+
+    let shrinking = surging([8]).old(ready([3])).target(replicas([1]));
+    assert_eq!(paused(shrinking.scaled_to([4])), [3, 1], "scale-down");
+}
+
+/// After a rollback, the target is the preferred revision.
+#[test]
+fn target_grows_only_once_its_groups_are_committed() {
+    for (case, committed, unready, expected) in [
+        ("committed", 1, 0, [1, 2]),
+        ("not available yet", 0, 1, [2, 1]),
+        ("unobserved", 0, 0, [1, 1]),
+    ] {
+        let mut model = SliceModel::desired([2])
+            .rollback()
+            .old(ready([1]))
+            .target(ready([1]));
+        model.roles[0].target.committed = committed;
+        model.roles[0].target.unready = unready;
+        assert_eq!(paused(model.scaled_to([3])), expected, "{case}");
+    }
+}
+
+#[test]
+fn revision_that_would_still_lack_a_role_does_not_grow() {
+    let model = SliceModel::desired([2, 1])
+        .old(replicas([1, 0]))
+        .target(replicas([1, 1]));
+    assert_eq!(paused(model.scaled_to([3, 1])), [1, 0, 2, 1]);
+}
+
+#[test]
+fn revision_serves_without_a_role_that_is_scaled_to_0() {
+    let model = SliceModel::desired([2, 1])
+        .old(ready([1, 0]))
+        .target(replicas([1, 0]));
+    assert_eq!(paused(model.scaled_to([3, 0])), [2, 0, 1, 0]);
+}
+
+#[test]
+fn old_revision_gets_no_baseline_for_a_role_that_it_never_ran() {
+    let model = SliceModel::desired([2, 1])
+        .old(ready([1, 0]).baseline([2, 0]))
+        .target(ready([1, 1]));
+    let mut slice = stopped(model, SliceStop::Paused);
+    slice.reconcile();
+    assert_eq!(slice.child("1-b").initial, Some(0));
+}
+
+#[test]
+fn old_revision_above_the_desired_size_shrinks_even_if_the_target_records_that_size() {
+    let model = SliceModel::desired([2])
+        .old(ready([4]).baseline([4]))
+        .target(replicas([1]));
+    assert_eq!(paused(model), [2, 1]);
+}
+
+#[test]
 fn resumed_rollout_still_makes_room_for_several_smaller_groups() {
     let model = SliceModel::desired([2])
         .old(ready([1]).baseline([1]))
