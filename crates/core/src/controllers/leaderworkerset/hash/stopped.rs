@@ -63,7 +63,8 @@ impl<'a> HashStop<'a> {
             .map(|replica_set| (replica_set, ReplicaSetShare::of(replica_set, context)))
             .collect();
         // No ReplicaSet is shrunk if admission mutated the last write. The Deployment may then not
-        // be paused, and would undo every correction.
+        // be paused, and would undo every correction. A scale-down would also wait for the pause
+        // forever. Test: `scale_down_is_left_to_kubernetes_after_a_mutated_write`.
         let scaling = if mutated_write::last(context).is_some() {
             Scaling::to(limits.desired_replicas)
         } else {

@@ -65,6 +65,7 @@ impl<'a> HashRollout<'a> {
         let mut input = self.replacement_input(context, now);
         // After a scale-up or a new template, the terminating groups may get a replacement after
         // all, so the stored list is discarded.
+        // Test: `unreplaced_groups_are_forgotten_after_a_scale_up_or_a_new_template`.
         let deployment = context.snapshot.deployment.as_ref();
         let grows = deployment.is_some_and(|stored| context.lws.spec.replicas() > stored.replicas);
         if grows || context.revision.template_changed {

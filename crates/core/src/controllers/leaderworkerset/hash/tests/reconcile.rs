@@ -11,12 +11,12 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::cache::Cache;
-use crate::controllers::leaderworkerset::LwsSnapshot;
 use crate::controllers::leaderworkerset::snapshot::idle_groups::IdleGroups;
 use crate::controllers::leaderworkerset::tests::fixture::{
     Reconciled, as_stored, key_of, reconcile, reconcile_at, reconcile_with, revision, store_status,
     stored_service, without_children,
 };
+use crate::controllers::leaderworkerset::{LwsSnapshot, MutatedField};
 use crate::model::{Kind, Lws, Phase, Uid};
 use crate::plan::{Intent, Reason};
 use crate::resources::leader_deployment::{DeploymentParameters, leader_deployment};
@@ -156,6 +156,41 @@ fn idle_replica_set_shrinks_only_once_kubernetes_has_distributed_the_replicas() 
         add_replica_set(&mut snapshot, "rs0", "r0", old_replicas);
         let writes = reconcile(&snapshot).writes_to("ReplicaSet");
         assert_eq!(!writes.is_empty(), shrinks, "{generation} {old_replicas}");
+    }
+}
+
+#[test]
+fn scale_down_is_left_to_kubernetes_after_a_mutated_write() {
+    for is_paused in [true, false] {
+        let mut snapshot = paused_halfway();
+        Arc::make_mut(&mut snapshot.lws).spec.replicas = Some(2);
+        Arc::make_mut(snapshot.deployment.as_mut().unwrap()).is_paused = is_paused;
+        snapshot.applied = reconcile(&snapshot).status_plan.applied;
+        snapshot.applied.as_mut().unwrap().mutated_field = Some(MutatedField {
+            field: "/spec/paused",
+            message: String::new(),
+            at: NOW,
+        });
+        let result = reconcile(&snapshot);
+        assert!(result.writes_to("ReplicaSet").is_empty(), "{is_paused}");
+        assert_eq!(result.body("Deployment")["spec"]["replicas"], 2);
+    }
+}
+
+#[test]
+fn unreplaced_groups_are_forgotten_after_a_scale_up_or_a_new_template() {
+    for (spec, expected) in [
+        (json!({}), "d"),
+        (json!({"replicas": 3}), ""),
+        (json!({"leaderWorkerTemplate": {"size": 4}}), ""),
+    ] {
+        let mut snapshot = running(hash_lws(json!({})), vec![admitted("a"), terminating("d")]);
+        let edited = json!({"spec": spec, "status": {"unreplacedGroups": ["d"]}});
+        snapshot.lws = Arc::new(hash_lws(edited));
+        let result = reconcile(&snapshot);
+        store_status(&mut snapshot, &result);
+        let unreplaced = snapshot.lws.status.unreplaced_groups.join(" ");
+        assert_eq!(unreplaced, expected, "{spec}");
     }
 }
 
