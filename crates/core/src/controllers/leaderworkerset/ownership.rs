@@ -42,9 +42,12 @@ impl Corrections {
         let has_claims = !lws.spec.leader_worker_template.claim_templates().is_empty();
         let workload_adopts = match context.workload {
             // Objects with the same labels may belong to the owner of that workload.
+            // Test: `orphan_is_kept_while_the_leader_workload_is_foreign`.
             WorkloadOwnership::Foreign => return Self::default(),
             // A leader workload that is created for an already deleted LWS is garbage collected.
             // It would take the leaders that it adopted with it, and leave new claims behind.
+            // Tests: `workload_that_would_adopt_leaders_is_created_only_for_a_current_lws`,
+            // `workload_that_would_create_claims_is_created_only_for_a_current_lws`.
             WorkloadOwnership::Missing => has_claims || !snapshot.leaders.is_empty(),
             WorkloadOwnership::Owned(_) => false,
         };
@@ -68,7 +71,9 @@ impl Corrections {
 /// program keeps the child, whose last groups would otherwise run on beside their replacements.
 ///
 /// This is the deletion that the garbage collector would make, so leaders still stop first.
-/// Test: `deleted_child_stops_its_groups_while_only_another_program_keeps_it`.
+/// Tests: `deleted_child_stops_its_groups_while_only_another_program_keeps_it`,
+/// `deleted_child_keeps_a_workload_that_is_orphaned_or_terminating_or_owns_a_claim`,
+/// `deleted_set_without_a_parent_keeps_its_groups`.
 pub(super) fn stop_lingering_child(snapshot: &LwsSnapshot) -> Option<Step> {
     let lws = &*snapshot.lws;
     let is_child = lws
@@ -123,6 +128,7 @@ fn repair_worker_sts(lws: &Lws, sts: &StatefulSet) -> Option<Step> {
     });
     let intent = Intent::patch_unchanged(Kind::StatefulSet, &sts.meta, body);
     // Until this patch succeeds, replacing the group would delete its claims.
+    // Test: `rollout_waits_for_the_repair_of_a_live_worker_stateful_set_that_deletes_claims`.
     let on_error = if sts.deletes_claims {
         OnError::SkipToStatus
     } else {
@@ -199,7 +205,8 @@ fn adopt_or_delete_worker_sts(
 }
 
 /// Deletes an ownerless worker pod, unless the worker StatefulSet of its leader can adopt it.
-/// Test: `deletes_only_orphaned_workers_that_cannot_join_a_leader`.
+/// Tests: `deletes_only_orphaned_workers_that_cannot_join_a_leader`,
+/// `orphan_is_kept_if_it_has_another_owner_or_could_take_claims_with_it`.
 fn delete_unadoptable_worker(
     snapshot: &LwsSnapshot,
     leaders: &Leaders<'_>,
@@ -249,6 +256,7 @@ type Leaders<'a> = BTreeMap<&'a str, &'a Pod>;
 fn leaders(snapshot: &LwsSnapshot) -> Leaders<'_> {
     let mut leaders = Leaders::new();
     // With `groupIdentity: Hash`, a leader can be restored before its ReplicaSet.
+    // Test: `orphan_is_adopted_by_a_hash_leader_that_was_restored_before_its_replica_set`.
     let restored = snapshot
         .orphans
         .pods
@@ -256,6 +264,7 @@ fn leaders(snapshot: &LwsSnapshot) -> Leaders<'_> {
         .filter(|pod| is_leader(&snapshot.lws, &pod.meta));
     for leader in snapshot.leaders.iter().chain(restored) {
         let index = leader.meta.label(label::GROUP_INDEX);
+        // Test: `orphan_is_adopted_by_a_leader_of_another_name_only_with_hash_identity`.
         if leader.is_hash() || *leader.key().name == group_name(snapshot.lws.key(), index) {
             leaders.entry(index).or_insert(leader);
         }

@@ -189,6 +189,13 @@ fn deleted_child_keeps_a_workload_that_is_orphaned_or_terminating_or_owns_a_clai
 }
 
 #[test]
+fn deleted_set_without_a_parent_keeps_its_groups() {
+    let mut snapshot = deleted_child("Ordinal", &["example.com/other"]);
+    Arc::make_mut(&mut snapshot.lws).meta.controller_ref = None;
+    assert!(reconcile(&snapshot).writes().is_empty());
+}
+
+#[test]
 fn workload_that_would_adopt_leaders_is_created_only_for_a_current_lws() {
     for identity in ["Ordinal", "Hash"] {
         let lws = demo_with(json!({"spec": {"groupIdentity": identity}}));
@@ -197,4 +204,12 @@ fn workload_that_would_adopt_leaders_is_created_only_for_a_current_lws() {
         let writes = reconcile(&snapshot).writes();
         assert_eq!(writes[0], "patch LeaderWorkerSet owner_check", "{identity}");
     }
+}
+
+#[test]
+fn workload_that_would_create_claims_is_created_only_for_a_current_lws() {
+    let template = json!({"volumeClaimTemplates": [{"metadata": {"name": "data"}}]});
+    let lws = demo_with(json!({"spec": {"leaderWorkerTemplate": template}}));
+    let writes = reconcile(&without_children(lws)).writes();
+    assert_eq!(writes[0], "patch LeaderWorkerSet owner_check");
 }

@@ -396,6 +396,26 @@ fn deployment_tool_metadata_is_not_inherited_and_is_removed_from_existing_worker
 }
 
 #[test]
+fn rollout_waits_for_the_repair_of_a_live_worker_stateful_set_that_deletes_claims() {
+    let policy =
+        json!({"spec": {"persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Delete"}}});
+    let deleting = merged(workers("0", "r"), policy);
+    let tracked = merged(
+        workers("0", "r"),
+        json!({"metadata": {"labels": {APPLY_SET: "a"}}}),
+    );
+    let terminating = merged(deleting.clone(), crate::testing::terminating());
+    for (case, sts, expected) in [
+        ("deletes claims", deleting, Some(OnError::SkipToStatus)),
+        ("only a label", tracked, Some(OnError::Continue)),
+        ("terminating", terminating, None),
+    ] {
+        let step = step_for(Kind::StatefulSet, &sts);
+        assert_eq!(step.map(|step| step.on_error), expected, "{case}");
+    }
+}
+
+#[test]
 fn leaders_keep_their_claim_templates_with_a_warning() {
     let mut snapshot = running(lws_with_claim("1Gi"), Replicas(2).partition(0), "");
     snapshot.lws = lws_with_claim("2Gi").into();
@@ -485,6 +505,29 @@ fn orphan_is_adopted_by_a_leader_of_another_name_only_with_hash_identity() {
         let step = step_in(cache, Kind::Service, &orphan);
         assert_eq!(step.map(|step| step.reason), Some(expected), "{identity}");
     }
+}
+
+#[test]
+fn orphan_is_adopted_by_a_hash_leader_that_was_restored_before_its_replica_set() {
+    let lws = demo_with(json!({"spec": {"groupIdentity": "Hash"}}));
+    let mut leader = leader_of("abc", "r");
+    let orphan = owned_by(replica_service(&lws, &leader), Value::Null);
+    leader.meta.annotations = cached_map(json!({annotation::GROUP_IDENTITY: "Hash"}));
+    let mut cache = cache_with(lws);
+    cache.put(replica_set("demo", "demo-other").label(label::POD_TEMPLATE_HASH, "other"));
+    cache.put(leader);
+    assert_eq!(cache.leaders_of(default_lws().key()).count(), 0);
+    let step = step_in(cache, Kind::Service, &orphan);
+    assert_eq!(step.map(|step| step.reason), Some(Reason::OrphanAdopted));
+}
+
+#[test]
+fn orphan_is_kept_while_the_leader_workload_is_foreign() {
+    let orphan = owned_by(workers("1", "r"), Value::Null);
+    assert!(step_for(Kind::StatefulSet, &orphan).is_some());
+    let mut cache = cache_with(lws_with_claim("1Gi"));
+    cache.put(crate::testing::leader_sts("demo").controlled_by("Database", "db", "db-uid"));
+    assert_eq!(step_in(cache, Kind::StatefulSet, &orphan), None);
 }
 
 #[test]
