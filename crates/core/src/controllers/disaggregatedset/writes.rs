@@ -95,6 +95,7 @@ impl DsWrites<'_> {
             return;
         }
         // A deleted claim cannot be restored, so the cached policy must be current.
+        // Test: `claim_of_an_added_slice_is_not_deleted`.
         self.push_guarded(check_owner(Kind::DisaggregatedSet, &ds.meta));
         for write in writes {
             self.push_guarded(write.step());

@@ -53,6 +53,17 @@ fn retired_child_is_not_deleted_while_it_owns_a_claim() {
 }
 
 #[test]
+fn child_of_a_removed_slice_is_not_deleted_while_it_owns_a_claim() {
+    let mut observed = with_removed_slice(default_ds(), &[]);
+    assert_eq!(count(&observed, Reason::SliceRemoved), 1);
+    let name = "nginx-disagg-1-907fa611-decode";
+    let mut cache = Cache::default();
+    cache.put(leader_claim(name).controlled_by("StatefulSet", name, "leaders"));
+    observed.claims = DsClaims::observe(&observed.ds, &observed.children, &cache);
+    assert_eq!(count(&observed, Reason::SliceRemoved), 0);
+}
+
+#[test]
 fn child_is_deleted_in_the_foreground_only_for_parallel_termination() {
     for (policy, expected) in [
         ("Parallel", Propagation::Foreground),

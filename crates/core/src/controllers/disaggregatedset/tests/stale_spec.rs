@@ -2,15 +2,17 @@
 
 use std::sync::Arc;
 
-use lws_api::names::ds_annotation;
+use lws_api::names::{annotation, ds_annotation, ds_label};
 use serde_json::json;
 
 use super::fixture::{built_child, nginx, patched, scaler, snapshot, with_template};
 use super::reconcile::{HASH, Ready, checked_steps, children_at, external, rolling};
+use crate::cache::Cache;
 use crate::controllers::disaggregatedset::DsSnapshot;
+use crate::controllers::disaggregatedset::claims::DsClaims;
 use crate::model::{Ds, Kind};
 use crate::plan::Reason;
-use crate::testing::{annotated, assert_requires_current, executed};
+use crate::testing::{CacheExt, annotated, assert_requires_current, executed, leader_claim};
 
 fn cached() -> Ds {
     nginx(json!({}), json!({}))
@@ -41,6 +43,23 @@ fn added_slice_is_not_deleted() {
     let mut children = children_at(&cached(), HASH);
     children.push(built_child(&cached(), 1, HASH, "decode"));
     assert_requires_current_spec(snapshot(cached(), children), Reason::SliceRemoved);
+}
+
+#[test]
+fn claim_of_an_added_slice_is_not_deleted() {
+    let policy = json!({"whenDeleted": "Delete", "whenScaled": "Delete"});
+    let template = json!({"persistentVolumeClaimRetentionPolicy": policy});
+    let ds = nginx(json!({}), json!({"leaderWorkerTemplate": template}));
+    let claim = leader_claim("child")
+        .controlled_by("DisaggregatedSet", "nginx-disagg", "nginx-disagg-uid")
+        .labels(json!({ds_label::NAME: "nginx-disagg", ds_label::ROLE: "decode"}))
+        .label(ds_label::SLICE, 1)
+        .annotation(annotation::DELETE_WHEN_SCALED, "nginx-disagg-uid");
+    let mut cache = Cache::default();
+    cache.put(claim);
+    let mut observed = snapshot(ds, Vec::new());
+    observed.claims = DsClaims::observe(&observed.ds, &observed.children, &cache);
+    assert_requires_current_spec(observed, Reason::ClaimScaledDown);
 }
 
 #[test]

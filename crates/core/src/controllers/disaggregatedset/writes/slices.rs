@@ -97,6 +97,8 @@ impl<'a> DsWrites<'a> {
     }
 
     /// Deletes the children of removed slices without scaling them down first.
+    /// Tests: `removed_slices_are_deleted_in_all_revisions`,
+    /// `child_of_a_removed_slice_is_not_deleted_while_it_owns_a_claim`.
     pub fn remove_slices(&mut self) {
         let snapshot = self.snapshot;
         for child in &snapshot.children.list {
