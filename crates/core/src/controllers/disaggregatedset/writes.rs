@@ -139,6 +139,7 @@ impl DsWrites<'_> {
         let slices = snapshot.slices();
         let replicas = |name: &str| {
             // The budget of a removed role counts the groups that the rollout has yet to retire.
+            // Test: `removed_role_gets_a_budget_for_the_groups_that_are_not_retired_yet`.
             if snapshot.role(name).is_none() {
                 let children = snapshot.children.list.iter();
                 let remaining = children

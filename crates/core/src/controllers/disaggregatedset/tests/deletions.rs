@@ -9,10 +9,11 @@ use super::reconcile::{HASH, Ready, planned, rolling, status_steps};
 use crate::cache::Cache;
 use crate::controllers::disaggregatedset::DsSnapshot;
 use crate::controllers::disaggregatedset::claims::DsClaims;
-use crate::model::Ds;
+use crate::controllers::disruption::DisruptionBudgets;
 use crate::model::unsupported::Unsupported;
+use crate::model::{Ds, Kind};
 use crate::plan::{Intent, Propagation, Reason};
-use crate::testing::{CacheExt, leader_claim};
+use crate::testing::{CacheExt, StepExt, leader_claim};
 
 fn default_ds() -> Ds {
     nginx(json!({}), json!({}))
@@ -61,6 +62,19 @@ fn child_of_a_removed_slice_is_not_deleted_while_it_owns_a_claim() {
     cache.put(leader_claim(name).controlled_by("StatefulSet", name, "leaders"));
     observed.claims = DsClaims::observe(&observed.ds, &observed.children, &cache);
     assert_eq!(count(&observed, Reason::SliceRemoved), 0);
+}
+
+#[test]
+fn removed_role_gets_a_budget_for_the_groups_that_are_not_retired_yet() {
+    let spec = json!({"replicas": 4, "disruptionPolicy": {"maxUnavailable": 1}});
+    let removed = child("nginx-disagg", 0, "old", "removed", json!({"spec": spec}));
+    let mut cache = Cache::default();
+    cache.put(&removed.lws);
+    let mut observed = snapshot(default_ds(), vec![removed]);
+    observed.pdbs = DisruptionBudgets::for_ds(&observed.ds, &cache);
+    let mut steps = planned(&observed).plan.steps;
+    steps.retain(|step| step.intent.target().kind == Kind::PodDisruptionBudget);
+    assert_eq!(steps[0].body()["spec"]["minAvailable"], 3);
 }
 
 #[test]
