@@ -431,7 +431,10 @@ fn workers_of_an_evicted_leader_stop_when_a_lost_node_would_recreate_the_group()
     ] {
         let mut fixture = serving(json!({"failurePolicy": policy}));
         bind_pods(&mut fixture);
-        let evicted = json!({"metadata": {"deletionTimestamp": time(600).to_string()}});
+        let evicted = json!({
+            "metadata": {"deletionTimestamp": time(600).to_string()},
+            "spec": {"terminationGracePeriodSeconds": 600},
+        });
         fixture.edit_pod(LEADER, evicted);
         set_node(&mut fixture, pod, "Unknown", 10);
         if is_deleted {
