@@ -20141,7 +20141,7 @@ spec:
         - --zap-log-level=2
         command:
         - /manager
-        image: localhost/lws:v0.5.0
+        image: localhost/lws:v0.6.0
         imagePullPolicy: IfNotPresent
         livenessProbe:
           httpGet:
