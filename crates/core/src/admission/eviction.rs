@@ -296,7 +296,7 @@ fn decide_for_group(
     }
     // A drain evicts all pods of a node at once, and each of two slices would rely on the other. So
     // the highest slice is decided a moment later, when the cache shows the other evictions. Test:
-    // `last_slice_that_answers_is_kept_while_another_is_on_its_way_back`.
+    // `last_slice_that_serves_is_kept_while_another_is_on_its_way_back`.
     if loss == SliceLoss::Highest && !request.is_delayed {
         return EvictionDecision::Delay;
     }
@@ -474,8 +474,8 @@ fn protected_lws<'a>(key: &ObjectKey, cache: &'a Cache) -> Option<&'a Lws> {
 }
 
 /// Returns whether `pod` is named like a leader or worker of a [`protected_lws`] with
-/// `groupIdentity: Ordinal`. Test:
-/// `worker_eviction_evicts_the_leader_only_with_a_disruption_policy`.
+/// `groupIdentity: Ordinal`. Only such a name can return with a replacement. Test:
+/// `uncached_pod_is_read_only_if_its_name_can_return`.
 fn has_member_name(pod: &ObjectKey, cache: &Cache) -> bool {
     let parents = std::iter::successors(parse_ordinal(&pod.name), |(parent, _)| {
         parse_ordinal(parent)

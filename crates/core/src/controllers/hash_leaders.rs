@@ -103,7 +103,7 @@ pub(super) fn replica_set_key(leader: &Pod) -> (&str, &str) {
 /// Returns whether an exhausted leader no longer fits into `replicas` slots of its ReplicaSet.
 ///
 /// Admitted leaders get their slots first, then exhausted ones from oldest to newest. Test:
-/// `exhausted_group_is_finalized_if_its_revision_is_old_or_others_fill_all_slots`.
+/// `scale_down_removes_the_newest_exhausted_leaders`.
 pub(super) fn is_surplus(leaders: &[Arc<Pod>], exhausted_leader: &Pod, replicas: usize) -> bool {
     let siblings = || {
         leaders

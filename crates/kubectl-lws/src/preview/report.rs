@@ -129,8 +129,7 @@ pub struct HashGroups {
 
 /// The preview of one slice of a DisaggregatedSet, which is an independent copy of all roles.
 ///
-/// A request needs every role, so a ready group is *serving* only while all roles have a ready
-/// group of the same revision.
+/// A request needs every role, so the preview counts only the groups of revisions that serve.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Slice {

@@ -117,7 +117,7 @@ pub(super) enum SliceLoss {
 
 impl SliceLoss {
     /// Returns the effect of evicting the group of `leader`. Test:
-    /// `last_slice_that_answers_is_kept_while_another_is_on_its_way_back`.
+    /// `last_slice_that_serves_is_kept_while_another_is_on_its_way_back`.
     pub fn of(lws: &Lws, leader: &Pod, cache: &Cache) -> Self {
         let mut slices: BTreeMap<_, Vec<&Lws>> = BTreeMap::new();
         for child in cache.peers_of(lws) {

@@ -90,6 +90,16 @@ fn worker_eviction_evicts_the_leader_only_with_a_disruption_policy() {
 }
 
 #[test]
+fn uncached_pod_is_read_only_if_its_name_can_return() {
+    for (set, expected) in [
+        (protected(), EvictionDecision::Uncached),
+        (protected().hash_identity(), EvictionDecision::Allow),
+    ] {
+        assert_eq!(evict(&running(set), "x-1-1", None, 0), expected);
+    }
+}
+
+#[test]
 fn leader_of_an_unrelated_workload_is_not_evicted() {
     for (kind, name, expected) in [
         ("LeaderWorkerSet", "x", evict_leader("a")),
@@ -618,7 +628,7 @@ fn closed_budget_of_an_unready_leader_does_not_keep_its_workers() {
 }
 
 #[test]
-fn last_slice_that_answers_is_kept_while_another_is_on_its_way_back() {
+fn last_slice_that_serves_is_kept_while_another_is_on_its_way_back() {
     let child = |role: &str, slice: u32| {
         let available = json!({"type": "Available", "status": "True", "reason": "r", "message": "", "lastTransitionTime": at(0)});
         lws(&format!("{role}{slice}"))

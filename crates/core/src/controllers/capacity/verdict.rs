@@ -470,7 +470,7 @@ enum Need {
 }
 
 /// Returns the leaders of the groups that yield last, because their DisaggregatedSet can give up
-/// one that it needs less. Test: `role_without_a_whole_group_yields_last`.
+/// one that it needs less. Test: `role_without_a_placed_group_yields_last`.
 fn yielding_last<'a>(shares: &[GroupShare<'_, 'a>]) -> BTreeSet<&'a Uid> {
     let mut most_advanced: BTreeMap<&Uid, &GroupShare<'_, 'a>> = BTreeMap::new();
     for group in shares.iter().filter(|it| it.competitor.set.is_starved_role) {

@@ -19,7 +19,7 @@ use crate::resources::group_size;
 const MAX_LISTED: usize = 900;
 /// The maximum number of serving groups that a selector lists. A larger set nearly always has a
 /// group that is starting, and would write a long list for each. Test:
-/// `large_set_lists_the_groups_that_are_not_whole`.
+/// `large_set_lists_the_groups_that_do_not_serve`.
 const MAX_SERVING_LISTED: usize = 100;
 
 /// The groups that one budget counts: those of a LeaderWorkerSet, or those of one role of a
@@ -189,7 +189,7 @@ impl Scope {
             return false;
         }
         // In an open budget, each pod that the group lacks would use up the disruption that is
-        // meant for a serving group. Test: `large_set_lists_the_groups_that_are_not_whole`.
+        // meant for a serving group. Test: `large_set_lists_the_groups_that_do_not_serve`.
         if is_open {
             return group.reserve(members) > 0;
         }

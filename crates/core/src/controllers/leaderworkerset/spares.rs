@@ -59,8 +59,8 @@ pub(super) fn for_hash(moves: &Moves, limits: RolloutLimits, now: Timestamp) -> 
 ///
 /// A spare stays while an evicted group is being recreated. It is removed if it has no nodes, or if
 /// that group is overdue, because the spare may then occupy the nodes that the group needs. That
-/// does not apply if other groups could take those nodes, and leave the role without a group that
-/// serves. Test: `drain_gives_no_nodes_to_the_scale_up_of_another_role`.
+/// does not apply if other groups are waiting for nodes too, and could take them instead. Test:
+/// `ordinal_spare_stays_if_other_groups_could_take_its_nodes`.
 pub(super) fn for_ordinal(moves: &Moves, limits: RolloutLimits, now: Timestamp) -> u32 {
     let not_awaited = moves.groups.iter().filter(|group| {
         let is_given_up = group.is_overdue(now) && !moves.is_contested;

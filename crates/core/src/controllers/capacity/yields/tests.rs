@@ -286,7 +286,7 @@ fn group_leaves_a_rack_only_if_its_compute_domain_is_its_own() {
 }
 
 #[test]
-fn role_without_a_whole_group_yields_last() {
+fn role_without_a_placed_group_yields_last() {
     for (prefill, decode, expected) in [
         (vec![3, 2], vec![1], "prefill-1"),
         (vec![3, 2], vec![1, 1], "prefill-1"),

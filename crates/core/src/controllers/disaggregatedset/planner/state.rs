@@ -141,10 +141,10 @@ impl ReplicaCounts {
         self.initial.max(self.replicas)
     }
 
-    /// Returns those of an old revision's groups, as selected by `count`, that serve.
+    /// Returns an old revision's groups, as selected by `count`, or none unless the revision serves.
     ///
     /// A request needs every role of one revision. A revision *requires* the roles whose full size
-    /// is above 0, and its groups *serve* only while each of these has a ready group.
+    /// is above 0, and *serves* only while each of these has a ready group.
     pub(crate) fn serving(revision: &[Self], count: fn(&Self) -> u64) -> Vec<u64> {
         serving(
             revision.iter().map(|counts| counts.baseline()),

@@ -169,7 +169,7 @@ fn open_budget_allows_no_more_when_the_workers_of_a_replacement_become_ready() {
 }
 
 #[test]
-fn large_set_lists_the_groups_that_are_not_whole() {
+fn large_set_lists_the_groups_that_do_not_serve() {
     let mut cache = running(protected(2, 1), &[2; 102]);
     cache.put(group("x", 0, 2)[1].clone().unready());
     let pdb = created(&observe(&cache));
