@@ -134,26 +134,47 @@ impl Scope {
         if old.iter().all(|peer| peer.spec.replicas() == 0) || !has_target_revision(child, cache) {
             return None;
         }
-        let replaced = || old.iter().filter(|peer| shares(ds_label::ROLE, peer));
-        let old_size = replaced().map(|peer| peer.full_size()).max().unwrap_or(0);
-        let remaining = replaced()
-            .map(|peer| unsigned(peer.spec.replicas()))
-            .fold(0, u32::saturating_add);
-        let size = match parent(child, cache).map(|ds| ds.spec.scale_up_policy()) {
-            Some(ScaleUpPolicy::Immediate) => child.full_size(),
-            Some(ScaleUpPolicy::Deferred) | None => old_size.min(child.full_size()),
-        };
         let other_roles = new.iter().filter(|peer| !shares(ds_label::ROLE, peer));
         Some(Self {
-            freed: size.saturating_sub(remaining),
+            freed: freed_by_role(child, &old, cache),
             reused_indexes: 0,
             role_limit: other_roles
+                .filter(|other| needs_room(other, &old, cache))
                 .filter_map(|other| {
                     let limit = limit_from_role(child, other, cache)?;
                     Some((limit, other.meta.label(ds_label::ROLE).into()))
                 })
                 .min(),
         })
+    }
+}
+
+/// Returns the groups of `child` that take the place of groups of the `old` children of its slice.
+fn freed_by_role(child: &Lws, old: &[&Lws], cache: &Cache) -> u32 {
+    let role = child.meta.label(ds_label::ROLE);
+    let replaced = || {
+        old.iter()
+            .filter(|it| it.meta.label(ds_label::ROLE) == role)
+    };
+    let old_size = replaced().map(|peer| peer.full_size()).max().unwrap_or(0);
+    let remaining = replaced()
+        .map(|peer| unsigned(peer.spec.replicas()))
+        .fold(0, u32::saturating_add);
+    let size = match parent(child, cache).map(|ds| ds.spec.scale_up_policy()) {
+        Some(ScaleUpPolicy::Immediate) => child.full_size(),
+        Some(ScaleUpPolicy::Deferred) | None => old_size.min(child.full_size()),
+    };
+    size.saturating_sub(remaining)
+}
+
+/// Returns whether a new child lacks groups. One that has them all may be waiting for another role
+/// to catch up. Test: `role_waits_neither_for_one_that_is_ready_nor_for_another_slice`.
+fn needs_room(child: &Lws, old: &[&Lws], cache: &Cache) -> bool {
+    match child.spec.replicas() {
+        // The children are scaled one after the other, so its first groups are about to follow.
+        // Test: `role_leaves_the_room_of_one_that_has_yet_to_be_scaled_up`.
+        0 => freed_by_role(child, old, cache) > 0,
+        replicas => child.status.ready_replicas < replicas,
     }
 }
 
@@ -181,11 +202,6 @@ fn has_target_revision(child: &Lws, cache: &Cache) -> bool {
 /// `maxUnavailable: 2`. Prefill frees 4/8 next, so 2 of 4 decode groups may start.
 /// Test: `role_does_not_take_the_room_that_another_frees`.
 fn limit_from_role(child: &Lws, other: &Lws, cache: &Cache) -> Option<u32> {
-    // A role that has all its groups needs no room, and may be waiting for `child` to catch up.
-    // Test: `role_waits_neither_for_one_that_is_ready_nor_for_another_slice`.
-    if other.status.ready_replicas >= other.spec.replicas() {
-        return None;
-    }
     let template = NewTemplate::observe(other, cache);
     let groups = template.map_or_else(Vec::new, |template| template.groups(other, cache));
     let placed = StartedGroups::count(other, &groups, cache).placed;

@@ -339,6 +339,15 @@ fn role_waits_neither_for_one_that_is_ready_nor_for_another_slice() {
 }
 
 #[test]
+fn role_leaves_the_room_of_one_that_has_yet_to_be_scaled_up() {
+    // The role `b` has no new group. The last row has not freed any room either.
+    for (old, expected) in [(2, ""), (3, "1")] {
+        let cache = slice([(5, 4, "bbb g"), (3, old, "g")], |b| b.replicas(0));
+        assert_eq!(started(&cache), expected, "{old}");
+    }
+}
+
+#[test]
 fn limits_of_sub_roles_override_those_of_their_child() {
     for (unavailable, expected) in [(json!(0), "1"), (json!("25%"), ""), (json!(null), "")] {
         let mut cache = slice([(4, 3, "uuu g"), (4, 3, "uuu g")], |b| b);
