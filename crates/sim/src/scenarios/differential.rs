@@ -137,7 +137,10 @@ impl Runs {
         let restart = (story.termination_seconds as i64 + LOAD_SECONDS) as f64;
         match loss {
             Loss::ServingSeconds => gain(Loss::NeighborSeconds) + restart,
-            Loss::NeighborSeconds => gain(Loss::ServingSeconds) + restart,
+            // A spare keeps the nodes while it loads, or until the wait ends if they are too few.
+            Loss::NeighborSeconds => {
+                gain(Loss::ServingSeconds) + restart + story.seconds_of_a_move() as f64
+            }
             // The neighbor serves in place of one group for the rest of the story.
             Loss::Groups if gain(Loss::NeighborSeconds) > (REST / 2) as f64 => 1.0,
             _ => 0.0,

@@ -349,6 +349,12 @@ impl Story {
         absences.skip(1).sum::<u64>() as i64
     }
 
+    /// Returns the most seconds for which a drain waits for a spare.
+    pub fn seconds_of_a_move(&self) -> u64 {
+        let has_drain = self.incidents().any(|it| matches!(it, Incident::Drain(..)));
+        self.wait().filter(|_| has_drain).unwrap_or(0)
+    }
+
     /// Returns whether a group starts with pods on both nodes.
     fn share_a_group(&self, one: usize, other: usize) -> bool {
         let nodes = self.nodes();
