@@ -249,6 +249,9 @@ fn decide_for_group(
     let counting = budgets.counting(group, pod, request.labels.as_ref());
     let after_leader = match counting {
         Counting::Pod | Counting::LeaderThenPod => EvictionDecision::Allow,
+        // If the request has its own grace period, the worker is deleted directly, because the
+        // garbage collector would use that of the pod. Test:
+        // `requested_grace_period_reaches_the_worker_once_its_leader_is_evicted`.
         Counting::Leader if request.overrides_grace_period(pod) => {
             EvictionDecision::DeleteWorker(pod.meta.uid.clone())
         }
@@ -272,6 +275,8 @@ fn decide_for_group(
     }
 
     // The other reasons to keep the group, apart from the budget that the API server consults.
+    // The budget leaves out a released group, so that group need not wait for its correction.
+    // Test: `released_group_waits_for_no_update_of_the_budget`.
     if leader.ready && !is_released && has_unreserved_worker(lws, cache, now) {
         return EvictionDecision::Wait;
     }
@@ -457,6 +462,8 @@ fn protected_lws<'a>(key: &ObjectKey, cache: &'a Cache) -> Option<&'a Lws> {
     let lws = cache.lws(key)?;
     let sts = cache.stateful_set(key).map(|sts| &**sts);
     let deployment = cache.deployment(key).map(|deployment| &**deployment);
+    // If the set is being deleted, its policy no longer applies, because all its groups are going
+    // away. Test: `eviction_of_a_pod_that_no_protected_leader_controls_is_allowed`.
     if !cache.has_disruption_policy(lws) || lws.meta.is_terminating() {
         return None;
     }
@@ -506,7 +513,9 @@ fn leader_of<'a>(
             EvictionDecision::Allow
         }
     };
-    // Nothing deletes a pod without an owner reference, so its eviction is allowed.
+    // If the pod or its StatefulSet has no owner reference, the deletion of a leader does not
+    // remove the pod, so its own eviction is allowed.
+    // Test: `eviction_of_a_pod_that_no_protected_leader_controls_is_allowed`.
     let mut owner = pod
         .meta
         .controller_ref

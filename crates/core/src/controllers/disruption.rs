@@ -114,6 +114,9 @@ impl DisruptionBudgets {
         let name = &*ds.key().name;
         let mut roles = BTreeMap::new();
         for lws in cache.children_of(ds.key()) {
+            // If a child is being deleted, it is left out, because its groups are going away. The
+            // budget of a removed role is therefore deleted with its last child. Test:
+            // `removed_role_keeps_its_budget_while_it_has_children`.
             if let Some(policy) = ds.disruption_policy_of(lws)
                 && !lws.meta.is_terminating()
             {

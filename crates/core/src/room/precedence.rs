@@ -32,7 +32,9 @@ pub fn cannot_serve(group: &Members, lws: &Lws, cache: &Cache) -> bool {
     if blocked.any(|container| !is_crash(container)) {
         return true;
     }
-    // A worker can keep crashing only because it waits for a leader that loads.
+    // A leader that keeps crashing is not loading. A worker can keep crashing only because it waits
+    // for a leader that loads.
+    // Test: `group_whose_leader_crashes_cannot_serve_unless_its_revision_has_worked`.
     let crashes = group.leader.blocked_container.is_some();
     let lacks_room = || group.placed_at().is_none() && Shortage::of(group, lws, cache).is_some();
     !has_worked(lws, &group.leader) && (crashes || lacks_room() || is_stalled(lws, cache))
@@ -94,6 +96,7 @@ pub struct WantedRoom {
     /// The pools of their unschedulable pods.
     pools: Vec<Pool>,
     /// A ResourceQuota rejects a pod, so every pod of the namespace has some of the room.
+    /// Test: `every_idle_group_occupies_room_while_a_quota_is_exceeded`.
     quota: bool,
 }
 

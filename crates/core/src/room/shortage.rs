@@ -77,10 +77,11 @@ impl Shortage {
     /// Returns whether the group is *confined*: its bound pods restrict the nodes for its other
     /// pods, so a new group could use nodes that this one cannot. A group without a bound pod has
     /// the same choice of nodes as a new one.
+    /// Test: `no_group_waits_for_one_whose_bound_pods_keep_it_from_free_room`.
     pub fn is_confined(&self) -> bool {
         let leader = &self.members.leader;
         // Exclusive placement ties the workers by a node selector, which the scheduler checks
-        // first.
+        // first. Test: `group_leaves_a_warm_rack_without_waiting_for_its_deadline`.
         if state::exclusive_topology(&leader.meta).is_some() {
             return leader.is_bound();
         }

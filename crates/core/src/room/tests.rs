@@ -139,6 +139,19 @@ fn only_a_group_that_cannot_start_or_has_never_worked_cannot_serve() {
 }
 
 #[test]
+fn group_whose_leader_crashes_cannot_serve_unless_its_revision_has_worked() {
+    for (working, expected) in [("v0", true), ("v1", false)] {
+        let status = json!({"workingRevisions": [working]});
+        let lws = demo().size(2).status(status).build();
+        let cache = with_worker(&lws, worker("demo", 0, 1).on_node("b").ready());
+        let mut members = cache.members(cache.pod(&key("demo-0")).unwrap());
+        let unready = leader("demo", 0).size(2).revision("v1").unready();
+        members.leader = waiting(unready, "CrashLoopBackOff").shared();
+        assert_eq!(cannot_serve(&members, &lws, &cache), expected, "{working}");
+    }
+}
+
+#[test]
 fn pools_compete_if_they_share_a_node_and_a_resource() {
     let mut cache = Cache::default();
     for name in ["a", "b"] {
@@ -191,5 +204,21 @@ fn pod_that_its_volume_holds_back_wants_no_room() {
         let template = &lws.spec.leader_worker_template;
         let room = WantedRoom::new(&[&shortages.groups[0]], template, &lws, &cache);
         assert_eq!(room != WantedRoom::default(), wants_room, "{message}");
+    }
+}
+
+#[test]
+fn every_idle_group_occupies_room_while_a_quota_is_exceeded() {
+    for (exceeded, expected) in [("True", true), ("False", false)] {
+        let condition = json!({
+            "type": "QuotaExceeded", "status": exceeded, "reason": "r", "message": "",
+            "lastTransitionTime": NOW.to_string(),
+        });
+        let status = json!({"conditions": [condition]});
+        let lws = demo().size(2).status(status).build();
+        let cache = with_worker(&lws, worker("demo", 0, 1).on_node("b").unready());
+        let group = IdleGroup::all(&lws, &cache).next().unwrap();
+        let room = WantedRoom::new(&[], &lws.spec.leader_worker_template, &lws, &cache);
+        assert_eq!(group.occupies(&room), expected, "{exceeded}");
     }
 }

@@ -64,7 +64,9 @@ impl<'a> Budgets<'a> {
             }
             _ => selector.matches(|key| labels.of_pod(member, key)),
         };
-        // The eviction of an unready leader counts against no budget.
+        // If the leader is unready, its eviction counts against no budget, so it cannot stand for
+        // that of a worker. Test:
+        // `budget_of_the_user_counts_every_eviction_of_a_worker_that_it_selects`.
         let counts_leader =
             |selector: &PodSelector| group.leader.ready && selects(selector, &group.leader);
         let (of_pod, others): (Vec<_>, Vec<_>) = self

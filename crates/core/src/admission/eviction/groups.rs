@@ -121,7 +121,9 @@ impl SliceLoss {
     pub fn of(lws: &Lws, leader: &Pod, cache: &Cache) -> Self {
         let mut slices: BTreeMap<_, Vec<&Lws>> = BTreeMap::new();
         for child in cache.peers_of(lws) {
-            // A role that a rollout has retired, or has yet to start, is required all the same.
+            // A role that a rollout has retired, or has yet to start, is required all the same,
+            // because the other roles cannot serve without it.
+            // Test: `last_slice_that_serves_is_kept_while_another_is_on_its_way_back`.
             if child.full_size() > 0 && !child.meta.is_terminating() {
                 slices
                     .entry(slice_and_revision(child))

@@ -111,6 +111,9 @@ impl Moves {
         let mut groups = Vec::new();
         for leader in cache.leaders_of(lws.key()) {
             let index = index_of(lws, leader);
+            // If a scale-down removes an index, its group is left out. It would otherwise be kept
+            // as a spare. Test:
+            // `ordinal_spare_with_nodes_stays_until_the_evicted_index_is_available_or_overdue`.
             if !cache.is_member(lws, leader) || index >= Some(desired.saturating_add(spares)) {
                 continue;
             }
@@ -286,6 +289,9 @@ fn overcommitted_role(lws: &Lws, cache: &Cache) -> Option<Box<str>> {
     None
 }
 
+/// Returns whether more groups that compete with `lws` lack room than have a spare. One without a
+/// spare could then take the nodes of a removed spare, and the evicted group would have neither.
+/// Test: `ordinal_spare_stays_if_other_groups_could_take_its_nodes`.
 fn is_contested(lws: &Lws, cache: &Cache) -> bool {
     let (mut waiting, mut spares) = (0, 0_u32);
     for set in competing_peers(lws, cache) {
@@ -340,6 +346,9 @@ fn last_progress(lws: &Lws, group: &Members) -> Option<Timestamp> {
         group.placement(lws),
         Placement::Ended | Placement::Gated | Placement::Scheduling
     );
+    // An exhausted group has ended too, but does not return by itself. It must become overdue, or
+    // its spare would stay until the user acts. Test:
+    // `ordinal_spare_with_nodes_stays_until_the_evicted_index_is_available_or_overdue`.
     if is_in_transit && !group.leader.is_exhausted() {
         return None;
     }

@@ -93,6 +93,8 @@ fn leaving_slices<'a>(lws: &'a Lws, cache: &'a Cache) -> Vec<Vec<&'a Lws>> {
 /// Returns whether `set` is tied to a domain, and lacks a node for a group that is not a spare.
 /// Test: `groups_of_a_leader_worker_set_are_released_only_if_they_attract_each_other`.
 fn is_stranded(set: &Lws, cache: &Cache) -> bool {
+    // While all desired groups serve, the group without a node is a spare, and the budget does not
+    // wait for its return. Test: `unschedulable_spare_releases_no_group`.
     lacks(set, Lack::Nodes, cache)
         && count(serving_groups(set, cache)) < unsigned(set.spec.replicas())
         && ties_groups(set)

@@ -1,7 +1,7 @@
 //! Eviction decisions before, during and after the replacement of a group. The group has the leader
 //! `x-0` and the worker `x-0-1`.
 
-use lws_api::names::{annotation, ds_label, label};
+use lws_api::names::{annotation, ds_annotation, ds_label, label};
 use serde_json::{Value, json};
 
 use super::groups::max_unavailable;
@@ -178,6 +178,7 @@ fn node_drain_applies_only_to_pods_that_are_older_than_its_taint() {
 fn eviction_of_a_pod_that_no_protected_leader_controls_is_allowed() {
     for (case, pod) in [
         ("not a member", member("copy-1").terminating()),
+        ("no owner", member("x-0-1").created_at(at(0))),
         (
             "beyond the size",
             member("x-0-2")
@@ -198,6 +199,10 @@ fn eviction_of_a_pod_that_no_protected_leader_controls_is_allowed() {
     let mut cache = running(protected());
     let not_a_leader = leader("x", 0).uid("a").worker_index(1);
     cache.put(not_a_leader);
+    assert_eq!(evict(&cache, "x-0-1", None, 0), EvictionDecision::Allow);
+
+    let mut cache = running(protected());
+    cache.put(worker_sts("x", 0).uid("a-sts").orphaned());
     assert_eq!(evict(&cache, "x-0-1", None, 0), EvictionDecision::Allow);
 
     let cache = running(protected().terminating());
@@ -662,9 +667,12 @@ fn last_slice_that_serves_is_kept_while_another_is_on_its_way_back() {
     second_group.put(leader("d1", 1).size(1).ready());
     exhausted.put(leader("p0", 0).exhausted().terminating());
     never_available.put(child("p", 0).status(json!({"conditions": []})));
+    let mut retired = cache.clone();
+    let empty = child("p", 0).replicas(0);
+    retired.put(empty.annotation(ds_annotation::INITIAL_REPLICAS, 1));
     let mut unlimited = cache;
     unlimited.put(ds(json!({"disruptionPolicy": {"maxUnavailable": "100%"}})));
-    for cache in [second_group, exhausted, never_available, unlimited] {
+    for cache in [second_group, exhausted, never_available, retired, unlimited] {
         assert_eq!(evict(&cache, "d1-0", None, 0), EvictionDecision::Allow);
     }
 }

@@ -56,6 +56,8 @@ pub(super) fn decide(snapshot: &CapacitySnapshot, now: Timestamp) -> YieldVerdic
     // A group that cannot serve has nothing to gain from a deadline. Test:
     // `revision_that_cannot_serve_yields_at_once_only_to_one_that_has_worked`.
     if let Some(choice) = choose_giving_way(sets, now) {
+        // While the scheduler is binding pods, the waiting group may find room without a yield.
+        // Test: `revision_that_cannot_serve_yields_at_once_only_to_one_that_has_worked`.
         return match settle_ends(sets, now).into_iter().max() {
             Some(until) if until > now => YieldVerdict::Wait { until },
             _ => YieldVerdict::Yield(choice),
@@ -289,6 +291,9 @@ fn deadline(
     let unschedulable = group.unschedulable_since?;
     let start = match round_start {
         None => {
+            // Outside a round, the deadline starts no earlier than the first binding, because a
+            // group without any node is not partial. Test:
+            // `deadline_starts_with_the_first_binding_and_waits_for_the_scheduler`.
             let bindings = members.pods().filter_map(|it| it.conditions.scheduled_at());
             bindings.min().unwrap_or(unschedulable).max(unschedulable)
         }
@@ -298,6 +303,8 @@ fn deadline(
         Some(round_start) if leader.conditions.scheduled_at() >= Some(round_start) => {
             leader.meta.creation_timestamp.unwrap_or(unschedulable)
         }
+        // A late first binding does not postpone the deadline, or the round could end without this
+        // group. Test: `deadline_includes_the_time_without_a_node_during_a_round`.
         Some(_) => unschedulable,
     };
     if group.is_in_warm_domain {
@@ -447,6 +454,8 @@ fn highest_index<'s, 'c, 'a>(
     candidates: &[&'s GroupShare<'c, 'a>],
 ) -> &'s GroupShare<'c, 'a> {
     let set = &candidate.competitor.set.lws;
+    // A ReplicaSet does not scale down by index, so nothing is gained by deleting a group that
+    // occupies more. Test: `group_that_occupies_least_yields_with_hash_identity`.
     if set.spec.group_identity() == GroupIdentity::Hash {
         return candidate;
     }

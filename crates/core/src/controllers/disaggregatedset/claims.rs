@@ -28,6 +28,10 @@ pub struct DsClaims {
 
 impl DsClaims {
     pub(super) fn observe(ds: &Ds, children: &DsChildren, cache: &Cache) -> Self {
+        // While its child exists, a claim is left to the LeaderWorkerSet controller. Anyone can set
+        // a label, so the name must also be that of a claim template.
+        // Tests: `claim_is_left_to_its_child_while_the_child_exists`,
+        // `retained_claim_is_deleted_or_orphaned_according_to_the_policy_of_its_role`.
         let retained = cache.disaggregated_claims(ds.key()).filter(|claim| {
             let child = claim.meta.lws_key();
             !claim.meta.is_terminating()
@@ -47,7 +51,7 @@ impl DsClaims {
 
     /// Returns whether the garbage collector would delete a claim with `child`. This is the case
     /// after an upgrade or an adoption, until the LeaderWorkerSet controller has changed the
-    /// claim's owner.
+    /// claim's owner. Test: `child_is_not_deleted_while_it_owns_a_claim`.
     pub(super) fn block_deletion(&self, child: &DsChild) -> bool {
         self.owners.contains(child.name())
     }
@@ -76,6 +80,8 @@ fn assess<'a>(ds: &Ds, claim: &'a VolumeClaim) -> Option<RetainedClaimWrite<'a>>
     let policy = RetentionPolicy::for_role(ds, meta.label(ds_label::ROLE))?;
     let slice: i32 = meta.label(ds_label::SLICE).parse().ok()?;
     let is_owned = meta.is_controlled_by(&ds.meta.uid);
+    // If another object controls the claim, it is left alone, because that owner decides on its
+    // deletion. Test: `retained_claim_is_deleted_or_orphaned_according_to_the_policy_of_its_role`.
     if meta.controller_ref.is_some() && !is_owned {
         return None;
     }

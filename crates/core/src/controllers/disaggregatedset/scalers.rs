@@ -27,9 +27,12 @@ pub struct Scalers {
 
 impl Scalers {
     /// Sorts the scalers in `found` into usable and obsolete ones. If several have the labels of
-    /// one unit, the first is used.
+    /// one unit, the first is used. The others are not deleted, because an autoscaler may target
+    /// one of them. Test: `second_scaler_of_a_role_is_neither_used_nor_obsolete`.
     pub fn new(ds: &Ds, found: &[Arc<RoleScaler>]) -> Self {
         let mut scalers = Self::default();
+        // Labels alone do not permit a deletion, and a terminating scaler needs none.
+        // Test: `foreign_and_terminating_scalers_count_as_missing`.
         let owned = found.iter().filter(|scaler| {
             scaler.meta.is_controlled_by(&ds.meta.uid) && !scaler.meta.is_terminating()
         });
@@ -55,7 +58,9 @@ impl Scalers {
         self.usable.get(unit).map(|scaler| scaler.replicas)
     }
 
-    /// Like [`Self::replicas`], but also for a unit whose scaler is [obsolete](Self::obsolete).
+    /// Like [`Self::replicas`], but also for a unit whose scaler is [obsolete](Self::obsolete),
+    /// so that its replacement can take over the replicas.
+    /// Test: `new_scaler_inherits_from_the_removed_scaler_among_several_renames`.
     pub fn last_replicas(&self, unit: &ScalingUnit) -> Option<i32> {
         let mut obsolete = self.obsolete.iter();
         match obsolete.find(|scaler| scaling_unit(scaler) == *unit) {
@@ -65,6 +70,7 @@ impl Scalers {
     }
 
     /// Returns the scalers whose role or sub-role was removed or is now `Static`.
+    /// Test: `scalers_of_static_or_removed_roles_are_obsolete`.
     pub fn obsolete(&self) -> &[Arc<RoleScaler>] {
         &self.obsolete
     }
@@ -350,6 +356,14 @@ mod tests {
         let of_removed_role = scaler("pd", "gone", "", 5);
         let scalers = Scalers::new(&ds, &[of_static.clone(), of_removed_role.clone()]);
         assert_eq!(scalers.obsolete(), [of_static, of_removed_role]);
+    }
+
+    #[test]
+    fn second_scaler_of_a_role_is_neither_used_nor_obsolete() {
+        let copy = patched_scaler("pd", "a", "", json!({"metadata": {"name": "pd-copy"}}));
+        let scalers = Scalers::new(&sample_ds(), &[scaler("pd", "a", "", 2), copy]);
+        assert_eq!(scalers.replicas(&ScalingUnit::new("a", None)), Some(2));
+        assert!(scalers.obsolete().is_empty());
     }
 
     /// Builds a child with this `initial-replicas` annotation and `spec.replicas`.

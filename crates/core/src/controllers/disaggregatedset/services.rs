@@ -41,10 +41,14 @@ impl DsServices {
         for service in cache.services_with_prefix(ds.key()) {
             let meta = &service.meta;
             // Another program can give its own Service the same owner.
+            // Test: `service_without_the_label_of_a_child_is_not_deleted`.
             let is_of_child = meta.lws_key().as_ref() == Some(&meta.key);
             if !is_of_child || !meta.is_controlled_by(&ds.meta.uid) || meta.is_terminating() {
                 continue;
             }
+            // While a child with its name exists, the Service stays even without pods, because that
+            // child may need it again.
+            // Test: `service_is_deleted_once_its_child_and_its_pods_are_gone`.
             if has_pods(service) || cache.lws(&meta.key).is_some() {
                 services.retained.push(service.clone());
             } else {
@@ -56,6 +60,7 @@ impl DsServices {
 
     /// Returns the write that precedes the deletion of `child`, if it has pods. It is optional, so
     /// that an admission policy that denies it cannot block a rollout.
+    /// Test: `set_takes_over_the_service_of_a_child_that_is_deleted_before_its_pods`.
     pub(super) fn retain(&self, ds: &Ds, child: &DsChild) -> Option<Step> {
         let service = self.of_children.get(child.name())?;
         let step = transfer(service, Kind::DisaggregatedSet, &ds.meta);
@@ -64,6 +69,7 @@ impl DsServices {
 
     /// Returns the writes that delete the unused Services, and return a retained one to a child
     /// that a rollback or an added slice needs again.
+    /// Test: `child_that_is_needed_again_gets_its_service_back`.
     pub(super) fn release(&self, target_children: &[&DsChild]) -> Vec<Step> {
         let mut steps = Vec::new();
         for service in &self.unused {
@@ -72,6 +78,8 @@ impl DsServices {
         }
         for service in &self.retained {
             let mut children = target_children.iter();
+            // The garbage collector would delete the Service with a terminating child, while its
+            // pods still run. Test: `terminating_child_does_not_get_its_service_back`.
             if let Some(child) = children.find(|child| *child.lws.key() == service.meta.key)
                 && !child.is_terminating()
             {

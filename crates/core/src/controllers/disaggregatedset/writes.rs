@@ -172,6 +172,8 @@ impl DsWrites<'_> {
 
     /// Deletes the obsolete scalers and creates the `missing` ones.
     pub fn reconcile_scalers(&mut self, scalers: &Scalers, missing: &[MissingScaler]) {
+        // A scaler can look obsolete only because the cached spec is stale.
+        // Test: `added_scaler_is_not_deleted`.
         for scaler in scalers.obsolete() {
             self.push_change(self.remove_scaler(scaler));
         }
@@ -191,6 +193,8 @@ impl DsWrites<'_> {
 
     fn remove_scaler(&self, scaler: &RoleScaler) -> Step {
         let unit = scalers::scaling_unit(scaler);
+        // A stale cache may hide that the scaler was orphaned.
+        // Test: `children_and_scalers_that_were_orphaned_since_they_were_cached_are_not_deleted`.
         let intent = Intent::delete_unchanged(Kind::RoleScaler, &scaler.meta);
         let event = events::scaler_deleted(self.ds(), &scaler.key().name, &unit);
         Step::new(Reason::ScalerObsolete, intent).event_on_success(event)

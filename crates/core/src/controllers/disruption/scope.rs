@@ -42,9 +42,11 @@ pub(super) struct KeyedGroup {
     key: String,
     pub members: Vec<Arc<Pod>>,
     /// The pods that only copy the labels. A PodDisruptionBudget counts them like members.
+    /// Test: `leaving_groups_and_stray_pods_neither_add_nor_take_a_disruption`.
     non_members: Vec<Arc<Pod>>,
     ignored: IgnoredContainers,
     /// The group is [released](crate::admission::eviction::stranded), so it counts as gone.
+    /// Test: `budget_releases_the_cordoned_groups_of_one_stranded_slice_at_a_time`.
     is_released: bool,
 }
 
@@ -61,6 +63,8 @@ impl Scope {
         for lws in &sets {
             for pod in cache.pods_of(lws.key()) {
                 let key = pod.meta.label(label::GROUP_KEY);
+                // Pods without a key are told apart by their index, or they would all count as one
+                // group. Test: `groups_without_a_key_are_counted_by_their_index`.
                 let index = match key {
                     "" => pod.meta.label(label::GROUP_INDEX),
                     _ => "",
@@ -131,6 +135,8 @@ impl Scope {
         // one more disruption. Test:
         // `open_budget_allows_no_more_when_the_workers_of_a_replacement_become_ready`.
         let groups = if is_open
+            // If no group has to stay, the budget refuses nothing, and a list would only cause
+            // writes. Test: `budget_that_needs_no_group_keeps_no_pod_and_lists_no_group`.
             && min_groups > 0
             && expects_groups
             && reserve_of_new_group > 0
@@ -141,6 +147,8 @@ impl Scope {
             // The groups of a user's budget are excluded first, because a pod that two budgets
             // select cannot be evicted. Test: `budget_selects_the_pods_that_users_budgets_leave`.
             let ceded = self.groups.iter().filter(|group| is_ceded(group));
+            // No group obstructs a budget that refuses nothing.
+            // Test: `budget_that_needs_no_group_keeps_no_pod_and_lists_no_group`.
             let obstructing = self
                 .groups
                 .iter()
@@ -156,6 +164,9 @@ impl Scope {
             if groups.includes(&group.key) && members.count(group.size()) > 0 {
                 reserve = reserve.saturating_add(group.reserve(members));
             } else if group.is_serving() {
+                // A serving group that the budget does not select still counts for the policy, so
+                // one selected group fewer must stay.
+                // Test: `budget_selects_the_pods_that_users_budgets_leave`.
                 needed_groups = needed_groups.saturating_sub(1);
             }
         }
@@ -165,6 +176,8 @@ impl Scope {
         if !is_open {
             reserve = reserve.saturating_add(missing.saturating_mul(reserve_of_new_group));
         }
+        // If no selected group has to stay, a reserve would refuse evictions that the policy
+        // allows. Test: `budget_that_needs_no_group_keeps_no_pod_and_lists_no_group`.
         let min_pods = match needed_groups {
             0 => 0,
             groups => groups.saturating_add(reserve),
@@ -182,6 +195,9 @@ impl Scope {
     /// if the budget selected it. The budget *is open* if the policy lets one more serving group
     /// go.
     fn obstructs(&self, group: &KeyedGroup, members: SelectedMembers, is_open: bool) -> bool {
+        // A released group has not failed, so its `group-ready` gate keeps the leader ready, and a
+        // closed budget would refuse to evict it.
+        // Test: `released_group_is_left_out_although_its_leader_has_the_readiness_gate`.
         if group.is_released {
             return true;
         }
@@ -256,6 +272,8 @@ impl KeyedGroup {
         let pods: Vec<&Pod> = self.members.iter().map(Arc::as_ref).collect();
         self.leader().is_some_and(|leader| {
             GroupView::of_leader(leader).is_ready_by_labels(&pods, &self.ignored)
+                // The pods of a group that waits to be recreated can be ready, but they will be
+                // deleted. Test: `group_that_waits_to_be_recreated_takes_the_disruption`.
                 && !leader.is_recreate_pending()
                 && !self.is_released
         })

@@ -70,6 +70,8 @@ impl<'a> UserBudgets<'a> {
             found.name = found.name.or(selecting.map(|(name, _)| *name));
             selecting.is_some()
         };
+        // If the groups have no workers, only the leaders decide what remains, because a budget for
+        // workers would select nothing. Test: `own_pdb_is_deleted_if_a_users_pdb_selects_all_pods`.
         let has_workers = scope.largest_size() > 1 || scope.members().any(|pod| !pod.is_leader());
         let remainder = match (selects_all(true), has_workers && selects_all(false)) {
             (false, false) => Some(SelectedMembers::All),

@@ -130,6 +130,9 @@ pub(super) fn detect<'a>(group: &GroupContext<'a>) -> Detection<'a> {
                 && failure.restart.is_none()
                 && failure.action == FailureAction::RecreateGroupAndIgnoreMaxRestarts
         });
+        // If the workers were recorded before `RecreateGroupAfterStart` applied, the group may
+        // still be starting. The loss then counts only after the start, as that policy requires.
+        // Test: `worker_lost_before_the_group_started_waits_for_the_start`.
         if is_starting(group.leader) {
             detection.postpone();
         } else if may_be_unseen_eviction(group, &failures) {
@@ -230,7 +233,9 @@ fn select<'a>(
     if let Some(disrupted_at) = first_disruption {
         failures.retain(|failed| match (failed.kind, failed.time(), disrupted_at) {
             (FailureKind::Restarted, Some(crashed), Some(disrupted)) => crashed < disrupted,
-            // Without both times, the crash is assumed to be the later one.
+            // Without both times, the crash is assumed to be the later one, so that a disruption
+            // cannot use up `maxGroupRestarts` or fail the group for good. Test:
+            // `crash_is_the_consequence_of_an_eviction_if_either_has_no_time`.
             (FailureKind::Restarted, _, _) => false,
             _ => true,
         });

@@ -47,6 +47,9 @@ pub(super) fn assess<'a>(group: &GroupContext<'a>) -> Result<Option<Exhausted<'a
         });
     }
     let is_terminating = leader.meta.is_terminating();
+    // If the leader has not been deleted yet, a recovery request waits for that deletion.
+    // Finalizing the group first would leave its failed pods in place. Test:
+    // `interrupted_exhaustion_is_resumed`.
     if is_terminating && state::is_recovery_requested(&leader.meta) {
         return Ok(finalize(cleared_counts(group)?));
     }
@@ -231,6 +234,9 @@ fn is_ordinal_group_obsolete(
     })?;
     let index = i64::from(index);
     let revision = leader_sts.meta.label(label::REVISION);
+    // Until the StatefulSet controller has seen the last write, only the revision label counts,
+    // because the status may describe an earlier template. Test:
+    // `exhausted_group_is_finalized_only_once_its_stateful_set_would_replace_it`.
     let is_outdated = (!revision.is_empty() && revision != leader.meta.label(label::REVISION))
         || (leader_sts.is_observed() && leader_sts.supersedes(&leader.meta));
     // With `OnDelete`, the StatefulSet's own partition does not control the rollout.

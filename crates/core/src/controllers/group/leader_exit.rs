@@ -75,6 +75,9 @@ pub(super) fn inherited<'a>(group: &GroupContext<'a>, timers: &Timers) -> Option
         return None;
     }
     let mut counts = group.restart_counts().ok()?;
+    // If an earlier reconcile has counted this exit, nothing is left to do. The tombstone outlasts
+    // that reconcile, and the raised count could otherwise exhaust the replacement. Test:
+    // `ordinal_replacement_that_needs_no_backoff_is_kept`.
     if counts.is_charged(revision, index, &previous.meta.uid) {
         return None;
     }

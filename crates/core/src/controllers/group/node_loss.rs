@@ -246,9 +246,12 @@ pub(super) fn stuck_pods<'a>(
     stuck
 }
 
-/// Returns the leader if it is on a lost node and its grace period has ended. Kubernetes itself
-/// removes a leader whose node was deleted. Tests:
+/// Returns the leader if it is on a lost node and its grace period has ended. If the node was
+/// already unreachable when the leader was deleted, the leader is returned without that wait,
+/// because no kubelet has seen the deletion. If the node was deleted, the leader is not returned,
+/// because Kubernetes itself removes it. Tests:
 /// `workers_of_a_leader_terminating_on_a_lost_node_are_deleted_without_a_policy`,
+/// `workers_do_not_wait_for_a_leader_that_was_deleted_while_unreachable`,
 /// `workers_are_left_to_kubernetes_if_it_is_about_to_delete_them`.
 fn overdue_leader<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> Option<LostPod<'a>> {
     let leader = LostPod::find(snapshot, snapshot.leader.as_ref()?)?;

@@ -73,6 +73,8 @@ impl PacingSnapshot {
             .iter()
             .map(|set| u32::try_from(set.spec.replicas()).unwrap_or(0))
             .fold(0, u32::saturating_add);
+        // Pacing keeps some groups while others are recreated. With a single group, it would only
+        // prolong the outage. Test: `single_group_is_not_delayed_by_its_own_last_recreation`.
         if groups <= 1 {
             return None;
         }

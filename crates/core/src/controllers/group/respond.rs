@@ -72,6 +72,8 @@ pub(super) fn choose(
     if template.max_group_restarts.is_none() && template.restart_backoff.is_none() {
         return uncounted(cause);
     }
+    // If the stored counts are malformed, the group is not recreated, because neither the limit nor
+    // the backoff could be enforced. Test: `malformed_counts_block_recreation`.
     let mut counts = match group.restart_counts() {
         Ok(counts) => counts,
         Err(error) => return Response::InvalidCounts(error),

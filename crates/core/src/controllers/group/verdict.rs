@@ -357,6 +357,9 @@ fn assess_deleted(snapshot: &GroupSnapshot) -> GroupVerdict<'_> {
     let Some(leader) = &snapshot.leader else {
         return GroupVerdict::tear_down(None, retained);
     };
+    // If the group is exhausted, only its finalizers are removed, even under `Parallel`
+    // termination. Its leader is deleted in the foreground, which already stops the workers. Test:
+    // `parallel_policy_skips_exhausted_groups`.
     if leader.is_exhausted() {
         return GroupVerdict::tear_down(None, retained);
     }

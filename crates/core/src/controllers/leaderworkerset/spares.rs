@@ -90,7 +90,9 @@ pub(super) fn for_ordinal(moves: &Moves, limits: RolloutLimits, now: Timestamp) 
 ///
 /// A spare that lacks nodes takes room and quota from other groups, and counts as unavailable in a
 /// user's own budget. So it is requested only while an eviction waits for it, its drain has not
-/// ended, and every desired group has its nodes. Tests: `pending_spare_ends_with_its_drain`,
+/// ended, and every desired group has its nodes. If the policy lets no group go without a spare,
+/// the eviction counts as waiting even after its time is up, because only a spare can end the
+/// drain. Tests: `pending_spare_ends_with_its_drain`,
 /// `spare_without_nodes_is_requested_only_while_its_eviction_waits_and_no_other_group_needs_room`.
 fn requested(moves: &Moves, limits: RolloutLimits, now: Timestamp) -> u32 {
     // During a rollout, the rollout alone decides on extra groups.

@@ -167,6 +167,31 @@ fn highest_partial_index_yields_if_another_can_be_completed() {
 }
 
 #[test]
+fn group_that_occupies_least_yields_with_hash_identity() {
+    let mut namespace = Namespace::of(set("a").hash_identity(), &[1, 2]);
+    // The leaders of such a set are named after their ReplicaSet.
+    for (group, bound_pods) in [(0, 1), (1, 2)] {
+        namespace.remove_group("a", group);
+        let (name, hostname) = (format!("a-rs-{group}"), format!("a-{group}"));
+        for index in 0..3 {
+            let pod = member("a", group, index).hash_identity();
+            let pod = if index == 0 {
+                let owned = pod.controlled_by("ReplicaSet", "a-rs", "leaders");
+                owned.name(&name).hostname(&hostname)
+            } else {
+                pod.annotation(annotation::LEADER_NAME, &name)
+            };
+            namespace.cache.put(if index < bound_pods {
+                bound(pod, START)
+            } else {
+                unschedulable(pod)
+            });
+        }
+    }
+    assert_eq!(namespace.reconcile(OVERDUE), ["a-0"]);
+}
+
+#[test]
 fn yield_must_be_able_to_complete_another_group() {
     // The small group occupies least, but the large one lacks more than that.
     let mut namespace = Namespace::of(set("small").size(2), &[1]).and(set("large").size(8), &[4]);
@@ -234,6 +259,16 @@ fn deadline_starts_with_the_first_binding_and_waits_for_the_scheduler() {
     namespace.cache.put(bound(member("a", 1, 1), OVERDUE + 25));
     assert!(namespace.reconcile(OVERDUE + 39).is_empty());
     assert_eq!(namespace.reconcile(OVERDUE + 40), ["a-1"]);
+}
+
+#[test]
+fn deadline_includes_the_time_without_a_node_during_a_round() {
+    let mut namespace = Namespace::of(set("a"), &[2, 1, 1]);
+    namespace.cache.put(bound(member("a", 2, 0), START + 40));
+    assert_eq!(namespace.reconcile(OVERDUE), ["a-1"]);
+    namespace.remove_group("a", 1);
+    assert_eq!(namespace.reconcile(OVERDUE + 1), ["a-1"]);
+    assert_eq!(namespace.reconcile(OVERDUE + 16), ["a-1", "a-2"]);
 }
 
 #[test]
@@ -610,6 +645,7 @@ fn revision_that_cannot_serve_yields_at_once_only_to_one_that_has_worked() {
         let pod =
             bound(member("bad", 0, 1), START).status(json!({"containerStatuses": [container]}));
         namespace.cache.put(pod);
+        assert!(namespace.reconcile(START + 14).is_empty(), "{bad} {good}");
         let expected: &[&str] = if yields { &["bad-0"] } else { &[] };
         assert_eq!(namespace.reconcile(START + 15), expected, "{bad} {good}");
     }

@@ -82,7 +82,8 @@ pub(super) fn in_place(mut bounds: Bounds) -> Bounds {
 /// that role is ahead of the others. Test: `old_group_is_retired_once_its_replacement_is_ready`.
 fn retire_replaced_group(bounds: &Bounds) -> Option<Vec<u64>> {
     for (index, row) in bounds.rows.iter().enumerate() {
-        // The revision stops serving with the last group of a role.
+        // The revision stops serving with the last group of a role, so that group stays.
+        // Test: `last_old_group_of_a_role_is_not_retired_ahead_of_the_other_roles`.
         if row.total_ready <= row.size_in_place() || row.active.replicas <= 1 {
             continue;
         }
@@ -135,6 +136,18 @@ mod tests {
                 .max_unavailable(1)
                 .old(ready([4, 4]))
                 .target(replicas([1, 1]).ready(new_ready));
+            let bounds = Bounds::new(&slice.rollout(), Some(0));
+            assert_eq!(retire_replaced_group(&bounds), expected, "{slice:?}");
+        }
+    }
+
+    #[test]
+    fn last_old_group_of_a_role_is_not_retired_ahead_of_the_other_roles() {
+        for (old, expected) in [([2, 1], Some(vec![1, 1])), ([1, 1], None)] {
+            let slice = SliceModel::desired([4, 4])
+                .max_surge(2)
+                .old(ready(old))
+                .target(ready([4, 3]));
             let bounds = Bounds::new(&slice.rollout(), Some(0));
             assert_eq!(retire_replaced_group(&bounds), expected, "{slice:?}");
         }

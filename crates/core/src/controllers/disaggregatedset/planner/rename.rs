@@ -30,6 +30,9 @@ impl Renames {
                 revision.swap(*old, *new);
             }
         }
+        // The sub-roles of a shared child move with their counts. Otherwise a renamed one would
+        // seem to retire entirely, and nothing would protect its ready groups.
+        // Test: `renamed_sub_role_loses_no_ready_group_to_the_retirement_of_another`.
         for child in &mut renamed.shared_children {
             for (old, new) in self.in_revision(Some(child.revision)) {
                 for sub_role in &mut child.sub_roles {
@@ -63,6 +66,8 @@ impl Renames {
 ///
 /// The spec does not say which role replaces which. If only names change, this order pairs roles of
 /// the same size and `maxUnavailable`, which have the same floor.
+/// Tests: `renaming_all_roles_takes_the_steps_of_a_template_change`,
+/// `role_that_is_split_keeps_the_floor_of_the_largest_new_role`.
 fn pairs(roles: &[RoleState], revision: &[ReplicaCounts]) -> Vec<(usize, usize)> {
     let (mut removed, mut added) = (Vec::new(), Vec::new());
     for (index, (role, old)) in zip(roles, revision).enumerate() {

@@ -21,6 +21,7 @@ pub(super) struct GrowthLimit {
 ///
 /// The window keeps every role close to the one that can grow least, so that no role takes capacity
 /// for groups that the others cannot match. Only [`immediate_replicas`] are exempt.
+/// Test: `immediate_scale_up_ignores_the_window_only_for_the_missing_groups`.
 ///
 /// For example, prefill and decode have 8 and 4 groups and `maxSurge: 2`, so their ceilings are 10
 /// and 6. Next to 6 and 2 old groups, there is room for 4 new ones of each. But prefill is then at
@@ -49,9 +50,14 @@ pub(super) fn limits(bounds: &Bounds) -> Vec<GrowthLimit> {
     bounds.rows.iter().map(limit).collect()
 }
 
-/// Returns the size that the target needs to replace the active revision, at least one group.
+/// Returns the size that the target needs to replace the active revision.
+///
+/// If the inactive revisions cover a role, it still gets one group, because the target cannot serve
+/// without it. Test: `second_update_also_resizes_the_roles`.
 pub(super) fn needed_replicas(row: &RoleBounds) -> u64 {
     let desired = row.role.desired;
+    // The groups of inactive revisions keep serving for now, so they need no replacement yet.
+    // Test: `target_grows_only_to_replace_the_active_revision`.
     let needed = desired.saturating_sub(row.inactive_serving);
     needed.max(desired.min(1)).max(row.target.replicas)
 }
@@ -75,7 +81,7 @@ pub(super) fn immediate_replicas(bounds: &Bounds, row: &RoleBounds) -> u64 {
 fn allowed_replicas(bounds: &Bounds, row: &RoleBounds, largest: u64) -> u64 {
     let role = row.role;
     // Old replicas count as observed, not as they will be after this step's retirement, which may
-    // fail.
+    // fail. Test: `single_role_retires_first_by_default`.
     let below_ceiling = row.ceiling.saturating_sub(row.old_replicas);
     let starting = max_starting(size(row), role.max_surge + role.max_unavailable, largest);
     let paced = if row.old_replicas > 0 {
@@ -102,6 +108,7 @@ fn size(row: &RoleBounds) -> u64 {
 
 /// Returns how many groups of a role may be starting at a time. The largest role may start
 /// `maxSurge + maxUnavailable` groups, and smaller roles a proportional part.
+/// Test: `starting_groups_are_proportional_to_role_size`.
 fn max_starting(size: u64, surge_plus_unavailable: u64, largest: u64) -> u64 {
     if largest == 0 {
         return 0;

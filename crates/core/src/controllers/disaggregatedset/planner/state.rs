@@ -40,6 +40,8 @@ impl SliceRollout {
     /// Checks whether the rollout cannot advance by waiting, unless the cluster grows: no group is
     /// loading, no pod is exiting, and every write has been observed. Before a write is observed, a
     /// role may seem to have fewer groups than it has.
+    /// Tests: `only_old_group_makes_room_for_several_smaller_ones_if_the_limits_let_it_go`,
+    /// `surge_group_gives_back_the_room_that_another_role_freed`.
     pub(super) fn is_at_standstill(&self) -> bool {
         let targets = self.roles.iter().map(|role| &role.target);
         let mut counts = self.old.iter().flatten().chain(targets);

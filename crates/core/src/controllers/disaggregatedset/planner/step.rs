@@ -41,7 +41,8 @@ pub(super) fn unblock(rollout: &SliceRollout, active: usize) -> Option<ReplicaSt
     let bounds = Bounds::new(rollout, Some(active));
     for (index, (row, count)) in zip(&bounds.rows, bootstrapped).enumerate() {
         let is_stuck = count > row.target.replicas;
-        // The revision stops serving with the last group of a role.
+        // The revision stops serving with the last group of a role, which the limits must allow.
+        // Test: `unblock_retires_the_last_old_group_of_a_role_only_if_an_outage_is_allowed`.
         let kept = if bounds.allows_outage { 0 } else { 1 };
         if !is_stuck || row.active.replicas <= kept {
             continue;
@@ -193,13 +194,25 @@ fn step_if_changed(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::slice::{SliceModel, replicas};
+    use crate::testing::slice::{SliceModel, ready, replicas};
 
     /// Returns the floors of a fallback, and whether it allows an outage.
     fn fallback_floors(slice: &SliceModel) -> (Vec<u64>, bool) {
         let bounds = fallback_bounds(Bounds::new(&slice.rollout(), Some(0)));
         let floors = bounds.rows.iter().map(|row| row.floor).collect();
         (floors, bounds.allows_outage)
+    }
+
+    #[test]
+    fn unblock_retires_the_last_old_group_of_a_role_only_if_an_outage_is_allowed() {
+        for (max_unavailable, expected) in [(1, None), (4, Some(vec![0, 1]))] {
+            let slice = SliceModel::desired([4, 4])
+                .max_unavailable(max_unavailable)
+                .old(ready([1, 1]))
+                .target(ready([3, 3]));
+            let old = unblock(&slice.rollout(), 0).map(|step| step.old);
+            assert_eq!(old, expected, "{slice:?}");
+        }
     }
 
     #[test]

@@ -31,6 +31,9 @@ pub(super) struct Window {
 
 impl Window {
     /// Builds the window from each role's `(size, progress)`. Returns `None` if all sizes are 0.
+    ///
+    /// A role of size 0 is left out, because it has no progress to compare.
+    /// Test: `role_may_be_ahead_of_the_slowest_by_one_group_of_the_smallest_role`.
     pub fn new(roles: impl Iterator<Item = (u64, u64)>) -> Option<Self> {
         roles
             .filter(|(size, _)| *size > 0)
@@ -56,6 +59,7 @@ impl Window {
         let (wide, done, total) = (u128::from(size), u128::from(done), u128::from(total));
         let smallest = u128::from(self.smallest);
         // size * (done / total + 1 / smallest), rounded down once. The products exceed 64 bits.
+        // Test: `largest_replica_counts_do_not_overflow`.
         let max_progress = (wide * done * smallest + wide * total) / (total * smallest);
         u64::try_from(max_progress).map_or(size, |max_progress| max_progress.min(size))
     }

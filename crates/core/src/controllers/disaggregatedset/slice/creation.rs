@@ -20,6 +20,7 @@ pub struct DeferredCreations {
 /// Lists the missing children in the order of the spec's roles.
 pub(super) fn missing(slice: &Slice, revisions: &Revisions<'_>) -> Vec<MissingChild> {
     // The first child of the target begins the rollout, and takes a turn.
+    // Test: `only_a_missed_deadline_lets_the_first_new_child_be_created`.
     let may_begin = match slice.stop {
         Some(SliceStop::Paused | SliceStop::AwaitingTurn) => false,
         Some(SliceStop::DeadlineExceeded) | None => true,
@@ -38,6 +39,7 @@ pub(super) fn missing(slice: &Slice, revisions: &Revisions<'_>) -> Vec<MissingCh
 impl MissingChild {
     pub(super) fn new(role: &RoleTarget, revisions: &Revisions<'_>) -> Self {
         // In a rollout, only the planner's steps add groups.
+        // Test: `rollout_creates_scales_and_deletes_children`.
         let is_rollout = !revisions.old.is_empty();
         Self {
             role: role.role.clone(),

@@ -32,9 +32,11 @@ enum RolloutStage<'a> {
     /// Test: `rollout_waits_for_a_terminating_target_child`.
     AwaitDeletion,
     /// Planning would take too long.
+    /// Test: `slice_with_too_many_revisions_is_reported_instead_of_planned`.
     TooLarge,
     /// The labels of these children differ from their recorded sub-role counts, so readiness per
     /// sub-role is not reliable enough to plan a step.
+    /// Test: `nothing_is_retired_until_every_group_has_its_sub_role_label`.
     SyncSubRoles(Vec<(&'a ChildSummary, ChildSync)>),
     /// The cached pods of a child are stale or cannot be read.
     /// Test: `unknown_readiness_blocks_the_rollout`.
@@ -139,7 +141,7 @@ impl RolloutStage<'_> {
 }
 
 /// Lists the children whose sub-roles have not converged, old ones first. Only the target follows
-/// the sub-roles of the spec.
+/// the sub-roles of the spec. Test: `old_revision_retires_with_its_recorded_sub_roles`.
 fn unsynced_children<'a>(
     slice: &Slice,
     revisions: &Revisions<'a>,
@@ -227,7 +229,9 @@ impl<'a> RolloutWrites<'a> {
             None => RevisionResize::default(),
         };
         let in_order = if self.units.iter().any(|unit| unit.key.sub_role.is_some()) {
-            // A sub-role retirement takes several reconciles, so growth must not wait for it.
+            // A sub-role retirement takes several reconciles, in which no step is planned. If the
+            // growth came second and its write failed, it would have to wait for all of them.
+            // Test: `growth_is_written_before_the_retirement_of_sub_roles`.
             [growth.actions, retirement.actions]
         } else {
             [retirement.actions, growth.actions]
@@ -321,7 +325,7 @@ impl<'a> RolloutWrites<'a> {
     }
 
     /// Replaces an old child's missing or invalid baseline with its current replicas. For a child
-    /// with sub-roles, the sync does this.
+    /// with sub-roles, the sync does this. Test: `missing_baseline_is_repaired_with_an_event`.
     fn repair_old_baselines(&mut self) {
         for child in self.revisions.old_children() {
             if child.initial.is_some() || child.sub_role_state.is_some() {
@@ -337,6 +341,7 @@ impl<'a> RolloutWrites<'a> {
 
     /// Keeps the target's baselines at the desired replicas. If another update interrupts the
     /// rollout, they are the only record of this revision's full size.
+    /// Test: `target_baseline_follows_the_desired_replicas`.
     fn update_target_baselines(&mut self) {
         for child in self.revisions.target.values() {
             if child.sub_role_state.is_some() {
@@ -378,6 +383,7 @@ impl<'a> RolloutWrites<'a> {
     }
 
     /// Orders baselines first, so that a crash cannot leave new replicas with an old baseline.
+    /// Test: `target_baseline_follows_the_desired_replicas`.
     fn finish(self) -> SlicePlan {
         let baselines = self
             .baselines

@@ -29,6 +29,8 @@ pub(super) fn by_age<'a>(slice: &'a Slice, revisions: &Revisions<'a>) -> Vec<Rev
     let mut by_role = revisions.target.clone();
     by_role.retain(|_, child| !child.is_terminating);
     if !by_role.is_empty() {
+        // After a rollback, the target comes first, because it is older than the revision that it
+        // replaces. Test: `scale_up_uses_the_longest_running_revision_that_serves`.
         let position = if revisions.is_rollback() {
             0
         } else {
@@ -58,7 +60,7 @@ pub(super) fn count(
         .collect();
     // A scale-down applies at once, because a stopped rollout may never end. Only an autoscaler's
     // scale-down to 0 is deferred, because it would let a broken revision complete without any
-    // group.
+    // group. Test: `autoscaler_cannot_scale_a_stopped_rollout_to_0`.
     let desired = |unit: &RolloutUnit<'_>| {
         let replicas = *in_spec.get(&unit.key)?;
         Some(replicas.max(unit.desired.min(1)))

@@ -41,6 +41,7 @@ pub(super) fn plan(
             RoleScaling::Create(child) => actions.extend(child.create(deferred)),
             RoleScaling::AwaitDeletion => {}
             // The next rollout measures its retirement against the baseline.
+            // Test: `baseline_and_replicas_change_in_one_write`.
             RoleScaling::Resize(child, desired) => actions.extend(child.resize(desired, desired)),
             RoleScaling::SyncSubRoles(sync) => match sync {
                 ChildSync::Write(action) => actions.push(*action),

@@ -40,6 +40,8 @@ pub(super) fn plan(
 ) -> SlicePlan {
     let units = units::list(slice, revisions);
     let by_age = running::by_age(slice, revisions);
+    // Such a slice cannot be scaled. Without the error, it would be requeued forever, and the user
+    // would not learn why. Test: `stopped_slice_with_too_many_revisions_is_only_reported`.
     if units::is_too_large(by_age.len(), units.len()) {
         return SlicePlan {
             verdict: SliceVerdict::TooLarge,
@@ -101,7 +103,8 @@ fn assess<'a>(
     revisions: &[RevisionChildren<'a>],
     units: &[RolloutUnit<'_>],
 ) -> StoppedScaling<'a> {
-    // Readiness per sub-role is reliable only once the labels match the recorded counts.
+    // Readiness per sub-role is reliable only once the labels match the recorded counts. Until
+    // then, no role is scaled. Test: `no_role_is_scaled_until_every_group_has_its_sub_role_label`.
     let unsynced: Vec<_> = revisions
         .iter()
         .flat_map(|revision| revision.by_role.values())

@@ -26,7 +26,8 @@ pub(super) fn sync_child(
 ) -> ChildSync {
     let result = match &child.sub_role_state {
         None => return ChildSync::NoSubRoles,
-        // The groups' labels are unknown or stale.
+        // The groups' labels are unknown or stale, so the sync could pick the wrong groups.
+        // Test: `unknown_readiness_blocks_sub_role_changes`.
         Some(_) if child.counts.is_none() => return ChildSync::Wait,
         Some(Ok(state)) => sync(state, request),
         Some(Err(error)) => Err(*error),

@@ -7,13 +7,14 @@ use serde_json::json;
 use super::fixture::{built_child, child, nginx, patched, scaler, snapshot, upstream_child};
 use super::reconcile::{HASH, Ready, planned, rolling, status_steps};
 use crate::cache::Cache;
-use crate::controllers::disaggregatedset::DsSnapshot;
 use crate::controllers::disaggregatedset::claims::DsClaims;
+use crate::controllers::disaggregatedset::{DsSnapshot, plan};
 use crate::controllers::disruption::DisruptionBudgets;
 use crate::model::unsupported::Unsupported;
 use crate::model::{Ds, Kind};
 use crate::plan::{Intent, Propagation, Reason};
-use crate::testing::{CacheExt, StepExt, leader_claim};
+use crate::room::Pool;
+use crate::testing::{CacheExt, StepExt, at, leader_claim, node};
 
 fn default_ds() -> Ds {
     nginx(json!({}), json!({}))
@@ -62,6 +63,39 @@ fn child_of_a_removed_slice_is_not_deleted_while_it_owns_a_claim() {
     cache.put(leader_claim(name).controlled_by("StatefulSet", name, "leaders"));
     observed.claims = DsClaims::observe(&observed.ds, &observed.children, &cache);
     assert_eq!(count(&observed, Reason::SliceRemoved), 0);
+}
+
+#[test]
+fn broken_revision_is_retired_for_room_only_if_the_target_can_use_its_nodes() {
+    let mut cache = Cache::default();
+    cache.put(node("in-pool"));
+    for (cannot_serve, old_node, expected) in [
+        (true, "in-pool", true),
+        (true, "elsewhere", false),
+        (false, "in-pool", false),
+    ] {
+        let sizes = [Ready { old: 1, new: 1 }, Ready { old: 2, new: 1 }];
+        let mut observed = rolling(&default_ds(), sizes);
+        for child in &observed.children.list {
+            let observation = observed.observations.get_mut(child.name()).unwrap();
+            let observation = observation.as_mut().unwrap();
+            if child.revision() == HASH {
+                observation.unschedulable_since = Some(at(0));
+                observation.pool = Pool::of(&child.lws, &cache);
+            } else if child.role() == "decode" {
+                observation.cannot_serve = cannot_serve;
+                observation.nodes = vec![old_node.into()];
+            } else {
+                continue;
+            }
+            for group in &mut observation.groups {
+                group.is_ready = false;
+            }
+        }
+        let events = plan(&observed, at(0)).plan.events;
+        let makes_room = events.iter().any(|event| event.reason == "MakingRoom");
+        assert_eq!(makes_room, expected, "{cannot_serve} {old_node}");
+    }
 }
 
 #[test]

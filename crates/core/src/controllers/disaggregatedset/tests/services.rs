@@ -1,8 +1,9 @@
 //! The headless Services of children that are deleted while their pods run.
 
+use lws_api::names::label;
 use serde_json::json;
 
-use super::fixture::{built_child, nginx};
+use super::fixture::{built_child, nginx, patched};
 use super::reconcile::{HASH, planned};
 use crate::cache::Cache;
 use crate::controllers::disaggregatedset::children::DsChild;
@@ -10,7 +11,7 @@ use crate::controllers::disaggregatedset::observe;
 use crate::model::{Ds, Kind, Service};
 use crate::plan::{OnError, Step};
 use crate::resources::service::shared_service;
-use crate::testing::{Builder, CacheExt, StepExt, format_steps, leader};
+use crate::testing::{Builder, CacheExt, StepExt, format_steps, leader, terminating};
 
 fn set() -> Ds {
     nginx(json!({}), json!({}))
@@ -82,6 +83,14 @@ fn service_is_deleted_once_its_child_and_its_pods_are_gone() {
 }
 
 #[test]
+fn service_without_the_label_of_a_child_is_not_deleted() {
+    let child = built_child(&set(), 1, HASH, "decode");
+    let mut cache = Cache::default();
+    cache.put(service(&child, "DisaggregatedSet", "nginx-disagg").without_label(label::NAME));
+    assert_eq!(writes(&mut cache, &child), []);
+}
+
+#[test]
 fn child_that_is_needed_again_gets_its_service_back() {
     let child = built_child(&set(), 0, HASH, "decode");
     let mut cache = Cache::default();
@@ -91,4 +100,16 @@ fn child_that_is_needed_again_gets_its_service_back() {
     let steps = writes(&mut cache, &child);
     let owners = &steps[0].body()["metadata"]["ownerReferences"];
     assert_eq!(owners[0]["uid"], child.lws.meta.uid.as_str());
+}
+
+#[test]
+fn terminating_child_does_not_get_its_service_back() {
+    let child = patched(&built_child(&set(), 0, HASH, "decode"), terminating());
+    let mut cache = Cache::default();
+    cache.put(&built_child(&set(), 0, HASH, "prefill").lws);
+    cache.put(&child.lws);
+    cache.put(service(&child, "DisaggregatedSet", "nginx-disagg"));
+    let mut steps = writes(&mut cache, &child);
+    steps.retain(|step| step.intent.target().kind == Kind::Service);
+    assert_eq!(steps, []);
 }

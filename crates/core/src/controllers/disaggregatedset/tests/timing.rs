@@ -114,10 +114,19 @@ fn retirement_exceeds_max_unavailable_once_pods_are_unschedulable_for_a_minute()
             }
         }
     }
-    for (second, expected) in [(59, false), (60, true)] {
+    for (second, grace_end, expected) in [
+        (59, None, false),
+        (60, None, true),
+        // A terminating pod delays the retirement until a minute after its grace period.
+        (60, Some(1), false),
+        (61, Some(1), true),
+    ] {
+        for observation in observed.observations.values_mut().flatten() {
+            observation.terminating_until = grace_end.map(at);
+        }
         let steps = plan(&observed, at(second)).plan.steps;
         let retires = steps.iter().any(|step| step.reason == Reason::ChildRolled);
-        assert_eq!(retires, expected, "after {second}s");
+        assert_eq!(retires, expected, "after {second}s, {grace_end:?}");
     }
 }
 

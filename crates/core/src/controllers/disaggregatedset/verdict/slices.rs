@@ -203,6 +203,9 @@ fn summarize(snapshot: &DsSnapshot, child: &DsChild, now: Timestamp) -> ChildSum
         has_partial_group: waiting
             .iter()
             .any(|group| group.occupies_capacity(exceeds_quota)),
+        // A pod that outlasts its grace period by this long is stuck, for example on a lost node. A
+        // rollout that waited for its room might never continue.
+        // Test: `retirement_exceeds_max_unavailable_once_pods_are_unschedulable_for_a_minute`.
         has_exiting_pod: observation
             .and_then(|observed| observed.terminating_until)
             .is_some_and(|until| now.duration_since(until) < UNSCHEDULABLE_TIMEOUT),
@@ -213,7 +216,9 @@ fn summarize(snapshot: &DsSnapshot, child: &DsChild, now: Timestamp) -> ChildSum
 }
 
 /// Checks whether `child` is old and [cannot serve](Observation::cannot_serve), while the target
-/// lacks room in a pool in which some role of its revision has a node.
+/// lacks room in a pool in which some role of its revision has a node. Retiring a revision on other
+/// nodes would free nothing for the target.
+/// Test: `broken_revision_is_retired_for_room_only_if_the_target_can_use_its_nodes`.
 fn gives_way(snapshot: &DsSnapshot, child: &DsChild) -> bool {
     let target = snapshot.target.revision.as_str();
     let observed = |revision| {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use lws_api::names::{GROUP_READY, ds_label, label};
+use lws_api::names::{GROUP_READY, annotation, ds_label, label};
 use serde_json::{Value, json};
 
 use crate::cache::Cache;
@@ -181,6 +181,24 @@ fn large_set_lists_the_groups_that_do_not_serve() {
 }
 
 #[test]
+fn budget_that_needs_no_group_keeps_no_pod_and_lists_no_group() {
+    let mut cache = running(protected(2, 4), &[2; 4]);
+    cache.put(group("x", 0, 2)[1].clone().unready());
+    let pdb = created(&observe(&cache));
+    assert_eq!(pdb["spec"]["minAvailable"], 0);
+    assert_eq!(selected(&pdb, &cache).len(), 8);
+}
+
+#[test]
+fn groups_without_a_key_are_counted_by_their_index() {
+    let mut cache = running(protected(2, 1), &[]);
+    for pod in (0..4).flat_map(|index| group("x", index, 2)) {
+        cache.put(pod.without_label(label::GROUP_KEY));
+    }
+    assert_eq!(allowed(&created(&observe(&cache)), &cache), 1);
+}
+
+#[test]
 fn group_counts_as_whole_while_only_an_ignored_container_of_a_worker_is_down() {
     let status = |name: &str| json!({"name": name, "restartCount": 0, "ready": name == "main"});
     let containers = json!({"containerStatuses": [status("main"), status("log")]});
@@ -199,6 +217,14 @@ fn group_counts_as_whole_while_only_an_ignored_container_of_a_worker_is_down() {
             "{ignored} {affected_groups}"
         );
     }
+}
+
+#[test]
+fn group_that_waits_to_be_recreated_takes_the_disruption() {
+    let mut cache = running(protected(2, 1), &[2; 4]);
+    let leader = group("x", 0, 2).remove(0);
+    cache.put(leader.annotation(annotation::GROUP_RECREATE_PENDING, "true"));
+    assert_eq!(allowed(&created(&observe(&cache)), &cache), 0);
 }
 
 #[test]

@@ -6,14 +6,16 @@
 
 use std::iter::zip;
 
-use lws_api::names::{annotation, ds_label, label};
+use lws_api::names::{GROUP_READY, annotation, ds_label, label};
 use serde_json::{Value, json};
 
 use crate::admission::eviction::{EvictionDecision, EvictionRequest, decide};
 use crate::cache::Cache;
 use crate::controllers::disruption::DisruptionBudgets;
-use crate::model::{Lws, Node, Pod};
-use crate::testing::{Builder, CacheExt, StepExt, at, disaggregated_set, key, leader, lws};
+use crate::model::{Lws, Node, Pdb, Pod};
+use crate::testing::{
+    Builder, CacheExt, StepExt, at, disaggregated_set, key, leader, lws, worker, worker_sts,
+};
 
 fn node(name: &str, is_cordoned: bool) -> Builder<Node> {
     Builder::from_json(json!({"metadata": {"name": name}, "spec": {"unschedulable": is_cordoned}}))
@@ -130,6 +132,14 @@ fn budget_releases_the_cordoned_groups_of_one_stranded_slice_at_a_time() {
 }
 
 #[test]
+fn released_group_is_left_out_although_its_leader_has_the_readiness_gate() {
+    let mut cache = with_slices(&["?c w", "ww w"], &json!({}));
+    let gates = json!({"readinessGates": [{"conditionType": GROUP_READY}]});
+    cache.put(group("p0", 1, 'c').spec(gates));
+    assert_eq!(left_out(&ds_specs(&cache, 4)), "p0-1");
+}
+
+#[test]
 fn budget_stays_closed_for_the_other_slices() {
     let specs = ds_specs(&with_slices(&["?c cc", "ww ww"], &json!({})), 4);
     assert!(specs.iter().all(|spec| spec["minAvailable"] == 3));
@@ -176,6 +186,17 @@ fn affinity_to_a_compute_domain_of_their_own_does_not_release_groups() {
 }
 
 #[test]
+fn unschedulable_spare_releases_no_group() {
+    for (replicas, expected) in [(3, "x-0 x-1"), (2, "")] {
+        let mut cache = Cache::default();
+        let groups = set("x", "cc?", &json!({}), &tie()).replicas(replicas);
+        add(&mut cache, groups, "cc?");
+        let budgets = DisruptionBudgets::for_lws(cache.lws(&key("x")).unwrap(), &cache);
+        assert_eq!(left_out(&specs(budgets, replicas)), expected, "{replicas}");
+    }
+}
+
+#[test]
 fn released_group_waits_for_no_spare() {
     let request = EvictionRequest {
         pod: key("p0-1"),
@@ -185,6 +206,33 @@ fn released_group_waits_for_no_spare() {
         let cache = with_slices(&[slice, "ww w"], &json!({"waitForReplacementSeconds": 60}));
         let is_allowed = decide(&request, &cache, at(0)) == EvictionDecision::Allow;
         assert_eq!(is_allowed, !waits, "{slice}");
+    }
+}
+
+#[test]
+fn released_group_waits_for_no_update_of_the_budget() {
+    let request = EvictionRequest {
+        pod: key("p0-1"),
+        ..EvictionRequest::default()
+    };
+    let open = Builder::<Pdb>::from_json(json!({
+        "metadata": {"namespace": "ns", "name": "pd-p-groups", "uid": "budget"},
+        "spec": {"selector": {}},
+        "status": {
+            "disruptionsAllowed": 1, "currentHealthy": 0, "desiredHealthy": 0, "expectedPods": 0,
+        },
+    }));
+    let open = open.controlled_by("DisaggregatedSet", "pd", "pd-uid");
+    for (slice, expected) in [
+        ("?w w", EvictionDecision::Wait),
+        ("?c c", EvictionDecision::Allow),
+    ] {
+        let mut cache = with_slices(&[slice, "ww w"], &json!({}));
+        cache.put(group("p0", 0, '?').size(2));
+        cache.put(worker_sts("p0", 0));
+        cache.put(worker("p0", 0, 1).created_at(at(0)));
+        cache.put(open.clone());
+        assert_eq!(decide(&request, &cache, at(0)), expected, "{slice}");
     }
 }
 

@@ -65,7 +65,8 @@ pub(super) fn assess(group: &GroupContext<'_>, timers: &mut Timers) -> Result<Wo
     if let Some(sts) = &group.snapshot.worker_sts {
         return assess_existing(group, sts, timers);
     }
-    // Workers must match their leader's revision, so the current template cannot be used instead.
+    // If the leader's revision is unknown, the workers wait. They must match their leader, so the
+    // current template cannot be used instead. Test: `waits_for_an_unknown_revision`.
     if group.snapshot.revision.is_none() {
         timers.requeue(RETRY_DELAY);
         return Err(Obstacle::Pending);
@@ -113,7 +114,8 @@ fn topology_domain(group: &GroupContext<'_>) -> Result<Option<TopologyDomain>, O
 ///
 /// A new leader usually exists long before the old workers have terminated. If its StatefulSet were
 /// created immediately, the StatefulSet controller would hit name conflicts and back off, which
-/// stalls large rollouts.
+/// stalls large rollouts. Tests: `waits_until_old_workers_free_their_names`,
+/// `name_conflicts_depend_on_ordinal_and_owner`.
 fn check_pod_names(group: &GroupContext<'_>) -> Result<(), Obstacle> {
     let mut awaits_deletion = false;
     for (ordinal, pod) in &group.snapshot.pods_with_worker_names {
@@ -148,6 +150,7 @@ fn will_be_removed(group: &GroupContext<'_>, pod: &Pod) -> bool {
 /// If the cache still shows a deleted leader, the garbage collector removes every StatefulSet that
 /// is created for it. To slow that loop, the n-th replacement waits until 2^n seconds after the
 /// previous creation. A creation time in the future indicates clock skew and causes no delay.
+/// Tests: `repeatedly_deleted_sts_is_recreated_with_backoff`, `sts_backoff_tolerates_clock_skew`.
 fn recreate_delay(group: &GroupContext<'_>, now: Timestamp) -> Option<Duration> {
     let deletions = group.snapshot.deleted_worker_sts?;
     let elapsed = Duration::try_from(now.duration_since(deletions.created?)).ok()?;
@@ -175,8 +178,12 @@ fn assess_existing(
     }
 }
 
-/// Returns whether the workers of `sts` wait in another gang than their leader. It is false once a
-/// worker has been scheduled.
+/// Returns whether the workers of `sts` wait in another gang than their leader.
+///
+/// Once a worker has been scheduled, the group is kept, because the gangs do not block each other.
+/// It is also kept while `sts` is terminating, because the next StatefulSet is built for this
+/// leader. Tests: `group_whose_leader_and_workers_join_different_gangs_is_recreated`,
+/// `split_group_is_recreated_only_if_its_leader_has_a_gang_of_its_own`.
 fn waits_in_another_gang(group: &GroupContext<'_>, sts: &StatefulSet) -> bool {
     let snapshot = group.snapshot;
     let has_scheduled_worker = snapshot

@@ -146,6 +146,29 @@ fn crash_counts_only_if_it_precedes_an_eviction() {
 }
 
 #[test]
+fn crash_is_the_consequence_of_an_eviction_if_either_has_no_time() {
+    for (terminated, condition) in [
+        (
+            json!({"exitCode": 42, "finishedAt": time(9)}),
+            json!({"type": "DisruptionTarget", "status": "True"}),
+        ),
+        (
+            json!({"exitCode": 42}),
+            json!({"type": "DisruptionTarget", "status": "True", "lastTransitionTime": time(10)}),
+        ),
+    ] {
+        let mut fixture = with_rules();
+        let last_state = json!({"terminated": terminated});
+        let crash = json!({"name": "c", "restartCount": 1, "lastState": last_state});
+        fixture.edit_pod("x-0", json!({"status": {"containerStatuses": [crash]}}));
+        fixture.edit_pod("x-0-2", json!({"status": {"conditions": [condition]}}));
+        fixture.terminate(Kind::Pod, "x-0-2");
+        let expected = Some(RecreateGroupAndIgnoreMaxRestarts);
+        assert_eq!(decide(&mut fixture), expected, "{terminated}");
+    }
+}
+
+#[test]
 fn crash_counts_if_a_pod_with_a_disruption_target_condition_was_never_evicted() {
     let mut fixture = with_rules();
     set_condition(&mut fixture, "x-0-2", "DisruptionTarget", "True", 10);

@@ -352,6 +352,17 @@ fn only_a_recent_recreation_for_the_deadline_in_the_same_role_delays_a_group() {
     }
 }
 
+#[test]
+fn single_group_is_not_delayed_by_its_own_last_recreation() {
+    let mut fixture = overdue(1);
+    let reason = "UnreadyDeadlineExceeded";
+    let failure = json!({"group": "0", "pod": "x-0", "reason": reason, "time": time(5)});
+    let status = json!({"recentFailures": [failure]});
+    fixture.edit(Kind::LeaderWorkerSet, "x", json!({"status": status}));
+    fixture.reconcile("x-0");
+    assert!(recorded_action(&fixture, "x-0").is_some());
+}
+
 fn set_gpu_node(fixture: &mut Fixture, name: &str, ready: &str, since: i64) -> Triggers {
     let node = node(name).label("pool", "gpu");
     fixture.cache.put(node.ready_status(ready, time(since)))

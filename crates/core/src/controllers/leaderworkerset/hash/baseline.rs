@@ -27,7 +27,7 @@ pub(crate) fn baseline(
         return None;
     }
     // The first step of a rollout finds no recorded baseline, and takes the replica count from
-    // before the edit.
+    // before the edit. Test: `only_ready_groups_raise_the_baseline`.
     let workload = LeaderWorkload::from(deployment);
     let recorded = workload
         .baseline()
@@ -40,6 +40,9 @@ pub(crate) fn baseline(
         .leaders
         .iter()
         .filter(|leader| GroupView::of_leader(leader).is_ready_in_deployment())
+        // In the first step, every ready group counts, even one that already has the restored
+        // revision, because all of them served before the edit.
+        // Test: `groups_of_a_restored_revision_raise_the_baseline`.
         .filter(|leader| revision.template_changed || is_old(leader, &revision.key))
         .count();
     Some(limits.raise_baseline(recorded, u32::try_from(ready_old).unwrap_or(u32::MAX)))
@@ -47,6 +50,8 @@ pub(crate) fn baseline(
 
 /// Returns whether a rollout starts now or has yet to remove an old group.
 fn is_rolling(snapshot: &LwsSnapshot, deployment: &Deployment, revision: &CurrentRevision) -> bool {
+    // A terminating old leader does not count, because the rollout has already removed it.
+    // Test: `baseline_is_kept_while_old_groups_may_exist`.
     let has_old_leader = snapshot
         .leaders
         .iter()
@@ -78,6 +83,9 @@ pub(super) fn lowered_floor(
     let ready = leaders
         .iter()
         .filter(|leader| GroupView::of_leader(leader).is_ready_in_deployment());
+    // The Deployment compares the floor with its available groups, so a floor that included the
+    // unconfirmed ones would keep failed groups until `minReadySeconds` has passed.
+    // Test: `rollback_lowers_the_floor_to_the_groups_that_are_available`.
     let available = u32::try_from(ready.clone().count().saturating_sub(unconfirmed)).unwrap_or(0);
     // Only the restored revision works, so no old group is worth waiting for.
     // Test: `rollback_lowers_the_floor_if_only_the_restored_revision_has_ready_groups`.

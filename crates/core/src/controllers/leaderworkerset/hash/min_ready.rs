@@ -27,6 +27,9 @@ const OUTAGE_MARGIN_SECONDS: i32 = 120;
 pub(super) fn seconds(snapshot: &LwsSnapshot, unconfirmed: &[&Pod], now: Timestamp) -> i32 {
     let spec = &snapshot.lws.spec;
     let mut seconds = spec.min_ready_seconds();
+    // Without `minReadySeconds`, a ready group is available at once, so there is no period for a
+    // margin to protect.
+    // Test: `min_ready_seconds_is_raised_only_for_a_live_ready_leader_with_workers`.
     if seconds == 0 {
         return 0;
     }
@@ -44,7 +47,9 @@ pub(super) fn seconds(snapshot: &LwsSnapshot, unconfirmed: &[&Pod], now: Timesta
 }
 
 /// Returns the leaders of the *unconfirmed* groups of a revision: the leader is ready, but not all
-/// pods have been ready for `minReadySeconds`.
+/// pods have been ready for `minReadySeconds`. A leader that is leaving is left out, because the
+/// Deployment does not count it.
+/// Test: `min_ready_seconds_is_raised_only_for_a_live_ready_leader_with_workers`.
 pub(super) fn unconfirmed<'a>(
     snapshot: &'a LwsSnapshot,
     revision_key: &str,

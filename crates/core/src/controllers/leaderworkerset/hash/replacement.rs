@@ -185,6 +185,8 @@ fn is_desired(leader: &Pod, revision: &str) -> bool {
 /// Counts the groups that each block one replacement.
 fn blocking_groups(input: &ReplacementInput<'_>) -> usize {
     match input.policy {
+        // The ReplicaSet replaces an exhausted leader too, but that group must not start again
+        // until the user acts. Test: `leaders_wait_for_a_slot_and_for_terminating_groups`.
         GroupReplacementPolicy::Immediate => leaders(input.pods)
             .filter(|leader| LeaderState::from_pod(leader) == LeaderState::Exhausted)
             .count(),

@@ -243,6 +243,8 @@ impl Scaling {
 
     fn decide(limits: RolloutLimits, stored: StoredScale, shares: &[ReplicaSetShare]) -> Self {
         let desired = limits.desired_replicas;
+        // If no group stays, or none serves, there is no serving group to prefer to an idle one.
+        // Test: `nothing_shrinks_without_scaling_or_without_a_serving_group`.
         if desired == 0 || shares.iter().all(|share| share.is_idle()) {
             return Self::to(desired);
         }
@@ -479,7 +481,12 @@ mod tests {
 
     #[test]
     fn nothing_shrinks_without_scaling_or_without_a_serving_group() {
-        for (desired, shares) in [(4, [serving(2), idle(2)]), (2, [idle(3), idle(1)])] {
+        for (desired, shares) in [
+            (4, [serving(2), idle(2)]),
+            (0, [serving(2), idle(2)]),
+            (2, [idle(3), idle(1)]),
+            (8, [idle(3), idle(1)]),
+        ] {
             let scaling = Scaling::decide(limits_for(desired), settled(4), &shares);
             assert_eq!(scaling, Scaling::to(desired));
         }

@@ -3,6 +3,7 @@
 mod reconcile;
 mod replacement;
 mod restart_counts;
+mod rollback;
 mod status;
 
 use std::sync::Arc;

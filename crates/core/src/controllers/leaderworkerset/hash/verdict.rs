@@ -71,6 +71,8 @@ impl<'a> HashRollout<'a> {
         if grows || context.revision.template_changed {
             input.unreplaced = &[];
         }
+        // During a rollout, a terminating group can be replaced by a surge group, which has to wait
+        // for it. Test: `surge_place_counts_as_vacant_only_during_a_rollout`.
         let places = if self.baseline.is_some() || has_old_replicas(context) {
             input.max_groups
         } else {

@@ -72,15 +72,18 @@ pub(crate) fn groups(
 /// Returns the states of the groups below `replicas`.
 ///
 /// A group that is being recreated counts as missing: the partition decides its next revision.
+/// Test: `group_serves_only_with_a_live_leader_and_matching_workers`.
 pub(crate) fn states(groups: &[OrdinalGroup], replicas: u32) -> GroupStates {
     groups
         .iter()
         .filter(|group| group.index < replicas && group.matches_index && !group.is_recreating)
         .map(|group| {
-            // Old workers under a new leader are about to be replaced, so do not rely on them.
+            // If a new leader has old workers, the group counts as unready, because they are about
+            // to be replaced. Test: `group_serves_only_with_a_live_leader_and_matching_workers`.
             let is_mixed = group.has_updated_leader && !group.is_updated;
             // `minReadySeconds` does not apply to an old group: it serves as soon as it is ready,
-            // so deleting it would cost capacity.
+            // so deleting it would cost capacity. Test:
+            // `partition_is_lowered_only_once_the_new_group_is_available`.
             let counts_as_ready = if group.has_updated_leader {
                 group.is_available
             } else {
@@ -89,6 +92,9 @@ pub(crate) fn states(groups: &[OrdinalGroup], replicas: u32) -> GroupStates {
             let state = GroupState {
                 is_ready: counts_as_ready && !group.is_terminating && !is_mixed,
                 is_updated: group.has_updated_leader,
+                // An idle group can be ready here, such as one whose worker StatefulSet was scaled
+                // down. The floor relies on it then. Test:
+                // `group_that_counts_as_ready_does_not_give_way`.
                 gives_way: group.gives_way && !group.is_ready,
             };
             (group.index, state)
@@ -132,6 +138,11 @@ fn is_rollback(snapshot: &LwsSnapshot, revision_key: &str) -> bool {
     )
 }
 
+/// Returns whether the surge was refused nodes or quota, so that the rollout may give it up.
+///
+/// An old surge group does not show that, because the new template may fit. Neither does a missing
+/// one, unless a ResourceQuota rejects pods: a rejected leader does not exist. Test:
+/// `surge_lacks_room_only_if_its_new_groups_were_refused`.
 fn surge_lacks_room(snapshot: &LwsSnapshot, limits: RolloutLimits, revision_key: &str) -> bool {
     let shortages = &snapshot.shortages;
     let lacks_room = |leader: &Pod| shortages.of(leader).is_some();
@@ -164,7 +175,9 @@ pub(crate) fn is_edited(snapshot: &LwsSnapshot, revision_key: &str) -> bool {
 }
 
 /// Returns the leader StatefulSet, unless its `status.updateRevision` is known to describe another
-/// revision than `revision_key`.
+/// revision than `revision_key`. With such a status, updated leaders would look old, and could be
+/// replaced again. Test:
+/// `leader_is_old_after_an_edit_of_the_stateful_set_if_its_status_is_current`.
 fn up_to_date_sts<'a>(snapshot: &'a LwsSnapshot, revision_key: &str) -> Option<&'a StatefulSet> {
     let sts = snapshot.leader_sts.as_deref()?;
     let is_stale = sts.meta.label(label::REVISION) != revision_key

@@ -65,6 +65,7 @@ pub(crate) fn plan(snapshot: &LwsSnapshot) -> Vec<Step> {
 
     let mut steps = Vec::new();
     // The policy of a child comes from its DisaggregatedSet, whose cached copy may be stale.
+    // Test: `claims_of_a_child_follow_the_policy_of_its_role`.
     if let Some(ds) = &retention.parent {
         steps.push(check_owner(Kind::DisaggregatedSet, &ds.meta));
     }

@@ -86,6 +86,8 @@ fn workers<'a>(snapshot: &'a LwsSnapshot, leader: &Pod) -> Option<Duplicate<'a>>
         return None;
     }
     let duplicate = worker_sts(snapshot, leader, name)?;
+    // While the group's own workers are missing or unready, the duplicates stay, because the leader
+    // may be serving with them. Test: `duplicates_stay_while_the_set_needs_them`.
     if !worker_sts(snapshot, leader, hostname)?.is_ready() {
         return None;
     }

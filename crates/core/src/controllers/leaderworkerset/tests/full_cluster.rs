@@ -8,8 +8,9 @@ use std::sync::Arc;
 use lws_api::names::annotation;
 use serde_json::{Value, json};
 
-use super::fixture::{Reconciled, reconcile_at, running};
+use super::fixture::{Reconciled, limits_for, reconcile_at, running};
 use crate::cache::Cache;
+use crate::controllers::leaderworkerset::ordinal::groups::sts_state;
 use crate::controllers::leaderworkerset::snapshot::shortfall::Shortfall;
 use crate::controllers::leaderworkerset::{CreateFailure, LwsSnapshot, observe};
 use crate::model::{Kind, Pod};
@@ -196,6 +197,27 @@ fn status_names_the_unready_groups_of_a_rollout_starting_with_old_ones() {
             reconciling.unwrap().message.ends_with(end),
             "{reconciling:?}"
         );
+    }
+}
+
+#[test]
+fn surge_lacks_room_only_if_its_new_groups_were_refused() {
+    let surge = |revision: &str| owned_leader(2).revision(revision);
+    for (pod, conditions, expected) in [
+        (Some(unschedulable(surge("new"))), vec![], true),
+        (Some(unschedulable(surge("old"))), vec![], false),
+        (Some(surge("new").on_node("node")), vec![], false),
+        (None, vec![], false),
+        (None, vec![OVER_QUOTA], true),
+    ] {
+        let mut cache = cluster("bbb bbb", &conditions);
+        if let Some(pod) = pod.clone() {
+            cache.put(pod);
+        }
+        let snapshot = observe(&key("demo"), &cache).unwrap();
+        let sts = snapshot.leader_sts.as_deref().unwrap();
+        let state = sts_state(&snapshot, sts, limits_for(2), "new");
+        assert_eq!(state.surge_lacks_room, expected, "{pod:?} {conditions:?}");
     }
 }
 

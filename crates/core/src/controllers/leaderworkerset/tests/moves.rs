@@ -163,10 +163,12 @@ fn ordinal_spare_with_nodes_stays_until_the_evicted_index_is_available_or_overdu
 
 #[test]
 fn ordinal_spare_stays_if_other_groups_could_take_its_nodes() {
-    for (is_contested, expected) in [(false, 0), (true, 1)] {
-        let (mut moves, limits) = observed(movable(1), 1, "unschedulable ready");
-        moves.is_contested = is_contested;
-        assert_eq!(for_ordinal(&moves, limits, NOW), expected);
+    for (groups, expected) in [
+        ("unschedulable ready ready", 0),
+        ("unschedulable unschedulable ready", 1),
+    ] {
+        let (moves, limits) = observed(movable(2), 1, groups);
+        assert_eq!(for_ordinal(&moves, limits, NOW), expected, "{groups}");
     }
 }
 

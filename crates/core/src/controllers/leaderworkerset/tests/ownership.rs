@@ -23,8 +23,8 @@ use crate::plan::{Intent, OnError, Reason, Step};
 use crate::resources::service::{replica_service, shared_service};
 use crate::resources::worker_sts::{WorkerSts, worker_sts};
 use crate::testing::{
-    CacheExt, NOW, StepExt, cached_map, controlled_by, decode, default_lws, demo_with, deployment,
-    disaggregated_set, leader, merged, replica_set,
+    CacheExt, NOW, StepExt, assert_requires_current, cached_map, controlled_by, decode,
+    default_lws, demo_with, deployment, disaggregated_set, leader, merged, replica_set,
 };
 
 const APPLY_SET: &str = "applyset.kubernetes.io/part-of";
@@ -753,8 +753,11 @@ fn claims_of_a_child_follow_the_policy_of_its_role() {
             "{parent_kind} {controller:?}"
         );
     }
-    let without_claims = observe(default_lws().key(), &cache("DisaggregatedSet")).unwrap();
-    assert_eq!(claims::plan(&without_claims), []);
+    let steps = |cache: &Cache| claims::plan(&observe(default_lws().key(), cache).unwrap());
+    let mut child = cache("DisaggregatedSet");
+    assert_eq!(steps(&child), []);
+    child.put_json(Kind::PersistentVolumeClaim, claim("1", THIS_LWS, None));
+    assert_requires_current(Kind::DisaggregatedSet, &steps(&child), Reason::ClaimDiffers);
 }
 
 #[test]

@@ -289,6 +289,17 @@ fn group_serves_only_with_a_live_leader_and_matching_workers() {
 }
 
 #[test]
+fn group_that_counts_as_ready_does_not_give_way() {
+    let snapshot = running(default_lws(), Replicas(2).partition(2), "Oo");
+    let mut groups = groups::groups(&snapshot, &key_of(&snapshot.lws), |_| false);
+    for group in &mut groups {
+        group.gives_way = true;
+    }
+    let states = groups::states(&groups, 2);
+    assert_eq!([states[&0].gives_way, states[&1].gives_way], [false, true]);
+}
+
+#[test]
 fn group_with_an_old_leader_is_not_updated() {
     let mut snapshot = two_ready_groups(default_lws());
     set_entry(

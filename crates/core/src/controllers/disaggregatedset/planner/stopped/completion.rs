@@ -26,6 +26,8 @@ impl<'a> Completion<'a> {
         let is_complete = |revision: &RunningRevision| {
             slice.serves(revision) && empty_roles(slice, revision).is_empty()
         };
+        // Until the last write has been observed, a target that serves can seem incomplete, so
+        // nothing moves. Test: `old_revision_gets_no_role_back_until_the_last_write_is_observed`.
         if !slice.is_settled() || slice.revisions.iter().any(is_complete) {
             return None;
         }
@@ -49,6 +51,7 @@ impl<'a> Completion<'a> {
     ///
     /// The target shrinks first, and the old revision grows in the next reconcile. So `maxSurge`
     /// holds if a write fails, and the old groups find room on a full cluster.
+    /// Test: `paused_target_gives_up_at_most_one_group_while_its_router_is_down`.
     pub fn replicas(&self, role: usize) -> Vec<u64> {
         let has_shrunk = |role: &usize| self.target_replicas(*role) == self.kept(*role);
         let may_grow = self.empty_roles.iter().all(has_shrunk);
@@ -65,7 +68,9 @@ impl<'a> Completion<'a> {
         replicas
     }
 
-    /// Checks whether the old revision still runs, and lacks nothing but its empty roles.
+    /// Checks whether the old revision still runs, and lacks nothing but its empty roles. Otherwise
+    /// it would not serve with the added groups either.
+    /// Test: `old_revision_gets_back_the_role_that_the_rollout_has_retired`.
     fn other_roles_are_ready(&self) -> bool {
         let required = self.slice.required_roles(self.old);
         let mut others = required.filter(|role| !self.adds(*role)).peekable();
@@ -77,6 +82,7 @@ impl<'a> Completion<'a> {
     }
 
     /// Checks whether each empty role can have an old group next to those that the target keeps.
+    /// Test: `old_revision_gets_back_the_role_that_the_rollout_has_retired`.
     fn fits_max_surge(&self) -> bool {
         self.empty_roles.iter().all(|&role| {
             let total: u64 = self.slice.counts(role).map(|it| it.replicas).sum();

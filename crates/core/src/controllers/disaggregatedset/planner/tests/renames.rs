@@ -1,7 +1,9 @@
 //! Updates that remove some roles and add others.
 
-use crate::controllers::disaggregatedset::planner::RolloutDecision;
-use crate::testing::slice::{SliceModel, ordinary};
+use crate::controllers::disaggregatedset::planner::{
+    RolloutDecision, SharedChild, SharedSubRole, SubRoleGroups, decide,
+};
+use crate::testing::slice::{SliceModel, ordinary, replicas};
 
 #[test]
 fn renaming_all_roles_takes_the_steps_of_a_template_change() {
@@ -36,6 +38,29 @@ fn renaming_all_roles_takes_the_steps_of_a_template_change() {
         }
         assert_eq!(renamed.decision(), RolloutDecision::Complete);
     }
+}
+
+#[test]
+fn renamed_sub_role_loses_no_ready_group_to_the_retirement_of_another() {
+    // The first sub-role has the broken ordinals 0 and 1. The third is renamed to the second.
+    let old = replicas([2, 0, 2]).ready([0, 0, 2]).baseline([2, 0, 2]);
+    let slice = SliceModel::desired([2, 2, 0]).surge_only(1).old(old);
+    let sub_role = |role, replicas, remaining_ready| SharedSubRole {
+        role,
+        groups: SubRoleGroups {
+            replicas,
+            remaining_ready,
+            unready_tail: 0,
+        },
+    };
+    let mut rollout = slice.rollout();
+    rollout.shared_children.push(SharedChild {
+        revision: 0,
+        sub_roles: vec![sub_role(0, 2, 0), sub_role(1, 0, 0), sub_role(2, 2, 2)],
+        remaining_ready_positions: vec![2, 3],
+    });
+    let expected = ordinary().old([2, 0, 2]).target([1, 1, 0]);
+    assert_eq!(decide(&rollout), Ok(RolloutDecision::Step(expected)));
 }
 
 #[test]

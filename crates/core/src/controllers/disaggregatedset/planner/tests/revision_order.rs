@@ -32,6 +32,15 @@ fn old_revision_without_ready_groups_retires_before_a_newer_one() {
 }
 
 #[test]
+fn target_grows_only_to_replace_the_active_revision() {
+    let slice = SliceModel::desired([4])
+        .surge_only(2)
+        .old(ready([1]))
+        .old(ready([3]));
+    assert_eq!(slice.next_step(), ordinary().old([1]).target([1]));
+}
+
+#[test]
 fn retired_revision_does_not_affect_the_step() {
     // The second role grows, although not beyond its size in the retired revision.
     let slice = SliceModel::template_change([8, 4]).scaled_to([2, 8]);

@@ -46,6 +46,20 @@ fn only_a_missed_deadline_lets_the_first_new_child_be_created() {
 }
 
 #[test]
+fn stopped_slice_with_too_many_revisions_is_only_reported() {
+    let (revisions, roles) = (129, 1);
+    let mut model = SliceModel::desired([4]);
+    for _ in 0..revisions {
+        model = model.old(ready([1]));
+    }
+    let error = SliceError::TooLarge { revisions, roles };
+    let slice_plan = plan(&stopped(model, SliceStop::DeadlineExceeded));
+    assert_eq!(slice_plan.errors, [error]);
+    assert_eq!(slice_plan.actions, []);
+    assert!(!slice_plan.verdict.needs_requeue());
+}
+
+#[test]
 fn scaling_down_and_up_again_loses_no_serving_group() {
     let stalled = |desired: u64, old: u64| {
         SliceModel::desired([desired])
@@ -315,4 +329,33 @@ fn old_revision_gets_back_the_role_that_the_rollout_has_retired() {
     ] {
         assert_eq!(stalled(model.old(old).target(target)), expected, "{case}");
     }
+}
+
+#[test]
+fn old_revision_gets_no_role_back_until_the_last_write_is_observed() {
+    let mut model = surging([1, 1]).old(ready([1, 0])).target(ready([1, 1]));
+    model.roles[0].target.committed = 0;
+    assert_eq!(paused(model), [1, 0, 1, 1]);
+}
+
+#[test]
+fn autoscaler_cannot_scale_a_stopped_rollout_to_0() {
+    let model = SliceModel::desired([4])
+        .old(ready([3]))
+        .target(replicas([1]))
+        .scaled_to([0]);
+    assert_eq!(paused(model.clone()), [0, 0]);
+    assert_eq!(paused(model.external_role(0)), [1, 1]);
+}
+
+#[test]
+fn no_role_is_scaled_until_every_group_has_its_sub_role_label() {
+    let sub_roles = [("x", 2), ("y", 1)];
+    let model = SliceModel::template_change([3, 2]).scaled_to([3, 3]);
+    let mut slice = stopped(model, SliceStop::Paused).with_sub_roles(&sub_roles);
+    let mut child = sub_role_child(1, &sub_roles);
+    child.sub_roles_mut().groups.get_mut(&0).unwrap().sub_role = None;
+    *slice.child("1-a") = child;
+    assert_eq!(replicas_after_reconcile(&mut slice), [3, 2]);
+    assert_eq!(replicas_after_reconcile(&mut slice), [3, 3]);
 }

@@ -190,6 +190,18 @@ fn nothing_is_retired_until_every_group_has_its_sub_role_label() {
 }
 
 #[test]
+fn growth_is_written_before_the_retirement_of_sub_roles() {
+    let model = SliceModel::desired([4]).max_surge(1);
+    let slice = rolling(model, sub_role_child(1, TWO_EACH), sub_role_child(2, NONE));
+    let actions = plan(&slice).actions;
+    let children = actions.iter().map(|action| match action {
+        SliceAction::SyncSubRoles { child, .. } => &**child,
+        other => panic!("{other:?}"),
+    });
+    assert_eq!(Vec::from_iter(children), ["2-a", "1-a"]);
+}
+
+#[test]
 fn sub_role_whose_groups_are_all_ready_is_not_unschedulable() {
     // Only the group of `x` is unready.
     let mut child = sub_role_child(1, ONE_EACH).broken_ordinals([0]);

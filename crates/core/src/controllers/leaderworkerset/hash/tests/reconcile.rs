@@ -10,8 +10,6 @@ use lws_api::names::{annotation, label};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::cache::Cache;
-use crate::controllers::leaderworkerset::snapshot::idle_groups::IdleGroups;
 use crate::controllers::leaderworkerset::tests::fixture::{
     Reconciled, as_stored, key_of, reconcile, reconcile_at, reconcile_with, revision, store_status,
     stored_service, without_children,
@@ -22,14 +20,12 @@ use crate::plan::{Intent, Reason};
 use crate::resources::leader_deployment::{DeploymentParameters, leader_deployment};
 use crate::resources::leader_template::LeaderTemplate;
 use crate::resources::service::shared_service;
-use crate::room::Shortages;
 use crate::status::conditions::find_true;
 use crate::testing::{
-    CacheExt, NOW, StepExt, assert_requires_current, at, controlled_by, decode, demo_with, merged,
-    node, rejecting,
+    NOW, StepExt, assert_requires_current, controlled_by, decode, demo_with, merged, rejecting,
 };
 
-fn hash_lws(patch: Value) -> Lws {
+pub(super) fn hash_lws(patch: Value) -> Lws {
     demo_with(merged(json!({"spec": {"groupIdentity": "Hash"}}), patch))
 }
 
@@ -49,7 +45,7 @@ fn stored_deployment(lws: &Lws) -> Value {
 }
 
 /// Returns an LWS with its revision, Service, Deployment and `pods`.
-fn running(lws: Lws, pods: Vec<Arc<Pod>>) -> LwsSnapshot {
+pub(super) fn running(lws: Lws, pods: Vec<Arc<Pod>>) -> LwsSnapshot {
     let mut snapshot = without_children(lws);
     let lws = snapshot.lws.clone();
     let key = key_of(&lws);
@@ -633,99 +629,6 @@ fn baseline_is_kept_while_old_groups_may_exist() {
         let metadata = &reconcile(&snapshot).body("Deployment")["metadata"];
         let baseline = metadata["annotations"][annotation::ROLLOUT_BASELINE].as_str();
         assert_eq!(baseline, expected, "{recorded:?}, {pods}, {status}");
-    }
-}
-
-/// Returns the Deployment's `maxUnavailable` for an LWS with 4 replicas and `maxUnavailable: 25%`.
-/// The current revision was created at second 1, and `r0` at second `outdated_created`.
-fn max_unavailable_with(pods: &str, outdated_created: i64) -> Value {
-    max_unavailable(&with_two_revisions(pods, outdated_created))
-}
-
-fn with_two_revisions(pods: &str, outdated_created: i64) -> LwsSnapshot {
-    let strategy = json!({"rollingUpdateConfiguration": {"maxUnavailable": "25%"}});
-    let lws = hash_lws(json!({"spec": {"replicas": 4, "rolloutStrategy": strategy}}));
-    let mut snapshot = running(lws, pods_from(pods));
-    snapshot.revisions.push(revision(&snapshot.lws, "r0", 0));
-    for (revision, second) in snapshot.revisions.iter_mut().zip([1, outdated_created]) {
-        Arc::make_mut(revision).meta.creation_timestamp = Some(at(second));
-    }
-    // The revision of a worker StatefulSet has its group's key, but must not date that revision.
-    let mut of_workers = revision(&snapshot.lws, "r0", 1);
-    let meta = &mut Arc::make_mut(&mut of_workers).meta;
-    meta.controller_ref.as_mut().unwrap().uid = "workers-uid".into();
-    meta.creation_timestamp = Some(at(9));
-    snapshot.revisions.insert(0, of_workers);
-    snapshot
-}
-
-fn max_unavailable(snapshot: &LwsSnapshot) -> Value {
-    let deployment = reconcile(snapshot).body("Deployment");
-    deployment["spec"]["strategy"]["rollingUpdate"]["maxUnavailable"].clone()
-}
-
-#[test]
-fn return_to_an_earlier_revision_is_a_rollback() {
-    for (outdated_created, expected) in [(0, json!("25%")), (1, json!("25%")), (2, json!(3))] {
-        let actual = max_unavailable_with("1 ready, 3 unready-outdated", outdated_created);
-        assert_eq!(actual, expected, "r0 created at second {outdated_created}");
-    }
-}
-
-#[test]
-fn rollback_lowers_the_floor_if_only_the_restored_revision_has_ready_groups() {
-    for (pods, expected) in [
-        ("2 ready, 1 unready, 1 unready-outdated", json!(2)),
-        ("1 ready, 2 unready, 1 exhausted-outdated", json!(3)),
-        (
-            "2 ready, 1 unready-outdated, 1 terminating-ready-outdated",
-            json!(2),
-        ),
-        ("1 ready, 2 unready, 1 ready-outdated", json!("25%")),
-        ("1 unready, 3 unready-outdated", json!("25%")),
-        // No failed group is left to replace.
-        ("1 ready, 3 unready, 1 terminating-outdated", json!("25%")),
-        ("1 ready, 3 unready", json!("25%")),
-    ] {
-        assert_eq!(max_unavailable_with(pods, 2), expected, "{pods}");
-    }
-}
-
-#[test]
-fn rollback_removes_failed_groups_for_a_restored_one_that_has_no_room() {
-    for (pods, unschedulable, expected) in [
-        ("1 unready, 1 unready-outdated", 0, json!(4)),
-        ("1 unready, 1 unready-outdated", 1, json!("25%")),
-        ("1 unready, 1 ready-outdated", 0, json!("25%")),
-    ] {
-        let mut snapshot = with_two_revisions(pods, 2);
-        let mut cache = Cache::default();
-        cache.put(node("n"));
-        cache.put(crate::model::Deployment::clone(
-            snapshot.deployment.as_ref().unwrap(),
-        ));
-        for (position, leader) in snapshot.leaders.iter().enumerate() {
-            let mut pod = crate::model::Pod::clone(leader);
-            // The cache checks the name and the owner.
-            pod.meta.key = testing::key(&format!("demo-{position}"));
-            pod.meta.controller_ref = None;
-            pod.node = "n".into();
-            // The cache has no workers, so only a group of one pod can be ready.
-            let size = string_map([(annotation::SIZE, "1")]);
-            pod.meta.annotations = CompactMap::all(Some(&size));
-            if position == unschedulable {
-                (pod.phase, pod.scheduling_failed) = (crate::model::Phase::Pending, true);
-                pod.node = "".into();
-            }
-            cache.put(pod);
-        }
-        let shortages = Shortages::observe(&snapshot.lws, &cache);
-        snapshot.idle_groups = IdleGroups::observe(&snapshot.lws, &shortages, &[], &cache);
-        assert_eq!(
-            max_unavailable(&snapshot),
-            expected,
-            "{pods} {unschedulable}"
-        );
     }
 }
 

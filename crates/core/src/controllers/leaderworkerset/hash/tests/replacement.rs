@@ -12,6 +12,7 @@ use lws_api::leaderworkerset::GroupReplacementPolicy::{Immediate, PostTerminatio
 use lws_api::names::{annotation, label};
 use proptest::prelude::*;
 
+use super::reconcile::running;
 use super::*;
 use crate::controllers::hash_leaders::LeaderState;
 use crate::controllers::leaderworkerset::hash::replacement::{
@@ -21,6 +22,7 @@ use crate::controllers::leaderworkerset::start::Start::{self, Now, Wait};
 use crate::controllers::leaderworkerset::start::WaitReason::{
     OldGroupTerminating, RestartBackoff, Surplus, Yielded,
 };
+use crate::controllers::leaderworkerset::tests::fixture;
 
 /// Returns the decisions by leader name, for `maxSurge: 1` and `maxUnavailable: 2`.
 fn decide_by_name(
@@ -80,6 +82,7 @@ fn leaders_wait_for_a_slot_and_for_terminating_groups() {
         "2 leaderless-worker, 2 gated             | 9 | defer defer | admit admit",
         "3 ready, 1 exhausted, 1 gated            | 4 | keep        | keep",
         "3 ready, 1 exhausted, 2 gated            | 5 | admit keep  | admit keep",
+        "1 exhausted, 1 gated                     | 4 | defer       | defer",
         "4 ready, 1 gated                         | 4 | keep        | keep",
         "2 ready, 1 gated-outdated                | 4 | keep        | keep",
         "4 gated                                  | 4 | admit admit admit admit | admit admit admit admit",
@@ -151,6 +154,24 @@ fn group_whose_place_is_vacant_gets_a_replacement() {
     ] {
         let keys = unreplaced_groups(&one_replica(&pods, &[]), places);
         assert_eq!(keys.join(" "), expected, "{pods:?}");
+    }
+}
+
+#[test]
+fn surge_place_counts_as_vacant_only_during_a_rollout() {
+    // The revision of one leader, and the replicas of an old ReplicaSet.
+    for (revision, old_replicas, expected) in [(REVISION, 0, "d"), ("r0", 0, ""), (REVISION, 1, "")]
+    {
+        let lws = testing::demo().hash_identity().max_surge(1).build();
+        let first = hash_leader("a").revision(revision).shared();
+        let mut snapshot = running(lws, vec![first, admitted("b"), terminating("d")]);
+        let old = testing::replica_set("demo", "rs0").revision("r0");
+        let old = old.uid("rs0").replicas(old_replicas).shared();
+        snapshot.replica_sets.insert("rs0".into(), old);
+        let result = fixture::reconcile(&snapshot);
+        fixture::store_status(&mut snapshot, &result);
+        let unreplaced = snapshot.lws.status.unreplaced_groups.join(" ");
+        assert_eq!(unreplaced, expected, "{revision} {old_replicas}");
     }
 }
 
