@@ -134,7 +134,7 @@ spec:
                     anyOf:
                     - type: integer
                     - type: string
-                    description: "Minimum available groups after an eviction (alpha extension): a number, or a percentage of replicas (rounded up). Cannot be combined with maxUnavailable."
+                    description: "Minimum ready groups after an eviction (alpha extension): a number, or a percentage of replicas (rounded up). Cannot be combined with maxUnavailable."
                     x-kubernetes-int-or-string: true
                   waitForReplacementSeconds:
                     description: >-

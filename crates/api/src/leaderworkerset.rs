@@ -593,7 +593,7 @@ pub struct DisruptionPolicy {
     /// counts as one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_unavailable: Option<IntOrString>,
-    /// Minimum available groups after an eviction (alpha extension): a number, or a percentage of
+    /// Minimum ready groups after an eviction (alpha extension): a number, or a percentage of
     /// replicas (rounded up). Cannot be combined with maxUnavailable.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub min_available: Option<IntOrString>,
