@@ -16,8 +16,8 @@ mod notes;
 mod version;
 
 const EXAMPLES: &str = "Examples:
-  cargo xtask release 0.4.0
-  cargo xtask release 0.4.0 --output dist --download-url https://example.com/lws/v0.4.0
+  cargo xtask release 1.2.3
+  cargo xtask release 1.2.3 --output dist --download-url https://example.com/lws/v1.2.3
 
 Linux binaries are statically linked. Only x86_64-unknown-linux-gnu has been built and tested.
 Another target than the host's needs `rustup target add`, a C compiler (CC_<target>) and a linker

@@ -8,8 +8,9 @@ use super::version::Version;
 const UPGRADE_NOTES: &str = "\
 ## Upgrade and downgrade
 
-Apply the CRDs first, then the manager: `kubectl apply --server-side -f manifests.yaml` does both in
-this order. Running groups are kept.
+Upgrade in the way that you installed, with the CRDs first: see
+docs/getting-started/install.md#upgrade. Running groups are kept, unless a breaking change above
+says otherwise.
 
 Switching back to upstream v1.0.0 is not tested. Sets should keep their groups, except that a
 DisaggregatedSet is rolled out once if upstream would give its revision another name.
