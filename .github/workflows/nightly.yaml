@@ -1,4 +1,4 @@
-# Runs the slow test suites, except real-node, image and vllm, which need root.
+# Runs the slow tests, except the suites containers and engines, which need root.
 name: Nightly
 
 on:
