@@ -9985,9 +9985,9 @@ spec:
                     anyOf:
                     - type: integer
                     - type: string
-                    description: 'Minimum ready groups after an eviction (alpha
-                      extension): a number, or a percentage of replicas (rounded up).
-                      Cannot be combined with maxUnavailable.'
+                    description: 'Minimum ready groups after an eviction (alpha extension):
+                      a number, or a percentage of replicas (rounded up). Cannot be
+                      combined with maxUnavailable.'
                     x-kubernetes-int-or-string: true
                   waitForReplacementSeconds:
                     description: Maximum seconds for which the eviction of a ready
