@@ -63,7 +63,7 @@ struct State {
     node_failures: BTreeMap<String, u64>,
 }
 
-/// What the last reconcile of a LeaderWorkerSet saw.
+/// The state of a LeaderWorkerSet at its last reconcile.
 struct TrackedSet {
     uid: Uid,
     replicas: i32,
@@ -71,7 +71,7 @@ struct TrackedSet {
     removable: BTreeMap<Uid, ObjectKey>,
 }
 
-/// What is known about the group of one leader pod.
+/// The observed state of the group of one leader pod.
 struct TrackedGroup {
     lws: Uid,
     leader: Arc<Pod>,

@@ -101,7 +101,7 @@ fn desired_groups(set: &Meta, replicas: Option<i32>, cache: &Cache) -> Option<i3
 
 type Usage = BTreeMap<Role, Unused>;
 
-/// What the groups that do not serve occupy.
+/// The resources of the groups that do not serve.
 #[derive(Default)]
 struct Unused {
     /// The groups that are [partial](Members::is_partial).

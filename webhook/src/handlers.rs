@@ -27,7 +27,7 @@ const MAX_REVIEW_BYTES: usize = 2 * MAX_OBJECT_BYTES + (1 << 20);
 const MAX_MESSAGE_CHARS: usize = 16 << 10;
 const MAX_WARNINGS: usize = 64;
 
-/// What the cache says about a new pod of one LeaderWorkerSet.
+/// The cached inputs for admitting a new pod of one LeaderWorkerSet.
 #[derive(Debug, Default)]
 pub struct PodPolicy {
     /// Whether a `disruptionPolicy` applies to a leader.

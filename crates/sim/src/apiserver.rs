@@ -99,7 +99,7 @@ pub struct Store {
     /// Number of names generated from `generateName`.
     generated: u64,
     admission: Capabilities,
-    /// What the cache of the webhook says about the next pod that is created.
+    /// The history that the webhook has cached for the next pod that is created.
     pub(crate) node_history: NodeHistory,
     foreign_webhook: Option<ForeignWebhook>,
     now: Timestamp,

@@ -27,7 +27,7 @@ pub(super) struct Step {
     needs: Vec<Need>,
 }
 
-/// What the tests of a [`Step`] need.
+/// A requirement of the tests of a [`Step`].
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Need {
     /// The cluster that tests share. Without it, each test starts its own.

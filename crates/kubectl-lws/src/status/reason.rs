@@ -16,7 +16,7 @@ pub struct Reason {
     origin: Option<Origin>,
 }
 
-/// What makes two reasons the same.
+/// The key by which equal reasons are merged.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Origin {
     Pod(Cause),

@@ -44,7 +44,7 @@ pub struct Row {
     notice_seconds: u64,
 }
 
-/// What the cluster has beyond the needs of the set.
+/// The capacity of the cluster beyond the needs of the set.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Room {
     /// Nodes for two more groups.

@@ -10,7 +10,7 @@ use crate::actors::{Write, is_leader, placement, restarts};
 use crate::apiserver::{Key, Kind, is_terminating};
 use crate::invariants::objects::group_of;
 
-/// What a faulty GPU does to a running pod next.
+/// The next effect of a faulty GPU on a running pod.
 enum Effect {
     /// The pod never becomes ready.
     Stuck,

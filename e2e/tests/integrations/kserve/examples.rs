@@ -347,7 +347,7 @@ async fn new_worker(ctx: &TestContext, image: &str) -> Result<Object> {
 struct Role {
     /// The JSON pointer to the role's part of the service.
     spec: &'static str,
-    /// What KServe appends to the name of the service to name the role's set.
+    /// The text that KServe appends to the name of the service to name the role's set.
     suffix: &'static str,
 }
 

@@ -13,7 +13,7 @@ use lws_e2e::fixtures::capacity::{NEW, OLD, TIMEOUT, pod};
 use lws_e2e::{Kind, LwsBuilder, NamespaceState, Object, Shape, TestContext, on_shared_cluster};
 use serde_json::{Value, json};
 
-/// What a faulty node does to each group that has a pod there.
+/// The effect of a faulty node on each group that has a pod there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fault {
     PodExits,

@@ -35,7 +35,7 @@ impl Release {
     }
 }
 
-/// What is known about a set.
+/// The properties of a set that decide how a release treats it.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SetFacts {
     /// The set or one of its roles has `groupIdentity: Hash`.
@@ -49,7 +49,7 @@ pub struct SetFacts {
     pub has_claim_templates: bool,
 }
 
-/// What a release does to the pods of a set.
+/// The effect of a release on the pods of a set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
     Stays,
