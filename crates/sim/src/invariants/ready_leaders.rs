@@ -1,13 +1,14 @@
 //! A rollout removes an old group whose leader is Ready only within its limits.
 //!
 //! A Service sends requests to such a leader, whatever lws concludes from the other pods. So this
-//! check reads only the leaders, and shares no definition with the controllers.
+//! check counts only the leaders, and shares no definition with the controllers.
 
 use lws_api::names::{ds_label, label as labels};
 use lws_core::plan::Reason;
 use serde_json::Value;
 
-use super::objects::{is_serving, lws_of, starts_deletion};
+use super::objects::{group_of, is_serving, lws_of, starts_deletion};
+use super::updated::IMAGE;
 use super::{Invariant, Violation, WriteContext};
 use crate::actors::{is_leader, label, number};
 use crate::apiserver::{Commit, Kind, Store, elements};
@@ -32,6 +33,14 @@ pub fn check_commit(
     let Some(spec) = desired_spec(store, commit).filter(|_| is_by_rollout) else {
         return Ok(());
     };
+    // The limits protect a new group only once all of its pods are ready.
+    let template = &spec["leaderWorkerTemplate"]["leaderTemplate"];
+    let is_starting = store
+        .list(Kind::Pod)
+        .any(|(_, pod)| group_of(pod) == group_of(&commit.object) && !is_serving(pod));
+    if is_starting && template.pointer(IMAGE) == commit.object.pointer(IMAGE) {
+        return Ok(());
+    }
     let floor = number(spec, "/replicas") - number(spec, MAX_UNAVAILABLE);
     let peers = store.list(Kind::Pod).map(|(_, pod)| &**pod);
     let left = peers.filter(|pod| was_ready_leader(pod) && scope(pod) == scope(&commit.object));
