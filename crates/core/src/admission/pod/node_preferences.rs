@@ -73,8 +73,11 @@ fn weight(term: &Value) -> i64 {
 /// Test: `warm_nodes_weigh_far_less_than_the_own_terms`.
 fn raised(own: &[Value]) -> Vec<Value> {
     let factor = own.iter().map(weight).max().map_or(0, |it| OWN_WEIGHT / it);
+    if factor == 0 {
+        return Vec::new();
+    }
     let copy = |own: &Value| term(weight(own) * factor, own["preference"].clone());
-    own.iter().filter(|_| factor > 0).map(copy).collect()
+    own.iter().map(copy).collect()
 }
 
 fn term(weight: i64, preference: Value) -> Value {
@@ -103,7 +106,9 @@ fn against(pod: &SubmittedPod<'_>, tiers: &[Vec<Arc<Node>>], emphasis: i64) -> V
     if tiers.is_empty() {
         return Vec::new();
     }
-    let mut terms = Vec::from_iter((0..emphasis).map(|_| term(SUSPECT_WEIGHT, none_of(tiers))));
+    // One term cannot weigh more, so it is repeated.
+    let copies = usize::try_from(emphasis).unwrap_or(1);
+    let mut terms = vec![term(SUSPECT_WEIGHT, none_of(tiers)); copies];
     let worse = (1..tiers.len()).take(WORSE_WEIGHTS.len()).rev();
     for (count, weight) in worse.zip(WORSE_WEIGHTS) {
         terms.push(term(weight * emphasis, none_of(tiers.iter().take(count))));
@@ -117,10 +122,8 @@ fn against(pod: &SubmittedPod<'_>, tiers: &[Vec<Arc<Node>>], emphasis: i64) -> V
         let domains = BTreeSet::from_iter(suspects.filter_map(|node| node.meta.labels.get(key)));
         if !domains.is_empty() {
             let elsewhere = json!({"key": key, "operator": "NotIn", "values": domains});
-            terms.push(term(
-                SUSPECT_WEIGHT,
-                json!({"matchExpressions": [elsewhere]}),
-            ));
+            let preference = json!({"matchExpressions": [elsewhere]});
+            terms.extend(vec![term(SUSPECT_WEIGHT, preference); copies]);
         }
     }
     terms

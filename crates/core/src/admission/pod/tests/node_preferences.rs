@@ -122,6 +122,21 @@ fn exclusive_group_also_prefers_other_domains() {
 }
 
 #[test]
+fn terms_for_other_domains_outweigh_heavy_own_terms() {
+    let own = json!({"weight": 100, "preference": {}});
+    let leader = Pod::leader("demo-0", 2)
+        .annotation("exclusive-topology", "rack")
+        .with(
+            "/spec/affinity",
+            json!({"nodeAffinity": {PREFERRED: [own]}}),
+        );
+    let leader = admit(leader.value);
+    let terms = leader["spec"]["affinity"]["nodeAffinity"][PREFERRED].as_array();
+    let is_for_racks = |term: &&Value| term["preference"]["matchExpressions"][0]["key"] == "rack";
+    assert_eq!(terms.unwrap().iter().filter(is_for_racks).count(), 3);
+}
+
+#[test]
 fn pod_with_a_node_gets_no_affinity() {
     let pod = Pod::worker("demo-0-1", 2).with("/spec/nodeName", json!("a"));
     assert_eq!(admit(pod.value)["spec"]["affinity"], Value::Null);
