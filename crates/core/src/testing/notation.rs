@@ -147,9 +147,13 @@ pub(crate) fn failure_log(failures: &str) -> FailureLog {
     for (index, text) in failures.split_whitespace().enumerate() {
         let letters = text.trim_end_matches('!');
         let node = letters.replace(char::is_lowercase, "").to_lowercase();
-        let all = letters.chars().map(|it| it.to_lowercase().to_string());
+        let nodes = if letters.len() > node.len() {
+            letters.to_lowercase().chars().map(String::from).collect()
+        } else {
+            Vec::new()
+        };
         let failure = NodeFailure {
-            nodes: all.filter(|_| letters.len() > node.len()).collect(),
+            nodes,
             node,
             pod: format!("p{index}"),
             reason: "Error".to_owned(),
