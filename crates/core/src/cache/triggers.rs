@@ -120,12 +120,14 @@ impl Cache {
         let affects_groups = match (&delta.old, &delta.new) {
             (Some(old), Some(new))
                 if old.unsupported == new.unsupported
-                    && old.spec.failure_policy == new.spec.failure_policy =>
+                    && old.spec.failure_policy == new.spec.failure_policy
+                    && old.spec.capacity_policy == new.spec.capacity_policy =>
             {
                 old.meta.generation != new.meta.generation
                     || old.meta.is_terminating() != new.meta.is_terminating()
             }
             // The LeaderWorkerSet is new, or the rules for handling a failure changed.
+            // Test: `new_policy_for_failures_triggers_the_running_groups`.
             (_, Some(_)) => {
                 triggers.add_groups(self.pods.groups_by_lws.get(&lws_key));
                 true

@@ -158,3 +158,18 @@ fn worker_counts_as_ready_while_only_an_ignored_container_is_down() {
         assert_eq!(sts.is_ready(), expected, "{version}");
     }
 }
+
+/// Unless a ready group is marked as such, its next crash counts as a failed start.
+#[test]
+fn new_policy_for_failures_triggers_the_running_groups() {
+    for (spec, expected) in [
+        (json!({"failurePolicy": {}}), true),
+        (json!({"capacityPolicy": {}}), true),
+        (json!({"replicas": 7}), false),
+    ] {
+        let mut cache = group();
+        cache.put(testing::lws("x"));
+        let triggers = cache.put(testing::lws("x").version(2).spec(spec.clone()));
+        assert_eq!(triggers.groups.contains(&key("x-0")), expected, "{spec}");
+    }
+}

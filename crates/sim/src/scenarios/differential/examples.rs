@@ -215,6 +215,14 @@ pub fn all() -> Vec<Example> {
             events: (0..3).map(|node| (0, Drain(node, None))).collect(),
             ..Story::default()
         }),
+        ("first_crash_after_adding_the_policy_stays_warm", |seed| {
+            Story {
+                spare_pods: 2,
+                policies: json!({"capacityPolicy": {}}),
+                events: vec![(100, AddPolicies), (10, Crash(0, 1))],
+                ..any_set(seed)
+            }
+        }),
         ("ordinal_group_outlasts_a_short_outage", |seed| Story {
             spare_pods: 2,
             events: vec![(1, Outage(1, 45))],
