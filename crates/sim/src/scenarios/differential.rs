@@ -6,9 +6,11 @@
 //! finish. The suite `incidents` has the absolute limits.
 
 mod examples;
+mod trade_offs;
 
 use strum::IntoEnumIterator as _;
 
+use self::trade_offs::TradeOff;
 use super::prelude::*;
 use super::story::{Loss, Outcome, Story};
 use crate::world::{Setup, simulate};
@@ -24,7 +26,7 @@ const MARGIN_SECONDS: i64 = 10;
 
 pub fn scenarios() -> Vec<Scenario> {
     let mut scenarios = vec![Scenario::random("random", [200, 2_000], |rng| {
-        compared(Story::random(rng))
+        compared_with_trade_offs(Story::random(rng))
     })];
     for (name, story) in examples::all() {
         scenarios.push(Scenario::seeded(name, [4, 24], move |seed| {
@@ -36,38 +38,84 @@ pub fn scenarios() -> Vec<Scenario> {
 
 /// Runs a story with its policies, and checks the outcome against the control.
 pub(super) fn compared(story: Story) -> Case {
+    story
+        .with_policies()
+        .check(move |world: &World| match find_regression(&story, world)? {
+            Some(regression) => Err(regression.report),
+            None => Ok(()),
+        })
+}
+
+/// Like [`compared`], but accepts a regression that one [`TradeOff`] explains, and prints which.
+fn compared_with_trade_offs(story: Story) -> Case {
     story.with_policies().check(move |world: &World| {
-        let mut runs = Runs::default();
-        runs.add(&story, world)?;
-        if runs.is_tie(&story) {
+        let Some(Regression { losses, report }) = find_regression(&story, world)? else {
             return Ok(());
-        }
-        for schedules in SCHEDULES {
-            while (runs.outcomes.len() as u64) < schedules {
-                let mut setup = world.setup().clone();
-                setup.seed += runs.outcomes.len() as u64;
-                setup.trace = false;
-                runs.add(&story, &run(&setup)?)?;
+        };
+        let seed = world.setup().seed;
+        for trade_off in TradeOff::iter() {
+            if losses.iter().all(|loss| trade_off.can_cause(*loss))
+                && let Some(variant) = trade_off.removed_from(&story)
+            {
+                let world = run(&variant.with_policies().seed(seed).setup)?;
+                if find_regression(&variant, &world)?.is_none() {
+                    println!("story {seed} loses {losses:?} to the trade-off {trade_off:?}");
+                    return Ok(());
+                }
             }
-            if runs.regressions(&story, 0.0).is_empty() {
-                return Ok(());
-            }
         }
-        match runs.regressions(&story, STANDARD_ERRORS).as_slice() {
-            [] => Ok(()),
-            found => Err(format!(
-                "{} in {story:?}\nwith policies: {:?}\ncontrol: {:?}",
-                found.join(", "),
-                runs.outcomes[0],
-                runs.controls[0]
-            )),
-        }
+        Err(report)
     })
+}
+
+/// The losses that are higher with the policies.
+struct Regression {
+    losses: Vec<Loss>,
+    report: String,
+}
+
+/// Compares `world`, a finished run of `story`, with the control. Fails if a run breaks an absolute
+/// rule.
+fn find_regression(story: &Story, world: &World) -> Result<Option<Regression>, String> {
+    let mut runs = Runs::default();
+    runs.add(story, world)?;
+    if runs.is_tie(story) {
+        return Ok(None);
+    }
+    for schedules in SCHEDULES {
+        while (runs.outcomes.len() as u64) < schedules {
+            let mut setup = world.setup().clone();
+            setup.seed += runs.outcomes.len() as u64;
+            setup.trace = false;
+            runs.add(story, &run(&setup)?)?;
+        }
+        if runs.regressions(story, 0.0).is_empty() {
+            return Ok(None);
+        }
+    }
+    let (losses, texts): (Vec<_>, Vec<_>) =
+        runs.regressions(story, STANDARD_ERRORS).into_iter().unzip();
+    if losses.is_empty() {
+        return Ok(None);
+    }
+    let report = format!(
+        "{} in {story:?}\nwith policies: {:?}\ncontrol: {:?}",
+        texts.join(", "),
+        runs.outcomes[0],
+        runs.controls[0]
+    );
+    Ok(Some(Regression { losses, report }))
 }
 
 fn run(setup: &Setup) -> Result<World, String> {
     let (world, result) = simulate(setup);
-    result.map_err(|violation| format!("seed {} failed: {}", setup.seed, violation.message))?;
+    if let Err(violation) = result {
+        let (seed, writes) = (setup.seed, world.last_commits(100));
+        return Err(format!(
+            "seed {seed} failed:\n{writes}{}",
+            violation.message
+        ));
+    }
     Ok(world)
 }
 
@@ -104,7 +152,7 @@ impl Runs {
 
     /// Describes each loss whose mean exceeds that of the control by more than its margin and this
     /// many standard errors.
-    fn regressions(&self, story: &Story, standard_errors: f64) -> Vec<String> {
+    fn regressions(&self, story: &Story, standard_errors: f64) -> Vec<(Loss, String)> {
         let mut found = Vec::new();
         for loss in Loss::iter() {
             let [(own, own_variance), (control, control_variance)] =
@@ -113,7 +161,10 @@ impl Runs {
             let margin =
                 timing_margin(loss, story) + exemption(loss, story) + self.transfer(loss, story);
             if own - control > margin + standard_errors * noise {
-                found.push(format!("{loss:?} is {own:.1} instead of {control:.1}"));
+                found.push((
+                    loss,
+                    format!("{loss:?} is {own:.1} instead of {control:.1}"),
+                ));
             }
         }
         found
@@ -178,10 +229,14 @@ fn exemption(loss: Loss, story: &Story) -> f64 {
                 (termination + story.load_seconds as i64) * story.groups_leaving_too_early();
             let drains = termination * story.groups_evicted_in_order()
                 + story.seconds_of_consecutive_drains();
-            (early + drains) as f64
+            // A group that is replaced in place starts only once its old pods are gone.
+            let correction = termination * i64::from(story.is_corrected_in_place());
+            (early + drains + correction) as f64
         }
         // The neighbor can be waiting for a drained node, which returns that much later.
         Loss::NeighborSeconds => (termination * story.groups_evicted_in_order()) as f64,
+        // The spare stays, and serves in place of the group that keeps restarting.
+        Loss::ExtraPods if story.has_spare_beside_a_fault() => story.size as f64,
         _ => 0.0,
     }
 }

@@ -124,6 +124,13 @@ pub enum Incident {
     AddPolicies,
 }
 
+impl Incident {
+    /// Returns whether it drains one node, to the end or not.
+    pub fn is_drain(&self) -> bool {
+        matches!(self, Self::Drain(..) | Self::CancelledDrain(_))
+    }
+}
+
 impl Default for Story {
     /// Two Ordinal groups of two pods fill four nodes, and have the README's policies with a wait.
     fn default() -> Self {
@@ -196,7 +203,7 @@ impl Story {
     /// only if their pool has another node.
     pub fn groups_leaving_too_early(&self) -> i64 {
         let is_short = |it: &Incident| matches!(it, Incident::Outage(_, 30..FOREVER));
-        if self.leaves_lost_nodes() && self.nodes().len() > 1 && self.incidents().any(is_short) {
+        if self.leaves_lost_nodes() && self.nodes().len() > 1 && self.has(is_short) {
             self.pods_per_node
         } else {
             0
@@ -205,19 +212,17 @@ impl Story {
 
     /// Returns the most groups that a drain evicts under a `disruptionPolicy`.
     pub fn groups_evicted_in_order(&self) -> i64 {
-        if self.size == 1 || self.policies.get("disruptionPolicy").is_none() {
+        if self.size == 1 || !self.has_disruption_policy() {
             return 0;
         }
-        let drains = self
-            .incidents()
-            .filter(|it| matches!(it, Incident::Drain(..) | Incident::CancelledDrain(_)));
+        let drains = self.incidents().filter(|it| it.is_drain());
         (drains.count() as i64 * self.pods_per_node).min(self.most_groups())
     }
 
     /// Returns the seconds for which drained nodes can be away one after the other, because a
     /// `disruptionPolicy` keeps their drains from overlapping. The first absence does not count.
     pub fn seconds_of_consecutive_drains(&self) -> i64 {
-        if self.policies.get("disruptionPolicy").is_none() || self.has_room_for_a_group() {
+        if !self.has_disruption_policy() || self.has_room_for_a_group() {
             return 0;
         }
         let absences = self.incidents().filter_map(|it| match it {
@@ -229,9 +234,22 @@ impl Story {
 
     /// Returns the most seconds for which a spare keeps nodes on which it does not load.
     pub fn seconds_of_a_partial_spare(&self) -> u64 {
-        let has_drain = self.incidents().any(|it| matches!(it, Incident::Drain(..)));
+        let has_drain = self.has(|it| matches!(it, Incident::Drain(..)));
         let wait = self.wait().filter(|_| has_drain).unwrap_or(0);
         wait.min(self.scheduling_deadline().unwrap_or(wait))
+    }
+
+    /// Returns whether the groups of a bad first install may be replaced without their surge.
+    pub fn is_corrected_in_place(&self) -> bool {
+        !self.is_hash && self.first_image != "v1" && self.limits.1 == 0
+    }
+
+    /// Returns whether an Ordinal spare can start while a faulty GPU keeps a group restarting.
+    pub fn has_spare_beside_a_fault(&self) -> bool {
+        !self.is_hash
+            && self.wait().is_some()
+            && self.has(Incident::is_drain)
+            && self.has(|it| matches!(it, Incident::Fault(..)))
     }
 
     fn leaves_lost_nodes(&self) -> bool {
@@ -242,7 +260,12 @@ impl Story {
         self.has_quota || self.spare_pods >= self.size
     }
 
-    fn wait(&self) -> Option<u64> {
+    pub fn has_disruption_policy(&self) -> bool {
+        self.policies.get("disruptionPolicy").is_some()
+    }
+
+    /// Returns `waitForReplacementSeconds`.
+    pub fn wait(&self) -> Option<u64> {
         self.policies["disruptionPolicy"]["waitForReplacementSeconds"].as_u64()
     }
 
@@ -254,15 +277,14 @@ impl Story {
     }
 
     /// Returns the seconds from the last event to the end of the run. They cover the 300 after which
-    /// Kubernetes evicts the pods of a lost node, any move, and a rollout.
+    /// Kubernetes evicts the pods of a lost node, any move, drains that take turns, and a rollout.
     pub fn rest(&self) -> u64 {
-        let has_upgrade = self
-            .incidents()
-            .any(|it| matches!(it, Incident::Upgrade(..)));
+        let has_upgrade = self.has(|it| matches!(it, Incident::Upgrade(..)));
         let drains = if has_upgrade { self.pods() as u64 } else { 0 };
         let needed = 400
             + 2 * self.wait().unwrap_or(0)
             + 4 * self.load_seconds
+            + self.seconds_of_consecutive_drains() as u64
             + drains * (DRAIN_LIMIT + BOOT_SECONDS);
         needed.max(self.min_rest)
     }
@@ -327,7 +349,11 @@ impl Story {
         self.role_names().iter().copied().zip(groups).collect()
     }
 
-    fn incidents(&self) -> impl Iterator<Item = &Incident> {
+    pub fn has(&self, matches: impl Fn(&Incident) -> bool) -> bool {
+        self.incidents().any(matches)
+    }
+
+    pub fn incidents(&self) -> impl Iterator<Item = &Incident> {
         self.events.iter().map(|(_, incident)| incident)
     }
 
@@ -381,7 +407,7 @@ impl Story {
 
     fn case(&self, policies: &Value, gone: &BTreeSet<&str>) -> Case {
         let none = json!({});
-        let adds_policies = self.incidents().any(|it| *it == Incident::AddPolicies);
+        let adds_policies = self.has(|it| *it == Incident::AddPolicies);
         let mut set = SetState {
             replicas: self.replicas.clone(),
             image: self.first_image,

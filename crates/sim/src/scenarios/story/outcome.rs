@@ -112,6 +112,12 @@ impl Outcome {
         if has_lost_node {
             idle_drains.retain(|node| pods.iter().any(|pod| node_name(pod) == Some(node)));
         }
+        // The user's own budget also keeps an unready leader, wherever that has landed.
+        if story.has_own_budget {
+            for leader in own().filter(|pod| is_leader(pod) && image(pod) == BROKEN) {
+                idle_drains.retain(|node| node_name(leader) != Some(node));
+            }
+        }
         let set = world.store.get(&story.key());
         let state = set.and_then(|set| str_at(set, "/status/state"));
         let is_explained = WAITING_STATES.contains(&state.unwrap_or_default()) || has_lost_node;
