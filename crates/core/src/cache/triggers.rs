@@ -110,24 +110,33 @@ impl Triggers {
     }
 }
 
+/// Returns whether the spec and the annotations are the same, apart from the replicas, which an
+/// autoscaler can change often. Test: `any_edit_but_scaling_triggers_the_running_groups`.
+fn has_same_group_settings(old: &Lws, new: &Lws) -> bool {
+    if old.unsupported != new.unsupported || old.meta.annotations != new.meta.annotations {
+        return false;
+    }
+    if old.spec.replicas == new.spec.replicas {
+        return old.spec == new.spec;
+    }
+    let mut scaled = old.spec.clone();
+    scaled.replicas = new.spec.replicas;
+    scaled == new.spec
+}
+
 impl Cache {
     /// Triggers the LeaderWorkerSet, and its waiting groups if its spec or deletion state changed.
     /// A new one triggers all of its groups, which may have been reconciled before it was cached.
+    /// So does one with new settings, many of which apply without a rollout.
     pub(super) fn trigger_for_lws(&self, delta: &Delta<Lws>, triggers: &mut Triggers) {
         let Some(lws_key) = delta.versions().next().map(|object| object.key().clone()) else {
             return;
         };
         let affects_groups = match (&delta.old, &delta.new) {
-            (Some(old), Some(new))
-                if old.unsupported == new.unsupported
-                    && old.spec.failure_policy == new.spec.failure_policy
-                    && old.spec.capacity_policy == new.spec.capacity_policy =>
-            {
+            (Some(old), Some(new)) if has_same_group_settings(old, new) => {
                 old.meta.generation != new.meta.generation
                     || old.meta.is_terminating() != new.meta.is_terminating()
             }
-            // The LeaderWorkerSet is new, or the rules for handling a failure changed.
-            // Test: `new_policy_for_failures_triggers_the_running_groups`.
             (_, Some(_)) => {
                 triggers.add_groups(self.pods.groups_by_lws.get(&lws_key));
                 true

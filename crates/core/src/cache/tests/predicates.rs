@@ -159,17 +159,22 @@ fn worker_counts_as_ready_while_only_an_ignored_container_is_down() {
     }
 }
 
-/// Unless a ready group is marked as such, its next crash counts as a failed start.
 #[test]
-fn new_policy_for_failures_triggers_the_running_groups() {
+fn any_edit_but_scaling_triggers_the_running_groups() {
+    let triggers_group = |edited: Builder<Lws>| {
+        let mut cache = group();
+        cache.put(testing::lws("x"));
+        cache.put(edited.version(2)).groups.contains(&key("x-0"))
+    };
     for (spec, expected) in [
         (json!({"failurePolicy": {}}), true),
         (json!({"capacityPolicy": {}}), true),
+        (json!({"startupPolicy": "LeaderReady"}), true),
+        (json!({"replicas": 7, "capacityPolicy": {}}), true),
         (json!({"replicas": 7}), false),
     ] {
-        let mut cache = group();
-        cache.put(testing::lws("x"));
-        let triggers = cache.put(testing::lws("x").version(2).spec(spec.clone()));
-        assert_eq!(triggers.groups.contains(&key("x-0")), expected, "{spec}");
+        let edited = testing::lws("x").spec(spec.clone());
+        assert_eq!(triggers_group(edited), expected, "{spec}");
     }
+    assert!(triggers_group(testing::lws("x").annotation("any", "value")));
 }
