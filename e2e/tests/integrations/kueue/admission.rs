@@ -232,10 +232,8 @@ async fn recommended_annotation_works_under_kueue() -> Result<()> {
         kueue.set_quota(4)?;
         ctx.wait_for_available("demo").await?;
 
-        let (worker, before) = (
-            ctx.state().pod("demo-0-1").clone(),
-            ctx.state().group_uids("demo", 0),
-        );
+        let worker = ctx.state().pod("demo-0-1").clone();
+        let before = ctx.state().group_uids("demo", 0);
         ctx.drain_node_of(&worker).await?;
         ctx.wait_for_replacement("demo", 0, &before).await?;
         ctx.wait_for_available("demo").await?;
