@@ -1,5 +1,5 @@
 //! Checks the promise of the policies: never less serving, for the set or its neighbor, and every
-//! wait names its remedy.
+//! wait names its remedy. [`TradeOff`] lists the exceptions.
 //!
 //! Each [`Story`] runs with its policies, and again as the *control*: without extensions and
 //! without the order of starts. No room is added. So these scenarios need no idea of what should
@@ -54,18 +54,27 @@ fn compared_with_trade_offs(story: Story) -> Case {
         };
         let seed = world.setup().seed;
         for trade_off in TradeOff::iter() {
-            if losses.iter().all(|loss| trade_off.can_cause(*loss))
-                && let Some(variant) = trade_off.removed_from(&story)
+            let variants = trade_off.variants(&story);
+            if !variants.is_empty()
+                && losses.iter().all(|loss| trade_off.can_cause(*loss))
+                && all_pass(&variants, seed)?
             {
-                let world = run(&variant.with_policies().seed(seed).setup)?;
-                if find_regression(&variant, &world)?.is_none() {
-                    println!("story {seed} loses {losses:?} to the trade-off {trade_off:?}");
-                    return Ok(());
-                }
+                println!("story {seed} loses {losses:?} to the trade-off {trade_off:?}");
+                return Ok(());
             }
         }
         Err(report)
     })
+}
+
+fn all_pass(stories: &[Story], seed: u64) -> Result<bool, String> {
+    for story in stories {
+        let world = run(&story.with_policies().seed(seed).setup)?;
+        if find_regression(story, &world)?.is_some() {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// The losses that are higher with the policies.

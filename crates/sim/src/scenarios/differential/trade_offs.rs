@@ -30,26 +30,38 @@ impl TradeOff {
     /// Returns whether its price can include `loss`.
     pub fn can_cause(self, loss: Loss) -> bool {
         match loss {
-            Loss::NeighborSeconds => true,
+            Loss::NeighborSeconds => {
+                matches!(self, Self::ColdNodes | Self::BrokenGroupBesideNeighbor)
+            }
             Loss::ServingSeconds => !matches!(self, Self::BrokenGroupBesideNeighbor),
             Loss::Groups => matches!(self, Self::DrainBesideFault | Self::RolloutBesideFault),
-            Loss::ExtraPods => matches!(self, Self::RolloutDuringMove),
-            Loss::Drains | Loss::Rollout | Loss::FalseStall => false,
+            Loss::ExtraPods | Loss::Drains | Loss::Rollout | Loss::FalseStall => false,
         }
     }
 
-    /// Returns `story` without the circumstance, or `None` if it does not have it.
-    pub fn removed_from(self, story: &Story) -> Option<Story> {
+    /// Returns the variants of `story` that must pass instead, or none if it does not have the
+    /// circumstance.
+    pub fn variants(self, story: &Story) -> Vec<Story> {
         let story = story.clone();
         match self {
-            Self::ColdNodes => without_warm_nodes(story),
-            Self::LateReturn => without_returning_nodes(story),
-            Self::RolloutDuringMove => with_rollout_after_move(story),
-            Self::DrainBesideFault => without_drains(story),
-            Self::RolloutBesideFault => without_rollouts(story),
-            Self::BrokenGroupBesideNeighbor => with_good_image(story),
+            Self::ColdNodes => Vec::from_iter(without_warm_nodes(story)),
+            Self::LateReturn => Vec::from_iter(without_returning_nodes(story)),
+            Self::RolloutDuringMove => Vec::from_iter(with_rollout_after_move(story)),
+            Self::DrainBesideFault if delays_evictions(&story) => {
+                apart_from_fault(&story, Incident::is_drain)
+            }
+            Self::RolloutBesideFault if recreates_hanging_group(&story) => {
+                apart_from_fault(&story, |it| matches!(it, Rollout(_)))
+            }
+            Self::DrainBesideFault | Self::RolloutBesideFault => Vec::new(),
+            Self::BrokenGroupBesideNeighbor => Vec::from_iter(with_good_image(story)),
         }
     }
+}
+
+fn recreates_hanging_group(story: &Story) -> bool {
+    story.policies.get("failurePolicy").is_some()
+        && story.has(|it| matches!(it, Fault(_, HangsOnceReady)))
 }
 
 fn delays_evictions(story: &Story) -> bool {
@@ -100,26 +112,23 @@ fn with_rollout_after_move(mut story: Story) -> Option<Story> {
     Some(story)
 }
 
-fn without_drains(mut story: Story) -> Option<Story> {
-    if !delays_evictions(&story) || !story.has(|it| matches!(it, Fault(..) | Hang(_))) {
-        return None;
+/// Returns the story without its hang or faulty GPU, and the story without the other incidents.
+fn apart_from_fault(story: &Story, is_other: fn(&Incident) -> bool) -> Vec<Story> {
+    let is_fault: fn(&Incident) -> bool = |it| matches!(it, Fault(..) | Hang(_));
+    if !story.has(is_fault) || !story.has(is_other) {
+        return Vec::new();
     }
-    story.events.retain(|(_, it)| !it.is_drain());
-    Some(story)
-}
-
-fn without_rollouts(mut story: Story) -> Option<Story> {
-    if story.policies.get("failurePolicy").is_none()
-        || !story.has(|it| matches!(it, Fault(_, HangsOnceReady)))
-        || !story.has(|it| matches!(it, Rollout(_)))
-    {
-        return None;
-    }
-    story.events.retain(|(_, it)| !matches!(it, Rollout(_)));
-    Some(story)
+    Vec::from([is_fault, is_other].map(|is_removed| {
+        let mut variant = story.clone();
+        variant.events.retain(|(_, it)| !is_removed(it));
+        variant
+    }))
 }
 
 fn with_good_image(mut story: Story) -> Option<Story> {
+    if story.final_image() != BROKEN || story.policies.get("progressDeadlineSeconds").is_some() {
+        return None;
+    }
     let rollout = story.incidents().position(|it| *it == Rollout(BROKEN))?;
     story.events[rollout].1 = Rollout("v2");
     Some(story)

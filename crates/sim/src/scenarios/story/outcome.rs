@@ -125,7 +125,20 @@ impl Outcome {
         // While groups are missing, a pending pod is no surplus.
         let counted = own().filter(|pod| missing_groups == 0 || node_name(pod).is_some());
         let is_rolling = !own().all(|pod| is_updated(&pod));
-        let surge = if is_rolling { story.surge_pods() } else { 0 };
+        // An Ordinal rollout also keeps its surge until every desired index has found nodes.
+        let is_desired_index = |pod: &Value| {
+            let replicas = desired[label(pod, ds_label::ROLE)] / story.slices;
+            group_of(pod).1.parse().is_ok_and(|it: i64| it < replicas)
+        };
+        let awaits_index = !story.is_hash
+            && story.final_image() != story.first_image
+            && is_explained
+            && own().any(|pod| is_unschedulable(pod) && is_desired_index(pod));
+        let surge = if is_rolling || awaits_index {
+            story.surge_pods()
+        } else {
+            0
+        };
         // A pending group closes the user's own budget, so a drain waits and keeps its spare.
         let spares = if story.has_own_budget && is_explained && own().any(is_unschedulable) {
             waiting_drains.len() as i64
