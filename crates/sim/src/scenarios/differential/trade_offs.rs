@@ -8,6 +8,7 @@ use crate::scenarios::prelude::BROKEN;
 use crate::scenarios::story::Incident::*;
 use crate::scenarios::story::{FOREVER, Incident, Loss, Story};
 
+/// A circumstance in which a set can serve less with a policy than without.
 #[derive(Clone, Copy, Debug, strum::EnumIter)]
 pub enum TradeOff {
     /// A policy moves a group at another moment, when other nodes are free. They can be cold.
