@@ -82,11 +82,14 @@ impl<'a> Suspects<'a> {
     fn ranked(suspects: BTreeMap<&'a str, Suspicion>) -> Self {
         let mut suspects = Vec::from_iter(suspects);
         // The crash that began an incident would break every tie in the same way. With two faulty
-        // nodes, the group would then alternate between the same two sets of nodes.
+        // nodes, the group would then alternate between the same two sets of nodes. So it breaks
+        // only the first tie, and only if it points to a node.
         // Test: `nodes_with_the_most_failures_are_the_worst`.
         for (_, suspicion) in &mut suspects {
-            if suspicion.failed_starts.failures > 0 {
-                suspicion.others = Tally::default();
+            match suspicion.failed_starts.failures {
+                0 => {}
+                1 => suspicion.others.failures = 0,
+                _ => suspicion.others = Tally::default(),
             }
         }
         suspects.sort_by_key(|(_, suspicion)| Reverse(*suspicion));

@@ -23,6 +23,9 @@ fn nodes_with_the_most_failures_are_the_worst() {
         // Crashes do not rank the nodes of failed starts.
         ("abx abx abC!", "c ab"),
         ("ab ab! cd!", "abcd"),
+        // The node of a crashed worker is left first, even if the leader then fails there.
+        ("abC abc!", "c ab"),
+        ("abC abc! abc!", "abc"),
     ] {
         assert_eq!(tiers(&log(failures), Some("v1")), expected, "{failures}");
     }
