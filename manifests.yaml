@@ -20196,7 +20196,7 @@ spec:
         - --zap-log-level=2
         command:
         - /manager
-        image: localhost/lws:v0.6.0
+        image: localhost/lws:v0.7.0
         imagePullPolicy: IfNotPresent
         livenessProbe:
           httpGet:
