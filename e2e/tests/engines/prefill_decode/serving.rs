@@ -59,8 +59,9 @@ fn check_serving_during(
 }
 
 fn decode_computes_none_of_the_prompt(vllm: &Vllm, set: &PrefillDecode<'_>) -> Result<()> {
-    // The liveness probe sends each engine a prompt of its own, which can fall into a measurement.
-    for _ in 0..3 {
+    // Every 20 seconds, the liveness probe sends each engine a prompt of its own. With three engines
+    // on a slow machine, most measurements include one.
+    for _ in 0..20 {
         let (prefill, decode) = (set.prompt_tokens("prefill")?, set.prompt_tokens("decode")?);
         check_answer(vllm)?;
         let prefill = set.prompt_tokens("prefill")?.since(prefill);
