@@ -139,7 +139,9 @@ struct KeyState {
     phase: KeyPhase,
     /// The deadline of the key's timer.
     due: Option<Duration>,
-    /// The number of consecutive failures.
+    /// The kind of error that started the latest backoff.
+    cause: Option<ErrorKind>,
+    /// The number of consecutive failures with that cause.
     attempts: u32,
     /// The end of the current backoff.
     retry_at: Option<Duration>,
@@ -244,12 +246,20 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
     /// Completes the reconcile of `key`. `jitter` is a random number from 0 to 1.
     pub fn done(&mut self, key: &K, result: &ReconcileResult, now: Duration, jitter: f64) {
         let mut entry = self.entry(key);
+        // Another kind of error starts its own backoff. A restarting API server fails many quick
+        // retries, and then rejects requests until it has loaded its roles. With a shared count,
+        // one such rejection would reach the maximum delay. Test:
+        // `another_kind_of_error_starts_its_own_backoff`.
+        let cause = result.retry.as_ref().and_then(backoff_cause);
+        if cause.is_some() && cause != entry.cause {
+            (entry.cause, entry.attempts, entry.retry_at) = (cause, 0, None);
+        }
         // A reconcile that was triggered during a backoff and fails does not extend the backoff.
         // Otherwise a burst of watch events would reach the maximum delay immediately.
         let backing_off = entry.retry_at.filter(|at| *at > now);
         let (attempts, delay) = match (&result.retry, backing_off) {
             (None, _) => (0, None),
-            (Some(retry), Some(at)) if backs_off(retry) => {
+            (Some(_), Some(at)) if cause.is_some() => {
                 (entry.attempts, Some(at.saturating_sub(now)))
             }
             (Some(retry), _) => retry_delay(retry, entry.attempts, jitter),
@@ -370,11 +380,14 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
     }
 }
 
-/// Returns whether the delay grows with each failure.
-fn backs_off(retry: &Retry) -> bool {
-    match retry {
-        Retry::After(_) | Retry::Conflict => false,
-        Retry::Failed { kind, .. } => matches!(kind, ErrorKind::Rejected | ErrorKind::Unknown),
+/// Returns the kind of error if the delay grows with each such failure.
+fn backoff_cause(retry: &Retry) -> Option<ErrorKind> {
+    match *retry {
+        Retry::Failed {
+            kind: kind @ (ErrorKind::Rejected | ErrorKind::Unknown),
+            ..
+        } => Some(kind),
+        Retry::Failed { .. } | Retry::After(_) | Retry::Conflict => None,
     }
 }
 

@@ -78,6 +78,30 @@ fn failures_before_the_retry_is_due_do_not_extend_the_backoff() {
 }
 
 #[test]
+fn another_kind_of_error_starts_its_own_backoff() {
+    let mut queue = WorkQueue::new(1);
+    let (unknown, rejected) = (failed(ErrorKind::Unknown), failed(ErrorKind::Rejected));
+    for _ in 0..9 {
+        delay(&mut queue, &unknown, 0.0);
+    }
+    assert_eq!(delay(&mut queue, &rejected, 0.0), Some(ms(30_000)));
+    // An error with a fixed delay leaves the count alone.
+    delay(&mut queue, &failed(ErrorKind::Throttled), 0.0);
+    assert_eq!(delay(&mut queue, &rejected, 0.0), Some(ms(60_000)));
+    assert_eq!(delay(&mut queue, &unknown, 0.0), Some(ms(5)));
+}
+
+#[test]
+fn server_error_does_not_wait_for_the_backoff_of_a_rejection() {
+    let mut queue = reconciling(1);
+    queue.done(&"x", &failed(ErrorKind::Rejected), ms(0), 0.0);
+    queue.add("x", ms(100));
+    assert_eq!(get(&mut queue, ms(100)), Some("x"));
+    queue.done(&"x", &failed(ErrorKind::Unknown), ms(100), 0.0);
+    assert_eq!(queue.next_deadline(), Some(ms(105)));
+}
+
+#[test]
 fn keys_are_deduplicated_and_returned_in_order() {
     let mut queue = WorkQueue::new(HIGH_CONCURRENCY);
     for key in ["b", "a", "b", "c", "a"] {
