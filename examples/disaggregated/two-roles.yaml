@@ -8,7 +8,7 @@ spec:
   - name: prefill
     spec:
       replicas: 1                  # number of groups, here of one pod each
-      rolloutStrategy:             # the default, maxUnavailable 1, would stop the only group first
+      rolloutStrategy:             # the only group serves until its replacement is ready
         type: RollingUpdate
         rollingUpdateConfiguration: {maxSurge: 1, maxUnavailable: 0}
       leaderWorkerTemplate:

@@ -308,6 +308,9 @@ fn ready_child(revision: &str, role: &RoleTarget) -> ChildSummary {
         has_loading_group: false,
         has_partial_group: false,
         has_exiting_pod: false,
+        has_queued_group: false,
+        is_untried: false,
+        has_newly_unready_group: false,
         gives_way: false,
         sub_role_state: counts
             .non_empty()
@@ -430,7 +433,7 @@ mod tests {
         };
         assert_eq!(*from, [1, 2]);
         assert_eq!(simulation.steps.last().unwrap().target, [1, 2]);
-        assert_eq!(simulation.min_serving, [0, 0]);
+        assert_eq!(simulation.min_serving, [1, 1]);
     }
 
     #[test]

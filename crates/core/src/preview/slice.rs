@@ -7,7 +7,7 @@ use std::iter::zip;
 use lws_api::disaggregatedset::{ScaleDownPolicy, ScaleUpPolicy};
 
 use crate::controllers::disaggregatedset::planner::{
-    ReplicaCounts, ReplicaStep, RoleState, RolloutDecision, SliceRollout, StepKind, decide,
+    Outage, ReplicaCounts, ReplicaStep, RoleState, RolloutDecision, SliceRollout, StepKind, decide,
 };
 
 /// The steps that a simulation may take beyond one for each old and each new group.
@@ -20,10 +20,10 @@ pub struct SliceSimulation {
     pub steps: Vec<SliceStep>,
     /// The minimum number of serving groups per role, including the initial state.
     pub min_serving: Vec<u64>,
-    /// Indexes of the roles whose `maxUnavailable` lets the whole slice stop serving.
+    /// When the limits let the slice stop serving.
+    pub outage: Outage,
+    /// Indexes of the roles whose last old group then goes before the target serves.
     pub outage_roles: Vec<usize>,
-    /// Indexes of the roles that grow from one group, which stops if the new ones find no room.
-    pub outage_roles_if_full: Vec<usize>,
     /// Groups that the rollout needs at its peak beyond the slice's size and `maxSurge`.
     pub extra_groups: u64,
 }
@@ -47,11 +47,11 @@ pub fn simulate(mut rollout: SliceRollout) -> SliceSimulation {
     let mut simulation = SliceSimulation {
         steps: Vec::new(),
         min_serving: serving(&rollout),
+        outage: Outage::of_slice(&rollout),
         outage_roles: outage_roles(&rollout),
-        outage_roles_if_full: outage_roles_if_full(&rollout),
         extra_groups: 0,
     };
-    if !simulation.outage_roles.is_empty() {
+    if simulation.outage == Outage::AtOnce && !simulation.outage_roles.is_empty() {
         // Whether the slice stops serving can depend on which new group becomes ready first, so
         // assume that it does.
         simulation.min_serving.fill(0);
@@ -95,6 +95,9 @@ pub fn from_steady_state(before: &[u64], roles: Vec<RoleState>) -> SliceRollout 
         giving_way: None,
         has_loading_group: false,
         has_exiting_pod: false,
+        has_queued_group: false,
+        has_untried_role: false,
+        has_newly_unready_group: false,
     }
 }
 
@@ -121,20 +124,9 @@ fn max_steps(rollout: &SliceRollout) -> u64 {
 
 /// Returns the roles that may lose their last old group before the target serves.
 fn outage_roles(rollout: &SliceRollout) -> Vec<usize> {
-    if rollout.target_serving().iter().any(|groups| *groups > 0) {
+    if rollout.target_serves() {
         return Vec::new();
     }
-    rollout
-        .roles
-        .iter()
-        .enumerate()
-        .filter(|(index, role)| role.may_lose_all_groups() && rollout.old_replicas(*index) > 0)
-        .map(|(index, _)| index)
-        .collect()
-}
-
-/// Returns the roles whose only old group a [`StepKind::MakeRoom`] step may stop.
-fn outage_roles_if_full(rollout: &SliceRollout) -> Vec<usize> {
     let old_size = |index: usize| {
         let counts = rollout.old.iter().filter_map(|old| old.get(index));
         counts
@@ -143,9 +135,7 @@ fn outage_roles_if_full(rollout: &SliceRollout) -> Vec<usize> {
             .max()
     };
     zip(0.., &rollout.roles)
-        .filter(|(index, role)| {
-            role.desired > 1 && role.max_unavailable > 0 && old_size(*index) == Some(1)
-        })
+        .filter(|(index, role)| old_size(*index).is_some_and(|size| role.may_stop(size)))
         .map(|(index, _)| index)
         .collect()
 }
@@ -239,7 +229,7 @@ mod tests {
         let change = SliceModel::template_change;
         for (slice, steps, min_serving) in [
             (change([1, 1]), 2, [0, 0]),
-            (change([1, 2]), 4, [0, 0]),
+            (change([1, 2]), 5, [1, 1]),
             (change([1, 2]).surge_only(1), 4, [1, 2]),
             (change([3, 7]), 14, [2, 6]),
             (change([3, 7]).surge_only(1), 14, [3, 7]),

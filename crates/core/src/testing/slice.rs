@@ -131,6 +131,9 @@ pub struct SliceModel {
     pub giving_way: Option<usize>,
     pub has_loading_group: bool,
     pub has_exiting_pod: bool,
+    pub has_queued_group: bool,
+    pub has_untried_role: bool,
+    pub has_newly_unready_group: bool,
     /// The role whose replicas come from a scaler.
     external: Option<usize>,
     has_target: bool,
@@ -155,6 +158,9 @@ impl SliceModel {
             giving_way: None,
             has_loading_group: true,
             has_exiting_pod: false,
+            has_queued_group: false,
+            has_untried_role: false,
+            has_newly_unready_group: false,
             external: None,
             has_target: false,
         }
@@ -290,6 +296,9 @@ impl SliceModel {
             giving_way: self.giving_way,
             has_loading_group: self.has_loading_group,
             has_exiting_pod: self.has_exiting_pod,
+            has_queued_group: self.has_queued_group,
+            has_untried_role: self.has_untried_role,
+            has_newly_unready_group: self.has_newly_unready_group,
         };
         if let (Some(index), ScaleDownPolicy::Deferred) = (self.external, self.policy) {
             let old_replicas = rollout.old_replicas(index);

@@ -708,7 +708,7 @@ mod tests {
         assert_eq!(slice.roles, ["prefill", "decode"]);
         assert_eq!(slice.from, [1, 2]);
         assert_eq!(slice.to, [1, 2]);
-        assert_eq!(slice.lowest_serving, [0, 0]);
-        assert_eq!(slice.steps.len(), 4);
+        assert_eq!(slice.lowest_serving, [1, 1]);
+        assert_eq!(slice.steps.len(), 5);
     }
 }

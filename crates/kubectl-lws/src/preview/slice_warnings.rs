@@ -1,5 +1,6 @@
 //! Warns of DisaggregatedSet rollouts that interrupt serving or need spare capacity.
 
+use lws_core::controllers::disaggregatedset::planner::Outage;
 use lws_core::preview::disaggregatedset::{SliceOutcome, SlicePreview};
 use lws_core::preview::slice::{SliceSimulation, SliceStep};
 
@@ -15,7 +16,8 @@ pub fn warnings(previews: &[SlicePreview]) -> Vec<String> {
             continue;
         };
         warnings.extend(outage(preview, rollout).or_else(|| outage_if_full(preview, rollout)));
-        if rollout.extra_groups > 0 {
+        // A rollout that may stop serving instead does not depend on that capacity.
+        if rollout.extra_groups > 0 && rollout.outage != Outage::WithoutRoom {
             warnings.push(format!(
                 "slice {} needs capacity for {} more group(s) than replicas and maxSurge allow; \
                  the rollout can stall on a full cluster or quota",
@@ -62,7 +64,7 @@ fn outage(preview: &SlicePreview, rollout: &SliceSimulation) -> Option<String> {
     let is_down = |step: &SliceStep| is_zero(&step.serving);
     let when = match rollout.steps.iter().position(is_down) {
         Some(index) => format!("serves nothing from step {}", index + 1),
-        None if rollout.outage_roles.is_empty() => return None,
+        None if rollout.outage != Outage::AtOnce || rollout.outage_roles.is_empty() => return None,
         None => "may serve nothing".to_owned(),
     };
     let roles: Vec<String> = rollout
@@ -85,9 +87,12 @@ fn outage(preview: &SlicePreview, rollout: &SliceSimulation) -> Option<String> {
 
 /// Describes the outage that occurs only if the new groups need the room of the old ones.
 fn outage_if_full(preview: &SlicePreview, rollout: &SliceSimulation) -> Option<String> {
-    let role = preview.roles.get(*rollout.outage_roles_if_full.first()?)?;
+    if rollout.outage != Outage::WithoutRoom {
+        return None;
+    }
+    let role = preview.roles.get(*rollout.outage_roles.first()?)?;
     Some(format!(
-        "possible gap in serving: if the new groups of slice {} find no room, the only old group \
+        "possible gap in serving: if the new groups of slice {} find no room, the last old group \
          of {role} is stopped; to wait for capacity instead, set maxUnavailable: 0 and maxSurge: 1",
         preview.slice
     ))
@@ -134,9 +139,14 @@ mod tests {
         ] {
             let roles = [("prefill", prefill), ("decode", decode)];
             let text = warnings(roles, roles, limits);
-            assert!(text.contains("serves nothing from step 1"), "{text}");
-            assert!(text.contains(&format!("on {role} (")), "{text}");
+            assert!(text.starts_with("possible gap in serving"), "{text}");
+            assert!(text.contains(&format!("group of {role} is")), "{text}");
+            assert!(!text.contains("can stall"), "{text}");
         }
+        let roles = [("prefill", 1), ("decode", 1)];
+        let text = warnings(roles, roles, NO_SURGE);
+        assert!(text.contains("serves nothing from step 1"), "{text}");
+        assert!(text.contains("on prefill, decode ("), "{text}");
     }
 
     #[test]
@@ -150,7 +160,7 @@ mod tests {
     #[test]
     fn role_that_grows_from_one_group_may_stop_serving_on_a_full_cluster() {
         let (before, after) = ([("a", 2), ("b", 1)], [("a", 2), ("b", 2)]);
-        assert!(warnings(before, after, NO_SURGE).contains("the only old group of b"));
+        assert!(warnings(before, after, NO_SURGE).contains("the last old group of b"));
         assert_eq!(warnings(before, after, SURGE_ONLY), "");
     }
 

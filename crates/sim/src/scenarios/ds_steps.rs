@@ -20,12 +20,12 @@ pub fn scenarios() -> Vec<Scenario> {
         two_role_steps("single_replicas_with_surge", rollout(&[1, 1], (1, 0)),
             "1/1 0/0, 1/1 1/1, 0/0 1/1"),
         two_role_steps("roles_of_one_and_two_groups_without_surge", rollout(&[1, 2], (0, 1)),
-            "1/2 0/0, 0/1 0/0, 0/1 1/1, 0/0 1/1, 0/0 1/2"),
+            "1/2 0/0, 1/1 0/0, 1/1 0/1, 1/1 1/1, 0/0 1/1, 0/0 1/2"),
         two_role_steps("roles_of_different_sizes", rollout(&[3, 7], (1, 1)),
             "3/7 0/0, 2/6 1/1, 2/5 1/2, 1/4 2/3, 1/3 2/4, 1/2 3/5, 1/1 3/6, 0/0 3/7"),
         two_role_steps("roles_of_one_and_five_groups_without_surge", rollout(&[1, 5], (0, 1)),
-            "1/5 0/0, 0/4 0/0, 0/4 1/1, 0/3 1/1, 0/3 1/2, 0/2 1/2, 0/2 1/3, 0/1 1/3, \
-             0/1 1/4, 0/0 1/4, 0/0 1/5"),
+            "1/5 0/0, 1/4 0/0, 1/4 0/1, 1/4 1/1, 1/3 1/1, 1/3 1/2, 1/2 1/2, 1/2 1/3, \
+             1/1 1/3, 1/1 1/4, 0/0 1/4, 0/0 1/5"),
         expect_steps("single_role", rollout(&[3], (0, 1)), &["a"],
             "3 0, 2 0, 2 1, 1 1, 1 2, 0 2, 0 3"),
         two_role_steps("large_limits", rollout(&[8, 4], (2, 2)),

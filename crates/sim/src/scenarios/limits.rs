@@ -103,12 +103,15 @@ impl Rollout {
         Self::disaggregated_set(rng, pools)
     }
 
-    /// Limits the nodes or the quota to exactly replicas plus maxSurge.
+    /// Limits the nodes or the quota to exactly replicas plus maxSurge. Beside a role with
+    /// `maxUnavailable: 0`, a role of one group must keep serving too, and so needs a surge group.
     fn on_full_cluster(mut self, rng: &mut Rng) -> Self {
+        let must_serve = self.pools.iter().any(|pool| pool.unavailable == 0);
+        let least = if must_serve { 2 } else { 1 };
         let groups: i64 = self
             .pools
             .iter()
-            .map(|pool| pool.replicas + pool.surge)
+            .map(|pool| (pool.replicas + pool.surge).max(least))
             .sum();
         let pods = usize::try_from(groups * self.size).unwrap();
         self.case.setup.capacity = rng.choose(&[Capacity::Nodes(pods), Capacity::Quota(pods)]);
@@ -251,8 +254,8 @@ impl Rollout {
     }
 
     /// Counts the groups of each pool whose pods are all ready. A group counts only if its revision
-    /// also has a ready group of the other role, unless `maxUnavailable` covers all groups of a
-    /// role.
+    /// also has a ready group of the other role, unless the limits accept an outage for lack of
+    /// room.
     fn serving(&self, ready_pods: &BTreeMap<&str, &Value>) -> Vec<i64> {
         let mut members: BTreeMap<_, i64> = BTreeMap::new();
         let mut revisions = BTreeMap::new();
@@ -268,7 +271,9 @@ impl Rollout {
                 revision.or_insert_with(|| vec![0; self.pools.len()])[pool] += 1;
             }
         }
-        let allows_outage = self.pools.iter().any(|pool| pool.min_available() <= 0);
+        let allows_outage = self.case.setup.capacity != Capacity::Unlimited
+            && self.pools.iter().any(|pool| pool.min_available() <= 0)
+            && self.pools.iter().all(|pool| pool.unavailable > 0);
         revisions.retain(|_, groups| allows_outage || !groups.contains(&0));
         let sum = |pool: usize| revisions.values().map(|groups| groups[pool]).sum();
         (0..self.pools.len()).map(sum).collect()
@@ -342,6 +347,18 @@ pub fn full_cluster_scenarios() -> Vec<Scenario> {
             Rollout::ds_with_real_children(rng, pools, size)
                 .without_spare_capacity(rng, size)
                 .then([images("v2")])
+        }),
+        scenario("ds_role_of_one_group", 12, |rng| {
+            let pools = [1, rng.choose(&[2, 3])].map(|replicas| Pool {
+                replicas,
+                surge: rng.choose(&[0, 0, 1]),
+                unavailable: 1,
+            });
+            let mut rollout = Rollout::ds_with_real_children(rng, pools, 2);
+            if rng.random_bool(0.3) {
+                rollout = rollout.into_sub_roles();
+            }
+            rollout.without_spare_capacity(rng, 2).then([images("v2")])
         }),
         scenario("ds_sub_roles_surge", 6, |rng| {
             let pools = [(); 2].map(|()| Pool::with_surge(rng, &[2]));

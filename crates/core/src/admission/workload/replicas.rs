@@ -46,7 +46,8 @@ pub fn validate(kind: Kind, object: &Meta) -> Result<(), String> {
     } else {
         format!(
             "role {} of DisaggregatedSet {ds} instead, or its DisaggregatedSetRoleScaler if the \
-             role has one",
+             role has one. To make a rollout remove the groups of an old revision sooner, raise the \
+             roles' maxUnavailable",
             object.label(ds_label::ROLE)
         )
     };

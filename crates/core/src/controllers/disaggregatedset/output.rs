@@ -38,6 +38,8 @@ pub(super) struct DsStatusInput {
     pub name_conflict: Option<String>,
     /// The reason why the existing children of a slice cannot be planned.
     pub invalid_children: Option<String>,
+    /// The change of the spec with which a blocked rollout would go on.
+    pub remedy: Option<String>,
     /// The indexes of the slices that wait for their turn.
     pub waiting_slices: Vec<i32>,
 }

@@ -6,6 +6,7 @@
 mod bounds;
 mod capacity;
 mod check;
+mod outage;
 mod rename;
 mod retire;
 mod scale_down;
@@ -19,6 +20,7 @@ mod window;
 
 pub use self::check::Violation;
 use self::check::{check, check_with_sub_roles};
+pub use self::outage::{Outage, needed_max_unavailable};
 use self::rename::Renames;
 pub use self::scale_down::deferred_replicas;
 pub use self::state::{

@@ -34,7 +34,7 @@ pub struct Observation {
     pub is_stale: bool,
     /// The earliest time at which a pod became unschedulable or was rejected by a quota.
     pub unschedulable_since: Option<Timestamp>,
-    /// The pool of the child, while it or another child of its set lacks room.
+    /// The pool of the child, while it or another child of its set lacks room or is queued.
     pub pool: Pool,
     /// The nodes of its pods, observed like `pool`.
     pub nodes: Vec<Box<str>>,
@@ -163,7 +163,15 @@ pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
         .map(|leader| read_group(leader, child, cache))
         .collect::<Result<_, _>>()?;
     workload.mark_leaving(&mut groups, replicas);
-    let is_scarce = cache.peers_of(child).any(|set| cache.lacks_room(set));
+    let is_queued = |set| {
+        cache
+            .blocked_pods(set)
+            .iter()
+            .any(|pod| pod.has_foreign_gate())
+    };
+    let is_scarce = cache
+        .peers_of(child)
+        .any(|set| cache.lacks_room(set) || is_queued(set));
     let is_broken = |group: &ChildGroup| {
         !group.is_ready && cannot_serve(&cache.members(&group.leader), child, cache)
     };

@@ -82,6 +82,7 @@ fn status_input(decisions: &DsDecisions<'_>) -> DsStatusInput {
         scalers: decisions.scalers.clone(),
         awaits_scalers: decisions.awaits_scalers(),
         invalid_children: decisions.invalid_children(),
+        remedy: decisions.slices.iter().find_map(|it| it.remedy.clone()),
         waiting_slices: decisions.waiting_slices(),
         rejection: None,
         name_conflict: None,

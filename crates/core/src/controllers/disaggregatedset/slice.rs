@@ -22,8 +22,9 @@ pub use self::creation::DeferredCreations;
 use self::revisions::Revisions;
 pub use self::state::{ChildSummary, Slice, SliceStop};
 pub use self::turns::{SlicePacing, SliceTurns};
-use super::planner::SliceRollout;
+use super::planner::{SliceRollout, needed_max_unavailable};
 use super::targets::ScalingUnit;
+use crate::plan::batch::truncate_messages;
 
 /// Lists the children of the target revision that the slice lacks, in spec order.
 pub fn missing_children(slice: &Slice) -> Vec<MissingChild> {
@@ -49,6 +50,29 @@ pub(crate) fn planner_input(slice: &Slice) -> (Vec<ScalingUnit>, Option<SliceRol
     let units = units::list(slice, &revisions);
     let rollout = units::planner_input(slice, &revisions, &units);
     (units.into_iter().map(|unit| unit.key).collect(), rollout)
+}
+
+/// Names the limits that keep a blocked rollout from replacing groups in place, if there are any.
+pub fn remedy(slice: &Slice) -> Option<String> {
+    let (units, rollout) = planner_input(slice);
+    let mut changes: Vec<String> = needed_max_unavailable(&rollout?)
+        .into_iter()
+        .filter_map(|(role, value)| {
+            Some(format!("maxUnavailable of {} to {value}", units.get(role)?))
+        })
+        .collect();
+    if changes.is_empty() {
+        return None;
+    }
+    truncate_messages(&mut changes);
+    if slice.stop == Some(SliceStop::DeadlineExceeded) {
+        changes.push("progressDeadlineSeconds".to_owned());
+    }
+    Some(format!(
+        "If the new groups need the room or the volumes of the old ones, raise {}, which can \
+         interrupt serving",
+        changes.join(" and ")
+    ))
 }
 
 #[cfg(test)]

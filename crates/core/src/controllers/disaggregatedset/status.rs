@@ -57,6 +57,7 @@ pub fn plan_status(
             &status_input.desired,
             failure,
             dry_run.stalled,
+            status_input.remedy.as_deref(),
             now,
         )
     };
@@ -69,12 +70,13 @@ pub fn plan_status(
 }
 
 /// Computes the status. `failure` explains why this reconcile could not write a child or scaler,
-/// and `stalled` why the rollout cannot start.
+/// `stalled` why the rollout cannot start, and `remedy` how a blocked one would go on.
 fn ds_status(
     snapshot: &DsSnapshot,
     desired: &[DesiredRole],
     failure: Option<ConditionDetail>,
     stalled: Option<ConditionDetail>,
+    remedy: Option<&str>,
     now: Timestamp,
 ) -> DisaggregatedSetStatus {
     let generation = snapshot.ds.meta.generation;
@@ -97,9 +99,10 @@ fn ds_status(
         conditions: Vec::new(),
     };
     let entries = status.entries();
-    let health = DsHealth::assess(snapshot, &entries, desired, failure, stalled, now);
+    let health = DsHealth::assess(snapshot, &entries, desired, failure, stalled, remedy, now);
     status.conditions = conditions::conditions(snapshot, &entries, &health, now);
-    status.state = conditions::report_state(snapshot, &entries, &mut status.conditions, now);
+    status.state =
+        conditions::report_state(snapshot, &entries, remedy, &mut status.conditions, now);
     status.rollout_progress = health.progress;
     status
 }

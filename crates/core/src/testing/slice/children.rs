@@ -92,6 +92,9 @@ fn child(revision: i64, role: &str, counts: ReplicaCounts) -> ChildSummary {
         has_loading_group: false,
         has_partial_group: false,
         has_exiting_pod: false,
+        has_queued_group: false,
+        is_untried: false,
+        has_newly_unready_group: false,
         gives_way: false,
         sub_role_state: None,
     }

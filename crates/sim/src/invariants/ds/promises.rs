@@ -225,15 +225,18 @@ fn falls_below(step: &RolloutStep, role: &Role, limit: i64) -> bool {
         || (step.serving(role).falls_below(limit) && !allows_outage(step))
 }
 
-/// Returns whether the retired revision may stop serving, because `maxUnavailable` covers all
-/// groups of one of its roles.
+/// Returns whether the retired revision may stop serving. A floor of 0 speaks only for its own
+/// role. The others lose their service only for lack of room, and never with `maxUnavailable: 0`.
 fn allows_outage(step: &RolloutStep) -> bool {
-    let is_covered =
-        |role: &Role| role.replicas > 0 && role.max_unavailable >= protected_size(step, role);
     step.retired().any(|old| {
-        step.roles
-            .iter()
-            .any(|role| old.has(role) && is_covered(role))
+        let roles = || step.roles.iter().filter(|role| old.has(role));
+        let kept = || roles().filter(|role| role.replicas > 0);
+        let may_stop = |role: &Role| size_in_place(step, role) <= role.max_unavailable;
+        let is_lost = roles().any(|role| old.groups(role).replicas.before == 0);
+        let is_down = roles().any(|role| old.groups(role).ready.before == 0);
+        let needs_room =
+            step.lacks_capacity && (is_down || kept().all(|it| it.max_unavailable > 0));
+        is_lost || (kept().any(may_stop) && (kept().all(|it| floor(step, it) <= 0) || needs_room))
     })
 }
 

@@ -4,6 +4,7 @@
 
 use anyhow::Result;
 use lws_api::names::{ds_annotation, ds_label};
+use lws_e2e::fixtures::ds_rollout::wait_for_rollout;
 use lws_e2e::{
     DsBuilder, Kind, NamespaceState, RESERVED_TAINT, RoleCounts, TestContext, on_shared_cluster,
 };
@@ -40,17 +41,21 @@ async fn roll_on_full_node(
 
     let since = ctx.history_position();
     ctx.replace_ds_spec(set(IMAGE)).await?;
-    ctx.wait_for("the rollout finishes", |state| {
-        state.is_ds_available("llm") && state.all(Kind::Pod).all(|pod| pod.image() == IMAGE)
-    })
-    .await?;
+    // The only group of a role stops after its replacement has lacked room for a minute.
+    wait_for_rollout(ctx, "llm", 150).await?;
 
     let state = ctx.state();
     let slice = &report[0]["slices"][0];
     let serving = state.min_serving("llm", since);
     assert_eq!(ROLES.map(|role| serving[role]), min_serving);
-    assert_eq!(slice["lowestServing"], json!(min_serving));
     assert_eq!(warns, min_serving == [0, 0], "{report}");
+    if warns {
+        // The predicted steps assume room for one more group, with which the set keeps serving.
+        let with_room = sizes.map(|size| (size - 1).max(1));
+        assert_eq!(slice["lowestServing"], json!(with_room));
+        return Ok(());
+    }
+    assert_eq!(slice["lowestServing"], json!(min_serving));
     // Children are patched one at a time, so compare the steps of each role separately.
     let observed = state.role_counts("llm", since);
     for (index, role) in ROLES.into_iter().enumerate() {

@@ -5,6 +5,7 @@ use std::iter::zip;
 
 use lws_api::disaggregatedset::{ScaleDownPolicy, ScaleUpPolicy};
 
+use super::outage::Outage;
 use super::state::{ReplicaCounts, RoleState, SliceRollout};
 
 /// The bounds of all roles.
@@ -75,7 +76,7 @@ impl Bounds {
             row.floor = row.role.desired.saturating_sub(row.role.max_unavailable);
         }
         Self {
-            allows_outage: allows_outage(&rows),
+            allows_outage: Outage::of_active(rollout, &rows) == Outage::AtOnce,
             owed_roles: rows.iter().filter(|row| row.is_owed_room()).count(),
             scale_up_policy: rollout.scale_up_policy,
             rows,
@@ -154,16 +155,6 @@ impl RoleBounds {
     pub fn is_surge_stuck(&self) -> bool {
         self.role.is_unschedulable && self.total_replicas() > self.ceiling
     }
-}
-
-/// Checks whether the user accepts that the active revision stops serving.
-///
-/// Without surge, a role with one group can only be replaced by stopping that group, and the
-/// revision with it. A `maxUnavailable` that covers the whole role permits this.
-/// Test: `roles_of_one_and_two_groups_need_no_spare_capacity`.
-fn allows_outage(rows: &[RoleBounds]) -> bool {
-    rows.iter()
-        .any(|row| row.baseline > 0 && row.role.may_lose_all_groups())
 }
 
 /// Builds one row per role with the groups of the target.

@@ -8,7 +8,7 @@
 
 use super::bounds::{Bounds, RoleBounds};
 use super::state::{ReplicaCounts, ReplicaStep, SliceRollout, StepKind};
-use super::{retire, scale_down};
+use super::{outage, retire, scale_down};
 
 /// Retires the roles without a Ready leader from the revision that
 /// [gives way](SliceRollout::giving_way). Its other roles keep their floors, because a router may
@@ -36,26 +36,30 @@ pub(super) fn retire_broken_roles(rollout: &SliceRollout) -> Option<ReplicaStep>
 /// Frees capacity for the target, in the way that costs least. It does so only once waiting cannot
 /// help. Test: `only_old_group_makes_room_for_several_smaller_ones_if_the_limits_let_it_go`.
 pub(super) fn make_room(rollout: &SliceRollout, active: usize) -> Option<ReplicaStep> {
-    let is_starved = rollout.roles.iter().any(|role| role.is_unschedulable);
-    if !is_starved || !rollout.is_at_standstill() {
+    if !rollout.lacks_room() || !rollout.is_at_standstill() {
         return None;
     }
-    let bounds = in_place(Bounds::new(rollout, Some(active)));
+    let mut bounds = Bounds::new(rollout, Some(active));
     let step = |old, target| ReplicaStep {
         kind: StepKind::MakeRoom,
         active: Some(active),
         old,
         target,
     };
-    if let Some(old) = retire_replaced_group(&bounds) {
-        return Some(step(old, bounds.target_replicas()));
+    // A queue may only be slow, so it costs no role its floor. Test: `slow_queue_lowers_no_floor`.
+    if rollout.is_unschedulable() {
+        bounds = in_place(bounds);
+        if let Some(old) = retire_replaced_group(&bounds) {
+            return Some(step(old, bounds.target_replicas()));
+        }
+        let as_active = in_place(Bounds::for_target(rollout));
+        if let Some(target) = scale_down::within(&as_active, &bounds, |row| withdrawn(&bounds, row))
+            && target != bounds.target_replicas()
+        {
+            return Some(step(bounds.active_replicas(), target));
+        }
     }
-    let as_active = in_place(Bounds::for_target(rollout));
-    if let Some(target) = scale_down::within(&as_active, &bounds, |row| withdrawn(&bounds, row))
-        && target != bounds.target_replicas()
-    {
-        return Some(step(bounds.active_replicas(), target));
-    }
+    let bounds = outage::without_room(rollout, bounds);
     // Retire down to the in-place floors, which are lower than the ordinary ones only if a role
     // grows. For example, with 1 old group and 2 desired, the ordinary floor of 1 keeps the old
     // group, although each new group may need half of its nodes.
@@ -76,9 +80,6 @@ pub(super) fn in_place(mut bounds: Bounds) -> Bounds {
         }
         let floor = row.old_size - row.role.max_unavailable.min(1);
         row.floor = row.floor.min(floor);
-        if floor == 0 && row.baseline > 0 && row.role.is_unschedulable {
-            bounds.allows_outage = true;
-        }
     }
     bounds
 }

@@ -8,7 +8,7 @@ use std::iter::zip;
 use super::bounds::{Bounds, RoleBounds};
 use super::state::{ReplicaStep, SliceRollout, StepKind};
 use super::window::Window;
-use super::{capacity, retire, scale_down, scale_up, step};
+use super::{capacity, outage, retire, scale_down, scale_up, step};
 
 /// An invariant that a step breaks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -71,8 +71,12 @@ impl<'a> StepChecker<'a> {
     fn new(rollout: &'a SliceRollout, step: &'a ReplicaStep, strictness: Strictness) -> Self {
         let bounds = Bounds::new(rollout, step.active);
         let bounds = match step.kind {
+            // A step that makes room becomes a fallback if it takes groups of another sub-role.
+            StepKind::Fallback if strictness == Strictness::UserLimits => {
+                step::fallback_bounds(outage::without_room(rollout, bounds))
+            }
             StepKind::Fallback => step::fallback_bounds(bounds),
-            StepKind::MakeRoom => capacity::in_place(bounds),
+            StepKind::MakeRoom => outage::without_room(rollout, capacity::in_place(bounds)),
             _ => bounds,
         };
         Self {

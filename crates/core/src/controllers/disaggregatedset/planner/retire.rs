@@ -123,9 +123,9 @@ fn unready_old_groups(rollout: &SliceRollout) -> UnreadyOldGroups {
         // can replace a broken revision on a full cluster. Test: `unready_groups_can_be_retired`.
         return UnreadyOldGroups::Retire;
     }
-    let target_serves = rollout.target_serving().iter().any(|count| *count > 0);
+    let target_serves = rollout.target_serves();
     let target_has_worked = target_serves || rollout.is_rollback;
-    if target_has_worked && roles.iter().any(|role| role.is_unschedulable) {
+    if target_has_worked && rollout.is_unschedulable() {
         // The target is known to work, and needs their capacity.
         return UnreadyOldGroups::Retire;
     }
@@ -194,8 +194,6 @@ pub(super) fn lowest_in_window(window: Option<Window>, row: &RoleBounds, exempt:
 /// remaining groups would occupy capacity without serving.
 /// Test: `roles_give_up_their_last_groups_together`.
 fn keep_complete(bounds: &Bounds, counts: &mut [u64]) {
-    // A role of one group without surge can only be replaced if it goes before the others.
-    // Test: `roles_of_one_and_two_groups_need_no_spare_capacity`.
     if bounds.allows_outage || counts.iter().all(|count| *count == 0) {
         return;
     }

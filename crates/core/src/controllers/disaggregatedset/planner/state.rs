@@ -34,9 +34,31 @@ pub struct SliceRollout {
     pub has_loading_group: bool,
     /// A pod of any revision is about to exit, and so to free capacity.
     pub has_exiting_pod: bool,
+    /// A group of the target has waited in a queue, such as Kueue's, for at least 60 seconds.
+    pub has_queued_group: bool,
+    /// A role of the target is *untried*: none of its groups has nodes, or has waited 60 seconds
+    /// for them.
+    pub has_untried_role: bool,
+    /// An old group has been unready for less than 60 seconds, so it may only be busy.
+    pub has_newly_unready_group: bool,
 }
 
 impl SliceRollout {
+    /// Checks whether a role of the target [is unschedulable](RoleState::is_unschedulable).
+    pub(super) fn is_unschedulable(&self) -> bool {
+        self.roles.iter().any(|role| role.is_unschedulable)
+    }
+
+    /// Checks whether the target is unschedulable, or waits in a queue that may be full.
+    pub(super) fn lacks_room(&self) -> bool {
+        self.is_unschedulable() || self.has_queued_group
+    }
+
+    /// Checks whether every role of the target has a committed group.
+    pub(crate) fn target_serves(&self) -> bool {
+        self.target_serving().iter().any(|groups| *groups > 0)
+    }
+
     /// Checks whether the rollout cannot advance by waiting, unless the cluster grows: no group is
     /// loading, no pod is exiting, and every write has been observed. Before a write is observed, a
     /// role may seem to have fewer groups than it has.
@@ -97,6 +119,13 @@ impl RoleState {
     /// Checks whether `maxUnavailable` covers every group of the role.
     pub(crate) fn may_lose_all_groups(self) -> bool {
         self.desired > 0 && self.desired <= self.max_unavailable
+    }
+
+    /// Checks whether the role may lose all groups of its `old_size`, at least if the cluster is
+    /// full. That includes a role that grows from one group.
+    pub(crate) fn may_stop(self, old_size: u64) -> bool {
+        self.may_lose_all_groups()
+            || (old_size == 1 && self.desired > 1 && self.max_unavailable > 0)
     }
 
     /// Checks whether some groups of the target are not committed yet.
@@ -278,7 +307,7 @@ pub enum StepKind {
     /// Adds one group above `maxSurge`, because no old group can be retired safely.
     Bootstrap,
     /// Retires old groups or withdraws added ones, because new pods find no room. The floor of a
-    /// growing role is based on its old size.
+    /// growing role is based on its old size, and there can be an [outage](super::Outage).
     MakeRoom,
     /// Retires one group beyond `maxUnavailable`, because new pods cannot be scheduled.
     Fallback,

@@ -82,10 +82,16 @@ pub(super) fn bootstrap(rollout: &SliceRollout, active: usize) -> Option<Replica
         .rows
         .iter()
         .all(|row| row.target.committed >= row.target.replicas.max(row.role.desired.min(1)));
+    let awaits_room = rollout.has_untried_role || (rollout.lacks_room() && rollout.has_exiting_pod);
     let mut limits = scale_up::limits(&bounds);
     for (row, limit) in zip(&bounds.rows, &mut limits) {
         if limit.allowed > row.target.replicas {
             // The role has room, and is blocked only by the others.
+            continue;
+        }
+        if awaits_room && row.role.may_lose_all_groups() {
+            // This role can be replaced in place, so it must not take the only room that suits
+            // another. Test: `groups_within_max_surge_get_their_room_first`.
             continue;
         }
         // Without a first group of this role, the target can never serve. Any further group waits
@@ -130,8 +136,8 @@ pub(super) fn fallback(rollout: &SliceRollout, active: usize) -> Option<ReplicaS
     None
 }
 
-/// Relaxes `bounds` for a fallback. Serving stops only if a role's `maxUnavailable` covers all its
-/// groups. Test: `fallback_lowers_a_floor_to_zero_only_to_end_an_outage`.
+/// Relaxes `bounds` for a fallback. Serving stops only if they allow an outage.
+/// Test: `fallback_lowers_a_floor_to_zero_only_to_end_an_outage`.
 pub(super) fn fallback_bounds(mut bounds: Bounds) -> Bounds {
     let is_down = bounds.allows_outage && bounds.rows.iter().all(|row| row.total_serving == 0);
     for row in &mut bounds.rows {
@@ -196,11 +202,9 @@ mod tests {
     use super::*;
     use crate::testing::slice::{SliceModel, ready, replicas};
 
-    /// Returns the floors of a fallback, and whether it allows an outage.
-    fn fallback_floors(slice: &SliceModel) -> (Vec<u64>, bool) {
+    fn fallback_floors(slice: &SliceModel) -> Vec<u64> {
         let bounds = fallback_bounds(Bounds::new(&slice.rollout(), Some(0)));
-        let floors = bounds.rows.iter().map(|row| row.floor).collect();
-        (floors, bounds.allows_outage)
+        bounds.rows.iter().map(|row| row.floor).collect()
     }
 
     #[test]
@@ -217,8 +221,8 @@ mod tests {
 
     #[test]
     fn fallback_lowers_a_floor_to_zero_only_to_end_an_outage() {
-        // The first role allows an outage, and the second has a floor of 1.
-        for (old_ready, target, is_unschedulable, floors) in [
+        // The first role may lose its group, and the second has a floor of 1.
+        for (old, target, is_unschedulable, floors) in [
             ([0, 1], [0, 2], true, vec![0, 0]),
             ([1, 1], [0, 2], true, vec![0, 1]),
             ([0, 1], [0, 2], false, vec![0, 1]),
@@ -227,10 +231,10 @@ mod tests {
             let mut slice = SliceModel::desired([1, 1])
                 .max_surges([0, 1])
                 .max_unavailables([1, 0])
-                .old(replicas([1, 1]).ready(old_ready))
+                .old(ready(old))
                 .target(replicas(target));
             slice.roles[1].is_unschedulable = is_unschedulable;
-            assert_eq!(fallback_floors(&slice), (floors, true), "{slice:?}");
+            assert_eq!(fallback_floors(&slice), floors, "{slice:?}");
         }
     }
 }

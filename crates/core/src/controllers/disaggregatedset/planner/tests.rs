@@ -4,6 +4,7 @@ mod deadlocks;
 mod examples;
 mod full_cluster;
 mod mid_rollout_changes;
+mod outages;
 mod properties;
 mod readiness;
 mod renames;

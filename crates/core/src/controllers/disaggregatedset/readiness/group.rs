@@ -54,6 +54,15 @@ impl ChildGroup {
                 .is_some_and(|time| time <= now)
     }
 
+    /// Returns the time since which a pod has been unready, unless the group is ready.
+    pub fn unready_since(&self) -> Option<Timestamp> {
+        if self.is_ready {
+            return None;
+        }
+        let unready = self.pods().filter(|pod| !pod.ready);
+        unready.filter_map(|pod| pod.ready_transition).min()
+    }
+
     /// Checks whether a pod has a node, or counts against a quota that keeps others from existing.
     pub fn occupies_capacity(&self, exceeds_quota: bool) -> bool {
         exceeds_quota || self.pods().any(|pod| pod.is_bound())

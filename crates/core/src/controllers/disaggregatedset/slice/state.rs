@@ -80,6 +80,12 @@ pub struct ChildSummary {
     pub has_partial_group: bool,
     /// A pod is terminating, and is not stuck in that state.
     pub has_exiting_pod: bool,
+    /// A group has waited in a queue for at least 60 seconds.
+    pub has_queued_group: bool,
+    /// It has replicas, but no group has nodes or has waited 60 seconds for them.
+    pub is_untried: bool,
+    /// A group that is older than 60 seconds has been unready for less than that.
+    pub has_newly_unready_group: bool,
     /// It is old, none of its groups can serve, and the target lacks room that its revision has.
     pub gives_way: bool,
     /// Sub-role state; `None` if the child neither has nor needs sub-roles.
@@ -104,6 +110,9 @@ impl ChildSummary {
             has_loading_group: false,
             has_partial_group: false,
             has_exiting_pod: false,
+            has_queued_group: false,
+            is_untried: false,
+            has_newly_unready_group: false,
             gives_way: false,
             sub_role_state: None,
         }

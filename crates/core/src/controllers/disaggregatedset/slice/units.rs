@@ -106,6 +106,7 @@ pub(super) fn planner_input(
             shared_children.extend(shared_child(index, child, units));
         }
     }
+    let target = || revisions.target.values();
     Some(SliceRollout {
         policy: slice.policy,
         scale_up_policy: slice.scale_up_policy,
@@ -120,10 +121,12 @@ pub(super) fn planner_input(
             .old
             .iter()
             .position(|old| old.by_role.values().any(gives_way)),
-        has_loading_group: revisions
-            .target
-            .values()
-            .any(|child| child.has_loading_group),
+        has_loading_group: target().any(|child| child.has_loading_group),
+        has_queued_group: target().any(|child| child.has_queued_group),
+        has_untried_role: target().any(|child| child.is_untried),
+        has_newly_unready_group: revisions
+            .old_children()
+            .any(|child| child.has_newly_unready_group),
         has_exiting_pod: slice.children.iter().any(|child| child.has_exiting_pod),
     })
 }

@@ -56,6 +56,7 @@ impl DsHealth {
         desired: &[DesiredRole],
         failure: Option<ConditionDetail>,
         stalled: Option<ConditionDetail>,
+        remedy: Option<&str>,
         now: Timestamp,
     ) -> Self {
         let stalled = stalled.or_else(|| child_condition(snapshot, STALLED));
@@ -66,7 +67,13 @@ impl DsHealth {
             .or_else(|| awaiting_min_ready(snapshot, entries))
             .or_else(|| stalled.clone())
             .or_else(|| child_failure.clone());
-        let failure = failure.or(child_failure);
+        // Pods that fail would not start in place either, so the remedy would only cause an outage.
+        let remedy = match child_condition(snapshot, PODS_FAILING) {
+            Some(_) => None,
+            None => remedy,
+        };
+        let pending = pending.map(|detail| with_remedy(detail, remedy));
+        let failure = failure.or(child_failure.map(|detail| with_remedy(detail, remedy)));
 
         // A set without replicas waits for no group, but its missed deadline must stay in force.
         let is_stopped = snapshot.has_old_children() && timing::is_overdue(snapshot, now);
@@ -157,13 +164,15 @@ pub(super) fn conditions(
 pub(super) fn report_state(
     snapshot: &DsSnapshot,
     entries: &[ReplicaStatus],
+    remedy: Option<&str>,
     conditions: &mut Vec<Condition>,
     now: Timestamp,
 ) -> String {
     // An old child that lacks room is no cause while the rollout replaces it.
     let children = snapshot.children.list.iter();
     let needed = children.filter(|child| snapshot.is_paused() || snapshot.is_target(child));
-    let unschedulable = child_report(needed, PROGRESSING, UNSCHEDULABLE);
+    let unschedulable =
+        child_report(needed, PROGRESSING, UNSCHEDULABLE).map(|it| with_remedy(it, remedy));
     let facts = SetFacts {
         is_scaled_to_zero: entries.iter().all(|it| it.desired_replicas == Some(0)),
         // A group is available only if its revision has a ready group of every role.
@@ -333,6 +342,14 @@ fn with_child_reports(detail: ConditionDetail, snapshot: &DsSnapshot) -> Conditi
         message = format!("{message}. {}", report.message);
     }
     ConditionDetail::new(&detail.reason, message)
+}
+
+fn with_remedy(detail: ConditionDetail, remedy: Option<&str>) -> ConditionDetail {
+    let Some(remedy) = remedy else {
+        return detail;
+    };
+    let cause = detail.message.trim_end_matches('.');
+    ConditionDetail::new(&detail.reason, format!("{cause}. {remedy}"))
 }
 
 /// Returns the reports of the first few children that name their unready groups, if the set has

@@ -472,9 +472,9 @@ fn rejected_template_is_neither_polled_nor_announced_again() {
 
 #[test]
 fn rollout_step_requires_the_current_spec_and_emits_scaling_events() {
-    let ds = nginx(json!({}), json!({"replicas": 2}));
+    let ds = nginx(json!({"replicas": 2}), json!({"replicas": 2}));
     let plan = plan(
-        &rolling(&ds, [Ready { old: 1, new: 0 }, Ready { old: 2, new: 0 }]),
+        &rolling(&ds, [Ready { old: 2, new: 0 }, Ready { old: 2, new: 0 }]),
         NOW,
     );
     assert_eq!(

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::fixture::{built_child, labeled_group, nginx, patched, snapshot};
 use super::reconcile::{HASH, Ready, planned, rolling};
+use crate::controllers::disaggregatedset::readiness::ChildGroup;
 use crate::controllers::disaggregatedset::timing::is_soaking;
 use crate::controllers::disaggregatedset::{DsSnapshot, plan, plan_status};
 use crate::model::{Ds, Phase, Placement};
@@ -124,10 +125,55 @@ fn retirement_exceeds_max_unavailable_once_pods_are_unschedulable_for_a_minute()
         for observation in observed.observations.values_mut().flatten() {
             observation.terminating_until = grace_end.map(at);
         }
-        let steps = plan(&observed, at(second)).plan.steps;
-        let retires = steps.iter().any(|step| step.reason == Reason::ChildRolled);
+        let retires = retires_at(&observed, second);
         assert_eq!(retires, expected, "after {second}s, {grace_end:?}");
     }
+}
+
+/// Builds a rollout of one prefill group whose replacement has been queued since second 0, while
+/// the new decode group is ready.
+fn with_queued_prefill(decode: Value) -> DsSnapshot {
+    let ds = nginx(json!({}), decode);
+    let mut observed = rolling(&ds, [Ready { old: 1, new: 1 }, Ready { old: 1, new: 1 }]);
+    let group = prefill_group(&mut observed, true);
+    (group.is_ready, group.placement) = (false, Placement::Queued);
+    group.leader = crate::testing::pod("new").created_at(at(0)).shared();
+    observed
+}
+
+fn prefill_group(observed: &mut DsSnapshot, is_new: bool) -> &mut ChildGroup {
+    let mut all = observed.observations.iter_mut();
+    let found = all.find(|(name, _)| name.ends_with("prefill") && name.contains(HASH) == is_new);
+    &mut found.unwrap().1.as_mut().unwrap().groups[0]
+}
+
+fn retires_at(observed: &DsSnapshot, second: i64) -> bool {
+    let steps = plan(observed, at(second)).plan.steps;
+    steps.iter().any(|step| step.reason == Reason::ChildRolled)
+}
+
+#[test]
+fn only_group_of_a_role_stops_once_its_replacement_has_been_queued_for_a_minute() {
+    let observed = with_queued_prefill(json!({}));
+    assert!(!retires_at(&observed, 59));
+    assert!(retires_at(&observed, 60));
+}
+
+#[test]
+fn group_that_another_role_needs_stays_until_it_has_been_unready_for_a_minute() {
+    let limits = json!({"rollingUpdateConfiguration": {"maxSurge": 1, "maxUnavailable": 0}});
+    let mut observed = with_queued_prefill(json!({"replicas": 1, "rolloutStrategy": limits}));
+    assert!(!retires_at(&observed, 600));
+    let written = plan_status(&observed, &planned(&observed), &Outcome::default(), at(600));
+    let status = written.last().unwrap().body().to_string();
+    assert!(status.contains("maxUnavailable of decode to 1"), "{status}");
+
+    let unready = json!({"type": "Ready", "status": "False", "lastTransitionTime": at(600)});
+    let leader = crate::testing::pod("old").created_at(at(0));
+    let group = prefill_group(&mut observed, false);
+    (group.is_ready, group.leader) = (false, leader.condition(unready).shared());
+    assert!(!retires_at(&observed, 659));
+    assert!(retires_at(&observed, 660));
 }
 
 /// The role `prefill` stands for a router: it has nodes, but is not ready without `decode`.
@@ -160,8 +206,7 @@ fn room_is_made_although_a_role_on_other_nodes_waits_for_the_starved_one() {
             }
             observation.pool = crate::room::Pool::of(&child.lws, &Default::default());
         }
-        let steps = plan(&observed, at(60)).plan.steps;
-        let retires = steps.iter().any(|step| step.reason == Reason::ChildRolled);
+        let retires = retires_at(&observed, 60);
         assert_eq!(retires, makes_room, "{decode_nodes} {ready_decode_groups}");
     }
 }

@@ -13,7 +13,7 @@ use super::template_check::DsTemplateCheck;
 use crate::controllers::disaggregatedset::children::DsChild;
 use crate::controllers::disaggregatedset::max_unavailable::MaxUnavailable;
 use crate::controllers::disaggregatedset::planner::{DoubtfulGroups, ReplicaCounts};
-use crate::controllers::disaggregatedset::readiness::Observation;
+use crate::controllers::disaggregatedset::readiness::{ChildGroup, Observation};
 use crate::controllers::disaggregatedset::slice::{
     self, ChildSummary, Slice, SliceError, SlicePacing, SlicePlan, SliceTurns, SliceVerdict,
 };
@@ -38,6 +38,8 @@ pub(crate) struct SliceDecision<'a> {
     pub copies: Vec<ChildCopy>,
     /// The slice has an old revision, and waits for other slices before it begins.
     pub awaits_turn: bool,
+    /// The change of the spec with which its blocked rollout would go on.
+    pub remedy: Option<String>,
 }
 
 impl SliceDecision<'_> {
@@ -120,15 +122,20 @@ pub(super) fn decide<'a>(
     let decisions = slices
         .into_iter()
         .enumerate()
-        .map(
-            |(position, (index, slice, creations, copies))| SliceDecision {
+        .map(|(position, (index, slice, creations, copies))| {
+            let plan = slice::plan(&slice, &creations.deferred(&templates));
+            SliceDecision {
                 index,
-                plan: slice::plan(&slice, &creations.deferred(&templates)),
+                remedy: match plan.verdict {
+                    SliceVerdict::Blocked => slice::remedy(&slice),
+                    _ => None,
+                },
+                plan,
                 creations,
                 copies,
                 awaits_turn: turns.queue.contains(&position),
-            },
-        )
+            }
+        })
         .collect();
     (decisions, templates)
 }
@@ -192,18 +199,32 @@ fn summarize(snapshot: &DsSnapshot, child: &DsChild, now: Timestamp) -> ChildSum
         },
     });
     let exceeds_quota = child.lws.exceeds_quota();
-    let (loading, waiting): (Vec<_>, Vec<_>) = observation
-        .iter()
-        .flat_map(|observed| &observed.groups)
-        .filter(|group| group.placement != Placement::Ended)
+    let has_timed_out = |since: Option<Timestamp>| {
+        since.is_some_and(|since| now.duration_since(since) >= UNSCHEDULABLE_TIMEOUT)
+    };
+    let is_new = |group: &ChildGroup| !has_timed_out(group.leader.meta.creation_timestamp);
+    let groups = || {
+        let all = observation.iter().flat_map(|observed| &observed.groups);
+        all.filter(|group| group.placement != Placement::Ended)
+    };
+    let (loading, waiting): (Vec<_>, Vec<_>) = groups()
         .filter(|group| !group.is_ready || is_soaking(snapshot, child, group, now))
         .partition(|group| has_nodes(group.placement));
     ChildSummary {
         counts,
         is_deletion_blocked: snapshot.claims.block_deletion(child),
         is_unscheduled: known.is_some_and(Observation::is_unscheduled),
-        has_unschedulable_pod: unschedulable_since
-            .is_some_and(|since| now.duration_since(since) >= UNSCHEDULABLE_TIMEOUT),
+        has_unschedulable_pod: has_timed_out(unschedulable_since),
+        has_queued_group: groups()
+            .any(|group| group.placement == Placement::Queued && !is_new(group)),
+        is_untried: child.replicas() > 0
+            && !has_timed_out(unschedulable_since)
+            && groups()
+                .all(|group| is_new(group) && !group.is_ready && !has_nodes(group.placement)),
+        has_newly_unready_group: groups()
+            .filter(|group| !is_new(group))
+            .filter_map(ChildGroup::unready_since)
+            .any(|since| !has_timed_out(Some(since))),
         has_loading_group: !loading.is_empty() && !may_wait_for_starved_role(snapshot, child),
         has_partial_group: waiting
             .iter()
@@ -260,8 +281,9 @@ fn has_nodes(placement: Placement) -> bool {
 /// Test: `room_is_made_although_a_role_on_other_nodes_waits_for_the_starved_one`.
 fn may_wait_for_starved_role(snapshot: &DsSnapshot, child: &DsChild) -> bool {
     let is_starved = |role: &Observation| {
-        role.unschedulable_since.is_some()
-            && !role.groups.iter().any(|group| has_nodes(group.placement))
+        let placements = || role.groups.iter().map(|group| group.placement);
+        (role.unschedulable_since.is_some() || placements().any(|it| it == Placement::Queued))
+            && !placements().any(has_nodes)
     };
     let Some(own) = snapshot.observation(child) else {
         return false;

@@ -1,7 +1,9 @@
 //! The unblock, bootstrap and fallback steps, which exceed a limit so that a rollout can continue.
 
 use crate::controllers::disaggregatedset::planner::RolloutDecision::Blocked;
-use crate::testing::slice::{SliceModel, bootstrap, fallback, ordinary, ready, replicas, unblock};
+use crate::testing::slice::{
+    SliceModel, bootstrap, fallback, make_room, ordinary, ready, replicas, unblock,
+};
 
 #[test]
 fn window_is_exceeded_before_max_surge() {
@@ -87,8 +89,9 @@ fn only_group_of_a_role_is_retired_for_its_unschedulable_replacement() {
     let slice = SliceModel::desired([1, 5])
         .old(ready([1, 4]))
         .target(replicas([1, 1]).ready([0, 1]))
-        .unschedulable_role(0);
-    assert_eq!(slice.next_step(), ordinary().old([0, 3]).target([1, 1]));
+        .unschedulable_role(0)
+        .at_standstill();
+    assert_eq!(slice.next_step(), make_room().old([0, 3]).target([1, 1]));
 }
 
 #[test]

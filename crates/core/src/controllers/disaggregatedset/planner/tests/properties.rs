@@ -8,7 +8,7 @@ use lws_api::disaggregatedset::ScaleDownPolicy;
 use crate::controllers::disaggregatedset::planner::bounds::Bounds;
 use crate::controllers::disaggregatedset::planner::rename::Renames;
 use crate::controllers::disaggregatedset::planner::{
-    ReplicaCounts, ReplicaStep, RolloutDecision, SliceRollout, StepKind, retire,
+    ReplicaCounts, ReplicaStep, RoleState, RolloutDecision, SliceRollout, StepKind, retire,
 };
 use crate::testing::slice::{SliceModel, ready};
 
@@ -390,18 +390,21 @@ fn max_steps(slice: &SliceModel) -> u64 {
 }
 
 /// Runs the rollout while groups become ready at random. Asserts that it never has more than
-/// `capacity` groups, and that `holds` is true after every decision.
+/// `capacity` groups, and that `holds` is true after every decision. Only a role that may lose all
+/// its groups gets one more, so that the others keep serving.
 fn finish_within(
     mut slice: SliceModel,
     capacity: u64,
     rng: &mut Rng,
     holds: impl Fn(&SliceModel) -> bool,
 ) {
+    let extra_of = |role: &RoleState| u64::from((1..=role.max_unavailable).contains(&role.desired));
+    let extra: u64 = slice.roles.iter().map(extra_of).sum();
     loop {
         match slice.decision() {
             RolloutDecision::Complete => break,
             RolloutDecision::Step(step) => {
-                assert_ne!(step.kind, StepKind::Bootstrap, "{slice:?}");
+                assert!(step.kind != StepKind::Bootstrap || extra > 0, "{slice:?}");
                 slice.apply(&step);
             }
             RolloutDecision::AwaitingReadiness | RolloutDecision::Blocked => {
@@ -409,7 +412,7 @@ fn finish_within(
             }
         }
         let groups: u64 = all_counts(&slice).map(|counts| counts.replicas).sum();
-        assert!(groups <= capacity && holds(&slice), "{slice:?}");
+        assert!(groups <= capacity + extra && holds(&slice), "{slice:?}");
         mark_some_ready(&mut slice, rng);
     }
 }

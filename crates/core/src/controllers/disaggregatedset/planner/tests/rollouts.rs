@@ -1,6 +1,6 @@
 //! Complete rollouts of a template change, alone or with changed sizes or roles.
 
-use crate::testing::slice::{SliceModel, grow_only, ordinary};
+use crate::testing::slice::{SliceModel, bootstrap, grow_only, ordinary};
 
 #[test]
 fn roles_of_one_group_stop_before_their_replacements_start() {
@@ -21,10 +21,11 @@ fn surge_replaces_roles_of_one_group_without_an_outage() {
 }
 
 #[test]
-fn roles_of_one_and_two_groups_need_no_spare_capacity() {
+fn roles_of_one_and_two_groups_keep_serving() {
     SliceModel::template_change([1, 2]).assert_steps([
-        ordinary().old([0, 1]).target([0, 0]),
-        ordinary().old([0, 1]).target([1, 1]),
+        ordinary().old([1, 1]).target([0, 0]),
+        ordinary().old([1, 1]).target([0, 1]),
+        bootstrap().old([1, 1]).target([1, 1]),
         ordinary().old([0, 0]).target([1, 1]),
         grow_only().target([1, 2]),
     ]);
@@ -89,16 +90,17 @@ fn roles_of_different_sizes_retire_and_grow_with_max_surge_and_max_unavailable()
 }
 
 #[test]
-fn roles_of_one_and_five_groups_need_no_spare_capacity() {
+fn roles_of_one_and_five_groups_keep_serving() {
     SliceModel::template_change([1, 5]).assert_steps([
-        ordinary().old([0, 4]).target([0, 0]),
-        ordinary().old([0, 4]).target([1, 1]),
-        ordinary().old([0, 3]).target([1, 1]),
-        ordinary().old([0, 3]).target([1, 2]),
-        ordinary().old([0, 2]).target([1, 2]),
-        ordinary().old([0, 2]).target([1, 3]),
-        ordinary().old([0, 1]).target([1, 3]),
-        ordinary().old([0, 1]).target([1, 4]),
+        ordinary().old([1, 4]).target([0, 0]),
+        ordinary().old([1, 4]).target([0, 1]),
+        bootstrap().old([1, 4]).target([1, 1]),
+        ordinary().old([1, 3]).target([1, 1]),
+        ordinary().old([1, 3]).target([1, 2]),
+        ordinary().old([1, 2]).target([1, 2]),
+        ordinary().old([1, 2]).target([1, 3]),
+        ordinary().old([1, 1]).target([1, 3]),
+        ordinary().old([1, 1]).target([1, 4]),
         ordinary().old([0, 0]).target([1, 4]),
         grow_only().target([1, 5]),
     ]);
@@ -245,12 +247,12 @@ fn scale_up_keeps_the_only_group_until_a_new_one_is_ready() {
 }
 
 #[test]
-fn surge_does_not_prevent_an_outage_that_max_unavailable_allows() {
+fn max_unavailable_of_one_role_causes_no_outage_with_surge() {
     SliceModel::template_change([1, 2])
         .max_surge(1)
         .max_unavailable(1)
         .assert_steps([
-            ordinary().old([0, 1]).target([1, 1]),
+            ordinary().old([1, 1]).target([1, 1]),
             ordinary().old([0, 0]).target([1, 2]),
         ]);
 }

@@ -1,0 +1,171 @@
+//! Rollouts in which the limits of only some roles let all their groups go.
+
+use crate::controllers::disaggregatedset::planner::RolloutDecision::Blocked;
+use crate::controllers::disaggregatedset::planner::needed_max_unavailable;
+use crate::testing::slice::{SliceModel, bootstrap, make_room, ordinary, ready, replicas};
+
+/// Builds one prefill group with the default limits, and one decode group that must stay available.
+fn llm_d() -> SliceModel {
+    SliceModel::desired([1, 1])
+        .max_surges([0, 1])
+        .max_unavailables([1, 0])
+}
+
+/// Builds a rollout with the default limits, whose group above `maxSurge` is not ready.
+fn one_and_two() -> SliceModel {
+    SliceModel::desired([1, 2])
+        .old(ready([1, 1]))
+        .target(replicas([1, 1]).ready([0, 1]))
+}
+
+#[test]
+fn role_of_one_group_exceeds_max_surge_to_keep_another_role_serving() {
+    llm_d().old(ready([1, 1])).assert_steps([
+        ordinary().old([1, 1]).target([0, 1]),
+        bootstrap().old([1, 1]).target([1, 1]),
+        ordinary().old([0, 0]).target([1, 1]),
+    ]);
+}
+
+#[test]
+fn groups_within_max_surge_get_their_room_first() {
+    let slice = llm_d().old(ready([1, 1])).target(replicas([0, 1]));
+    let mut untried = slice.clone();
+    untried.has_untried_role = true;
+    assert_eq!(untried.decision(), Blocked);
+    let starved = slice.unschedulable_role(1);
+    assert_eq!(starved.next_step(), bootstrap().old([1, 1]).target([1, 1]));
+    assert_eq!(starved.with_exiting_pod().decision(), Blocked);
+}
+
+#[test]
+fn max_unavailable_of_zero_keeps_all_roles_serving_on_a_full_cluster() {
+    for prefill in [1, 2] {
+        for (starved, new_ready) in [(0, [0, 1]), (1, [1, 0]), (0, [0, 0])] {
+            let slice = llm_d()
+                .old(ready([1, 1]))
+                .scaled_to([prefill, 1])
+                .target(replicas([1, 1]).ready(new_ready))
+                .unschedulable_role(starved)
+                .at_standstill();
+            assert_eq!(slice.decision(), Blocked, "{slice:?}");
+        }
+    }
+}
+
+#[test]
+fn old_revision_outlasts_an_unready_group_while_the_target_does_not_serve() {
+    for old_ready in [[1, 0], [0, 1], [0, 0]] {
+        for new_ready in [[1, 0], [0, 1], [0, 0]] {
+            let slice = llm_d()
+                .old(replicas([1, 1]).ready(old_ready).unready_at_the_end())
+                .target(replicas([1, 1]).ready(new_ready));
+            assert_eq!(slice.decision(), Blocked, "{slice:?}");
+        }
+    }
+}
+
+#[test]
+fn slice_stops_serving_only_once_waiting_cannot_bring_room() {
+    let starved = one_and_two().unschedulable_role(0).at_standstill();
+    let mut queued = one_and_two().at_standstill();
+    queued.has_queued_group = true;
+    for slice in [&starved, &queued] {
+        assert_eq!(slice.next_step(), make_room().old([0, 0]).target([1, 1]));
+    }
+    let mut untried = starved.clone();
+    untried.has_untried_role = true;
+    for slice in [
+        one_and_two().at_standstill(),
+        one_and_two().unschedulable_role(0),
+        starved.with_exiting_pod(),
+        untried,
+    ] {
+        assert_eq!(slice.decision(), Blocked, "{slice:?}");
+    }
+}
+
+#[test]
+fn slice_that_is_down_does_not_wait_for_loading_groups() {
+    let slice = SliceModel::desired([1, 2])
+        .old(replicas([1, 1]).ready([0, 1]))
+        .target(replicas([1, 1]));
+    assert_eq!(slice.decision(), Blocked);
+    assert_eq!(slice.unschedulable_role(0).next_step().old, [0, 1]);
+}
+
+#[test]
+fn slow_queue_lowers_no_floor() {
+    for (old, desired) in [([1, 1], [2, 2]), ([3, 3], [4, 4])] {
+        let mut slice = SliceModel::template_change(old)
+            .scaled_to(desired)
+            .target(replicas([1, 1]))
+            .at_standstill();
+        slice.has_queued_group = true;
+        assert_eq!(slice.decision(), Blocked, "{slice:?}");
+    }
+}
+
+#[test]
+fn failed_role_is_replaced_once_the_target_lacks_nothing_else() {
+    let with_ready = |old: [u64; 2], new: [u64; 2]| {
+        llm_d()
+            .old(replicas([1, 1]).ready(old).unready_at_the_end())
+            .target(replicas([1, 1]).ready(new))
+            .unschedulable_role(usize::from(new == [1, 0]))
+            .at_standstill()
+    };
+    let failed = with_ready([0, 1], [0, 1]);
+    assert_eq!(failed.next_step(), make_room().old([0, 0]).target([1, 1]));
+
+    let (mut busy, mut doubtful) = (failed.clone(), failed);
+    busy.has_newly_unready_group = true;
+    doubtful.old[0][0].doubtful.count = 1;
+    for slice in [
+        busy,
+        doubtful,
+        with_ready([0, 1], [0, 0]),
+        with_ready([0, 1], [1, 0]),
+        with_ready([1, 0], [1, 0]),
+    ] {
+        assert_eq!(slice.decision(), Blocked, "{slice:?}");
+    }
+}
+
+#[test]
+fn first_install_without_a_ready_group_is_replaced_at_once() {
+    for slice in [
+        llm_d().old(replicas([1, 1])),
+        SliceModel::desired([1, 2]).old(replicas([1, 2])),
+    ] {
+        assert_eq!(slice.next_step().old, [0, 0], "{slice:?}");
+    }
+}
+
+#[test]
+fn added_and_removed_roles_do_not_prevent_an_outage() {
+    for (old, desired) in [([1, 0], [1, 2]), ([1, 2], [1, 0]), ([1, 0], [1, 0])] {
+        let slice = llm_d().old(ready(old).baseline(old)).scaled_to(desired);
+        assert_eq!(slice.next_step().old, [0, 0], "{slice:?}");
+    }
+}
+
+#[test]
+fn blocked_rollout_goes_on_with_the_max_unavailable_that_it_names() {
+    let started = llm_d().old(ready([1, 1])).target(replicas([1, 1]));
+    let starved = started.clone().unschedulable_role(1).at_standstill();
+    for (mut slice, expected) in [
+        (started.clone(), vec![(1, 1)]),
+        (starved.clone(), vec![(1, 1)]),
+        (starved.surge_only(1), vec![(0, 1), (1, 1)]),
+        (one_and_two(), vec![(1, 2)]),
+    ] {
+        assert_eq!(slice.decision(), Blocked, "{slice:?}");
+        assert_eq!(needed_max_unavailable(&slice.rollout()), expected);
+        for (role, value) in expected {
+            slice.roles[role].max_unavailable = value;
+        }
+        assert_eq!(slice.next_step().old, [0, 0], "{slice:?}");
+    }
+    assert_eq!(needed_max_unavailable(&started.surge_only(1).rollout()), []);
+}
