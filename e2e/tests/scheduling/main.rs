@@ -8,6 +8,7 @@ mod capacity {
     mod faulty_nodes;
     mod precedence;
     mod priority;
+    mod role_limits;
     mod rollouts;
     mod waiting;
     mod warm;

@@ -8,9 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, Result};
 use lws_api::names::{annotation, label};
+use lws_e2e::fixtures::capacity::{NEW, OLD, wait_for_only};
 use lws_e2e::{
-    Kind, Kueue, LwsBuilder, NamespaceState, Object, QUEUE, TOPOLOGY_QUEUE, TestContext, URGENT,
-    is_admitted, on_own_cluster,
+    DsBuilder, Kind, Kueue, LwsBuilder, NamespaceState, Object, QUEUE, TOPOLOGY_QUEUE, TestContext,
+    URGENT, is_admitted, on_own_cluster,
 };
 use serde_json::{Value, json};
 
@@ -203,10 +204,13 @@ async fn kueue_admits_whole_groups() -> Result<()> {
     .await
 }
 
-/// Returns the annotation that `overrides.md` recommends first.
+/// Returns the annotation that `overrides.md` recommends under Kueue.
 fn recommended_annotations() -> Result<Value> {
     let guide = include_str!("../../../../docs/tasks/overrides.md");
-    let block = guide.split("```").find_map(|it| it.strip_prefix("yaml"));
+    let block = guide
+        .split("```")
+        .filter_map(|it| it.strip_prefix("yaml"))
+        .nth(1);
     let mut manifest: Value = serde_saphyr::from_str(block.context("the guide has no example")?)?;
     let annotations = manifest["metadata"]["annotations"].take();
     let settings = annotations[annotation::OVERRIDES]
@@ -258,6 +262,28 @@ async fn recommended_annotation_works_under_kueue() -> Result<()> {
                 .versions(Kind::Lws)
                 .any(|set| set.is("Degraded") || set.is("PodsFailing"))
         );
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn roles_of_one_and_two_groups_finish_a_rollout_in_a_full_queue() -> Result<()> {
+    on_own_cluster("kueue-roles", async |ctx| {
+        let _kueue = Kueue::start(ctx, 12).await?;
+        for image in [OLD, NEW] {
+            let group = json!({"size": 3, "leaderTemplate": template(2, image)});
+            let set = DsBuilder::new("llm", &[("prefill", 1), ("decode", 2)])
+                .pods(template(1, image))
+                .each_role(json!({
+                    "metadata": {"labels": {"kueue.x-k8s.io/queue-name": QUEUE}},
+                    "spec": {"leaderWorkerTemplate": group},
+                }));
+            ctx.apply(set).await?;
+            wait_for_only(ctx, image, 9).await?;
+        }
+        let state = ctx.state();
+        assert!(state.all(Kind::Pod).all(|pod| pod.label(MANAGED).is_some()));
         Ok(())
     })
     .await

@@ -118,6 +118,17 @@ async fn rollouts_end_on_a_full_cluster() -> Result<()> {
 }
 
 #[tokio::test]
+async fn roles_of_one_and_two_groups_finish_a_rollout_in_a_full_queue() -> Result<()> {
+    on_own_cluster("volcano-queue", async |ctx| {
+        let _volcano = start_volcano(ctx).await?;
+        let cases = Case::all().filter(|case| case.shape == Shape::Disaggregated);
+        ctx.for_every_case(AT_ONCE, cases, rollout_ends_in_a_full_queue)
+            .await
+    })
+    .await
+}
+
+#[tokio::test]
 async fn gangs_return_to_their_warm_nodes() -> Result<()> {
     on_own_cluster("volcano-warm", async |ctx| {
         let _volcano = start_volcano(ctx).await?;
@@ -279,6 +290,21 @@ async fn rollout_ends(ctx: &TestContext, (case, rollout): (Case, Rollout)) -> Re
         Ok(pool.pod_groups().await?.len() == GROUPS)
     })
     .await
+}
+
+/// The nodes have room for another group of each role, but the queue has none.
+async fn rollout_ends_in_a_full_queue(ctx: &TestContext, case: Case) -> Result<()> {
+    const GROUPS: usize = 3;
+    let pool = VolcanoPool::create(ctx, 2 * GROUPS * SIZE).await?;
+    pool.limit_queue(GROUPS * SIZE).await?;
+    for image in [OLD, NEW] {
+        let mut queued = case.build(set(&pool, "llm", GROUPS, image));
+        queued["metadata"]["annotations"] =
+            json!({annotation::VOLCANO_QUEUE_NAME: ctx.namespace()});
+        ctx.apply(queued).await?;
+        wait_for_only(ctx, image, GROUPS).await?;
+    }
+    Ok(())
 }
 
 /// Starts Volcano, and restarts the manager with the Volcano provider.
