@@ -55,6 +55,7 @@ mod other_writers;
 mod ownership;
 mod policy_defaults;
 mod pool_upgrades;
+pub mod published;
 mod rejections;
 mod requests;
 mod rollouts;
@@ -121,6 +122,7 @@ pub fn suite(name: &str) -> Vec<Scenario> {
         "incidents" => incidents::scenarios(),
         "corrections" => corrections::scenarios(),
         "pool_upgrades" => pool_upgrades::scenarios(),
+        "published" => published::scenarios(),
         "avoidance" => avoidance::scenarios(),
         "crashes" => crashes::scenarios(),
         "more_crashes" => crashes::more_scenarios(),

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use lws_api::names::label;
+use lws_api::names::{annotation, label};
 use lws_core::admission::pod;
-use lws_core::admission::set::{disaggregatedset, lws};
+use lws_core::admission::set::{self, disaggregatedset, lws};
 use lws_core::admission::workload::template_edit::ObjectUpdate;
-use lws_core::model::ErrorList;
+use lws_core::model::{self, ErrorList};
 use lws_core::plan::executor::Request;
 use lws_core::plan::outcome::{ErrorKind, Failure};
 use lws_core::plan::{Propagation, Subresource};
@@ -111,6 +111,7 @@ pub fn create(store: &mut Store, by: &'static str, key: Key, mut body: Value) ->
     let meta = apiserver::metadata(&mut body);
     meta.insert("namespace".into(), key.namespace.as_ref().into());
     meta.insert("name".into(), key.name.as_ref().into());
+    merge_overrides(key.kind, &mut body, None, by)?;
     match key.kind {
         Kind::LeaderWorkerSet => {
             lws::default(&mut body);
@@ -126,6 +127,27 @@ pub fn create(store: &mut Store, by: &'static str, key: Key, mut body: Value) ->
         webhook.mutate(key.kind, &mut body, None, store.version());
     }
     store.create(by, key, body)
+}
+
+/// Runs the whole mutating webhook on a set that has the annotation `overrides`.
+fn merge_overrides(
+    kind: Kind,
+    new: &mut Value,
+    old: Option<&Value>,
+    by: &str,
+) -> Result<(), Failure> {
+    let kind = match kind {
+        Kind::LeaderWorkerSet => model::Kind::LeaderWorkerSet,
+        Kind::DisaggregatedSet => model::Kind::DisaggregatedSet,
+        _ => return Ok(()),
+    };
+    if new["metadata"]["annotations"][annotation::OVERRIDES].is_string() {
+        let mutated = set::mutate(kind, new, old, apiserver::apply::manager(by));
+        *new = mutated
+            .map_err(|errors| rejected(errors.to_string()))?
+            .object;
+    }
+    Ok(())
 }
 
 /// Runs pod admission without storing anything.
@@ -174,6 +196,7 @@ pub fn patch(store: &mut Store, by: &'static str, key: &Key, body: &Value) -> Re
     let admit_templates = template_admission(store, by, key.kind);
     store.admit_patch(by, key, body, |new, old| {
         admit_templates(new, old)?;
+        merge_overrides(key.kind, new, Some(old), by)?;
         if key.kind == Kind::LeaderWorkerSet {
             lws::default(new);
             require_valid(lws::validate(new, Some(old), &capabilities))?;

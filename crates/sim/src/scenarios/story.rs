@@ -35,6 +35,8 @@ const NODE_DELETION_SECONDS: u64 = 20;
 pub const DRAIN_LIMIT: u64 = 900;
 /// The time in which a provider adds a node.
 const BOOT_SECONDS: u64 = 300;
+/// The time for which a node stays cordoned after its drain, if it is not replaced.
+const MAINTENANCE_SECONDS: u64 = 5;
 /// The name of the neighbor, which sorts before that of the set.
 pub const NEIGHBOR: &str = "another";
 /// The image of a template whose workers select nodes that do not exist.
@@ -43,8 +45,8 @@ pub const UNSCHEDULABLE: &str = "unschedulable";
 /// The input of one comparison. Its pods start on the same nodes in every run.
 #[derive(Clone, Debug)]
 pub struct Story {
-    /// The groups of each role, per slice. One role makes a LeaderWorkerSet, and two make a
-    /// DisaggregatedSet.
+    /// The groups of each role, per slice. One role makes a LeaderWorkerSet, and two or three
+    /// make a DisaggregatedSet.
     pub replicas: Vec<i64>,
     pub slices: i64,
     /// The pods per group.
@@ -52,12 +54,16 @@ pub struct Story {
     pub is_hash: bool,
     /// `maxSurge` and `maxUnavailable`.
     pub limits: (i64, i64),
+    /// The `size` and the `limits` of each role. A role without an entry has those above.
+    pub per_role: Vec<(i64, (i64, i64))>,
     pub placement: Placement,
     /// The extensions that each role has, unless this is the control.
     pub policies: Value,
+    /// The annotation `overrides`. Only admission reads it, so `min_rest` must cover its waits.
+    pub overrides: Option<String>,
     /// The image of the first install. With any but `v1`, the events begin while no group serves.
     pub first_image: &'static str,
-    /// Only the first role has that image, and the other one `v1`.
+    /// Only the first role has that image, and the others `v1`.
     pub is_one_role_broken: bool,
     /// Another team runs one group of this many pods in the same pool, without policies.
     pub neighbor_size: i64,
@@ -67,8 +73,10 @@ pub struct Story {
     pub warm_load_seconds: u64,
 
     pub pods_per_node: i64,
-    /// The room beyond what the set needs at first, in pods. It is in a rack of its own.
+    /// The room beyond what the set needs at first, in pods.
     pub spare_pods: i64,
+    /// That room is in the first rack of the set, instead of a rack of its own.
+    pub is_room_in_first_rack: bool,
     /// A ResourceQuota limits the pods, and the nodes have room.
     pub has_quota: bool,
     /// The user has a PodDisruptionBudget with `maxUnavailable: 1` on the leaders.
@@ -89,6 +97,8 @@ pub enum Placement {
     Anywhere,
     /// Each group, by a required pod affinity.
     RackAffinity,
+    /// Each group, by the annotation `exclusive-topology`, which also keeps other groups out.
+    ExclusiveGroup,
     /// Each slice of a DisaggregatedSet.
     ExclusiveSlice,
 }
@@ -101,6 +111,8 @@ pub enum Incident {
     Drain(usize, Option<u64>),
     /// A drain that is interrupted after 3 seconds, and whose node is uncordoned.
     CancelledDrain(usize),
+    /// `kubectl drain` of every node of the set in turn. Each returns before the next drain.
+    DrainAll,
     /// A provider replaces every node of the set, this many at once. With `true`, it first cordons
     /// them all, as EKS does.
     Upgrade(usize, bool),
@@ -140,12 +152,14 @@ impl Default for Story {
             size: 2,
             is_hash: false,
             limits: (0, 1),
+            per_role: Vec::new(),
             placement: Placement::Anywhere,
             policies: json!({
                 "failurePolicy": {"startupDeadlineSeconds": 3600},
                 "disruptionPolicy": {"waitForReplacementSeconds": WAIT},
                 "capacityPolicy": {},
             }),
+            overrides: None,
             first_image: "v1",
             is_one_role_broken: false,
             neighbor_size: 0,
@@ -153,6 +167,7 @@ impl Default for Story {
             warm_load_seconds: LOAD_SECONDS / 2,
             pods_per_node: 1,
             spare_pods: 0,
+            is_room_in_first_rack: false,
             has_quota: false,
             has_own_budget: false,
             termination_seconds: 2,
@@ -279,8 +294,8 @@ impl Story {
     /// Returns the seconds from the last event to the end of the run. They cover the 300 after which
     /// Kubernetes evicts the pods of a lost node, any move, drains that take turns, and a rollout.
     pub fn rest(&self) -> u64 {
-        let has_upgrade = self.has(|it| matches!(it, Incident::Upgrade(..)));
-        let drains = if has_upgrade { self.pods() as u64 } else { 0 };
+        let drains_all = self.has(|it| matches!(it, Incident::Upgrade(..) | Incident::DrainAll));
+        let drains = if drains_all { self.pods() as u64 } else { 0 };
         let needed = 400
             + 2 * self.wait().unwrap_or(0)
             + 4 * self.load_seconds
@@ -306,7 +321,8 @@ impl Story {
 
     /// Returns the pods that `maxSurge` lets a rollout add.
     pub fn surge_pods(&self) -> i64 {
-        self.limits.0 * self.size * self.slices * self.replicas.len() as i64
+        let roles = (0..self.replicas.len()).map(|role| self.size_and_limits(role));
+        self.slices * roles.map(|(size, (surge, _))| size * surge).sum::<i64>()
     }
 
     pub fn final_image(&self) -> &'static str {
@@ -363,20 +379,30 @@ impl Story {
 
     fn role_names(&self) -> &'static [&'static str] {
         if self.is_disaggregated() {
-            &["a", "b"]
+            &["a", "b", "c"][..self.replicas.len()]
         } else {
             &[""]
         }
     }
 
+    fn size_and_limits(&self, role: usize) -> (i64, (i64, i64)) {
+        *self.per_role.get(role).unwrap_or(&(self.size, self.limits))
+    }
+
     fn pods(&self) -> i64 {
-        self.slices * self.replicas.iter().sum::<i64>() * self.size
+        self.pods_of(self.replicas.iter().map(|replicas| replicas * self.slices))
+    }
+
+    /// Returns the pods in this many `groups` of each role.
+    fn pods_of(&self, groups: impl Iterator<Item = i64>) -> i64 {
+        let pods = |(role, groups)| groups * self.size_and_limits(role).0;
+        groups.enumerate().map(pods).sum()
     }
 
     fn pods_per_rack(&self) -> i64 {
         match self.placement {
             Placement::Anywhere => self.pods(),
-            Placement::RackAffinity => self.size,
+            Placement::RackAffinity | Placement::ExclusiveGroup => self.size_and_limits(0).0,
             Placement::ExclusiveSlice => self.pods() / self.slices,
         }
     }
@@ -392,10 +418,11 @@ impl Story {
         racks.push(self.neighbor_size);
         let mut nodes = Vec::new();
         for (rack, mut pods) in racks.iter().copied().enumerate() {
+            let joins_first = self.is_room_in_first_rack && rack == own_racks;
             while pods > 0 {
                 nodes.push(Node {
                     name: NODES[nodes.len()],
-                    rack,
+                    rack: if joins_first { 0 } else { rack },
                     pods: pods.min(self.pods_per_node),
                     is_spare: rack >= own_racks,
                 });
@@ -423,6 +450,11 @@ impl Story {
                 Incident::CancelledDrain(node) => {
                     elapsed += 3;
                     vec![Drain(NODES[node]), Wait(3), CancelDrain(NODES[node])]
+                }
+                Incident::DrainAll => {
+                    let used = self.nodes().into_iter().filter(|it| !it.is_spare);
+                    let names = used.map(|it| it.name).collect();
+                    vec![UpgradeNodes(names, 1, MAINTENANCE_SECONDS)]
                 }
                 Incident::Upgrade(at_once, cordons_all) => {
                     let old = Vec::from_iter(self.nodes().into_iter().filter(|it| !it.is_spare));
@@ -491,6 +523,12 @@ impl Story {
             LwsSpec::default().manifest()
         };
         manifest["spec"] = self.spec(set);
+        if let Some(overrides) = &self.overrides {
+            manifest["metadata"]["annotations"][annotations::OVERRIDES] = json!(overrides);
+        }
+        if self.placement == Placement::ExclusiveGroup {
+            manifest["metadata"]["annotations"][annotations::EXCLUSIVE_TOPOLOGY] = json!("rack");
+        }
         let uncordon = nodes.iter().map(|node| node.cordon(false));
         if self.first_image != "v1" {
             return case
@@ -547,8 +585,9 @@ impl Story {
         if image == UNSCHEDULABLE {
             worker["spec"]["nodeSelector"]["pool"] = json!("gpus");
         }
-        LwsSpec::new(set.replicas[role], self.size)
-            .limits(self.limits.0, self.limits.1)
+        let (size, (surge, unavailable)) = self.size_and_limits(role);
+        LwsSpec::new(set.replicas[role], size)
+            .limits(surge, unavailable)
             .template(json!({"leaderTemplate": leader, "workerTemplate": worker}))
             .with(json!({"groupIdentity": if self.is_hash { "Hash" } else { "Ordinal" }}))
             .with(set.policies.clone())

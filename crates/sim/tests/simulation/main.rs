@@ -9,6 +9,7 @@ mod runner;
 use lws_sim::actors::ds_user::DsSpec;
 use lws_sim::actors::is_ready;
 use lws_sim::actors::user::LwsSpec;
+use lws_sim::scenarios::published;
 use lws_sim::{Cluster, Kind};
 
 // A run spends most of its time allocating and freeing JSON values.
@@ -33,7 +34,8 @@ mod suites {
         policy_defaults, moves,
         ds, ds_safe_rollouts, ds_scaling_policy, ds_steps, rollouts, min_ready, stopped, limits,
         full_cluster, ownership, other_writers, write_back, yields, avoidance, combined,
-        differential, incidents, corrections, pool_upgrades, compute_domains, requests, crashes
+        differential, incidents, corrections, pool_upgrades, compute_domains, requests, crashes,
+        published
     }
 
     #[test]
@@ -41,6 +43,16 @@ mod suites {
     fn more_crashes() {
         run_suite("more_crashes");
     }
+}
+
+#[test]
+fn guide_shows_the_results_of_the_published_shapes() {
+    let (path, table) = ("getting-started/should-i-switch.md", published::markdown());
+    let is_current = published::read_page(path).contains(&format!("\n\n{table}\n"));
+    assert!(
+        is_current,
+        "replace the table in docs/{path} with:\n\n{table}"
+    );
 }
 
 #[test]

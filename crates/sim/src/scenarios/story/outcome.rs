@@ -66,13 +66,15 @@ pub struct Outcome {
     /// The seconds for which each group that the set had before the events has not served. Unlike
     /// [`Loss::ServingSeconds`], this leaves out the groups of a scale-up.
     pub lost_first_seconds: u64,
+    /// The seconds for which no slice has had a revision with a serving group of every role.
+    pub down_seconds: u64,
     /// Those of the `waiting_drains` that have no pod of a group that serves.
     idle_drains: usize,
     /// The status names something for the user to do.
     is_explained: bool,
     missing_groups: i64,
     /// The last image is good, but a pod has another.
-    lacks_rollout: bool,
+    pub lacks_rollout: bool,
     extra_pods: i64,
     has_stalled_early: bool,
     lost_seconds: f64,
@@ -145,6 +147,7 @@ impl Outcome {
         } else {
             0
         };
+        let allowed_pods = story.pods_of(desired.values().copied()) + spares * story.size + surge;
         let timeline = Timeline::of(world, story);
         Self {
             waiting_drains,
@@ -152,11 +155,12 @@ impl Outcome {
             is_contested: timeline.is_contested,
             neighbor_serves: serving.values().any(|pods| is_neighbor(pods[0])),
             lost_first_seconds: timeline.lost_first_seconds as u64,
+            down_seconds: timeline.down_seconds,
             idle_drains: idle_drains.len(),
             is_explained,
             missing_groups,
             lacks_rollout: is_good(story.final_image()) && is_rolling,
-            extra_pods: (counted.count() as i64 - (total + spares) * story.size - surge).max(0),
+            extra_pods: (counted.count() as i64 - allowed_pods).max(0),
             has_stalled_early: has_stalled_early(world, story),
             lost_seconds: timeline.lost_seconds as f64,
             lost_neighbor_seconds: timeline.lost_neighbor_seconds as f64,
@@ -187,6 +191,7 @@ struct Timeline {
     lost_seconds: i64,
     lost_first_seconds: i64,
     lost_neighbor_seconds: i64,
+    down_seconds: u64,
     /// The first [`wasted_room`] that has lasted for more than [`HANDOVER_SECONDS`].
     wasted_room: Option<String>,
     is_contested: bool,
@@ -202,7 +207,7 @@ impl Timeline {
         let mut writes = kinds.map(|kind| commits(world, kind).peekable());
         let (mut objects, mut desired) = (Objects::new(), BTreeMap::new());
         let (mut missing, mut waste, mut waste_seconds) = ([0; 3], None, 0);
-        let (mut timeline, mut is_pending) = (Self::default(), false);
+        let (mut timeline, mut is_pending, mut is_down) = (Self::default(), false, false);
         for second in 0..story.seconds() {
             let now = start + SignedDuration::from_secs(second as i64);
             let previous = std::mem::replace(&mut desired, story.groups_after(second));
@@ -222,6 +227,7 @@ impl Timeline {
                     let pods = pods_in(&objects).filter(|pod| is_neighbor(pod) == of_neighbor);
                     desired.values().sum::<i64>() - count_serving(pods, desired)
                 });
+                is_down = !model_serves(&objects, story);
                 waste = wasted_room(&objects, story, story.image_after(second));
                 let was_pending = is_pending;
                 is_pending = needs_pending_group(&objects, missing[0]);
@@ -230,6 +236,7 @@ impl Timeline {
             timeline.lost_seconds += missing[0];
             timeline.lost_neighbor_seconds += missing[1];
             timeline.lost_first_seconds += missing[2];
+            timeline.down_seconds += u64::from(is_down);
             waste_seconds = if waste.is_some() {
                 waste_seconds + 1
             } else {
@@ -248,6 +255,17 @@ type Objects<'a> = BTreeMap<&'a Key, &'a Value>;
 fn pods_in<'a>(objects: &Objects<'a>) -> impl Iterator<Item = &'a Value> {
     let pods = objects.iter().filter(|(key, _)| key.kind == Kind::Pod);
     pods.map(|(_, pod)| *pod)
+}
+
+/// Returns whether some slice has a revision with a serving group of every role.
+fn model_serves(objects: &Objects<'_>, story: &Story) -> bool {
+    let mut roles: BTreeMap<_, BTreeSet<&str>> = BTreeMap::new();
+    for pods in serving_groups(pods_in(objects).filter(|pod| !is_neighbor(pod))).values() {
+        let [slice, revision, role] =
+            [ds_label::SLICE, ds_label::REVISION, ds_label::ROLE].map(|it| label(pods[0], it));
+        roles.entry((slice, revision)).or_default().insert(role);
+    }
+    roles.values().any(|it| it.len() == story.replicas.len())
 }
 
 /// Returns whether the set has a pending group that it needs: it has `missing` groups, or a node is
