@@ -15,6 +15,7 @@ use self::Expected::{Down, Up, Waits};
 use super::prelude::*;
 use super::story::Incident::{Crash, DrainAll, Rollout, Scale};
 use super::story::{Loss, Outcome, Placement, Story};
+use crate::level::Level;
 
 /// The time that an outage may take beyond its load, for old pods to exit and new ones to start.
 const MARGIN_SECONDS: u64 = 30;
@@ -129,13 +130,19 @@ fn set(roles: &[(i64, i64, (i64, i64))]) -> Story {
 /// rollout, so only the full level has the time to pass the deadlines of the annotations.
 pub fn scenarios() -> Vec<Scenario> {
     let cells = (table().len() * CELLS_PER_SHAPE) as u64;
+    // A cell takes seconds, so the small levels sample only the first shape.
+    let sampled = match Level::current() {
+        Level::Quick => 1,
+        Level::Sparse => CELLS_PER_SHAPE as u64,
+        Level::Standard | Level::Full => cells,
+    };
     let scenario = |name, seeds, load_seconds| {
         Scenario::seeded(name, seeds, move |seed| {
             table()[(seed % cells) as usize / CELLS_PER_SHAPE].case(seed, load_seconds)
         })
     };
     vec![
-        scenario("short_load", [cells, cells], 120),
+        scenario("short_load", [sampled, cells], 120),
         scenario("long_load", [0, cells], 600),
     ]
 }
