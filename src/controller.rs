@@ -89,10 +89,7 @@ impl Context {
     /// Reconciles one key. Must be called on a blocking thread of a Tokio runtime.
     pub fn reconcile(&self, controller: Controller, key: &ObjectKey) -> ReconcileOutcome {
         let (progress, tokio) = (&self.metrics.progress, Handle::current());
-        let observe = || {
-            self.runtime
-                .read(|runtime| runtime.observe(controller, key))
-        };
+        let observe = || self.runtime.observe(controller, key);
         let mut observed = observe();
         let bytes = observed.as_ref().map_or(0, Observed::unpacked_bytes);
         let _reservation = if bytes > memory::UNRESERVED_BYTES {
@@ -115,7 +112,7 @@ impl Context {
         let incomplete = match &snapshot {
             Snapshot::LeaderWorkerSet(snapshot) => self
                 .runtime
-                .read(|runtime| incomplete_owners(snapshot, runtime.cache())),
+                .read_cache(|cache| incomplete_owners(snapshot, cache)),
             _ => BTreeMap::new(),
         };
         let mut reconcile = Reconcile::new(snapshot, Timestamp::now());

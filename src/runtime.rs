@@ -1,8 +1,8 @@
 //! Shares the [`Runtime`], which holds the object cache and the work queues, between watches,
 //! reconciles and metrics.
 //!
-//! The lock is held to apply one change or to copy the objects that one reconcile reads (its
-//! snapshot), never for planning or I/O.
+//! The lock is held to apply one change. Snapshots, admission and metrics read the cache without
+//! it, because a tenant's templates decide how long they take.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,14 +11,19 @@ use std::time::Duration;
 use lws_core::cache::{Cache, Change, Object, Triggers};
 use lws_core::model::{Capabilities, Kind, ObjectKey, Target};
 use lws_core::runtime::workqueue::WorkItem;
-use lws_core::runtime::{COOLDOWN, Config, Controller, Dequeued, Runtime};
-use parking_lot::{Mutex, RwLock};
+use lws_core::runtime::{COOLDOWN, Config, Controller, Dequeued, Observed, Runtime};
+use parking_lot::{Condvar, Mutex, RwLock};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout_at};
+
+use crate::limiter::PerNamespace;
 
 /// Interval at which all objects are requeued. This is only a precaution: the simulation tests show
 /// that the controllers converge without resyncs.
 const RESYNC_PERIOD: Duration = Duration::from_secs(600);
+/// The time for which a change waits for the readers of the cache, before it continues on a copy.
+/// Most reads end much sooner, and the cost of a copy grows with the cluster.
+const MAX_WAIT_FOR_READERS: Duration = Duration::from_millis(10);
 
 /// A kind of object that a watch delivers to the cache.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, strum::IntoStaticStr)]
@@ -71,6 +76,10 @@ impl From<Kind> for Watched {
 pub struct SharedRuntime {
     started: Instant,
     runtime: RwLock<Runtime>,
+    /// Wakes the change that waits for the readers of the cache.
+    read_ended: (Mutex<()>, Condvar),
+    /// Held while a snapshot is taken.
+    turns: PerNamespace<Mutex<()>>,
     /// Wakes the task that waits in [`Self::get`].
     queues_changed: Notify,
     relists: Mutex<BTreeMap<Watched, Arc<Notify>>>,
@@ -97,6 +106,8 @@ impl SharedRuntime {
         Self {
             started: Instant::now(),
             runtime: RwLock::new(Runtime::new(config)),
+            read_ended: Default::default(),
+            turns: PerNamespace::default(),
             queues_changed: Notify::new(),
             relists: Mutex::default(),
             unsynced: watch::Sender::new(Watched::REQUIRED.into()),
@@ -108,11 +119,47 @@ impl SharedRuntime {
         self.started.elapsed()
     }
 
-    /// Reads the runtime. Readers take priority over waiting writers, so a metrics scrape is never
-    /// queued behind a writer that waits for a slow snapshot. Snapshots cannot starve writers,
-    /// because dequeuing a key needs the write lock.
+    /// Reads the runtime while all watches wait. Use [`Self::read_cache`] for more than a lookup.
     pub fn read<T>(&self, read: impl FnOnce(&Runtime) -> T) -> T {
-        read(&self.runtime.read_recursive())
+        read(&self.runtime.read())
+    }
+
+    /// Reads the cache as it is now, without holding the lock.
+    pub fn read_cache<T>(&self, read: impl FnOnce(&Cache) -> T) -> T {
+        let cache = self.read(Runtime::share_cache);
+        let result = read(&cache);
+        drop(cache);
+        let (mutex, ended) = &self.read_ended;
+        let _guard = mutex.lock();
+        ended.notify_one();
+        result
+    }
+
+    /// Like [`Runtime::observe`], but reads the cache without holding the lock.
+    pub fn observe(&self, controller: Controller, key: &ObjectKey) -> Option<Observed> {
+        let observed = self.read_in_turn(&key.namespace, |cache| controller.observe(key, cache))?;
+        Some(self.read(|runtime| runtime.add_state(observed)))
+    }
+
+    /// Reads the cache after the other snapshots of `namespace`. However slow those are, they then
+    /// use one CPU and keep one copy of the cache.
+    fn read_in_turn<T>(&self, namespace: &str, read: impl FnOnce(&Cache) -> T) -> T {
+        let turn = self.turns.get_or_insert_with(namespace, Mutex::default);
+        let _guard = turn.lock();
+        self.read_cache(read)
+    }
+
+    /// Waits briefly for the readers of the cache, and leaves the old cache to those that remain.
+    /// Test: `slow_snapshot_holds_up_only_the_snapshots_of_its_namespace`.
+    fn detach_readers(&self, runtime: &mut Runtime) {
+        let (mutex, ended) = &self.read_ended;
+        ended.wait_while_for(
+            &mut mutex.lock(),
+            |_| runtime.is_cache_shared(),
+            MAX_WAIT_FOR_READERS,
+        );
+        // This makes the copy, so that no later change waits for the same reader.
+        runtime.cache_mut();
     }
 
     /// Calls `update` with the runtime and the current time.
@@ -121,6 +168,7 @@ impl SharedRuntime {
     /// or the time until which it sleeps has changed.
     pub fn update(&self, update: impl FnOnce(&mut Runtime, Duration)) {
         let mut runtime = self.runtime.write();
+        self.detach_readers(&mut runtime);
         let (now, deadline) = (self.now(), runtime.next_deadline());
         update(&mut runtime, now);
         let has_work = runtime.queues().any(|(_, queue)| queue.has_work(now));
@@ -225,5 +273,58 @@ fn written(kind: Watched) -> Option<Kind> {
     match kind {
         Watched::Written(kind) => Some(kind),
         Watched::Node | Watched::Namespace | Watched::PriorityClass => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use jiff::Timestamp;
+
+    use super::*;
+
+    fn change_cache(shared: &SharedRuntime) {
+        shared.update(|runtime, _| {
+            let cache = runtime.cache_mut();
+            cache.record_node_deletion(&"node".into(), Timestamp::UNIX_EPOCH);
+        });
+    }
+
+    #[test]
+    fn slow_snapshot_holds_up_only_the_snapshots_of_its_namespace() {
+        let shared = SharedRuntime::new(1, 1, 1);
+        let (sender, read_by_other) = std::sync::mpsc::channel();
+        std::thread::scope(|scope| {
+            shared.read_in_turn("slow", |cache| {
+                scope.spawn(|| {
+                    change_cache(&shared);
+                    sender
+                        .send(shared.read_in_turn("other", Cache::clone))
+                        .unwrap();
+                });
+                let newer = read_by_other.recv_timeout(Duration::from_secs(30)).unwrap();
+                assert_ne!(newer, Cache::default());
+                assert_eq!(*cache, Cache::default());
+                let turn = shared.turns.get_or_insert_with("slow", Mutex::default);
+                assert!(turn.is_locked());
+            });
+        });
+    }
+
+    #[test]
+    fn only_the_first_change_waits_for_a_slow_reader() {
+        let shared = SharedRuntime::new(1, 1, 1);
+        let _reader = shared.read(Runtime::share_cache);
+        assert!(shared.read(Runtime::is_cache_shared));
+        shared.update(|_, _| {});
+        assert!(!shared.read(Runtime::is_cache_shared));
+    }
+
+    #[test]
+    fn cache_is_not_copied_for_a_read_that_has_ended() {
+        let shared = SharedRuntime::new(1, 1, 1);
+        let address = || shared.read_cache(|cache| format!("{cache:p}"));
+        let before = address();
+        change_cache(&shared);
+        assert_eq!(address(), before);
     }
 }

@@ -109,9 +109,8 @@ async fn scrape_does_not_wait_for_a_slow_snapshot() {
     } = Fixture::start(1, |_| {});
     let (sender, scraped) = std::sync::mpsc::channel();
     std::thread::scope(|scope| {
-        runtime.read(|_| {
-            // This write simulates a watch event. With an ordinary read lock, the scrapes would
-            // queue behind it.
+        runtime.read_cache(|_| {
+            // This write simulates a watch event.
             scope.spawn(|| runtime.update(|_, _| {}));
             scope.spawn(|| sender.send((0..20).all(|_| metrics.encode().is_ok())));
             assert_eq!(scraped.recv_timeout(TIMEOUT), Ok(true));

@@ -1,9 +1,6 @@
 //! Metrics computed from the cache and the work queues at scrape time.
 //!
 //! Each scrape registers them in a new registry, so deleted objects leave no series behind.
-//!
-//! Watches and work queues wait while the cache is locked, so code that visits groups locks it for
-//! one set at a time.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -39,18 +36,17 @@ pub(super) fn gather(shared: &SharedRuntime, progress: &Progress) -> Result<Vec<
         let value = i64::from(shared.is_synced(kind));
         synced.with_label_values(&[kind.name()]).set(value);
     }
-    let keys = shared.read(|runtime| runtime.cache().all_keys());
+    let keys = shared.read_cache(Cache::all_keys);
     export_replicas(register, shared, &keys.lws)?;
     export_restarts(register, progress, &keys.lws)?;
     let roles = serving::export(register, shared, &keys)?;
-    shared.read(|runtime| {
-        let cache = runtime.cache();
+    shared.read_cache(|cache| {
         export_roles(register, cache, &keys.ds)?;
         export_deadlines(register, cache, &keys.lws, &keys.ds)?;
         export_avoided_nodes(register, cache, &keys.lws, &keys.ds)?;
-        progress.groups.export(register, cache, roles)?;
-        export_queues(register, runtime, shared.now())
+        progress.groups.export(register, cache, roles)
     })?;
+    shared.read(|runtime| export_queues(register, runtime, shared.now()))?;
     let blocked = register.gauges(
         "disaggregatedset_rollout_blocked",
         "Whether the rollout of a slice is blocked",
@@ -102,7 +98,7 @@ fn export_replicas(register: Registrar<'_>, shared: &SharedRuntime, keys: &Keys)
         }
     };
     for key in keys {
-        shared.read(|runtime| export(key, runtime.cache()));
+        shared.read_cache(|cache| export(key, cache));
     }
     Ok(())
 }

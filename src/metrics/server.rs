@@ -144,8 +144,7 @@ async fn handle(
         };
         return (code, format!("{denial}\n")).into_response();
     }
-    // Gathering takes the cache lock and grows with the cluster, so it must not block a Tokio
-    // thread.
+    // Gathering grows with the cluster, so it must not block a Tokio thread.
     let scrape = tokio::task::spawn_blocking(move || match state.metrics.encode() {
         Ok(text) => text_response(text, accepts_gzip(&headers)),
         Err(error) => {

@@ -24,10 +24,10 @@ pub(super) fn export(
     let gauges = Gauges::register(register)?;
     let mut usage = Usage::new();
     for key in &keys.lws {
-        shared.read(|runtime| export_lws(key, runtime.cache(), &gauges, &mut usage));
+        shared.read_cache(|cache| export_lws(key, cache, &gauges, &mut usage));
     }
     for key in &keys.ds {
-        shared.read(|runtime| export_ds(key, runtime.cache(), &gauges, &mut usage));
+        shared.read_cache(|cache| export_ds(key, cache, &gauges, &mut usage));
     }
     for (role, unused) in &usage {
         gauges.set_unused(role, unused);

@@ -36,6 +36,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::{info, warn};
 
 use self::token::{PATH, Token};
+use crate::handler_limits::HandlerLimits;
 use crate::handlers::{encode, status_response};
 use crate::metrics::Metrics;
 use crate::routes::json_response;
@@ -125,6 +126,7 @@ pub struct Evictions {
     metrics: Metrics,
     token: Token,
     bodies: Semaphore,
+    handler_limits: HandlerLimits,
     /// The pods for which an API request is in flight.
     in_flight: Mutex<BTreeSet<ObjectKey>>,
 }
@@ -149,6 +151,7 @@ impl Evictions {
             metrics,
             token: Token::default(),
             bodies: Semaphore::new(MAX_BUFFERED_BODIES),
+            handler_limits: HandlerLimits::new(),
             in_flight: Mutex::default(),
         })
     }
@@ -219,15 +222,30 @@ impl Evictions {
     }
 
     async fn decide(self: &Arc<Self>, request: &EvictionRequest) -> EvictionDecision {
-        let (this, request) = (self.clone(), request.clone());
-        match tokio::task::spawn_blocking(move || (this.decide)(&request)).await {
-            Ok(decision) => decision,
-            // A bug here must not block every node drain in the cluster.
-            Err(_) => {
-                self.metrics.record_panic();
-                EvictionDecision::Allow
-            }
+        let (this, copy) = (self.clone(), request.clone());
+        let decision = self.read_cache(&request.pod.namespace, move || (this.decide)(&copy));
+        // A bug here must not block every node drain in the cluster.
+        decision.await.unwrap_or(EvictionDecision::Allow)
+    }
+
+    /// Runs `read` on a blocking thread, of which a namespace gets only its share. Returns `None`
+    /// after a panic. Test: `evictions_wait_only_for_the_decisions_of_their_own_namespace`.
+    async fn read_cache<T: Send + 'static>(
+        &self,
+        namespace: &str,
+        read: impl FnOnce() -> T + Send + 'static,
+    ) -> Option<T> {
+        let permit = self.handler_limits.acquire(namespace, &[]).await;
+        // The thread owns the permit, because it keeps running if the client disconnects.
+        let thread = tokio::task::spawn_blocking(move || {
+            let _permit = permit;
+            read()
+        });
+        let result = thread.await;
+        if result.is_err() {
+            self.metrics.record_panic();
         }
+        result.ok()
     }
 
     /// Allows the eviction of `pod`, and reports it if a budget is going to refuse it. That
@@ -236,11 +254,9 @@ impl Evictions {
         if options.dry_run.is_some() {
             return Outcome::Allowed;
         }
-        let this = self.clone();
-        let report = tokio::task::spawn_blocking(move || (this.report_refusal)(&pod));
-        if report.await.is_err() {
-            self.metrics.record_panic();
-        }
+        let (this, namespace) = (self.clone(), pod.namespace.clone());
+        self.read_cache(&namespace, move || (this.report_refusal)(&pod))
+            .await;
         Outcome::Allowed
     }
 

@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 
+use futures::FutureExt as _;
 use http_body_util::BodyExt;
 use serde_json::{Value, json};
 
@@ -329,4 +330,31 @@ async fn leader_is_not_evicted_while_its_eviction_or_too_many_others_are_in_flig
         assert_eq!(fixture.evict(TOKEN, json!({})).await, "429");
         assert_eq!(fixture.paths().len(), evictions);
     }
+}
+
+#[test]
+fn evictions_wait_only_for_the_decisions_of_their_own_namespace() {
+    const THREADS: usize = 4;
+    let mut builder = tokio::runtime::Builder::new_current_thread();
+    let runtime = builder
+        .max_blocking_threads(THREADS)
+        .enable_all()
+        .build()
+        .unwrap();
+    runtime.block_on(async {
+        let (_unblock_on_drop, blocked) = std::sync::mpsc::channel::<()>();
+        let blocked = Mutex::new(blocked);
+        let fixture = Fixture::new(Value::Null, move |request| {
+            if &*request.pod.namespace == "slow" {
+                let _ = blocked.lock().recv();
+            }
+            EvictionDecision::Allow
+        });
+        for _ in 0..2 * THREADS {
+            let abandoned = fixture.evict(TOKEN, json!({"namespace": "slow"}));
+            assert_eq!(abandoned.now_or_never(), None);
+        }
+        let other = timeout(Duration::from_secs(30), fixture.evict(TOKEN, json!({})));
+        assert_eq!(other.await.unwrap(), "allowed");
+    });
 }

@@ -55,6 +55,23 @@ impl Controller {
             Self::ComputeDomain => "computedomain",
         }
     }
+
+    /// Does the part of [`Runtime::observe`] that needs only the cache, and can be slow.
+    pub fn observe(self, key: &ObjectKey, cache: &Cache) -> Option<Observed> {
+        Some(Observed(match self {
+            Self::LeaderWorkerSet => {
+                Snapshot::LeaderWorkerSet(leaderworkerset::observe(key, cache)?.into())
+            }
+            Self::Group => Snapshot::Group(group::observe(key, cache)?.into()),
+            Self::DisaggregatedSet => {
+                Snapshot::DisaggregatedSet(disaggregatedset::capture(key, cache)?.into())
+            }
+            Self::Capacity => Snapshot::Capacity(capacity::observe(&key.namespace, cache)?.into()),
+            Self::ComputeDomain => {
+                Snapshot::ComputeDomain(DomainSnapshot::observe(key, cache)?.into())
+            }
+        }))
+    }
 }
 
 /// The settings of a [`Runtime`].
@@ -113,7 +130,8 @@ fn set_state<T>(states: &mut ObjectState<T>, meta: &Meta, state: Option<T>) {
 /// [`Reconcile`](super::Reconcile), and calls [`done`](Self::done).
 #[derive(Clone, Debug)]
 pub struct Runtime {
-    cache: Cache,
+    /// Copied before a change if a reader still [shares](Self::share_cache) it.
+    cache: Arc<Cache>,
     queues: BTreeMap<Controller, ControllerQueue>,
     cooldown: Duration,
     resync_period: Option<Duration>,
@@ -145,7 +163,7 @@ impl Runtime {
                 (controller, state)
             });
         Self {
-            cache: Cache::default(),
+            cache: Arc::default(),
             queues: queues.collect(),
             cooldown: config.cooldown,
             resync_period: config.resync_period,
@@ -158,15 +176,24 @@ impl Runtime {
         }
     }
 
-    /// Returns the cache, for readers outside of a reconcile, such as metrics and eviction
-    /// admission.
+    /// Returns the cache.
     pub fn cache(&self) -> &Cache {
         &self.cache
     }
 
+    /// Returns the cache as it is now, for a reader that must not hold up later changes.
+    pub fn share_cache(&self) -> Arc<Cache> {
+        self.cache.clone()
+    }
+
+    /// Returns whether a change would have to copy the cache.
+    pub fn is_cache_shared(&self) -> bool {
+        Arc::strong_count(&self.cache) > 1
+    }
+
     /// Returns the cache for changes that trigger no reconcile.
     pub fn cache_mut(&mut self) -> &mut Cache {
-        &mut self.cache
+        Arc::make_mut(&mut self.cache)
     }
 
     /// Returns the work queue of each enabled controller.
@@ -206,7 +233,7 @@ impl Runtime {
     /// runs no reconciles that would remove them.
     pub fn expire_tombstones(&mut self, now: Duration) {
         if !self.is_leading {
-            self.cache.expire_tombstones(now);
+            self.cache_mut().expire_tombstones(now);
         }
     }
 
@@ -225,7 +252,7 @@ impl Runtime {
         now: Duration,
         update: impl FnOnce(&mut Cache) -> Triggers,
     ) {
-        let triggers = update(&mut self.cache);
+        let triggers = update(self.cache_mut());
         self.enqueue(triggers, now);
         let Some(kind) = kind else { return };
         for state in self.queues.values_mut() {
@@ -242,7 +269,7 @@ impl Runtime {
         now: Duration,
         update: impl FnOnce(&mut Cache) -> Triggers,
     ) {
-        let triggers = update(&mut self.cache);
+        let triggers = update(self.cache_mut());
         self.enqueue(triggers, now);
         let Some(target) = target else { return };
         for state in self.queues.values_mut() {
@@ -303,30 +330,28 @@ impl Runtime {
 
     /// Takes the snapshot for a reconcile. Returns `None` if the object is not in the cache.
     pub fn observe(&self, controller: Controller, key: &ObjectKey) -> Option<Observed> {
-        Some(Observed(match controller {
-            Controller::LeaderWorkerSet => {
-                let mut snapshot = leaderworkerset::observe(key, &self.cache)?;
+        Some(self.add_state(controller.observe(key, &self.cache)?))
+    }
+
+    /// Adds the state that the previous reconcile of the object has left.
+    pub fn add_state(&self, mut observed: Observed) -> Observed {
+        match &mut observed.0 {
+            Snapshot::LeaderWorkerSet(snapshot) => {
+                let snapshot = Arc::make_mut(snapshot);
                 snapshot.applied = state_of(&self.applied, &snapshot.lws.meta);
                 snapshot.settled_templates = state_of(&self.settled_templates, &snapshot.lws.meta);
                 snapshot.reported_write = state_of(&self.reported_writes, &snapshot.lws.meta);
-                Snapshot::LeaderWorkerSet(snapshot.into())
             }
-            Controller::Group => Snapshot::Group(group::observe(key, &self.cache)?.into()),
-            Controller::DisaggregatedSet => {
-                let mut snapshot = disaggregatedset::capture(key, &self.cache)?;
+            Snapshot::DisaggregatedSet(snapshot) => {
+                let snapshot = Arc::make_mut(snapshot);
                 snapshot.reported_children =
                     state_of(&self.ignored_children, &snapshot.ds.meta).unwrap_or_default();
                 snapshot.scale_delays =
                     state_of(&self.scale_delays, &snapshot.ds.meta).unwrap_or_default();
-                Snapshot::DisaggregatedSet(snapshot.into())
             }
-            Controller::Capacity => {
-                Snapshot::Capacity(capacity::observe(&key.namespace, &self.cache)?.into())
-            }
-            Controller::ComputeDomain => {
-                Snapshot::ComputeDomain(DomainSnapshot::observe(key, &self.cache)?.into())
-            }
-        }))
+            Snapshot::Group(_) | Snapshot::Capacity(_) | Snapshot::ComputeDomain(_) => {}
+        }
+        observed
     }
 
     /// Ends the reconcile of `key` and schedules the next one. `jitter` is a random number from 0
@@ -378,7 +403,7 @@ impl Runtime {
     fn save_state(&mut self, key: &ObjectKey, completed: &Completed, now: Duration) {
         match &completed.planned {
             Planned::LeaderWorkerSet(snapshot, plan) => {
-                self.cache
+                self.cache_mut()
                     .mark_unneeded(key, &plan.unneeded, completed.finished_at);
                 let lws = &snapshot.lws.meta;
                 set_state(&mut self.applied, lws, completed.applied.clone());
@@ -397,12 +422,12 @@ impl Runtime {
             }
             Planned::Group(snapshot, plan) => {
                 let succeeded = completed.all_steps_succeeded;
-                plan.record_outcome(&mut self.cache, key, succeeded, completed.finished_at);
+                plan.record_outcome(self.cache_mut(), key, succeeded, completed.finished_at);
                 if succeeded
                     && let Some(failure) = &plan.failure
                     && let Some(lws) = &snapshot.lws
                 {
-                    let triggers = self.cache.record_failure(lws, failure);
+                    let triggers = self.cache_mut().record_failure(lws, failure);
                     self.enqueue(triggers, now);
                 }
             }

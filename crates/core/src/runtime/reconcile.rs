@@ -32,7 +32,7 @@ pub enum Snapshot {
     ComputeDomain(Arc<DomainSnapshot>),
 }
 
-/// A [`Snapshot`] that lacks the parts which are too slow to compute while the cache is locked.
+/// A [`Snapshot`] that lacks the parts for which the manager must first reserve memory.
 #[derive(Debug)]
 pub struct Observed(pub(super) Snapshot);
 

@@ -174,7 +174,7 @@ fn last_apply_is_kept_until_it_is_unknown_or_the_object_is_replaced() {
 fn reported_ignored_children_are_remembered_until_the_disaggregated_set_is_deleted() {
     let (ds, controller) = (nginx(json!({}), json!({})), Controller::DisaggregatedSet);
     let mut runtime = standby();
-    runtime.cache.put(ds.clone());
+    runtime.cache_mut().put(ds.clone());
     let mut completed = plan(&runtime, controller, ds.key()).finish(Timestamp::UNIX_EPOCH);
     if let Planned::DisaggregatedSet(_, plan) = &mut completed.planned {
         plan.ignored_children = Some(vec!["child".into()]);
