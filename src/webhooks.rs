@@ -7,8 +7,8 @@ use std::time::Duration;
 use kube::Client;
 use lws_core::controllers::leaderworkerset::LeaderDenial;
 use lws_core::disruption::eviction;
+use lws_core::faulty_nodes::AvoidedNodes;
 use lws_core::model::{Capabilities, Kind, ObjectKey, Target};
-use lws_core::room::NodeHistory;
 use lws_webhook::certs::{
     CertObserver, CertSource, CertStore, CertificateError, Lifetimes, RotatorConfig,
 };
@@ -110,8 +110,7 @@ impl Webhooks {
         let user = identity::user_name(client).await;
         let counters = metrics.admission.clone();
         let policy_of = move |key: &ObjectKey, revision: &str| {
-            runtime.read(|runtime| {
-                let cache = runtime.cache();
+            runtime.read_cache(|cache| {
                 let Some(lws) = cache.lws(key) else {
                     return PodPolicy::default();
                 };
@@ -119,20 +118,17 @@ impl Webhooks {
                 PodPolicy {
                     has_disruption_policy: cache.has_disruption_policy(lws),
                     leader_denial: LeaderDenial::of(lws, cache, now),
-                    node_history: NodeHistory::of(lws, revision, cache, now),
+                    avoided_nodes: AvoidedNodes::of(lws, revision, cache, now),
                 }
             })
         };
         let runtime = self.runtime.clone();
         let metadata_of = move |Target { kind, key }: &Target| {
-            runtime.read(|runtime| {
-                let cache = runtime.cache();
-                match kind {
-                    Kind::StatefulSet => Some(cache.stateful_set(key)?.meta.clone()),
-                    Kind::Deployment => Some(cache.deployment(key)?.meta.clone()),
-                    Kind::LeaderWorkerSet => Some(cache.lws(key)?.meta.clone()),
-                    _ => None,
-                }
+            runtime.read_cache(|cache| match kind {
+                Kind::StatefulSet => Some(cache.stateful_set(key)?.meta.clone()),
+                Kind::Deployment => Some(cache.deployment(key)?.meta.clone()),
+                Kind::LeaderWorkerSet => Some(cache.lws(key)?.meta.clone()),
+                _ => None,
             })
         };
         let admission = Admission::new(&user, self.capabilities, counters, policy_of, metadata_of);
@@ -142,12 +138,12 @@ impl Webhooks {
             metrics.admission.clone(),
             move |request| {
                 let now = jiff::Timestamp::now();
-                runtime.read(|runtime| eviction::decide(request, runtime.cache(), now))
+                runtime.read_cache(|cache| eviction::decide(request, cache, now))
             },
             move |pod| {
                 let refusal = self
                     .runtime
-                    .read(|runtime| eviction::refusal(pod, runtime.cache()));
+                    .read_cache(|cache| eviction::refusal(pod, cache));
                 if let Some((lws, event)) = refusal {
                     counters.progress.groups.count_refused_eviction(&lws);
                     self.recorder.send(event);

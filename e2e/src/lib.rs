@@ -40,7 +40,6 @@ mod scrape;
 mod state;
 mod tls;
 mod volcano;
-mod warm;
 mod xtask;
 
 pub use background::BackgroundCommand;

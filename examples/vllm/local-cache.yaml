@@ -1,12 +1,11 @@
-# gpu.yaml with the weights and vLLM's compile cache on each node's local disk. A restarted group
-# prefers the nodes that have them; see docs/tasks/warm-nodes.md. Not tested with a real engine.
+# gpu.yaml with the weights and vLLM's compile cache on each node's local disk. See
+# docs/tasks/local-caches.md. Not tested with a real engine.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:
   name: vllm-local
 spec:
   replicas: 2
-  capacityPolicy: {preferWarmNodes: true}        # an extension: prefer the warm nodes
   rolloutStrategy:
     type: RollingUpdate
     rollingUpdateConfiguration: {maxUnavailable: 1, maxSurge: 0}

@@ -11,8 +11,8 @@ use lws_core::admission::workload::replicas;
 use lws_core::admission::workload::template_edit::ObjectUpdate;
 use lws_core::admission::{pod, requester, set};
 use lws_core::controllers::leaderworkerset::LeaderDenial;
+use lws_core::faulty_nodes::AvoidedNodes;
 use lws_core::model::{Capabilities, Kind, Meta, ObjectKey, Target, decode};
-use lws_core::room::NodeHistory;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
@@ -34,8 +34,8 @@ pub struct PodPolicy {
     pub has_disruption_policy: bool,
     /// The leaders that are denied, because other groups need their quota.
     pub leader_denial: LeaderDenial,
-    /// The nodes that the pod should prefer or avoid.
-    pub node_history: NodeHistory,
+    /// The nodes that the pod should avoid.
+    pub avoided_nodes: AvoidedNodes,
 }
 
 /// Looks up the [`PodPolicy`] of a LeaderWorkerSet.
@@ -248,7 +248,7 @@ impl Webhook {
                 // A policy that forbids the preferences must not fail the dry run of a template.
                 // Test: `preferences_that_a_policy_forbids_keep_no_group_down`.
                 if request.dry_run {
-                    policy.node_history = NodeHistory::default();
+                    policy.avoided_nodes = AvoidedNodes::default();
                 }
                 if is_leader && let Some(message) = policy.leader_denial.message_for(object) {
                     return Ok(deny(response, "metadata", message.to_owned()));
@@ -258,7 +258,7 @@ impl Webhook {
                     namespace,
                     random: random()?,
                     has_disruption_policy: is_leader && policy.has_disruption_policy,
-                    node_history: &policy.node_history,
+                    avoided_nodes: &policy.avoided_nodes,
                 };
                 match pod::mutate(&request, capabilities) {
                     Ok(patch) => patch,

@@ -6,27 +6,24 @@ use std::time::Duration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use validator::Validate;
 
 use crate::schema::is_zero;
 
 /// Placement of groups on a cluster that is full or has faulty nodes.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, JsonSchema, Validate, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CapacityPolicy {
     /// Seconds that a group may hold nodes or quota while one of its pods gets none
     /// (alpha extension). It can then be recreated, so that another such group in the namespace
     /// gets the room. Set it above the time to provision a node. Defaults to 300. 0 disables it.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 0))]
+    #[validate(range(min = 0))]
     pub scheduling_deadline_seconds: Option<i32>,
     /// Makes new pods prefer other nodes to those on which groups keep failing (alpha extension).
     /// Enabled by default. Set afterFailures to 0 to disable it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub avoid_nodes: Option<AvoidNodes>,
-    /// Makes new pods prefer the nodes on which the set has served, for pods that cache the model
-    /// on their nodes (alpha extension). It only breaks ties. Defaults to false.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub prefer_warm_nodes: Option<bool>,
 }
 
 impl CapacityPolicy {
@@ -49,18 +46,18 @@ impl CapacityPolicy {
 }
 
 /// The failures after which a node is avoided.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, JsonSchema, Validate, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct AvoidNodes {
     /// Number of failures within forSeconds after which the nodes of a group are avoided
-    /// (alpha extension). Once the set has served, one failed start is enough. Defaults to 3.
+    /// (alpha extension). A missed startup deadline counts twice. Defaults to 3.
     /// 0 disables avoidNodes.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 0, max = MAX_AFTER_FAILURES))]
+    #[validate(range(min = 0, max = MAX_AFTER_FAILURES))]
     pub after_failures: Option<i32>,
     /// Seconds for which a failure counts against its nodes (alpha extension). Defaults to 86400.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 1))]
+    #[validate(range(min = 1))]
     pub for_seconds: Option<i32>,
 }
 
@@ -88,9 +85,6 @@ pub const MAX_NODE_FAILURES: usize = 100;
 
 /// The maximum length of `status.avoidedNodes`, and of the `nodes` of one failure.
 pub const MAX_AVOIDED_NODES: usize = 100;
-/// The maximum length of `warmNodes` in a status. A pod's preference for that many host names has
-/// less than 4 KiB.
-pub const MAX_WARM_NODES: usize = 56;
 /// The maximum length of `status.workingRevisions`.
 pub const MAX_WORKING_REVISIONS: usize = 10;
 

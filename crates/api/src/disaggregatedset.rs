@@ -12,16 +12,24 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use validator::Validate;
 
-use crate::capacity::{MAX_AVOIDED_NODES, MAX_WARM_NODES, NodeFailure};
+use crate::capacity::{MAX_AVOIDED_NODES, NodeFailure};
 use crate::dry_run::DryRunFailure;
 use crate::leaderworkerset::LeaderWorkerSetSpec;
 use crate::packed::Packed;
 use crate::progress::RolloutProgress;
 use crate::schema::{conditions, empty_as_absent, is_zero, remove_description, rules};
 
+/// The most roles of a DisaggregatedSet.
+pub const MAX_ROLES: usize = 10;
+/// The most sub-roles of a role.
+pub const MAX_SUB_ROLES: usize = 32;
+
 /// Desired state of the DisaggregatedSet.
-#[derive(CustomResource, Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
+#[derive(
+    CustomResource, Serialize, Deserialize, JsonSchema, Validate, Clone, Debug, Default, PartialEq,
+)]
 #[kube(
     group = "disaggregatedset.x-k8s.io",
     version = "v1",
@@ -87,7 +95,7 @@ pub struct DisaggregatedSetSpec {
     /// workers.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(
-        length(min = 1, max = 10),
+        length(min = 1, max = MAX_ROLES),
         extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"])
     )]
     pub roles: Vec<Role>,
@@ -110,7 +118,7 @@ pub struct DisaggregatedSetSpec {
     /// Seconds that all pods of a group must be ready before it counts as available
     /// (alpha extension). A role's spec can override it. Defaults to 0.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 0))]
+    #[validate(range(min = 0))]
     pub min_ready_seconds: Option<i32>,
     /// Seconds without progress after which a rollout is reported by the Stalled condition
     /// (alpha extension). It is not rolled back. A role's spec can override it. Unlimited if unset.
@@ -121,7 +129,7 @@ pub struct DisaggregatedSetSpec {
     /// (alpha extension). If roles override it, the highest limit of any role applies. Defaults to
     /// 0.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 0))]
+    #[validate(range(min = 0))]
     pub revision_history_limit: Option<i32>,
 }
 
@@ -236,7 +244,7 @@ pub struct Role {
     /// scaling and spec.replicas are ignored.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(
-        length(min = 1, max = 32),
+        length(min = 1, max = MAX_SUB_ROLES),
         extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"])
     )]
     pub sub_roles: Option<Vec<SubRole>>,
@@ -541,11 +549,6 @@ pub struct RoleStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub sub_role_statuses: Vec<ReplicaStatus>,
-    /// Nodes on which any revision of the role has served, if capacityPolicy.preferWarmNodes is on
-    /// (alpha extension).
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = MAX_WARM_NODES), extend("x-kubernetes-list-type" = "atomic"))]
-    pub warm_nodes: Vec<String>,
 }
 
 /// Group counts of one role or sub-role.

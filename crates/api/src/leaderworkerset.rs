@@ -24,10 +24,10 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use validator::Validate;
 
 use crate::capacity::{
-    AvoidNodes, CapacityPolicy, MAX_AVOIDED_NODES, MAX_WARM_NODES, MAX_WORKING_REVISIONS,
-    NodeFailure, YieldStatus,
+    AvoidNodes, CapacityPolicy, MAX_AVOIDED_NODES, MAX_WORKING_REVISIONS, NodeFailure, YieldStatus,
 };
 use crate::dry_run::DryRunFailure;
 use crate::failure::{FailurePolicy, MAX_RECENT_FAILURES, RecentFailure, enabled};
@@ -38,8 +38,13 @@ pub use crate::scheduling::*;
 use crate::schema::{conditions, empty_as_absent, is_zero, remove_description};
 use crate::template::{ClaimTemplate, PodTemplate};
 
+/// The maximum of `spec.replicas`.
+pub const MAX_REPLICAS: i32 = 1_000_000;
+
 /// Desired state of the LeaderWorkerSet.
-#[derive(CustomResource, Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
+#[derive(
+    CustomResource, Serialize, Deserialize, JsonSchema, Validate, Clone, Debug, Default, PartialEq,
+)]
 #[kube(
     group = "leaderworkerset.x-k8s.io",
     version = "v1",
@@ -118,7 +123,8 @@ pub struct LeaderWorkerSetSpec {
     /// Number of groups. Can be set through the scale subresource, for example by a
     /// HorizontalPodAutoscaler. Defaults to 1.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 0, max = 1_000_000), extend("default" = 1))]
+    #[validate(range(min = 0, max = MAX_REPLICAS))]
+    #[schemars(extend("default" = 1))]
     pub replicas: Option<i32>,
     /// Template of a group. Changing any field except maxGroupRestarts and restartBackoff creates a
     /// revision (a version of the template) and starts a rollout, which replaces the groups.
@@ -192,7 +198,7 @@ pub struct LeaderWorkerSetSpec {
     /// Seconds that all pods of a group must be ready before it counts as available
     /// (alpha extension). Defaults to 0.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 0))]
+    #[validate(range(min = 0))]
     pub min_ready_seconds: Option<i32>,
     /// Seconds without progress after which a rollout is reported by the Stalled condition
     /// (alpha extension). It is not rolled back, but replaces no further group until its new groups
@@ -203,7 +209,7 @@ pub struct LeaderWorkerSetSpec {
     /// Number of unused revisions (earlier versions of leaderWorkerTemplate) to keep for a rollback
     /// (alpha extension). Defaults to 0.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 0))]
+    #[validate(range(min = 0))]
     pub revision_history_limit: Option<i32>,
 }
 
@@ -266,12 +272,6 @@ impl LeaderWorkerSetSpec {
     /// Returns `capacityPolicy.avoidNodes`, if it is enabled.
     pub fn avoid_nodes(&self) -> Option<&AvoidNodes> {
         self.capacity_policy.as_ref()?.avoid_nodes()
-    }
-
-    /// Returns `capacityPolicy.preferWarmNodes`, by default false.
-    pub fn prefers_warm_nodes(&self) -> bool {
-        let policy = self.capacity_policy.as_ref();
-        policy.is_some_and(|policy| policy.prefer_warm_nodes == Some(true))
     }
 
     /// Returns `maxUnavailable` in groups or as a percentage, by default 1.
@@ -558,16 +558,18 @@ pub enum RestartPolicy {
 }
 
 /// The delay before a group is recreated: min(base × 2^restarts, cap) seconds.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
+#[derive(Serialize, Deserialize, JsonSchema, Validate, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RestartBackoff {
     /// Delay in seconds before the first recreation. Doubles with each recreation. Defaults to 10.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 1), extend("default" = 10))]
+    #[validate(range(min = 1, message = "must be greater than 0"))]
+    #[schemars(extend("default" = 10))]
     pub base_seconds: Option<i32>,
     /// Maximum delay in seconds. Defaults to 300.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 1), extend("default" = 300))]
+    #[validate(range(min = 1, message = "must be greater than 0"))]
+    #[schemars(extend("default" = 300))]
     pub cap_seconds: Option<i32>,
 }
 
@@ -584,7 +586,7 @@ impl RestartBackoff {
 }
 
 /// A disruption budget in groups, and the time for which an eviction waits for a replacement.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
+#[derive(Serialize, Deserialize, JsonSchema, Validate, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct DisruptionPolicy {
     /// Maximum unavailable groups after an eviction (alpha extension): a number, or a percentage of
@@ -602,7 +604,7 @@ pub struct DisruptionPolicy {
     /// model, and below the timeout of the drain. By default, a group is replaced only after its
     /// eviction.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 1))]
+    #[validate(range(min = 1))]
     pub wait_for_replacement_seconds: Option<i32>,
 }
 
@@ -711,11 +713,6 @@ pub struct LeaderWorkerSetStatus {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = MAX_AVOIDED_NODES), extend("x-kubernetes-list-type" = "atomic"))]
     pub avoided_nodes: Vec<String>,
-    /// Nodes on which the set has served, if capacityPolicy.preferWarmNodes is on. For a role of a
-    /// DisaggregatedSet, they are in the status of that object (alpha extension).
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = MAX_WARM_NODES), extend("x-kubernetes-list-type" = "atomic"))]
-    pub warm_nodes: Vec<String>,
     /// Failures that count against nodes, by the UID of the rejected pod or of the failed group's
     /// leader (alpha extension).
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]

@@ -12,7 +12,7 @@ mod change;
 mod compute_domains;
 mod deleted_worker_sts;
 mod disruption;
-mod faulty_nodes;
+mod failed_starts;
 mod index;
 mod nodes;
 mod observed_failures;
@@ -91,7 +91,7 @@ pub struct Cache {
     pods: Pods,
     worker_sts_deletions: DeletionsByLeader,
     /// By the UID of the set that will store them.
-    unstored_failures: BTreeMap<Uid, faulty_nodes::UnstoredFailures>,
+    unstored_failures: BTreeMap<Uid, failed_starts::UnstoredFailures>,
     /// By the UID of the LeaderWorkerSet.
     observed_failures: BTreeMap<Uid, Vec<RecentFailure>>,
     gangs: Gangs,

@@ -43,7 +43,7 @@ pub(crate) fn admit(
             namespace: NAMESPACE,
             random: 7,
             has_disruption_policy: false,
-            node_history: &Default::default(),
+            avoided_nodes: &Default::default(),
         };
         pod::mutate(&request, capabilities)
     };

@@ -31,7 +31,7 @@ fn pod_admission(criterion: &mut Criterion) {
                 namespace: "default",
                 random: 1,
                 has_disruption_policy: false,
-                node_history: &Default::default(),
+                avoided_nodes: &Default::default(),
             };
             let patch = pod::mutate(&request, &Capabilities::default()).unwrap();
             serde_json::to_vec(&patch.expect("the pod is mutated")).unwrap()

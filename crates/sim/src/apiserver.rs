@@ -17,9 +17,9 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 pub use kind::{Key, Kind};
+use lws_core::faulty_nodes::AvoidedNodes;
 use lws_core::model::Capabilities;
 use lws_core::plan::outcome::{ErrorKind, Failure};
-use lws_core::room::NodeHistory;
 use serde_json::{Map, Value, json};
 
 use self::foreign_webhook::ForeignWebhook;
@@ -99,8 +99,8 @@ pub struct Store {
     /// Number of names generated from `generateName`.
     generated: u64,
     admission: Capabilities,
-    /// The history that the webhook has cached for the next pod that is created.
-    pub(crate) node_history: NodeHistory,
+    /// The suspects that the webhook has cached for the next pod that is created.
+    pub(crate) avoided_nodes: AvoidedNodes,
     foreign_webhook: Option<ForeignWebhook>,
     now: Timestamp,
     objects: BTreeMap<Key, Arc<Value>>,
@@ -116,7 +116,7 @@ impl Store {
             instances: BTreeMap::new(),
             generated: 0,
             admission: Capabilities::default(),
-            node_history: NodeHistory::default(),
+            avoided_nodes: AvoidedNodes::default(),
             foreign_webhook: None,
             now,
             objects: BTreeMap::new(),

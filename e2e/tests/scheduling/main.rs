@@ -11,7 +11,6 @@ mod capacity {
     mod role_limits;
     mod rollouts;
     mod waiting;
-    mod warm;
     mod yields;
 }
 

@@ -2,13 +2,12 @@
 //!
 //! All pods of a StatefulSet or ReplicaSet come from one template, so whatever differs between
 //! groups has to be added at admission. Apart from [`PodRequest::has_disruption_policy`] and
-//! [`PodRequest::node_history`], only the pod itself is read, so a stale cache cannot affect its
+//! [`PodRequest::avoided_nodes`], only the pod itself is read, so a stale cache cannot affect its
 //! identity.
 
 mod compute_domain;
 mod env;
 mod gang;
-mod node_preferences;
 mod object;
 mod placement;
 mod tpu;
@@ -22,11 +21,11 @@ use serde_json::{Value, json};
 use thiserror::Error;
 pub(super) use tpu::requests_tpus;
 
+use crate::faulty_nodes::AvoidedNodes;
 use crate::model::identity::{group_key, hash_group_key, short_key, subgroup_index, subgroup_key};
 use crate::model::state::{self, Annotated};
 use crate::model::{Capabilities, ObjectKey};
 use crate::plan::scheduling_gate::COST_WHILE_GATED;
-use crate::room::NodeHistory;
 
 /// Maximum number of bytes that admission adds to a pod. etcd stores 1.5 MiB per object by default.
 const MAX_ADDED_BYTES: usize = 1 << 20;
@@ -43,8 +42,8 @@ pub struct PodRequest<'a> {
     /// Whether the LeaderWorkerSet that [`led_lws`] names has a `disruptionPolicy`. False if that
     /// is not known yet, for which the PodDisruptionBudget compensates.
     pub has_disruption_policy: bool,
-    /// The history of the LeaderWorkerSet that [`labeled_lws`] names.
-    pub node_history: &'a NodeHistory,
+    /// The suspects of the LeaderWorkerSet that [`labeled_lws`] names.
+    pub avoided_nodes: &'a AvoidedNodes,
 }
 
 /// The reason why a pod is denied.
@@ -129,13 +128,26 @@ pub fn mutate(
     if request.has_disruption_policy && size > 1 {
         add_readiness_gate(&mut pod);
     }
-    node_preferences::add(&mut pod, request.node_history);
+    avoid_nodes(&mut pod, request.avoided_nodes);
     gang::join(&mut pod, capabilities, request.random)?;
     compute_domain::join(&mut pod, capabilities.compute_domains, request.random);
     let tpu = tpu::variables(&pod, size)?;
     env::inject(&mut pod, &tpu)?;
     let patch = json_patch::diff(request.pod, &pod.json);
     Ok(if patch.is_empty() { None } else { Some(patch) })
+}
+
+/// Makes a pod that has no node yet prefer other nodes to the `avoided` ones.
+fn avoid_nodes(pod: &mut SubmittedPod<'_>, avoided: &AvoidedNodes) {
+    if !str_at(&pod.json, "/spec/nodeName").is_empty() {
+        return;
+    }
+    let preferred = "preferredDuringSchedulingIgnoredDuringExecution";
+    let path = ["spec", "affinity", "nodeAffinity", preferred];
+    let own = list_at(&pod.json, &format!("/{}", path.join("/")));
+    for term in avoided.terms(&*pod, own) {
+        pod.push(&path, term);
+    }
 }
 
 /// Returns the key of the LeaderWorkerSet if `pod`, in `namespace`, is labeled as its leader.

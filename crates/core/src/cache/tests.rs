@@ -1,7 +1,7 @@
 //! The objects of the LeaderWorkerSet `x`. Group 0 has the leader `x-0` with the UID `leader0`, the
 //! worker `x-0-1` with the UID `worker0`, and a worker StatefulSet with the UID `sts0`.
 
-mod faulty_nodes;
+mod failed_starts;
 mod hash;
 mod predicates;
 mod properties;

@@ -7,10 +7,10 @@
 //!
 //! 1. `verdict` chooses the group that gives up its nodes, from the `snapshot`.
 //! 2. `yields` turns that verdict into the status of each set.
-//! 3. `faulty_nodes` removes node failures, and reports the nodes that new pods avoid.
+//! 3. `failure_expiry` removes node failures, and reports the nodes that new pods avoid.
 //! 4. `reconcile` builds the writes.
 
-mod faulty_nodes;
+mod failure_expiry;
 mod reconcile;
 mod snapshot;
 mod verdict;

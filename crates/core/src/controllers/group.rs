@@ -14,7 +14,7 @@
 //! 3. `node_loss` finds the pod whose node is lost.
 //! 4. `respond` applies `maxGroupRestarts` and `restartBackoff`, with `rejection` for the pods that
 //!    a kubelet refuses to run, and `leader_exit` for the leaders that it evicts.
-//! 5. `faulty_nodes` counts a crash against the node on which it began.
+//! 5. `blame` counts a crash or a missed deadline against the nodes of the group.
 //! 6. `recreate` takes the group down, through the shared module `removal`.
 //!
 //! `rules` selects the action of `failurePolicy` for a failure, and `exhausted` handles a group
@@ -23,12 +23,12 @@
 //! stalls. `snapshot`, `context`, `failure` and `steps` hold what these modules share. See
 //! `docs/design/failure-handling.md`.
 
+mod blame;
 mod children;
 mod context;
 mod detect;
 mod exhausted;
 mod failure;
-mod faulty_nodes;
 mod leader_exit;
 mod lingering;
 mod node_loss;

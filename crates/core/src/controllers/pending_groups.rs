@@ -1,6 +1,5 @@
 //! The groups that lack nodes or quota, and the resources that they occupy and lack.
 
-use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -13,9 +12,7 @@ use crate::model::state::yields;
 use crate::model::{Lws, Members, Pod, Revision};
 use crate::resources::affinity::colocation_topology;
 use crate::resources::requests::devices;
-use crate::room::{
-    IdleGroup, Lack, Shortage, Shortages, WantedRoom, is_stalled, usable_warm_nodes,
-};
+use crate::room::{IdleGroup, Lack, Shortage, Shortages, WantedRoom, is_stalled};
 
 /// A group that lacks nodes or quota.
 #[derive(Clone, Debug, PartialEq)]
@@ -28,8 +25,6 @@ pub struct PendingGroup {
     /// The topology domain to which its bound pods tie the group, if its set takes part in
     /// yielding.
     pub domain: Option<String>,
-    /// The group [is confined](Shortage::is_confined) to a `domain` in which it has a warm node.
-    pub is_in_warm_domain: bool,
 }
 
 impl PendingGroup {
@@ -110,8 +105,6 @@ pub fn pending_groups(lws: &Lws, shortages: &Shortages, cache: &Cache) -> Vec<Pe
         return Vec::new();
     }
     let revisions: Vec<_> = cache.revisions_of(lws.key()).cloned().collect();
-    let warm = LazyCell::new(|| usable_warm_nodes(lws, cache));
-    let is_on_warm_node = |pod: &Pod| warm.iter().any(|node| *node.meta.key.name == *pod.node);
     shortages
         .groups
         .iter()
@@ -122,9 +115,6 @@ pub fn pending_groups(lws: &Lws, shortages: &Shortages, cache: &Cache) -> Vec<Pe
             PendingGroup {
                 may_yield: members.may_yield(lws),
                 revision: by_key(&revisions, &lws.meta.uid, revision).cloned(),
-                is_in_warm_domain: domain.is_some()
-                    && shortage.is_confined()
-                    && members.pods().any(is_on_warm_node),
                 domain,
                 shortage: shortage.clone(),
             }

@@ -30,11 +30,6 @@ pub struct Node {
 }
 
 impl Node {
-    /// Returns whether the node is ready and not cordoned.
-    pub(crate) fn is_usable(&self) -> bool {
-        self.state.ready_since().is_some() && !self.is_cordoned
-    }
-
     /// Returns whether both versions of a node are in the same state and accept the same pods.
     pub(crate) fn is_equivalent(&self, other: &Self) -> bool {
         self.state == other.state

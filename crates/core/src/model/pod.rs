@@ -15,6 +15,7 @@ use lws_api::names::{
     annotation, label,
 };
 use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
 
 use self::conditions::{DISRUPTION_TARGET, TERMINATION_TARGET};
 use super::state::compute_domain::is_valid_name;
@@ -28,7 +29,7 @@ const DEFAULT_GRACE_PERIOD_SECONDS: u32 = 30;
 /// The message of a failed pod, which starts with the cause, is truncated to this many characters
 /// to bound the cache's memory.
 const MAX_FAILURE_MESSAGE_CHARS: usize = 256;
-/// The size of the largest preferred node affinity that is kept.
+/// The total size of the terms of a preferred node affinity that are kept.
 const MAX_NODE_PREFERENCES_BYTES: usize = 4096;
 
 /// The stage of a pod's lifecycle, from `status.phase`.
@@ -87,9 +88,9 @@ pub struct Pod {
     pub nominated_node: Box<str>,
     /// Names of `spec.schedulingGates`.
     pub gates: Box<[Box<str>]>,
-    /// The terms of the preferred node affinity as a JSON list, or an empty string if there are
-    /// none. To save memory, this is `None` unless the pod [is gated](Self::is_gated) and the list
-    /// is small. Only a gated pod can be given more terms.
+    /// The terms of the preferred node affinity as a JSON list, as far as they fit into 4 KiB. To
+    /// save memory, this is `None` unless the pod [is gated](Self::is_gated). Only the terms of a
+    /// gated pod can change.
     pub node_preferences: Option<Box<str>>,
     /// `spec.schedulingGroup.podGroupName`, empty if absent.
     pub scheduling_group: Box<str>,
@@ -489,11 +490,15 @@ fn node_preferences(spec: &wire::PodSpec) -> Option<Box<str>> {
     }
     let affinity = spec.affinity.as_ref();
     let terms = affinity.and_then(|it| it.node_affinity.as_ref()?.preferred.as_ref());
-    let text = terms.map_or("", |terms| terms.get());
-    if text.len() > MAX_NODE_PREFERENCES_BYTES {
-        return None;
+    let terms: Vec<&RawValue> = serde_json::from_str(terms.map_or("[]", |it| it.get())).ok()?;
+    let (mut kept, mut room) = (Vec::new(), MAX_NODE_PREFERENCES_BYTES);
+    for term in terms {
+        if let Some(rest) = room.checked_sub(term.get().len()) {
+            kept.push(term.get());
+            room = rest;
+        }
     }
-    Some(text.into())
+    Some(format!("[{}]", kept.join(",")).into())
 }
 
 fn phase(text: Option<&str>) -> Phase {

@@ -18,8 +18,8 @@ pub struct Revision {
     pub number: i64,
     /// `data`: a patch of the LeaderWorkerSet spec. It is not validated.
     pub data: Packed,
-    /// Whether `data` has `spec.leaderWorkerTemplate`. Every group reconcile asks while it holds
-    /// the cache lock, so this is decoded once.
+    /// Whether `data` has `spec.leaderWorkerTemplate`. Every group reconcile asks, so this is
+    /// decoded once.
     pub has_template: bool,
 }
 

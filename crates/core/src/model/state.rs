@@ -69,7 +69,7 @@
 //! | DisaggregatedSet | `paused` | [`is_ds_paused`] | user, plugin | DS, plugin | Rollouts proceed |
 //! | DisaggregatedSet | `revision-hash-version` | [`has_hash_version`] | DS | DS | The revisions may have legacy hashes |
 //! | Both sets | `group-identity` | [`has_hash_identity`] | webhook | webhook, plugin | An update that omits `groupIdentity` asks for `Ordinal` |
-//! | Both sets | `status.nodeFailures`, `status.avoidedNodes` | [`faulty_nodes`] | group, capacity | group, capacity, webhook, plugin | No node is avoided |
+//! | Both sets | `status.nodeFailures`, `status.avoidedNodes` | [`failure_log`] | group, capacity | group, capacity, webhook, plugin | No node is avoided |
 //! | Both sets | `status.dryRunFailure`, condition `Stalled` | `status::template_check` | LWS, DS | LWS, DS | The template is not known to be rejected |
 //!
 //! `status.state` is only for display, and no controller reads it back.
@@ -80,7 +80,7 @@
 mod annotated;
 pub mod compute_domain;
 mod disaggregatedset;
-pub mod faulty_nodes;
+pub mod failure_log;
 mod group;
 mod ignored_restarts;
 mod leaderworkerset;

@@ -1,6 +1,8 @@
 //! Removes the scheduling gate that blocks a leader until its group can start.
 
-use k8s_openapi::api::core::v1::PodSchedulingGate;
+use k8s_openapi::api::core::v1::{
+    NodeSelectorRequirement, PodSchedulingGate, PreferredSchedulingTerm,
+};
 use lws_api::names::{REPLACEMENT_GATE, annotation};
 use serde_json::{Value, json};
 
@@ -14,6 +16,10 @@ pub(crate) const COST_WHILE_GATED: &str = "-100";
 pub const DEFERRED: &str = "GroupReplacementDeferred";
 /// The reason of the event about any other wait at the gate that needs no warning.
 pub const WAITING: &str = "GroupWaiting";
+
+/// The weight of the term for all domains that were not too small. It is below that of a term
+/// against suspects, so that those still outweigh a cached image among the remaining domains.
+const OTHER_DOMAINS_WEIGHT: i32 = 50;
 
 /// Builds the step that removes the gate and its deletion cost. The patch replaces the whole list
 /// of gates, so it needs a resourceVersion precondition.
@@ -32,17 +38,29 @@ pub(crate) fn remove_gate(leader: &Pod, topology: Option<&str>, avoided: &[Strin
 }
 
 /// Returns the merge patch of `spec.affinity` that makes a leader prefer other domains. It replaces
-/// the whole list of terms, so it is `None` if those are not cached.
+/// the whole list of terms.
+///
+/// The template or the terms against suspects may favor the very `domains` that were too small, and
+/// the group would return there forever. So every term excludes them, which gives them the score 0
+/// whatever the weights. Test: `domain_that_was_too_small_meets_no_preference_of_the_replacement`.
 fn avoiding(leader: &Pod, key: &str, domains: &[String]) -> Option<Value> {
     if domains.is_empty() {
         return None;
     }
-    let mut terms: Vec<Value> = match leader.node_preferences.as_deref()? {
-        "" => Vec::new(),
-        text => serde_json::from_str(text).ok()?,
-    };
-    let elsewhere = json!({"key": key, "operator": "NotIn", "values": domains});
-    terms.push(json!({"weight": 100, "preference": {"matchExpressions": [elsewhere]}}));
+    let mut terms: Vec<PreferredSchedulingTerm> =
+        serde_json::from_str(leader.node_preferences.as_deref()?).ok()?;
+    terms.push(PreferredSchedulingTerm {
+        weight: OTHER_DOMAINS_WEIGHT,
+        ..Default::default()
+    });
+    for term in &mut terms {
+        let expressions = term.preference.match_expressions.get_or_insert_default();
+        expressions.push(NodeSelectorRequirement {
+            key: key.to_owned(),
+            operator: "NotIn".to_owned(),
+            values: Some(domains.to_vec()),
+        });
+    }
     Some(json!({"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": terms}}))
 }
 

@@ -1,8 +1,6 @@
 //! The pod affinity that colocates each slice of a DisaggregatedSet and separates it from others.
 
-use std::collections::BTreeSet;
-
-use k8s_openapi::api::core::v1::{PodAffinityTerm, WeightedPodAffinityTerm};
+use k8s_openapi::api::core::v1::PodAffinityTerm;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
 use lws_api::disaggregatedset::{DisaggregatedSetSpec, PlacementType};
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
@@ -137,26 +135,6 @@ fn identifies_group(lws: &Lws, key: &str) -> bool {
         label::COMPUTE_DOMAIN => state::compute_domain::is_per_group(&lws.meta),
         _ => false,
     }
-}
-
-/// Returns the topology keys of all pod affinity terms of `lws`, also of the preferred ones.
-pub(crate) fn affinity_topologies(lws: &Lws) -> BTreeSet<String> {
-    let templates = &lws.spec.leader_worker_template;
-    let mut keys = BTreeSet::new();
-    for template in [templates.leader_template(), &templates.worker_template] {
-        let required = affinity_terms(template).into_iter().flatten();
-        let preferred = preferred_terms(template).into_iter().flatten();
-        let terms = required.chain(preferred.map(|it| it.pod_affinity_term));
-        keys.extend(terms.map(|term| term.topology_key));
-    }
-    keys
-}
-
-/// Decodes the preferred pod affinity terms of a template.
-fn preferred_terms(template: &PodTemplate) -> Option<Vec<WeightedPodAffinityTerm>> {
-    let affinity = template.spec_field("affinity")?;
-    let terms = "/podAffinity/preferredDuringSchedulingIgnoredDuringExecution";
-    Vec::deserialize(affinity.pointer(terms)?).ok()
 }
 
 /// Decodes the required pod affinity terms of a template.

@@ -15,11 +15,6 @@ use crate::model::{BlockedContainer, ContainerFault, IgnoredContainers, Lws, Mem
 use crate::status::conditions::{STALLED, find_true};
 use crate::status::progress::DEADLINE_EXCEEDED;
 
-/// Returns whether the revision of `leader` [has worked](Lws::has_worked).
-pub fn has_worked(lws: &Lws, leader: &Pod) -> bool {
-    lws.has_worked(leader.meta.label(label::REVISION))
-}
-
 /// Returns whether an unready group *cannot serve*: a container cannot start, or its revision has
 /// never worked, and crashes or has run out of room or time. A group that is merely loading may
 /// serve soon. Test: `only_a_group_that_cannot_start_or_has_never_worked_cannot_serve`.
@@ -36,7 +31,8 @@ pub fn cannot_serve(group: &Members, lws: &Lws, cache: &Cache) -> bool {
     // Test: `group_whose_leader_crashes_cannot_serve_unless_its_revision_has_worked`.
     let crashes = group.leader.blocked_container.is_some();
     let lacks_room = || group.placed_at().is_none() && Shortage::of(group, lws, cache).is_some();
-    !has_worked(lws, &group.leader) && (crashes || lacks_room() || is_stalled(lws, cache))
+    let revision = group.leader.meta.label(label::REVISION);
+    !lws.has_worked(revision) && (crashes || lacks_room() || is_stalled(lws, cache))
 }
 
 /// A group that holds room, and is not ready.

@@ -81,7 +81,7 @@ impl Shortage {
     pub fn is_confined(&self) -> bool {
         let leader = &self.members.leader;
         // Exclusive placement ties the workers by a node selector, which the scheduler checks
-        // first. Test: `group_leaves_a_warm_rack_without_waiting_for_its_deadline`.
+        // first. Test: `exclusive_group_is_confined_once_its_leader_is_bound`.
         if state::exclusive_topology(&leader.meta).is_some() {
             return leader.is_bound();
         }

@@ -66,6 +66,20 @@ fn shortage_says_what_a_group_lacks() {
 }
 
 #[test]
+fn exclusive_group_is_confined_once_its_leader_is_bound() {
+    let lws = demo().size(2).build();
+    let cache = with_worker(&lws, unschedulable(worker("demo", 0, 1), ""));
+    let mut members = cache.members(cache.pod(&key("demo-0")).unwrap());
+    for (topology, node, expected) in [("rack", "a", true), ("rack", "", false), ("", "a", false)] {
+        let first = leader("demo", 0).size(2).on_node(node);
+        let exclusive = lws_api::names::annotation::EXCLUSIVE_TOPOLOGY;
+        members.leader = first.annotation(exclusive, topology).shared();
+        let shortage = Shortage::of(&members, &lws, &cache).unwrap();
+        assert_eq!(shortage.is_confined(), expected, "{topology} {node}");
+    }
+}
+
+#[test]
 fn group_whose_leader_is_terminating_lacks_no_room() {
     let lws = demo().size(2).build();
     let cache = with_worker(&lws, unschedulable(worker("demo", 0, 1), ""));

@@ -16,7 +16,7 @@ use lws_api::rolescaler::DisaggregatedSetRoleScalerStatus;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::model::state::faulty_nodes::FailureLog;
+use crate::model::state::failure_log::FailureLog;
 use crate::plan::{Intent, Precondition};
 
 /// Builds the status patch of a LeaderWorkerSet.
@@ -35,7 +35,6 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
         #[serde(skip_serializing_if = "Vec::is_empty")]
         recent_failures: &'a Vec<RecentFailure>,
         working_revisions: Option<&'a Vec<String>>,
-        warm_nodes: Option<&'a Vec<String>>,
         unreplaced_groups: Option<&'a Vec<String>>,
         hpa_pod_selector: Option<&'a String>,
         observed_generation: Option<NonZeroI64>,
@@ -53,7 +52,6 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
         observed_generation,
         recent_failures,
         working_revisions,
-        warm_nodes,
         unreplaced_groups,
         // The capacity controller writes these.
         node_failures: _,
@@ -71,7 +69,6 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
         replicas: NonZeroI32::new(*replicas),
         recent_failures,
         working_revisions: non_empty(working_revisions),
-        warm_nodes: non_empty(warm_nodes),
         unreplaced_groups: non_empty(unreplaced_groups),
         hpa_pod_selector: non_empty(hpa_pod_selector),
         observed_generation: NonZeroI64::new(*observed_generation),

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::{Builder, NOW, demo};
 use crate::model::Pod;
-use crate::model::state::faulty_nodes::FailureLog;
+use crate::model::state::failure_log::FailureLog;
 
 /// One letter of the group notation.
 ///
@@ -136,13 +136,12 @@ pub(crate) fn describe_conditions(conditions: &[Condition]) -> Vec<String> {
     conditions.iter().map(describe).collect()
 }
 
-/// Builds the log of a set that has served, from failures such as `ab aBc! C!`.
+/// Builds the log of a set with the default policy, from failures such as `ab aBc! C!`.
 ///
 /// Each letter is a node. A capital marks the node of the worker that exited first, and a lone
 /// capital a node that Kubernetes has named. `!` marks a failed start. The keys count from `000`.
 pub(crate) fn failure_log(failures: &str) -> FailureLog {
-    let status = json!({"workingRevisions": ["v1"]});
-    let lws = demo().spec(json!({"capacityPolicy": {}})).status(status);
+    let lws = demo().spec(json!({"capacityPolicy": {}}));
     let mut log = FailureLog::of_lws(&lws.build());
     for (index, text) in failures.split_whitespace().enumerate() {
         let letters = text.trim_end_matches('!');

@@ -13,13 +13,13 @@ use lws_api::names::{EXHAUSTED_FINALIZER, GROUP_READY, REPLACEMENT_GATE, annotat
 use lws_core::controllers::awaited_domain::BLOCKED_REASONS;
 use lws_core::disruption::budget::{BUDGET_MANAGED, DISRUPTION_PROTECTED};
 use lws_core::disruption::eviction::EVICTION_REFUSED;
+use lws_core::faulty_nodes::explain_suspects;
 use lws_core::model;
 use lws_core::model::state::{compute_domain, yields};
 use lws_core::model::{Cause, Lws, Meta, SCHEDULER_REPORT, state, wire};
 use lws_core::plan::denial::{ApiDenial, WebhookFailure};
 use lws_core::plan::scheduling_gate::{DEFERRED, WAITING};
 use lws_core::resources::service::explain_unusable;
-use lws_core::room::explain_suspects;
 use lws_core::status::conditions::{
     NODE_LOST, PROGRESSING, RECREATION_DELAYED, REPLICA_FAILURE, STALLED, UNSCHEDULABLE, find_true,
 };

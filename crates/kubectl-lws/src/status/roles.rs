@@ -4,8 +4,8 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Event;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::disaggregatedset::{DisaggregatedSet, ReplicaStatus};
+use lws_core::faulty_nodes::explain_suspects;
 use lws_core::plan::events::GROUP_FAILED;
-use lws_core::room::explain_suspects;
 use lws_core::status::conditions::{
     NODE_LOST, PODS_FAILING, REPLICA_FAILURE, STALLED, UNSCHEDULABLE, find_true,
 };

@@ -157,6 +157,8 @@ pub enum UserAction {
     /// Restarts a container like [`Self::DisruptPod`], but counts only the groups of `demo` that
     /// serve, and wraps around.
     CrashServingGroup(usize, usize),
+    /// Restarts the container of the youngest leader, if it is still loading.
+    CrashLoadingLeader,
     /// Disrupts the pod with the lowest worker index on a node.
     DisruptPodOn(&'static str, PodFault),
     /// Kills the `lws-manager` replica that runs the controllers.

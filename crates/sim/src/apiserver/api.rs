@@ -171,7 +171,7 @@ fn admit_pod(store: &Store, namespace: &str, pod: &mut Value) -> Result<(), Fail
         namespace,
         random: store.version().into(),
         has_disruption_policy: lws.is_some_and(|lws| !lws["spec"]["disruptionPolicy"].is_null()),
-        node_history: &store.node_history,
+        avoided_nodes: &store.avoided_nodes,
     };
     let patch =
         pod::mutate(&request, &store.admission()).map_err(|denial| rejected(denial.to_string()))?;

@@ -46,12 +46,27 @@ fn scripts(identity: &str) -> Vec<(&'static str, Case)> {
     let fails_twice =
         |spec| on_bad_node(spec).then([crash(1), Settle, SetCapacity([2; 3]), crash(0)]);
     let fault = |worker, event| DisruptPod(0, worker, PodFault::Event(event));
-    let rejected = |spec| {
+    let strict = || spec().with(json!({"capacityPolicy": {"avoidNodes": {"afterFailures": 1}}}));
+    let without_restarts = || strict().template(json!({"restartPolicy": "None"}));
+    // The new group has room for only one pod, so it has never been ready when that is rejected.
+    let rejected_at_start = |spec| {
+        let reject = DisruptPodOn(BAD, PodFault::Event(Event::LoseDevice));
         on_bad_node(spec)
-            .then([SetCapacity([0, 2, 2]), fault(0, Event::LoseDevice), Settle])
+            .then([SetCapacity([1, 0, 0]), DisruptPod(0, 0, PodFault::Delete)])
+            .then([Settle, SetCapacity([0; 3]), reject, Settle])
+    };
+    let rejection_counts = |spec| {
+        rejected_at_start(spec)
+            .then([SetCapacity([0, 2, 2]), Settle])
             .then([SetCapacity([2; 3]), image("v2")])
             .check(stores(1, &[BAD]))
             .check(serves_elsewhere(2))
+    };
+    // The group cannot return, so no good start would clear a failure.
+    let rebooted = |spec, worker| {
+        on_bad_node(spec)
+            .then([SetCapacity([0, 2, 2]), fault(worker, Event::LoseDevice)])
+            .check(stores(0, &[]))
     };
     vec![
         (
@@ -73,16 +88,22 @@ fn scripts(identity: &str) -> Vec<(&'static str, Case)> {
                 .check(stores(3, &[BAD]))
                 .check(serving_pods(2)),
         ),
-        ("rejections_count", rejected(spec())),
+        ("rejections_count", rejection_counts(strict())),
         (
             "rejections_count_without_group_restarts",
-            rejected(spec().template(json!({"restartPolicy": "None"}))),
+            rejection_counts(without_restarts()),
         ),
         (
             "good_start_clears_a_rejection",
-            on_bad_node(spec())
-                .then([fault(1, Event::LoseDevice)])
+            rejected_at_start(strict())
+                .then([SetCapacity([2, 0, 0])])
                 .check(stores(0, &[])),
+        ),
+        ("rejected_serving_leader_is_ignored", rebooted(strict(), 0)),
+        ("rejected_serving_worker_is_ignored", rebooted(strict(), 1)),
+        (
+            "rejected_serving_leader_is_ignored_without_group_restarts",
+            rebooted(without_restarts(), 0),
         ),
         (
             "failures_expire",

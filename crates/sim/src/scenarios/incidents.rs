@@ -25,8 +25,8 @@ const GIVE_WAY_SECONDS: u64 = 15 + 10;
 /// The default of `schedulingDeadlineSeconds`, and then that time.
 const YIELD_SECONDS: u64 = 300 + GIVE_WAY_SECONDS;
 
-/// The time of a start that a faulty GPU ends.
-const WASTED_START: u64 = GPU_FAULT_SECONDS + MARGIN_SECONDS;
+/// The time of the two failed starts that, with the crash before them, reach `afterFailures`.
+const TWO_STARTS: u64 = 2 * (GPU_FAULT_SECONDS + MARGIN_SECONDS);
 /// The time to notice the default of `afterFailures` hangs, and for two more sets of pods to exit.
 const THREE_HANGS: u64 = 3 * UNREADY_DEADLINE + 2 * MARGIN_SECONDS;
 
@@ -76,8 +76,8 @@ pub fn table() -> Vec<Row> {
         row("lost_node",                &[Outage(1, FOREVER)],    Room::Nodes,   1, NODE_LOST_DELAY),
         row("deleted_node",             &[Deletion(1)],           Room::Nodes,   1, NODE_LOST_DELAY),
         row("node_away_for_15_seconds", &[Outage(1, 15)],         Room::Nodes,   0, 15),
-        row("faulty_gpu_ends_its_pod",  &[Fault(1, PodExits)],       Room::Nodes, 1, WASTED_START),
-        row("faulty_gpu_ends_leader",   &[Fault(1, LeaderExits)],    Room::Nodes, 1, WASTED_START),
+        row("faulty_gpu_ends_its_pod",  &[Fault(1, PodExits)],       Room::Nodes, 1, TWO_STARTS),
+        row("faulty_gpu_ends_leader",   &[Fault(1, LeaderExits)],    Room::Nodes, 1, TWO_STARTS),
         row("faulty_gpu_hangs_starts",  &[Fault(1, StartHangs)],     Room::Nodes, 1, hung_start),
         row("faulty_gpu_hangs_later",   &[Fault(1, HangsOnceReady)], Room::Nodes, 3, THREE_HANGS),
     ]

@@ -120,6 +120,8 @@ pub enum Incident {
     NeighborCrash,
     /// A crash in a group that serves, by age, of the pod with this worker index.
     Crash(usize, usize),
+    /// The youngest group crashes while it loads. No node causes that, and a retry cures it.
+    FailedStart,
     /// A pod on this node stays unready.
     Hang(usize),
     /// A GPU of this node breaks for good.
@@ -467,6 +469,7 @@ impl Story {
                     vec![Pod(leader, Event::Restart)]
                 }
                 Incident::Crash(group, worker) => vec![CrashServingGroup(group, worker)],
+                Incident::FailedStart => vec![CrashLoadingLeader],
                 Incident::Hang(node) => vec![DisruptPodOn(NODES[node], PodFault::StayUnready)],
                 Incident::Fault(node, fault) => vec![BreakGpu(NODES[node], fault)],
                 Incident::Outage(node, seconds) => vec![LoseNode(NODES[node], seconds)],

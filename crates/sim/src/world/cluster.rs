@@ -6,7 +6,7 @@ use jiff::{SignedDuration, Timestamp};
 use lws_api::names::label as names;
 use lws_api::names::{ds_label, label::NAME};
 use lws_core::admission::pod::labeled_lws;
-use lws_core::room::NodeHistory;
+use lws_core::faulty_nodes::AvoidedNodes;
 use serde_json::{Value, json};
 
 use super::nodes::OutageKind;
@@ -23,7 +23,7 @@ impl World {
     pub(super) fn write(&mut self, by: &'static str, write: Write) {
         let rejects_pods = self.active_faults.pods_rejected > self.now;
         if let Write::Create(key, body) | Write::Generate(key, body) = &write {
-            self.store.node_history = self.node_history(key, body).unwrap_or_default();
+            self.store.avoided_nodes = self.avoided_nodes(key, body).unwrap_or_default();
         }
         match write {
             // Apart from ReplicaSets, only the StatefulSet controller creates objects by name.
@@ -52,10 +52,10 @@ impl World {
     }
 
     /// Asks the webhook of a manager, whose cache may be stale.
-    fn node_history(&self, key: &Key, pod: &Value) -> Option<NodeHistory> {
+    fn avoided_nodes(&self, key: &Key, pod: &Value) -> Option<AvoidedNodes> {
         let cache = self.processes.iter().flatten().next()?.runtime.cache();
         let lws = cache.lws(&labeled_lws(pod, &key.namespace)?)?;
-        Some(NodeHistory::of(
+        Some(AvoidedNodes::of(
             lws,
             label(pod, names::REVISION),
             cache,
@@ -223,6 +223,7 @@ impl World {
             UserAction::Pod(key, event) => self.kubelet(&key, event),
             UserAction::DisruptPod(group, worker, fault) => self.disrupt_pod(group, worker, fault),
             UserAction::CrashServingGroup(group, worker) => self.crash_serving_group(group, worker),
+            UserAction::CrashLoadingLeader => self.crash_loading_leader(),
             UserAction::DisruptPodOn(node, fault) => self.disrupt_pod_on(node, fault),
             UserAction::BindInOrder(nodes) => self.bind_in_order(&nodes),
             UserAction::LoseNode(node, seconds) => {

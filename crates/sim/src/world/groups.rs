@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::World;
 use super::nodes::OutageKind;
 use crate::actors::eviction::Eviction;
-use crate::actors::kubelet::{Event, UNREADY_LABEL, failures};
+use crate::actors::kubelet::{self, Event, UNREADY_LABEL, failures};
 use crate::actors::scheduler::{Operation, node_name, pods_on};
 use crate::actors::user::PodFault;
 use crate::actors::{Write, is_leader, label, uid};
@@ -39,6 +39,17 @@ impl World {
         }
         if !serving.is_empty() {
             self.kubelet(&serving[group % serving.len()], Event::Restart);
+        }
+    }
+
+    /// Restarts the container of the youngest leader, if it is still loading.
+    pub(super) fn crash_loading_leader(&mut self) {
+        let youngest = self.leaders_by_age().pop();
+        if let Some((key, leader)) = youngest
+            && kubelet::next(leader) == Some(Event::Ready)
+        {
+            let key = key.clone();
+            self.kubelet(&key, Event::Restart);
         }
     }
 

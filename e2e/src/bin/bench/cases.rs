@@ -6,15 +6,15 @@ use anyhow::{Context, Result};
 use clap::ValueEnum;
 use jiff::Timestamp;
 use lws_testenv::{
-    Certificates, Cluster, Component, Kubernetes, MANAGER_USER, Manager, ManagerOptions, Options,
-    Request, TestEnv,
+    Certificates, Cluster, Component, MANAGER_USER, Manager, ManagerOptions, Options, Request,
+    TestEnv,
 };
 
 use crate::lag::status_lags;
 use crate::objects::{FIRST_LWS, NAMESPACE, PodMetadata, Shape};
 use crate::recorder::{ADMIN, Recorder, Recording, is_counted};
 use crate::report::{Limit, Measurement, Unit, median, table};
-use crate::{full_cluster, node_upgrade, recovery, warm_nodes};
+use crate::{full_cluster, isolation, node_upgrade, recovery};
 
 /// The number of workers that the `recreate` case deletes to measure the median latency.
 const DELETIONS: u32 = 11;
@@ -53,12 +53,12 @@ pub enum Case {
     Groups1000,
     /// Start the manager while 1,000 groups exist.
     ColdStart,
+    /// Replace a group among 5,000 nodes, with and without another tenant's expensive templates.
+    Isolation,
     /// Start groups on a full cluster, with and without capacityPolicy.
     FullCluster,
     /// Drain the nodes of all groups, with and without waitForReplacementSeconds.
     NodeUpgrade,
-    /// Restart groups in a large pool, with and without preferWarmNodes.
-    WarmNodes,
     /// Kill a real vLLM worker, with and without failurePolicy. Needs root; runs only if named.
     VllmRecovery,
 }
@@ -79,7 +79,7 @@ impl Case {
             Self::Groups1000 | Self::ColdStart => (1, 1000, 8),
             Self::FullCluster => (1, 4, 3),
             Self::NodeUpgrade => (1, 3, 3),
-            Self::WarmNodes => (1, 2, 3),
+            Self::Isolation => (2, 1, 2),
             Self::VllmRecovery => (1, 1, 2),
         }
     }
@@ -130,6 +130,11 @@ impl Benchmark {
                 results.extend(case.label(measurements, "1 group of 2"));
                 continue;
             }
+            if let [case @ Case::Isolation] = cases {
+                let measurements = isolation::measure(&self.cluster, &self.manager)?;
+                results.extend(case.label(measurements, isolation::WORKLOAD));
+                continue;
+            }
             if let [case @ Case::FullCluster] = cases {
                 let measurements = full_cluster::measure(&self.start()?, self.cluster.progress)?;
                 results.extend(case.label(measurements, full_cluster::WORKLOAD));
@@ -138,14 +143,6 @@ impl Benchmark {
             if let [case @ Case::NodeUpgrade] = cases {
                 let measurements = node_upgrade::measure(&self.start()?, self.cluster.progress)?;
                 results.extend(case.label(measurements, node_upgrade::WORKLOAD));
-                continue;
-            }
-            if let [case @ Case::WarmNodes] = cases {
-                // The scheduler of 1.38 does not choose at random among equal nodes, so in this idle
-                // pool, even the baseline would return to its nodes.
-                let env = self.start_on(Kubernetes::V1_34)?;
-                let measurements = warm_nodes::measure(&env, self.cluster.progress)?;
-                results.extend(case.label(measurements, warm_nodes::WORKLOAD));
                 continue;
             }
             let fixture = self.set_up(cases)?;
@@ -186,15 +183,7 @@ impl Benchmark {
 
     /// Starts a cluster and the manager.
     fn start(&self) -> Result<TestEnv> {
-        self.start_on(self.cluster.kubernetes)
-    }
-
-    fn start_on(&self, kubernetes: Kubernetes) -> Result<TestEnv> {
-        let options = Options {
-            kubernetes,
-            ..self.cluster.clone()
-        };
-        let env = TestEnv::temporary(&options, Certificates::Files, self.manager.clone())?;
+        let env = TestEnv::temporary(&self.cluster, Certificates::Files, self.manager.clone())?;
         // A binary passed with --manager may need more permissions than config/rbac grants.
         let (role, user) = (
             "--clusterrole=cluster-admin",
@@ -238,7 +227,7 @@ impl Fixture {
             Case::Sets50 => self.creation(40.0)?,
             Case::Groups500 => self.creation(60.0)?,
             Case::Groups1000 => self.creation(80.0)?,
-            Case::FullCluster | Case::NodeUpgrade | Case::WarmNodes | Case::VllmRecovery => {
+            Case::FullCluster | Case::NodeUpgrade | Case::Isolation | Case::VllmRecovery => {
                 unreachable!("this case starts its own cluster")
             }
             Case::SteadyState => vec![self.steady_state()?],

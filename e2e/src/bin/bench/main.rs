@@ -4,13 +4,13 @@
 
 mod cases;
 mod full_cluster;
+mod isolation;
 mod lag;
 mod node_upgrade;
 mod objects;
 mod recorder;
 mod recovery;
 mod report;
-mod warm_nodes;
 mod watch;
 
 use std::fs;

@@ -249,8 +249,7 @@ impl Scenario {
         let lws = |replicas: usize| {
             LwsBuilder::new("llm", replicas as i64, self.size.into())
                 .spec(json!({"disruptionPolicy": {"maxUnavailable": max_unavailable}}))
-                // Karpenter must add nodes for a pod that prefers existing ones by name.
-                .spec(json!({"capacityPolicy": {"preferWarmNodes": true}}))
+                .spec(json!({"capacityPolicy": {}}))
                 .group(json!({"maxGroupRestarts": 0}))
                 .group(templates.clone())
         };

@@ -128,21 +128,6 @@ async fn roles_of_one_and_two_groups_finish_a_rollout_in_a_full_queue() -> Resul
     .await
 }
 
-#[tokio::test]
-async fn gangs_return_to_their_warm_nodes() -> Result<()> {
-    on_own_cluster("volcano-warm", async |ctx| {
-        let _volcano = start_volcano(ctx).await?;
-        let cases = Case::all().filter(|case| case.has_scheduling);
-        ctx.for_every_case(AT_ONCE, cases, async |ctx, case| {
-            let pool = VolcanoPool::create(ctx, 16).await?;
-            ctx.ensure_warm_restarts(&pool.pod(OLD), |lws| case.build(lws), || Ok(()))
-                .await
-        })
-        .await
-    })
-    .await
-}
-
 async fn group_that_half_fits_gets_no_node(ctx: &TestContext, case: Case) -> Result<()> {
     let pool = VolcanoPool::create(ctx, SIZE + SIZE / 2).await?;
     ctx.create(case.build(set(&pool, "llm", 2, OLD))).await?;

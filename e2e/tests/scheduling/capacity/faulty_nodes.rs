@@ -1,16 +1,23 @@
-//! Groups find and leave a faulty node, with the real scheduler.
+//! Groups leave a faulty node and stay on healthy ones, with the real scheduler.
 //!
-//! Each set has one group, and each node fits one pod. The test plays the kubelets, which report
-//! their images, so the scheduler alone would send a group back to its nodes. Fixtures and terms are
-//! defined in [`lws_e2e`].
+//! In a [`Run`], the set has one group, and each node fits one pod. The test plays the kubelets,
+//! which report their images, so the scheduler alone would send a group back to its nodes. Fixtures
+//! and terms are defined in [`lws_e2e`].
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
+use futures::future::join_all;
 use jiff::Timestamp;
-use lws_api::names::annotation;
-use lws_e2e::fixtures::capacity::{NEW, OLD, TIMEOUT, pod};
-use lws_e2e::{Kind, LwsBuilder, NamespaceState, Object, Shape, TestContext, on_shared_cluster};
+use k8s_openapi::api::core::v1::Node;
+use kube::Api;
+use lws_api::names::{annotation, label};
+use lws_e2e::fixtures::capacity::yields::DEADLINE;
+use lws_e2e::fixtures::capacity::{NEW, OLD, TIMEOUT, pod, wait_for_bound_pods, wait_for_only};
+use lws_e2e::{
+    Kind, LwsBuilder, NamespaceState, Object, RESERVED_TAINT, Shape, TestContext,
+    on_shared_cluster, wait_for,
+};
 use serde_json::{Value, json};
 
 /// The effect of a faulty node on each group that has a pod there.
@@ -21,8 +28,6 @@ enum Fault {
     StartHangs,
     /// The group becomes ready, and then its leader exits.
     FailsOnceReady,
-    /// The kubelet rejects the pod.
-    Rejects,
 }
 
 /// A set, and the kubelets of its nodes.
@@ -36,15 +41,16 @@ struct Run<'a> {
 }
 
 impl<'a> Run<'a> {
-    /// Lets a group of `size` pods serve on as many nodes, and then adds `free` nodes.
-    async fn start(
+    /// Places a group of `size` pods on as many nodes in the rack `a`, and then adds `free` nodes
+    /// in the rack `b`.
+    async fn place(
         ctx: &'a TestContext,
         shape: Shape,
         [size, free]: [usize; 2],
         spec: Value,
     ) -> Result<Self> {
         let handled = BTreeSet::new();
-        let mut run = Self {
+        let run = Self {
             ctx,
             shape,
             size,
@@ -53,8 +59,30 @@ impl<'a> Run<'a> {
         };
         ctx.add_gpu_nodes("a", size, 1).await?;
         run.apply(OLD).await?;
-        run.until_served(&[], Fault::PodExits, 0).await?;
+        wait_for_bound_pods(ctx, size).await?;
         ctx.add_gpu_nodes("b", free, 1).await?;
+        // The scheduler ignores a new node until it has lost the taint `not-ready`.
+        let nodes = Api::<Node>::all(ctx.client());
+        for index in 0..free {
+            let name = format!("{}-b-{index}", ctx.namespace());
+            wait_for("the free nodes accept pods", async || {
+                let taints = nodes.get(&name).await?.spec.and_then(|it| it.taints);
+                Ok(taints.iter().flatten().all(|it| it.key == RESERVED_TAINT))
+            })
+            .await?;
+        }
+        Ok(run)
+    }
+
+    /// Like [`Self::place`], and lets the group serve.
+    async fn start(
+        ctx: &'a TestContext,
+        shape: Shape,
+        sizes: [usize; 2],
+        spec: Value,
+    ) -> Result<Self> {
+        let mut run = Self::place(ctx, shape, sizes, spec).await?;
+        run.serve().await?;
         ctx.wait_for_steady_state().await?;
         Ok(run)
     }
@@ -63,7 +91,7 @@ impl<'a> Run<'a> {
         let lws = LwsBuilder::new("llm", 1, self.size as i64)
             .pod(pod(self.ctx, image, 1))
             .manual_readiness()
-            .spec(json!({"capacityPolicy": {}}))
+            .spec(policies())
             .spec(self.spec.clone());
         self.ctx.apply(self.shape.build(lws)).await.map(drop)
     }
@@ -77,82 +105,97 @@ impl<'a> Run<'a> {
         Ok(pods)
     }
 
-    /// Breaks the nodes of the last `count` pods. Returns them, and the starts that this wastes.
-    async fn break_nodes(
-        &mut self,
-        count: usize,
-        fault: Fault,
-        most: usize,
-    ) -> Result<(Vec<String>, usize)> {
-        let pods = self.serving()?;
-        let faulty = Vec::from_iter(pods.iter().rev().take(count).map(|it| node(it).to_owned()));
-        let first = if fault == Fault::PodExits {
-            self.size - 1
-        } else {
-            0
-        };
-        self.set_status(&pods[first], status("False", 1)).await;
-        let wasted = self.until_served(&faulty, fault, most).await?;
-        Ok((faulty, wasted))
+    /// Crashes the group that serves.
+    async fn crash(&self) -> Result<()> {
+        set_status(self.ctx, &self.serving()?[0], status("False", 1)).await;
+        Ok(())
     }
 
-    /// Starts groups until one serves, and returns the number that have failed. The `faulty` nodes
-    /// recover after `most` failures.
+    /// Lets the next start succeed.
+    async fn serve(&mut self) -> Result<()> {
+        self.until_served(Fault::LeaderExits, 0, |_| false).await
+    }
+
+    /// Fails the next `count` starts, on any nodes.
+    async fn fail_starts(&mut self, count: usize) -> Result<()> {
+        for _ in 0..count {
+            let pods = self.next_start().await?;
+            self.run_pods(&pods, "False").await?;
+            set_status(self.ctx, &pods[0], status("False", 1)).await;
+        }
+        Ok(())
+    }
+
+    /// Breaks the node of the last worker, which may waste `most` starts. Returns that node.
+    async fn break_node(&mut self, fault: Fault, most: usize) -> Result<String> {
+        let pods = self.serving()?;
+        let last = &pods[self.size - 1];
+        let first = if fault == Fault::PodExits {
+            last
+        } else {
+            &pods[0]
+        };
+        set_status(self.ctx, first, status("False", 1)).await;
+        self.until_served(fault, most, |it| it == node(last))
+            .await?;
+        Ok(node(last).to_owned())
+    }
+
+    /// Starts groups until one serves, and fails if that wastes more than `most` starts. `fails_on`
+    /// is asked once for each node of each start.
     async fn until_served(
         &mut self,
-        faulty: &[String],
         fault: Fault,
         most: usize,
-    ) -> Result<usize> {
-        for wasted in 0.. {
-            let is_doomed =
-                |pod: &&Object| wasted < most && faulty.iter().any(|it| it == node(pod));
-            let pods = self
-                .next_start(|pod| fault == Fault::Rejects && is_doomed(&pod))
-                .await?;
-            let doomed = pods.iter().find(is_doomed);
-            if let (Some(pod), Fault::Rejects) = (doomed, fault) {
-                let reason = "UnexpectedAdmissionError";
-                self.set_status(pod, json!({"phase": "Failed", "reason": reason}))
-                    .await;
-                continue;
-            }
-            self.ctx.report_images(&pods).await?;
-            let is_ready = doomed.is_none() || fault == Fault::FailsOnceReady;
-            for pod in &pods {
-                self.set_status(pod, status(if is_ready { "True" } else { "False" }, 0))
-                    .await;
-            }
-            if is_ready {
+        mut fails_on: impl FnMut(&str) -> bool,
+    ) -> Result<()> {
+        for _ in 0..=most {
+            let pods = self.next_start().await?;
+            let doomed = Vec::from_iter(pods.iter().filter(|pod| fails_on(node(pod))));
+            if doomed.is_empty() || fault == Fault::FailsOnceReady {
+                self.run_pods(&pods, "True").await?;
                 self.wait_until_ready(&pods[0]).await?;
+            } else {
+                self.run_pods(&pods, "False").await?;
             }
-            match (doomed, fault) {
-                (None, _) => return Ok(wasted),
+            match (doomed.first(), fault) {
+                (None, _) => return Ok(()),
                 (Some(_), Fault::StartHangs) => {}
-                (Some(pod), Fault::PodExits) => self.set_status(pod, status("False", 1)).await,
-                (Some(_), _) => self.set_status(&pods[0], status("False", 1)).await,
+                (Some(pod), Fault::PodExits) => set_status(self.ctx, pod, status("False", 1)).await,
+                (Some(_), _) => set_status(self.ctx, &pods[0], status("False", 1)).await,
             }
         }
-        unreachable!()
+        bail!("more than {most} starts were wasted")
     }
 
-    /// Waits for a new pod that `is_rejected` accepts, or for a new group with all its nodes.
-    async fn next_start(&mut self, is_rejected: impl Fn(&Object) -> bool) -> Result<Vec<Object>> {
+    /// Waits for a new group with all its nodes, and returns its pods, the leader first.
+    async fn next_start(&mut self) -> Result<Vec<Object>> {
+        let size = self.size;
+        self.next_pods(|mut pods| {
+            // The workers of a group that has yielded can outlast their leader.
+            let leader = pods.iter().find(|pod| pod.is_leader())?.clone();
+            pods.retain(|pod| pod.label(label::GROUP_KEY) == leader.label(label::GROUP_KEY));
+            pods.sort_by_key(|pod| !pod.is_leader());
+            (pods.len() == size).then_some(pods)
+        })
+        .await
+    }
+
+    /// Waits until `select` finds what it needs among the new pods that have a node.
+    async fn next_pods(
+        &mut self,
+        select: impl Fn(Vec<Object>) -> Option<Vec<Object>>,
+    ) -> Result<Vec<Object>> {
         let next = |state: &NamespaceState| {
             let is_new = |pod: &&Object| {
                 !node(pod).is_empty() && !pod.is_terminating() && !self.handled.contains(pod.uid())
             };
-            let mut pods = Vec::from_iter(state.all(Kind::Pod).filter(is_new).cloned());
-            pods.sort_by_key(|pod| !pod.is_leader());
-            match pods.iter().find(|pod| is_rejected(pod)) {
-                Some(rejected) => Some(vec![rejected.clone()]),
-                None => (pods.len() == self.size).then_some(pods),
-            }
+            select(state.all(Kind::Pod).filter(is_new).cloned().collect())
         };
         loop {
             let is_due = |state: &NamespaceState| next(state).is_some();
             self.ctx
-                .wait_for_within(TIMEOUT, "a group starts", is_due)
+                .wait_for_within(TIMEOUT, "new pods have nodes", is_due)
                 .await?;
             let found = next(&self.ctx.state());
             if let Some(pods) = found {
@@ -161,6 +204,13 @@ impl<'a> Run<'a> {
                 return Ok(pods);
             }
         }
+    }
+
+    async fn run_pods(&self, pods: &[Object], ready: &str) -> Result<()> {
+        self.ctx.report_images(pods).await?;
+        let run = |pod| set_status(self.ctx, pod, status(ready, 0));
+        join_all(pods.iter().map(run)).await;
+        Ok(())
     }
 
     async fn wait_until_ready(&self, leader: &Object) -> Result<()> {
@@ -173,12 +223,6 @@ impl<'a> Run<'a> {
         self.ctx
             .wait_for_within(TIMEOUT, "the group is ready", holds)
             .await
-    }
-
-    async fn set_status(&self, pod: &Object, status: Value) {
-        let patch = json!({"metadata": {"uid": pod.uid()}, "status": status});
-        // The pod may have been deleted with its group.
-        let _ = self.ctx.patch_status(Kind::Pod, pod.name(), patch).await;
     }
 
     /// Waits until the status lists exactly the nodes that `holds` accepts as a whole.
@@ -204,6 +248,39 @@ impl<'a> Run<'a> {
     }
 }
 
+/// Returns the policies of the README that concern failures.
+fn policies() -> Value {
+    json!({"failurePolicy": {"startupDeadlineSeconds": 3600}, "capacityPolicy": {}})
+}
+
+/// Returns a part of a spec, with which one failure makes suspects.
+fn after_one_failure() -> Value {
+    json!({"capacityPolicy": {"avoidNodes": {"afterFailures": 1}}})
+}
+
+/// Returns a part of a spec, which prefers each list of racks with the highest weight.
+fn preferring(lists: &[&[&str]]) -> Value {
+    let terms = Vec::from_iter(lists.iter().map(|racks| {
+        let in_racks = json!({"key": "rack", "operator": "In", "values": racks});
+        json!({"weight": 100, "preference": {"matchExpressions": [in_racks]}})
+    }));
+    let affinity =
+        json!({"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": terms}});
+    json!({"leaderWorkerTemplate": {"workerTemplate": {"spec": {"affinity": affinity}}}})
+}
+
+async fn set_status(ctx: &TestContext, pod: &Object, status: Value) {
+    let patch = json!({"metadata": {"uid": pod.uid()}, "status": status});
+    // The pod may have been deleted with its group.
+    let _ = ctx.patch_status(Kind::Pod, pod.name(), patch).await;
+}
+
+async fn reject(ctx: &TestContext, pod: &Object) {
+    let status =
+        json!({"phase": "Failed", "reason": "UnexpectedAdmissionError", "conditions": null});
+    set_status(ctx, pod, status).await;
+}
+
 fn status(ready: &str, restarts: i32) -> Value {
     let now = Timestamp::now().to_string();
     let conditions = [
@@ -222,62 +299,242 @@ fn node(pod: &Object) -> &str {
     pod.str_at("/spec/nodeName")
 }
 
+/// Counts the present and past pods that `selects` accepts.
+fn count_pods(ctx: &TestContext, selects: impl Fn(&Object) -> bool) -> usize {
+    let state = ctx.state();
+    let pods = state.versions(Kind::Pod).filter(|pod| selects(pod));
+    BTreeSet::from_iter(pods.map(Object::uid)).len()
+}
+
+fn in_every_shape<Case: Copy>(cases: &[Case]) -> Vec<(Shape, Case)> {
+    let shapes = |case: &Case| Shape::ALL.map(|shape| (shape, *case));
+    cases.iter().flat_map(shapes).collect()
+}
+
 /// A fault, the size of the group and the free nodes, and the most starts that it may waste.
 type Search = (Fault, [usize; 2], usize);
 
-async fn search(ctx: &TestContext, shape: Shape, (fault, sizes, most): Search) -> Result<()> {
-    let spec = match fault {
-        Fault::StartHangs => json!({"failurePolicy": {"startupDeadlineSeconds": 20}}),
-        _ => json!({}),
-    };
-    let mut run = Run::start(ctx, shape, sizes, spec).await?;
-    let (faulty, wasted) = run.break_nodes(1, fault, most + 1).await?;
-    ensure!(wasted <= most, "{wasted} starts were wasted");
-    let serving = run.serving_nodes()?;
-    let is_cleared = |node: &&str| !serving.contains(*node) || fault == Fault::FailsOnceReady;
-    run.wait_for_suspects(|it| it.contains(&*faulty[0]) && it.iter().all(is_cleared))
-        .await?;
-    let claim = if fault == Fault::Rejects {
-        "failure(s) began"
-    } else {
-        "may be"
-    };
-    ctx.wait_for_event("Warning", "NodeAvoided", claim).await
-}
-
-#[tokio::test]
-async fn group_leaves_a_node_that_makes_its_leader_exit() -> Result<()> {
-    let scenario =
-        async |ctx: &TestContext, shape| search(ctx, shape, (Fault::LeaderExits, [2, 2], 1)).await;
-    on_shared_cluster(async |ctx| ctx.for_every_shape(1, scenario).await).await
-}
-
+/// The crash of the serving group is the first of three failures.
 #[tokio::test]
 async fn faulty_node_costs_few_starts() -> Result<()> {
-    let searches: [Search; 8] = [
-        (Fault::LeaderExits, [8, 8], 1),
-        (Fault::LeaderExits, [8, 1], 8),
-        (Fault::LeaderExits, [4, 1], 4),
-        (Fault::PodExits, [4, 1], 1),
-        (Fault::StartHangs, [2, 2], 1),
+    let cases = in_every_shape::<Search>(&[
+        // A missed startup deadline counts twice.
         (Fault::StartHangs, [2, 1], 2),
-        // The failure of the serving group is the first of three.
+        (Fault::StartHangs, [2, 2], 1),
+        (Fault::LeaderExits, [8, 1], 9),
+        (Fault::LeaderExits, [4, 1], 5),
+        (Fault::LeaderExits, [2, 1], 3),
+        (Fault::LeaderExits, [2, 2], 2),
+        (Fault::PodExits, [4, 1], 5),
         (Fault::FailsOnceReady, [2, 2], 2),
-        // Kubernetes can replace a rejected pod before the manager's watch has reported it.
-        (Fault::Rejects, [2, 1], 2),
-    ];
-    let cases = searches
-        .into_iter()
-        .flat_map(|it| Shape::ALL.map(|shape| (shape, it)));
-    let scenario = async |ctx: &TestContext, (shape, case)| search(ctx, shape, case).await;
-    on_shared_cluster(async |ctx| ctx.for_every_case(9, cases, scenario).await).await
+    ]);
+    on_shared_cluster(async |ctx| ctx.for_every_case(9, cases, search).await).await
+}
+
+async fn search(ctx: &TestContext, (shape, (fault, sizes, most)): (Shape, Search)) -> Result<()> {
+    let mut run = Run::start(ctx, shape, sizes, json!({})).await?;
+    if fault == Fault::StartHangs {
+        run.spec = json!({"failurePolicy": {"startupDeadlineSeconds": 20}});
+        run.apply(OLD).await?;
+    }
+    let faulty = run.break_node(fault, most).await?;
+    if fault == Fault::PodExits {
+        // Only the exit of a worker points to its node, and the leader can land there instead.
+        let workers = count_pods(ctx, |pod| !pod.is_leader() && node(pod) == faulty);
+        ensure!(workers <= 3, "{workers} workers have exited on {faulty}");
+    }
+    let serving = run.serving_nodes()?;
+    run.wait_for_suspects(|it| {
+        it.contains(&*faulty) && !it.iter().any(|node| serving.contains(*node))
+    })
+    .await?;
+    ctx.wait_for_event("Warning", "NodeAvoided", "may be").await
+}
+
+#[tokio::test]
+async fn node_that_was_already_faulty_costs_one_more_start() -> Result<()> {
+    let scenario = async |ctx: &TestContext,
+                          (shape, (sizes, most)): (Shape, ([usize; 2], usize))| {
+        let mut run = Run::place(ctx, shape, sizes, json!({})).await?;
+        run.until_served(Fault::LeaderExits, most, |node| node.ends_with("-a-0"))
+            .await
+    };
+    let cases = in_every_shape(&[([4, 1], 6), ([2, 1], 4), ([2, 2], 3)]);
+    on_shared_cluster(async |ctx| ctx.for_every_case(3, cases, scenario).await).await
+}
+
+#[tokio::test]
+async fn rejections_count_only_for_new_groups() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.for_every_shape(1, reboot_makes_no_suspect).await?;
+        ctx.for_every_shape(1, node_that_rejects_every_pod_is_left)
+            .await
+    })
+    .await
+}
+
+/// After a reboot, a kubelet rejects its old pods until the device plugin has registered.
+async fn reboot_makes_no_suspect(ctx: &TestContext, shape: Shape) -> Result<()> {
+    ctx.add_gpu_nodes("a", 1, 8).await?;
+    let lws = LwsBuilder::new("llm", 4, 2).pod(pod(ctx, OLD, 1));
+    ctx.apply(shape.build(lws.spec(policies()))).await?;
+    wait_for_only(ctx, OLD, 8).await?;
+    ctx.wait_for("the manager has seen each group ready", |state| {
+        let mut leaders = state.all(Kind::Pod).filter(|pod| pod.is_leader());
+        leaders.all(|it| it.annotation(annotation::GROUP_WAS_READY).is_some())
+    })
+    .await?;
+
+    let old = ctx.state().serving_uids();
+    let pods = Vec::from_iter(ctx.state().all(Kind::Pod).cloned());
+    join_all(pods.iter().map(|pod| reject(ctx, pod))).await;
+    ctx.wait_for_within(TIMEOUT, "four new groups serve", |state| {
+        state.serving_groups().len() == 4 && state.serving_uids().is_disjoint(&old)
+    })
+    .await?;
+    ctx.wait_for_steady_state().await?;
+    let state = ctx.state();
+    for set in state.versions(shape.kind()) {
+        let status = set.at("/status");
+        let failures = status["nodeFailures"].as_object();
+        ensure!(failures.is_none_or(|it| it.is_empty()), "{status}");
+        ensure!(status["avoidedNodes"].is_null(), "{status}");
+    }
+    Ok(())
+}
+
+async fn node_that_rejects_every_pod_is_left(ctx: &TestContext, shape: Shape) -> Result<()> {
+    let mut run = Run::start(ctx, shape, [2, 1], json!({})).await?;
+    let faulty = node(&run.serving()?[1]).to_owned();
+    let is_doomed = |pod: &Object| node(pod) == faulty;
+    run.crash().await?;
+    // Two rejections make a suspect. Kubernetes can replace each of these pods before the manager
+    // has reacted.
+    for rejections in 0.. {
+        let pods = run
+            .next_pods(|pods| match pods.iter().find(|pod| is_doomed(pod)) {
+                Some(pod) => Some(vec![pod.clone()]),
+                None => {
+                    let is_steered = |pod: &Object| !pod.at("/spec/affinity").is_null();
+                    (pods.len() == 2 && pods.iter().any(is_steered)).then_some(pods)
+                }
+            })
+            .await?;
+        if !is_doomed(&pods[0]) {
+            break;
+        }
+        ensure!(rejections < 4, "a fifth pod is sent to {faulty}");
+        reject(ctx, &pods[0]).await;
+    }
+    run.wait_for_suspects(|it| it.len() == 1 && it.contains(&*faulty))
+        .await?;
+    ctx.wait_for_event("Warning", "NodeAvoided", "failure(s) began")
+        .await
+}
+
+#[tokio::test]
+async fn failed_starts_that_a_retry_cures_move_no_group() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.for_every_shape(1, engine_fills_a_cache).await?;
+        ctx.for_every_shape(1, model_store_is_down).await
+    })
+    .await
+}
+
+/// A new image exits until its second attempt on a node, and the next one until its third.
+async fn engine_fills_a_cache(ctx: &TestContext, shape: Shape) -> Result<()> {
+    let mut run = Run::start(ctx, shape, [2, 10], json!({})).await?;
+    for (image, exits) in [(NEW, 1), ("nginx:1.29", 2)] {
+        run.apply(image).await?;
+        let mut attempts = BTreeMap::<String, usize>::new();
+        run.until_served(Fault::LeaderExits, exits, |node| {
+            let count = attempts.entry(node.to_owned()).or_default();
+            *count += 1;
+            *count <= exits
+        })
+        .await?;
+        wait_for_only(ctx, image, 2).await?;
+        ctx.wait_for_steady_state().await?;
+    }
+    Ok(())
+}
+
+/// Only the nodes that have the model can start it.
+async fn model_store_is_down(ctx: &TestContext, shape: Shape) -> Result<()> {
+    let mut run = Run::start(ctx, shape, [2, 4], json!({})).await?;
+    let with_model = run.serving_nodes()?;
+    run.crash().await?;
+    run.fail_starts(1).await?;
+    run.until_served(Fault::LeaderExits, 0, |node| !with_model.contains(node))
+        .await
+}
+
+#[tokio::test]
+async fn rack_that_is_too_small_keeps_no_group_down() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.for_every_shape(1, two_failures_cost_no_yield).await?;
+        tokio::try_join!(
+            ctx.for_every_shape(1, three_crashes_cost_one_yield),
+            ctx.for_every_shape(1, small_rack_outweighs_suspects_and_own_preferences),
+        )
+        .map(drop)
+    })
+    .await
+}
+
+/// Starts an exclusive group of 4. The only other rack has 3 nodes.
+async fn beside_a_small_rack(ctx: &TestContext, shape: Shape, mut spec: Value) -> Result<Run<'_>> {
+    spec["placementPolicy"] = json!({"type": "ExclusiveTopology", "topology": "rack"});
+    let mut run = Run::start(ctx, shape, [4, 3], spec).await?;
+    // With this deadline, the first group could yield while its nodes are not ready yet.
+    run.spec["capacityPolicy"]["schedulingDeadlineSeconds"] = json!(DEADLINE.as_secs());
+    run.apply(OLD).await?;
+    Ok(run)
+}
+
+/// Fails if more than `most` leaders have been in the small rack, which only a yield ends.
+fn ensure_yields(ctx: &TestContext, most: usize) -> Result<()> {
+    let yields = count_pods(ctx, |pod| pod.is_leader() && node(pod).contains("-b-"));
+    ensure!(yields <= most, "{yields} groups have yielded");
+    Ok(())
+}
+
+async fn two_failures_cost_no_yield(ctx: &TestContext, shape: Shape) -> Result<()> {
+    let mut run = beside_a_small_rack(ctx, shape, json!({})).await?;
+    run.crash().await?;
+    run.fail_starts(1).await?;
+    run.serve().await?;
+    ensure_yields(ctx, 0)
+}
+
+async fn three_crashes_cost_one_yield(ctx: &TestContext, shape: Shape) -> Result<()> {
+    let mut run = beside_a_small_rack(ctx, shape, json!({})).await?;
+    for _ in 0..3 {
+        run.crash().await?;
+        run.serve().await?;
+    }
+    run.wait_for_suspects(|it| it.len() == 4).await?;
+    ensure_yields(ctx, 1)
+}
+
+/// The template prefers the whole pool, and above all the small rack.
+async fn small_rack_outweighs_suspects_and_own_preferences(
+    ctx: &TestContext,
+    shape: Shape,
+) -> Result<()> {
+    let mut spec = preferring(&[&["a", "b"], &["b"]]);
+    json_patch::merge(&mut spec, &after_one_failure());
+    let mut run = beside_a_small_rack(ctx, shape, spec).await?;
+    run.crash().await?;
+    run.serve().await?;
+    run.wait_for_suspects(|it| it.len() == 4).await?;
+    ensure_yields(ctx, 1)
 }
 
 #[tokio::test]
 async fn failures_that_no_node_causes_leave_no_lasting_suspect() -> Result<()> {
     on_shared_cluster(async |ctx| {
         tokio::try_join!(
-            ctx.for_every_shape(1, one_crash_returns_the_group_to_its_nodes),
             ctx.for_every_shape(1, suspects_are_used_if_no_other_node_fits),
             ctx.for_every_shape(1, earlier_outage_does_not_prolong_the_search),
             ctx.for_every_shape(1, bad_image_steers_no_other_revision),
@@ -287,60 +544,39 @@ async fn failures_that_no_node_causes_leave_no_lasting_suspect() -> Result<()> {
     .await
 }
 
-async fn one_crash_returns_the_group_to_its_nodes(ctx: &TestContext, shape: Shape) -> Result<()> {
-    let mut run = Run::start(ctx, shape, [2, 6], json!({})).await?;
-    let before = run.serving_nodes()?;
-    run.break_nodes(1, Fault::PodExits, 0).await?;
-    ensure!(run.serving_nodes()? == before);
-    Ok(())
-}
-
 async fn suspects_are_used_if_no_other_node_fits(ctx: &TestContext, shape: Shape) -> Result<()> {
     let mut run = Run::start(ctx, shape, [2, 0], json!({})).await?;
-    run.break_nodes(2, Fault::LeaderExits, 4).await?;
+    run.crash().await?;
+    run.fail_starts(2).await?;
     ctx.wait_for_event("Warning", "NodeAvoided", "One of these nodes")
         .await?;
+    run.serve().await?;
     run.wait_for_suspects(|it| it.is_empty()).await
 }
 
-/// The template also prefers the whole pool, with the highest weight.
+/// The template also prefers the whole pool.
 async fn earlier_outage_does_not_prolong_the_search(ctx: &TestContext, shape: Shape) -> Result<()> {
-    let in_pool = json!({"matchExpressions": [{"key": "rack", "operator": "Exists"}]});
-    let terms = json!([{"weight": 100, "preference": in_pool}]);
-    let affinity =
-        json!({"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": terms}});
-    let spec =
-        json!({"leaderWorkerTemplate": {"workerTemplate": {"spec": {"affinity": affinity}}}});
-    let mut run = Run::start(ctx, shape, [2, 0], spec).await?;
-    let mut nodes = ctx.add_gpu_nodes("c", 2, 1).await?;
-    nodes.extend(run.serving_nodes()?);
-    ctx.wait_for_steady_state().await?;
-    run.set_status(&run.serving()?[0], status("False", 1)).await;
-    run.until_served(&nodes, Fault::LeaderExits, 6).await?;
+    let mut run = Run::start(ctx, shape, [2, 2], preferring(&[&["a", "b"]])).await?;
+    run.crash().await?;
+    run.fail_starts(6).await?;
+    run.serve().await?;
     let serving = run.serving_nodes()?;
     run.wait_for_suspects(|it| it.len() == 2 && !it.iter().any(|node| serving.contains(*node)))
         .await?;
     ctx.wait_for_steady_state().await?;
-
-    let (_, wasted) = run.break_nodes(1, Fault::LeaderExits, 3).await?;
-    ensure!(wasted == 1, "{wasted} starts were wasted");
-    Ok(())
+    run.break_node(Fault::LeaderExits, 2).await.map(drop)
 }
 
 async fn bad_image_steers_no_other_revision(ctx: &TestContext, shape: Shape) -> Result<()> {
-    let mut run = Run::start(ctx, shape, [2, 2], json!({})).await?;
+    let mut run = Run::start(ctx, shape, [2, 2], after_one_failure()).await?;
     run.apply("nginx:bad").await?;
-    for _ in 0..2 {
-        let pods = run.next_start(|_| false).await?;
-        run.set_status(&pods[1], status("False", 0)).await;
-        run.set_status(&pods[0], status("False", 1)).await;
-    }
+    run.fail_starts(2).await?;
     run.wait_for_suspects(|it| it.len() == 4).await?;
     ctx.wait_for_event("Warning", "NodeAvoided", "check its template")
         .await?;
-    run.next_start(|_| false).await?;
+    run.next_start().await?;
     run.apply(NEW).await?;
-    run.until_served(&[], Fault::PodExits, 0).await?;
+    run.serve().await?;
     let pods = run.serving()?;
     ensure!(pods.iter().all(|pod| pod.at("/spec/affinity").is_null()));
     run.wait_for_suspects(|it| it.is_empty()).await
@@ -348,19 +584,17 @@ async fn bad_image_steers_no_other_revision(ctx: &TestContext, shape: Shape) -> 
 
 #[tokio::test]
 async fn preferences_that_a_policy_forbids_keep_no_group_down() -> Result<()> {
-    let scenario = async |ctx: &TestContext, (shape, is_warm): (Shape, bool)| {
-        let spec = json!({"capacityPolicy": {"preferWarmNodes": is_warm}});
-        let mut run = Run::start(ctx, shape, [2, 2], spec).await?;
+    let scenario = async |ctx: &TestContext, shape: Shape| {
+        let mut run = Run::start(ctx, shape, [2, 2], json!({})).await?;
         ctx.deny_creates("", "pods", "!has(object.spec.affinity)")
             .await?;
-        run.break_nodes(2, Fault::LeaderExits, 1).await?;
+        run.crash().await?;
+        run.fail_starts(2).await?;
+        run.serve().await?;
         run.apply(NEW).await?;
-        run.until_served(&[], Fault::PodExits, 0).await?;
+        run.serve().await?;
         ensure!(run.serving()?[0].image() == NEW);
         ctx.allow_creates().await
     };
-    let cases = [false, true]
-        .into_iter()
-        .flat_map(|it| Shape::ALL.map(|shape| (shape, it)));
-    on_shared_cluster(async |ctx| ctx.for_every_case(6, cases, scenario).await).await
+    on_shared_cluster(async |ctx| ctx.for_every_shape(1, scenario).await).await
 }

@@ -121,7 +121,7 @@ impl Pod {
             namespace: "default",
             random: 42,
             has_disruption_policy: false,
-            node_history: &Default::default(),
+            avoided_nodes: &Default::default(),
         };
         let patch = mutate(&request, &capabilities)?;
         let mut value = self.value.clone();

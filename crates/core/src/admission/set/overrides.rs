@@ -11,11 +11,12 @@ mod identity;
 mod parse;
 mod removal;
 
+use lws_api::disaggregatedset::MAX_ROLES;
 use lws_api::names::annotation::OVERRIDES;
 use serde_json::Value;
 
 use self::parse::Overrides;
-use crate::admission::object::{MAX_ROLES, controller_name, raw};
+use crate::admission::object::{controller_name, raw};
 use crate::model::state::Annotated as _;
 use crate::model::{ErrorList, Kind};
 
@@ -38,7 +39,7 @@ pub(super) fn apply(
         // Upstream stores any text. The set must stay editable.
         Err(errors) => return Ok(vec![format!("the overrides are ignored: {errors}")]),
     };
-    let mut warnings = Vec::new();
+    let mut warnings = Vec::from_iter(new.warning.clone());
     let mut previous_identity = new.identity;
     if is_changed {
         let previous = read(kind, stored).unwrap_or_default();

@@ -7,7 +7,7 @@ use lws_api::capacity::YieldStatus;
 
 use super::snapshot::CapacitySnapshot;
 use super::verdict::{self, YieldVerdict};
-use super::{faulty_nodes, yields};
+use super::{failure_expiry, yields};
 use crate::model::{Kind, Lws, Target};
 use crate::plan::{Intent, OnError, Plan, Precondition, Reason, Step};
 use crate::status::patch::yields_patch;
@@ -41,8 +41,8 @@ pub fn plan(snapshot: &CapacitySnapshot, now: Timestamp) -> Plan {
     // Node failures are written last, because that changes the resource version that the writes of
     // `status.yields` require.
     for log in &snapshot.failure_logs {
-        plan.steps.extend(faulty_nodes::update(log, now));
-        if let Some(delay) = faulty_nodes::requeue_after(log, now) {
+        plan.steps.extend(failure_expiry::update(log, now));
+        if let Some(delay) = failure_expiry::requeue_after(log, now) {
             plan.requeue(delay);
         }
     }

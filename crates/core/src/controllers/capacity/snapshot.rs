@@ -6,7 +6,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use lws_api::capacity::YieldedGroup;
 
-use super::faulty_nodes::LogSnapshot;
+use super::failure_expiry::LogSnapshot;
 use crate::cache::Cache;
 use crate::controllers::pending_groups::{PendingGroup, giving_way, pending_groups};
 use crate::model::state::{self, yields};

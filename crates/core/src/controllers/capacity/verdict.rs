@@ -386,11 +386,6 @@ fn deadline(
         // group. Test: `deadline_includes_the_time_without_a_node_during_a_round`.
         Some(_) => refused,
     };
-    if group.is_in_warm_domain {
-        // The preference for warm nodes cannot see the pods of other workloads, so it may have led
-        // the group here. Test: `group_leaves_a_warm_rack_without_waiting_for_its_deadline`.
-        return Some(after(start, settle_time(set)));
-    }
     Some(after(start, yields::deadline(&set.lws)?))
 }
 

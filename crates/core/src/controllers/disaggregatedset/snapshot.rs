@@ -17,7 +17,6 @@ use crate::cache::Cache;
 use crate::disruption::budget::DisruptionBudgets;
 use crate::model::{DomainSupport, Ds, Lws, ObjectKey, Revision, RoleScaler, state};
 use crate::resources::{child_lws, role_scaler};
-use crate::room::warm_nodes_of_role;
 
 /// The input of one reconcile.
 #[derive(Clone, Debug, PartialEq)]
@@ -51,8 +50,6 @@ pub struct DsSnapshot {
     /// Children without a valid slice label for which a warning event was already emitted. The
     /// runtime remembers them between reconciles.
     pub reported_children: Vec<Arc<str>>,
-    /// The next `warmNodes` in the status, by role.
-    pub warm_nodes: BTreeMap<String, Vec<String>>,
     /// Groups by child name, only for children that may be in a rollout or have sub-roles.
     pub observations: BTreeMap<Arc<str>, Result<Observation, String>>,
 }
@@ -121,7 +118,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<DsSnapshot> {
 }
 
 /// Completes a [`capture`]. This hashes and compares pod templates, so the runtime calls it after
-/// unlocking the cache.
+/// reserving memory for them.
 pub(crate) fn resolve_target(snapshot: &mut DsSnapshot) {
     let is_enabled = snapshot.domain_support != DomainSupport::Disabled;
     let (children, history) = (&snapshot.children, &snapshot.revisions);
@@ -144,7 +141,6 @@ pub(crate) fn capture(key: &ObjectKey, cache: &Cache) -> Option<DsSnapshot> {
         .into_iter()
         .map(|child| (child.name().clone(), readiness::observe(&child.lws, cache)))
         .collect();
-    let roles = ds.spec.roles.iter();
     Some(DsSnapshot {
         claims: DsClaims::observe(&ds, &children, cache),
         services: DsServices::observe(&ds, &children, cache),
@@ -164,9 +160,6 @@ pub(crate) fn capture(key: &ObjectKey, cache: &Cache) -> Option<DsSnapshot> {
         revisions: cache.ds_revisions(key).cloned().collect(),
         scale_delays: ScaleDelays::default(),
         reported_children: Vec::new(),
-        warm_nodes: roles
-            .map(|role| (role.name.clone(), warm_nodes_of_role(&ds, role, cache)))
-            .collect(),
         observations,
         children,
         target,

@@ -15,8 +15,7 @@ use super::respond::Response;
 use super::snapshot::GroupSnapshot;
 use super::verdict::{Assessment, GroupVerdict, assess};
 use super::{
-    exhausted, faulty_nodes, leader_exit, lingering, node_loss, readiness_gate, recreate, respond,
-    steps,
+    blame, exhausted, leader_exit, lingering, node_loss, readiness_gate, recreate, respond, steps,
 };
 use crate::cache::Cache;
 use crate::controllers::removal::Removal;
@@ -135,7 +134,7 @@ fn emit(snapshot: &GroupSnapshot, verdict: GroupVerdict<'_>, now: Timestamp, pla
         }
         GroupVerdict::Record(group, failure) => {
             plan.steps
-                .extend(faulty_nodes::record(&group, Some(&failure), now));
+                .extend(blame::record(&group, Some(&failure), now));
             plan.steps
                 .extend(respond::record_failure(&group, &failure, now));
         }
@@ -164,7 +163,7 @@ fn emit_response(group: &GroupContext<'_>, response: Response, now: Timestamp, p
             if let Some(counts) = counts {
                 plan.steps.push(respond::store_counts(group, &counts));
             }
-            plan.steps.extend(faulty_nodes::record(group, None, now));
+            plan.steps.extend(blame::record(group, None, now));
             plan.steps
                 .extend(recreate::after_failure(group, &Removal::PodFailed(cause)));
         }
@@ -173,7 +172,7 @@ fn emit_response(group: &GroupContext<'_>, response: Response, now: Timestamp, p
             restarts,
             wait,
         } => {
-            plan.steps.extend(faulty_nodes::record(group, None, now));
+            plan.steps.extend(blame::record(group, None, now));
             plan.steps
                 .push(respond::start_backoff(group, cause, restarts, wait, now));
         }
@@ -186,7 +185,7 @@ fn emit_response(group: &GroupContext<'_>, response: Response, now: Timestamp, p
             // Test: `group_is_not_exhausted_by_a_stale_limit`.
             plan.steps
                 .push(check_owner(Kind::LeaderWorkerSet, &group.lws.meta));
-            plan.steps.extend(faulty_nodes::record(group, None, now));
+            plan.steps.extend(blame::record(group, None, now));
             plan.steps.extend(exhausted::terminate(group, Some(cause)));
         }
         Response::InvalidCounts(error) => {

@@ -11,7 +11,7 @@ use crate::cache::{Cache, LostNodes, Tombstone, WorkerStsDeletions};
 use crate::controllers::stored_revisions::by_key;
 use crate::disruption::groups::is_evictable;
 use crate::gang_scheduling::GangSnapshot;
-use crate::model::state::faulty_nodes::FailureLog;
+use crate::model::state::failure_log::FailureLog;
 use crate::model::{
     CompactMap, ControllerRef, Deployment, GroupView, IgnoredContainers, Kind, Lws, Meta, Node,
     ObjectKey, Pod, ReplicaSet, Revision, Service, StatefulSet, Uid,

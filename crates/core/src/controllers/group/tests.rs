@@ -1,9 +1,9 @@
+mod blame;
 mod causes;
 mod creation;
 mod failure_policy;
 mod failure_scenarios;
 mod failures;
-mod faulty_nodes;
 mod fixture;
 mod hash;
 mod leader_exits;

@@ -33,7 +33,7 @@ use crate::model::{
 };
 use crate::plan::FailedWrite;
 use crate::plan::denial::{ApiDenial, lasting_reason, without_usage};
-use crate::room::{Shortages, warm_nodes_of_set};
+use crate::room::Shortages;
 
 /// A LeaderWorkerSet and its related objects at one point in time.
 #[derive(Clone, Debug, PartialEq)]
@@ -55,8 +55,6 @@ pub struct LwsSnapshot {
     pub shortages: Shortages,
     /// The groups that have nodes and are not ready.
     pub idle_groups: IdleGroups,
-    /// The next `status.warmNodes`.
-    pub warm_nodes: Vec<String>,
     /// The pods that [are blocked](Pod::is_blocked), by name.
     pub blocked_pods: Vec<Arc<Pod>>,
     /// All pods, except those stuck terminating because a node is not ready. Empty unless a leader
@@ -179,7 +177,6 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<LwsSnapshot> {
         shortages,
         blocked_pods,
         idle_groups,
-        warm_nodes: warm_nodes_of_set(&lws, cache),
         gates: GateSnapshot::observe(&lws, &gated, cache),
         awaited_domains: AwaitedDomain::of_leaders(&lws, &leaders, cache),
         leader_sts: cache.stateful_set(key).cloned(),

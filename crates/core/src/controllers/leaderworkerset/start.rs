@@ -10,7 +10,6 @@
 //! has observed the writes of the previous one.
 
 pub(super) mod order;
-pub(super) mod predecessors;
 #[cfg(test)]
 mod tests;
 pub(super) mod writes;
@@ -26,7 +25,6 @@ use self::order::OrderLimit;
 use super::snapshot::LwsSnapshot;
 use crate::controllers::awaited_domain::AwaitedDomain;
 use crate::controllers::hash_leaders::LeaderState;
-use crate::model::numbers::count;
 use crate::model::state::yields;
 use crate::model::{Pod, state};
 use crate::plan::RecordedFailure;
@@ -72,8 +70,7 @@ pub(crate) enum WaitReason {
     /// Test: `replacement_of_a_yielded_group_waits_until_the_entry_or_the_policy_ends`.
     Yielded,
     /// The replaced group still has its nodes, so the new group would need additional ones. With
-    /// Hash identity, this applies under `groupReplacementPolicy: PostTermination`. It can also be
-    /// one of the [`predecessors`] in another revision of a role.
+    /// Hash identity, this applies under `groupReplacementPolicy: PostTermination`.
     /// Test: `leader_waits_for_the_workers_of_its_index_unless_nothing_deletes_them`.
     OldGroupTerminating { groups: usize },
     /// A stopped Hash rollout is being scaled, and the leader's ReplicaSet may be about to shrink.
@@ -109,8 +106,6 @@ pub(super) fn decide<'a>(snapshot: &LwsSnapshot, places: Starts<'a>) -> Starts<'
     let gates = &snapshot.gates;
     let mut order = gates.order.clone();
     let mut batches: BTreeMap<&str, usize> = BTreeMap::new();
-    let free = places.iter().filter(|(_, place)| *place == Start::Now);
-    let mut admitted = gates.predecessors.admitted(count(free));
     let mut starts = Starts::new();
     for (leader, place) in places {
         let uid = &leader.meta.uid;
@@ -126,9 +121,6 @@ pub(super) fn decide<'a>(snapshot: &LwsSnapshot, places: Starts<'a>) -> Starts<'
             Start::Wait(WaitReason::PodGroupMissing)
         } else if let Some(domain) = snapshot.awaited_domains.get(uid) {
             Start::Wait(WaitReason::ComputeDomain(domain.clone()))
-        } else if admitted == 0 {
-            let groups = usize::try_from(gates.predecessors.groups).unwrap_or(usize::MAX);
-            Start::Wait(WaitReason::OldGroupTerminating { groups })
         } else if let Some(order) = &mut order
             && let Err(limit) = order.try_start(leader)
         {
@@ -137,7 +129,6 @@ pub(super) fn decide<'a>(snapshot: &LwsSnapshot, places: Starts<'a>) -> Starts<'
             Start::Wait(WaitReason::BatchLimit)
         } else {
             *batch_size += 1;
-            admitted -= 1;
             Start::Now
         };
         starts.push((leader, start));

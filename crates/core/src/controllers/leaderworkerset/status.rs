@@ -201,7 +201,6 @@ fn desired_status(
     let lws = &*snapshot.lws;
     let mut update = build_status(lws, summary, is_observed, now);
     update.status.working_revisions = working_revisions::list(snapshot, now);
-    update.status.warm_nodes.clone_from(&snapshot.warm_nodes);
     update.status.recent_failures =
         recent_failures::merge(&update.status.recent_failures, &snapshot.failures);
     update

@@ -116,11 +116,9 @@ pub fn all() -> Vec<Example> {
                 ..readme_set(seed, 1)
             },
         ),
-        ("rollout_and_crash_return_to_warm_nodes", |seed| Story {
-            policies: json!({"capacityPolicy": {"preferWarmNodes": true}}),
-            spare_pods: 6,
-            termination_seconds: 20,
-            events: vec![(1, Rollout("v2")), (2 * WAIT, Crash(0, 1))],
+        ("failed_start_is_retried_on_the_same_nodes", |seed| Story {
+            spare_pods: 4,
+            events: vec![(1, Crash(0, 1)), (100, FailedStart)],
             ..any_set(seed)
         }),
         (

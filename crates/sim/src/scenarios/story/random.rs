@@ -171,6 +171,10 @@ impl Story {
         if self.neighbor_size > 0 {
             events.push((rng.choose(&[10, 100]), Incident::NeighborCrash));
         }
+        // Only after the first event is the same group loading in both runs.
+        if matches!(events[..], [(_, Incident::Crash(..)), ..]) && rng.random_bool(0.5) {
+            events.insert(1, (100, Incident::FailedStart));
+        }
         events
     }
 
@@ -191,10 +195,9 @@ fn random_policies(rng: &mut Rng) -> Value {
             json!({"startupDeadlineSeconds": rng.choose(&[2 * LOAD_SECONDS, 3600])});
     }
     if rng.random_bool(0.7) {
-        policies["capacityPolicy"] = json!({
-            "schedulingDeadlineSeconds": rng.choose(&[30, 100]),
-            "preferWarmNodes": rng.random_bool(0.5),
-        });
+        policies["capacityPolicy"] = json!({"schedulingDeadlineSeconds": rng.choose(&[30, 100])});
+        // Removing this draw would give most seeds another story.
+        rng.next_u64();
     }
     if rng.random_bool(0.3) {
         policies["progressDeadlineSeconds"] = json!(PROGRESS_DEADLINE);

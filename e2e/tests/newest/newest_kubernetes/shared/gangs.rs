@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::Result;
 use lws_api::names::{annotation, label};
 use lws_e2e::{
-    DsBuilder, Kind, LwsBuilder, NamespaceState, Object, RESERVED_TAINT, Shape, TestContext,
+    DsBuilder, Kind, LwsBuilder, NamespaceState, Object, RESERVED_TAINT, TestContext,
     on_shared_cluster,
 };
 use serde_json::{Value, json};
@@ -350,15 +350,4 @@ async fn uses_the_workload_of_the_owner() -> Result<()> {
         Ok(())
     })
     .await
-}
-
-#[tokio::test]
-async fn gangs_return_to_their_warm_nodes() -> Result<()> {
-    let scenario = async |ctx: &TestContext, shape: Shape| {
-        ctx.add_gpu_nodes("a", 16, 1).await?;
-        let build = |lws: LwsBuilder| shape.build(lws.spec(json!({"scheduling": {}})));
-        ctx.ensure_warm_restarts(&ctx.gpu_pod(1), build, || Ok(()))
-            .await
-    };
-    on_shared_cluster(async |ctx| ctx.for_every_shape(1, scenario).await).await
 }

@@ -13,7 +13,7 @@ fn admit(pod: &Value, support: DomainSupport, random: u128) -> Value {
         namespace: "default",
         random,
         has_disruption_policy: false,
-        node_history: &Default::default(),
+        avoided_nodes: &Default::default(),
     };
     let mut admitted = pod.clone();
     if let Some(patch) = mutate(&request, &with_domains(support)).unwrap() {

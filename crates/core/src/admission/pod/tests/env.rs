@@ -96,7 +96,7 @@ fn mutation_is_idempotent() {
         namespace: "default",
         random: 1,
         has_disruption_policy: false,
-        node_history: &Default::default(),
+        avoided_nodes: &Default::default(),
     };
     assert_eq!(
         super::mutate(&request, &super::Capabilities::default()),

@@ -32,7 +32,7 @@ fn unrelated_pod_is_unchanged() {
         namespace: "default",
         random: 0,
         has_disruption_policy: false,
-        node_history: &Default::default(),
+        avoided_nodes: &Default::default(),
     };
     assert_eq!(mutate(&request, &Capabilities::default()), Ok(None));
 }
@@ -246,7 +246,7 @@ fn disruption_policy_adds_the_readiness_gate_once_to_a_leader_with_workers() {
                 namespace: "default",
                 random: 1,
                 has_disruption_policy: crate::admission::pod::led_lws(&pod, "default").is_some(),
-                node_history: &Default::default(),
+                avoided_nodes: &Default::default(),
             };
             if let Some(patch) = mutate(&request, &Capabilities::default()).unwrap() {
                 json_patch::patch(&mut pod, &patch).unwrap();

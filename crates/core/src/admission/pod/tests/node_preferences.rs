@@ -1,14 +1,13 @@
-//! The preferred node affinity for warm nodes, and against the node `a` in the rack `r1` and the
-//! node `b`, which is in none.
+//! The preferred node affinity against the node `a` in the rack `r1` and the node `b`, which is in
+//! none.
 
 use std::sync::Arc;
 
-use lws_api::capacity::MAX_WARM_NODES;
 use serde_json::{Value, json};
 
 use super::{Pod, PodRequest, mutate};
+use crate::faulty_nodes::AvoidedNodes;
 use crate::model::{Capabilities, Node};
-use crate::room::NodeHistory;
 use crate::testing::node;
 
 const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";
@@ -18,20 +17,17 @@ fn admit(pod: Value) -> Value {
     admit_with(pod, &avoiding(vec![avoided]))
 }
 
-fn avoiding(suspects: Vec<Vec<Arc<Node>>>) -> NodeHistory {
-    NodeHistory {
-        suspects,
-        ..NodeHistory::default()
-    }
+fn avoiding(suspects: Vec<Vec<Arc<Node>>>) -> AvoidedNodes {
+    AvoidedNodes { suspects }
 }
 
-fn admit_with(mut pod: Value, node_history: &NodeHistory) -> Value {
+fn admit_with(mut pod: Value, avoided_nodes: &AvoidedNodes) -> Value {
     let request = PodRequest {
         pod: &pod,
         namespace: "default",
         random: 1,
         has_disruption_policy: false,
-        node_history,
+        avoided_nodes,
     };
     if let Some(patch) = mutate(&request, &Capabilities::default()).unwrap() {
         json_patch::patch(&mut pod, &patch).unwrap();
@@ -62,7 +58,7 @@ fn every_member_prefers_other_nodes_and_keeps_its_own_terms() {
 
 #[test]
 fn terms_against_suspects_outweigh_heavy_own_terms() {
-    let history = avoiding(vec![vec![node("a").shared()], vec![node("b").shared()]]);
+    let avoided = avoiding(vec![vec![node("a").shared()], vec![node("b").shared()]]);
     for (own, added) in [
         (&[49][..], &[100, 20][..]),
         (&[100], &[100, 100, 100, 60]),
@@ -71,11 +67,11 @@ fn terms_against_suspects_outweigh_heavy_own_terms() {
         let term = |weight| json!({"weight": weight, "preference": {}});
         let affinity = json!({"nodeAffinity": {PREFERRED: Vec::from_iter(own.iter().map(term))}});
         let pod = Pod::worker("demo-0-1", 2).with("/spec/affinity", affinity);
-        let once = admit_with(pod.value, &history);
+        let once = admit_with(pod.value, &avoided);
         let terms = once["spec"]["affinity"]["nodeAffinity"][PREFERRED].as_array();
         let weights = terms.unwrap().iter().filter_map(|it| it["weight"].as_i64());
         assert_eq!(Vec::from_iter(weights), [own, added].concat());
-        assert_eq!(admit_with(once.clone(), &history), once);
+        assert_eq!(admit_with(once.clone(), &avoided), once);
     }
 }
 
@@ -91,8 +87,8 @@ fn worst_suspects_have_at_most_three_further_terms() {
                 .map(|it| node(&it.to_string()).shared())
                 .collect()
         };
-        let history = avoiding(tiers.split(' ').map(nodes).collect());
-        let pod = admit_with(Pod::worker("demo-0-1", 2).value, &history);
+        let avoided = avoiding(tiers.split(' ').map(nodes).collect());
+        let pod = admit_with(Pod::worker("demo-0-1", 2).value, &avoided);
         let describe = |term: &Value| {
             let fields = term["preference"]["matchFields"].as_array().unwrap();
             let names = fields.iter().filter_map(|it| it["values"][0].as_str());
@@ -140,43 +136,4 @@ fn terms_for_other_domains_outweigh_heavy_own_terms() {
 fn pod_with_a_node_gets_no_affinity() {
     let pod = Pod::worker("demo-0-1", 2).with("/spec/nodeName", json!("a"));
     assert_eq!(admit(pod.value)["spec"]["affinity"], Value::Null);
-}
-
-fn warm(hosts: impl IntoIterator<Item = String>) -> NodeHistory {
-    let labeled = |host: String| node("n").label("kubernetes.io/hostname", &host).shared();
-    NodeHistory {
-        warm: hosts.into_iter().map(labeled).collect(),
-        ..NodeHistory::default()
-    }
-}
-
-#[test]
-fn warm_nodes_weigh_far_less_than_the_own_terms() {
-    let history = warm(["host".to_owned()]);
-    for (own, expected) in [
-        (&[][..], &[10, 1][..]),
-        (&[10, 50], &[10, 50, 10, 1]),
-        (&[1], &[1, 40, 10, 1]),
-        (&[10, 11], &[10, 11, 30, 33, 10, 1]),
-    ] {
-        let term = |weight| json!({"weight": weight, "preference": {}});
-        let affinity = json!({"nodeAffinity": {PREFERRED: Vec::from_iter(own.iter().map(term))}});
-        let pod = Pod::worker("demo-0-1", 2).with("/spec/affinity", affinity);
-        let once = admit_with(pod.value, &history);
-        let terms = once["spec"]["affinity"]["nodeAffinity"][PREFERRED].clone();
-        let terms = terms.as_array().unwrap();
-        let weights = Vec::from_iter(terms.iter().map(|it| it["weight"].as_i64().unwrap()));
-        assert_eq!(weights, expected);
-        let hosts = &terms.last().unwrap()["preference"]["matchExpressions"][0]["values"];
-        assert_eq!(*hosts, json!(["host"]));
-        assert_eq!(admit_with(once.clone(), &history), once);
-    }
-}
-
-#[test]
-fn longest_list_of_warm_nodes_adds_less_than_4_kib() {
-    let history = warm((0..MAX_WARM_NODES).map(|index| format!("{index:063}")));
-    let [with, without] = [history, NodeHistory::default()]
-        .map(|history| admit_with(Pod::worker("demo-0-1", 2).value, &history).to_string());
-    assert!((3_500..4_096).contains(&(with.len() - without.len())));
 }

@@ -111,7 +111,7 @@ proptest! {
     fn arbitrary_json_is_admitted_unchanged(pod in any_json(), capabilities in any_capabilities(), random in any::<u128>()) {
         let request = PodRequest {
             pod: &pod, namespace: "default", random, has_disruption_policy: false,
-            node_history: &Default::default(),
+            avoided_nodes: &Default::default(),
         };
         prop_assert_eq!(mutate(&request, &capabilities), Ok(None));
     }
@@ -124,7 +124,7 @@ proptest! {
     ) {
         let request = PodRequest {
             pod: &pod, namespace: "default", random, has_disruption_policy: false,
-            node_history: &Default::default(),
+            avoided_nodes: &Default::default(),
         };
         if let Ok(Some(patch)) = mutate(&request, &capabilities) {
             let mut patched = pod.clone();

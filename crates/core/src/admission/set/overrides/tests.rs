@@ -423,3 +423,20 @@ fn child_and_role_cannot_have_overrides_of_their_own() {
         "{denial}"
     );
 }
+
+#[test]
+fn removed_field_is_dropped_with_a_warning_and_the_other_overrides_apply() {
+    let text = Some("{capacityPolicy: {preferWarmNodes: true}, failurePolicy: {}}");
+    for kind in KINDS {
+        let expected = create(kind, None, "capacityPolicy: {}, failurePolicy: {}");
+        let with_new_crds = annotated(&expected, text);
+        let mut with_old_crds = with_new_crds.clone();
+        group_spec(&mut with_old_crds)["capacityPolicy"]["preferWarmNodes"] = json!(true);
+        for stored in [None, Some(&with_new_crds), Some(&with_old_crds)] {
+            let admitted = admit(kind, &manifest(kind, text, ""), stored).unwrap();
+            assert_eq!(admitted.object["spec"], expected["spec"]);
+            let warnings = admitted.warnings.concat();
+            assert!(warnings.contains("preferWarmNodes no longer"), "{warnings}");
+        }
+    }
+}

@@ -538,26 +538,6 @@ fn exclusive_group_yields_alone_and_tries_each_domain_in_sequence() {
 }
 
 #[test]
-fn group_leaves_a_warm_rack_without_waiting_for_its_deadline() {
-    for (warm, is_tied, yields) in [
-        ("n", true, true),
-        ("other", true, false),
-        ("n", false, false),
-    ] {
-        let lws = set("a").spec(json!({"capacityPolicy": {"preferWarmNodes": true}}));
-        let mut namespace = Namespace::of(lws.status(json!({"warmNodes": [warm]})), &[1]);
-        namespace.cache.put(node("n").label("rack", "r1"));
-        if is_tied {
-            let first = member("a", 0, 0).annotation(annotation::EXCLUSIVE_TOPOLOGY, "rack");
-            namespace.cache.put(bound(first, START));
-        }
-        assert!(namespace.reconcile(START + 14).is_empty());
-        let yielded = namespace.reconcile(START + 15);
-        assert_eq!(!yielded.is_empty(), yields, "{warm} {is_tied}");
-    }
-}
-
-#[test]
 fn exclusive_group_waits_for_its_backoff_and_makes_no_other_group_yield() {
     let backoff = json!({"unsuccessfulRounds": 1, "releaseTime": at(OVERDUE).to_string()});
     let mut namespace =

@@ -74,11 +74,6 @@ pub(super) fn role_statuses(
         statuses.push(RoleStatus {
             total: entry(&role.role, None, role.replicas, role_minimum),
             sub_role_statuses,
-            warm_nodes: snapshot
-                .warm_nodes
-                .get(&*role.role)
-                .cloned()
-                .unwrap_or_default(),
         });
     }
     statuses

@@ -213,7 +213,6 @@ pub(crate) fn snapshot(ds: Ds, children: Vec<DsChild>) -> DsSnapshot {
         scalers_by_name: Default::default(),
         scale_delays: Default::default(),
         reported_children: Vec::new(),
-        warm_nodes: Default::default(),
         observations: Default::default(),
     }
 }

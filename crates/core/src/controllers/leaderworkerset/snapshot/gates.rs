@@ -7,7 +7,6 @@ use lws_api::names::label;
 
 use crate::cache::Cache;
 use crate::controllers::leaderworkerset::start::order::{StartOrder, quota};
-use crate::controllers::leaderworkerset::start::predecessors::Predecessors;
 use crate::model::membership::is_worker;
 use crate::model::state::compute_domain;
 use crate::model::{Kind, Lws, Pod, StatefulSet, Uid, state};
@@ -29,8 +28,6 @@ pub struct GateSnapshot {
     /// The leaders whose predecessor has failed, while the group controller has yet to apply
     /// `failurePolicy`, `maxGroupRestarts` and `restartBackoff`.
     pub(crate) after_failure: BTreeSet<Uid>,
-    /// The groups of other revisions that the leaders replace.
-    pub predecessors: Predecessors,
     /// The order of the rollout, if there is one.
     pub order: Option<StartOrder>,
     /// See [`quota::is_quota_needed`].
@@ -61,7 +58,6 @@ impl GateSnapshot {
                     .is_some_and(|sts| sts.meta.is_adoptable() && is_worker_sts(sts, lws.key()))
             }),
             after_failure: select(&|leader| limits_restarts && follows_failure(leader, cache)),
-            predecessors: Predecessors::observe(lws, cache),
             is_quota_needed: order.is_some() && quota::is_quota_needed(lws, cache),
             has_yielded_quota: quota::has_yielded_quota(lws, cache),
             order,

@@ -67,7 +67,6 @@ pub(crate) fn build_status(
         avoided_nodes: lws.status.avoided_nodes.clone(),
         node_failures: lws.status.node_failures.clone(),
         working_revisions: lws.status.working_revisions.clone(),
-        warm_nodes: lws.status.warm_nodes.clone(),
         unreplaced_groups: lws.status.unreplaced_groups.clone(),
         recent_failures: lws.status.recent_failures.clone(),
         yields: lws.status.yields.clone(),

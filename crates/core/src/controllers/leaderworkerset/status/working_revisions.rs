@@ -1,4 +1,5 @@
-//! Derives `status.workingRevisions`: the revisions that [have worked](crate::room::has_worked).
+//! Derives `status.workingRevisions`: the revisions that
+//! [have worked](crate::model::Lws::has_worked).
 //!
 //! The list is stored, because the only group of a set may be the one that a bad node keeps down.
 

@@ -51,7 +51,6 @@ pub(crate) fn without_children(lws: Lws) -> LwsSnapshot {
         node_loss: Default::default(),
         pending: Vec::new(),
         shortages: Default::default(),
-        warm_nodes: Vec::new(),
         idle_groups: Default::default(),
         blocked_pods: Vec::new(),
         gates: Default::default(),

@@ -188,20 +188,31 @@ fn replacement_of_a_yielded_group_waits_until_the_entry_or_the_policy_ends() {
 }
 
 #[test]
-fn replacement_prefers_other_domains_and_keeps_its_own_preferences() {
+fn domain_that_was_too_small_meets_no_preference_of_the_replacement() {
     const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";
-    let own = |values: Vec<&str>| {
-        let zone = json!({"key": "zone", "operator": "In", "values": values});
-        json!({"weight": 1, "preference": {"matchExpressions": [zone]}})
-    };
-    let elsewhere = json!({"weight": 100, "preference": {"matchExpressions":
-        [{"key": "rack", "operator": "NotIn", "values": ["r1"]}]}});
-    let (small, too_large) = (own(vec!["a"]), own(vec!["a"; 2000]));
+    let not = |key: &str, value: &str| json!({"key": key, "operator": "NotIn", "values": [value]});
+    let (zone, rack) = (not("zone", "z"), not("rack", "r1"));
+    let suspect = not("metadata.name", "a");
+    let term = |preference: serde_json::Value| json!({"weight": 100, "preference": preference});
+    let own = term(json!({"matchExpressions": [zone]}));
+    let own_elsewhere = term(json!({"matchExpressions": [zone, rack]}));
+    let healthy = term(json!({"matchFields": [suspect]}));
+    let healthy_elsewhere = term(json!({"matchFields": [suspect], "matchExpressions": [rack]}));
+    let too_large = term(json!({"matchFields": vec![suspect; 100]}));
+    let elsewhere = json!({"weight": 50, "preference": {"matchExpressions": [rack]}});
     for (terms, seconds, patched) in [
         (json!(null), 0, json!([elsewhere])),
-        (json!([small]), 0, json!([small, elsewhere])),
-        (json!([small]), 600, json!(null)),
-        (json!([too_large]), 0, json!(null)),
+        (
+            json!([own, healthy]),
+            0,
+            json!([own_elsewhere, healthy_elsewhere, elsewhere]),
+        ),
+        (
+            json!([too_large, own]),
+            0,
+            json!([own_elsewhere, elsewhere]),
+        ),
+        (json!([own]), 600, json!(null)),
     ] {
         let set = with_yields(json!({"releaseTime": NOW, "avoidedDomains": ["r1"]}));
         let mut cache = cluster(set, "g");

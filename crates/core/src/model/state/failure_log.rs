@@ -1,4 +1,4 @@
-//! `status.nodeFailures` of a set. The module `room::faulty_nodes` has the rule that reads it.
+//! `status.nodeFailures` of a set. The module `faulty_nodes` has the rule that reads it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,8 +20,6 @@ pub struct FailureLog {
     pub uid: Uid,
     /// The settings of the keeper, or those of each of its roles that has any.
     pub policies: Vec<AvoidNodes>,
-    /// The keeper is past its first install.
-    pub has_served: bool,
     /// The failures by pod UID. One without a time has just happened, and is not stored yet.
     pub failures: BTreeMap<String, NodeFailure>,
     /// `status.avoidedNodes`, which only reports what follows from the failures.
@@ -35,7 +33,6 @@ impl FailureLog {
             keeper: Target::of(Kind::LeaderWorkerSet, &lws.meta),
             uid: lws.meta.uid.clone(),
             policies: lws.spec.avoid_nodes().into_iter().cloned().collect(),
-            has_served: !lws.status.working_revisions.is_empty(),
             failures: lws.status.node_failures.clone(),
             reported: lws.status.avoided_nodes.clone(),
         }
@@ -43,18 +40,13 @@ impl FailureLog {
 
     /// Reads the log that a DisaggregatedSet keeps.
     pub fn of_ds(ds: &Ds) -> Self {
-        let (roles, mut conditions) = (ds.spec.roles.iter(), ds.status.conditions.iter());
-        let mut failures = ds.status.node_failures.values();
+        let roles = ds.spec.roles.iter();
         Self {
             keeper: Target::of(Kind::DisaggregatedSet, &ds.meta),
             uid: ds.meta.uid.clone(),
             policies: roles
                 .filter_map(|role| role.spec.as_ref()?.avoid_nodes().cloned())
                 .collect(),
-            // The condition stays Unknown for as long as one group has never started. Test:
-            // `disaggregated_set_has_served_once_a_revision_that_has_worked_fails`.
-            has_served: conditions.any(|it| it.type_ == "Available" && it.status != "Unknown")
-                || failures.any(|it| it.revision.is_empty()),
             failures: ds.status.node_failures.clone(),
             reported: ds.status.avoided_nodes.clone(),
         }

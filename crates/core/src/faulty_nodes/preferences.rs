@@ -1,21 +1,16 @@
-//! The preferred node affinity of a `capacityPolicy`: against suspects, and for warm ones.
+//! The preferred node affinity that steers a new pod away from the suspects.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::object::{SubmittedPod, list_at, str_at};
-use crate::model::{Node, state};
-use crate::room::NodeHistory;
+use super::suspects::Suspects;
+use crate::cache::Cache;
+use crate::model::state::{self, Annotated};
+use crate::model::{Lws, Node};
 
-const PATH: [&str; 4] = [
-    "spec",
-    "affinity",
-    "nodeAffinity",
-    "preferredDuringSchedulingIgnoredDuringExecution",
-];
-const HOSTNAME: &str = "kubernetes.io/hostname";
 /// The weight of the term against all suspects, which is the highest that Kubernetes accepts.
 const SUSPECT_WEIGHT: i64 = 100;
 /// The weights of the terms against fewer and fewer of the worst suspects. kube-scheduler scales the
@@ -23,36 +18,42 @@ const SUSPECT_WEIGHT: i64 = 100;
 const WORSE_WEIGHTS: [i64; 3] = [20, 4, 1];
 /// The highest [`emphasis`], at which the first of those weights reaches 100.
 const MAX_EMPHASIS: i64 = 5;
-const WARM_WEIGHT: i64 = 1;
-/// The weight of a term that every node meets. Without it, the scaling would turn [`WARM_WEIGHT`]
-/// into the full score, which outweighs the spreading of pods.
-const BASE_WEIGHT: i64 = 10;
-/// The weight to which light terms of the pod are raised, so that they outweigh those two.
-const OWN_WEIGHT: i64 = 40;
 
-/// Appends the terms that follow from `history` to the pod's own.
-pub(super) fn add(pod: &mut SubmittedPod<'_>, history: &NodeHistory) {
-    if !str_at(&pod.json, "/spec/nodeName").is_empty() {
-        return;
-    }
-    let mut terms = list_at(&pod.json, &format!("/{}", PATH.join("/"))).to_vec();
-    let existing = terms.len();
-    // A pod can be admitted twice, for example when it is restored from a backup.
-    let warm = towards(&history.warm).filter(|term| !terms.contains(term));
-    if warm.is_some() {
-        terms.extend(raised(&terms));
-        // The terms against suspects already set the scale.
-        if history.suspects.is_empty() {
-            let any_node = json!({"key": HOSTNAME, "operator": "Exists"});
-            terms.push(term(BASE_WEIGHT, json!({"matchExpressions": [any_node]})));
+/// The existing nodes that a new pod avoids under `capacityPolicy.avoidNodes`.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct AvoidedNodes {
+    /// The nodes in tiers of equal suspicion, the worst first. No tier is empty.
+    pub suspects: Vec<Vec<Arc<Node>>>,
+}
+
+impl AvoidedNodes {
+    /// Returns the nodes for a pod of `lws` and `revision` that is created at `now`.
+    pub fn of(lws: &Lws, revision: &str, cache: &Cache, now: Timestamp) -> Self {
+        // An admission policy may forbid the preferences themselves.
+        // Test: `retry_of_a_rejected_pod_has_no_preferences_unless_it_lacked_quota`.
+        if lws.has_failed_write() && !lws.exceeds_quota() {
+            return Self::default();
+        }
+        let log = cache.failure_log_for(lws);
+        let suspects = log.as_ref().map(|it| Suspects::of(it, Some(revision), now));
+        let suspects = suspects.unwrap_or_default();
+        let existing = |tier: Vec<&str>| {
+            Vec::from_iter(tier.into_iter().filter_map(|it| cache.node(it).cloned()))
+        };
+        let tiers = suspects.tiers().map(existing);
+        Self {
+            suspects: tiers.filter(|tier| !tier.is_empty()).collect(),
         }
     }
-    let against = against(pod, &history.suspects, emphasis(&terms));
-    if against.first().is_some_and(|term| !terms.contains(term)) {
-        terms.extend(against);
-    }
-    for term in terms.into_iter().skip(existing).chain(warm) {
-        pod.push(&PATH, term);
+
+    /// Returns the terms to append to the `own` preferred node affinity of `pod`.
+    pub(crate) fn terms(&self, pod: &impl Annotated, own: &[Value]) -> Vec<Value> {
+        let terms = against(pod, &self.suspects, emphasis(own));
+        // A pod can be admitted twice, for example when it is restored from a backup.
+        if terms.first().is_some_and(|term| own.contains(term)) {
+            return Vec::new();
+        }
+        terms
     }
 }
 
@@ -69,32 +70,8 @@ fn weight(term: &Value) -> i64 {
     weight.unwrap_or(0).clamp(1, SUSPECT_WEIGHT)
 }
 
-/// Returns heavier copies of the pod's `own` terms, in the same proportions, if all are light.
-/// Test: `warm_nodes_weigh_far_less_than_the_own_terms`.
-fn raised(own: &[Value]) -> Vec<Value> {
-    let factor = own.iter().map(weight).max().map_or(0, |it| OWN_WEIGHT / it);
-    if factor == 0 {
-        return Vec::new();
-    }
-    let copy = |own: &Value| term(weight(own) * factor, own["preference"].clone());
-    own.iter().map(copy).collect()
-}
-
 fn term(weight: i64, preference: Value) -> Value {
     Value::from_iter([("weight", weight.into()), ("preference", preference)])
-}
-
-/// Returns the term for the `warm` nodes. A term for a node's name would take only one.
-fn towards(warm: &[Arc<Node>]) -> Option<Value> {
-    let labeled = warm
-        .iter()
-        .filter_map(|node| node.meta.labels.get(HOSTNAME));
-    let hosts = BTreeSet::from_iter(labeled);
-    if hosts.is_empty() {
-        return None;
-    }
-    let is_warm = json!({"key": HOSTNAME, "operator": "In", "values": hosts});
-    Some(term(WARM_WEIGHT, json!({"matchExpressions": [is_warm]})))
 }
 
 /// Returns the terms that make the pod prefer every other node to the suspects, and a later one of
@@ -102,7 +79,7 @@ fn towards(warm: &[Arc<Node>]) -> Option<Value> {
 ///
 /// With exclusive placement, the first pod chooses the topology domain for the others, which may
 /// then need each of its nodes. So the pod also prefers the domains without a suspect.
-fn against(pod: &SubmittedPod<'_>, tiers: &[Vec<Arc<Node>>], emphasis: i64) -> Vec<Value> {
+fn against(pod: &impl Annotated, tiers: &[Vec<Arc<Node>>], emphasis: i64) -> Vec<Value> {
     if tiers.is_empty() {
         return Vec::new();
     }

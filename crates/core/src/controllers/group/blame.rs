@@ -2,7 +2,7 @@
 //!
 //! The [cache](crate::cache::Cache::failure_log_for) counts the pods that a kubelet rejects, and
 //! the groups that Kueue gives up on.
-//! [`Suspects`](crate::room::Suspects) follow from both.
+//! The [suspects](crate::faulty_nodes) follow from both.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -13,7 +13,7 @@ use super::context::GroupContext;
 use super::failure::{FailureKind, PodFailure};
 use super::rules;
 use super::snapshot::was_worker_of;
-use crate::model::state::faulty_nodes::{failed_start_among, missed_deadline};
+use crate::model::state::failure_log::{failed_start_among, missed_deadline};
 use crate::model::state::{self, WorkerRecord};
 use crate::model::{Phase, Pod};
 use crate::plan::{OnError, Reason, RecordedFailure, Step};

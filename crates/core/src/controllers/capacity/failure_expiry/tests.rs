@@ -39,7 +39,7 @@ fn each_change_of_the_suspects_is_announced_once() {
         (&["c"], &["New pods avoid nodes a, b"]),
         (&["a", "b", "c"], &[]),
     ] {
-        let step = update(&snapshot("ab! C!", reported), NOW);
+        let step = update(&snapshot("ab! ab! ab! C! C! C!", reported), NOW);
         let events = Vec::from_iter(step.iter().flat_map(|it| &it.on_success));
         assert_eq!(events.len(), expected.len(), "{reported:?}");
         for (event, start) in events.iter().zip(expected) {
@@ -50,7 +50,7 @@ fn each_change_of_the_suspects_is_announced_once() {
 
 #[test]
 fn new_failure_is_stored_with_the_current_time() {
-    let mut snapshot = snapshot("A!", &[]);
+    let mut snapshot = snapshot("A! A! A!", &[]);
     entry(&mut snapshot, "000").time = None;
     let patch = status_patch(&snapshot, 7);
     assert_eq!(patch["nodeFailures"]["000"]["time"], at(7).to_string());
@@ -97,7 +97,7 @@ fn later_good_start_clears_the_failed_starts_of_its_nodes() {
         // Another set proves nothing.
         cache.put(lws("x"));
         cache.put(leader("x", 0).size(1).on_node("c").ready_since(at(5)));
-        let snapshot = LogSnapshot::observe(failure_log("aBc! ab! ab"), &cache);
+        let snapshot = LogSnapshot::observe(failure_log("aBc! ab! ab c c"), &cache);
         let patch = status_patch(&snapshot, second);
         assert_eq!(patch["avoidedNodes"], expected, "{ready_at} {second}");
         if expected == json!(["c"]) {
@@ -112,7 +112,7 @@ fn later_good_start_clears_the_failed_starts_of_its_nodes() {
 
 #[test]
 fn failure_of_a_new_revision_counts_for_all_once_it_works_and_for_none_once_it_is_gone() {
-    let mut snapshot = snapshot("ab!", &["a", "b"]);
+    let mut snapshot = snapshot("ab! ab ab", &["a", "b"]);
     entry(&mut snapshot, "000").revision = "v2".to_owned();
     assert_eq!(removed(&snapshot, 0), ["000"]);
     snapshot.used_revisions.insert("v2".to_owned());

@@ -1,16 +1,13 @@
 //! Rejected pods count against their node from the moment at which they are observed.
 
-use lws_api::names::ds_label;
+use lws_api::names::{annotation, ds_label};
 use serde_json::{Value, json};
 
-use super::{leader, worker};
+use super::{leader, worker, worker_sts};
 use crate::cache::{Cache, TOMBSTONE_TTL};
+use crate::faulty_nodes::AvoidedNodes;
 use crate::model::{Ds, KUEUE_TIMEOUT, Lws, Pod};
-use crate::room::NodeHistory;
-use crate::testing::{
-    self, Builder, CacheExt, NOW, at, disaggregated_set, key, lws, node, parse_conditions, secs,
-    worker_sts,
-};
+use crate::testing::{self, Builder, CacheExt, NOW, at, disaggregated_set, key, lws, node, secs};
 
 const REJECTION: &str = "UnexpectedAdmissionError";
 
@@ -25,10 +22,15 @@ fn avoiding() -> Builder<Lws> {
         .status(json!({"workingRevisions": ["r"]}))
 }
 
+/// Builds a cache in which four groups are starting.
 fn cache_with(set: Builder<Lws>) -> Cache {
     let mut cache = Cache::default();
     cache.put(node("bad"));
     cache.put(set);
+    for group in 0..4 {
+        cache.put(leader(group));
+        cache.put(worker_sts(group));
+    }
     cache
 }
 
@@ -39,8 +41,8 @@ fn failed(pod: Builder<Pod>, reason: &str) -> Builder<Pod> {
 }
 
 fn avoided_by(cache: &Cache, name: &str, second: i64) -> Vec<String> {
-    let history = NodeHistory::of(cache.lws(&key(name)).unwrap(), "r", cache, at(second));
-    let nodes = history.suspects.iter().flatten();
+    let avoided = AvoidedNodes::of(cache.lws(&key(name)).unwrap(), "r", cache, at(second));
+    let nodes = avoided.suspects.iter().flatten();
     nodes.map(|node| node.meta.key.name.to_string()).collect()
 }
 
@@ -50,15 +52,35 @@ fn count(cache: &Cache) -> usize {
 }
 
 #[test]
-fn rejection_steers_the_next_pod_before_anything_is_stored() {
+fn third_rejection_steers_the_next_pod_before_anything_is_stored() {
     let mut cache = cache_with(avoiding());
     let triggers = cache.put(failed(worker(0), REJECTION));
     assert!(triggers.capacity.contains(&key("")));
     cache.delete(failed(worker(0), REJECTION).terminating());
     assert_eq!(count(&cache), 1);
-    assert_eq!(avoided_by(&cache, "x", 0), ["bad"]);
+    cache.put(failed(worker(0).uid("replacement"), REJECTION));
+    assert!(avoided_by(&cache, "x", 0).is_empty());
     cache.put(failed(leader(0), "OutOfnvidia.com/gpu"));
-    assert_eq!(count(&cache), 2);
+    assert_eq!(avoided_by(&cache, "x", 0), ["bad"]);
+}
+
+#[test]
+fn reboot_under_serving_groups_makes_no_suspect() {
+    let mut cache = cache_with(avoiding());
+    let serving = |group: u32| {
+        leader(group).annotation(annotation::GROUP_WAS_READY, format!("leader{group}"))
+    };
+    for group in 0..4 {
+        cache.put(serving(group));
+        cache.put(failed(serving(group), REJECTION));
+    }
+    // A leader can be gone or replaced before the kubelet reports its worker.
+    cache.delete(failed(serving(2), REJECTION));
+    cache.put(leader(3).uid("replacement"));
+    for group in 0..4 {
+        cache.put(failed(worker(group), REJECTION));
+    }
+    assert_eq!(count(&cache), 0);
 }
 
 #[test]
@@ -69,6 +91,7 @@ fn other_failures_do_not_count() {
         failed(worker(0), ""),
         failed(worker(0), "Evicted").status(has_run),
         failed(worker(0), "Preempting"),
+        failed(worker(0), REJECTION).terminating(),
         failed(worker(0), REJECTION).condition(disrupted),
         failed(worker(0), REJECTION).name("not-a-member"),
     ] {
@@ -131,11 +154,12 @@ fn all_children_of_a_ds_share_its_log() {
             .controlled_by("DisaggregatedSet", "pd", uid)
     };
     let mut cache = cache_with(child(avoiding(), "pd-uid"));
-    cache.put(ds.status(json!({"conditions": parse_conditions("Available=False")})));
+    cache.put(ds);
     cache.put(child(lws("other-role"), "pd-uid"));
     cache.put(child(lws("of-an-earlier-ds"), "another-uid"));
     cache.put(failed(worker(0), REJECTION));
-    let triggers = cache.put(failed(worker(1), REJECTION));
+    cache.put(failed(worker(1), REJECTION));
+    let triggers = cache.put(failed(worker(2), REJECTION));
     assert!(triggers.capacity.contains(&key("")));
     assert_eq!(avoided_by(&cache, "other-role", 0), ["bad"]);
     assert!(avoided_by(&cache, "of-an-earlier-ds", 0).is_empty());
@@ -162,10 +186,11 @@ fn only_a_timeout_of_kueue_is_no_disruption() {
 }
 
 #[test]
-fn timeout_of_kueue_counts_once_against_the_nodes_of_the_group() {
-    let mut cache = cache_with(avoiding());
+fn timeout_of_kueue_is_one_missed_deadline_of_the_whole_group() {
+    let policy = json!({"capacityPolicy": {"avoidNodes": {"afterFailures": 2}}});
+    let mut cache = cache_with(avoiding().spec(policy));
     cache.put(node("other"));
-    cache.put(worker_sts("x", 0));
+    cache.put(testing::worker_sts("x", 0));
     let pods = [
         (testing::leader("x", 0), "other"),
         (testing::worker("x", 0, 1), "bad"),

@@ -12,12 +12,12 @@ use lws_api::names::label;
 use serde_json::{Value, json};
 
 use crate::cache::Cache;
+use crate::faulty_nodes::{Suspects, explain_suspects, has_expired};
 use crate::model::availability::until_next;
-use crate::model::state::faulty_nodes::FailureLog;
+use crate::model::state::failure_log::FailureLog;
 use crate::model::{IgnoredContainers, Kind, Lws, Pod, clock};
 use crate::plan::events::{Action, Event, Reference};
 use crate::plan::{OnError, Reason, Step};
-use crate::room::{Suspects, explain_suspects, has_expired};
 use crate::status::patch::patch_failure_log;
 
 /// The number of node names in all stored failures together.

@@ -10,8 +10,8 @@ use lws_api::capacity::{MAX_NODE_FAILURES, NodeFailure};
 
 use super::change::{Delta, in_namespace};
 use super::{Cache, TOMBSTONE_TTL, Triggers};
-use crate::model::state::faulty_nodes::{FailureLog, failed_start_of, missed_deadline};
-use crate::model::{Ds, KUEUE_TIMEOUT, Kind, Lws, Pod, Uid};
+use crate::model::state::failure_log::{FailureLog, failed_start_of, missed_deadline};
+use crate::model::{Ds, KUEUE_TIMEOUT, Kind, Lws, Pod, Uid, state};
 
 /// The rejections that the status of one keeper lacks.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
@@ -173,10 +173,15 @@ impl Cache {
         triggers.add_capacity(lws.key());
     }
 
-    /// Returns the failure and its key. Kueue marks every pod of a group, which counts only once.
-    /// Test: `timeout_of_kueue_counts_once_against_the_nodes_of_the_group`.
+    /// Returns the failure and its key. Kueue marks every pod of a group, which is only one failure.
+    /// Test: `timeout_of_kueue_is_one_missed_deadline_of_the_whole_group`.
     fn failed_start(&self, lws: &Lws, pod: &Pod) -> Option<(String, NodeFailure)> {
         if pod.is_rejected {
+            // After a reboot, a healthy kubelet rejects its old GPU pods until the device plugin
+            // has registered. Test: `reboot_under_serving_groups_makes_no_suspect`.
+            if pod.meta.is_terminating() || !self.is_in_starting_group(pod) {
+                return None;
+            }
             return Some((
                 pod.meta.uid.to_string(),
                 failed_start_of(pod, lws, &pod.reason),
@@ -185,6 +190,17 @@ impl Cache {
         let group = self.members(self.leader_of(pod)?);
         let failure = missed_deadline(&Vec::from_iter(group.pods()), pod, lws, &pod.reason)?;
         Some((group.leader.meta.uid.to_string(), failure))
+    }
+
+    /// Returns whether the group of `pod` has never been ready. Only its own leader can tell, and
+    /// not a replacement with the same name.
+    fn is_in_starting_group(&self, pod: &Pod) -> bool {
+        let Some(leader) = self.leader_of(pod) else {
+            return false;
+        };
+        let workers = self.worker_sts_of(leader);
+        let is_its_worker = workers.is_some_and(|sts| pod.meta.is_controlled_by(&sts.meta.uid));
+        (pod.is_leader() || is_its_worker) && !state::was_ready(&leader.meta)
     }
 
     /// Forgets the failures that `keeper` has stored, or all of them if it has no policy any more.

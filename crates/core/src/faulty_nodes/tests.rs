@@ -1,9 +1,20 @@
-//! The failures have the notation of [`failure_log`](crate::testing::failure_log).
+//! The failures have the notation of [`failure_log`].
 
+use lws_api::capacity::MAX_AVOIDED_NODES;
 use serde_json::json;
 
 use super::*;
-use crate::testing::{NOW, at, demo, disaggregated_set, failure_log as log};
+use crate::cache::Cache;
+use crate::model::KUEUE_TIMEOUT;
+use crate::model::state::failure_log::FailureLog;
+use crate::testing::{CacheExt, NOW, at, demo, failure_log, node, parse_conditions};
+
+/// Builds a log in which one failure makes a suspect.
+fn log(failures: &str) -> FailureLog {
+    let mut log = failure_log(failures);
+    log.policies[0].after_failures = Some(1);
+    log
+}
 
 fn tiers(log: &FailureLog, revision: Option<&str>) -> String {
     let suspects = Suspects::of(log, revision, NOW);
@@ -18,10 +29,9 @@ fn nodes_with_the_most_failures_are_the_worst() {
         ("aBc!", "b ac"),
         ("aBc! acd!", "ac b d"),
         ("B!", "b"),
-        ("abc abc", ""),
-        ("abc abc bCd", "c b"),
+        ("abc abc bCd", "c b a d"),
         // Crashes do not rank the nodes of failed starts.
-        ("abx abx abC!", "c ab"),
+        ("abx abx abC!", "c ab x"),
         ("ab ab! cd!", "abcd"),
         // The node of a crashed worker is left first, even if the leader then fails there.
         ("abC abc!", "c ab"),
@@ -41,26 +51,61 @@ fn failed_starts_of_an_earlier_incident_only_break_ties() {
 }
 
 #[test]
-fn disaggregated_set_has_served_once_a_revision_that_has_worked_fails() {
-    for (revision, expected) in [("", true), ("v1", false)] {
-        let status = json!({"nodeFailures": {"x": {"nodes": ["a"], "revision": revision}}});
-        let ds = disaggregated_set("pd").status(status).build();
-        assert_eq!(FailureLog::of_ds(&ds).has_served, expected);
+fn every_failure_counts_once_and_a_missed_startup_deadline_twice() {
+    for (failures, last_reason, expected) in [
+        ("ab ab", "Error", ""),
+        ("ab ab!", "Error", ""),
+        ("ab! ab!", "Error", ""),
+        ("ab ab ab", "Error", "ab"),
+        ("ab ab! bc!", "Error", "b"),
+        ("ab ab", "UnreadyDeadlineExceeded", ""),
+        ("ab!", "StartupDeadlineExceeded", ""),
+        ("ab ab!", "StartupDeadlineExceeded", "ab"),
+        ("ab ab!", KUEUE_TIMEOUT, "ab"),
+    ] {
+        let mut log = failure_log(failures);
+        log.failures.values_mut().next_back().unwrap().reason = last_reason.to_owned();
+        assert_eq!(tiers(&log, None), expected, "{failures} {last_reason}");
+    }
+}
+
+/// Returns the most starts that can still fail after `failures`, if the node `a` is faulty and the
+/// group needs all `nodes` but one. The scheduler leaves out any of the worst suspects, or any node
+/// if there is no suspect.
+fn most_wasted_starts(nodes: &str, failures: &str) -> usize {
+    assert!(failures.len() < 100, "the search does not end: {failures}");
+    let tiers = tiers(&failure_log(failures), None);
+    let worst = tiers.split_whitespace().next().unwrap_or(nodes);
+    let wasted = worst.chars().filter(|it| *it != 'a').map(|left_out| {
+        let used = nodes.replace(left_out, "");
+        1 + most_wasted_starts(nodes, &format!("{failures} {used}!"))
+    });
+    wasted.max().unwrap_or(0)
+}
+
+#[test]
+fn search_with_one_free_node_wastes_the_size_plus_one_starts_or_two_without_a_crash() {
+    for group in ["a", "ab", "abc", "abcd"] {
+        let nodes = format!("{group}z");
+        assert_eq!(most_wasted_starts(&nodes, group), group.len() + 1);
+        assert_eq!(most_wasted_starts(&nodes, ""), group.len() + 2);
     }
 }
 
 #[test]
-fn failed_start_steers_at_once_unless_the_set_has_never_served() {
-    for (has_served, failures, expected) in [
-        (true, "ab!", "ab"),
-        (false, "ab! ab!", ""),
-        (false, "ab! ab! ab!", "ab"),
+fn retry_of_a_rejected_pod_has_no_preferences_unless_it_lacked_quota() {
+    let mut cache = Cache::default();
+    cache.put(node("a"));
+    let failures = failure_log("a a a").failures;
+    for (conditions, expected) in [
+        ("", 1),
+        ("ReplicaFailure=True", 0),
+        ("ReplicaFailure=True QuotaExceeded=True", 1),
     ] {
-        let log = FailureLog {
-            has_served,
-            ..log(failures)
-        };
-        assert_eq!(tiers(&log, None), expected, "{failures}");
+        let status = json!({"conditions": parse_conditions(conditions), "nodeFailures": failures});
+        let lws = demo().spec(json!({"capacityPolicy": {}})).status(status);
+        let avoided = AvoidedNodes::of(&lws.build(), "v1", &cache, NOW);
+        assert_eq!(avoided.suspects.len(), expected, "{conditions}");
     }
 }
 
