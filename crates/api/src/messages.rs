@@ -17,8 +17,6 @@ pub const MAX_GROUP_RESTARTS_POLICY: &str =
 /// A restart backoff is set, but groups are never recreated.
 pub const RESTART_BACKOFF_POLICY: &str =
     "restartBackoff is only supported when restartPolicy recreates the group";
-/// `baseSeconds` or `capSeconds` is zero or negative.
-pub const RESTART_BACKOFF_POSITIVE: &str = "must be greater than 0";
 /// The initial backoff exceeds the maximum.
 pub const RESTART_BACKOFF_ORDER: &str = "baseSeconds must not be greater than capSeconds";
 /// Immediate replacement is combined with `groupIdentity: Ordinal`, which reuses pod names.

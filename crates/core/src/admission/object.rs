@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+use lws_api::disaggregatedset::MAX_ROLES;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -10,9 +11,6 @@ use serde_json::Value;
 use crate::model::decode::{DecodeErrors, decode_pruning};
 use crate::model::{FieldError, FieldErrorType, Kind};
 use crate::revision::without_nulls;
-
-/// The most roles of a DisaggregatedSet.
-pub(super) const MAX_ROLES: usize = 10;
 
 /// The fields of `ObjectMeta` that are validated. Absent fields are empty.
 #[derive(Debug, Default, Deserialize)]

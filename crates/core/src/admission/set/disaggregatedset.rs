@@ -13,7 +13,7 @@ mod sub_roles;
 mod warnings;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
-use lws_api::disaggregatedset::DisaggregatedSetSpec;
+use lws_api::disaggregatedset::{DisaggregatedSetSpec, MAX_ROLES, MAX_SUB_ROLES};
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use lws_api::names::annotation::OVERRIDES;
 use lws_api::names::ds_label;
@@ -24,12 +24,8 @@ use self::role::{RoleView, static_replicas};
 use super::lws::rollout::CONFIGURATION_PATH;
 use super::lws::{LwsView, RoleContext};
 use super::{compute_domain, disabled, lws, misspelled_keys, pause};
-use crate::admission::object::{
-    MAX_ROLES, SubmittedMetadata, decode, decode_stored, is_terminating, raw,
-};
+use crate::admission::object::{SubmittedMetadata, decode, decode_stored, is_terminating, raw};
 use crate::model::{Capabilities, ErrorList};
-
-const MAX_SUB_ROLES: usize = 32;
 
 /// Validates a DisaggregatedSet on create (`old` is `None`) or update.
 ///
@@ -115,7 +111,7 @@ pub fn validate(new: &Value, old: Option<&Value>, capabilities: &Capabilities) -
 }
 
 /// Enforces the list limits of the CRD schema again, to bound the work for a request that was not
-/// validated against that schema.
+/// validated against that schema. `validator` would copy the whole list into its error.
 fn check_list_lengths(spec: &DisaggregatedSetSpec, errors: &mut ErrorList) {
     errors.limit_items("spec.roles", spec.roles.len(), MAX_ROLES);
     for (index, role) in spec.roles.iter().enumerate() {

@@ -1,9 +1,6 @@
 //! Defaulting and validation of LeaderWorkerSets.
 //!
 //! The rules take an `LwsView`, so they also validate the roles of a DisaggregatedSet.
-//!
-//! Ranges are not checked with `validator`: it reports Rust field names in no fixed order, while a
-//! denial lists JSON paths in the order of the rules.
 
 mod capacity_policy;
 mod claims;
@@ -30,7 +27,7 @@ use lws_api::names::annotation;
 pub use metadata::validate_metadata;
 pub(super) use metadata::{DNS_LABEL, check_annotations, check_labels};
 pub(super) use placement::{GROUP_PLACEMENT_PATH, SUBGROUP_PLACEMENT_PATH, check_topology_key};
-pub(super) use replicas::{MAX_PODS, MAX_REPLICAS};
+pub(super) use replicas::MAX_PODS;
 use serde_json::Value;
 pub(super) use view::{KUEUE_PARENT, KUEUE_QUEUE, LwsView, TEMPLATE_PATH};
 

@@ -1,10 +1,11 @@
 //! Validation errors in the format of Kubernetes' `field.Error` and `field.ErrorList`.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::fmt;
 
 use serde::Serialize;
 use serde_json::Value;
+use validator::{Validate, ValidationError};
 
 /// Bounds the size of a response: further errors are only counted, and further warnings dropped.
 const MAX_MESSAGES: usize = 100;
@@ -133,6 +134,31 @@ impl ErrorList {
         self.push(FieldError::new(path, FieldErrorType::Unsupported, detail).with_value(value));
     }
 
+    /// Checks the `#[validate]` attributes of the `object` at `path`, in the order of the field
+    /// names. A nested object needs its own call, which decides where its errors are listed.
+    pub fn check_bounds(&mut self, path: &str, object: &impl Validate) {
+        self.check_bounds_of(path, object, |_| true);
+    }
+
+    /// Like [`Self::check_bounds`], for the fields whose JSON name is selected.
+    pub(crate) fn check_bounds_of(
+        &mut self,
+        path: &str,
+        object: &impl Validate,
+        is_selected: impl Fn(&str) -> bool,
+    ) {
+        let found = object.validate().err().unwrap_or_default();
+        for (field, errors) in BTreeMap::from_iter(found.field_errors()) {
+            let field = camel_case(&field);
+            if is_selected(&field) {
+                for error in errors {
+                    let value = error.params.get("value");
+                    self.invalid(format!("{path}.{field}"), value, describe(error));
+                }
+            }
+        }
+    }
+
     /// Adds an error if a list has more than `max` items.
     pub(crate) fn limit_items(&mut self, path: &str, length: usize, max: usize) {
         if length > max {
@@ -173,6 +199,28 @@ impl ErrorList {
         current.errors.retain(|error| !previous.contains(error));
         self.extend(current);
     }
+}
+
+fn describe(error: &ValidationError) -> String {
+    let (min, max) = (error.params.get("min"), error.params.get("max"));
+    match (&error.message, min, max) {
+        (Some(message), _, _) => message.to_string(),
+        (None, Some(min), Some(max)) => format!("must be between {min} and {max}"),
+        (None, Some(min), None) if min.as_i64() == Some(0) => "must not be negative".to_owned(),
+        (None, Some(min), None) => format!("must be at least {min}"),
+        (None, None, _) => error.code.to_string(),
+    }
+}
+
+fn camel_case(field: &str) -> String {
+    let mut words = field.split('_');
+    let mut name = words.next().unwrap_or_default().to_owned();
+    for word in words {
+        let (head, tail) = word.split_at_checked(1).unwrap_or((word, ""));
+        name.push_str(&head.to_uppercase());
+        name.push_str(tail);
+    }
+    name
 }
 
 impl From<FieldError> for ErrorList {

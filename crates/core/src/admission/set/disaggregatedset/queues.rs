@@ -1,10 +1,10 @@
 //! Checks the settings for Kueue and Volcano, which can be in the metadata of a DisaggregatedSet as
 //! well as in its roles.
 
-use lws_api::disaggregatedset::{DisaggregatedSetSpec, Role};
+use lws_api::disaggregatedset::{DisaggregatedSetSpec, MAX_ROLES, Role};
 use serde_json::Value;
 
-use crate::admission::object::{MAX_ROLES, SubmittedMetadata, decode_stored};
+use crate::admission::object::{SubmittedMetadata, decode_stored};
 use crate::admission::set::lws::{KUEUE_PARENT, KUEUE_QUEUE};
 use crate::admission::set::volcano::{self, AnnotatedGroup};
 use crate::model::{Capabilities, ErrorList, SchedulerProvider};

@@ -43,9 +43,9 @@ pub(super) fn check_timings(
     let shared_deadline = spec.progress_deadline_seconds;
     check_timing(
         "spec",
+        spec,
         spec.min_ready_seconds,
         shared_deadline,
-        spec.revision_history_limit,
         errors,
     );
     for view in roles {
@@ -54,10 +54,9 @@ pub(super) fn check_timings(
         warn_of_short_progress_deadline(&view.field_path("spec"), own, deadline, errors);
         check_timing(
             &view.field_path("spec"),
-            own.min_ready_seconds
-                .or(spec.min_ready_seconds.max(Some(0))),
+            own,
+            own.min_ready_seconds.or(spec.min_ready_seconds),
             own.progress_deadline_seconds,
-            own.revision_history_limit,
             errors,
         );
         if let (Some(min_ready), Some(deadline)) = (own.min_ready_seconds, shared_deadline)

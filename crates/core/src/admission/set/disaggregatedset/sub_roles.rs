@@ -1,7 +1,9 @@
 //! Validates a role that has sub-roles.
 
+use lws_api::leaderworkerset::MAX_REPLICAS;
+
 use super::role::{RoleView, static_replicas};
-use crate::admission::set::lws::{MAX_PODS, MAX_REPLICAS};
+use crate::admission::set::lws::MAX_PODS;
 use crate::model::ErrorList;
 
 pub(super) fn check(view: &RoleView<'_>, errors: &mut ErrorList) {
@@ -23,7 +25,7 @@ pub(super) fn check(view: &RoleView<'_>, errors: &mut ErrorList) {
     // The sub-roles share one LeaderWorkerSet, so its limits apply to their sum.
     let replicas = view.role.sub_roles().iter().filter_map(static_replicas);
     let sum: i64 = replicas.map(i64::from).sum();
-    if sum > MAX_REPLICAS {
+    if sum > i64::from(MAX_REPLICAS) {
         let detail = format!("must not have more than {MAX_REPLICAS} replicas in total");
         errors.invalid(view.field_path("subRoles"), sum, detail);
     } else if sum.saturating_mul(view.spec.size().into()) > MAX_PODS {

@@ -1,7 +1,5 @@
 //! Validates `spec.capacityPolicy`.
 
-use lws_api::capacity::MAX_AFTER_FAILURES;
-
 use super::view::LwsView;
 use crate::model::ErrorList;
 
@@ -11,37 +9,9 @@ pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
     let Some(policy) = &lws.spec.capacity_policy else {
         return;
     };
-    let avoid_nodes = policy.avoid_nodes.clone().unwrap_or_default();
-    for (field, value) in [
-        (
-            "schedulingDeadlineSeconds",
-            policy.scheduling_deadline_seconds,
-        ),
-        ("avoidNodes.afterFailures", avoid_nodes.after_failures),
-    ] {
-        if let Some(value) = value
-            && value < 0
-        {
-            errors.invalid(format!("{PATH}.{field}"), value, "must not be negative");
-        }
-    }
-    if let Some(seconds) = avoid_nodes.for_seconds
-        && seconds <= 0
-    {
-        errors.invalid(
-            format!("{PATH}.avoidNodes.forSeconds"),
-            seconds,
-            "must be greater than 0",
-        );
-    }
-    if let Some(failures) = avoid_nodes.after_failures
-        && failures > MAX_AFTER_FAILURES
-    {
-        errors.invalid(
-            format!("{PATH}.avoidNodes.afterFailures"),
-            failures,
-            format!("must not be greater than {MAX_AFTER_FAILURES}"),
-        );
+    errors.check_bounds(PATH, policy);
+    if let Some(avoid_nodes) = &policy.avoid_nodes {
+        errors.check_bounds(&format!("{PATH}.avoidNodes"), avoid_nodes);
     }
     // A default without an effect is no mistake of the user.
     if policy.scheduling_deadline_seconds > Some(0) {

@@ -16,9 +16,10 @@ pub(super) fn check(lws: &LwsView<'_>, groups: Option<i32>, errors: &mut ErrorLi
     let Some(policy) = &lws.spec.disruption_policy else {
         return;
     };
+    errors.check_bounds(PATH, policy);
     let starts_spares = match policy.wait_for_replacement_seconds {
-        Some(seconds) => check_wait(lws, seconds, errors),
-        None => false,
+        Some(1..) => check_wait(lws, errors),
+        Some(_) | None => false,
     };
     let (field, value) = match (policy.max_unavailable(), &policy.min_available) {
         (Some(value), None) => ("maxUnavailable", value),
@@ -51,13 +52,9 @@ pub(super) fn check(lws: &LwsView<'_>, groups: Option<i32>, errors: &mut ErrorLi
     }
 }
 
-/// Validates `waitForReplacementSeconds`, and returns whether it can start a spare group.
-fn check_wait(lws: &LwsView<'_>, seconds: i32, errors: &mut ErrorList) -> bool {
+/// Adds the warnings for `waitForReplacementSeconds`, and returns whether it can start a spare.
+fn check_wait(lws: &LwsView<'_>, errors: &mut ErrorList) -> bool {
     let path = format!("{PATH}.waitForReplacementSeconds");
-    if seconds < 1 {
-        errors.invalid(path, seconds, "must be at least 1");
-        return false;
-    }
     if !lws.template().recreates_groups() {
         errors.warn(format!("{path} has no effect with restartPolicy None"));
         return false;

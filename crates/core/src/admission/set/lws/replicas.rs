@@ -5,15 +5,11 @@ use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use crate::model::ErrorList;
 
 pub(super) const SIZE_PATH: &str = "spec.leaderWorkerTemplate.size";
-pub(in crate::admission) const MAX_REPLICAS: i64 = 1_000_000;
 /// The total number of pods must fit in an `int32`.
 pub(in crate::admission) const MAX_PODS: i64 = 2_147_483_647;
 
 pub(super) fn check_replicas(spec: &LeaderWorkerSetSpec, errors: &mut ErrorList) {
-    if !(0..=MAX_REPLICAS).contains(&i64::from(spec.replicas())) {
-        let detail = format!("must be between 0 and {MAX_REPLICAS}");
-        errors.invalid("spec.replicas", spec.replicas, detail);
-    }
+    errors.check_bounds_of("spec", spec, |field| field == "replicas");
 }
 
 pub(super) fn check_size(spec: &LeaderWorkerSetSpec, errors: &mut ErrorList) {

@@ -20,13 +20,9 @@ pub(super) fn check(template: &LeaderWorkerTemplate, errors: &mut ErrorList) {
     if !template.recreates_groups() {
         errors.invalid(&path, backoff, messages::RESTART_BACKOFF_POLICY);
     }
+    errors.check_bounds(&path, backoff);
     let (base_path, base) = (format!("{path}.baseSeconds"), backoff.base_seconds());
     let (cap_path, cap) = (format!("{path}.capSeconds"), backoff.cap_seconds());
-    for (path, seconds) in [(&base_path, base), (&cap_path, cap)] {
-        if seconds <= 0 {
-            errors.invalid(path, seconds, messages::RESTART_BACKOFF_POSITIVE);
-        }
-    }
     // Report the error at the field that the user set. Defaulting has already run, so that is
     // `capSeconds` if `baseSeconds` has its default value.
     if base > cap && base == RestartBackoff::default().base_seconds() {

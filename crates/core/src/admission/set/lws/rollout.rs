@@ -2,6 +2,7 @@
 
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
+use validator::Validate;
 
 use crate::model::{ErrorList, IntOrPercent, Round};
 
@@ -31,9 +32,9 @@ pub(super) fn check(
     }
     check_timing(
         "spec",
+        new,
         new.min_ready_seconds,
         new.progress_deadline_seconds,
-        new.revision_history_limit,
         errors,
     );
     warn_of_short_progress_deadline("spec", new, new.progress_deadline_seconds, errors);
@@ -73,23 +74,16 @@ pub(in crate::admission) fn warn_of_short_progress_deadline(
     }
 }
 
-/// Validates `minReadySeconds`, `progressDeadlineSeconds` and `revisionHistoryLimit` of the spec
-/// at `path`.
+/// Validates the progress deadline and the bounds of the `spec` at `path`. `replicas` is checked
+/// separately, because some roles do not use it.
 pub(in crate::admission) fn check_timing(
     path: &str,
+    spec: &impl Validate,
     min_ready: Option<i32>,
     deadline: Option<i32>,
-    history: Option<i32>,
     errors: &mut ErrorList,
 ) {
-    for (field, value) in [
-        ("minReadySeconds", min_ready),
-        ("revisionHistoryLimit", history),
-    ] {
-        if let Some(value @ ..0) = value {
-            errors.invalid(format!("{path}.{field}"), value, "must not be negative");
-        }
-    }
+    errors.check_bounds_of(path, spec, |field| field != "replicas");
     let min_ready = min_ready.unwrap_or(0).max(0);
     if let Some(deadline) = deadline
         && deadline <= min_ready

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{create, lws, rollout, spec, template, validate};
+use super::{create, lws, rollout, spec, template, update, validate};
 use crate::model::Capabilities;
 use crate::testing::merged;
 
@@ -314,5 +314,58 @@ fn validates_rollout_timing_and_history() {
     ] {
         let expected = invalid.map(|field| format!("spec.{field}: Invalid value"));
         assert_eq!(create(&spec(fields)), Vec::from_iter(expected));
+    }
+}
+
+fn out_of_bounds() -> Value {
+    spec(json!({
+        "replicas": -1,
+        "minReadySeconds": -2,
+        "revisionHistoryLimit": -3,
+        "progressDeadlineSeconds": 0,
+        "disruptionPolicy": {"waitForReplacementSeconds": 0, "maxUnavailable": -1},
+        "capacityPolicy": {
+            "schedulingDeadlineSeconds": -1,
+            "avoidNodes": {"afterFailures": -1, "forSeconds": 0},
+        },
+        "leaderWorkerTemplate": {"size": 0, "restartBackoff": {"baseSeconds": 0, "capSeconds": 0}},
+    }))
+}
+
+#[test]
+fn several_denials_are_listed_in_the_order_of_the_rules() {
+    let errors = validate(&out_of_bounds(), None, &Capabilities::default());
+    let actual: Vec<_> = errors
+        .iter()
+        .map(|error| error.to_string().replace(": Invalid value", ""))
+        .collect();
+    assert_eq!(
+        actual,
+        [
+            "spec.replicas: -1: must be between 0 and 1000000",
+            "spec.leaderWorkerTemplate.size: 0: must be at least 1",
+            "spec.minReadySeconds: -2: must not be negative",
+            "spec.revisionHistoryLimit: -3: must not be negative",
+            "spec.progressDeadlineSeconds: 0: must be greater than minReadySeconds (0)",
+            "spec.disruptionPolicy.waitForReplacementSeconds: 0: must be at least 1",
+            "spec.disruptionPolicy.maxUnavailable: -1: must not be negative",
+            "spec.capacityPolicy.schedulingDeadlineSeconds: -1: must not be negative",
+            "spec.capacityPolicy.avoidNodes.afterFailures: -1: must be between 0 and 10",
+            "spec.capacityPolicy.avoidNodes.forSeconds: 0: must be at least 1",
+            "spec.leaderWorkerTemplate.restartBackoff.baseSeconds: 0: must be greater than 0",
+            "spec.leaderWorkerTemplate.restartBackoff.capSeconds: 0: must be greater than 0",
+        ]
+    );
+}
+
+#[test]
+fn bounds_do_not_apply_to_an_unchanged_spec_or_a_terminating_set() {
+    let stored = out_of_bounds();
+    for patch in [
+        json!({"metadata": {"labels": {"a": "b"}}}),
+        json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}, "spec": {"replicas": -2}}),
+    ] {
+        let errors = update(&stored, &merged(stored.clone(), patch));
+        assert!(errors.is_empty(), "{errors:?}");
     }
 }
