@@ -6,6 +6,7 @@ metadata:
   name: vllm-local
 spec:
   replicas: 2
+  capacityPolicy: {}                             # an extension: leave faulty nodes
   rolloutStrategy:
     type: RollingUpdate
     rollingUpdateConfiguration: {maxUnavailable: 1, maxSurge: 0}

@@ -34,9 +34,15 @@ impl AvoidedNodes {
         if lws.has_failed_write() && !lws.exceeds_quota() {
             return Self::default();
         }
-        let log = cache.failure_log_for(lws);
-        let suspects = log.as_ref().map(|it| Suspects::of(it, Some(revision), now));
-        let suspects = suspects.unwrap_or_default();
+        let Some(log) = cache.failure_log_for(lws) else {
+            return Self::default();
+        };
+        // A group that only crashes now and then serves more on its suspects than in a small rack.
+        // Test: `crashes_alone_send_no_group_where_it_could_stay_down`.
+        if risks_a_small_rack(lws) && !log.failures.values().any(|it| it.failed_start) {
+            return Self::default();
+        }
+        let suspects = Suspects::of(&log, Some(revision), now);
         let existing = |tier: Vec<&str>| {
             Vec::from_iter(tier.into_iter().filter_map(|it| cache.node(it).cloned()))
         };
@@ -55,6 +61,15 @@ impl AvoidedNodes {
         }
         terms
     }
+}
+
+/// Returns whether a group of `lws` has just met a topology domain that was too small, or could not
+/// yield in one.
+fn risks_a_small_rack(lws: &Lws) -> bool {
+    let yields = lws.status.yields.as_ref();
+    yields.is_some_and(|it| !it.avoided_domains.is_empty())
+        || lws.spec.subgroup_topology().is_some()
+        || (lws.spec.group_topology().is_some() && lws.spec.scheduling_deadline().is_none())
 }
 
 /// Returns the factor for the weights against suspects. kube-scheduler gives a cached image half the

@@ -110,6 +110,35 @@ fn retry_of_a_rejected_pod_has_no_preferences_unless_it_lacked_quota() {
 }
 
 #[test]
+fn crashes_alone_send_no_group_where_it_could_stay_down() {
+    let mut cache = Cache::default();
+    cache.put(node("a"));
+    let rack = json!({"type": "ExclusiveTopology", "topology": "rack"});
+    let exclusive = |deadline| {
+        let policy = json!({"schedulingDeadlineSeconds": deadline});
+        demo().spec(json!({"placementPolicy": rack, "capacityPolicy": policy}))
+    };
+    let subgroups = json!({"subGroupPolicy": {"subGroupSize": 1, "placementPolicy": rack}});
+    let subgroups = json!({"leaderWorkerTemplate": subgroups, "capacityPolicy": {}});
+    let yielded = json!({"yields": {"avoidedDomains": ["small"]}});
+    for (failures, expected) in [("a a a", [1, 0, 0, 0]), ("a a! a!", [1; 4])] {
+        let sets = [
+            exclusive(300),
+            exclusive(300).status(yielded.clone()),
+            exclusive(0),
+            demo().spec(subgroups.clone()),
+        ];
+        let tiers = sets.map(|lws| {
+            let lws = lws.status(json!({"nodeFailures": failure_log(failures).failures}));
+            AvoidedNodes::of(&lws.build(), "v1", &cache, NOW)
+                .suspects
+                .len()
+        });
+        assert_eq!(tiers, expected, "{failures}");
+    }
+}
+
+#[test]
 fn revision_that_has_never_worked_steers_only_itself() {
     let mut log = log("ab! C!");
     log.failures.get_mut("000").unwrap().revision = "v2".to_owned();
