@@ -338,8 +338,8 @@ spec:
                                 afterFailures:
                                   description: Number of failures within forSeconds
                                     after which the nodes of a group are avoided (alpha
-                                    extension). Once the set has served, one failed
-                                    start is enough. Defaults to 3. 0 disables avoidNodes.
+                                    extension). A missed startup deadline counts twice.
+                                    Defaults to 3. 0 disables avoidNodes.
                                   format: int32
                                   maximum: 10
                                   minimum: 0
@@ -353,12 +353,6 @@ spec:
                                   minimum: 1
                                   type: integer
                               type: object
-                            preferWarmNodes:
-                              description: Makes new pods prefer the nodes on which
-                                the set has served, for pods that cache the model
-                                on their nodes (alpha extension). It only breaks ties.
-                                Defaults to false.
-                              type: boolean
                             schedulingDeadlineSeconds:
                               description: Seconds that a group may hold nodes or
                                 quota while one of its pods gets none (alpha extension).
@@ -9784,14 +9778,6 @@ spec:
                       format: int32
                       maximum: 2147483647
                       type: integer
-                    warmNodes:
-                      description: Nodes on which any revision of the role has served,
-                        if capacityPolicy.preferWarmNodes is on (alpha extension).
-                      items:
-                        type: string
-                      maxItems: 56
-                      type: array
-                      x-kubernetes-list-type: atomic
                   required:
                   - name
                   type: object
@@ -9958,9 +9944,9 @@ spec:
                     properties:
                       afterFailures:
                         description: Number of failures within forSeconds after which
-                          the nodes of a group are avoided (alpha extension). Once
-                          the set has served, one failed start is enough. Defaults
-                          to 3. 0 disables avoidNodes.
+                          the nodes of a group are avoided (alpha extension). A missed
+                          startup deadline counts twice. Defaults to 3. 0 disables
+                          avoidNodes.
                         format: int32
                         maximum: 10
                         minimum: 0
@@ -9973,11 +9959,6 @@ spec:
                         minimum: 1
                         type: integer
                     type: object
-                  preferWarmNodes:
-                    description: Makes new pods prefer the nodes on which the set
-                      has served, for pods that cache the model on their nodes (alpha
-                      extension). It only breaks ties. Defaults to false.
-                    type: boolean
                   schedulingDeadlineSeconds:
                     description: Seconds that a group may hold nodes or quota while
                       one of its pods gets none (alpha extension). It can then be
@@ -19246,15 +19227,6 @@ spec:
                 format: int32
                 maximum: 2147483647
                 type: integer
-              warmNodes:
-                description: Nodes on which the set has served, if capacityPolicy.preferWarmNodes
-                  is on. For a role of a DisaggregatedSet, they are in the status
-                  of that object (alpha extension).
-                items:
-                  type: string
-                maxItems: 56
-                type: array
-                x-kubernetes-list-type: atomic
               workingRevisions:
                 description: Revisions that have or recently had an available group.
                   Only their failures steer other revisions away from nodes, and their

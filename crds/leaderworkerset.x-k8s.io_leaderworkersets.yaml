@@ -86,8 +86,8 @@ spec:
                       afterFailures:
                         description: >-
                           Number of failures within forSeconds after which the nodes of a group are
-                          avoided (alpha extension). Once the set has served, one failed start is enough.
-                          Defaults to 3. 0 disables avoidNodes.
+                          avoided (alpha extension). A missed startup deadline counts twice. Defaults to 3. 0
+                          disables avoidNodes.
                         format: int32
                         maximum: 10
                         minimum: 0
@@ -101,12 +101,6 @@ spec:
                         minimum: 1
                         type: integer
                     type: object
-                  preferWarmNodes:
-                    description: >-
-                      Makes new pods prefer the nodes on which the set has served, for pods that
-                      cache the model on their nodes (alpha extension). It only breaks ties. Defaults to
-                      false.
-                    type: boolean
                   schedulingDeadlineSeconds:
                     description: >-
                       Seconds that a group may hold nodes or quota while one of its pods gets none
@@ -9360,16 +9354,6 @@ spec:
                 format: int32
                 maximum: 2147483647
                 type: integer
-              warmNodes:
-                description: >-
-                  Nodes on which the set has served, if capacityPolicy.preferWarmNodes is on. For
-                  a role of a DisaggregatedSet, they are in the status of that object (alpha
-                  extension).
-                items:
-                  type: string
-                maxItems: 56
-                type: array
-                x-kubernetes-list-type: atomic
               workingRevisions:
                 description: >-
                   Revisions that have or recently had an available group. Only their failures
