@@ -164,6 +164,23 @@ async fn ensure_waits_and_serves(ctx: &TestContext, since: usize) -> Result<()> 
     Ok(())
 }
 
+/// Makes an old group of `role` unready for 10 seconds, which must cost no group.
+async fn outlasts_an_unready_group(ctx: &TestContext, role: &str) -> Result<()> {
+    let (pod, serving) = (old_pod(ctx, role)?, ctx.state().serving_uids());
+    ctx.hang(pod.name()).await?;
+    sleep(Duration::from_secs(10)).await;
+    let is_kept = old_pod(ctx, "prefill").is_ok();
+    ensure!(
+        is_kept,
+        "the old prefill was retired while {role} was unready"
+    );
+    ctx.make_ready(pod.name()).await?;
+    ctx.wait_for("the same groups serve again", |state| {
+        state.serving_uids() == serving
+    })
+    .await
+}
+
 async fn serves_throughout(run: Run<'_>) -> Result<()> {
     run.ctx.add_gpu_nodes("a", 2, 8).await?;
     let since = run.roll_out(OLD).await?;
@@ -178,17 +195,10 @@ async fn old_revision_outlasts_a_bad_image(run: Run<'_>) -> Result<()> {
     let since = run.roll_out(OLD).await?;
     ctx.apply(run.set(BROKEN)).await?;
     ensure_waits_and_serves(ctx, since).await?;
+    outlasts_an_unready_group(ctx, "decode").await?;
 
     let (prefill, decode) = (old_pod(ctx, "prefill")?, old_pod(ctx, "decode")?);
     let serving = ctx.state().serving_uids();
-    ctx.hang(decode.name()).await?;
-    sleep(Duration::from_secs(10)).await;
-    ctx.make_ready(decode.name()).await?;
-    ctx.wait_for("the old groups serve again", |state| {
-        state.serving_uids() == serving
-    })
-    .await?;
-
     ctx.restart_container(decode.name(), "c").await?;
     ctx.wait_for(
         "the recreated decode serves with the old prefill",
@@ -212,7 +222,11 @@ async fn serves_until_there_is_room(run: Run<'_>, gpus: u32, prefill: usize) -> 
     let replicas = json!({"spec": {"replicas": prefill}});
     ctx.apply(run.set(NEW).role("prefill", replicas)).await?;
     ensure_waits_and_serves(ctx, since).await?;
+    for role in ["decode", "prefill"] {
+        outlasts_an_unready_group(ctx, role).await?;
+    }
 
+    let since = ctx.history_position();
     ctx.add_gpu_nodes("b", 1, 8).await?;
     wait_for_only(ctx, NEW, prefill + 1).await?;
     ensure_never_down(ctx, since)
