@@ -186,6 +186,8 @@ fn old_revision_without_one_of_its_roles_is_reported() {
         (Kept, "both stop", slice().old(&[ready(1).to(0), ready(1).to(0)])),
         (Broken, "one stops", slice().old(&[ready(1).to(0), ready(1)])),
         (Kept, "outage allowed", slice().limits(0, 2).old(&[ready(1).to(0), ready(1)])),
+        (Broken, "only one role allows it", desired(&[1, 4]).old(&[ready(1).to(0), ready(4).to(3)])),
+        (Kept, "no room", desired(&[1, 4]).old(&[ready(1).to(0), ready(4).to(3)]).unschedulable()),
     ]);
 }
 
@@ -209,9 +211,8 @@ fn step_below_the_floor_is_reported() {
         (Broken, "ready groups that do not serve",
             desired(&[4, 4]).old(&[ready(4).to(2), ready(4).unready(4).to(2)])),
         (Kept, "all roles allow an outage", desired(&[1, 1]).old(&both(ready(1).to(0)))),
-        (Broken, "only one role allows it", desired(&[1, 4]).old(&[ready(1).to(0), ready(4).to(3)])),
         (Broken, "an outage keeps the ready groups",
-            desired(&[1, 4]).old(&[ready(1).to(0), ready(4).to(2)])),
+            desired(&[1, 4]).old(&[ready(1).to(0), ready(4).to(2)]).unschedulable()),
         (Broken, "scale-up", desired(&[8]).old(&[ready(4).to(3)])),
         (Broken, "the new revision shrinks",
             desired(&[3]).old(&[ready(1).unready(1)]).updated(&[ready(4).to(1)]).immediate()),
