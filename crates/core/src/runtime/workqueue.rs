@@ -22,8 +22,9 @@ use crate::plan::outcome::{ErrorKind, Outcome};
 const BASE_DELAY: Duration = Duration::from_millis(5);
 /// Initial delay after a rejected request, which is unlikely to succeed until something changes.
 const BASE_DELAY_REJECTED: Duration = Duration::from_secs(30);
-/// Maximum delay of the exponential backoff, as in controller-runtime.
-const MAX_DELAY: Duration = Duration::from_secs(1000);
+/// Maximum delay of a backoff or a `Retry-After`. No watch reports the end of a webhook's outage,
+/// so a group that is down can wait this long beyond it.
+const MAX_DELAY: Duration = Duration::from_secs(60);
 /// Delay while an object of another owner has a required name.
 const NAME_TAKEN_DELAY: Duration = Duration::from_secs(30);
 /// Delay after a 429 response without `Retry-After`.
@@ -139,12 +140,8 @@ struct KeyState {
     phase: KeyPhase,
     /// The deadline of the key's timer.
     due: Option<Duration>,
-    /// The kind of error that started the latest backoff.
-    cause: Option<ErrorKind>,
-    /// The number of consecutive failures with that cause.
-    attempts: u32,
-    /// The end of the current backoff.
-    retry_at: Option<Duration>,
+    /// The kind of error of the last reconcile, and the time since which all have had it.
+    failing: Option<(ErrorKind, Duration)>,
     cooldown: Option<Cooldown>,
 }
 
@@ -246,31 +243,28 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
     /// Completes the reconcile of `key`. `jitter` is a random number from 0 to 1.
     pub fn done(&mut self, key: &K, result: &ReconcileResult, now: Duration, jitter: f64) {
         let mut entry = self.entry(key);
-        // Another kind of error starts its own backoff. A restarting API server fails many quick
-        // retries, and then rejects requests until it has loaded its roles. With a shared count,
-        // one such rejection would reach the maximum delay. Test:
-        // `another_kind_of_error_starts_its_own_backoff`.
-        let cause = result.retry.as_ref().and_then(backoff_cause);
-        if cause.is_some() && cause != entry.cause {
-            (entry.cause, entry.attempts, entry.retry_at) = (cause, 0, None);
-        }
-        // A reconcile that was triggered during a backoff and fails does not extend the backoff.
-        // Otherwise a burst of watch events would reach the maximum delay immediately.
-        let backing_off = entry.retry_at.filter(|at| *at > now);
-        let (attempts, delay) = match (&result.retry, backing_off) {
-            (None, _) => (0, None),
-            (Some(_), Some(at)) if cause.is_some() => {
-                (entry.attempts, Some(at.saturating_sub(now)))
+        let previous = entry.failing.take();
+        let delay = match result.retry {
+            None => None,
+            Some(Retry::After(delay)) => Some(delay),
+            Some(Retry::Conflict) => Some(CONFLICT_DELAY),
+            Some(Retry::Failed { kind, after }) => {
+                let since = match previous {
+                    Some((earlier_kind, since)) if earlier_kind == kind => since,
+                    Some(_) | None => now,
+                };
+                let delay = retry_delay(kind, after, now.saturating_sub(since), jitter);
+                if delay.is_some() {
+                    entry.failing = Some((kind, since));
+                }
+                delay
             }
-            (Some(retry), _) => retry_delay(retry, entry.attempts, jitter),
         };
         if result.retry.is_some() {
             self.counts.retries += 1;
         }
         let retry = delay.map(|delay| now.saturating_add(delay));
         let requeue = result.requeue_after.map(|delay| now.saturating_add(delay));
-        entry.attempts = attempts;
-        entry.retry_at = if attempts > 0 { retry } else { None };
         self.unblock(key, entry, earlier(retry, requeue));
     }
 
@@ -288,7 +282,7 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
     /// Resets the backoff of `key`.
     pub fn forget(&mut self, key: &K) {
         let mut entry = self.entry(key);
-        (entry.attempts, entry.retry_at) = (0, None);
+        entry.failing = None;
         self.put(key.clone(), entry);
     }
 
@@ -296,7 +290,7 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
     /// object may have been recreated.
     pub fn remove(&mut self, key: &K) {
         let mut entry = self.entry(key);
-        (entry.attempts, entry.retry_at) = (0, None);
+        entry.failing = None;
         entry.cooldown = entry.cooldown.filter(|cooldown| cooldown.triggered);
         entry.due = entry.cooldown.map(|cooldown| cooldown.until);
         self.put(key.clone(), entry);
@@ -370,7 +364,7 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
         }
         let is_empty = entry.phase == KeyPhase::Idle
             && entry.due.is_none()
-            && entry.attempts == 0
+            && entry.failing.is_none()
             && entry.cooldown.is_none();
         if is_empty {
             self.entries.remove(&key);
@@ -380,50 +374,33 @@ impl<K: Ord + Clone + Namespaced> WorkQueue<K> {
     }
 }
 
-/// Returns the kind of error if the delay grows with each such failure.
-fn backoff_cause(retry: &Retry) -> Option<ErrorKind> {
-    match *retry {
-        Retry::Failed {
-            kind: kind @ (ErrorKind::Rejected | ErrorKind::Unknown),
-            ..
-        } => Some(kind),
-        Retry::Failed { .. } | Retry::After(_) | Retry::Conflict => None,
-    }
-}
-
-/// Returns the new number of consecutive failures and the delay before the retry.
+/// Returns the delay before a request that has been `failing_for` some time is retried.
 ///
-/// The delay grows only if nothing says when a retry can succeed: 5 ms, 10 ms, 20 ms and so on
-/// after a server error, and 30 s, 60 s, 120 s after a rejection. A terminating namespace is not
-/// retried, because its objects are about to be deleted.
-fn retry_delay(retry: &Retry, attempts: u32, jitter: f64) -> (u32, Option<Duration>) {
-    let fixed = |delay| (attempts, Some(delay));
-    let growing = |first| {
-        let delay = backoff(first, attempts, jitter);
-        (attempts.saturating_add(1), Some(delay))
+/// If nothing says when a retry can succeed, it waits for as long as the error has lasted, plus an
+/// initial delay: 5 ms, 10 ms, 20 ms and so on after a server error. Attempts are not counted, so a
+/// burst of triggers causes no long delay. A terminating namespace is not retried, because its
+/// objects are about to be deleted.
+fn retry_delay(
+    kind: ErrorKind,
+    requested: Option<Duration>,
+    failing_for: Duration,
+    jitter: f64,
+) -> Option<Duration> {
+    let backoff = |initial: Duration| {
+        let delay = initial + failing_for.min(MAX_DELAY);
+        delay + delay.mul_f64(JITTER * unit_interval(jitter))
     };
-    match retry {
-        Retry::After(delay) => fixed(*delay),
-        Retry::Conflict => fixed(CONFLICT_DELAY),
-        Retry::Failed { kind, after } => match kind {
-            ErrorKind::NotFound | ErrorKind::Conflict => fixed(CONFLICT_DELAY),
-            ErrorKind::AlreadyExists => fixed(NAME_TAKEN_DELAY),
-            ErrorKind::Throttled => {
-                let requested = after.filter(|after| !after.is_zero());
-                fixed(requested.unwrap_or(THROTTLED_DELAY))
-            }
-            ErrorKind::Rejected => growing(BASE_DELAY_REJECTED),
-            ErrorKind::Unknown => growing(BASE_DELAY),
-            ErrorKind::NamespaceTerminating => (0, None),
-        },
-    }
-}
-
-/// Returns `min(first * 2^attempts, MAX_DELAY)` plus jitter.
-fn backoff(first: Duration, attempts: u32, jitter: f64) -> Duration {
-    let factor = 2u32.checked_pow(attempts).unwrap_or(u32::MAX);
-    let delay = first.saturating_mul(factor).min(MAX_DELAY);
-    delay + delay.mul_f64(JITTER * unit_interval(jitter))
+    let delay = match kind {
+        ErrorKind::NotFound | ErrorKind::Conflict => CONFLICT_DELAY,
+        ErrorKind::AlreadyExists => NAME_TAKEN_DELAY,
+        ErrorKind::Throttled => requested
+            .filter(|delay| !delay.is_zero())
+            .unwrap_or(THROTTLED_DELAY),
+        ErrorKind::Rejected => backoff(BASE_DELAY_REJECTED),
+        ErrorKind::Unknown => backoff(BASE_DELAY),
+        ErrorKind::NamespaceTerminating => return None,
+    };
+    Some(delay.min(MAX_DELAY))
 }
 
 /// Clamps a random number to the range from 0 to 1, so that scaling a duration cannot panic.

@@ -61,20 +61,29 @@ fn delay(
 }
 
 #[test]
-fn failures_before_the_retry_is_due_do_not_extend_the_backoff() {
-    let mut queue = WorkQueue::new(HIGH_CONCURRENCY);
-    let rejected = failed(ErrorKind::Rejected);
-    queue.add("x", ms(0));
-    for millis in 0..20 {
+fn burst_of_failing_triggers_causes_no_long_backoff() {
+    let mut queue = WorkQueue::new(1);
+    for millis in 0..=20 {
         queue.add("x", ms(millis));
         assert_eq!(get(&mut queue, ms(millis)), Some("x"));
-        queue.done(&"x", &rejected, ms(millis), 0.0);
-        assert_eq!(queue.next_deadline(), Some(ms(30_000)), "after {millis} ms");
+        queue.done(&"x", &failed(ErrorKind::Unknown), ms(millis), 0.0);
     }
-    assert_eq!(get(&mut queue, ms(30_000)), Some("x"));
-    queue.done(&"x", &rejected, ms(30_000), 0.0);
-    // The second failure.
-    assert_eq!(queue.next_deadline(), Some(ms(90_000)));
+    assert_eq!(queue.next_deadline(), Some(ms(20 + 25)));
+}
+
+#[test]
+fn retry_follows_within_a_minute_however_long_the_outage_lasts() {
+    for kind in [
+        ErrorKind::Unknown,
+        ErrorKind::Rejected,
+        ErrorKind::Throttled,
+    ] {
+        let after = Some(Duration::MAX);
+        let result = retry(Retry::Failed { kind, after });
+        let mut queue = WorkQueue::new(1);
+        let delays = (0..100).map(|_| delay(&mut queue, &result, 1.0).unwrap());
+        assert_eq!(delays.max(), Some(ms(60_000)), "{kind:?}");
+    }
 }
 
 #[test]
@@ -85,8 +94,6 @@ fn another_kind_of_error_starts_its_own_backoff() {
         delay(&mut queue, &unknown, 0.0);
     }
     assert_eq!(delay(&mut queue, &rejected, 0.0), Some(ms(30_000)));
-    // An error with a fixed delay leaves the count alone.
-    delay(&mut queue, &failed(ErrorKind::Throttled), 0.0);
     assert_eq!(delay(&mut queue, &rejected, 0.0), Some(ms(60_000)));
     assert_eq!(delay(&mut queue, &unknown, 0.0), Some(ms(5)));
 }
@@ -194,11 +201,10 @@ fn backoff_doubles_up_to_the_maximum() {
         .map(|_| delay(&mut queue, &failed(ErrorKind::Unknown), 0.0).map(|d| d.as_millis()))
         .collect();
     let expected = (0..20)
-        .map(|n| Some((5u128 << n).min(1_000_000)))
+        .map(|n| Some((5u128 << n).min(60_000)))
         .collect::<Vec<_>>();
     assert_eq!(delays, expected);
     assert_eq!(queue.counts().retries, 20);
-    assert_eq!(backoff(BASE_DELAY, u32::MAX, 0.0), MAX_DELAY);
 }
 
 #[test]
@@ -211,8 +217,8 @@ fn jitter_adds_up_to_ten_percent() {
         (-1.0, 100),
         (f64::NAN, 100),
     ] {
-        let delay = backoff(Duration::from_secs(100), 0, jitter);
-        assert_eq!(delay.as_secs(), percent, "{jitter}");
+        let actual = delay(&mut WorkQueue::new(1), &failed(ErrorKind::Rejected), jitter);
+        assert_eq!(actual, Some(ms(300 * percent)), "{jitter}");
     }
 }
 
@@ -323,7 +329,7 @@ fn defer_keeps_the_backoff() {
     assert_eq!(queue.next_deadline(), Some(ms(31_000)));
     assert_eq!(
         delay(&mut queue, &failed(ErrorKind::Unknown), 0.0),
-        Some(ms(10))
+        Some(ms(31_005))
     );
     assert_eq!(queue.counts().retries, 2);
 }
