@@ -101,8 +101,8 @@ pub mod annotation {
     pub const LEADER_NAME: &str = "leaderworkerset.sigs.k8s.io/leader-name";
     /// `<hostname>.<subdomain>.<namespace>` of the leader, on workers.
     pub const LEADER_ADDRESS: &str = "leaderworkerset.sigs.k8s.io/leader-address";
-    /// `Hash`, on the pods of a LeaderWorkerSet with Hash identity, and on a set that keeps that
-    /// identity although its [`OVERRIDES`] no longer choose it.
+    /// `Hash`, on the pods of a LeaderWorkerSet with Hash identity. On a set, the identity that
+    /// stays although its [`OVERRIDES`] no longer choose it.
     pub const GROUP_IDENTITY: &str = "leaderworkerset.sigs.k8s.io/group-identity";
     /// `UniquePerReplica`, on leaders with that policy (camel case in the key).
     pub const SUBDOMAIN_POLICY: &str = "leaderworkerset.sigs.k8s.io/subdomainPolicy";
@@ -113,7 +113,7 @@ pub mod annotation {
     /// `true` on workers whose leader requests TPUs.
     pub const LEADER_REQUESTS_TPUS: &str = "leaderworkerset.sigs.k8s.io/leader-requests-tpus";
     /// `Parallel` on leaders, so that the policy still applies after the LeaderWorkerSet is
-    /// deleted.
+    /// deleted. On a set, the policy that stays although its [`OVERRIDES`] no longer choose it.
     pub const POD_TERMINATION_POLICY: &str = "leaderworkerset.sigs.k8s.io/pod-termination-policy";
     /// JSON map from `<revision>/<group index>` to restart count, on the LeaderWorkerSet.
     pub const GROUP_RESTART_COUNTS: &str = "leaderworkerset.sigs.k8s.io/group-restart-counts";
@@ -136,7 +136,7 @@ pub mod annotation {
     /// Cause and action of a failure under a `failurePolicy`, on the leader. An extension.
     pub const GROUP_FAILURE: &str = "leaderworkerset.sigs.k8s.io/group-failure";
     /// The leader's own UID, set on it when its group first becomes ready, if the `failurePolicy`
-    /// has deadlines. An extension.
+    /// has deadlines, or under `avoidNodes` or a `disruptionPolicy`. An extension.
     pub const GROUP_WAS_READY: &str = "leaderworkerset.sigs.k8s.io/group-was-ready";
     /// On a leader: since when its group is unready, and whether its recreation is delayed. An
     /// extension.

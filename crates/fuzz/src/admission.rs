@@ -120,10 +120,11 @@ pub(crate) fn overrides(bytes: &[u8]) -> Result<()> {
 
 /// Returns the fields of a set and its roles that decide which pods run.
 fn pods_of(set: &Value) -> Vec<Option<&Value>> {
-    const FIELDS: [&str; 7] = [
+    const FIELDS: [&str; 8] = [
         "/replicas",
         "/slices",
         "/groupIdentity",
+        "/podTerminationPolicy",
         "/placementPolicy",
         "/leaderWorkerTemplate/size",
         "/leaderWorkerTemplate/leaderTemplate",

@@ -115,7 +115,17 @@ fn example(file: &str) -> Vec<Value> {
 /// index of a process in a distributed inference server.
 #[test]
 fn launch_commands_get_rank_size_and_leader_address() {
-    let cases: [(&str, &[&[&str]]); 6] = [
+    let cases: [(&str, &[&[&str]]); 7] = [
+        (
+            "vllm/expert-parallel.yaml",
+            &[
+                &["--data-parallel-size=2 ", "--data-parallel-rank=0 "],
+                &[
+                    "--data-parallel-rank=1 ",
+                    "--data-parallel-address=vllm-ep-0.vllm-ep.demo",
+                ],
+            ],
+        ),
         (
             "vllm/gpu.yaml",
             &[
@@ -262,6 +272,14 @@ fn guides_and_examples_recommend_the_tested_settings() {
     let block = guide.split("```").find_map(|it| it.strip_prefix("yaml\n"));
     let (_, annotations) = block.unwrap().split_once("annotations:").unwrap();
     assert!(read("examples/kserve/multi-node.yaml").contains(annotations));
+}
+
+#[test]
+fn annotation_for_serving_workers_adds_only_parallel_termination_to_the_tested_one() {
+    let guide = std::fs::read_to_string(examples().join("../docs/tasks/overrides.md")).unwrap();
+    let blocks = Vec::from_iter(guide.split("```").filter(|it| it.starts_with("yaml\n")));
+    let added = blocks[2].strip_prefix(blocks[0]);
+    assert_eq!(added, Some("      podTerminationPolicy: Parallel\n"));
 }
 
 #[test]

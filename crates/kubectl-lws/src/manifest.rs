@@ -196,6 +196,7 @@ metadata: {name: c, namespace: prod}
         assert_eq!(
             names,
             [
+                "vllm-ep",
                 "vllm",
                 "vllm-local",
                 "vllm-pd",

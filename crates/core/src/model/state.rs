@@ -32,12 +32,12 @@
 //! | Leader | `subdomainPolicy` | [`has_own_service`] | LWS | LWS, webhook | The group uses the shared Service |
 //! | Leader | `pod-termination-policy` | [`has_parallel_termination`] | LWS | group, LWS | Only the spec decides |
 //! | Leader | `worker-uids`, `worker-uids-leader` | [`WorkerRecord`] | group | group | The current workers are recorded |
-//! | Leader | `group-was-ready` | [`was_ready`] | group | group | The startup deadline applies, and a failure counts as a failed start |
+//! | Leader | `group-was-ready` | [`was_ready`] | group | group, webhook | The startup deadline applies, a failure counts as a failed start, and an unready group is evicted at once |
 //! | Leader | `group-unready` | [`UnreadyRecord`] | group | group, LWS | With ignored containers, the unready deadline starts again |
 //! | Leader | `group-failure` | `plan::RecordedFailure` | group | group, webhook | The failure is detected again |
 //! | Leader | `group-recreate-pending` | [`is_recreate_pending`] | group | group, plugin | No backoff is running |
 //! | Leader | `group-restart-budget-exhausted` | [`is_exhausted`] | group | all, plugin | The group is not exhausted |
-//! | Leader | `eviction-requested` | [`eviction_requested_at`] | webhook | LWS, webhook | The next eviction starts to wait |
+//! | Leader | `eviction-requested` | [`eviction_requested_at`] | webhook | LWS, DS, webhook | The next eviction starts to wait |
 //! | Leader | `recover` | [`is_recovery_requested`] | user, plugin | group | The group stays exhausted |
 //! | Leader | `pod-deletion-cost` | `plan::scheduling_gate` | webhook, LWS, DS | LWS, DS | There is no cost to remove |
 //! | Leader | `original-deletion-cost` | `disaggregatedset::sub_roles::saved_cost` | DS | DS | There is no cost to restore |
@@ -68,7 +68,7 @@
 //! | DisaggregatedSet | `max-unavailable` | [`max_unavailable`] | DS | DS | A removed role has the default limits |
 //! | DisaggregatedSet | `paused` | [`is_ds_paused`] | user, plugin | DS, plugin | Rollouts proceed |
 //! | DisaggregatedSet | `revision-hash-version` | [`has_hash_version`] | DS | DS | The revisions may have legacy hashes |
-//! | Both sets | `group-identity` | [`has_hash_identity`] | webhook | webhook, plugin | An update that omits `groupIdentity` asks for `Ordinal` |
+//! | Both sets | `group-identity`, `pod-termination-policy` | `admission::set::overrides::creation` | webhook | webhook, plugin | An update that omits the field asks for its default |
 //! | Both sets | `status.nodeFailures`, `status.avoidedNodes` | [`failure_log`] | group, capacity | group, capacity, webhook, plugin | No node is avoided |
 //! | Both sets | `status.dryRunFailure`, condition `Stalled` | `status::template_check` | LWS, DS | LWS, DS | The template is not known to be rejected |
 //!
@@ -133,6 +133,7 @@ pub const ON_SETS: &[&str] = &[
     annotation::GROUP_IDENTITY,
     annotation::GROUP_RESTART_CHARGED_LEADERS,
     annotation::GROUP_RESTART_COUNTS,
+    annotation::POD_TERMINATION_POLICY,
     ds_annotation::COMPUTE_DOMAIN_REQUESTED,
     ds_annotation::CONTENT_HASH,
     ds_annotation::INITIAL_REPLICAS,

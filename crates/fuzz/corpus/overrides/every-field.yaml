@@ -1,4 +1,5 @@
 groupIdentity: Hash
+podTerminationPolicy: Parallel
 failurePolicy:
   startupDeadlineSeconds: 3600
   nodeLost: {afterSeconds: 30}

@@ -305,11 +305,11 @@ fn in_set(set: &Value) -> Vec<Obstacle> {
              and starts a rollout if a platform copies it into the pod templates",
         ));
     }
-    if has_identity_from_overrides(set) {
+    for (field, value) in values_from_overrides(set) {
         obstacles.push((
-            "its Hash identity depends on the webhook of lws".to_owned(),
-            "set groupIdentity: Hash in the spec of your manifest, or else create the set again; \
-             upstream denies or rolls out an update that omits the field",
+            format!("its {field} {value} depends on the webhook of lws"),
+            "set that value in the spec of your manifest, or else create the set again; upstream \
+             denies or rolls out an update without it",
         ));
     }
     if is_per_group(set) || is_per_slice(set) || items(set, "/spec/roles").any(is_per_group) {
@@ -336,14 +336,26 @@ fn in_set(set: &Value) -> Vec<Obstacle> {
     obstacles
 }
 
-/// Returns whether the overrides choose or once chose the Hash identity of a set or its roles.
-fn has_identity_from_overrides(set: &Value) -> bool {
-    let overrides = set
-        .get_annotation(annotation::OVERRIDES)
-        .unwrap_or_default();
-    let mut specs = specs(set.get("spec").unwrap_or(&Value::Null));
-    (overrides.contains("groupIdentity") || state::has_hash_identity(set))
-        && specs.any(|(_, spec)| is_hash(spec))
+/// Returns the fields that count only at creation, with the values that a set or its roles have and
+/// that the overrides choose or once chose.
+fn values_from_overrides(set: &Value) -> BTreeSet<(&str, &str)> {
+    let text = |key: &str| set.get_annotation(key).unwrap_or_default();
+    let overrides = text(annotation::OVERRIDES);
+    let mut found = BTreeSet::new();
+    for (field, record) in [
+        ("groupIdentity", annotation::GROUP_IDENTITY),
+        ("podTerminationPolicy", annotation::POD_TERMINATION_POLICY),
+    ] {
+        for (_, spec) in specs(set.get("spec").unwrap_or(&Value::Null)) {
+            if let Some(value) = spec.get(field).and_then(Value::as_str)
+                && !value.is_empty()
+                && (overrides.contains(value) || text(record).contains(value))
+            {
+                found.insert((field, value));
+            }
+        }
+    }
+    found
 }
 
 fn is_hash(spec: &Value) -> bool {
@@ -447,8 +459,11 @@ mod tests {
             (annotation::OVERRIDES, "capacityPolicy: {}", 1),
             (annotation::OVERRIDES, "groupIdentity: Hash", 2),
             (annotation::GROUP_IDENTITY, "Hash", 1),
+            (annotation::OVERRIDES, "podTerminationPolicy: Parallel", 2),
+            (annotation::OVERRIDES, "podTerminationPolicy: Sequential", 1),
+            (annotation::POD_TERMINATION_POLICY, "Parallel", 1),
         ] {
-            let spec = json!({"groupIdentity": "Hash"});
+            let spec = json!({"groupIdentity": "Hash", "podTerminationPolicy": "Parallel"});
             let set = json!({"metadata": {"annotations": {key: value}}, "spec": spec});
             assert_eq!(in_set(&set).len(), count, "{key}: {value}");
         }

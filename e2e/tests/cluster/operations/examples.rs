@@ -35,10 +35,11 @@ const CONCURRENT: [(&str, &str); 7] = [
     ("rollout-strategies/surge.yaml", "no-gap"),
 ];
 /// Examples that share a name or need the same nodes, and so run sequentially.
-const SEQUENTIAL: [(&str, &str); 4] = [
+const SEQUENTIAL: [(&str, &str); 5] = [
     ("exclusive-placement/groups.yaml", "rack-each"),
     ("exclusive-placement/subgroups.yaml", "rack-halves"),
     ("hash/autoscaled.yaml", "llm"),
+    ("vllm/expert-parallel.yaml", "vllm-ep"),
     ("vllm/production.yaml", "vllm"),
 ];
 /// Examples whose pods stay pending because no volumes are provisioned, with their pod counts.

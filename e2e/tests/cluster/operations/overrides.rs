@@ -96,8 +96,9 @@ async fn changes_keep_the_pods(ctx: &TestContext, (kind, client): (Kind, Writer)
         };
         client.write(ctx, kind, manifest(kind, annotations)).await
     };
-    let plain = write("groupIdentity: Hash").await?;
+    let plain = write("groupIdentity: Hash\npodTerminationPolicy: Parallel").await?;
     ensure!(group_spec(&plain)["groupIdentity"] == "Hash");
+    ensure!(group_spec(&plain)["podTerminationPolicy"] == "Parallel");
     match kind {
         Kind::Lws => ctx.wait_for_available(NAME).await?,
         _ => ctx.wait_for_ds_available(NAME).await?,
@@ -122,7 +123,7 @@ async fn changes_keep_the_pods(ctx: &TestContext, (kind, client): (Kind, Writer)
     let changed = write("failurePolicy: {}").await?;
     ensure!(group_spec(&changed)["failurePolicy"] == json!({}));
     ensure!(group_spec(&changed)["disruptionPolicy"].is_null());
-    // The second write has no stored overrides that explain the identity.
+    // The second write has no stored overrides that explain the identity and termination policy.
     for _ in 0..2 {
         let removed = write("").await?;
         ensure!(removed.annotation(OVERRIDES).is_none());
@@ -136,6 +137,22 @@ async fn changes_keep_the_pods(ctx: &TestContext, (kind, client): (Kind, Writer)
         ensure!(children.all(|child| child.annotation(OVERRIDES).is_none()));
     }
     Ok(())
+}
+
+#[tokio::test]
+async fn fields_that_count_at_creation_leave_an_existing_set_unchanged() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        for kind in KINDS {
+            let annotated = |text: &str| manifest(kind, json!({OVERRIDES: text}));
+            let stored = ctx.apply(annotated("{}")).await?;
+            for text in ["groupIdentity: Hash\npodTerminationPolicy: Parallel", "{}"] {
+                let updated = ctx.apply(annotated(text)).await?;
+                assert_eq!(updated.at("/spec"), stored.at("/spec"));
+            }
+        }
+        Ok(())
+    })
+    .await
 }
 
 #[tokio::test]
@@ -206,12 +223,13 @@ async fn doctor_repeats_the_warnings_that_a_platform_hides() -> Result<()> {
 #[tokio::test]
 async fn doctor_reports_them_before_a_switch_back() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let annotations = json!({OVERRIDES: "groupIdentity: Hash"});
+        let annotations = json!({OVERRIDES: "groupIdentity: Hash\npodTerminationPolicy: Parallel"});
         ctx.create(manifest(Kind::Lws, annotations)).await?;
         let output = ctx.plugin(&["doctor", "--switch-back", "v0.10"]).await?;
         for problem in [
             "it has the annotation",
-            "its Hash identity",
+            "its groupIdentity Hash",
+            "its podTerminationPolicy Parallel",
             "v0.10 duplicates",
         ] {
             let line = format!("{}/{NAME}: {problem}", ctx.namespace());

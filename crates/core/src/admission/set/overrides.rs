@@ -5,9 +5,9 @@
 //! controllers see only the spec. `docs/tasks/overrides.md` describes the behavior for users.
 //!
 //! No override changes a pod, so the annotation can be added, changed and removed at any time.
-//! [`identity`] has the rules that make this true for `groupIdentity`.
+//! [`creation`] has the rules that make this true for `groupIdentity` and `podTerminationPolicy`.
 
-mod identity;
+mod creation;
 mod parse;
 mod removal;
 
@@ -40,11 +40,11 @@ pub(super) fn apply(
         Err(errors) => return Ok(vec![format!("the overrides are ignored: {errors}")]),
     };
     let mut warnings = Vec::from_iter(new.warning.clone());
-    let mut previous_identity = new.identity;
+    let mut previously_chosen = Value::Null;
     if is_changed {
         let previous = read(kind, stored).unwrap_or_default();
         warnings.extend(removal::reset(set, &previous, &new, field_manager));
-        previous_identity = previous.identity;
+        previously_chosen = previous.at_creation;
     }
     // Only an edit of the stored set has its UID. A manifest is expected to lack the overrides.
     let is_edit = !is_changed
@@ -61,11 +61,11 @@ pub(super) fn apply(
     } else {
         merge(set, &new);
     }
-    warnings.extend(identity::apply(
+    warnings.extend(creation::apply(
         set,
         stored,
-        new.identity,
-        previous_identity,
+        &new.at_creation,
+        &previously_chosen,
     ));
     Ok(warnings)
 }
@@ -128,7 +128,7 @@ pub(super) fn check(kind: Kind, new: &Value, old: Option<&Value>, errors: &mut E
     }
     let mut merged = new.clone();
     merge(&mut merged, &overrides);
-    identity::apply(&mut merged, stored, overrides.identity, None);
+    creation::apply(&mut merged, stored, &overrides.at_creation, &Value::Null);
     if raw(&merged, "/spec") != raw(new, "/spec") {
         let detail = "was not merged into the spec; try again, and check the mutating webhooks \
                       with `kubectl lws doctor`";

@@ -4,23 +4,22 @@
 use std::sync::LazyLock;
 
 use lws_api::extensions::EXTENSIONS;
-use lws_api::leaderworkerset::GroupIdentity;
-use serde::Deserialize as _;
 use serde_json::{Map, Value, json};
 
-use super::path;
+use super::{creation, path};
 use crate::admission::object::raw;
 use crate::admission::set::schema::Violations;
 use crate::model::{ErrorList, FieldError, FieldErrorType, Kind};
 
-/// The limit on the text. The manifest of the README needs 250 bytes.
+/// The limit on the text. The manifest of the README needs about 300 bytes.
 const MAX_BYTES: usize = 16 << 10;
 /// The fields that can be overridden in addition to the [`EXTENSIONS`]. A field must not be listed
-/// if it changes a pod, or lets its writer run more of them than a rollout does.
-const OTHER_FIELDS: [&str; 7] = [
+/// if it changes a running pod, or lets its writer run more pods than a rollout does.
+const OTHER_FIELDS: [&str; 8] = [
     "groupIdentity",
     "leaderWorkerTemplate.maxGroupRestarts",
     "leaderWorkerTemplate.restartBackoff",
+    "podTerminationPolicy",
     "rolloutStrategy.rollingUpdateConfiguration.maxSurge",
     "rolloutStrategy.rollingUpdateConfiguration.maxUnavailable",
     "scalingPolicy.scaleUpDuringRollout",
@@ -97,8 +96,8 @@ pub(super) struct Overrides {
     pub of_set: Value,
     /// The merge patch for the spec of each role. It is empty for a LeaderWorkerSet.
     pub of_roles: Value,
-    /// `groupIdentity`, which is in neither patch.
-    pub identity: Option<GroupIdentity>,
+    /// The fields that count only at [`creation`], which are in neither patch.
+    pub at_creation: Value,
     /// The message about a key that was dropped.
     pub warning: Option<String>,
 }
@@ -108,7 +107,7 @@ impl Default for Overrides {
         Self {
             of_set: json!({}),
             of_roles: json!({}),
-            identity: None,
+            at_creation: json!({}),
             warning: None,
         }
     }
@@ -124,7 +123,7 @@ impl Overrides {
             .map_err(|detail| FieldError::new(path(), FieldErrorType::Invalid, detail))?;
         let warning = drop_removed_field(&mut fields);
         check_fields(kind, &fields)?;
-        let identity = fields.remove("groupIdentity");
+        let at_creation = creation::take_fields(&mut fields);
         let (of_set, of_roles): (Map<_, _>, Map<_, _>) =
             fields.into_iter().partition(|(name, _)| {
                 kind == Kind::LeaderWorkerSet || schema_at(&SCHEMAS.ds, name).is_some()
@@ -132,7 +131,7 @@ impl Overrides {
         Ok(Self {
             of_set: of_set.into(),
             of_roles: of_roles.into(),
-            identity: identity.and_then(|value| GroupIdentity::deserialize(value).ok()),
+            at_creation,
             warning,
         })
     }
@@ -143,7 +142,7 @@ impl Overrides {
             let pointer = format!("/{}", field.replace('.', "/"));
             self.of_set.pointer(&pointer).is_some()
                 || self.of_roles.pointer(&pointer).is_some()
-                || (field == "groupIdentity" && self.identity.is_some())
+                || self.at_creation.pointer(&pointer).is_some()
         };
         fields().any(|field| has(field) && path.contains(&format!("spec.{field}")))
     }

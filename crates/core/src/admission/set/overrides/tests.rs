@@ -1,5 +1,4 @@
-use lws_api::leaderworkerset::GroupIdentity;
-use lws_api::names::annotation::{GROUP_IDENTITY, LAST_APPLIED};
+use lws_api::names::annotation::{GROUP_IDENTITY, LAST_APPLIED, POD_TERMINATION_POLICY};
 use serde_json::json;
 
 use super::*;
@@ -18,6 +17,16 @@ revisionHistoryLimit: 5
 leaderWorkerTemplate: {maxGroupRestarts: 3, restartBackoff: {baseSeconds: 5}}
 rolloutStrategy: {rollingUpdateConfiguration: {maxSurge: 1, maxUnavailable: 0}}
 ";
+/// The fields that count only at creation, with their default, their other value and their record.
+const AT_CREATION: [[&str; 4]; 2] = [
+    ["groupIdentity", "Ordinal", "Hash", GROUP_IDENTITY],
+    [
+        "podTerminationPolicy",
+        "Sequential",
+        "Parallel",
+        POD_TERMINATION_POLICY,
+    ],
+];
 const LIMITS: &str = "/rolloutStrategy/rollingUpdateConfiguration";
 
 fn yaml(text: &str) -> Value {
@@ -139,7 +148,7 @@ fn removed_overrides_lose_their_effect_whichever_way_the_client_writes() {
 
 #[test]
 fn rewrite_of_the_manifest_changes_nothing() {
-    let text = format!("{EVERY_FIELD}groupIdentity: Hash");
+    let text = format!("{EVERY_FIELD}groupIdentity: Hash\npodTerminationPolicy: Parallel");
     for kind in KINDS {
         let stored = create(kind, Some(&text), "");
         let admitted = admit(kind, &manifest(kind, Some(&text), ""), Some(&stored)).unwrap();
@@ -202,54 +211,120 @@ fn removal_never_leaves_both_rollout_limits_at_zero() {
     }
 }
 
+/// Builds a manifest that has a value for `field` in its overrides, its spec, both or neither.
+fn with_field(kind: Kind, field: &str, chosen: Option<&str>, own: Option<&str>) -> Value {
+    let [chosen, own] = [chosen, own].map(|value| value.map(|it| format!("{field}: {it}")));
+    manifest(kind, chosen.as_deref(), &own.unwrap_or_default())
+}
+
+/// Admits an update, and returns the set as it is stored.
+fn update(kind: Kind, sent: &Value, stored: &Value) -> Value {
+    admit(kind, sent, Some(stored)).unwrap().object
+}
+
 #[test]
-fn identity_counts_only_at_creation() {
-    let (hash, ordinal) = (Some("groupIdentity: Hash"), Some("groupIdentity: Ordinal"));
-    for kind in KINDS {
-        for (first, later, expected) in [
-            (None, [hash, hash, None], GroupIdentity::Ordinal),
-            (hash, [ordinal, None, None], GroupIdentity::Hash),
-            (hash, [None, None, ordinal], GroupIdentity::Hash),
-        ] {
-            // The API server sends the default for a client that does not know the field.
-            let mut stored = create(kind, first, "groupIdentity: Ordinal");
-            for overrides in later {
-                let sent = manifest(kind, overrides, "groupIdentity: Ordinal");
-                let admitted = admit(kind, &sent, Some(&stored)).unwrap();
-                let warns = admitted.warnings.iter().any(|text| text.contains("stays"));
-                assert_eq!(
-                    warns,
-                    overrides.is_some() || first.is_some(),
-                    "{overrides:?}"
-                );
-                stored = admitted.object;
-                assert_eq!(group_spec(&mut stored)["groupIdentity"], json!(expected));
+fn identity_and_termination_policy_count_only_at_creation() {
+    for [field, default, other, _] in AT_CREATION {
+        let values = [None, Some(default), Some(other)];
+        let histories = values
+            .map(|first| values.map(|second| (first, second)))
+            .concat();
+        for (kind, own) in KINDS.map(|kind| values.map(|own| (kind, own))).concat() {
+            let sent = |chosen| with_field(kind, field, chosen, own);
+            for &(first, second) in &histories {
+                let case = format!("{kind:?} with {own:?}, overridden by {first:?}, {second:?}");
+                let expected = first.or(own).unwrap_or(default);
+                let mut stored = admit(kind, &sent(first), None).unwrap().object;
+                for chosen in [second, second, None, None] {
+                    let admitted = admit(kind, &sent(chosen), Some(&stored)).expect(&case);
+                    let warns = admitted.warnings.concat().contains("stays");
+                    let wanted = chosen.or(own).unwrap_or(default);
+                    assert_eq!(warns, wanted != expected, "{case}");
+                    assert_eq!(admitted.object["spec"], stored["spec"], "{case}");
+                    stored = admitted.object;
+                }
+                let value = group_spec(&mut stored)[field].as_str();
+                assert_eq!(value.unwrap_or(default), expected, "{case}");
             }
-            assert_eq!(
-                stored.get_annotation(GROUP_IDENTITY).is_some(),
-                first.is_some()
-            );
         }
     }
 }
 
 #[test]
-fn identity_that_no_override_chose_is_still_immutable() {
-    let kind = Kind::LeaderWorkerSet;
-    let stored = create(kind, Some("capacityPolicy: {}"), "groupIdentity: Hash");
-    let denial = admit(kind, &manifest(kind, None, ""), Some(&stored)).unwrap_err();
-    assert!(denial.starts_with("spec.groupIdentity: "), "{denial}");
+fn value_stays_when_a_patch_removes_its_override_before_the_manifest_returns() {
+    for [field, default, other, record] in AT_CREATION {
+        for kind in KINDS {
+            for (chosen, own) in [(other, default), (default, other)] {
+                let sent = with_field(kind, field, Some(chosen), Some(own));
+                let created = admit(kind, &sent, None).unwrap().object;
+                let patched = update(kind, &annotated(&created, None), &created);
+                let stored = update(kind, &annotated(&sent, None), &patched);
+                assert_eq!(stored["spec"], created["spec"]);
+                assert_eq!(stored.get_annotation(record), Some(chosen));
+            }
+        }
+    }
 }
 
 #[test]
-fn new_role_gets_the_identity_of_the_overrides() {
+fn value_without_a_record_stays_under_an_override_of_the_default() {
+    let ordinal = Some("groupIdentity: Ordinal");
+    for kind in KINDS {
+        let stored = annotated(&create(kind, None, "groupIdentity: Hash"), ordinal);
+        let updated = update(kind, &manifest(kind, ordinal, ""), &stored);
+        assert_eq!(updated["spec"], stored["spec"]);
+    }
+}
+
+#[test]
+fn value_that_no_override_chose_is_still_immutable() {
+    let kind = Kind::LeaderWorkerSet;
+    for [field, _, other, _] in AT_CREATION {
+        let stored = create(
+            kind,
+            Some("capacityPolicy: {}"),
+            &format!("{field}: {other}"),
+        );
+        let denial = admit(kind, &manifest(kind, None, ""), Some(&stored)).unwrap_err();
+        assert!(denial.starts_with(&format!("spec.{field}: ")), "{denial}");
+    }
+}
+
+#[test]
+fn existing_role_can_follow_a_late_override_in_its_own_spec() {
     let kind = Kind::DisaggregatedSet;
-    let mut stored = create(kind, None, "");
-    stored["spec"]["roles"].as_array_mut().unwrap().pop();
-    let sent = manifest(kind, Some("groupIdentity: Hash"), "");
-    let roles = &admit(kind, &sent, Some(&stored)).unwrap().object["spec"]["roles"];
-    let identities = [0, 1].map(|role| roles[role]["spec"]["groupIdentity"].as_str());
-    assert_eq!(identities, [None, Some("Hash")]);
+    for [field, _, other, record] in AT_CREATION {
+        let late = with_field(kind, field, Some(other), None);
+        let stored = update(kind, &late, &create(kind, None, ""));
+        for chosen in [Some(other), None] {
+            let mut updated = update(kind, &with_field(kind, field, chosen, Some(other)), &stored);
+            assert_eq!(group_spec(&mut updated)[field], other);
+            assert_eq!(updated.get_annotation(record), None);
+        }
+    }
+}
+
+#[test]
+fn each_role_keeps_the_override_under_which_it_was_added() {
+    let kind = Kind::DisaggregatedSet;
+    for [field, default, other, _] in AT_CREATION {
+        for (own, first, second) in [
+            (default, None, other),
+            (default, Some(default), other),
+            (default, Some(other), default),
+            (other, Some(other), default),
+        ] {
+            let sent = |chosen| with_field(kind, field, chosen, Some(own));
+            let mut stored = admit(kind, &sent(first), None).unwrap().object;
+            stored["spec"]["roles"].as_array_mut().unwrap().pop();
+            for chosen in [Some(second), None, None] {
+                stored = update(kind, &sent(chosen), &stored);
+                let roles = &stored["spec"]["roles"];
+                assert_eq!(roles[0]["spec"][field], first.unwrap_or(own));
+                assert_eq!(roles[1]["spec"][field], second);
+            }
+        }
+    }
 }
 
 #[test]
@@ -304,6 +379,11 @@ fn bad_input_is_denied_with_its_key() {
             "less than or equal to 2147483647",
         ),
         ("groupIdentity: hash", ".groupIdentity", "Unsupported value"),
+        (
+            "podTerminationPolicy: parallel",
+            ".podTerminationPolicy",
+            "Unsupported value",
+        ),
         ("replicas: 9", ".replicas", forbidden),
         ("slices: 9", ".slices", forbidden),
         ("roles: []", ".roles", forbidden),
@@ -393,7 +473,12 @@ fn annotation_from_upstream_or_a_policy_blocks_no_write() {
 #[test]
 fn overrides_that_the_mutating_webhook_missed_are_denied() {
     for kind in KINDS {
-        for text in ["capacityPolicy: {}", "groupIdentity: Hash", "typo: 1"] {
+        for text in [
+            "capacityPolicy: {}",
+            "groupIdentity: Hash",
+            "podTerminationPolicy: Parallel",
+            "typo: 1",
+        ] {
             let sent = manifest(kind, Some(text), "");
             let denial =
                 set::validate(kind, &sent, None, "client", &Capabilities::default()).to_string();
