@@ -14,6 +14,7 @@ pub mod other_writers;
 pub mod overlays;
 pub mod overrides;
 pub mod rbac;
+pub mod readme;
 pub mod steady_state;
 pub mod takeover;
 pub mod tenant;

@@ -48,6 +48,9 @@ pub struct FailurePolicy {
 }
 
 impl FailurePolicy {
+    /// The default of `unreadyDeadlineSeconds`.
+    pub const DEFAULT_UNREADY_DEADLINE_SECONDS: i32 = 120;
+
     /// Returns whether unreadiness can fail a group.
     pub fn has_deadline(&self) -> bool {
         self.startup_deadline_seconds.is_some() || self.unready_deadline_seconds().is_some()
@@ -60,7 +63,8 @@ impl FailurePolicy {
 
     /// Returns `unreadyDeadlineSeconds`, by default 120, or `None` if it is disabled.
     pub fn unready_deadline_seconds(&self) -> Option<i32> {
-        enabled(self.unready_deadline_seconds.unwrap_or(120))
+        let seconds = self.unready_deadline_seconds;
+        enabled(seconds.unwrap_or(Self::DEFAULT_UNREADY_DEADLINE_SECONDS))
     }
 
     /// Returns `nodeLost.forceDeleteAfterSeconds`, which has no default.

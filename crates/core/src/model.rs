@@ -35,7 +35,7 @@ pub use gang::{
     WorkloadControllerRef,
 };
 pub use group::ignored_containers::IgnoredContainers;
-pub use group::{GroupView, Members, Placement, availability, identity, membership};
+pub use group::{GroupView, Members, Placement, availability, identity, membership, recovery};
 pub use lws::{CLAIM_MISSING, Lws};
 pub(crate) use meta::FOREGROUND_FINALIZER;
 pub use meta::creator::Creator;

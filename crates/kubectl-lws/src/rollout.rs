@@ -19,7 +19,9 @@ use lws_api::disaggregatedset::{DisaggregatedSet, ReplicaStatus};
 use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet, LeaderWorkerSetSpec};
 use lws_api::names::annotation::RESTARTED_AT;
 use lws_core::model::decode::Lenient;
-use lws_core::status::conditions::{REPLICA_FAILURE, STALLED, find_true};
+use lws_core::status::conditions::{
+    RECONCILING, REPLICA_FAILURE, STALLED, WAITING_FOR_MOVE, find_true,
+};
 use serde_json::{Value, json};
 
 use self::pause::PauseState;
@@ -179,7 +181,8 @@ pub enum Progress {
     Stalled(String),
 }
 
-/// Returns the rollout state if the status reports a failure or predates the current generation.
+/// Returns the rollout state if the status reports a failure or the wait for a move, or predates
+/// the current generation.
 fn failed_or_stale(
     object: &impl ResourceExt,
     conditions: &[Condition],
@@ -192,6 +195,11 @@ fn failed_or_stale(
         |kind| find_true(conditions, kind).filter(|found| found.observed_generation == generation);
     if let Some(stalled) = current(STALLED) {
         return Some(Progress::Stalled(format!("{name}: {}", stalled.message)));
+    }
+    if let Some(wait) = current(RECONCILING)
+        && wait.reason == WAITING_FOR_MOVE
+    {
+        return Some(Progress::Waiting(format!("{name}: {}", wait.message)));
     }
     // The controller retries a failed creation, so it is a reason to wait and not an error.
     if let Some(failure) = current(REPLICA_FAILURE)

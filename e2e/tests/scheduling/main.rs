@@ -17,6 +17,7 @@ mod capacity {
 mod disruption {
     mod budgets;
     mod evictions;
+    mod late_failures;
     mod moves;
     mod pause;
     mod racks;

@@ -244,7 +244,9 @@ fn decide_for_group(
     if !pod.is_leader() && request.labels.is_none() && budgets.need_labels() {
         return EvictionDecision::ReadLabels;
     }
-    let counting = budgets.counting(group, pod, request.labels.as_ref());
+    let recovery_deadline = groups::newly_unready_until(lws, group, cache).filter(|it| *it > now);
+    let is_newly_unready = recovery_deadline.is_some();
+    let counting = budgets.counting(group, pod, request.labels.as_ref(), is_newly_unready);
     let after_leader = match counting {
         Counting::Pod | Counting::LeaderThenPod => EvictionDecision::Allow,
         // If the request has its own grace period, the worker is deleted directly, because the
@@ -283,7 +285,21 @@ fn decide_for_group(
             "PodDisruptionBudget {budget} protects another pod of the group"
         ));
     }
-    let loss = SliceLoss::of(lws, leader, cache);
+    // The budget lets every unready group go, so its limit is applied here to one that may only be
+    // busy. Test: `newly_unready_group_is_refused_only_where_a_ready_one_would_be`.
+    if let Some(deadline) = recovery_deadline
+        && !is_released
+        && !budgets.is_left_to_user(leader)
+        && groups::is_below_minimum(lws, cache)
+    {
+        return EvictionDecision::Refuse(format!(
+            "disruptionPolicy needs group {}, which has just become unready; waiting at most {}s \
+             for it to recover",
+            leader.key().name,
+            deadline.duration_since(now).as_secs_f64().ceil()
+        ));
+    }
+    let loss = SliceLoss::of(lws, leader, cache, now);
     if loss == SliceLoss::Last {
         let message = "no other slice has a ready group of every role yet; to evict anyway, \
                        set disruptionPolicy.maxUnavailable of this role to 100%";

@@ -4,12 +4,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use jiff::Timestamp;
 use lws_api::names::{ds_label, label};
 
 use crate::cache::{Cache, RoleScope};
 use crate::disruption::budget_spec;
 use crate::model::numbers::{count, unsigned};
-use crate::model::{GroupView, IgnoredContainers, Lws, Members, Pod, state};
+use crate::model::{GroupView, IgnoredContainers, Lws, Members, Phase, Pod, recovery, state};
 use crate::plan::RecordedFailure;
 
 /// A `disruptionPolicy`, resolved for the groups of one LeaderWorkerSet or role.
@@ -68,6 +69,35 @@ pub(super) fn is_serving(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
     GroupView::of_leader(leader).is_ready_by_labels(&members, &ignored) && !has_failed(leader)
 }
 
+/// Returns the time until which a group that is not serving is [newly unready](recovery), and so
+/// counts as serving for its own eviction. Returns `None` if more is wrong than its readiness.
+/// Test: `unready_group_that_will_not_recover_is_evicted_at_once`.
+pub(super) fn newly_unready_until(lws: &Lws, group: &Members, cache: &Cache) -> Option<Timestamp> {
+    let deadline = recovery::eviction_deadline(lws, group)?;
+    let is_running = |pod: &Pod| {
+        pod.phase == Phase::Running
+            && !pod.meta.is_terminating()
+            && cache.lost_node_of(pod).is_none()
+    };
+    if is_serving(lws, &group.leader, cache)
+        || has_failed(&group.leader)
+        || has_replaced_worker(group)
+        || group.lacks_pods()
+        || !group.pods().all(is_running)
+    {
+        return None;
+    }
+    Some(deadline)
+}
+
+/// Returns whether fewer groups serve than the `disruptionPolicy` of `lws` or its role requires.
+pub(super) fn is_below_minimum(lws: &Lws, cache: &Cache) -> bool {
+    let sets = RoleScope::of(lws, cache).sets.into_iter();
+    let live = sets.filter(|set| !set.meta.is_terminating());
+    let serving = count(live.flat_map(|set| serving_groups(set, cache)));
+    Limit::of(lws, cache).is_some_and(|limit| serving < limit.min_available)
+}
+
 /// Returns whether a pod of the group is on a cordoned or deleted node.
 pub(super) fn is_drained(group: &Members, cache: &Cache) -> bool {
     group.pods().any(|pod| cache.is_on_drained_node(pod))
@@ -117,7 +147,7 @@ pub(super) enum SliceLoss {
 impl SliceLoss {
     /// Returns the effect of evicting the group of `leader`. Test:
     /// `last_slice_that_serves_is_kept_while_another_is_on_its_way_back`.
-    pub fn of(lws: &Lws, leader: &Pod, cache: &Cache) -> Self {
+    pub fn of(lws: &Lws, leader: &Arc<Pod>, cache: &Cache, now: Timestamp) -> Self {
         let mut slices: BTreeMap<_, Vec<&Lws>> = BTreeMap::new();
         for child in cache.peers_of(lws) {
             // A role that a rollout has retired, or has yet to start, is required all the same,
@@ -132,7 +162,14 @@ impl SliceLoss {
         }
         let own = slice_and_revision(lws);
         let own_roles = slices.remove(&own);
-        if !own_roles.is_some_and(|roles| revision_serves(&roles, cache))
+        // A newly unready group keeps its slice protected, but no other slice relies on it.
+        let may_serve = |role: &Lws, leader: &Arc<Pod>| {
+            is_serving(role, leader, cache)
+                || newly_unready_until(role, &cache.members(leader), cache) > Some(now)
+        };
+        let has_group = |role: &Lws| cache.leaders_of(role.key()).any(|it| may_serve(role, it));
+        if !may_serve(lws, leader)
+            || !own_roles.is_some_and(|roles| roles.into_iter().all(has_group))
             || serving_groups(lws, cache).any(|other| other.meta.uid != leader.meta.uid)
             || Limit::of(lws, cache).is_some_and(|limit| limit.min_available == 0)
         {

@@ -9,6 +9,8 @@
 //! Nothing tells lws that an eviction was given up, so a mark expires after twice the wait, unless
 //! the client keeps retrying. A spare without nodes ends earlier, when the node is uncordoned.
 
+mod rollout_wait;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +19,7 @@ use jiff::{SignedDuration, Timestamp};
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::ds_label;
 
-use super::groups::{is_drained, is_serving, max_unavailable};
+use super::groups::{is_drained, is_serving, max_unavailable, newly_unready_until};
 use crate::cache::{Cache, RoleScope};
 use crate::model::availability::until_next;
 use crate::model::numbers::{count, unsigned};
@@ -66,6 +68,8 @@ pub(crate) struct MovableGroup {
     pub has_drain_ended: bool,
     /// The time from which it is available, or `None` unless it is serving.
     pub available_at: Option<Timestamp>,
+    /// See [`newly_unready_until`].
+    pub newly_unready_until: Option<Timestamp>,
     /// It has all the nodes that it needs for now.
     pub is_placed: bool,
     /// It [is settled](is_settled).
@@ -155,6 +159,7 @@ impl Moves {
                 is_drained,
                 has_drain_ended: state::is_requested_by_drain(&leader.meta) && !is_drained,
                 available_at,
+                newly_unready_until: newly_unready_until(lws, &members, cache),
                 is_placed,
                 is_settled: is_settled(lws, &members),
                 overdue_at,
@@ -232,14 +237,17 @@ impl Moves {
     pub(crate) fn stage(&self, leader: &Pod, now: Timestamp) -> Option<MoveStage> {
         let is_requested = |group: &MovableGroup| group.leader.meta.uid == leader.meta.uid;
         let group = self.groups.iter().find(|group| is_requested(group))?;
-        if self.wait.is_zero() || group.available_at.is_none() {
+        // Test: `newly_unready_group_moves_like_a_ready_one`.
+        let is_newly_unready = group.newly_unready_until > Some(now);
+        if self.wait.is_zero() || (group.available_at.is_none() && !is_newly_unready) {
             return None;
         }
         let Some(left) = self.time_left(group, now) else {
             return Some(MoveStage::Unmarked);
         };
         // Any other group above the replicas belongs to a rollout, or is being scaled down.
-        let above_replicas = count(self.available(now)).saturating_sub(self.desired);
+        let available = count(self.available(now)).saturating_add(is_newly_unready.into());
+        let above_replicas = available.saturating_sub(self.desired);
         let available_spares = above_replicas.min(self.spares);
         // Each spare is reserved for one mark, so that concurrent evictions cannot share it.
         let older = self.marked(now).take_while(|other| !is_requested(other));

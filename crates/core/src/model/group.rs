@@ -5,6 +5,7 @@ pub mod identity;
 pub(super) mod ignored_containers;
 pub mod membership;
 mod placement;
+pub mod recovery;
 
 use std::sync::Arc;
 

@@ -82,8 +82,7 @@ pub enum Reason {
     PodRejected,
     /// Pods are deleted concurrently under `podTerminationPolicy: Parallel`.
     ParallelTermination,
-    /// The leader's containers have exited, and only a backoff or a finalizer of another program
-    /// keeps it.
+    /// The leader's containers have exited, but its object stays.
     #[strum(serialize = "leader_stopped")]
     LeaderExited,
     /// A finalizer of another program keeps a deleted object, whose pods must stop all the same.

@@ -7,6 +7,7 @@
 
 use std::collections::BTreeSet;
 
+use jiff::Timestamp;
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 
 use crate::controllers::leaderworkerset::LwsSnapshot;
@@ -112,7 +113,9 @@ impl InitialState {
             return Ok(Self::for_new_lws());
         };
         let revision = current_revision(snapshot, Kind::StatefulSet, Some(workload));
-        let current = object.map(|object| sts_state(snapshot, object, limits, &revision.key));
+        // A preview shows the steps that follow any wait for a newly unready group.
+        let current =
+            object.map(|object| sts_state(snapshot, object, limits, &revision.key, Timestamp::MAX));
         // No group fails in a preview, so `minReadySeconds` only delays the steps.
         let groups = groups::groups(snapshot, &revision.key, |_| false);
         Ok(Self {

@@ -47,6 +47,8 @@ pub const PODS_WAITING: &str = "PodsWaiting";
 pub const RECREATION_DELAYED: &str = "RecreationDelayed";
 /// An eviction waits for a spare group, or the set has yet to return to its size afterwards.
 pub const MOVING: &str = "Moving";
+/// The reason of [`RECONCILING`] while a rollout waits for a move before it begins.
+pub const WAITING_FOR_MOVE: &str = "WaitingForMove";
 /// The reason of [`PROGRESSING`] while the scheduler cannot place a pod.
 pub const UNSCHEDULABLE: &str = "GroupUnschedulable";
 
@@ -72,6 +74,12 @@ impl ConditionDetail {
     pub(crate) fn paused() -> Self {
         let message = "No further group is updated until the rollout is resumed";
         Self::new(ROLLOUT_PAUSED, message)
+    }
+
+    /// Creates the detail with the reason [`WAITING_FOR_MOVE`].
+    pub(crate) fn waiting_for_move() -> Self {
+        let message = "The rollout waits until a group has moved to other nodes for an eviction";
+        Self::new(WAITING_FOR_MOVE, message)
     }
 }
 

@@ -60,6 +60,8 @@ pub(crate) struct SetFacts<'a> {
     pub is_first_start: bool,
     /// A rollout has begun and has not ended.
     pub is_rolling_out: bool,
+    /// The set is available only because a spare serves in place of a group that has to return.
+    pub relies_on_spare: bool,
     /// A group that has no replacement yet has a pod on a lost node.
     pub is_node_lost: bool,
     /// The message about groups that cannot be scheduled, unless the rollout replaces them all.
@@ -128,7 +130,9 @@ impl SetFacts<'_> {
     fn cause(self, conditions: &[Condition]) -> Option<(SetState, String)> {
         let find = |kind| find_true(conditions, kind);
         // A problem of a pod that the set no longer needs, or of a spare group, costs nothing.
-        if find(AVAILABLE).is_some() {
+        // But a move does not end while the group that has to return is failing.
+        let blocks_move = self.relies_on_spare && find(PODS_FAILING).is_some();
+        if find(AVAILABLE).is_some() && !blocks_move {
             None
         } else if let Some(failing) = find(PODS_FAILING) {
             let state = failing.reason.parse().unwrap_or(SetState::ContainerError);
@@ -186,6 +190,7 @@ mod tests {
             is_serving: facts.contains("serving"),
             is_first_start: facts.contains("first"),
             is_rolling_out: facts.contains("rolling"),
+            relies_on_spare: facts.contains("spare"),
             is_node_lost: facts.contains("lost"),
             unschedulable: facts.contains("pending").then_some("no room"),
         };
@@ -232,6 +237,13 @@ mod tests {
             // The group on the lost node has been replaced.
             ("serving lost", "Available=True", "Available"),
             ("serving pending", "Available=True Moving=True", "Moving"),
+            ("serving", "Available=True PodsFailing=True", "Available"),
+            ("serving spare", "Available=True Moving=True", "Moving"),
+            (
+                "serving spare",
+                "Available=True Moving=True PodsFailing=True",
+                "ContainerError",
+            ),
         ] {
             let (state, _) = report(facts, conditions);
             assert_eq!(state, expected, "{facts}, {conditions}");

@@ -264,6 +264,19 @@ impl Builder<Pod> {
         )
     }
 
+    pub fn unready_since(self, time: Timestamp) -> Self {
+        self.phase("Running").condition(
+            json!({"type": "Ready", "status": "False", "lastTransitionTime": time.to_string()}),
+        )
+    }
+
+    /// Makes this the leader of a group that was ready until [`NOW`].
+    pub fn newly_unready(self) -> Self {
+        let uid = self.object["metadata"]["uid"].clone();
+        self.annotations(json!({annotation::GROUP_WAS_READY: uid}))
+            .unready_since(NOW)
+    }
+
     /// Makes `condition` the pod's only condition.
     pub fn condition(self, condition: Value) -> Self {
         self.status(json!({"conditions": [condition]}))

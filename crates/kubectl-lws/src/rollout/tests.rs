@@ -32,6 +32,16 @@ fn waiting(message: &str) -> Progress {
 }
 
 #[test]
+fn rollout_that_waits_for_a_move_says_so() {
+    let wait = json!({
+        "type": RECONCILING, "status": "True", "reason": WAITING_FOR_MOVE, "message": "It waits",
+        "observedGeneration": 2, "lastTransitionTime": "2026-01-01T00:00:00Z",
+    });
+    let object = lws(json!({"status": {"updatedReplicas": 0, "conditions": [wait]}}));
+    assert_eq!(progress(&object), waiting("llm: It waits"));
+}
+
+#[test]
 fn reports_lws_progress() {
     for (patch, expected) in [
         (json!({}), done("llm is rolled out: 4 groups are ready")),

@@ -185,7 +185,8 @@ impl History {
             let placed_before = self.recovering.get(&slot(store, key, leader));
             let is_missed =
                 placed_before.is_some_and(|before| self.placed_groups(store, leader) < *before);
-            (!is_updated(store, leader) || is_missed) && !is_hash_spare(store, leader)
+            let is_old = !is_updated(store, leader) && !awaits_move(store);
+            (is_old || is_missed) && !is_hash_spare(store, leader)
         };
         if let Some((key, _)) = denied.iter().find(|(key, leader)| is_recovery(key, leader)) {
             return Invariant::RecoveryFirst.fail(format!("the pod webhook denies {key}"));
@@ -220,6 +221,14 @@ impl History {
         let members = pods(store).filter(|pod| self.group(pod) == uid(leader) && condition(pod));
         members.count() as i64 == group_size(leader)
     }
+}
+
+/// Returns whether the rollout has yet to begin, so that an old group can also be a new spare.
+fn awaits_move(store: &Store) -> bool {
+    let set = store.get(&ds_user::key()).or(store.get(&user::demo()));
+    set.is_some_and(|set| {
+        elements(&set["status"]["conditions"]).any(|it| it["reason"] == "WaitingForMove")
+    })
 }
 
 /// Returns what a leader shares with a replacement of the same revision.

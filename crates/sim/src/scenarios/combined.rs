@@ -59,8 +59,6 @@ fn random(rng: &mut Rng, has_moves: bool) -> Case {
         if rng.random_bool(0.4) {
             let scaling = rng.choose(&[Incident::ScaleUp, Incident::ScaleDown]);
             case = case.then(scaling.script(&mut set, rng)).then([Wait(5)]);
-            // Those promises would mistake the added groups of the old revision for recoveries.
-            case.setup.checks_starts = scaling != Incident::ScaleUp;
             incidents.push(scaling);
         }
     }
@@ -77,6 +75,12 @@ fn random(rng: &mut Rng, has_moves: bool) -> Case {
             .then([Wait(rng.choose(&[0, 1, 5, 25, 60]))])
             .then(incident.script(&mut set, rng));
         incidents.push(incident);
+    }
+
+    // A scale-up before the rollout, or while that waits for a move, adds groups of the old
+    // revision. Those promises would mistake them for recoveries.
+    if has_moves && incidents.contains(&Incident::ScaleUp) {
+        case.setup.checks_starts = false;
     }
 
     // A leader that gets a node at once makes the cluster look as if it had room for its workers.

@@ -8,10 +8,12 @@ use std::collections::BTreeMap;
 use lws_api::names::ds_label;
 
 use super::prelude::*;
+use super::story::{Incident, Outcome, Story, WAIT};
 use crate::actors::eviction::EVICTION;
+use crate::actors::kubelet::UNREADY_LABEL;
 use crate::apiserver::Commit;
-use crate::invariants::objects::spares;
-use crate::invariants::updated::count_complete_groups;
+use crate::invariants::objects::{spares, starts_deletion};
+use crate::invariants::updated::{IMAGE, count_complete_groups};
 
 const SIZE: i64 = 2;
 /// Room for all pods on any one node.
@@ -45,6 +47,18 @@ pub fn scenarios() -> Vec<Scenario> {
                 .then([Wait(15), update])
                 .check(all_updated)
         }),
+        scripted("drain_while_probes_fail", |set| {
+            set.with_failing_probes(Drain("node-a"))
+        }),
+        scripted("rollout_while_probes_fail", |set| {
+            let update = if set.is_disaggregated {
+                images("v2")
+            } else {
+                image("v2")
+            };
+            set.with_failing_probes(update).check(all_updated)
+        }),
+        scripted("bad_rollout_while_the_spare_loads", Set::with_bad_rollout),
         scripted("cancelled_drain", |set| {
             set.running(spec(1, SHORT_WAIT), AMPLE)
                 .then([DisruptPod(0, 1, PodFault::RequestEviction)])
@@ -112,6 +126,46 @@ impl Set {
             .check(most_spares(max_surge.max(1)))
     }
 
+    /// Takes `action` on a full cluster, while the only leader of each role fails its probe for 15
+    /// seconds. Room is added afterwards.
+    fn with_failing_probes(self, action: UserAction) -> Case {
+        let roles: usize = if self.is_disaggregated { 2 } else { 1 };
+        self.running(spec(1, LONG_WAIT).limits(1, 0), [roles as i64 * SIZE, 0, 0])
+            .then([Wait(60)])
+            .then((0..roles).map(|group| DisruptPod(group, 0, PodFault::StayUnready)))
+            .then([Wait(5), action, Wait(10)])
+            .then((0..roles).map(|group| DisruptPod(group, 0, PodFault::SidecarUp)))
+            .then([Wait(5), SetCapacity(AMPLE)])
+            .check(no_pod_is_deleted_while_its_probe_fails)
+    }
+
+    /// Drains an only group, with room for one more, and applies a bad image while the spare loads.
+    fn with_bad_rollout(self) -> Case {
+        let is_hash = self.identity == "Hash";
+        // An Ordinal index needs nodes to return to.
+        let returns = if is_hash { None } else { Some(0) };
+        let story = Story {
+            replicas: vec![1; 1 + usize::from(self.is_disaggregated)],
+            is_hash,
+            limits: (1, 0),
+            spare_pods: SIZE,
+            policies: json!({"disruptionPolicy": {"waitForReplacementSeconds": WAIT}}),
+            events: vec![
+                (1, Incident::Drain(0, returns)),
+                (100, Incident::Rollout(BROKEN)),
+            ],
+            ..Story::default()
+        };
+        story.with_policies().check(move |world: &World| {
+            let outcome = Outcome::of(world, &story);
+            equal("seconds down", outcome.down_seconds, 0)?;
+            equal("waiting drains", outcome.waiting_drains.len(), 0)?;
+            let has_begun =
+                commits(world, Kind::Pod).any(|it| str_at(&it.object, IMAGE) == Some(BROKEN));
+            equal("the rollout has begun", has_begun, true)
+        })
+    }
+
     /// Drains a node that has one pod, while the other nodes are full.
     fn drained_without_room(self, max_unavailable: i64) -> Case {
         let pods = if self.is_disaggregated {
@@ -159,6 +213,17 @@ fn most_spares(expected: i64) -> impl Check {
         let spares = world.store.log().iter().map(|it| spares(&it.object));
         equal("most spares", spares.max(), Some(expected))
     }
+}
+
+fn no_pod_is_deleted_while_its_probe_fails(world: &World) -> Result<(), String> {
+    commits(world, Kind::Pod)
+        .filter(|commit| !label(&commit.object, UNREADY_LABEL).is_empty())
+        .try_for_each(|commit| {
+            ensure(
+                !starts_deletion(commit),
+                format!("{} was deleted", commit.key),
+            )
+        })
 }
 
 fn only_the_original_pods_remain(world: &World) -> Result<(), String> {

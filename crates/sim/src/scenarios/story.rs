@@ -206,6 +206,14 @@ impl Story {
         }
     }
 
+    /// Removes `minReadySeconds`, whose purpose is to make a rollout slower than the control's.
+    pub fn without_min_ready(mut self) -> Self {
+        if let Some(policies) = self.policies.as_object_mut() {
+            policies.remove("minReadySeconds");
+        }
+        self
+    }
+
     pub fn with_policies(&self) -> Case {
         self.case(&self.policies, &BTreeSet::new())
     }

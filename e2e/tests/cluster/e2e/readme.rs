@@ -6,46 +6,13 @@
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
+use lws_e2e::fixtures::readme::{GPUS, SIZE, in_pool, manifest, with_image};
 use lws_e2e::{GPU, GpuSource, Kind, Object, TestContext, on_shared_cluster};
-use lws_testenv::{MANUAL_STATUS, START_AFTER, workspace_root};
+use lws_testenv::MANUAL_STATUS;
 use serde_json::{Value, json};
 
-const TEMPLATES: [&str; 2] = ["leaderTemplate", "workerTemplate"];
-/// The pods of a group, and the GPUs of each.
-const SIZE: usize = 2;
-const GPUS: u32 = 8;
 /// The seconds of a wait or a deadline that is meant to run out.
 const SHORT: u32 = 4;
-
-/// Returns the manifest as the README has it.
-fn manifest() -> Result<Value> {
-    let readme = fs::read_to_string(workspace_root().join("README.md"))?;
-    let block = readme.split("```yaml\n").nth(1);
-    let (yaml, _) = block
-        .and_then(|block| block.split_once("```"))
-        .context("the README has no manifest")?;
-    Ok(serde_saphyr::from_str(yaml)?)
-}
-
-/// Returns the manifest for the test's own nodes. Its pods load for 2 seconds.
-fn in_pool(ctx: &TestContext) -> Result<Value> {
-    let (mut set, pool) = (manifest()?, ctx.gpu_pod(GPUS));
-    let patch = json!({
-        "metadata": {"annotations": {START_AFTER: "2s"}},
-        "spec": {
-            "nodeSelector": pool["spec"]["nodeSelector"],
-            "tolerations": pool["spec"]["tolerations"],
-            "resourceClaims": pool["spec"]["resourceClaims"],
-        },
-    });
-    for template in TEMPLATES {
-        let pod = &mut set["spec"]["leaderWorkerTemplate"][template];
-        json_patch::merge(pod, &patch);
-        pod["spec"]["containers"][0]["resources"] =
-            pool["spec"]["containers"][0]["resources"].clone();
-    }
-    Ok(set)
-}
 
 /// Runs a test with GPUs from limits, as in the README, and from claims.
 async fn with_each_source(test: impl AsyncFn(&TestContext, GpuSource) -> Result<()>) -> Result<()> {
@@ -66,14 +33,6 @@ fn shorten(set: &mut Value, policy: &str, path: &[&str]) -> Result<()> {
     }
     *time = json!(SHORT);
     Ok(())
-}
-
-fn with_image(mut set: Value, image: &str) -> Value {
-    for template in TEMPLATES {
-        let pod = &mut set["spec"]["leaderWorkerTemplate"][template];
-        pod["spec"]["containers"][0]["image"] = json!(image);
-    }
-    set
 }
 
 /// Adds nodes for `groups` groups, starts the set, and returns its leader and its worker.

@@ -3,7 +3,7 @@
 
 use anyhow::Result;
 use futures::future::try_join_all;
-use lws_api::names::{ds_label, label};
+use lws_api::names::{annotation, ds_label, label};
 use lws_e2e::{DsBuilder, Kind, LwsBuilder, Object, Shape, TestContext, on_shared_cluster};
 use lws_testenv::DELETE_AFTER;
 use serde_json::json;
@@ -115,6 +115,33 @@ async fn group_that_does_not_serve_blocks_no_drain() -> Result<()> {
             ctx.kubectl(&["drain", node(&workers[0]), "--timeout=60s"])
                 .await
                 .map(drop)
+        })
+        .await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn failed_probe_does_not_let_an_eviction_take_the_last_group() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.for_every_shape(1, async |ctx, shape| {
+            let policy = json!({"disruptionPolicy": {"maxUnavailable": 0}});
+            let workers = start(ctx, shape, set(ctx).spec(policy)).await?;
+            let was_ready = |pod: &&Object| pod.annotation(annotation::GROUP_WAS_READY).is_some();
+            ctx.wait_for("the group has been ready", |state| {
+                state.all(Kind::Pod).any(|pod| was_ready(&pod))
+            })
+            .await?;
+            let leader = ctx.state().all(Kind::Pod).find(was_ready).cloned();
+            let leader = leader.expect("a leader");
+            ctx.hang(leader.name()).await?;
+            ctx.wait_for_steady_state().await?;
+            assert_protected(ctx).await?;
+
+            ctx.set_node_ready(node(&workers[0]), "Unknown").await?;
+            ctx.wait_for_steady_state().await?;
+            assert_eq!(ctx.evict(leader.name(), json!({})).await?, 201);
+            ctx.set_node_ready(node(&workers[0]), "True").await
         })
         .await
     })

@@ -8,6 +8,7 @@ use std::time::Instant;
 use anyhow::{Context, Result, ensure};
 use lws_api::names::label;
 use lws_e2e::Shape::{Disaggregated, Hash, Ordinal};
+use lws_e2e::fixtures::capacity::{NEW, is_new, pod, wait_for_bound_pods};
 use lws_e2e::{Kind, LwsBuilder, Object, Shape, TestContext, on_shared_cluster};
 use lws_testenv::{DELETE_AFTER, START_AFTER};
 use serde_json::{Value, json};
@@ -216,6 +217,44 @@ async fn cancelled_drain_says_what_it_waited_for_and_leaves_only_the_old_group()
                 ensure!(is_kept, "{} was removed", pod.name());
             }
             check_no_gap(ctx, since)
+        })
+        .await
+    })
+    .await
+}
+
+/// The spares take the only free nodes, and the new revision never becomes ready.
+#[tokio::test]
+async fn bad_rollout_begins_after_the_move() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.for_every_case(3, SINGLE_GROUPS, async |ctx, (shape, groups)| {
+            let good = || slow_set(ctx, groups, 1).surge_one_at_a_time();
+            let old = ctx.add_gpu_nodes("old", 1, 2 * groups).await?;
+            let since = start(ctx, shape, good()).await?;
+            ctx.add_gpu_nodes("new", 1, 2 * groups).await?;
+            refused_drain(ctx, &old[0], RETRY - 1).await?;
+            wait_for_bound_pods(ctx, 4 * groups as usize).await?;
+
+            let bad = shape.build(good().pod(pod(ctx, NEW, 1)).manual_readiness());
+            ctx.patch(shape.kind(), "llm", json!({"spec": bad["spec"]}))
+                .await?;
+            ctx.wait_for("the rollout waits for the move", |state| {
+                let set = state.get(shape.kind(), "llm");
+                let reconciling = set.condition_entry("Reconciling");
+                reconciling.is_some_and(|it| it["reason"] == "WaitingForMove")
+                    && !set.is("Available")
+            })
+            .await?;
+            drain(ctx, &old[0], LONG_WAIT).await?;
+            // An Ordinal index needs nodes to return to.
+            ctx.kubectl(&["uncordon", &old[0]]).await?;
+            ctx.wait_for("the rollout has begun", |state| {
+                state.all(Kind::Pod).any(is_new)
+            })
+            .await?;
+            let fewest = ctx.state().fewest_whole_groups(since, |_| true);
+            ensure!(fewest == groups as usize, "only {fewest} groups served");
+            Ok(())
         })
         .await
     })

@@ -41,6 +41,7 @@ pub enum RolloutDecision {
     Step(ReplicaStep),
     /// No step is allowed until more groups become ready. Every role is at a limit on its growth,
     /// and a retirement would break a floor or remove unready groups that may still recover.
+    /// The first step also waits for an old role that has just become unready.
     Blocked,
 }
 
@@ -60,6 +61,9 @@ pub fn decide(rollout: &SliceRollout) -> Result<RolloutDecision, Violation> {
 fn decide_by_role(rollout: &SliceRollout) -> Result<RolloutDecision, Violation> {
     if let Some(step) = capacity::retire_broken_roles(rollout) {
         return Ok(RolloutDecision::Step(step));
+    }
+    if retire::awaits_recovery(rollout) {
+        return Ok(RolloutDecision::Blocked);
     }
     let candidates = selection::candidates(rollout);
     let step = if !candidates.is_empty() {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use jiff::Timestamp;
 use lws_api::disaggregatedset::Role;
 use lws_api::names::ds_label;
 
@@ -15,8 +16,10 @@ use super::services::DsServices;
 use super::targets::external_units;
 use crate::cache::Cache;
 use crate::disruption::budget::DisruptionBudgets;
+use crate::disruption::moves::Moves;
 use crate::model::{DomainSupport, Ds, Lws, ObjectKey, Revision, RoleScaler, state};
 use crate::resources::{child_lws, role_scaler};
+use crate::status::conditions::{PROGRESSING, WAITING_FOR_MOVE, find_true};
 
 /// The input of one reconcile.
 #[derive(Clone, Debug, PartialEq)]
@@ -39,6 +42,8 @@ pub struct DsSnapshot {
     pub orphans: Vec<Arc<Lws>>,
     /// The PodDisruptionBudgets, if any exists or a `disruptionPolicy` requires one.
     pub pdbs: Option<DisruptionBudgets>,
+    /// The moves of each child that reports one.
+    pub moves: Vec<Moves>,
     /// Scalers that are labeled with the DisaggregatedSet's name, sorted by name.
     pub scalers: Vec<Arc<RoleScaler>>,
     /// Scalers that have a name that the DisaggregatedSet needs, regardless of owner.
@@ -76,6 +81,24 @@ impl DsSnapshot {
     /// Checks whether the user has paused a rollout that has old children left to replace.
     pub(super) fn is_paused(&self) -> bool {
         state::is_ds_paused(&self.ds.meta) && self.has_old_children()
+    }
+
+    /// Checks whether a rollout has not begun, and waits for the move of a child. All slices wait,
+    /// because a new group in any of them ends the moves of all.
+    pub(super) fn awaits_move(&self, now: Timestamp) -> bool {
+        let conditions = &self.ds.status.conditions;
+        let is_awaited = |moves: &Moves| moves.rollout_wait(conditions, now).is_some();
+        let may_serve = |role: &DsChild| {
+            let mut groups = self.observation(role).into_iter().flat_map(|it| &it.groups);
+            role.replicas() == 0
+                || role.lws.status.ready_replicas > 0
+                || groups.any(|group| group.is_newly_unready(now))
+        };
+        let serves = |slice: u32| self.children.in_slice(slice).all(may_serve);
+        let children = &self.children.list;
+        self.moves.iter().any(is_awaited)
+            && !children.iter().any(|child| self.is_target(child))
+            && children.iter().any(|child| serves(child.slice))
     }
 
     /// Lists the children of the target revision, except those of removed slices.
@@ -150,6 +173,12 @@ pub(crate) fn capture(key: &ObjectKey, cache: &Cache) -> Option<DsSnapshot> {
             .map(|lws| (lws.key().name.clone(), lws.clone()))
             .collect(),
         pdbs: DisruptionBudgets::for_ds(&ds, cache),
+        moves: children
+            .list
+            .iter()
+            .filter(|child| child.lws.is_moving())
+            .map(|child| Moves::observe(&child.lws, cache))
+            .collect(),
         orphans: cache
             .children_of(key)
             .filter(|lws| lws.meta.is_adoptable())
@@ -174,6 +203,8 @@ fn children_to_observe<'a>(ds: &Ds, children: &'a DsChildren) -> Vec<&'a DsChild
     // yet whether that is the target.
     let progress = ds.status.rollout_progress.as_ref();
     if state::is_ds_paused(&ds.meta)
+        || find_true(&ds.status.conditions, PROGRESSING)
+            .is_some_and(|it| it.reason == WAITING_FOR_MOVE)
         || ds.spec.max_concurrent_slice_updates.is_some()
         || progress.is_some_and(|progress| progress.last_progress_time.is_some())
     {

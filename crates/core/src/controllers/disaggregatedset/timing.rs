@@ -57,14 +57,14 @@ pub(super) fn is_slice_soaking(snapshot: &DsSnapshot, slice: u32, now: Timestamp
     has_soaking
 }
 
-/// Returns the next `status.rolloutProgress`, or `None` if no role has a deadline. A pause removes
-/// it too, so that the deadline starts again when the rollout is resumed.
+/// Returns the next `status.rolloutProgress`, or `None` if no role has a deadline. A pause or the
+/// wait for a move removes it too, so that the deadline starts when the rollout goes on.
 pub(super) fn track(
     snapshot: &DsSnapshot,
     is_complete: bool,
     now: Timestamp,
 ) -> Option<RolloutProgress> {
-    if snapshot.is_paused() && !is_complete {
+    if (snapshot.is_paused() || snapshot.awaits_move(now)) && !is_complete {
         return None;
     }
     let ds = &snapshot.ds;

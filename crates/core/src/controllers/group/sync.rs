@@ -105,11 +105,12 @@ fn unrecorded_restarts<'a>(group: &GroupContext<'a>) -> Option<MissingAnnotation
     Some(MissingAnnotation::IgnoredRestarts(restarts))
 }
 
-/// Returns whether a group is ready and not yet marked as having been ready. The deadlines and
-/// `avoidNodes` need that mark, to tell a failed start from a later failure.
+/// Returns whether a group is ready and not yet marked as having been ready. The deadlines,
+/// `avoidNodes` and evictions need that mark, to tell a failed start from a later failure.
 fn completes_startup(group: &GroupContext<'_>) -> bool {
     let has_deadline = group.failure_policy().is_some_and(|it| it.has_deadline());
-    (has_deadline || group.lws.spec.avoid_nodes().is_some())
+    let spec = &group.lws.spec;
+    (has_deadline || spec.avoid_nodes().is_some() || spec.disruption_policy.is_some())
         && !state::was_ready(&group.leader.meta)
         && group.are_containers_ready()
 }

@@ -18,7 +18,7 @@ use super::{detect, node_loss, rejection};
 use crate::controllers::removal::{Refused, Removal, YieldPurpose};
 use crate::model::membership::is_leader;
 use crate::model::state::{RestartCounts, yields};
-use crate::model::{Lws, Members, Pod, StatefulSet, Uid, state};
+use crate::model::{FOREGROUND_FINALIZER, Lws, Members, Pod, StatefulSet, Uid, state};
 use crate::plan::{PlanError, Reason, RecordedFailure};
 use crate::resources::affinity::colocation_topology;
 
@@ -379,8 +379,8 @@ fn assess_deleted(snapshot: &GroupSnapshot) -> GroupVerdict<'_> {
 }
 
 /// Returns the worker StatefulSet of a terminating leader, if it must not wait until the leader is
-/// gone. `Sequential` termination waits for the leader's containers, not for its finalizers. Test:
-/// `sequential_policy_waits_for_the_containers_of_the_leader_but_not_for_its_finalizers`.
+/// gone. `Sequential` termination waits for the leader's containers, not for its object. Test:
+/// `sequential_policy_waits_for_the_containers_of_the_leader_but_not_for_its_object`.
 fn workers_to_stop<'a>(
     snapshot: &'a GroupSnapshot,
     leader: &Pod,
@@ -390,7 +390,10 @@ fn workers_to_stop<'a>(
     if is_parallel {
         return Some((sts, Reason::ParallelTermination));
     }
-    if leader.is_lingering() {
+    // A kubelet keeps an exited pod until it has cleaned up, which a stuck volume can prevent. A
+    // foreground deletion already stops the workers.
+    let awaits_kubelet = leader.is_terminal() && !leader.meta.has_finalizer(FOREGROUND_FINALIZER);
+    if awaits_kubelet || leader.is_lingering() {
         return Some((sts, Reason::LeaderExited));
     }
     None

@@ -41,6 +41,8 @@ pub(crate) struct LwsStatusInput {
     /// The rollout is [parked](super::stop::parking), and so is incomplete although no old group
     /// exists.
     pub is_parked: bool,
+    /// The rollout has not begun, because it waits for a move.
+    pub awaits_move: bool,
     /// The write of the leader workload, if there is one.
     pub workload: Option<WorkloadWrite>,
     /// The input of the scheduling condition, if `spec.scheduling` is set.

@@ -56,14 +56,28 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
     // Decide the next rollout step, and whether the template of the spec may be used.
     let rollout = LeaderRollout::decide(&context, now);
     let rejection = template_check::known_rejection(&context);
-    let reverted = match rejection {
-        Some(_) => template_check::with_previous_template(snapshot),
-        None => None,
+    let move_wait = if context.revision.template_changed {
+        snapshot.moves.rollout_wait(&lws.status.conditions, now)
+    } else {
+        None
     };
+    let reverted = if rejection.is_some() || move_wait.is_some() {
+        template_check::with_previous_template(snapshot)
+    } else {
+        None
+    };
+    let moving = match (move_wait, &reverted) {
+        // A revision that cannot be reproduced would itself start a rollout.
+        (Some(_), Some(reverted)) => LwsContext::new(reverted)
+            .ok()
+            .filter(|previous| !previous.revision.template_changed),
+        _ => None,
+    };
+    let awaits_move = moving.is_some();
     let parking = Parking::decide(&context, now);
     let parked = parking.as_ref().and_then(Parking::context);
     let is_parked = parked.is_some();
-    let template = match parked {
+    let template = match parked.or(moving) {
         Some(previous) => TemplateVerdict::KeepPrevious {
             previous: Box::new(previous),
             retries: false,
@@ -98,6 +112,7 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
         revision_key: context.revision.key.clone(),
         group_input,
         is_parked,
+        awaits_move,
         workload: verdict.workload.as_ref().and_then(|it| it.write.clone()),
         scheduling,
         unreplaced_groups,
@@ -105,6 +120,7 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
 
     let delays = [
         next_timer(snapshot, now),
+        move_wait,
         mutated_write::requeue_delay(&context, now),
     ];
     let mut plan = Plan {
@@ -250,6 +266,7 @@ fn next_timer(snapshot: &LwsSnapshot, now: Timestamp) -> Option<Duration> {
     let delays = [
         snapshot.availability.requeue_after(now),
         snapshot.moves.requeue_after(now),
+        snapshot.idle_groups.requeue_after(now),
         causes::requeue_after(snapshot, now),
         time_left(
             status.rollout_progress.as_ref(),

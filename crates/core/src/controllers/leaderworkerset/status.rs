@@ -74,6 +74,9 @@ pub fn plan_status(
     counted.causes = Causes::find(snapshot, key, now);
     counted.unschedulable = unschedulable::describe(snapshot, &counted.causes);
     let mut summary = moves::summarize(counted, snapshot, key, now);
+    if status_input.awaits_move {
+        summary.await_move();
+    }
     summary.is_paused = is_lws_paused(&lws.meta);
     summary.is_update_done &= plan.rejection.is_none() && !status_input.is_parked;
     let stored_failure = lws.status.dry_run_failure.as_ref();
@@ -176,6 +179,11 @@ fn track_progress(
 ) -> Option<RolloutProgress> {
     let (lws, key) = (&snapshot.lws, &status_input.revision_key);
     let deadline = lws.spec.progress_deadline_seconds?;
+    // The deadline starts with the rollout. The previous one stays complete, in case of an undo.
+    if status_input.awaits_move {
+        let previous = lws.status.rollout_progress.clone();
+        return previous.filter(|it| it.last_progress_time.is_none());
+    }
     let mut rollout = match &status_input.group_input {
         GroupStatusInput::Ordinal(input) => ordinal::status::observed_rollout(snapshot, input, key),
         GroupStatusInput::Hash(_) => hash::status::observed_rollout(snapshot, summary, key, now),

@@ -49,6 +49,14 @@ impl<'a> Budgets<'a> {
         self.candidates.iter().any(|(pdb, _)| !pdb.is_managed())
     }
 
+    /// Returns whether a user's budget selects `pod`, and so takes precedence over the policy.
+    pub fn is_left_to_user(&self, pod: &Pod) -> bool {
+        let labels = MemberLabels::of(self.lws);
+        self.candidates.iter().any(|(pdb, selector)| {
+            !pdb.is_managed() && selector.matches(|key| labels.of_pod(pod, key))
+        })
+    }
+
     /// Decides about `pod`, a member of `group`. `stored` has all its labels, if they were read.
     /// Test: `budget_of_the_user_counts_every_eviction_of_a_worker_that_it_selects`.
     pub fn counting(
@@ -56,6 +64,7 @@ impl<'a> Budgets<'a> {
         group: &Members,
         pod: &Pod,
         stored: Option<&BTreeMap<String, String>>,
+        is_newly_unready: bool,
     ) -> Counting<'a> {
         let labels = MemberLabels::of(self.lws);
         let selects = |selector: &PodSelector, member: &Pod| match stored {
@@ -76,8 +85,10 @@ impl<'a> Budgets<'a> {
         // The other pods go too, so their budgets apply while the group is ready. Test:
         // `closed_budget_of_a_worker_protects_its_leader_unless_the_group_is_broken`.
         for (pdb, selector) in &others {
+            let counts_as_ready =
+                |member: &Pod| member.ready || (is_newly_unready && !selects(selector, member));
             if pdb.is_closed()
-                && group.pods().all(|member| member.ready)
+                && group.pods().all(counts_as_ready)
                 && group.pods().any(|member| selects(selector, member))
             {
                 return Counting::Blocked(&pdb.meta.key.name);
@@ -90,6 +101,7 @@ impl<'a> Budgets<'a> {
             !pdb.is_managed() && pdb.is_closed() && selects(selector, &group.leader)
         };
         if !group.leader.ready
+            && !is_newly_unready
             && !group.leader.meta.is_terminating()
             && others.iter().any(keeps_leader)
         {

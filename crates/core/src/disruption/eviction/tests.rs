@@ -1,6 +1,8 @@
 //! Eviction decisions before, during and after the replacement of a group. The group has the leader
 //! `x-0` and the worker `x-0-1`.
 
+mod newly_unready;
+
 use lws_api::names::{annotation, ds_annotation, ds_label, label};
 use serde_json::{Value, json};
 
@@ -662,6 +664,15 @@ fn last_slice_that_serves_is_kept_while_another_is_on_its_way_back() {
     cache.put(leader("p0", 0).terminating());
     assert!(is_refused(&evict(&cache, "d1-0", None, 0)));
     assert_eq!(evict(&cache, "d0-0", None, 0), EvictionDecision::Allow);
+
+    let mut busy = cache.clone();
+    busy.put(leader("d1", 0).size(1).newly_unready());
+    for name in ["p1-0", "d1-0"] {
+        assert!(is_refused(&evict(&busy, name, None, 10)), "{name}");
+        assert_eq!(evict(&busy, name, None, 120), EvictionDecision::Allow);
+    }
+    busy.put(leader("d1", 1).size(1).unready());
+    assert_eq!(evict(&busy, "d1-1", None, 10), EvictionDecision::Allow);
 
     let [mut second_group, mut exhausted, mut never_available] = [(); 3].map(|()| cache.clone());
     second_group.put(leader("d1", 1).size(1).ready());

@@ -44,6 +44,7 @@ pub(crate) fn cluster(set: &Lws, spares: u32, groups: &str) -> Cache {
             "loading-long" => pod.on_node("n").created_at(at(-500)),
             "placed-late" => pod.on_node("n").condition(scheduled("True", "", 1)),
             "ready" => pod.on_node("n").ready_since(at(-600)),
+            "busy" => pod.on_node("n").newly_unready(),
             "just-ready" => pod.on_node("n").ready_since(NOW),
             "evicted" => pod.on_node("n").ready_since(at(-600)).terminating(),
             state => pod.on_node("n").in_state(state),
@@ -99,6 +100,23 @@ fn group_waits_until_it_has_a_spare_of_its_own_or_the_wait_is_over() {
             let set = movable(2).spec(spec).build();
             let stage = stage_of_first(&set, &cluster(&set, spares, groups));
             assert_eq!(stage, expected, "{identity} {spares}: {groups}");
+        }
+    }
+}
+
+#[test]
+fn newly_unready_group_moves_like_a_ready_one() {
+    for (spares, groups, expected) in [
+        (0, "busy", Unmarked),
+        (1, "busy@-99 loading", Waiting(SignedDuration::from_secs(1))),
+        (1, "busy@-100 loading", TimedOut),
+        (1, "busy@0 ready", Replaced),
+    ] {
+        for set in [movable(1).build(), movable(1).hash_identity().build()] {
+            let cache = cluster(&set, spares, groups);
+            assert_eq!(stage_of_first(&set, &cache), Some(expected), "{groups}");
+            let first = cache.pod(&key("demo-0")).unwrap();
+            assert_eq!(Moves::observe(&set, &cache).stage(first, at(120)), None);
         }
     }
 }

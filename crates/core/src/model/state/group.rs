@@ -7,7 +7,7 @@ use super::{Annotation, UidBinding};
 use crate::model::Meta;
 
 /// Returns whether all pods of the leader's group have been ready at the same time. It is recorded
-/// only under a `failurePolicy` with deadlines.
+/// only under a `failurePolicy` with deadlines, `avoidNodes` or a `disruptionPolicy`.
 pub fn was_ready(leader: &Meta) -> bool {
     UidBinding::new(&leader.uid).matches(leader.annotation(annotation::GROUP_WAS_READY))
 }

@@ -96,10 +96,13 @@ pub fn is_paused(snapshot: &DsSnapshot) -> bool {
     snapshot.ds.meta.annotation(ds_annotation::PAUSED) == "true"
 }
 
-/// Returns whether a pause, a limit on slices or a running deadline can stop a rollout.
+/// Returns whether a pause, a move, a limit on slices or a running deadline can stop a rollout.
 pub fn may_stop(snapshot: &DsSnapshot) -> bool {
     let progress = snapshot.ds.status.rollout_progress.as_ref();
+    let mut children = snapshot.children.list.iter();
+    let has_begun = children.any(|child| !is_old(snapshot, child));
     is_paused(snapshot)
+        || (!snapshot.moves.is_empty() && !has_begun)
         || snapshot.ds.spec.max_concurrent_slice_updates.is_some()
         || progress.is_some_and(|progress| progress.last_progress_time.is_some())
 }

@@ -24,7 +24,7 @@ fn ordinal_set(seed: u64) -> Story {
 /// Any 4 successive seeds cover the README's policies in the same shapes as [`any_set`]. The
 /// LeaderWorkerSet or the first role has this many `groups`.
 fn readme_set(seed: u64, groups: i64) -> Story {
-    let mut story = Story::readme();
+    let mut story = Story::readme().without_min_ready();
     story.is_hash = seed % 2 == 1;
     story.replicas = vec![groups];
     if seed % 4 >= 2 {

@@ -15,7 +15,8 @@ pub enum TradeOff {
     ColdNodes,
     /// A drain that waits returns its node later, while another group needs it.
     LateReturn,
-    /// A rollout removes the spare of a move, whereas the control has already restarted the group.
+    /// A rollout ends a move that lacks nodes, or waits for one and then meets another event. The
+    /// control has already restarted the group.
     RolloutDuringMove,
     /// A drain restarts a group later, or not at all if it is cancelled. The restart of the control
     /// can cure a hang, or keep a group off a faulty node.
@@ -101,7 +102,7 @@ fn with_rollout_after_move(mut story: Story) -> Option<Story> {
     let wait = story.wait()?;
     let drain = story.incidents().position(|it| matches!(it, Drain(..)))?;
     let rollout = story.incidents().position(|it| matches!(it, Rollout(_)))?;
-    if rollout < drain {
+    if rollout < drain || is_undisturbed_move(&story) {
         return None;
     }
     let between = &story.events[drain + 1..=rollout];
@@ -111,6 +112,17 @@ fn with_rollout_after_move(mut story: Story) -> Option<Story> {
     // An Ordinal move ends only once the evicted group has returned, which can take another wait.
     story.events[rollout].0 += 2 * (wait + story.load_seconds);
     Some(story)
+}
+
+/// Returns whether the only events are a drain whose move finds all its nodes, and then a rollout.
+fn is_undisturbed_move(story: &Story) -> bool {
+    let [(_, Drain(_, returns)), (10.., Rollout(_))] = story.events[..] else {
+        return false;
+    };
+    story.is_anywhere()
+        && story.spare_pods >= story.size * story.pods_per_node
+        // An Ordinal index also needs nodes to return to.
+        && (story.is_hash || returns == Some(0))
 }
 
 /// Returns the story without its hang or faulty GPU, and the story without the other incidents.

@@ -14,7 +14,7 @@ impl Story {
             0 => Self {
                 replicas: vec![rng.i64(1..=2)],
                 spare_pods: rng.choose(&[0, 2]),
-                ..Self::readme()
+                ..Self::readme().without_min_ready()
             },
             _ => Self::random_set(rng),
         };

@@ -8,8 +8,8 @@
 
 use super::bounds::{Bounds, RoleBounds};
 use super::rename::Renames;
-use super::selection;
 use super::state::SliceRollout;
+use super::{retire, selection};
 
 /// When the limits of the roles allow an outage, from the strictest case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -105,6 +105,9 @@ fn lacks_only_failed_roles(rollout: &SliceRollout, rows: &[RoleBounds]) -> bool 
 /// Test: `blocked_rollout_goes_on_with_the_max_unavailable_that_it_names`.
 pub fn needed_max_unavailable(rollout: &SliceRollout) -> Vec<(usize, u64)> {
     let rollout = Renames::find(rollout).with_new_names(rollout);
+    if retire::awaits_recovery(&rollout) {
+        return Vec::new(); // That wait ends by itself.
+    }
     let replaced = || {
         let roles = rollout.roles.iter().enumerate();
         roles.filter(|(index, role)| role.desired > 0 && rollout.old_replicas(*index) > 0)

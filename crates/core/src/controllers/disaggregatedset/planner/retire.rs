@@ -3,6 +3,7 @@
 use std::iter::zip;
 
 use super::bounds::{Bounds, RoleBounds};
+use super::selection;
 use super::state::{ReplicaCounts, SliceRollout};
 use super::window::Window;
 
@@ -142,6 +143,28 @@ fn unready_old_groups(rollout: &SliceRollout) -> UnreadyOldGroups {
         return UnreadyOldGroups::Retire;
     }
     UnreadyOldGroups::Keep
+}
+
+/// Checks whether the first step has to wait, because it would retire a role that may only be busy.
+///
+/// The target does not grow meanwhile. Once it is starting, [unready groups](unready_old_groups)
+/// are kept, and a fix on a full cluster would never get their room.
+/// Test: `first_step_waits_for_a_role_that_has_just_become_unready`.
+pub(super) fn awaits_recovery(rollout: &SliceRollout) -> bool {
+    if !rollout.has_newly_unready_group
+        || rollout.is_rollback
+        || rollout.target_serves()
+        || unready_old_groups(rollout) == UnreadyOldGroups::Keep
+    {
+        return false;
+    }
+    selection::candidates(rollout).into_iter().any(|active| {
+        let bounds = Bounds::new(rollout, Some(active));
+        let counts = next_replicas(rollout, &bounds);
+        let mut kept = counts.clone();
+        keep_unready(&bounds, &mut kept);
+        kept != counts
+    })
 }
 
 /// Keeps the replicas that each role needs for its floor, whether or not they are ready.

@@ -39,7 +39,7 @@ pub struct SliceRollout {
     /// A role of the target is *untried*: none of its groups has nodes, or has waited 60 seconds
     /// for them.
     pub has_untried_role: bool,
-    /// An old group has been unready for less than 60 seconds, so it may only be busy.
+    /// An old role has no ready group, but a [newly unready](crate::model::recovery) one.
     pub has_newly_unready_group: bool,
 }
 

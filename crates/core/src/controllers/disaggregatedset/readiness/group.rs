@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use lws_api::names::ds_label;
 
 use crate::model::availability::available_at;
-use crate::model::{GroupView, Placement, Pod};
+use crate::model::{GroupView, Placement, Pod, recovery};
 
 /// One group of a child, with its pods.
 #[derive(Clone, Debug, PartialEq)]
@@ -54,13 +54,9 @@ impl ChildGroup {
                 .is_some_and(|time| time <= now)
     }
 
-    /// Returns the time since which a pod has been unready, unless the group is ready.
-    pub fn unready_since(&self) -> Option<Timestamp> {
-        if self.is_ready {
-            return None;
-        }
-        let unready = self.pods().filter(|pod| !pod.ready);
-        unready.filter_map(|pod| pod.ready_transition).min()
+    /// Checks whether the group is [newly unready](recovery::rollout_deadline).
+    pub fn is_newly_unready(&self, now: Timestamp) -> bool {
+        !self.is_ready && recovery::rollout_deadline(&self.leader, &self.workers) > Some(now)
     }
 
     /// Checks whether a pod has a node, or counts against a quota that keeps others from existing.

@@ -43,7 +43,7 @@ pub struct Slice {
 pub enum SliceStop {
     /// The user has paused the DisaggregatedSet.
     Paused,
-    /// Other slices must finish or recover before this one begins.
+    /// Other slices must finish or recover, or a move must end, before this one begins.
     AwaitingTurn,
     /// The progress deadline has passed, and the target may be broken.
     DeadlineExceeded,
@@ -84,7 +84,7 @@ pub struct ChildSummary {
     pub has_queued_group: bool,
     /// It has replicas, but no group has nodes or has waited 60 seconds for them.
     pub is_untried: bool,
-    /// A group that is older than 60 seconds has been unready for less than that.
+    /// It or a sub-role has no ready group, but a [newly unready](crate::model::recovery) one.
     pub has_newly_unready_group: bool,
     /// It is old, none of its groups can serve, and the target lacks room that its revision has.
     pub gives_way: bool,

@@ -25,6 +25,8 @@ pub struct SlicePacing {
     pub is_paused: bool,
     /// The progress deadline has passed.
     pub is_overdue: bool,
+    /// No slice has begun, and none may until a move has ended.
+    pub awaits_move: bool,
     /// `maxConcurrentSliceUpdates`, in slices; `None` if there is no limit.
     pub max_updating: Option<usize>,
 }
@@ -68,7 +70,7 @@ impl SliceTurns {
             .map(|slice| SliceProgress::new(slice, &first_created))
             .collect();
         let copy_source = copy_source(slices, &all_progress, &first_created);
-        let queue = if pacing.is_paused {
+        let queue = if pacing.is_paused || pacing.awaits_move {
             Vec::new()
         } else {
             queue(&all_progress, pacing)
@@ -82,7 +84,10 @@ impl SliceTurns {
             }
             let stop = if pacing.is_paused {
                 SliceStop::Paused
-            } else if queue.contains(&index) || (pacing.is_overdue && slice.is_empty()) {
+            } else if pacing.awaits_move
+                || queue.contains(&index)
+                || (pacing.is_overdue && slice.is_empty())
+            {
                 SliceStop::AwaitingTurn
             } else if pacing.is_overdue && slice.may_be_broken(serves_anywhere) {
                 SliceStop::DeadlineExceeded

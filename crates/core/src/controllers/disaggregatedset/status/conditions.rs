@@ -72,7 +72,11 @@ impl DsHealth {
             Some(_) => None,
             None => remedy,
         };
-        let pending = pending.map(|detail| with_remedy(detail, remedy));
+        let pending = if snapshot.awaits_move(now) && !snapshot.is_paused() {
+            Some(ConditionDetail::waiting_for_move())
+        } else {
+            pending.map(|detail| with_remedy(detail, remedy))
+        };
         let failure = failure.or(child_failure.map(|detail| with_remedy(detail, remedy)));
 
         // A set without replicas waits for no group, but its missed deadline must stay in force.
@@ -179,6 +183,11 @@ pub(super) fn report_state(
         is_serving: entries.iter().any(|it| it.available_replicas > 0),
         is_first_start: false,
         is_rolling_out: snapshot.has_old_children(),
+        // The state of an available child names its failing pods only if it relies on a spare.
+        relies_on_spare: snapshot.target_children().any(|child| {
+            let status = &child.lws.status;
+            find_true(&status.conditions, PODS_FAILING).is_some_and(|it| it.reason == status.state)
+        }),
         is_node_lost: snapshot.children.list.iter().any(|child| {
             let is = |kind| find_true(&child.lws.status.conditions, kind).is_some();
             is(NODE_LOST) && !is(AVAILABLE)

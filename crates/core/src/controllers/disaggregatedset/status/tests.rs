@@ -559,6 +559,22 @@ fn available_has_the_state_and_the_cause_of_a_child() {
 }
 
 #[test]
+fn available_set_shows_the_failing_pods_of_a_move_if_its_child_does() {
+    let conditions = [
+        condition("Moving", "True", "FinishingMove", 1),
+        condition("PodsFailing", "True", "ImagePullError", 1),
+    ];
+    for state in ["Moving", "ImagePullError"] {
+        let reported = json!({"observedGeneration": 1, "state": state, "conditions": conditions, "availableReplicas": 2});
+        let child = patched(&ready("new", "a", 2), json!({"status": reported}));
+        let spec = json!({"roles": [role("a", json!({}))]});
+        let status = status(spec, json!({}), vec![child]);
+        assert!(find_true(&status.conditions, "Available").is_some());
+        assert_eq!(status.state, state);
+    }
+}
+
+#[test]
 fn new_problem_leaves_one_warning() {
     for kind in ["NodeLost", "PodsFailing", REPLICA_FAILURE] {
         let reported = json!({"conditions": [condition(kind, "True", "Reason", 1)]});

@@ -208,6 +208,7 @@ pub(crate) fn snapshot(ds: Ds, children: Vec<DsChild>) -> DsSnapshot {
         domain_support: Default::default(),
         name_conflicts: Default::default(),
         pdbs: None,
+        moves: Vec::new(),
         orphans: Vec::new(),
         scalers: Vec::new(),
         scalers_by_name: Default::default(),

@@ -1,4 +1,4 @@
-//! Rollouts that are paused, past their deadline or limited to some slices.
+//! Rollouts that are paused, past their deadline, limited to some slices or waiting for a move.
 
 use std::sync::Arc;
 
@@ -11,6 +11,8 @@ use super::fixture::{
 use super::reconcile::{Ready, planned, rolling, status_steps};
 use crate::controllers::disaggregatedset::revision::{history, undo_patch};
 use crate::controllers::disaggregatedset::{DsSnapshot, plan, plan_status};
+use crate::disruption::moves::Moves;
+use crate::disruption::moves::tests::{cluster, movable};
 use crate::model::Ds;
 use crate::plan::outcome::Outcome;
 use crate::testing::{StepExt, at, format_steps};
@@ -118,6 +120,40 @@ fn waiting_slice_is_scaled_only_if_its_groups_keep_their_size() {
         let steps = format_steps(&planned(&observed).plan.steps);
         let patches = steps.iter().any(|step| step.contains("-1-old-decode"));
         assert_eq!(patches, is_scaled, "{template}");
+    }
+}
+
+#[test]
+fn no_slice_begins_during_a_move_unless_nothing_serves() {
+    let old = nginx(json!({}), json!({}));
+    let new = nginx(json!({}), json!({"leaderWorkerTemplate": {"size": 2}}));
+    for (groups, ready_decodes, waits) in [
+        ("ready@0 loading", 2, true),
+        ("ready@0 pending", 2, false),
+        ("ready@0 loading", 0, false),
+    ] {
+        let patch = json!({"spec": {"slices": 2, "progressDeadlineSeconds": 60}});
+        let mut children = Vec::new();
+        for slice in 0..2 {
+            for (role, ready) in [("prefill", 1), ("decode", ready_decodes)] {
+                let status = json!({"status": {"readyReplicas": ready}});
+                children.push(patched(&built_child(&old, slice, "old", role), status));
+            }
+        }
+        let mut observed = snapshot(ds_with("nginx-disagg", json!(new.spec), patch), children);
+        let set = movable(1).build();
+        observed.moves = vec![Moves::observe(&set, &cluster(&set, 1, groups))];
+
+        let steps = format_steps(&planned(&observed).plan.steps);
+        let begins = steps
+            .iter()
+            .any(|it| it.starts_with("create LeaderWorkerSet"));
+        assert_eq!(begins, !waits, "{groups}, {ready_decodes}");
+        let status = status_steps(&observed)[0].body()["status"].clone();
+        assert_eq!(status["rolloutProgress"].is_null(), waits);
+        let conditions = status["conditions"].as_array().unwrap();
+        let reconciling = conditions.iter().find(|it| it["type"] == "Reconciling");
+        assert_eq!(reconciling.unwrap()["reason"] == "WaitingForMove", waits);
     }
 }
 

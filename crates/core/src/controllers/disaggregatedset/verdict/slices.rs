@@ -1,5 +1,6 @@
 //! Decides what each slice needs.
 
+use std::collections::BTreeSet;
 use std::iter::zip;
 use std::sync::Arc;
 
@@ -98,7 +99,7 @@ pub(super) fn decide<'a>(
     let mut slices = Vec::new();
     for (position, (&index, mut slice)) in zip(&indexes, observed).enumerate() {
         slice.stop = turns.stops.get(&position).copied();
-        if turns.queue.contains(&position) && !pacing.is_overdue {
+        if pacing.awaits_move || (turns.queue.contains(&position) && !pacing.is_overdue) {
             // A role that is left out of the desired roles keeps its current replicas.
             slice
                 .roles
@@ -148,6 +149,7 @@ fn pacing(snapshot: &DsSnapshot, now: Timestamp) -> SlicePacing {
     SlicePacing {
         is_paused: snapshot.is_paused(),
         is_overdue: is_overdue(snapshot, now),
+        awaits_move: snapshot.awaits_move(now),
         ..SlicePacing::from_spec(&snapshot.ds.spec)
     }
 }
@@ -210,6 +212,10 @@ fn summarize(snapshot: &DsSnapshot, child: &DsChild, now: Timestamp) -> ChildSum
     let (loading, waiting): (Vec<_>, Vec<_>) = groups()
         .filter(|group| !group.is_ready || is_soaking(snapshot, child, group, now))
         .partition(|group| has_nodes(group.placement));
+    let ready_sub_roles: BTreeSet<Option<&str>> = groups()
+        .filter(|group| group.is_ready)
+        .map(ChildGroup::sub_role)
+        .collect();
     ChildSummary {
         counts,
         is_deletion_blocked: snapshot.claims.block_deletion(child),
@@ -221,10 +227,10 @@ fn summarize(snapshot: &DsSnapshot, child: &DsChild, now: Timestamp) -> ChildSum
             && !has_timed_out(unschedulable_since)
             && groups()
                 .all(|group| is_new(group) && !group.is_ready && !has_nodes(group.placement)),
-        has_newly_unready_group: groups()
-            .filter(|group| !is_new(group))
-            .filter_map(ChildGroup::unready_since)
-            .any(|since| !has_timed_out(Some(since))),
+        // A large role may always have a busy group, so only one without a ready group counts.
+        has_newly_unready_group: groups().any(|group| {
+            group.is_newly_unready(now) && !ready_sub_roles.contains(&group.sub_role())
+        }),
         has_loading_group: !loading.is_empty() && !may_wait_for_starved_role(snapshot, child),
         has_partial_group: waiting
             .iter()

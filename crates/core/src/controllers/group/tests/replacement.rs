@@ -104,7 +104,7 @@ fn gated_leader_gets_only_its_service() {
 }
 
 #[test]
-fn sequential_policy_waits_for_the_containers_of_the_leader_but_not_for_its_finalizers() {
+fn sequential_policy_waits_for_the_containers_of_the_leader_but_not_for_its_object() {
     let other = "example.com/job";
     for (finalizers, grace, phase, deletions) in [
         (vec![other], Some(30), "Running", 0),
@@ -113,7 +113,10 @@ fn sequential_policy_waits_for_the_containers_of_the_leader_but_not_for_its_fina
         (vec![other], None, "Failed", 0),
         (vec![other, "orphan"], Some(0), "Failed", 0),
         (vec!["foregroundDeletion"], Some(0), "Failed", 0),
-        (vec![], Some(30), "Failed", 0),
+        (vec!["orphan"], Some(30), "Failed", 0),
+        (vec![], Some(30), "Running", 0),
+        (vec![], Some(30), "Succeeded", 1),
+        (vec![], Some(30), "Failed", 1),
     ] {
         for is_set_deleted in [false, true] {
             let mut fixture = group("Sequential");

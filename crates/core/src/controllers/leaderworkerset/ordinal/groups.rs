@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use jiff::Timestamp;
 use lws_api::names::label;
 
 use super::rollout::{GroupState, GroupStates, StsState};
@@ -118,6 +119,7 @@ pub(crate) fn sts_state(
     sts: &StatefulSet,
     limits: RolloutLimits,
     revision_key: &str,
+    now: Timestamp,
 ) -> StsState {
     let number = |number: i32| u32::try_from(number).unwrap_or_default();
     let workload = LeaderWorkload::from(sts);
@@ -131,7 +133,11 @@ pub(crate) fn sts_state(
         on_delete: sts.on_delete,
         is_unobserved: !sts.is_observed(),
         is_edited: is_edited(snapshot, revision_key),
-        surge_lacks_room: surge_lacks_room(snapshot, limits, revision_key),
+        // A surge can wait for room for days. One failed probe in that time must not get an old
+        // group replaced in place.
+        // Test: `old_group_keeps_its_nodes_during_its_first_unready_minute`.
+        surge_lacks_room: surge_lacks_room(snapshot, limits, revision_key)
+            && !snapshot.idle_groups.may_all_recover(revision_key, now),
         are_idle_groups_broken: snapshot
             .idle_groups
             .are_all_broken(revision_key, limits.desired_replicas),

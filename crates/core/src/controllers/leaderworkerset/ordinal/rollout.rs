@@ -43,7 +43,8 @@ pub struct StsState {
     pub is_edited: bool,
     /// Its template was restored, and the old groups have later revisions.
     pub is_rollback: bool,
-    /// Every surge group is unschedulable, or lacks pods because of a ResourceQuota.
+    /// Every surge group is unschedulable, or lacks pods because of a ResourceQuota. This is false
+    /// while all old groups that are down are [newly unready](crate::model::recovery).
     pub surge_lacks_room: bool,
     /// A desired group [cannot serve](crate::room::cannot_serve), and no unready one is merely
     /// loading or has a Ready leader.

@@ -50,7 +50,7 @@ impl<'a> OrdinalRollout<'a> {
         };
         let is_waiting = |leader: &Pod| snapshot.availability.is_waiting(leader, now);
         let groups = groups::groups(snapshot, &revision.key, is_waiting);
-        let current = sts.map(|sts| groups::sts_state(snapshot, sts, limits, &revision.key));
+        let current = sts.map(|sts| groups::sts_state(snapshot, sts, limits, &revision.key, now));
         let replicas = current.map_or(limits.desired_replicas, |current| current.replicas);
         let states = groups::states(&groups, replicas);
         let changed = revision.template_changed;

@@ -1,12 +1,15 @@
 //! Finds the groups that a rollout may retire because they [cannot serve](crate::room::cannot_serve).
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use jiff::Timestamp;
 use lws_api::names::label;
 
 use crate::cache::Cache;
+use crate::model::availability::until_next;
 use crate::model::numbers::count;
-use crate::model::{Lws, Pod};
+use crate::model::{Lws, Pod, recovery};
 use crate::room::{IdleGroup, Shortages, WantedRoom};
 
 /// The idle groups of a LeaderWorkerSet in which a pod is blocked or lacks room.
@@ -20,6 +23,8 @@ struct Entry {
     is_down_for_good: bool,
     /// A group with the revision of the leader workload waits for room that this one has.
     is_in_the_way: bool,
+    /// See [`recovery::rollout_deadline`].
+    newly_unready_until: Option<Timestamp>,
 }
 
 impl IdleGroups {
@@ -47,6 +52,10 @@ impl IdleGroups {
         let entries = idle.into_iter().map(|group| Entry {
             is_down_for_good: group.cannot_serve && !group.members.leader.ready,
             is_in_the_way: group.occupies(&wanted),
+            newly_unready_until: recovery::rollout_deadline(
+                &group.members.leader,
+                &group.members.workers,
+            ),
             leader: group.members.leader,
         });
         Self(entries.collect())
@@ -58,6 +67,17 @@ impl IdleGroups {
         let is_desired = |group: &&Entry| group.leader.meta.group_index() < Some(desired);
         let mut groups = self.old(revision).filter(is_desired).peekable();
         groups.peek().is_some() && groups.all(|group| group.is_down_for_good)
+    }
+
+    /// Returns whether there are old groups without a Ready leader, and all are newly unready.
+    pub(crate) fn may_all_recover(&self, revision: &str, now: Timestamp) -> bool {
+        let mut groups = self.old(revision).filter(|it| !it.leader.ready).peekable();
+        groups.peek().is_some() && groups.all(|group| group.newly_unready_until > Some(now))
+    }
+
+    /// Returns the delay until a group is no longer newly unready.
+    pub(crate) fn requeue_after(&self, now: Timestamp) -> Option<Duration> {
+        until_next(self.0.iter().filter_map(|it| it.newly_unready_until), now)
     }
 
     /// Counts the idle groups of other revisions than `revision`.

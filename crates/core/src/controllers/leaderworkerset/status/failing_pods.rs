@@ -1,5 +1,7 @@
 //! Reports the pods that cannot start or keep crashing, and each failure of a group.
 
+use std::collections::BTreeSet;
+
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::failure::RecentFailure;
@@ -11,7 +13,7 @@ use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::model::{EVICTED, Lws, is_voluntary_disruption};
 use crate::plan::events::{Action, Event, GROUP_FAILED};
 use crate::status::conditions::{
-    ConditionDetail, PODS_FAILING, announce, availability, set_or_remove,
+    ConditionDetail, MOVING, PODS_FAILING, announce, availability, find, set_or_remove,
 };
 use crate::status::state::SetState;
 
@@ -29,7 +31,13 @@ pub(super) fn report(
             SetState::from(&pod.cause).into(),
             &pod.message,
         )),
-        None => crash_loop(snapshot, revision_key, &status.recent_failures, conditions),
+        None => crash_loop(
+            snapshot,
+            summary,
+            revision_key,
+            &status.recent_failures,
+            conditions,
+        ),
     };
     let generation = lws.meta.generation;
     let Some(detail) = detail else {
@@ -51,13 +59,21 @@ pub(super) fn report(
 /// since the set was last available, and since a group that is ready now became so.
 ///
 /// A group is recreated after its first crash, so its pods never show `CrashLoopBackOff`.
+///
+/// An Ordinal spare stays for as long as a desired group crashes. A ready spare is therefore left
+/// out, and while it keeps the set available, crashes count from the start of the move. Test:
+/// `ordinal_spare_does_not_hide_the_crashes_of_a_desired_group`.
 fn crash_loop(
     snapshot: &LwsSnapshot,
+    summary: &StatusSummary,
     revision_key: &str,
     failures: &[RecentFailure],
     conditions: &[Condition],
 ) -> Option<ConditionDetail> {
     let unavailable_since = match availability(conditions) {
+        Some(_) if summary.relies_on_spare => {
+            Some(find(conditions, MOVING)?.last_transition_time.0)
+        }
         Some(available) if available.status == "True" => return None,
         Some(available) => Some(available.last_transition_time.0),
         None => None,
@@ -72,13 +88,22 @@ fn crash_loop(
     if pending > 0 && unready.len() <= pending && !snapshot.shortfall.lacks_leaders {
         return None;
     }
+    let moves = &snapshot.moves;
+    let ready_spares: BTreeSet<&str> = moves
+        .groups
+        .iter()
+        .filter(|it| it.index >= Some(moves.desired) && snapshot.is_group_ready(&it.leader))
+        .map(|it| it.leader.meta.label(label::GROUP_INDEX))
+        .collect();
     let recovered_at = ready
         .iter()
+        .filter(|leader| !ready_spares.contains(leader.meta.label(label::GROUP_INDEX)))
         .filter(|leader| leader.meta.label(label::REVISION) == revision_key)
         .filter_map(|leader| leader.ready_transition.max(leader.meta.creation_timestamp))
         .max();
     let mut crashes = failures.iter().filter(|failure| {
         !is_disruption(failure)
+            && !ready_spares.contains(failure.group.as_str())
             && failure.revision == revision_key
             && failure.time.as_ref().map(|time| time.0) > unavailable_since.max(recovered_at)
     });

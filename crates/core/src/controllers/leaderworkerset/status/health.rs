@@ -135,6 +135,7 @@ pub(super) fn facts<'a>(
         is_serving: summary.ready > 0,
         is_first_start: is_new_child(snapshot, status),
         is_rolling_out: summary.conditions.contains(&UPDATING) || awaits_last_group,
+        relies_on_spare: summary.relies_on_spare,
         is_node_lost: snapshot.node_loss.has_unreplaced_group,
         unschedulable,
     }
@@ -249,6 +250,9 @@ fn reconciling(summary: &StatusSummary) -> Option<ConditionDetail> {
     // `Available` honors the partition, so a canary is complete once its groups are ready.
     if summary.stalled.is_some() || summary.conditions.contains(&AVAILABLE) {
         return None;
+    }
+    if summary.awaits_move {
+        return Some(ConditionDetail::waiting_for_move());
     }
     if let Some(failure) = &summary.failure {
         return Some(failure.clone());

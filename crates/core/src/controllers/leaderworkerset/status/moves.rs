@@ -55,7 +55,12 @@ pub(super) fn summarize(
     if !has_enough_available {
         return StatusSummary { moving, ..summary };
     }
+    // A Hash group has no index, and any of them can stay.
+    let staying = moves
+        .available(now)
+        .filter(|group| group.index < Some(moves.desired));
     StatusSummary {
+        relies_on_spare: count(staying) < moves.desired,
         replicas: desired,
         ready: desired,
         available: desired,

@@ -28,6 +28,8 @@ pub(crate) struct StatusSummary {
     pub is_degraded: bool,
     /// The user has paused the rollouts of the set.
     pub is_paused: bool,
+    /// The rollout has not begun, because it waits for a move.
+    pub awaits_move: bool,
     /// Conditions to set, in order; `Degraded` is the last one.
     pub conditions: Vec<DesiredCondition>,
     /// The rollout is complete, so old revisions can be deleted.
@@ -44,6 +46,8 @@ pub(crate) struct StatusSummary {
     pub awaited: Vec<Arc<str>>,
     /// The reason and message of the `Moving` condition.
     pub moving: Option<(&'static str, String)>,
+    /// The set is available only because an Ordinal spare serves in place of a desired group.
+    pub relies_on_spare: bool,
     /// The next `status.dryRunFailure`.
     pub dry_run_failure: Option<DryRunFailure>,
     /// The reason that the desired state cannot be reached without user action.
@@ -53,10 +57,20 @@ pub(crate) struct StatusSummary {
 }
 
 impl StatusSummary {
+    /// Reports a rollout that waits for a move as incomplete, but without `UpdateInProgress`, which
+    /// would end that move. Test: `new_template_waits_for_a_move_without_a_deadline`.
+    pub fn await_move(&mut self) {
+        self.awaits_move = true;
+        self.is_update_done = false;
+        self.conditions.retain(|it| it.kind == DEGRADED.kind);
+        self.conditions.insert(0, PROGRESSING);
+    }
+
     /// Returns `cause` unless a running rollout replaces its pod. After a user has corrected a
     /// template, the state is thus that of the new revision.
     pub fn current<'a>(&self, cause: Option<&'a PodCause>) -> Option<&'a PodCause> {
-        cause.filter(|it| !it.is_outdated || self.is_paused || self.stalled.is_some())
+        let is_stopped = self.is_paused || self.awaits_move || self.stalled.is_some();
+        cause.filter(|it| !it.is_outdated || is_stopped)
     }
 
     /// Returns the detail to report if the rollout has exceeded its progress deadline. It replaces

@@ -28,7 +28,7 @@ pub struct LwsHistoryEntry {
     /// The live spec with the fields that this revision stores.
     pub spec: LeaderWorkerSetSpec,
     /// The live spec matches this revision. No entry matches while the API server rejects a new
-    /// template.
+    /// template, or its rollout waits for a move.
     pub is_current: bool,
     /// Number of groups that run this revision.
     pub groups: usize,

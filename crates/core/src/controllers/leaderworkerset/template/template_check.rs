@@ -23,8 +23,8 @@ use crate::status::template_check::{self, Rejection};
 pub(crate) enum TemplateVerdict<'a> {
     /// The template of the spec is not known to be rejected.
     FollowSpec,
-    /// The API server rejects the template, or the rollout is parked (see `stop::parking`). An
-    /// earlier revision is reconciled instead, so that scaling and repairs continue.
+    /// The API server rejects the template, or the rollout is parked (see `stop::parking`) or waits
+    /// for a move. An earlier revision is reconciled instead, so that scaling and repairs continue.
     KeepPrevious {
         /// The context for the spec as it is in that revision.
         previous: Box<LwsContext<'a>>,

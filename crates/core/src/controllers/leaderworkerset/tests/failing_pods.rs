@@ -9,6 +9,8 @@ use serde_json::{Value, json};
 use super::fixture::{Reconciled, Replicas, key_of, reconcile, running, store_status};
 use crate::cache::Cache;
 use crate::controllers::leaderworkerset::{LwsSnapshot, observe};
+use crate::disruption::moves::Moves;
+use crate::disruption::moves::tests::{cluster, movable};
 use crate::model::Pod;
 use crate::plan::events::EventType;
 use crate::status::conditions::{PODS_FAILING, RECONCILING, find};
@@ -160,6 +162,40 @@ fn crashes_are_a_loop_only_if_the_current_revision_repeats_them_without_recoveri
     let replacement = Arc::make_mut(&mut snapshot.leaders[0]);
     replacement.meta.creation_timestamp = Some(at(31));
     assert_eq!(reconcile(&snapshot).condition(PODS_FAILING), None);
+}
+
+#[test]
+fn ordinal_spare_does_not_hide_the_crashes_of_a_desired_group() {
+    let conditions = [
+        condition("Available", "True", -800),
+        condition("Moving", "True", -50),
+    ];
+    let set = movable(1).status(json!({"conditions": conditions})).build();
+    for (groups, crashed, seconds, expected) in [
+        ("loading ready", "0", [-20, -10], "CrashLoop"),
+        ("loading just-ready", "0", [-20, -10], "CrashLoop"),
+        // One crash is from before the move.
+        ("loading ready", "0", [-60, -10], "Moving"),
+        // The group that crashed has recovered, or is only the spare.
+        ("just-ready ready", "0", [-20, -10], "Moving"),
+        ("loading just-ready", "1", [-20, -10], "Moving"),
+        ("ready@-50 loading", "1", [-20, -10], "Moving"),
+    ] {
+        let cache = cluster(&set, 1, groups);
+        let mut snapshot = running(set.clone(), Replicas(2).partition(0), "");
+        snapshot.leaders = cache.leaders_of(set.key()).cloned().collect();
+        snapshot.moves = Moves::observe(&set, &cache);
+        for second in seconds {
+            let mut failure = crash(&key_of(&set), second);
+            failure["group"] = json!(crashed);
+            snapshot
+                .failures
+                .push(serde_json::from_value(failure).unwrap());
+        }
+        let result = reconcile(&snapshot);
+        assert_eq!(result.status()["state"], expected, "{groups} {seconds:?}");
+        assert!(result.condition("Available").unwrap().starts_with("True"));
+    }
 }
 
 #[test]

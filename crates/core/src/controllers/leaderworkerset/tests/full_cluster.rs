@@ -216,8 +216,25 @@ fn surge_lacks_room_only_if_its_new_groups_were_refused() {
         }
         let snapshot = observe(&key("demo"), &cache).unwrap();
         let sts = snapshot.leader_sts.as_deref().unwrap();
-        let state = sts_state(&snapshot, sts, limits_for(2), "new");
+        let state = sts_state(&snapshot, sts, limits_for(2), "new", NOW);
         assert_eq!(state.surge_lacks_room, expected, "{pod:?} {conditions:?}");
+    }
+}
+
+#[test]
+fn old_group_keeps_its_nodes_during_its_first_unready_minute() {
+    // The group has been unready since second 0. The last one has never finished loading.
+    for (created, now, wait) in [(-600, 10, Some(50)), (-600, 60, None), (-5, 10, None)] {
+        let mut cache = cluster("bbb", &[]);
+        let old = owned_leader(0).on_node("node").created_at(at(created));
+        cache.put(old.unready_since(NOW));
+        cache.put(unschedulable(owned_leader(2).revision("new")));
+        let snapshot = observe(&key("demo"), &cache).unwrap();
+        let sts = snapshot.leader_sts.as_deref().unwrap();
+        let state = sts_state(&snapshot, sts, limits_for(2), "new", at(now));
+        assert_eq!(state.surge_lacks_room, wait.is_none(), "{created} {now}");
+        let delay = snapshot.idle_groups.requeue_after(at(now));
+        assert_eq!(delay.map(|it| it.as_secs()), wait);
     }
 }
 
@@ -230,7 +247,7 @@ fn missing_claim_of_the_surge_replaces_no_revision_that_has_worked() {
         let mut snapshot = observe(&key("demo"), &cache).unwrap();
         Arc::make_mut(&mut snapshot.lws).status.working_revisions = vec![worked.to_owned()];
         let sts = snapshot.leader_sts.as_deref().unwrap();
-        let state = sts_state(&snapshot, sts, limits_for(2), "new");
+        let state = sts_state(&snapshot, sts, limits_for(2), "new", NOW);
         assert_eq!(state.surge_lacks_room, expected, "{worked}");
     }
 }
@@ -272,7 +289,7 @@ fn only_a_lasting_rejection_moves_a_missing_leader_to_the_new_template() {
             condition.message = message.to_owned();
         }
         let sts = snapshot.leader_sts.as_deref().unwrap();
-        let state = sts_state(&snapshot, sts, limits_for(2), "new");
+        let state = sts_state(&snapshot, sts, limits_for(2), "new", NOW);
         assert_eq!(
             state.rejects_old_leaders, expected,
             "{groups} {conditions:?} {message}"

@@ -2,10 +2,11 @@
 //! the notation of groups.
 
 use lws_api::leaderworkerset::GroupIdentity;
-use lws_api::names::{annotation, ds_label};
+use lws_api::names::{annotation, ds_label, label};
 use serde_json::json;
 
 use super::fixture::{Reconciled, as_stored, key_of, reconcile, running};
+use crate::controllers::leaderworkerset::LwsSnapshot;
 use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::controllers::leaderworkerset::spares::{for_hash, for_ordinal};
 use crate::disruption::moves::Moves;
@@ -25,6 +26,10 @@ fn observed(set: Builder<Lws>, spares: u32, groups: &str) -> (Moves, RolloutLimi
 }
 
 fn reconciled(set: Builder<Lws>, spares: u32, groups: &str) -> Reconciled {
+    reconcile(&moving(set, spares, groups))
+}
+
+fn moving(set: Builder<Lws>, spares: u32, groups: &str) -> LwsSnapshot {
     let set = set.build();
     let cache = cluster(&set, spares, groups);
     let desired = unsigned(set.spec.replicas());
@@ -40,7 +45,7 @@ fn reconciled(set: Builder<Lws>, spares: u32, groups: &str) -> Reconciled {
         snapshot.deployment = Some(stored.status(status).observed_generation(1).shared());
         snapshot.leader_sts = None;
     }
-    reconcile(&snapshot)
+    snapshot
 }
 
 #[test]
@@ -265,5 +270,36 @@ fn move_is_reported_and_the_set_stays_available_while_enough_groups_are() {
                 assert_eq!(is_desired, is_available, "{groups}: {count}");
             }
         }
+    }
+}
+
+#[test]
+fn new_template_waits_for_a_move_without_a_deadline() {
+    for (set, kind) in [
+        (movable(1), "StatefulSet"),
+        (movable(1).hash_identity(), "Deployment"),
+    ] {
+        let set = set.spec(json!({"progressDeadlineSeconds": 60}));
+        let old = key_of(&set.clone().build());
+        let edited = |groups: &str| {
+            let mut snapshot = moving(set.clone(), 1, groups);
+            snapshot.lws = set.clone().size(2).shared();
+            reconcile(&snapshot)
+        };
+
+        let waiting = edited("ready@0 loading");
+        let body = waiting.body(kind);
+        assert_eq!(body["metadata"]["labels"][label::REVISION], old, "{kind}");
+        assert_eq!(body["spec"]["replicas"], 2, "{kind}");
+        assert_eq!(
+            waiting.condition("Reconciling").unwrap(),
+            "True WaitingForMove"
+        );
+        assert!(!waiting.condition(AVAILABLE).unwrap().starts_with("True"));
+        assert_eq!(waiting.condition(UPDATE_IN_PROGRESS), None, "{kind}");
+        assert!(waiting.status()["rolloutProgress"].is_null(), "{kind}");
+
+        let body = edited("ready@0 pending").body(kind);
+        assert_ne!(body["metadata"]["labels"][label::REVISION], old, "{kind}");
     }
 }

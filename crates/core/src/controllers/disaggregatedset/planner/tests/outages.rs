@@ -169,3 +169,20 @@ fn blocked_rollout_goes_on_with_the_max_unavailable_that_it_names() {
     }
     assert_eq!(needed_max_unavailable(&started.surge_only(1).rollout()), []);
 }
+
+#[test]
+fn first_step_waits_for_a_role_that_has_just_become_unready() {
+    let old = || replicas([1, 1]).ready([1, 0]).unready_at_the_end();
+    let mut slice = llm_d().old(old());
+    assert_eq!(slice.next_step().old, [0, 0]);
+
+    slice.has_newly_unready_group = true;
+    assert_eq!(slice.decision(), Blocked);
+    assert!(needed_max_unavailable(&slice.rollout()).is_empty());
+    assert_eq!(slice.rollback().next_step().old, [0, 0]);
+
+    // The default limits would let these groups go even if they were ready.
+    let mut slice = SliceModel::desired([1, 1]).old(old());
+    slice.has_newly_unready_group = true;
+    assert_eq!(slice.next_step().old, [0, 0]);
+}
