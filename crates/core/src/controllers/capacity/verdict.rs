@@ -328,7 +328,7 @@ fn is_listed(set: &PendingSet, leader: &Pod, now: Timestamp) -> bool {
 fn choose_giving_way(sets: &[PendingSet], now: Timestamp) -> Option<Choice<'_>> {
     for set in sets {
         for (group, waiting) in &set.giving_way {
-            let may_go = can_yield(set, now) || has_new_room(set, group);
+            let may_go = can_yield(set, now) || may_have_new_room(set, group);
             if may_go && !is_listed(set, &group.leader, now) {
                 return Some(Choice {
                     set: &set.lws,
@@ -342,16 +342,20 @@ fn choose_giving_way(sets: &[PendingSet], now: Timestamp) -> Option<Choice<'_>> 
     None
 }
 
-/// Returns whether a group got a node well after the last round. The backoff does not apply then:
-/// it is for nodes that were offered in vain, and these were not. Test:
+/// Returns whether a group may have a node that no earlier round has offered. The backoff does not
+/// apply then, because it is for nodes that were offered in vain. Test:
 /// `mistyped_surge_gives_up_room_that_appears_later`.
-fn has_new_room(set: &PendingSet, group: &Members) -> bool {
-    let status = yields::read(&set.lws).filter(|status| status.groups.is_empty());
-    let Some(released) = status.and_then(|status| status.release_time.as_ref()) else {
+fn may_have_new_room(set: &PendingSet, group: &Members) -> bool {
+    let Some(status) = yields::read(&set.lws).filter(|status| status.groups.is_empty()) else {
         return false;
     };
+    let Some(released) = &status.release_time else {
+        return false;
+    };
+    // A node that became free just after a round looks like one that was offered, so one more round
+    // is tried. Test: `group_that_cannot_serve_backs_off_only_after_two_rounds`.
     let mut bindings = group.pods().filter_map(|pod| pod.conditions.scheduled_at());
-    bindings.any(|time| time > after(released.0, SETTLE_TIME))
+    status.unsuccessful_rounds == 1 || bindings.any(|time| time > after(released.0, SETTLE_TIME))
 }
 
 /// Returns when a group has been partial for `schedulingDeadlineSeconds`.

@@ -638,6 +638,25 @@ fn revision_that_cannot_serve_yields_at_once_only_to_one_that_has_worked() {
 }
 
 #[test]
+fn group_that_cannot_serve_backs_off_only_after_two_rounds() {
+    for (rounds, expected) in [(1, &["bad-0"][..]), (2, &[])] {
+        let child = |name| role(set(name)).label(ds_label::REVISION, name);
+        let yields = json!({"unsuccessfulRounds": rounds, "releaseTime": at(START)});
+        let bad = child("bad").status(json!({"yields": yields}));
+        let good = child("good").status(json!({"workingRevisions": ["r"]}));
+        let mut namespace = Namespace::of(bad, &[3]).and(good, &[2]);
+        namespace.cache.put(node("n"));
+        let waiting = json!({"waiting": {"reason": "ErrImagePull"}});
+        let status =
+            json!({"containerStatuses": [{"name": "c", "restartCount": 0, "state": waiting}]});
+        namespace
+            .cache
+            .put(bound(member("bad", 0, 1), START).status(status));
+        assert_eq!(namespace.reconcile(START + 15), expected, "{rounds}");
+    }
+}
+
+#[test]
 fn choice_waits_for_a_deadline_that_is_about_to_end() {
     let mut namespace = Namespace::of(set("a"), &[2, 1, 1]);
     namespace.cache.put(bound(member("a", 2, 0), START + 5));
