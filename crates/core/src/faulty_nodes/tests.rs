@@ -118,7 +118,11 @@ fn crashes_alone_send_no_group_where_it_could_stay_down() {
         let policy = json!({"schedulingDeadlineSeconds": deadline});
         demo().spec(json!({"placementPolicy": rack, "capacityPolicy": policy}))
     };
-    let subgroups = json!({"placementPolicy": {"subGroup": rack}, "capacityPolicy": {}});
+    let subgroups = json!({
+        "leaderWorkerTemplate": {"subGroupPolicy": {"subGroupSize": 1}},
+        "placementPolicy": {"subGroup": rack},
+        "capacityPolicy": {},
+    });
     let yielded = json!({"yields": {"avoidedDomains": ["small"]}});
     for (failures, expected) in [("a a a", [1, 0, 0, 0]), ("a a! a!", [1; 4])] {
         let sets = [

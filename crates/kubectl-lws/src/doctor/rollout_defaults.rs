@@ -44,8 +44,8 @@ fn check(ds: &DynamicObject) -> Option<Check> {
         return None;
     }
     let found = format!(
-        "DisaggregatedSet {}/{}: a rollout of {} stops a group before it starts one, which is an \
-         outage for a single group; upstream v0.9 and v0.10 surge by default",
+        "DisaggregatedSet {}/{}: a rollout of {} stops a group before it starts one, which can be \
+         an outage for a single group; upstream v0.9 and v0.10 surge by default",
         ds.namespace().unwrap_or_default(),
         ds.name_any(),
         roles.join(", ")
