@@ -340,7 +340,10 @@ async fn search(ctx: &TestContext, (shape, (fault, sizes, most)): (Shape, Search
     let faulty = run.break_node(fault, most).await?;
     if fault == Fault::PodExits {
         // Only the exit of a worker points to its node, and the leader can land there instead.
-        let workers = count_pods(ctx, |pod| !pod.is_leader() && node(pod) == faulty);
+        let workers = count_pods(ctx, |pod| {
+            let has_exited = *pod.at("/status/containerStatuses/0/restartCount") == 1;
+            has_exited && !pod.is_leader() && node(pod) == faulty
+        });
         ensure!(workers <= 3, "{workers} workers have exited on {faulty}");
     }
     let serving = run.serving_nodes()?;
