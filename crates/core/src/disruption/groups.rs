@@ -126,7 +126,7 @@ pub(super) fn serving_groups<'a>(
 }
 
 /// Returns whether one revision of a slice *serves*: each of its `roles` has a serving group.
-pub(super) fn revision_serves(roles: &[&Lws], cache: &Cache) -> bool {
+fn revision_serves(roles: &[&Lws], cache: &Cache) -> bool {
     roles
         .iter()
         .all(|role| serving_groups(role, cache).next().is_some())

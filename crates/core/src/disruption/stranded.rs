@@ -6,10 +6,11 @@
 //! cordoned. A LeaderWorkerSet counts as one slice.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use lws_api::names::ds_label;
 
-use super::groups::{max_unavailable, revision_serves, serving_groups};
+use super::groups::{is_serving, max_unavailable, newly_unready_until};
 use crate::cache::Cache;
 use crate::model::numbers::{count, unsigned};
 use crate::model::{Lws, Pod};
@@ -62,10 +63,8 @@ fn leaving_slices<'a>(lws: &'a Lws, cache: &'a Cache) -> Vec<Vec<&'a Lws>> {
         slices.entry(slice).or_default().push(set);
     }
     let total = count(slices.values());
-    let serving = slices
-        .values()
-        .filter(|sets| any_revision_serves(sets, cache));
-    let mut down = total.saturating_sub(count(serving));
+    let serves = |sets: &[&Lws]| has_every_role(sets, cache, |set, it| is_serving(set, it, cache));
+    let mut down = count(slices.values().filter(|sets| !serves(sets)));
 
     let mut leaving = Vec::new();
     for sets in slices.into_values() {
@@ -78,17 +77,18 @@ fn leaving_slices<'a>(lws: &'a Lws, cache: &'a Cache) -> Vec<Vec<&'a Lws>> {
             continue;
         }
         // The limit counts slices here. A slice that is down already has nothing to lose.
-        if any_revision_serves(&sets, cache) {
+        if has_every_role(&sets, cache, |set, it| may_serve(set, it, cache)) {
+            let others_down = down - u32::from(!serves(&sets));
             // If this is the last slice that serves, its release causes an outage. That is worth it
             // only if all its pods leave, because any that stays keeps the slice in its domain.
-            let is_last = down + 1 == total;
-            if down >= limit
+            let is_last = others_down + 1 == total;
+            if others_down >= limit
                 || (is_last && !staying.is_empty())
                 || !has_room_elsewhere(&sets, cache)
             {
                 continue;
             }
-            down += 1;
+            down = others_down + 1;
         }
         leaving.push(sets);
     }
@@ -98,10 +98,11 @@ fn leaving_slices<'a>(lws: &'a Lws, cache: &'a Cache) -> Vec<Vec<&'a Lws>> {
 /// Returns whether `set` is tied to a domain, and lacks a node for a group that is not a spare.
 /// Test: `groups_of_a_leader_worker_set_are_released_only_if_they_attract_each_other`.
 fn is_stranded(set: &Lws, cache: &Cache) -> bool {
+    let leaders = cache.leaders_of(set.key());
     // While all desired groups serve, the group without a node is a spare, and the budget does not
     // wait for its return. Test: `unschedulable_spare_releases_no_group`.
     lacks(set, Lack::Nodes, cache)
-        && count(serving_groups(set, cache)) < unsigned(set.spec.replicas())
+        && count(leaders.filter(|it| may_serve(set, it, cache))) < unsigned(set.spec.replicas())
         && ties_groups(set)
 }
 
@@ -116,14 +117,24 @@ fn lacks(set: &Lws, lack: Lack, cache: &Cache) -> bool {
     shortages.lacking(lack).next().is_some()
 }
 
-/// Returns whether a revision of a slice has a serving group of each of its roles.
-fn any_revision_serves(slice: &[&Lws], cache: &Cache) -> bool {
+/// Returns whether a group serves, or has served and only fails a probe. That alone releases no
+/// group, however long it lasts. Test: `failed_probe_releases_no_group`.
+fn may_serve(set: &Lws, leader: &Arc<Pod>, cache: &Cache) -> bool {
+    is_serving(set, leader, cache)
+        || newly_unready_until(set, &cache.members(leader), cache).is_some()
+}
+
+/// Returns whether each role of some revision of a slice has a group whose leader `matches`.
+fn has_every_role(
+    slice: &[&Lws],
+    cache: &Cache,
+    matches: impl Fn(&Lws, &Arc<Pod>) -> bool,
+) -> bool {
+    let has_group = |role: &&Lws| cache.leaders_of(role.key()).any(|it| matches(role, it));
     let mut revisions: BTreeMap<&str, Vec<&Lws>> = BTreeMap::new();
     for &set in slice.iter().filter(|set| set.full_size() > 0) {
         let revision = set.meta.label(ds_label::REVISION);
         revisions.entry(revision).or_default().push(set);
     }
-    revisions
-        .values()
-        .any(|roles| revision_serves(roles, cache))
+    revisions.values().any(|roles| roles.iter().all(has_group))
 }

@@ -117,7 +117,7 @@ impl InitialState {
         let current =
             object.map(|object| sts_state(snapshot, object, limits, &revision.key, Timestamp::MAX));
         // No group fails in a preview, so `minReadySeconds` only delays the steps.
-        let groups = groups::groups(snapshot, &revision.key, |_| false);
+        let groups = groups::groups(snapshot, &revision.key, |_| false, Timestamp::MAX);
         Ok(Self {
             current,
             template_changed: revision.template_changed,

@@ -5,6 +5,10 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use lws_e2e::fixtures::capacity::{
+    NEW, OLD, add_batch_pod, first_group, pod, wait_for_only, wait_for_recovery,
+    wait_for_unschedulable,
+};
 use lws_e2e::fixtures::readme::{GPUS, SIZE, in_pool, manifest, with_image};
 use lws_e2e::{Kind, LwsBuilder, Object, Shape, TestContext, on_shared_cluster};
 use serde_json::json;
@@ -150,6 +154,97 @@ async fn readme_manifest_keeps_its_old_groups_if_new_ones_hang_after_a_minute() 
             let serving = ctx.state().serving_uids();
             ensure!(old.is_subset(&serving), "an old group was replaced");
             Ok(())
+        })
+        .await
+    })
+    .await
+}
+
+/// Fails a leader's probe for 10 seconds, and checks that its group serves again afterwards.
+async fn check_recovery_from_failed_probe(ctx: &TestContext, leader: &Object) -> Result<()> {
+    ctx.hang(leader.name()).await?;
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    let is_kept = |pod: &Object| pod.uid() == leader.uid() && !pod.is_terminating();
+    ensure!(ctx.state().all(Kind::Pod).any(is_kept), "the group is gone");
+    ctx.make_ready(leader.name()).await?;
+    ctx.wait_for("the group serves again", |state| {
+        state.serving_uids().contains(leader.uid())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn failed_probe_does_not_end_the_wait_of_a_drain() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.for_every_case(3, Shape::ALL, async |ctx, shape| {
+            ctx.add_gpu_nodes("a", 3, 1).await?;
+            let policy = json!({"disruptionPolicy": {"waitForReplacementSeconds": 720}});
+            let lws = LwsBuilder::new("llm", 1, 1)
+                .spec(policy)
+                .pod(ctx.gpu_pod(1));
+            ctx.create(shape.build(lws.manual_readiness())).await?;
+            let leader = live_pod(ctx, |_| true).await?;
+            ctx.make_ready(leader.name()).await?;
+            wait_for_state(ctx, shape, "Available").await?;
+            ctx.wait_for_steady_state().await?;
+            let spare_loads = async {
+                let spare = live_pod(ctx, |pod| pod.uid() != leader.uid()).await?;
+                check_recovery_from_failed_probe(ctx, &leader).await?;
+                ctx.make_ready(spare.name()).await
+            };
+            futures::try_join!(ctx.drain_node_of(&leader), spare_loads).map(drop)
+        })
+        .await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn failed_probe_does_not_let_a_pending_rollback_take_the_last_group() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.for_every_case(3, Shape::ALL, async |ctx, shape| {
+            ctx.add_gpu_nodes("a", 2, 1).await?;
+            let set = |image| {
+                let lws = LwsBuilder::new("llm", 1, 1).pod(pod(ctx, image, 1));
+                let mut set = shape.build(lws.surge_one_at_a_time());
+                set["spec"]["revisionHistoryLimit"] = json!(5);
+                set
+            };
+            let update =
+                |image| ctx.patch(shape.kind(), "llm", json!({"spec": set(image)["spec"]}));
+            ctx.create(set(OLD)).await?;
+            wait_for_only(ctx, OLD, 1).await?;
+            update(NEW).await?;
+            wait_for_only(ctx, NEW, 1).await?;
+            let leader = live_pod(ctx, |_| true).await?;
+            add_batch_pod(ctx, "batch").await?;
+            update(OLD).await?;
+            wait_for_unschedulable(ctx, 1).await?;
+            // A rollout of roles gives the scheduler a minute.
+            tokio::time::sleep(Duration::from_secs(61)).await;
+            check_recovery_from_failed_probe(ctx, &leader).await
+        })
+        .await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn crashed_group_returns_soon_after_stateful_sets_are_admitted_again() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        ctx.for_every_case(3, Shape::ALL, async |ctx, shape| {
+            ctx.add_gpu_nodes("a", 2, 1).await?;
+            let lws = LwsBuilder::new("llm", 1, 2).pod(pod(ctx, OLD, 1));
+            ctx.create(shape.build(lws)).await?;
+            wait_for_only(ctx, OLD, 2).await?;
+            ctx.deny_creates("apps", "statefulsets", "false").await?;
+            let (leader, worker) = first_group(ctx)?;
+            ctx.restart_container(worker.name(), "c").await?;
+            // By then, a delay that keeps doubling would outlast the wait below.
+            tokio::time::sleep(Duration::from_secs(200)).await;
+            ensure!(ctx.state().serving_groups().is_empty());
+            ctx.allow_creates().await?;
+            wait_for_recovery(ctx, &leader, 1).await
         })
         .await
     })

@@ -19,7 +19,6 @@ use crate::disruption::budget::DisruptionBudgets;
 use crate::disruption::moves::Moves;
 use crate::model::{DomainSupport, Ds, Lws, ObjectKey, Revision, RoleScaler, state};
 use crate::resources::{child_lws, role_scaler};
-use crate::status::conditions::{PROGRESSING, WAITING_FOR_MOVE, find_true};
 
 /// The input of one reconcile.
 #[derive(Clone, Debug, PartialEq)]
@@ -196,15 +195,14 @@ pub(crate) fn capture(key: &ObjectKey, cache: &Cache) -> Option<DsSnapshot> {
     })
 }
 
-/// Lists the children whose pods must be read: those in a rollout and those with sub-roles. For the
-/// others, the child's status is sufficient.
+/// Lists the children whose pods must be read: those in a rollout or beside a move, and those with
+/// sub-roles. For the others, the child's status is sufficient.
 fn children_to_observe<'a>(ds: &Ds, children: &'a DsChildren) -> Vec<&'a DsChild> {
     // A stopped rollout also depends on the slices that have a single revision, and it is not known
     // yet whether that is the target.
     let progress = ds.status.rollout_progress.as_ref();
     if state::is_ds_paused(&ds.meta)
-        || find_true(&ds.status.conditions, PROGRESSING)
-            .is_some_and(|it| it.reason == WAITING_FOR_MOVE)
+        || children.list.iter().any(|child| child.lws.is_moving())
         || ds.spec.max_concurrent_slice_updates.is_some()
         || progress.is_some_and(|progress| progress.last_progress_time.is_some())
     {

@@ -10,8 +10,9 @@ use lws_api::failure::FailurePolicy;
 
 use crate::model::{Lws, Members, Pod, state};
 
-/// The time for which a rollout waits for an old group.
-const ROLLOUT_PERIOD: SignedDuration = SignedDuration::from_secs(60);
+/// The time for which a pod must be unready or unschedulable before a rollout gives up old groups
+/// because of it. Test: `retirement_exceeds_max_unavailable_once_pods_are_unschedulable_for_a_minute`.
+pub const ROLLOUT_TOLERANCE: SignedDuration = SignedDuration::from_secs(60);
 
 /// Returns the time until which an eviction treats a group as newly unready. That lasts for
 /// `unreadyDeadlineSeconds`, but at most for its default, because drains have time limits.
@@ -24,7 +25,7 @@ pub fn eviction_deadline(lws: &Lws, group: &Members) -> Option<Timestamp> {
     let policy = lws.spec.failure_policy.as_ref();
     let seconds = policy.and_then(FailurePolicy::unready_deadline_seconds);
     let period = SignedDuration::from_secs(seconds.unwrap_or(limit).min(limit).into());
-    let since = unready_since(&group.leader, &group.workers)?;
+    let since = last_ready(&group.leader, &group.workers)?;
     since.checked_add(period).ok()
 }
 
@@ -34,16 +35,16 @@ pub fn eviction_deadline(lws: &Lws, group: &Members) -> Option<Timestamp> {
 /// unready since its first minute counts as still loading.
 /// Test: `old_group_keeps_its_nodes_during_its_first_unready_minute`.
 pub fn rollout_deadline(leader: &Pod, workers: &[Arc<Pod>]) -> Option<Timestamp> {
-    let since = unready_since(leader, workers)?;
-    if since.duration_since(leader.meta.creation_timestamp?) < ROLLOUT_PERIOD {
+    let since = last_ready(leader, workers)?;
+    if since.duration_since(leader.meta.creation_timestamp?) < ROLLOUT_TOLERANCE {
         return None;
     }
-    since.checked_add(ROLLOUT_PERIOD).ok()
+    since.checked_add(ROLLOUT_TOLERANCE).ok()
 }
 
 /// Returns the time since which the leader is not Ready, or else a worker. The leader comes first,
 /// because a worker can have been unready for hours due to an ignored container.
-fn unready_since(leader: &Pod, workers: &[Arc<Pod>]) -> Option<Timestamp> {
+fn last_ready(leader: &Pod, workers: &[Arc<Pod>]) -> Option<Timestamp> {
     if !leader.ready {
         return leader.ready_transition;
     }

@@ -125,9 +125,10 @@ fn unready_old_groups(rollout: &SliceRollout) -> UnreadyOldGroups {
         return UnreadyOldGroups::Retire;
     }
     let target_serves = rollout.target_serves();
-    let target_has_worked = target_serves || rollout.is_rollback;
-    if target_has_worked && rollout.is_unschedulable() {
+    let is_given_up = rollout.is_rollback && !rollout.has_newly_unready_group;
+    if (target_serves || is_given_up) && rollout.is_unschedulable() {
         // The target is known to work, and needs their capacity.
+        // Test: `pending_rollback_waits_for_a_role_that_has_just_become_unready`.
         return UnreadyOldGroups::Retire;
     }
     if rollout.is_rollback && target_serves {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::iter::zip;
 use std::sync::Arc;
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 use serde_json::json;
 
@@ -23,12 +23,9 @@ use crate::controllers::disaggregatedset::sub_roles::{SubRoleCountsError, SubRol
 use crate::controllers::disaggregatedset::targets::RoleTarget;
 use crate::controllers::disaggregatedset::timing::{is_overdue, is_slice_soaking, is_soaking};
 use crate::model::Placement;
+use crate::model::recovery::ROLLOUT_TOLERANCE;
 use crate::plan::batch::CreateBatch;
 use crate::resources::requests::Requests;
-
-/// The time for which a pod must be unschedulable before a rollout may exceed `maxUnavailable`.
-/// Test: `retirement_exceeds_max_unavailable_once_pods_are_unschedulable_for_a_minute`.
-const UNSCHEDULABLE_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
 
 /// The decision for one slice in this reconcile.
 pub(crate) struct SliceDecision<'a> {
@@ -202,7 +199,7 @@ fn summarize(snapshot: &DsSnapshot, child: &DsChild, now: Timestamp) -> ChildSum
     });
     let exceeds_quota = child.lws.exceeds_quota();
     let has_timed_out = |since: Option<Timestamp>| {
-        since.is_some_and(|since| now.duration_since(since) >= UNSCHEDULABLE_TIMEOUT)
+        since.is_some_and(|since| now.duration_since(since) >= ROLLOUT_TOLERANCE)
     };
     let is_new = |group: &ChildGroup| !has_timed_out(group.leader.meta.creation_timestamp);
     let groups = || {
@@ -240,7 +237,7 @@ fn summarize(snapshot: &DsSnapshot, child: &DsChild, now: Timestamp) -> ChildSum
         // Test: `retirement_exceeds_max_unavailable_once_pods_are_unschedulable_for_a_minute`.
         has_exiting_pod: observation
             .and_then(|observed| observed.terminating_until)
-            .is_some_and(|until| now.duration_since(until) < UNSCHEDULABLE_TIMEOUT),
+            .is_some_and(|until| now.duration_since(until) < ROLLOUT_TOLERANCE),
         gives_way: gives_way(snapshot, child),
         sub_role_state: sub_role_state(snapshot, child, now),
         ..ChildSummary::new(child)

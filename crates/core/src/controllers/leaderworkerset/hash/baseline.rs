@@ -1,5 +1,6 @@
 //! Keeps a scale-up or failed groups from blocking a rollout with `groupIdentity: Hash`.
 
+use jiff::Timestamp;
 use lws_api::names::label;
 
 use crate::controllers::leaderworkerset::leader_workload::LeaderWorkload;
@@ -77,6 +78,7 @@ pub(super) fn lowered_floor(
     revision: &CurrentRevision,
     floor: u32,
     unconfirmed: usize,
+    now: Timestamp,
 ) -> u32 {
     let (leaders, key) = (&snapshot.leaders, &revision.key);
     let is_rollback = revisions::is_rollback(&snapshot.lws, &snapshot.revisions, leaders, key);
@@ -92,7 +94,7 @@ pub(super) fn lowered_floor(
     if is_rollback && available > 0 && !ready.clone().any(|leader| is_old(leader, key)) {
         return floor.min(available);
     }
-    let giving_way = count(snapshot.idle_groups.giving_way(key, is_rollback));
+    let giving_way = count(snapshot.idle_groups.giving_way(key, is_rollback, now));
     if giving_way == 0 {
         return floor;
     }

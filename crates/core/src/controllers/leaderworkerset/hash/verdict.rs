@@ -44,6 +44,7 @@ impl<'a> HashRollout<'a> {
             revision,
             limits.floor(baseline),
             unconfirmed.len(),
+            now,
         );
         let stop = HashStop::decide(context, now);
         let spares = if baseline.is_some() || stop.is_some() {

@@ -54,10 +54,13 @@ pub(crate) fn groups(
     snapshot: &LwsSnapshot,
     revision_key: &str,
     is_waiting: impl Fn(&Pod) -> bool,
+    now: Timestamp,
 ) -> Vec<OrdinalGroup> {
     let leader_sts = up_to_date_sts(snapshot, revision_key);
     let is_rollback = is_rollback(snapshot, revision_key);
-    let giving_way = snapshot.idle_groups.giving_way(revision_key, is_rollback);
+    let giving_way = snapshot
+        .idle_groups
+        .giving_way(revision_key, is_rollback, now);
     let giving_way: BTreeSet<&Uid> = giving_way.map(|leader| &leader.meta.uid).collect();
     snapshot
         .leaders

@@ -49,7 +49,7 @@ impl<'a> OrdinalRollout<'a> {
             WorkloadOwnership::Missing | WorkloadOwnership::Foreign => None,
         };
         let is_waiting = |leader: &Pod| snapshot.availability.is_waiting(leader, now);
-        let groups = groups::groups(snapshot, &revision.key, is_waiting);
+        let groups = groups::groups(snapshot, &revision.key, is_waiting, now);
         let current = sts.map(|sts| groups::sts_state(snapshot, sts, limits, &revision.key, now));
         let replicas = current.map_or(limits.desired_replicas, |current| current.replicas);
         let states = groups::states(&groups, replicas);

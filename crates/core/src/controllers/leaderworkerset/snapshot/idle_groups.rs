@@ -86,15 +86,18 @@ impl IdleGroups {
     }
 
     /// Iterates over the leaders of the old groups that give way to a group of `revision`. In a
-    /// rollback, every unready one does, because the user has given up on its revision.
-    /// Test: `rollback_removes_failed_groups_for_a_restored_one_that_has_no_room`.
+    /// rollback, every one that stays unready does, because the user has given up on its revision.
+    /// Tests: `rollback_removes_failed_groups_for_a_restored_one_that_has_no_room`,
+    /// `failed_probe_does_not_let_a_pending_rollback_take_the_last_group`.
     pub(crate) fn giving_way(
         &self,
         revision: &str,
         is_rollback: bool,
+        now: Timestamp,
     ) -> impl Iterator<Item = &Pod> {
+        let is_given_up = move |it: &Entry| is_rollback && it.newly_unready_until <= Some(now);
         self.old(revision)
-            .filter(move |group| group.is_in_the_way && (group.is_down_for_good || is_rollback))
+            .filter(move |it| it.is_in_the_way && (it.is_down_for_good || is_given_up(it)))
             .map(|group| &*group.leader)
     }
 

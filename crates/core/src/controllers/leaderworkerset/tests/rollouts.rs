@@ -204,7 +204,7 @@ pub(super) fn set_entry(map: &mut CompactMap, key: &str, value: &str) {
 
 /// Returns the letters of the two groups as the rollout sees them, with `-` for a missing one.
 fn rollout_view(snapshot: &LwsSnapshot) -> String {
-    let groups = groups::groups(snapshot, &key_of(&snapshot.lws), |_| false);
+    let groups = groups::groups(snapshot, &key_of(&snapshot.lws), |_| false, NOW);
     let states = groups::states(&groups, 2);
     format_groups((0..2).map(|index| {
         let state = states.get(&index)?;
@@ -291,7 +291,7 @@ fn group_serves_only_with_a_live_leader_and_matching_workers() {
 #[test]
 fn group_that_counts_as_ready_does_not_give_way() {
     let snapshot = running(default_lws(), Replicas(2).partition(2), "Oo");
-    let mut groups = groups::groups(&snapshot, &key_of(&snapshot.lws), |_| false);
+    let mut groups = groups::groups(&snapshot, &key_of(&snapshot.lws), |_| false, NOW);
     for group in &mut groups {
         group.gives_way = true;
     }

@@ -21,7 +21,7 @@ use crate::status::conditions::find_true;
 use crate::testing::{CacheExt, NOW, StepExt, cached_map, default_lws, demo, pod, rejecting};
 
 fn groups_of(snapshot: &LwsSnapshot) -> Vec<OrdinalGroup> {
-    groups::groups(snapshot, &key_of(&snapshot.lws), |_| false)
+    groups::groups(snapshot, &key_of(&snapshot.lws), |_| false, NOW)
 }
 
 fn exhaust(leader: &mut Arc<Pod>) {
@@ -247,7 +247,7 @@ fn groups_beyond_the_replica_count_are_ignored() {
         for index in indexes {
             add_group(&mut snapshot, index, "old", true);
         }
-        let groups = groups::groups(&snapshot, "old", |_| false);
+        let groups = groups::groups(&snapshot, "old", |_| false, NOW);
         let states = groups::states(&groups, 4);
         assert_eq!(states.into_keys().collect::<Vec<_>>(), expected);
     }

@@ -1,8 +1,8 @@
 //! The budgets of groups that pod affinity ties to each other.
 //!
 //! A slice is written as the groups of its roles `p` and `d`, such as `"?c w"`. A group is serving
-//! on a schedulable node (`w`), serving on a cordoned node (`c`), loading (`l`), or unschedulable
-//! with (`?`) or without (`!`) room in another domain.
+//! on a schedulable node (`w`), serving on a cordoned node (`c`), too busy for its probe there
+//! (`b`), loading (`l`), or unschedulable with (`?`) or without (`!`) room in another domain.
 
 use std::iter::zip;
 
@@ -44,6 +44,7 @@ fn group(set: &str, index: u32, state: char) -> Builder<Pod> {
     match state {
         'w' => pod.on_node("free").ready(),
         'c' => pod.on_node("cordoned").ready(),
+        'b' => pod.on_node("cordoned").newly_unready(),
         'l' => pod.on_node("free").unready(),
         _ => pod.phase("Pending").condition(json!({
             "type": "PodScheduled", "status": "False", "reason": "Unschedulable",
@@ -129,6 +130,21 @@ fn budget_releases_the_cordoned_groups_of_one_stranded_slice_at_a_time() {
         let cache = with_slices(slices, &json!({}));
         assert_eq!(left_out(&ds_specs(&cache, 4)), expected, "{case}");
     }
+}
+
+#[test]
+fn failed_probe_releases_no_group() {
+    for slices in [&["!b c"][..], &["?b w"], &["?b c"], &["ll l", "?b c"]] {
+        let ready = Vec::from_iter(slices.iter().map(|it| it.replace('b', "c")));
+        let ready = Vec::from_iter(ready.iter().map(String::as_str));
+        let released = |slices| left_out(&ds_specs(&with_slices(slices, &json!({})), 4));
+        assert_eq!(released(slices), released(&ready), "{slices:?}");
+    }
+    // The group without a node is a spare.
+    let mut cache = Cache::default();
+    add(&mut cache, set("x", "b", &json!({}), &tie()), "b?");
+    let budgets = DisruptionBudgets::for_lws(cache.lws(&key("x")).unwrap(), &cache);
+    assert_eq!(left_out(&specs(budgets, 1)), "");
 }
 
 #[test]

@@ -186,3 +186,17 @@ fn first_step_waits_for_a_role_that_has_just_become_unready() {
     slice.has_newly_unready_group = true;
     assert_eq!(slice.next_step().old, [0, 0]);
 }
+
+#[test]
+fn pending_rollback_waits_for_a_role_that_has_just_become_unready() {
+    let mut slice = SliceModel::desired([1])
+        .surge_only(1)
+        .old(replicas([1]).ready([0]).unready_at_the_end())
+        .target(replicas([1]).ready([0]))
+        .rollback()
+        .unschedulable_role(0);
+    assert_eq!(slice.next_step().old, [0]);
+
+    slice.has_newly_unready_group = true;
+    assert_eq!(slice.decision(), Blocked);
+}
