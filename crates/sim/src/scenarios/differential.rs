@@ -46,7 +46,7 @@ pub(super) fn compared(story: Story) -> Case {
         })
 }
 
-/// Like [`compared`], but accepts a regression that one [`TradeOff`] explains, and prints which.
+/// Like [`compared`], but accepts a regression that one [`TradeOff`] explains, and prints its price.
 fn compared_with_trade_offs(story: Story) -> Case {
     story.with_policies().check(move |world: &World| {
         let Some(Regression { losses, report }) = find_regression(&story, world)? else {
@@ -55,11 +55,13 @@ fn compared_with_trade_offs(story: Story) -> Case {
         let seed = world.setup().seed;
         for trade_off in TradeOff::iter() {
             let variants = trade_off.variants(&story);
-            if !variants.is_empty()
-                && losses.iter().all(|loss| trade_off.can_cause(*loss))
-                && all_pass(&variants, seed)?
-            {
-                println!("story {seed} loses {losses:?} to the trade-off {trade_off:?}");
+            let is_allowed = |&(loss, amount): &_| amount <= trade_off.limit(loss, &story);
+            if !variants.is_empty() && losses.iter().all(is_allowed) && all_pass(&variants, seed)? {
+                let (load, events) = (story.load_seconds, &story.events);
+                println!(
+                    "story {seed} loses {losses:.1?} to the trade-off {trade_off:?}, \
+                     with a load of {load} s and {events:?}"
+                );
                 return Ok(());
             }
         }
@@ -79,7 +81,8 @@ fn all_pass(stories: &[Story], seed: u64) -> Result<bool, String> {
 
 /// The losses that are higher with the policies.
 struct Regression {
-    losses: Vec<Loss>,
+    /// Each loss, and by how much its mean exceeds that of the control.
+    losses: Vec<(Loss, f64)>,
     report: String,
 }
 
@@ -102,16 +105,13 @@ fn find_regression(story: &Story, world: &World) -> Result<Option<Regression>, S
             return Ok(None);
         }
     }
-    let (losses, texts): (Vec<_>, Vec<_>) =
-        runs.regressions(story, STANDARD_ERRORS).into_iter().unzip();
+    let losses = runs.regressions(story, STANDARD_ERRORS);
     if losses.is_empty() {
         return Ok(None);
     }
     let report = format!(
-        "{} in {story:?}\nwith policies: {:?}\ncontrol: {:?}",
-        texts.join(", "),
-        runs.outcomes[0],
-        runs.controls[0]
+        "the policies add {losses:.1?} in {story:?}\nwith policies: {:?}\ncontrol: {:?}",
+        runs.outcomes[0], runs.controls[0]
     );
     Ok(Some(Regression { losses, report }))
 }
@@ -159,9 +159,9 @@ impl Runs {
         Loss::iter().all(|loss| difference(loss).abs() <= timing_margin(loss, story))
     }
 
-    /// Describes each loss whose mean exceeds that of the control by more than its margin and this
-    /// many standard errors.
-    fn regressions(&self, story: &Story, standard_errors: f64) -> Vec<(Loss, String)> {
+    /// Returns each loss whose mean exceeds that of the control by more than its margin and this
+    /// many standard errors, with the difference of the means.
+    fn regressions(&self, story: &Story, standard_errors: f64) -> Vec<(Loss, f64)> {
         let mut found = Vec::new();
         for loss in Loss::iter() {
             let [(own, own_variance), (control, control_variance)] =
@@ -170,10 +170,7 @@ impl Runs {
             let margin =
                 timing_margin(loss, story) + exemption(loss, story) + self.transfer(loss, story);
             if own - control > margin + standard_errors * noise {
-                found.push((
-                    loss,
-                    format!("{loss:?} is {own:.1} instead of {control:.1}"),
-                ));
+                found.push((loss, own - control));
             }
         }
         found

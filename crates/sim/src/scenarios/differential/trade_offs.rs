@@ -1,7 +1,7 @@
 //! The circumstances in which a policy has a known price. `docs/design/testing.md` lists the same.
 //!
 //! That price depends on where and when pods start, so a margin for it would be wide enough to hide
-//! a restart. Instead, the story must pass without the circumstance.
+//! a restart. So the story must also pass without the circumstance.
 
 use crate::actors::kubelet::GpuFault::HangsOnceReady;
 use crate::scenarios::prelude::BROKEN;
@@ -29,15 +29,20 @@ pub enum TradeOff {
 }
 
 impl TradeOff {
-    /// Returns whether its price can include `loss`.
-    pub fn can_cause(self, loss: Loss) -> bool {
-        match loss {
-            Loss::NeighborSeconds => {
-                matches!(self, Self::ColdNodes | Self::BrokenGroupBesideNeighbor)
+    /// Returns the most that it may add to `loss`, in that loss's unit.
+    pub fn limit(self, loss: Loss, story: &Story) -> f64 {
+        match (self, loss) {
+            (Self::ColdNodes, Loss::ServingSeconds | Loss::NeighborSeconds) => {
+                (story.load_seconds as i64 * moved_groups(story)) as f64
             }
-            Loss::ServingSeconds => !matches!(self, Self::BrokenGroupBesideNeighbor),
-            Loss::Groups => matches!(self, Self::DrainBesideFault | Self::RolloutBesideFault),
-            Loss::ExtraPods | Loss::Drains | Loss::Rollout | Loss::FalseStall => false,
+            // These last until something outside lws changes, which may be after the story.
+            (Self::LateReturn | Self::RolloutDuringMove, Loss::ServingSeconds)
+            | (
+                Self::DrainBesideFault | Self::RolloutBesideFault,
+                Loss::ServingSeconds | Loss::Groups,
+            )
+            | (Self::BrokenGroupBesideNeighbor, Loss::NeighborSeconds) => f64::INFINITY,
+            _ => 0.0,
         }
     }
 
@@ -59,6 +64,12 @@ impl TradeOff {
             Self::BrokenGroupBesideNeighbor => Vec::from_iter(with_good_image(story)),
         }
     }
+}
+
+/// Returns the most groups that leave a drained node, or a lost one that returns.
+fn moved_groups(story: &Story) -> i64 {
+    let drains = story.incidents().filter(|it| it.is_drain()).count() as i64;
+    drains * story.pods_per_node.min(story.most_groups()) + story.groups_leaving_too_early()
 }
 
 fn recreates_hanging_group(story: &Story) -> bool {
