@@ -1,7 +1,6 @@
 # Data and expert parallelism: every pod is one data-parallel rank with its own API server, and the
 # experts are spread over the group. See docs/tasks/overrides.md#groups-in-which-every-pod-serves.
 # production.yaml shows a volume for the weights, a liveness probe and a PriorityClass.
-# Only applied to a cluster with fake nodes. It has not been run with a real engine.
 apiVersion: leaderworkerset.x-k8s.io/v1
 kind: LeaderWorkerSet
 metadata:

@@ -7,5 +7,6 @@ mod prefill_decode {
 }
 
 mod vllm {
+    mod expert_parallel;
     pub mod serving;
 }

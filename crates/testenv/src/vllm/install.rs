@@ -12,6 +12,8 @@ use crate::progress::Progress;
 use crate::tools::{create_conda_environment, run_logged};
 
 const MODEL: &str = "HuggingFaceTB/SmolLM2-135M-Instruct";
+/// The configuration of a mixture of experts with one layer, which runs with random weights.
+const MIXTRAL: &str = include_str!("mixtral.json");
 /// PyTorch comes from conda-forge, because the PyPI build depends on gigabytes of CUDA libraries.
 const CONDA_PACKAGES: [&str; 5] = [
     "python=3.12",
@@ -33,7 +35,8 @@ const LAUNCHERS: [(&str, &str); 2] = [
 
 /// Returns the directory of the installation, creating it if necessary.
 pub(super) fn ensure(cache: &Cache, progress: Progress) -> Result<PathBuf> {
-    let inputs = format!("{MODEL} {CONDA_PACKAGES:?} {REQUIREMENTS} {KERNELS} {LAUNCHERS:?}");
+    let inputs =
+        format!("{MODEL} {MIXTRAL} {CONDA_PACKAGES:?} {REQUIREMENTS} {KERNELS} {LAUNCHERS:?}");
     let dir = cache.binaries(&format!("vllm-{:.12}", hex::encode(Sha256::digest(inputs))));
     files::create_once(&dir, |prefix| {
         progress.report(&format!("installing about 4 GB into {}", dir.display()));
@@ -69,6 +72,8 @@ fn install(cache: &Cache, prefix: &Path, progress: Progress) -> Result<()> {
             .env("HF_HUB_DISABLE_TELEMETRY", "1"),
     )?;
     files::remove(&downloads)?;
+    files::create_dir(&prefix.join("mixtral"))?;
+    files::write(&prefix.join("mixtral/config.json"), MIXTRAL)?;
 
     let packages = prefix.join(SITE_PACKAGES);
     let plugin = packages.join("torch_kernels-0.dist-info");

@@ -19,6 +19,8 @@ const FLAGS: [&str; 8] = [
     "--kv-cache-memory-bytes=256M",
     "-cc.custom_ops+=none",
 ];
+/// The model with experts has neither weights nor a tokenizer of its own.
+const MIXTRAL_FLAGS: [&str; 2] = ["--load-format=dummy", "--tokenizer=/opt/vllm/model"];
 const ENV: [(&str, &str); 8] = [
     ("PATH", "/opt/vllm/bin:/usr/bin:/bin"),
     ("HF_HUB_OFFLINE", "1"),
@@ -64,8 +66,15 @@ fn adapt_pod(pod: &mut Value, installation: &Path) -> Result<()> {
     // The mount is writable so that Python caches bytecode for later starts.
     list(container, "/volumeMounts")?.push(json!({"name": "vllm", "mountPath": "/opt/vllm"}));
     if *field(container, "/command/0")? == "vllm" {
-        *field(container, "/command/2")? = json!("/opt/vllm/model");
-        list(container, "/args")?.extend(FLAGS.map(Value::from));
+        let arguments = list(container, "/args")?;
+        arguments.extend(FLAGS.map(Value::from));
+        let model = if arguments.contains(&json!("--enable-expert-parallel")) {
+            arguments.extend(MIXTRAL_FLAGS.map(Value::from));
+            "/opt/vllm/mixtral"
+        } else {
+            "/opt/vllm/model"
+        };
+        *field(container, "/command/2")? = json!(model);
     }
     Ok(())
 }

@@ -3,6 +3,8 @@
 This is a test fixture for causal decoders. It patches internals of the pinned vLLM version.
 """
 
+import time
+
 import torch
 
 
@@ -30,11 +32,35 @@ def attend(*, query, key_cache, value_cache, output, query_start_loc, seq_lens, 
         ).transpose(0, 1)
 
 
+def skip_experts(_self, hidden_states, *_, **__):
+    # The weights are random anyway. The pause makes a response last without occupying a core.
+    time.sleep(0.1)
+    return hidden_states
+
+
+def gather_rows(self, tensors, _dim, sizes):
+    rank = self.rank_in_group
+    padding = (0, 0, sum(sizes[:rank]), sum(sizes[rank + 1 :]))
+    return [self.all_reduce(torch.nn.functional.pad(rows, padding)) for rows in tensors]
+
+
+def scatter_sums(self, rows, _dim, sizes):
+    return self.all_reduce(rows.clone()).split(sizes)[self.rank_in_group]
+
+
 def start_worker(_nodes):
-    # Eager mode skips the warm-up, which allocates the input buffers of later pipeline stages.
+    from vllm.distributed.device_communicators.cpu_communicator import CpuCommunicator
+    from vllm.model_executor.layers.fused_moe.experts.cpu_moe import CPUUnquantizedExperts
     from vllm.v1.worker.cpu_model_runner import CPUModelRunner
 
+    # Eager mode skips the warm-up, which allocates the input buffers of later pipeline stages.
     CPUModelRunner.warming_up_model = CPUModelRunner.profile_run
+
+    CPUUnquantizedExperts.process_weights_after_loading = lambda *_: None
+    CPUUnquantizedExperts.apply = skip_experts
+    # These still exchange the tokens of each step, so no rank can answer without the others.
+    CpuCommunicator.all_gatherv = gather_rows
+    CpuCommunicator.reduce_scatterv = scatter_sums
 
 
 def register():

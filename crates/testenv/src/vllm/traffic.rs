@@ -1,11 +1,11 @@
-//! A client that keeps requests in flight to the routers of [`PrefillDecode`](super::PrefillDecode).
+//! Clients that keep requests in flight while a test disrupts an example.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use std::{fmt, io, thread};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use parking_lot::Mutex;
 
 use super::Vllm;
@@ -22,7 +22,8 @@ const ATTEMPTS: u32 = 3;
 /// The results of the requests that were sent during an action.
 #[derive(Debug, Default)]
 pub struct Traffic {
-    /// The number of answered requests, by the revision of the engines that answered.
+    /// The number of answered requests, by the revision of the engines behind a router, or else by
+    /// the endpoint.
     pub answers: BTreeMap<String, u32>,
     /// The number of long responses among them.
     pub streams: u32,
@@ -33,22 +34,34 @@ pub struct Traffic {
 }
 
 impl Traffic {
-    /// Runs `action` while one client sends a short request every second, and another reads one
-    /// long response after the other. `action` can read the results so far.
+    /// Runs `action` while one client sends a short request every second to the routers of
+    /// [`PrefillDecode`](super::PrefillDecode), and another reads one long response after the other.
+    /// `action` can read the results so far.
     ///
     /// Fails if `action` does, but not if a request does.
     pub fn during(vllm: &Vllm, action: impl FnOnce(&Mutex<Self>) -> Result<()>) -> Result<Self> {
         let stream_tokens = vllm.tokens_in(STREAM_DURATION)?;
-        let client = Client {
-            vllm,
-            results: Mutex::default(),
-            revisions: Mutex::default(),
-            is_stopped: AtomicBool::new(false),
-        };
+        let client = Client::new(vllm);
         thread::scope(|scope| {
             scope.spawn(|| client.repeat(SHORT_RESPONSE_TOKENS, PAUSE));
             scope.spawn(|| client.repeat(stream_tokens, Duration::ZERO));
             let outcome = action(&client.results);
+            client.is_stopped.store(true, Ordering::Relaxed);
+            outcome
+        })?;
+        Ok(client.results.into_inner())
+    }
+
+    /// Like [`Self::during`], but every ready endpoint has both clients, and they never retry.
+    pub fn to_every_endpoint(vllm: &Vllm, action: impl FnOnce() -> Result<()>) -> Result<Self> {
+        let stream_tokens = vllm.tokens_in(STREAM_DURATION)?;
+        let client = Client::new(vllm);
+        thread::scope(|scope| {
+            scope.spawn(|| client.repeat_at_every_endpoint([SHORT_RESPONSE_TOKENS, stream_tokens]));
+            let has_begun = || Ok(client.results.lock().answers.len() == vllm.endpoints()?.len());
+            let outcome = vllm
+                .wait_until("every endpoint has answered", has_begun)
+                .and_then(|()| action());
             client.is_stopped.store(true, Ordering::Relaxed);
             outcome
         })?;
@@ -66,8 +79,8 @@ impl fmt::Display for Traffic {
             self.failures.len(),
             self.retries
         )?;
-        for (revision, answers) in &self.answers {
-            write!(f, "; {answers} from revision {revision}")?;
+        for (source, answers) in &self.answers {
+            write!(f, "; {answers} from {source}")?;
         }
         Ok(())
     }
@@ -81,23 +94,66 @@ struct Client<'a> {
     is_stopped: AtomicBool,
 }
 
-impl Client<'_> {
+impl<'a> Client<'a> {
+    fn new(vllm: &'a Vllm) -> Self {
+        Self {
+            vllm,
+            results: Mutex::default(),
+            revisions: Mutex::default(),
+            is_stopped: AtomicBool::new(false),
+        }
+    }
+
     fn repeat(&self, tokens: u32, pause: Duration) {
         while !self.is_stopped.load(Ordering::Relaxed) {
-            match self.request_with_retries(tokens) {
-                Ok(revision) => {
-                    let mut results = self.results.lock();
-                    *results.answers.entry(revision).or_default() += 1;
-                    results.streams += u32::from(tokens > SHORT_RESPONSE_TOKENS);
-                }
-                Err(error) => {
-                    let failure = format!("{}: {error:#}", jiff::Timestamp::now());
-                    self.results.lock().failures.push(failure);
-                    thread::sleep(PAUSE);
-                }
-            }
+            self.record(tokens, self.request_with_retries(tokens));
             thread::sleep(pause);
         }
+    }
+
+    /// Keeps a request for each of these numbers of tokens in flight to every ready endpoint.
+    fn repeat_at_every_endpoint(&self, lengths: [u32; 2]) {
+        thread::scope(|scope| {
+            let mut in_flight = BTreeMap::<_, thread::ScopedJoinHandle<'_, ()>>::new();
+            while !self.is_stopped.load(Ordering::Relaxed) {
+                in_flight.retain(|_, request| !request.is_finished());
+                let endpoints = self.vllm.endpoints().unwrap_or_default();
+                if endpoints.is_empty() {
+                    self.record(0, Err(anyhow!("no endpoint was found")));
+                }
+                for key in endpoints
+                    .iter()
+                    .flat_map(|it| lengths.map(|tokens| (it.clone(), tokens)))
+                {
+                    let (endpoint, tokens) = key.clone();
+                    let send = move || self.record(tokens, self.request_at(endpoint, tokens));
+                    in_flight.entry(key).or_insert_with(|| scope.spawn(send));
+                }
+                thread::sleep(PAUSE);
+            }
+        });
+    }
+
+    /// Counts a request. Its `outcome` is a key of [`Traffic::answers`].
+    fn record(&self, tokens: u32, outcome: Result<String>) {
+        match outcome {
+            Ok(source) => {
+                let mut results = self.results.lock();
+                *results.answers.entry(source).or_default() += 1;
+                results.streams += u32::from(tokens > SHORT_RESPONSE_TOKENS);
+            }
+            Err(error) => {
+                let failure = format!("{}: {error:#}", jiff::Timestamp::now());
+                self.results.lock().failures.push(failure);
+                thread::sleep(PAUSE);
+            }
+        }
+    }
+
+    fn request_at(&self, endpoint: String, tokens: u32) -> Result<String> {
+        let response = self.vllm.generate(&endpoint, tokens)?.finish();
+        response.with_context(|| format!("request for {tokens} tokens to {endpoint}"))?;
+        Ok(endpoint)
     }
 
     fn request_with_retries(&self, tokens: u32) -> Result<String> {
