@@ -1,23 +1,82 @@
 # promtool unit tests for the alerting rules. Each alert needs a case in which it fires, and one in
 # which it does not. `0x4` is five samples, and `_x4` is four missing ones.
+#
+# The series must be those that managers really export. `a` holds the Lease and `b` is the standby.
+# Both export the gauges of sets, but only the leader reconciles. When a manager exits, its series
+# become `stale`, and its counters start again at zero.
 rule_files: [rules.json]
 evaluation_interval: 1m
 tests:
-- name: no manager is scraped
+- name: the last manager stops, while other programs keep running
   interval: 1m
-  input_series: []
+  input_series:
+  - series: 'lws_build_info{job="lws-metrics", instance="a"}'
+    values: 1x19 stale
+  - series: 'process_start_time_seconds{job="lws-metrics", instance="a"}'
+    values: 0x19 stale
+  - series: 'process_start_time_seconds{job="other", instance="c"}'
+    values: 0x40
   alert_rule_test:
-  - {eval_time: 5m, alertname: LwsManagerAbsent, exp_alerts: []}
-  - eval_time: 15m
+  - {eval_time: 15m, alertname: LwsManagerAbsent, exp_alerts: []}
+  - {eval_time: 29m, alertname: LwsManagerAbsent, exp_alerts: []}
+  - eval_time: 30m
     alertname: LwsManagerAbsent
     exp_alerts:
     - exp_labels: {severity: critical}
       exp_annotations:
-        summary: Prometheus cannot scrape any lws manager.
+        summary: The lws managers are down, keep restarting or cannot be scraped.
         description: Without a manager, admission fails and failed groups are not recreated.
         runbook_url: docs/troubleshooting/alerts.md#lwsmanagerabsent
 
-- name: a watch that keeps failing, and one that fails briefly
+# `a` exits after 60 seconds, and `b` after the 120 in which its cache must sync. The
+# kubelet's backoff doubles from 10 to 300 seconds.
+- name: both managers keep exiting
+  interval: 1m
+  input_series:
+  - series: 'lws_build_info{job="lws-metrics", instance="a"}'
+    values: 1 stale 1x1 stale 1 stale 1 stale _x2 1 stale _x4 1 stale _x4 1 stale _x4 1 stale _x4 1 stale
+  - series: 'process_start_time_seconds{job="lws-metrics", instance="a"}'
+    values: 0 stale 70 150 stale 250 stale 390 stale _x2 610 stale _x4 970 stale _x4 1330 stale _x4 1690 stale _x4 2050 stale
+  - series: 'lws_build_info{job="lws-metrics", instance="b"}'
+    values: _ 1x5 stale 1x1 stale 1x1 stale _x2 1x1 stale _x4 1x1 stale _x4 1x1 stale _x4 1x1 stale
+  - series: 'process_start_time_seconds{job="lws-metrics", instance="b"}'
+    values: _ 5x1 135x1 275x1 stale 435x1 stale 635x1 stale _x2 915x1 stale _x4 1335x1 stale _x4 1755x1 stale _x4 2175x1 stale
+  alert_rule_test:
+  - eval_time: 10m
+    alertname: LwsManagerAbsent
+    exp_alerts:
+    - exp_labels: {severity: critical}
+      exp_annotations:
+        summary: The lws managers are down, keep restarting or cannot be scraped.
+        description: Without a manager, admission fails and failed groups are not recreated.
+        runbook_url: docs/troubleshooting/alerts.md#lwsmanagerabsent
+  - eval_time: 40m
+    alertname: LwsManagerAbsent
+    exp_alerts:
+    - exp_labels: {severity: critical}
+      exp_annotations:
+        summary: The lws managers are down, keep restarting or cannot be scraped.
+        description: Without a manager, admission fails and failed groups are not recreated.
+        runbook_url: docs/troubleshooting/alerts.md#lwsmanagerabsent
+
+- name: an installation takes three minutes, and an upgrade later replaces the manager
+  interval: 1m
+  input_series:
+  - series: 'lws_build_info{job="lws-metrics", instance="a"}'
+    values: _x3 1x16 stale
+  - series: 'process_start_time_seconds{job="lws-metrics", instance="a"}'
+    values: _x3 180x16 stale
+  - series: 'lws_build_info{job="lws-metrics", instance="b"}'
+    values: _x20 1x20
+  - series: 'process_start_time_seconds{job="lws-metrics", instance="b"}'
+    values: _x20 1190x20
+  alert_rule_test:
+  - {eval_time: 7m, alertname: LwsManagerAbsent, exp_alerts: []}
+  - {eval_time: 10m, alertname: LwsManagerAbsent, exp_alerts: []}
+  - {eval_time: 24m, alertname: LwsManagerAbsent, exp_alerts: []}
+  - {eval_time: 30m, alertname: LwsManagerAbsent, exp_alerts: []}
+
+- name: a running manager loses the permission for one watch, and another watch fails briefly
   interval: 1m
   input_series:
   - series: 'lws_watch_failing{pod="a", kind="Pod"}'
@@ -36,11 +95,11 @@ tests:
         runbook_url: docs/troubleshooting/alerts.md#lwswatchfailing
   - {eval_time: 25m, alertname: LwsWatchFailing, exp_alerts: []}
 
-- name: no manager holds the Lease
+- name: the leader exits because it cannot renew the Lease, and no manager can acquire it
   interval: 1m
   input_series:
   - series: 'leader_election_master_status{name="b8b2488c.x-k8s.io", pod="a"}'
-    values: 1x10 0x10
+    values: 1x10 stale 0x9
   - series: 'leader_election_master_status{name="b8b2488c.x-k8s.io", pod="b"}'
     values: 0x20
   alert_rule_test:
@@ -55,22 +114,24 @@ tests:
         description: Failover normally takes up to 20 seconds. Check the Lease b8b2488c.x-k8s.io and the logs.
         runbook_url: docs/troubleshooting/alerts.md#lwsnoleader
 
-- name: certificates that are renewed too late
+- name: one certificate is not renewed, and cert-manager renews another 30 days before it expires
   interval: 1m
   input_series:
   - series: 'lws_certificate_expiry_timestamp_seconds{pod="a", kind="ca"}'
     values: 86400000x200
   - series: 'lws_certificate_expiry_timestamp_seconds{pod="a", kind="serving"}'
-    values: 864000x200
+    values: 2595600x200
+  - series: 'lws_certificate_expiry_timestamp_seconds{pod="c", kind="serving"}'
+    values: 2595600x62 7779600x137
   alert_rule_test:
-  - {eval_time: 30m, alertname: LwsCertificateExpires, exp_alerts: []}
+  - {eval_time: 62m, alertname: LwsCertificateExpires, exp_alerts: []}
   - eval_time: 3h
     alertname: LwsCertificateExpires
     exp_alerts:
     - exp_labels: {severity: warning, pod: a, kind: serving}
       exp_annotations:
         summary: The serving certificate of a expires within 30 days.
-        description: Renewal starts 90 days before expiry, so it is failing. Check the logs.
+        description: It should have been renewed by now. Check the logs of the manager or of cert-manager.
         runbook_url: docs/troubleshooting/alerts.md#lwscertificateexpires
 
 - name: groups that are unready, are recreated or exceed maxGroupRestarts
@@ -88,10 +149,15 @@ tests:
     values: 3x60
   - series: 'lws_leaderworkerset_ready_replicas{namespace="n", name="healthy"}'
     values: 3x60
-  - series: 'lws_group_recreations_total{namespace="n", name="failing", cause="PodFailed"}'
-    values: 0+1x60
-  - series: 'lws_group_recreations_total{namespace="n", name="healthy", cause="PodFailed"}'
-    values: 7x60
+  # At minute 21, `a` restarts and `b` takes over.
+  - series: 'lws_group_recreations_total{namespace="n", name="failing", reason="PodRestart", cause="container_restarted", pod="a"}'
+    values: 0+1x20 0x39
+  - series: 'lws_group_recreations_total{namespace="n", name="failing", reason="PodRestart", cause="container_restarted", pod="b"}'
+    values: 0x20 1+1x19 20x19
+  - series: 'lws_group_recreations_total{namespace="n", name="healthy", reason="PodRestart", cause="container_restarted", pod="a"}'
+    values: 7x20 0x39
+  - series: 'lws_group_recreations_total{namespace="n", name="healthy", reason="Yield", cause="competitor", pod="b"}'
+    values: 0x20 1+1x39
   - series: 'lws_group_restart_budget_exhausted{namespace="n", name="failing", pod="a"}'
     values: 0x40 2x20
   - series: 'lws_group_restart_budget_exhausted{namespace="n", name="failing", pod="b"}'
@@ -107,13 +173,13 @@ tests:
         description: 2 groups are ready. Run `kubectl lws status failing -n n` for the cause.
         runbook_url: docs/troubleshooting/alerts.md#leaderworkersetnotready
   - {eval_time: 3m, alertname: LeaderWorkerSetGroupsRecreated, exp_alerts: []}
-  - eval_time: 40m
+  - eval_time: 25m
     alertname: LeaderWorkerSetGroupsRecreated
     exp_alerts:
     - exp_labels: {severity: warning, namespace: n, name: failing}
       exp_annotations:
         summary: Groups of n/failing are failing repeatedly.
-        description: 30 recreations in 30 minutes. Consider maxGroupRestarts and restartBackoff.
+        description: 25 recreations in 30 minutes. Consider maxGroupRestarts and restartBackoff.
         runbook_url: docs/troubleshooting/alerts.md#leaderworkersetgroupsrecreated
   - {eval_time: 40m, alertname: LeaderWorkerSetRestartBudgetExhausted, exp_alerts: []}
   - eval_time: 50m
@@ -143,23 +209,19 @@ tests:
         description: Run `kubectl lws status llm -n n` for the cause, and `kubectl lws rollout undo llm -n n` to roll back.
         runbook_url: docs/troubleshooting/alerts.md#lwsprogressdeadlineexceeded
 
-- name: a manager is scraped
-  interval: 1m
-  input_series:
-  - series: 'lws_build_info{pod="a"}'
-    values: 1x20
-  alert_rule_test:
-  - {eval_time: 15m, alertname: LwsManagerAbsent, exp_alerts: []}
-
-- name: two managers hold the Lease
+- name: the scrapes of a failover overlap, and later a second installation gets its own Lease
   interval: 1m
   input_series:
   - series: 'leader_election_master_status{name="b8b2488c.x-k8s.io", pod="a"}'
-    values: 1x20
+    values: 1x5 stale
   - series: 'leader_election_master_status{name="b8b2488c.x-k8s.io", pod="b"}'
-    values: 0x4 1 0x4 1x9
+    values: 0x4 1x15
+  - series: 'leader_election_master_status{name="b8b2488c.x-k8s.io", pod="c"}'
+    values: _x11 1x9
   alert_rule_test:
-  - {eval_time: 6m, alertname: LwsTwoLeaders, exp_alerts: []}
+  - {eval_time: 5m, alertname: LwsTwoLeaders, exp_alerts: []}
+  - {eval_time: 7m, alertname: LwsTwoLeaders, exp_alerts: []}
+  - {eval_time: 8m, alertname: LwsNoLeader, exp_alerts: []}
   - eval_time: 15m
     alertname: LwsTwoLeaders
     exp_alerts:
@@ -168,24 +230,6 @@ tests:
         summary: Several lws managers report that they are the leader.
         description: Check for a second installation in this cluster.
         runbook_url: docs/troubleshooting/alerts.md#lwstwoleaders
-
-- name: a cache that does not sync, and one that takes two minutes
-  interval: 1m
-  input_series:
-  - series: 'lws_cache_synced{pod="a", kind="Pod"}'
-    values: 0x10
-  - series: 'lws_cache_synced{pod="b", kind="Pod"}'
-    values: 0 0 1x8
-  alert_rule_test:
-  - {eval_time: 3m, alertname: LwsCacheNotSynced, exp_alerts: []}
-  - eval_time: 8m
-    alertname: LwsCacheNotSynced
-    exp_alerts:
-    - exp_labels: {severity: warning, pod: a, kind: Pod}
-      exp_annotations:
-        summary: a has not synced its Pod cache.
-        description: Reconciliation waits for the cache. Check that the RBAC roles match the manager's version.
-        runbook_url: docs/troubleshooting/alerts.md#lwscachenotsynced
 
 - name: memory that grows toward its limit, and a manager without a limit
   interval: 1m
@@ -209,31 +253,33 @@ tests:
         description: It may be killed the next time that it lists all objects. Raise the limit.
         runbook_url: docs/troubleshooting/alerts.md#lwsmanagermemoryhigh
 
-- name: a controller that becomes unhealthy after half an hour
+# An object whose writes keep failing is retried once per minute.
+- name: the writes of one set fail, and after half an hour those of 12 ComputeDomains
   interval: 1m
   input_series:
-  - series: 'controller_runtime_reconcile_errors_total{controller="pod", job="lws-metrics"}'
-    values: 0x30 60+60x30
+  - series: 'controller_runtime_reconcile_errors_total{controller="leaderworkerset", job="lws-metrics"}'
+    values: 0 14+1x59
+  - series: 'controller_runtime_reconcile_errors_total{controller="computedomain", job="lws-metrics"}'
+    values: 0x30 168+12x29
   - series: 'controller_runtime_reconcile_errors_total{controller="pod", job="other"}'
     values: 0+600x60
-  - series: 'controller_runtime_reconcile_panics_total{controller="pod", job="lws-metrics"}'
-    values: 0x50 1x10
-  - series: 'workqueue_longest_running_processor_seconds{controller="pod", job="lws-metrics"}'
-    values: 1x30 60+60x30
-  - series: 'workqueue_depth{controller="pod", job="lws-metrics"}'
-    values: 5x30 200x30
-  - series: 'lws_events_dropped_total{controller="pod"}'
-    values: 0x30 9x30
   alert_rule_test:
   - {eval_time: 30m, alertname: LwsReconcileErrors, exp_alerts: []}
   - eval_time: 55m
     alertname: LwsReconcileErrors
     exp_alerts:
-    - exp_labels: {severity: warning, controller: pod}
+    - exp_labels: {severity: warning, controller: computedomain}
       exp_annotations:
-        summary: The pod controller is failing to reconcile.
-        description: 1 errors per second. Check the events and logs.
+        summary: The computedomain controller is failing to reconcile.
+        description: 0.2 errors per second. Check the events and logs.
         runbook_url: docs/troubleshooting/alerts.md#lwsreconcileerrors
+
+- name: the reconcile of one group panics at every retry
+  interval: 1m
+  input_series:
+  - series: 'controller_runtime_reconcile_panics_total{controller="pod", job="lws-metrics", pod="a"}'
+    values: 0x50 14+1x9
+  alert_rule_test:
   - {eval_time: 30m, alertname: LwsReconcilePanics, exp_alerts: []}
   - eval_time: 55m
     alertname: LwsReconcilePanics
@@ -243,6 +289,19 @@ tests:
         summary: The pod controller panicked.
         description: This is a bug. The panic is logged and the reconcile is retried.
         runbook_url: docs/troubleshooting/alerts.md#lwsreconcilepanics
+
+- name: a reconcile does not end, and the queue of the leader fills
+  interval: 1m
+  input_series:
+  - series: 'workqueue_longest_running_processor_seconds{controller="pod", job="lws-metrics", pod="a"}'
+    values: 0x30 60+60x30
+  - series: 'workqueue_longest_running_processor_seconds{controller="pod", job="lws-metrics", pod="b"}'
+    values: 0x60
+  - series: 'workqueue_depth{controller="pod", job="lws-metrics", pod="a"}'
+    values: 5x30 200x30
+  - series: 'workqueue_depth{controller="pod", job="lws-metrics", pod="b"}'
+    values: 0x60
+  alert_rule_test:
   - {eval_time: 30m, alertname: LwsQueueStuck, exp_alerts: []}
   - eval_time: 55m
     alertname: LwsQueueStuck
@@ -261,13 +320,20 @@ tests:
         summary: The pod work queue has a backlog.
         description: The queue depth is 200, and has been above 100 for 15 minutes.
         runbook_url: docs/troubleshooting/alerts.md#lwsqueuegrows
+
+- name: a burst of events overflows their queue
+  interval: 1m
+  input_series:
+  - series: 'lws_events_dropped_total{controller="leaderworkerset", pod="a"}'
+    values: 0x30 9x30
+  alert_rule_test:
   - {eval_time: 30m, alertname: LwsEventsDropped, exp_alerts: []}
   - eval_time: 55m
     alertname: LwsEventsDropped
     exp_alerts:
-    - exp_labels: {severity: info, controller: pod}
+    - exp_labels: {severity: info, controller: leaderworkerset}
       exp_annotations:
-        summary: Events of pod were dropped.
+        summary: Events of leaderworkerset were dropped.
         description: The event queue was full. The logs record the controller's actions.
         runbook_url: docs/troubleshooting/alerts.md#lwseventsdropped
 
@@ -282,7 +348,7 @@ tests:
 - name: a restarting API server drops one admission request
   interval: 1m
   input_series:
-  - series: 'controller_runtime_webhook_requests_total{webhook="/mutate", code="500", job="lws-metrics"}'
+  - series: 'controller_runtime_webhook_requests_total{webhook="/mutate--v1-pod", code="500", job="lws-metrics"}'
     values: 0x9 1x20
   alert_rule_test:
   - {eval_time: 15m, alertname: LwsAdmissionFails, exp_alerts: []}
@@ -291,26 +357,26 @@ tests:
 - name: a webhook that becomes unhealthy after half an hour
   interval: 1m
   input_series:
-  - series: 'controller_runtime_webhook_requests_total{webhook="/mutate", code="200", job="lws-metrics"}'
+  - series: 'controller_runtime_webhook_requests_total{webhook="/mutate--v1-pod", code="200", job="lws-metrics"}'
     values: 0+60x60
-  - series: 'controller_runtime_webhook_requests_total{webhook="/mutate", code="500", job="lws-metrics"}'
+  - series: 'controller_runtime_webhook_requests_total{webhook="/mutate--v1-pod", code="500", job="lws-metrics"}'
     values: 0x30 1+1x30
   - series: 'controller_runtime_webhook_panics_total{job="lws-metrics"}'
     values: 0x50 1x10
-  - series: 'controller_runtime_webhook_latency_seconds_bucket{webhook="/mutate", le="1", job="lws-metrics"}'
+  - series: 'controller_runtime_webhook_latency_seconds_bucket{webhook="/mutate--v1-pod", le="1", job="lws-metrics"}'
     values: 0+60x30 1800x29
-  - series: 'controller_runtime_webhook_latency_seconds_bucket{webhook="/mutate", le="10", job="lws-metrics"}'
+  - series: 'controller_runtime_webhook_latency_seconds_bucket{webhook="/mutate--v1-pod", le="10", job="lws-metrics"}'
     values: 0+60x60
-  - series: 'controller_runtime_webhook_latency_seconds_bucket{webhook="/mutate", le="+Inf", job="lws-metrics"}'
+  - series: 'controller_runtime_webhook_latency_seconds_bucket{webhook="/mutate--v1-pod", le="+Inf", job="lws-metrics"}'
     values: 0+60x60
   alert_rule_test:
   - {eval_time: 30m, alertname: LwsAdmissionFails, exp_alerts: []}
   - eval_time: 55m
     alertname: LwsAdmissionFails
     exp_alerts:
-    - exp_labels: {severity: critical, webhook: /mutate}
+    - exp_labels: {severity: critical, webhook: /mutate--v1-pod}
       exp_annotations:
-        summary: The webhook /mutate is returning errors.
+        summary: The webhook /mutate--v1-pod is returning errors.
         description: The API server rejects the affected requests. Check the logs.
         runbook_url: docs/troubleshooting/alerts.md#lwsadmissionfails
   - {eval_time: 30m, alertname: LwsAdmissionPanics, exp_alerts: []}
@@ -326,9 +392,9 @@ tests:
   - eval_time: 55m
     alertname: LwsAdmissionSlow
     exp_alerts:
-    - exp_labels: {severity: warning, webhook: /mutate}
+    - exp_labels: {severity: warning, webhook: /mutate--v1-pod}
       exp_annotations:
-        summary: The webhook /mutate is slow.
+        summary: The webhook /mutate--v1-pod is slow.
         description: The p99 latency exceeds 1 second. By default, the API server rejects a request after 10 seconds.
         runbook_url: docs/troubleshooting/alerts.md#lwsadmissionslow
 
@@ -511,8 +577,11 @@ tests:
 - name: a drain that waits for five minutes, and one that is stuck
   interval: 1m
   input_series:
-  - series: 'lws_evictions_refused_total{kind="LeaderWorkerSet", namespace="ns", name="llm"}'
-    values: 0+12x5 60x24 72+12x30
+  # Either manager can receive a retry.
+  - series: 'lws_evictions_refused_total{kind="LeaderWorkerSet", namespace="ns", name="llm", pod="a"}'
+    values: 0+12x5 60x24 72+12x9 180x19
+  - series: 'lws_evictions_refused_total{kind="LeaderWorkerSet", namespace="ns", name="llm", pod="b"}'
+    values: 0x40 12+12x19
   - series: 'lws_evictions_refused_total{kind="LeaderWorkerSet", namespace="ns", name="other"}'
     values: 0x60
   alert_rule_test:
@@ -526,6 +595,7 @@ tests:
         description: A drain is waiting, usually for an unready group. Run `kubectl lws status llm -n ns`.
         runbook_url: docs/troubleshooting/alerts.md#lwsevictionsblocked
 
+# Only the leader has this series.
 - name: a rollout stays blocked through a failover
   interval: 1m
   input_series:

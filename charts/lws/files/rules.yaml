@@ -12,11 +12,12 @@ spec:
   - name: lws.manager
     rules:
     - alert: LwsManagerAbsent
-      expr: absent(lws_build_info)
+      # A manager that cannot start serves metrics for minutes before it exits, so it must not count.
+      expr: absent(lws_build_info and on (job, instance) (time() - process_start_time_seconds > 300))
       for: 10m
       labels: {severity: critical}
       annotations:
-        summary: Prometheus cannot scrape any lws manager.
+        summary: The lws managers are down, keep restarting or cannot be scraped.
         description: Without a manager, admission fails and failed groups are not recreated.
         runbook_url: docs/troubleshooting/alerts.md#lwsmanagerabsent
     - alert: LwsNoLeader
@@ -35,14 +36,6 @@ spec:
         summary: Several lws managers report that they are the leader.
         description: Check for a second installation in this cluster.
         runbook_url: docs/troubleshooting/alerts.md#lwstwoleaders
-    - alert: LwsCacheNotSynced
-      expr: min by (pod, kind) (lws_cache_synced) < 1
-      for: 5m
-      labels: {severity: warning}
-      annotations:
-        summary: "{{ $labels.pod }} has not synced its {{ $labels.kind }} cache."
-        description: Reconciliation waits for the cache. Check that the RBAC roles match the manager's version.
-        runbook_url: docs/troubleshooting/alerts.md#lwscachenotsynced
     - alert: LwsWatchFailing
       expr: max by (pod, kind) (avg_over_time(lws_watch_failing[3m])) > 0.5
       for: 3m
@@ -57,7 +50,7 @@ spec:
       labels: {severity: warning}
       annotations:
         summary: "The {{ $labels.kind }} certificate of {{ $labels.pod }} expires within 30 days."
-        description: Renewal starts 90 days before expiry, so it is failing. Check the logs.
+        description: It should have been renewed by now. Check the logs of the manager or of cert-manager.
         runbook_url: docs/troubleshooting/alerts.md#lwscertificateexpires
     - alert: LwsManagerMemoryHigh
       # Listing all objects again can double the memory.
@@ -71,12 +64,12 @@ spec:
   - name: lws.reconciling
     rules:
     - alert: LwsReconcileErrors
-      expr: sum by (controller) (rate(controller_runtime_reconcile_errors_total{controller=~"leaderworkerset|pod|disaggregatedset", job=~".*lws.*"}[10m])) > 0.1
+      expr: sum by (controller) (rate(controller_runtime_reconcile_errors_total{job=~".*lws.*"}[10m])) > 0.1
       for: 15m
       labels: {severity: warning}
       annotations:
         summary: "The {{ $labels.controller }} controller is failing to reconcile."
-        description: "{{ $value | humanize }} errors per second. Check the events and logs."
+        description: '{{ printf "%.1f" $value }} errors per second. Check the events and logs.'
         runbook_url: docs/troubleshooting/alerts.md#lwsreconcileerrors
     - alert: LwsReconcilePanics
       expr: sum by (controller) (increase(controller_runtime_reconcile_panics_total{job=~".*lws.*"}[15m])) > 0
@@ -86,7 +79,7 @@ spec:
         description: This is a bug. The panic is logged and the reconcile is retried.
         runbook_url: docs/troubleshooting/alerts.md#lwsreconcilepanics
     - alert: LwsQueueStuck
-      expr: max by (controller) (workqueue_longest_running_processor_seconds{controller=~"leaderworkerset|pod|disaggregatedset", job=~".*lws.*"}) > 300
+      expr: max by (controller) (workqueue_longest_running_processor_seconds{job=~".*lws.*"}) > 300
       for: 5m
       labels: {severity: warning}
       annotations:
@@ -94,7 +87,7 @@ spec:
         description: Check the API server's latency and clientConnection.qps.
         runbook_url: docs/troubleshooting/alerts.md#lwsqueuestuck
     - alert: LwsQueueGrows
-      expr: sum by (controller) (workqueue_depth{controller=~"leaderworkerset|pod|disaggregatedset", job=~".*lws.*"}) > 100
+      expr: sum by (controller) (workqueue_depth{job=~".*lws.*"}) > 100
       for: 15m
       labels: {severity: warning}
       annotations:
@@ -194,7 +187,7 @@ spec:
       labels: {severity: warning}
       annotations:
         summary: "Groups of {{ $labels.namespace }}/{{ $labels.name }} are failing repeatedly."
-        description: "{{ $value | humanize }} recreations in 30 minutes. Consider maxGroupRestarts and restartBackoff."
+        description: '{{ printf "%.0f" $value }} recreations in 30 minutes. Consider maxGroupRestarts and restartBackoff.'
         runbook_url: docs/troubleshooting/alerts.md#leaderworkersetgroupsrecreated
     - alert: LeaderWorkerSetRestartBudgetExhausted
       expr: max by (namespace, name) (lws_group_restart_budget_exhausted) > 0
