@@ -326,8 +326,8 @@ impl GroupMetrics {
         self.retain_roles(&mut state, |role| role.kind != kind || role.set != *set);
     }
 
-    /// Gives exactly `roles` their series, and exports the failures of each existing node. New
-    /// series start at zero, so that `increase()` sees the first event.
+    /// Gives exactly `roles` their series, which start at zero so that `increase()` sees the first
+    /// event. A node has a series only after a failure, because a cluster can have thousands.
     pub(super) fn export(
         &self,
         register: Registrar<'_>,
@@ -351,9 +351,8 @@ impl GroupMetrics {
         state
             .node_failures
             .retain(|name, _| cache.node(name).is_some());
-        for name in cache.node_names() {
-            let count = state.node_failures.get(name).copied().unwrap_or_default();
-            failures.with_label_values(&[name]).inc_by(count);
+        for (name, count) in &state.node_failures {
+            failures.with_label_values(&[name.as_str()]).inc_by(*count);
         }
         Ok(())
     }

@@ -175,7 +175,7 @@ fn new_manager_leaves_earlier_startups_and_failures_to_its_predecessor() {
     for phase in ["schedule", "load", "ready"] {
         assert_eq!(manager.timed(phase), (0.0, 0.0), "{phase}");
     }
-    assert_eq!(manager.scrape(&["a"], &[]), [r#"{node="a"} 0"#]);
+    assert!(manager.scrape(&["a"], &[]).is_empty());
 }
 
 #[test]
@@ -344,11 +344,10 @@ fn node_is_blamed_once_for_each_group_that_fails_on_it() {
     ] {
         manager.see_failure(&ordinal(0, created), reason, 200);
     }
-    let both = [r#"{node="a"} 2"#, r#"{node="b"} 0"#];
-    assert_eq!(manager.scrape(&["a", "b"], &[]), both);
-    assert_eq!(manager.scrape(&["b"], &[]), [r#"{node="b"} 0"#]);
+    assert_eq!(manager.scrape(&["a", "b"], &[]), [r#"{node="a"} 2"#]);
+    assert!(manager.scrape(&["b"], &[]).is_empty());
     // A new node has the name of the deleted one.
-    assert_eq!(manager.scrape(&["a"], &[]), [r#"{node="a"} 0"#]);
+    assert!(manager.scrape(&["a"], &[]).is_empty());
 }
 
 #[test]
