@@ -119,11 +119,6 @@ impl<'a> ContainerRef<'a> {
             .unwrap_or_default()
     }
 
-    /// Returns the raw JSON.
-    pub fn as_value(self) -> &'a Value {
-        self.0
-    }
-
     /// Returns `resources.requests[resource]`.
     pub fn request(self, resource: &str) -> Option<&'a Value> {
         self.0.pointer("/resources/requests")?.get(resource)
@@ -155,12 +150,6 @@ impl From<Packed> for ClaimTemplate {
 impl<'de> Deserialize<'de> for ClaimTemplate {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         Packed::transcode(deserializer).map(Self::from)
-    }
-}
-
-impl Default for ClaimTemplate {
-    fn default() -> Self {
-        Self::new(Value::Object(Map::new()))
     }
 }
 
@@ -275,6 +264,6 @@ mod tests {
     fn claim_name_defaults_to_empty() {
         let claim = ClaimTemplate::new(json!({"metadata": {"name": "data"}}));
         assert_eq!(claim.name(), "data");
-        assert_eq!(ClaimTemplate::default().name(), "");
+        assert_eq!(ClaimTemplate::new(json!({})).name(), "");
     }
 }

@@ -218,11 +218,6 @@ impl Cache {
         self.nodes.get(&ObjectKey::new("", name))
     }
 
-    /// Returns the names of all Nodes.
-    pub fn node_names(&self) -> impl Iterator<Item = &str> {
-        self.nodes.keys().map(|key| &*key.name)
-    }
-
     /// Returns whether a namespace is being deleted.
     pub fn is_namespace_terminating(&self, name: &str) -> bool {
         self.namespaces
@@ -340,6 +335,13 @@ impl Cache {
     /// Returns the DisaggregatedSet with this key, which may be terminating.
     pub fn disaggregated_set(&self, key: &ObjectKey) -> Option<&Arc<Ds>> {
         self.disaggregated_sets.get(key)
+    }
+
+    /// Returns the DisaggregatedSet with the name and UID of the controller of `lws`.
+    pub(crate) fn controlling_ds(&self, lws: &Lws) -> Option<&Arc<Ds>> {
+        let owner = lws.meta.controller_ref.as_ref()?;
+        self.disaggregated_set(&lws.key().sibling(&owner.name))
+            .filter(|ds| ds.meta.uid == owner.uid)
     }
 
     /// Returns the LeaderWorkerSets labeled with the name of a DisaggregatedSet.

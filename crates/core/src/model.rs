@@ -59,7 +59,7 @@ pub use values::compact::{CompactList, CompactMap};
 pub use values::field_error::{ErrorList, FieldError, FieldErrorType};
 pub(crate) use values::int_or_percent::{IntOrPercent, Round};
 pub(crate) use values::quantity::Quantity;
-pub(crate) use values::{clock, numbers, resource_version};
+pub(crate) use values::{clock, json, numbers, resource_version};
 pub use volume_claim::VolumeClaim;
 pub use workload::deployment::{Deployment, DeploymentStatus, ReplicaSet};
 pub use workload::stateful_set::{StatefulSet, StatefulSetStatus};

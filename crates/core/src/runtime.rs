@@ -7,6 +7,7 @@
 //! A `now` of type [`Duration`](std::time::Duration) is monotonic time since the process started.
 
 mod driver;
+mod errors;
 mod expectations;
 pub mod fair_queue;
 pub mod leader_election;
@@ -14,6 +15,7 @@ mod reconcile;
 pub mod workqueue;
 
 pub use driver::{COOLDOWN, Config, Controller, Dequeued, Runtime};
+pub use errors::{api_status, error_chain, with_address};
 pub use reconcile::{
     Completed, NextAction, Observed, Planned, Reconcile, ReconcileOutcome, Snapshot,
 };

@@ -26,13 +26,7 @@ impl Cache {
     /// is not cached.
     pub fn failure_log_for(&self, lws: &Lws) -> Option<FailureLog> {
         let log = match lws.meta.controller_of_kind(Kind::DisaggregatedSet) {
-            Some(owner) => {
-                let ds = self.disaggregated_set(&lws.key().sibling(&owner.name))?;
-                if ds.meta.uid != owner.uid {
-                    return None;
-                }
-                FailureLog::of_ds(ds)
-            }
+            Some(_) => FailureLog::of_ds(self.controlling_ds(lws)?),
             None => FailureLog::of_lws(lws),
         };
         if log.policies.is_empty() {

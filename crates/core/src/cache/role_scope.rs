@@ -16,13 +16,9 @@ pub(crate) struct RoleScope<'a> {
 impl<'a> RoleScope<'a> {
     /// Returns the scope that contains `lws`.
     pub(crate) fn of(lws: &'a Lws, cache: &'a Cache) -> Self {
-        let ds = lws
-            .meta
-            .controller_of_kind(Kind::DisaggregatedSet)
-            .and_then(|owner| cache.disaggregated_set(&lws.key().sibling(&owner.name)))
-            .filter(|ds| lws.meta.is_controlled_by(&ds.meta.uid));
+        let owner = lws.meta.controller_of_kind(Kind::DisaggregatedSet);
         let mut sets = vec![lws];
-        let Some(ds) = ds else {
+        let Some(ds) = owner.and(cache.controlling_ds(lws)) else {
             return Self { role: None, sets };
         };
         let role = lws.meta.label(ds_label::ROLE);

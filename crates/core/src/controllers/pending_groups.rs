@@ -210,8 +210,7 @@ struct RevisionOf<'a> {
 
 impl<'a> RevisionOf<'a> {
     fn new(set: &'a Lws, key: &'a str, cache: &Cache) -> Self {
-        let revisions = Vec::from_iter(cache.revisions_of(set.key()).cloned());
-        let stored = by_key(&revisions, &set.meta.uid, key);
+        let stored = by_key(cache.revisions_of(set.key()), &set.meta.uid, key);
         Self {
             key: set.meta.labels.get(ds_label::REVISION).unwrap_or(key),
             order: (set.meta.creation_timestamp, stored.map(|it| it.number)),

@@ -46,7 +46,7 @@ struct StoredTemplates {
 
 /// Returns the newest eligible revision with `key`.
 pub(super) fn by_key<'a>(
-    revisions: &'a [Arc<Revision>],
+    revisions: impl IntoIterator<Item = &'a Arc<Revision>>,
     lws_uid: &Uid,
     key: &str,
 ) -> Option<&'a Arc<Revision>> {
@@ -64,11 +64,11 @@ pub(super) fn by_key<'a>(
 /// labels. They are recognized by their missing `leaderWorkerTemplate`.
 /// Test: `orphaned_stateful_set_revisions_are_ignored`.
 pub(super) fn eligible<'a>(
-    revisions: &'a [Arc<Revision>],
+    revisions: impl IntoIterator<Item = &'a Arc<Revision>>,
     lws_uid: &Uid,
 ) -> impl Iterator<Item = &'a Arc<Revision>> {
     revisions
-        .iter()
+        .into_iter()
         .filter(move |revision| match &revision.meta.controller_ref {
             Some(owner) => owner.uid == *lws_uid,
             None => revision.has_template,

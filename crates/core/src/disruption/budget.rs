@@ -172,10 +172,7 @@ impl DisruptionBudgets {
     }
 
     fn reference(&self) -> Reference {
-        Reference {
-            target: Target::new(self.owner_kind, self.owner.key.clone()),
-            uid: self.owner.uid.clone(),
-        }
+        Reference::of(self.owner_kind, &self.owner)
     }
 
     /// Classifies the budget of `scope`, which is to have this `name`.

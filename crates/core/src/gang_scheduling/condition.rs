@@ -1,14 +1,14 @@
 //! The `WorkloadSchedulingCreated` condition of a LeaderWorkerSet.
 
 use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::error::{SchedulingError, SchedulingReason};
 use crate::model::{Lws, Uid};
 use crate::plan::events::{Action, Event};
 use crate::plan::outcome::Outcome;
 use crate::plan::{Purpose, Step};
-use crate::status::conditions::put;
+use crate::status::conditions::{ConditionDetail, find, put};
 
 const CONDITION_TYPE: &str = "WorkloadSchedulingCreated";
 
@@ -82,18 +82,14 @@ impl SchedulingStatus {
             ),
             Err(error) => ("False", error.reason.as_str(), error.message.clone()),
         };
-        let condition = Condition {
-            type_: CONDITION_TYPE.to_owned(),
-            status: status.to_owned(),
+        let detail = ConditionDetail {
             reason: reason.to_owned(),
             message: message.clone(),
-            observed_generation: Some(lws.meta.generation),
-            last_transition_time: Time(now),
         };
-        let has_type = |condition: &&Condition| condition.type_ == CONDITION_TYPE;
-        let stored = lws.status.conditions.iter().find(has_type);
-        put(conditions, condition);
-        let has_changed = conditions.iter().find(has_type) != stored;
+        let generation = lws.meta.generation;
+        put(conditions, CONDITION_TYPE, status, detail, generation, now);
+        let stored = find(&lws.status.conditions, CONDITION_TYPE);
+        let has_changed = find(conditions, CONDITION_TYPE) != stored;
         if !has_changed || result.is_ok() {
             return None;
         }

@@ -108,7 +108,7 @@ impl GangSnapshot {
             ..Self::default()
         };
         if gangs.uses_volcano() {
-            gangs.ds = controlling_ds(lws, cache);
+            gangs.ds = cache.controlling_ds(lws).cloned();
             gangs.priority_classes = cache.priority_classes().clone();
         } else if lws.spec.scheduling.is_some() {
             gangs.workloads = cache.workloads_by(&lws.meta.uid).cloned().collect();
@@ -135,13 +135,4 @@ impl GangSnapshot {
     pub(super) fn source(&self, lws: &Lws) -> Result<Option<TemplateSource<'_>>, SchedulingError> {
         TemplateSource::resolve(lws, &self.workloads, self.parent.as_ref())
     }
-}
-
-fn controlling_ds(lws: &Lws, cache: &Cache) -> Option<Arc<Ds>> {
-    let owner = lws.meta.controller_ref.as_ref()?;
-    let ds = cache.disaggregated_set(&lws.key().sibling(&owner.name))?;
-    if ds.meta.uid != owner.uid {
-        return None;
-    }
-    Some(ds.clone())
 }

@@ -2,7 +2,7 @@
 
 pub mod correlator;
 
-use crate::model::{Kind, Lws, ObjectKey, Pod, Target, Uid};
+use crate::model::{Kind, Lws, Meta, ObjectKey, Pod, Target, Uid};
 
 /// The maximum length of a note that the API server accepts, in bytes.
 pub const MAX_NOTE_BYTES: usize = 1024;
@@ -67,23 +67,25 @@ pub struct Reference {
 
 impl From<&Lws> for Reference {
     fn from(lws: &Lws) -> Self {
-        Self {
-            target: Target::of(Kind::LeaderWorkerSet, &lws.meta),
-            uid: lws.meta.uid.clone(),
-        }
+        Self::of(Kind::LeaderWorkerSet, &lws.meta)
     }
 }
 
 impl From<&Pod> for Reference {
     fn from(pod: &Pod) -> Self {
-        Self {
-            target: Target::new(Kind::Pod, pod.key().clone()),
-            uid: pod.meta.uid.clone(),
-        }
+        Self::of(Kind::Pod, &pod.meta)
     }
 }
 
 impl Reference {
+    /// Refers to the object of `kind` that has the metadata `meta`.
+    pub fn of(kind: Kind, meta: &Meta) -> Self {
+        Self {
+            target: Target::of(kind, meta),
+            uid: meta.uid.clone(),
+        }
+    }
+
     /// Returns the DisaggregatedSet that controls `child`, if one does.
     pub fn parent_of(child: &Lws) -> Option<Self> {
         let ds = child.meta.controller_of_kind(Kind::DisaggregatedSet)?;

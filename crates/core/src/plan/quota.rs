@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use super::denial::quota_denial;
 use crate::model::Quantity;
+use crate::model::json::list_at;
 
 /// The least that the pods of one group, or some of them, count against a ResourceQuota.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -21,7 +22,7 @@ pub struct GroupUsage {
 impl GroupUsage {
     /// Describes a hard limit that the group alone exceeds. `quotas` is a ResourceQuotaList.
     pub fn exceeded_limit(&self, quotas: &Value) -> Option<String> {
-        let quotas = quotas.get("items")?.as_array()?;
+        let quotas = list_at(quotas, "/items");
         for quota in quotas.iter().filter(|quota| self.is_in_scope(quota)) {
             let hard = quota.pointer("/spec/hard").and_then(Value::as_object);
             for (resource, limit) in hard.into_iter().flatten() {
@@ -43,7 +44,7 @@ impl GroupUsage {
     /// Returns the denial with which a quota would answer these pods now. Like admission, it reads
     /// only the status. `quotas` is a ResourceQuotaList.
     pub fn denial(&self, quotas: &Value) -> Option<String> {
-        let quotas = quotas.get("items")?.as_array()?;
+        let quotas = list_at(quotas, "/items");
         for quota in quotas.iter().filter(|quota| self.is_in_scope(quota)) {
             let hard = quota.pointer("/status/hard").and_then(Value::as_object);
             let usage = quota.pointer("/status/used");
@@ -83,13 +84,7 @@ impl GroupUsage {
 
     /// Returns whether the quota is sure to count all pods of the group.
     fn is_in_scope(&self, quota: &Value) -> bool {
-        let list = |pointer| {
-            quota
-                .pointer(pointer)
-                .and_then(Value::as_array)
-                .into_iter()
-                .flatten()
-        };
+        let list = |pointer| list_at(quota, pointer).iter();
         // The pods of a StatefulSet or Deployment have no `activeDeadlineSeconds`.
         list("/spec/scopes").all(|scope| scope == "NotTerminating")
             && list("/spec/scopeSelector/matchExpressions").all(|term| self.matches(term))
@@ -97,10 +92,7 @@ impl GroupUsage {
 
     fn matches(&self, term: &Value) -> bool {
         let text = |field| term.get(field).and_then(Value::as_str);
-        let lists = |class: &str| {
-            let values = term.get("values").and_then(Value::as_array);
-            values.is_some_and(|values| values.iter().any(|value| value == class))
-        };
+        let lists = |class: &str| list_at(term, "/values").iter().any(|value| value == class);
         match (text("scopeName"), text("operator"), &self.priority_class) {
             (Some("NotTerminating"), _, _) | (Some("PriorityClass"), Some("Exists"), Some(_)) => {
                 true

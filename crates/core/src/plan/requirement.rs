@@ -6,6 +6,7 @@ use lws_api::failure::FailurePolicy;
 use serde::Deserialize;
 use serde_json::Value;
 
+use crate::model::json::list_at;
 use crate::model::{Node, NodeState, wire};
 
 /// A condition on a live object.
@@ -47,8 +48,9 @@ impl Requirement {
                 modes.is_some_and(|modes| modes.iter().all(is_shared))
             }
             Self::NoPodInDomain => object.pointer("/items/0").is_none(),
-            Self::NoClaimFrom(template) => items(object, "/items")
-                .flat_map(|pod| items(pod, "/spec/resourceClaims"))
+            Self::NoClaimFrom(template) => list_at(object, "/items")
+                .iter()
+                .flat_map(|pod| list_at(pod, "/spec/resourceClaims"))
                 .filter_map(|claim| claim.get("resourceClaimTemplateName")?.as_str())
                 .all(|name| name != &**template),
             Self::FailurePolicy { generation, policy } => {
@@ -62,11 +64,6 @@ impl Requirement {
             }
         }
     }
-}
-
-fn items<'a>(object: &'a Value, list: &str) -> std::slice::Iter<'a, Value> {
-    let found = object.pointer(list).and_then(Value::as_array);
-    found.map(|items| items.iter()).unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -297,24 +297,13 @@ fn ready_child(revision: &str, role: &RoleTarget) -> ChildSummary {
         name: format!("{revision}-{}", role.role).into(),
         role: role.role.clone(),
         revision: revision.into(),
-        created: None,
-        is_terminating: false,
-        is_deletion_blocked: false,
         replicas: groups,
         initial: Some(groups),
         counts: Some(ReplicaCounts::all_ready(groups)),
-        is_unscheduled: false,
-        has_unschedulable_pod: false,
-        has_loading_group: false,
-        has_partial_group: false,
-        has_exiting_pod: false,
-        has_queued_group: false,
-        is_untried: false,
-        has_newly_unready_group: false,
-        gives_way: false,
         sub_role_state: counts
             .non_empty()
             .map(|counts| Ok(SubRoleState::all_ready(counts.clone(), counts))),
+        ..ChildSummary::default()
     }
 }
 

@@ -5,8 +5,6 @@
 //! a time, highest index first, with all controllers converging in between. In a cluster several
 //! groups can become ready together. That skips steps but does not lower availability.
 
-use std::collections::BTreeSet;
-
 use jiff::Timestamp;
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;
 
@@ -18,6 +16,7 @@ use crate::controllers::leaderworkerset::ordinal::groups::{self, sts_state};
 use crate::controllers::leaderworkerset::ordinal::rollout::{
     self, GroupState, GroupStates, RolloutStep, StsState,
 };
+use crate::model::numbers::{count, unsigned};
 use crate::model::state::compute_domain::is_per_group;
 use crate::model::{Kind, Lws};
 use crate::resources::revision::revision_data;
@@ -68,20 +67,11 @@ impl InitialState {
         Self::healthy(&old.spec, is_new_template(old, new))
     }
 
-    /// Returns the state for a template change to `spec` while all groups are ready.
-    ///
-    /// # Errors
-    /// Fails if the LWS is too large to simulate.
-    pub fn new_template(spec: &LeaderWorkerSetSpec) -> Result<Self, LwsPreviewError> {
-        Self::healthy(spec, true)
-    }
-
     fn healthy(
         spec: &LeaderWorkerSetSpec,
         template_changed: bool,
     ) -> Result<Self, LwsPreviewError> {
-        let number = |number: i32| u32::try_from(number).unwrap_or_default();
-        let replicas = number(spec.replicas());
+        let replicas = unsigned(spec.replicas());
         check_size(replicas)?;
         let group = GroupState {
             is_ready: true,
@@ -91,7 +81,7 @@ impl InitialState {
         Ok(Self {
             current: Some(StsState {
                 replicas,
-                partition: number(spec.partition()),
+                partition: unsigned(spec.partition()),
                 desired_replicas: replicas,
                 ..StsState::default()
             }),
@@ -157,16 +147,6 @@ pub struct OrdinalPreview {
     pub min_ready: u32,
 }
 
-impl OrdinalPreview {
-    /// Returns the indexes of the groups that are recreated.
-    pub fn replaced_groups(&self) -> BTreeSet<u32> {
-        self.steps
-            .iter()
-            .flat_map(|step| step.replaced.clone())
-            .collect()
-    }
-}
-
 /// One write to the leader StatefulSet and its effects until the next write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PreviewStep {
@@ -193,7 +173,7 @@ pub fn simulate(
     start: InitialState,
 ) -> Result<OrdinalPreview, LwsPreviewError> {
     check_size(limits.desired_replicas)?;
-    let ready = ready(&start.groups);
+    let ready = count(start.groups.values().filter(|group| group.is_ready));
     let mut simulation = Simulation {
         limits,
         current: start.current,
@@ -335,7 +315,7 @@ impl Simulation {
         if self.steps.is_empty() && !replaced.is_empty() {
             self.begin_step(current);
         }
-        let ready = ready(&self.groups);
+        let ready = count(self.groups.values().filter(|group| group.is_ready));
         if let Some(step) = self.steps.last_mut() {
             step.removed.extend(removed);
             step.created.extend(created);
@@ -345,13 +325,9 @@ impl Simulation {
     }
 }
 
-fn ready(groups: &GroupStates) -> u32 {
-    let groups = groups.values().filter(|group| group.is_ready);
-    u32::try_from(groups.count()).unwrap_or(u32::MAX)
-}
-
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
     use std::sync::Arc;
 
     use proptest::prelude::*;
@@ -376,6 +352,11 @@ mod tests {
             .collect()
     }
 
+    fn replaced_groups(preview: &OrdinalPreview) -> BTreeSet<u32> {
+        let steps = preview.steps.iter();
+        steps.flat_map(|step| step.replaced.clone()).collect()
+    }
+
     fn change(old: &LeaderWorkerSetSpec, new: &LeaderWorkerSetSpec) -> OrdinalPreview {
         let lws = |spec: &LeaderWorkerSetSpec| Lws {
             spec: spec.clone(),
@@ -388,7 +369,7 @@ mod tests {
     fn update(spec: &LeaderWorkerSetSpec) -> OrdinalPreview {
         simulate(
             RolloutLimits::from_spec(spec).unwrap(),
-            InitialState::new_template(spec).unwrap(),
+            InitialState::healthy(spec, true).unwrap(),
         )
         .unwrap()
     }
@@ -419,7 +400,7 @@ mod tests {
             let case = format!("replicas {replicas}, surge {surge}, unavailable {unavailable}");
             assert_eq!(writes(&preview), sequence, "{case}");
             assert_eq!(preview.min_ready, min_ready, "{case}");
-            assert_eq!(preview.replaced_groups(), (0..replicas).collect());
+            assert_eq!(replaced_groups(&preview), (0..replicas).collect());
         }
     }
 
@@ -433,7 +414,7 @@ mod tests {
                 .partition(2),
         ));
         assert_eq!(writes(&preview), [(4, 4), (4, 3), (4, 2)]);
-        assert_eq!(preview.replaced_groups(), [2, 3].into());
+        assert_eq!(replaced_groups(&preview), [2, 3].into());
     }
 
     #[test]
@@ -448,7 +429,7 @@ mod tests {
                     .max_surge(surge)
                     .max_unavailable(unavailable),
             );
-            let mut start = InitialState::new_template(&spec).unwrap();
+            let mut start = InitialState::healthy(&spec, true).unwrap();
             for group in start.groups.values_mut() {
                 group.is_ready = false;
             }
@@ -464,8 +445,8 @@ mod tests {
         let limits = RolloutLimits::from_spec(&three).unwrap();
         let grown = change(&two, &three);
         assert_eq!(writes(&grown), [(3, 0)]);
-        assert_eq!((grown.replaced_groups().len(), grown.min_ready), (0, 2));
-        let both = simulate(limits, InitialState::new_template(&two).unwrap()).unwrap();
+        assert_eq!((replaced_groups(&grown).len(), grown.min_ready), (0, 2));
+        let both = simulate(limits, InitialState::healthy(&two, true).unwrap()).unwrap();
         assert_eq!(writes(&both), [(3, 2), (4, 2), (4, 1), (4, 0), (3, 0)]);
         assert_eq!(both.min_ready, 2);
         let waiting: Vec<_> = both
@@ -519,7 +500,7 @@ mod tests {
             let new = spec(lws("x").replicas(replicas).max_surge(surge).max_unavailable(unavailable));
             let limits = RolloutLimits::from_spec(&new).unwrap();
             let old = spec(lws("x").replicas(before).max_surge(0).max_unavailable(1));
-            let preview = simulate(limits, InitialState::new_template(&old).unwrap()).unwrap();
+            let preview = simulate(limits, InitialState::healthy(&old, true).unwrap()).unwrap();
             let floor = limits.desired_replicas.min(before.unsigned_abs()).saturating_sub(limits.max_unavailable);
             prop_assert!(preview.min_ready >= floor, "{preview:?}");
             if replicas > 0 && before > 0 {

@@ -4,10 +4,8 @@
 
 use std::iter::zip;
 
-use lws_api::disaggregatedset::{ScaleDownPolicy, ScaleUpPolicy};
-
 use crate::controllers::disaggregatedset::planner::{
-    Outage, ReplicaCounts, ReplicaStep, RoleState, RolloutDecision, SliceRollout, StepKind, decide,
+    Outage, ReplicaCounts, ReplicaStep, RolloutDecision, SliceRollout, StepKind, decide,
 };
 
 /// The steps that a simulation may take beyond one for each old and each new group.
@@ -75,30 +73,6 @@ pub fn simulate(mut rollout: SliceRollout) -> SliceSimulation {
         mark_all_ready(&mut rollout);
     }
     simulation
-}
-
-/// Builds the start of a rollout from one revision with `before` ready groups per role.
-pub fn from_steady_state(before: &[u64], roles: Vec<RoleState>) -> SliceRollout {
-    SliceRollout {
-        policy: ScaleDownPolicy::default(),
-        scale_up_policy: ScaleUpPolicy::default(),
-        roles,
-        old: vec![
-            before
-                .iter()
-                .copied()
-                .map(ReplicaCounts::all_ready)
-                .collect(),
-        ],
-        shared_children: Vec::new(),
-        is_rollback: false,
-        giving_way: None,
-        has_loading_group: false,
-        has_exiting_pod: false,
-        has_queued_group: false,
-        has_untried_role: false,
-        has_newly_unready_group: false,
-    }
 }
 
 /// Returns the groups that a user expects the cluster to fit: those that exist, or the old or new

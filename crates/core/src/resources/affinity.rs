@@ -10,6 +10,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::to_json;
+use crate::model::json::list_at;
 use crate::model::{Lws, MemberLabels, Pod, PodSelector, state};
 
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
@@ -166,9 +167,7 @@ pub fn has_own_affinity(template: &Value) -> bool {
 
 /// Returns the required pod affinity terms of a pod or pod template.
 pub fn required_affinity(pod: &Value) -> &[Value] {
-    pod.pointer(&format!("/spec/affinity/podAffinity/{REQUIRED}"))
-        .and_then(Value::as_array)
-        .map_or(&[], Vec::as_slice)
+    list_at(pod, &format!("/spec/affinity/podAffinity/{REQUIRED}"))
 }
 
 fn is_slice_term(pod: &Value, term: &Value) -> bool {

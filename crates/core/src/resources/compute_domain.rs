@@ -11,6 +11,7 @@ use lws_api::template::ContainerRef;
 use serde_json::{Value, json};
 
 use super::{custom_resource, string_map};
+use crate::model::json::{list_at, list_at_mut};
 use crate::model::state::Annotated;
 use crate::model::{ComputeDomain, Kind, Meta, ObjectKey, Uid, is_positive};
 
@@ -58,7 +59,7 @@ pub(crate) fn add_claim(pod: &mut Value, domain: &str) {
     let claim = json!({"name": COMPUTE_DOMAIN_CLAIM, "resourceClaimTemplateName": domain});
     set_channel(pod.get_mut("spec"), "resourceClaims", Some(claim));
     for list in [CONTAINERS, INIT_CONTAINERS] {
-        for container in items_mut(pod, list) {
+        for container in list_at_mut(pod, list) {
             if container.is_object() && names.contains(ContainerRef::new(container).name()) {
                 json_patch::merge(container, &json!({"resources": {}}));
                 let claim = json!({"name": COMPUTE_DOMAIN_CLAIM});
@@ -72,7 +73,7 @@ pub(crate) fn add_claim(pod: &mut Value, domain: &str) {
 pub(crate) fn remove_claim(pod: &mut Value) {
     set_channel(pod.get_mut("spec"), "resourceClaims", None);
     for list in [CONTAINERS, INIT_CONTAINERS] {
-        for container in items_mut(pod, list) {
+        for container in list_at_mut(pod, list) {
             set_channel(container.get_mut("resources"), "claims", None);
         }
     }
@@ -99,9 +100,11 @@ pub(crate) fn listed_containers(pod: &Value) -> Option<Vec<&str>> {
 
 /// Iterates over the containers and the sidecars. Other init containers never claim the channel.
 pub(crate) fn long_running_containers(pod: &Value) -> impl Iterator<Item = ContainerRef<'_>> {
-    let sidecars = items(pod, INIT_CONTAINERS)
+    let sidecars = list_at(pod, INIT_CONTAINERS)
+        .iter()
         .filter(|init| init.get("restartPolicy").and_then(Value::as_str) == Some("Always"));
-    items(pod, CONTAINERS)
+    list_at(pod, CONTAINERS)
+        .iter()
         .chain(sidecars)
         .map(ContainerRef::new)
 }
@@ -133,16 +136,6 @@ fn set_channel(parent: Option<&mut Value>, list: &str, channel: Option<Value>) {
     } else {
         fields.insert(list.to_owned(), claims.into());
     }
-}
-
-fn items<'a>(pod: &'a Value, list: &str) -> std::slice::Iter<'a, Value> {
-    let found = pod.pointer(list).and_then(Value::as_array);
-    found.map(|items| items.iter()).unwrap_or_default()
-}
-
-fn items_mut<'a>(pod: &'a mut Value, list: &str) -> std::slice::IterMut<'a, Value> {
-    let found = pod.pointer_mut(list).and_then(Value::as_array_mut);
-    found.map(|items| items.iter_mut()).unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::{StringMap, group_size, non_default_fields};
+use crate::model::json::{CONTAINER_LISTS, list_at_mut};
 use crate::model::{PodGroupRef, state};
 use crate::revision::without_nulls;
 
@@ -83,9 +84,8 @@ impl TemplatePatch {
 /// Removes `protocol: ""` from the container ports. The API server stores it as `TCP`, but
 /// server-side apply identifies a port by the protocol as sent, and would add the port again.
 fn drop_empty_protocols(template: &mut Value) {
-    for list in ["/spec/containers", "/spec/initContainers"] {
-        let containers = template.pointer_mut(list).and_then(Value::as_array_mut);
-        for container in containers.into_iter().flatten() {
+    for list in CONTAINER_LISTS {
+        for container in list_at_mut(template, list) {
             let ports = container.get_mut("ports").and_then(Value::as_array_mut);
             for port in ports.into_iter().flatten().filter_map(Value::as_object_mut) {
                 port.retain(|name, value| name != "protocol" || *value != "");

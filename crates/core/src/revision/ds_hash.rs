@@ -11,6 +11,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::schema_defaults::SchemaDefaults;
 use super::{normalize, without_nulls};
+use crate::model::json::{CONTAINER_LISTS, list_at_mut};
 use crate::model::state::compute_domain::is_disabled;
 
 /// Fields of a role's spec that are updated in place, without a rollout, as the [`EXTENSIONS`] are.
@@ -110,8 +111,7 @@ fn drop_generated_fields(spec: &mut Value) {
     for template in templates(spec) {
         drop_creation_time(template);
     }
-    let claims = spec.pointer_mut("/leaderWorkerTemplate/volumeClaimTemplates");
-    for claim in claims.and_then(Value::as_array_mut).into_iter().flatten() {
+    for claim in list_at_mut(spec, "/leaderWorkerTemplate/volumeClaimTemplates") {
         drop_creation_time(claim);
         remove(claim, &["status"]);
     }
@@ -141,16 +141,14 @@ fn replace_aliases(spec: &mut Value) {
 /// Removes empty `metadata` and `resources`, which typed clients add.
 fn drop_empty_objects(spec: &mut Value) {
     for template in templates(spec) {
-        for list in ["/spec/containers", "/spec/initContainers"] {
-            let containers = template.pointer_mut(list).and_then(Value::as_array_mut);
-            for container in containers.into_iter().flatten() {
+        for list in CONTAINER_LISTS {
+            for container in list_at_mut(template, list) {
                 drop_empty(container, &["resources"]);
             }
         }
         drop_empty_metadata(template);
     }
-    let claims = spec.pointer_mut("/leaderWorkerTemplate/volumeClaimTemplates");
-    for claim in claims.and_then(Value::as_array_mut).into_iter().flatten() {
+    for claim in list_at_mut(spec, "/leaderWorkerTemplate/volumeClaimTemplates") {
         drop_empty_metadata(claim);
     }
 }

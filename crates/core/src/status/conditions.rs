@@ -158,31 +158,36 @@ pub fn announce(
     generation: i64,
     now: Timestamp,
 ) -> bool {
-    let new = Condition {
-        type_: kind.to_owned(),
-        status: if is_true { "True" } else { "False" }.to_owned(),
-        reason: detail.reason.clone(),
-        message: detail.message.clone(),
-        observed_generation: Some(generation),
-        last_transition_time: Time(now),
-    };
+    let status = if is_true { "True" } else { "False" };
     let is_known = conditions.iter().any(|old| {
-        old.type_ == new.type_
-            && old.status == new.status
-            && old.reason == new.reason
-            && old.message == new.message
+        old.type_ == kind
+            && old.status == status
+            && old.reason == detail.reason
+            && old.message == detail.message
     });
-    put(conditions, new);
+    put(conditions, kind, status, detail.clone(), generation, now);
     !is_known
 }
 
 /// Adds or replaces a condition like `meta.SetStatusCondition`, and returns whether that changed
 /// anything. The transition time changes only with the status.
-pub fn put(conditions: &mut Vec<Condition>, mut new: Condition) -> bool {
-    let Some(old) = conditions
-        .iter_mut()
-        .find(|condition| condition.type_ == new.type_)
-    else {
+pub fn put(
+    conditions: &mut Vec<Condition>,
+    kind: &str,
+    status: &str,
+    detail: ConditionDetail,
+    generation: i64,
+    now: Timestamp,
+) -> bool {
+    let mut new = Condition {
+        type_: kind.to_owned(),
+        status: status.to_owned(),
+        reason: detail.reason,
+        message: detail.message,
+        observed_generation: Some(generation),
+        last_transition_time: Time(now),
+    };
+    let Some(old) = conditions.iter_mut().find(|old| old.type_ == kind) else {
         conditions.push(new);
         return true;
     };

@@ -159,15 +159,14 @@ pub fn set_not_progressing(
     now: Timestamp,
 ) -> bool {
     let is_new = conditions.iter().all(|old| old.reason != detail.reason);
-    let condition = Condition {
-        type_: PROGRESSING.to_owned(),
-        status: "False".to_owned(),
-        reason: detail.reason.clone(),
-        message: detail.message.clone(),
-        observed_generation: Some(generation),
-        last_transition_time: Time(now),
-    };
-    put(conditions, condition);
+    put(
+        conditions,
+        PROGRESSING,
+        "False",
+        detail.clone(),
+        generation,
+        now,
+    );
     is_new
 }
 

@@ -4,7 +4,7 @@
 //! It is derived from the rest of the status, and no controller reads it back.
 
 use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use strum::{EnumString, IntoStaticStr};
 
 use super::conditions::{
@@ -84,15 +84,7 @@ impl SetFacts<'_> {
             // Upstream has no such condition until the set has been available. By Kubernetes'
             // conventions, an absent condition is unknown.
             let status = availability(conditions).map_or("Unknown", |_| "False");
-            let available = Condition {
-                type_: AVAILABLE.to_owned(),
-                status: status.to_owned(),
-                reason: detail.reason,
-                message: detail.message,
-                observed_generation: Some(generation),
-                last_transition_time: Time(now),
-            };
-            put(conditions, available);
+            put(conditions, AVAILABLE, status, detail, generation, now);
         }
         state.to_owned()
     }

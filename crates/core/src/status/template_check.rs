@@ -16,6 +16,7 @@ use lws_api::template::PodTemplate;
 use serde_json::{Value, json};
 
 use crate::model::identity::group_key;
+use crate::model::json::list_at;
 use crate::model::{Kind, Lws, Meta, Pod, Target, clock, wire};
 use crate::plan::denial::ApiDenial;
 use crate::plan::dropped_fields::ExpectedTemplate;
@@ -375,13 +376,7 @@ fn pod(workload: &Value, name: &str) -> Value {
     });
     // A StatefulSet also sets the DNS name, and adds a volume for each claim template.
     if let Some(service) = workload.pointer("/spec/serviceName") {
-        let list = |path: &str| {
-            workload
-                .pointer(path)
-                .and_then(Value::as_array)
-                .into_iter()
-                .flatten()
-        };
+        let list = |path: &str| list_at(workload, path).iter();
         let claims: Vec<&str> = list("/spec/volumeClaimTemplates")
             .filter_map(|claim| claim.pointer("/metadata/name")?.as_str())
             .collect();

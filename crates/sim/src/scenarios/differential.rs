@@ -241,8 +241,6 @@ fn exemption(loss: Loss, story: &Story) -> f64 {
         }
         // The neighbor can be waiting for a drained node, which returns that much later.
         Loss::NeighborSeconds => (termination * story.groups_evicted_in_order()) as f64,
-        // The spare stays, and serves in place of the group that keeps restarting.
-        Loss::ExtraPods if story.has_spare_beside_a_fault() => story.size as f64,
         _ => 0.0,
     }
 }

@@ -6,7 +6,7 @@
 //! See the [notation](super#notation) for the fixtures, their arguments and the script actions.
 
 use lws_core::controllers::disaggregatedset::planner;
-use lws_core::preview::slice::{from_steady_state, simulate};
+use lws_core::preview::slice::simulate;
 
 use super::ds::{first_child, steps};
 use super::prelude::*;
@@ -145,7 +145,12 @@ fn matches_preview(rng: &mut Rng) -> Case {
     }
     let spec = DsSpec::new(roles);
     let mut case = lockstep(&spec);
-    let mut rollout = from_steady_state(&sizes, planned);
+    let old = sizes.iter().copied().map(planner::ReplicaCounts::all_ready);
+    let mut rollout = planner::SliceRollout {
+        roles: planned,
+        old: vec![old.collect()],
+        ..Default::default()
+    };
     if names.len() > 1 && rng.random_bool(0.3) {
         case = case.then([Patch(first_child(&spec), json!({"spec": {"replicas": 0}}))]);
         rollout.old[0][0] = planner::ReplicaCounts {

@@ -269,14 +269,6 @@ impl Story {
         !self.is_hash && self.first_image != "v1" && self.limits.1 == 0
     }
 
-    /// Returns whether an Ordinal spare can start while a faulty GPU keeps a group restarting.
-    pub fn has_spare_beside_a_fault(&self) -> bool {
-        !self.is_hash
-            && self.wait().is_some()
-            && self.has(Incident::is_drain)
-            && self.has(|it| matches!(it, Incident::Fault(..)))
-    }
-
     fn leaves_lost_nodes(&self) -> bool {
         self.is_hash && self.policies.get("failurePolicy").is_some()
     }

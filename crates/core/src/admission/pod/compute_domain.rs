@@ -2,7 +2,8 @@
 
 use lws_api::names::label;
 
-use super::object::{MemberRole, SubmittedPod, list_at};
+use super::object::{MemberRole, SubmittedPod};
+use crate::model::json::list_at;
 use crate::model::state::compute_domain;
 use crate::model::{ComputeDomain, DomainSupport};
 use crate::resources::compute_domain::add_claim;

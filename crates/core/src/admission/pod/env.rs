@@ -6,11 +6,9 @@ use lws_api::names::{annotation, ds_env, ds_label, env, label};
 use serde_json::{Value, json};
 
 use super::Denial;
-use super::object::{MemberRole, SubmittedPod, list_at};
+use super::object::{MemberRole, SubmittedPod};
+use crate::model::json::{CONTAINER_LISTS, list_at, list_at_mut};
 use crate::model::state;
-
-/// JSON pointers to the container lists of a pod.
-pub(super) const CONTAINER_LISTS: [&str; 2] = ["/spec/containers", "/spec/initContainers"];
 
 /// Bytes counted per variable in addition to its value, for its name and its patch operation.
 const VARIABLE_OVERHEAD: usize = 256;
@@ -41,8 +39,7 @@ pub(super) fn inject(pod: &mut SubmittedPod<'_>, additions: &[Addition]) -> Resu
     pod.check_size(total, "group metadata and environment variables")?;
 
     for list in CONTAINER_LISTS {
-        let containers = pod.json.pointer_mut(list).and_then(Value::as_array_mut);
-        for container in containers.into_iter().flatten() {
+        for container in list_at_mut(&mut pod.json, list) {
             extend(container, &common, &[]);
         }
     }

@@ -4,9 +4,10 @@ use lws_api::names::{TPU_RESOURCE, annotation, env, label};
 use serde_json::Value;
 
 use super::Denial;
-use super::env::{Addition, CONTAINER_LISTS};
-use super::object::{MemberRole, SubmittedPod, list_at, str_at};
+use super::env::Addition;
+use super::object::{MemberRole, SubmittedPod, str_at};
 use crate::model::identity::subgroup_members;
+use crate::model::json::{CONTAINER_LISTS, list_at};
 use crate::model::{is_positive, state};
 
 /// Default port of the first TPU container.

@@ -13,6 +13,7 @@ use lws_api::template::ContainerRef;
 use serde_json::Value;
 
 use crate::admission::object::raw;
+use crate::model::json::list_at;
 use crate::model::state::Annotated;
 use crate::model::state::compute_domain::{
     DISABLED, ENABLED, encode_requested, is_per_group, is_per_slice, is_requested, opts_out,
@@ -47,7 +48,7 @@ pub(super) fn check_lws(
     support: DomainSupport,
     errors: &mut ErrorList,
 ) {
-    let is_child = list(new, "/metadata/ownerReferences")
+    let is_child = list_at(new, "/metadata/ownerReferences")
         .iter()
         .any(|owner| raw(owner, "/kind") == Kind::DisaggregatedSet.name());
     if is_child {
@@ -77,7 +78,11 @@ pub(super) fn check_ds(
 ) {
     errors.ratchet(new, old, |ds, errors| {
         check_switch("", ds, PER_SLICE, support, errors);
-        for (index, role) in list(ds, "/spec/roles").iter().take(max_roles).enumerate() {
+        for (index, role) in list_at(ds, "/spec/roles")
+            .iter()
+            .take(max_roles)
+            .enumerate()
+        {
             check_role(&format!("spec.roles[{index}]."), ds, role, support, errors);
         }
     });
@@ -87,7 +92,7 @@ pub(super) fn check_ds(
     if is_per_slice(new) && is_per_slice(old) {
         warn_if_disabled(PER_SLICE, support, errors);
     }
-    let has_group_domains = |ds: &Value| list(ds, "/spec/roles").iter().any(is_per_group);
+    let has_group_domains = |ds: &Value| list_at(ds, "/spec/roles").iter().any(is_per_group);
     if has_group_domains(new) && has_group_domains(old) {
         warn_if_disabled(PER_GROUP, support, errors);
     }
@@ -156,7 +161,7 @@ fn check_templates(
         let template = raw(object, &format!("/spec/leaderWorkerTemplate/{field}"));
         let at = &format!("{at}spec.leaderWorkerTemplate.{field}.");
         check_template_annotations(at, template, has_domain, errors);
-        let claims = list(template, "/spec/resourceClaims");
+        let claims = list_at(template, "/spec/resourceClaims");
         if reserves_claim && claims.iter().any(ComputeDomain::is_channel) {
             let detail = format!("the name {COMPUTE_DOMAIN_CLAIM} is reserved for the controller");
             errors.forbidden(format!("{at}spec.resourceClaims"), detail);
@@ -240,10 +245,6 @@ fn warn_if_disabled(key: &str, support: DomainSupport, errors: &mut ErrorList) {
 
 fn path(at: &str, annotation: &str) -> String {
     format!("{at}metadata.annotations[{annotation}]")
-}
-
-fn list<'a>(object: &'a Value, pointer: &str) -> &'a [Value] {
-    raw(object, pointer).as_array().map_or(&[], Vec::as_slice)
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ use lws_api::names::{annotation, ds_annotation};
 use serde_json::{Value, json};
 
 use crate::admission::object::{raw, stored_role};
+use crate::model::json::list_at_mut;
 use crate::model::state::Annotated as _;
 
 /// The annotations that have an effect only on a set, and so none in a pod template.
@@ -48,8 +49,7 @@ pub(super) fn remove(set: &mut Value, old: Option<&Value>) -> Vec<String> {
         keys.push(annotation::CHANGE_CAUSE);
     }
     let mut misplaced = remove_from_templates(set, old, &keys);
-    let roles = set.pointer_mut("/spec/roles").and_then(Value::as_array_mut);
-    for role in roles.into_iter().flatten() {
+    for role in list_at_mut(set, "/spec/roles") {
         let stored = stored_role(old, role);
         for key in NOT_FOR_ROLES {
             if on_set.contains(&key) || stored.get_annotation(key).is_some() {

@@ -130,6 +130,7 @@ fn check_spec(
     capacity_policy::check(new, errors);
     subgroups::check(new, errors);
     restarts::check(new.template(), errors);
+    kueue::check_identity(new, errors);
     identity::check(new, errors);
     kueue::check_surge(new, errors);
     errors.ratchet(new, old, check_pods);
@@ -200,6 +201,7 @@ pub(super) fn validate_role(lws: &LwsView<'_>, context: RoleContext<'_>) -> Erro
     capacity_policy::check(lws, &mut errors);
     claims::check(lws, None, &mut errors);
     restarts::check(lws.template(), &mut errors);
+    kueue::check_identity(lws, &mut errors);
     identity::check(lws, &mut errors);
     // Any change other than scaling creates a LeaderWorkerSet, which must pass every rule. A role
     // that is only scaled is compared with itself, which keeps just the warnings.

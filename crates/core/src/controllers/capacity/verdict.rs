@@ -225,7 +225,16 @@ enum Room<'a> {
     Quota,
 }
 
-impl Competitor<'_> {
+impl<'a> Competitor<'a> {
+    fn yielding_to(&self, competitor: Option<&'a str>) -> Choice<'a> {
+        Choice {
+            set: &self.set.lws,
+            leader: &self.group.members().leader,
+            domain: self.group.domain.as_ref(),
+            competitor,
+        }
+    }
+
     /// Returns what the group occupies of `room`, and what it lacks there, by resource.
     fn shares(&self, room: Room<'_>) -> Vec<(Resource<'_>, Share)> {
         let devices = self.devices.iter();
@@ -419,10 +428,8 @@ fn choose_for_rejected_set<'a>(
         .filter(|it| it.can_yield && it.group.shortage.lacks(Lack::Quota))
         .max_by_key(|it| it.deadline)?;
     Some(Choice {
-        set: &chosen.set.lws,
-        leader: &chosen.group.members().leader,
         domain: None,
-        competitor: Some(&rejected.lws.key().name),
+        ..chosen.yielding_to(Some(&rejected.lws.key().name))
     })
 }
 
@@ -437,12 +444,7 @@ fn choose_alone<'a>(competitors: &[Competitor<'a>]) -> Option<Choice<'a>> {
         .iter()
         .filter(|it| it.can_yield && (it.group.domain.is_some() || it.is_spare()))
         .min_by_key(|it| it.deadline)?;
-    Some(Choice {
-        set: &chosen.set.lws,
-        leader: &chosen.group.members().leader,
-        domain: chosen.group.domain.as_ref(),
-        competitor: None,
-    })
+    Some(chosen.yielding_to(None))
 }
 
 /// Chooses a group that yields to a competitor. It uses the first room and resource of which the
@@ -515,12 +517,8 @@ fn choose<'a>(shares: &[GroupShare<'_, 'a>]) -> Option<Choice<'a>> {
         let candidate = highest_index(cheapest, &candidates);
         let mut leaders = completable.iter().map(|it| it.leader());
         let competitor = leaders.find(|leader| leader.meta.uid != candidate.leader().meta.uid)?;
-        Some(Choice {
-            set: &candidate.competitor.set.lws,
-            leader: candidate.leader(),
-            domain: candidate.competitor.group.domain.as_ref(),
-            competitor: Some(&competitor.key().name),
-        })
+        let name = &competitor.key().name;
+        Some(candidate.competitor.yielding_to(Some(name)))
     })
 }
 

@@ -5,26 +5,20 @@ use lws_api::names::{ds_annotation, ds_label};
 
 use super::children::DsChild;
 use super::targets::ScalingUnit;
-use crate::model::{Ds, Kind, RoleScaler, Target};
+use crate::model::{Ds, Kind, RoleScaler};
 use crate::plan::events::{Action, Event, Reference};
 use crate::status::conditions::{NODE_LOST, PODS_FAILING, REPLICA_FAILURE, find_changed};
 use crate::status::progress::DEADLINE_EXCEEDED;
 
 impl From<&RoleScaler> for Reference {
     fn from(scaler: &RoleScaler) -> Self {
-        Self {
-            target: Target::new(Kind::RoleScaler, scaler.key().clone()),
-            uid: scaler.meta.uid.clone(),
-        }
+        Self::of(Kind::RoleScaler, &scaler.meta)
     }
 }
 
 impl From<&Ds> for Reference {
     fn from(ds: &Ds) -> Self {
-        Self {
-            target: Target::new(Kind::DisaggregatedSet, ds.key().clone()),
-            uid: ds.meta.uid.clone(),
-        }
+        Self::of(Kind::DisaggregatedSet, &ds.meta)
     }
 }
 

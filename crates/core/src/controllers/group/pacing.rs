@@ -227,9 +227,9 @@ fn starting_since(lws: &Lws, leader: &Arc<Pod>, cache: &Cache) -> Option<Timesta
 
 /// Returns whether the revision of a starting group lets the startup deadline recreate it.
 fn has_startup_deadline(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
-    let revisions: Vec<_> = cache.revisions_of(lws.key()).cloned().collect();
+    let revisions = cache.revisions_of(lws.key());
     let key = leader.meta.label(label::REVISION);
-    let Some(Ok(spec)) = by_key(&revisions, &lws.meta.uid, key).map(|it| restore(lws, it)) else {
+    let Some(Ok(spec)) = by_key(revisions, &lws.meta.uid, key).map(|it| restore(lws, it)) else {
         return false;
     };
     let lacks_workers =

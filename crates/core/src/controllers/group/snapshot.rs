@@ -164,7 +164,8 @@ fn observe_leader(leader: &Arc<Pod>, cache: &Cache, snapshot: &mut GroupSnapshot
         }
     }
     if let Some(lws) = &snapshot.lws {
-        snapshot.revision = revision(lws, leader, cache);
+        let revision = leader.meta.label(label::REVISION);
+        snapshot.revision = by_key(cache.revisions_of(lws.key()), &lws.meta.uid, revision).cloned();
         snapshot.failure_log = cache.failure_log_for(lws);
         if !snapshot.lost_nodes.is_empty() {
             snapshot.pools = NodePools::observe(lws, cache);
@@ -200,16 +201,6 @@ fn worker_index(pod: &Pod) -> u32 {
         .label(label::WORKER_INDEX)
         .parse()
         .unwrap_or(u32::MAX)
-}
-
-fn revision(lws: &Lws, leader: &Pod, cache: &Cache) -> Option<Arc<Revision>> {
-    let revisions: Vec<_> = cache.revisions_of(lws.key()).cloned().collect();
-    by_key(
-        &revisions,
-        &lws.meta.uid,
-        leader.meta.label(label::REVISION),
-    )
-    .cloned()
 }
 
 fn pods_with_worker_names(leader: &Pod, cache: &Cache) -> Vec<(u32, Arc<Pod>)> {

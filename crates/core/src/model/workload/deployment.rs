@@ -95,13 +95,6 @@ pub struct ReplicaSet {
     pub observed_generation: i64,
 }
 
-impl ReplicaSet {
-    /// Returns the namespace and name.
-    pub fn key(&self) -> &ObjectKey {
-        &self.meta.key
-    }
-}
-
 impl From<wire::WireReplicaSet> for ReplicaSet {
     fn from(replica_set: wire::WireReplicaSet) -> Self {
         let status = replica_set.status.unwrap_or_default();

@@ -82,21 +82,10 @@ fn child(revision: i64, role: &str, counts: ReplicaCounts) -> ChildSummary {
         role: role.into(),
         revision: revision.to_string().into(),
         created: Some(Timestamp::from_second(revision).unwrap()),
-        is_terminating: false,
-        is_deletion_blocked: false,
         replicas: counts.replicas,
         initial: Some(counts.initial),
         counts: Some(counts),
-        is_unscheduled: false,
-        has_unschedulable_pod: false,
-        has_loading_group: false,
-        has_partial_group: false,
-        has_exiting_pod: false,
-        has_queued_group: false,
-        is_untried: false,
-        has_newly_unready_group: false,
-        gives_way: false,
-        sub_role_state: None,
+        ..ChildSummary::default()
     }
 }
 

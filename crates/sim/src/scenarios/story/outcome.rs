@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::SignedDuration;
 use lws_api::names::ds_label;
 
-use super::{NEIGHBOR, Story, UNSCHEDULABLE};
+use super::{Incident, NEIGHBOR, Story, UNSCHEDULABLE};
 use crate::actors::kubelet::is_condition_true;
 use crate::actors::placement::repels_pods;
 use crate::actors::scheduler::{is_live, is_unschedulable, node_name};
@@ -127,20 +127,13 @@ impl Outcome {
         // While groups are missing, a pending pod is no surplus.
         let counted = own().filter(|pod| missing_groups == 0 || node_name(pod).is_some());
         let is_rolling = !own().all(|pod| is_updated(&pod));
-        // An Ordinal rollout also keeps its surge until every desired index has found nodes.
         let is_desired_index = |pod: &Value| {
             let replicas = desired[label(pod, ds_label::ROLE)] / story.slices;
             group_of(pod).1.parse().is_ok_and(|it: i64| it < replicas)
         };
-        let awaits_index = !story.is_hash
-            && story.final_image() != story.first_image
-            && is_explained
-            && own().any(|pod| is_unschedulable(pod) && is_desired_index(pod));
-        let surge = if is_rolling || awaits_index {
-            story.surge_pods()
-        } else {
-            0
-        };
+        let index_lacks_nodes =
+            is_explained && own().any(|pod| is_unschedulable(pod) && is_desired_index(pod));
+        let surge = allowed_surge(story, is_rolling, index_lacks_nodes);
         // A pending group closes the user's own budget, so a drain waits and keeps its spare.
         let spares = if story.has_own_budget && is_explained && own().any(is_unschedulable) {
             waiting_drains.len() as i64
@@ -166,6 +159,23 @@ impl Outcome {
             lost_neighbor_seconds: timeline.lost_neighbor_seconds as f64,
         }
     }
+}
+
+/// Returns the pods that a rollout or a move may have left beyond the desired groups. An Ordinal
+/// set keeps its added groups until every desired index has started: a surge while one lacks nodes,
+/// and a spare while a faulty GPU keeps one restarting.
+fn allowed_surge(story: &Story, is_rolling: bool, index_lacks_nodes: bool) -> i64 {
+    let has_rolled = story.final_image() != story.first_image;
+    let has_moved = story.wait().is_some() && story.has(Incident::is_drain);
+    let has_fault = story.has(|it| matches!(it, Incident::Fault(..)));
+    let mut pods = 0;
+    if is_rolling || (!story.is_hash && has_rolled && index_lacks_nodes) {
+        pods += story.surge_pods();
+    }
+    if !story.is_hash && has_moved && has_fault {
+        pods += story.size;
+    }
+    pods
 }
 
 /// Returns whether the set has missed its progress deadline while it was younger than that deadline.

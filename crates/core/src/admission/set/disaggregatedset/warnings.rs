@@ -9,6 +9,7 @@ use super::role::RoleView;
 use crate::admission::object::raw;
 use crate::admission::set::lws::unready_groups;
 use crate::model::ErrorList;
+use crate::model::json::list_at;
 
 /// Warns of added annotations that only a LeaderWorkerSet acts on.
 pub(super) fn check_annotations(new: &Value, old: Option<&Value>, errors: &mut ErrorList) {
@@ -72,10 +73,7 @@ pub(super) fn check_unready_groups(
     errors: &mut ErrorList,
 ) {
     let name = view.role.name.as_str();
-    let mut statuses = raw(ds, "/status/roleStatuses")
-        .as_array()
-        .into_iter()
-        .flatten();
+    let mut statuses = list_at(ds, "/status/roleStatuses").iter();
     let Some(status) = statuses.find(|status| raw(status, "/name").as_str() == Some(name)) else {
         return;
     };

@@ -27,7 +27,6 @@ pub(in crate::admission) fn hash_suffix_length(size: i32) -> usize {
 }
 
 pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
-    super::kueue::check_identity(lws, errors);
     let policy = lws.spec.group_replacement_policy();
     if lws.is_hash() {
         check_hash(lws, errors);

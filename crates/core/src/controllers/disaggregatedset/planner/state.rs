@@ -12,7 +12,7 @@ use lws_api::disaggregatedset::{ScaleDownPolicy, ScaleUpPolicy};
 /// The *target* is the revision of the current spec, and all others are *old*. A rollout grows the
 /// target and *retires* (scales down) the old revisions, which grow only while it is
 /// [stopped](super::RunningSlice).
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SliceRollout {
     /// The policy for a scale-down that is requested during the rollout.
     pub policy: ScaleDownPolicy,

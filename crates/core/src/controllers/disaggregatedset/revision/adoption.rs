@@ -11,6 +11,7 @@ use serde_json::Value;
 
 use crate::controllers::disaggregatedset::children::DsChild;
 use crate::model::compute_domain::set_slice_domain;
+use crate::model::json::{CONTAINER_LISTS, list_at_mut};
 use crate::model::state::compute_domain::{ENABLED, is_disabled};
 use crate::model::{CompactMap, Ds, state};
 use crate::resources::child_lws::APP_LABEL;
@@ -190,11 +191,9 @@ fn without_injected(mut spec: Value, ds: &Ds, slice: u32, app: &str, drops_app: 
                 !ds_label::INJECTED.contains(&key.as_str()) && !is_generated
             });
         }
-        for list in ["/spec/containers", "/spec/initContainers"] {
-            if let Some(Value::Array(containers)) = template.pointer_mut(list) {
-                for container in containers {
-                    remove_empty_env(container);
-                }
+        for list in CONTAINER_LISTS {
+            for container in list_at_mut(template, list) {
+                remove_empty_env(container);
             }
         }
     }

@@ -50,7 +50,7 @@ pub enum SliceStop {
 }
 
 /// The names and counts of one [`DsChild`].
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ChildSummary {
     /// The name of the LeaderWorkerSet.
     pub name: Arc<str>,
@@ -101,20 +101,9 @@ impl ChildSummary {
             revision: child.revision().into(),
             created: state::original_created(&child.lws.meta),
             is_terminating: child.is_terminating(),
-            is_deletion_blocked: false,
             replicas: child.replicas().into(),
             initial: child.initial_replicas().map(Into::into),
-            counts: None,
-            is_unscheduled: false,
-            has_unschedulable_pod: false,
-            has_loading_group: false,
-            has_partial_group: false,
-            has_exiting_pod: false,
-            has_queued_group: false,
-            is_untried: false,
-            has_newly_unready_group: false,
-            gives_way: false,
-            sub_role_state: None,
+            ..Self::default()
         }
     }
 

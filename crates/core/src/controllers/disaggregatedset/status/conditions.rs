@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::disaggregatedset::{ReplicaStatus, Role};
 use lws_api::progress::RolloutProgress;
 
@@ -15,9 +15,9 @@ use crate::controllers::disaggregatedset::timing;
 use crate::model::state;
 use crate::plan::batch::truncate_messages;
 use crate::status::conditions::{
-    self, AVAILABLE, ConditionDetail, MOVING, NODE_LOST, PAUSED, PODS_FAILING, PODS_WAITING,
-    PROGRESSING, RECONCILING, RECREATION_DELAYED, REPLICA_FAILURE, ROLLOUT_PAUSED, STALLED,
-    UNSCHEDULABLE, WORKERS_NOT_READY, find, find_true, has_been_available, waiting_for,
+    AVAILABLE, ConditionDetail, MOVING, NODE_LOST, PAUSED, PODS_FAILING, PODS_WAITING, PROGRESSING,
+    RECONCILING, RECREATION_DELAYED, REPLICA_FAILURE, ROLLOUT_PAUSED, STALLED, UNSCHEDULABLE,
+    WORKERS_NOT_READY, find, find_true, has_been_available, put, waiting_for,
 };
 use crate::status::progress::exceeded;
 use crate::status::state::SetFacts;
@@ -157,7 +157,9 @@ pub(super) fn conditions(
         (PAUSED, paused(snapshot)),
     ] {
         match desired {
-            Some((value, detail)) => put(&mut conditions, kind, value, detail, generation, now),
+            Some((value, detail)) => {
+                put(&mut conditions, kind, value, detail, generation, now);
+            }
             None => conditions.retain(|condition| condition.type_ != kind),
         }
     }
@@ -454,24 +456,4 @@ fn is_assigned(snapshot: &DsSnapshot, child: &DsChild) -> bool {
             .filter(|group| group.is_active())
             .all(|group| group.sub_role().is_some_and(is_valid))
     })
-}
-
-/// Adds or replaces a condition.
-pub(super) fn put(
-    conditions: &mut Vec<Condition>,
-    kind: &str,
-    status: &str,
-    detail: ConditionDetail,
-    generation: i64,
-    now: Timestamp,
-) {
-    let new = Condition {
-        type_: kind.to_owned(),
-        status: status.to_owned(),
-        reason: detail.reason,
-        message: detail.message,
-        observed_generation: Some(generation),
-        last_transition_time: Time(now),
-    };
-    conditions::put(conditions, new);
 }

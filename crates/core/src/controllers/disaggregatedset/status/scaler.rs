@@ -4,13 +4,12 @@ use jiff::Timestamp;
 use lws_api::names::{ds_label, label};
 use lws_api::rolescaler::DisaggregatedSetRoleScalerStatus;
 
-use super::conditions::put;
 use super::replicas;
 use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
 use crate::controllers::disaggregatedset::targets::ScalingUnit;
 use crate::model::{Kind, RoleScaler, Target};
 use crate::plan::{Intent, OnError, Precondition, Reason, Step};
-use crate::status::conditions::ConditionDetail;
+use crate::status::conditions::{ConditionDetail, put};
 use crate::status::patch::scaler_status_patch;
 
 /// Returns the patch of the scaler's status, if that has changed.

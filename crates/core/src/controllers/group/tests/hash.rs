@@ -564,7 +564,7 @@ fn parallel_termination_deletes_the_worker_sts() {
 fn snapshot_includes_the_owner_chain() {
     let fixture = with_leader(json!({}));
     let snapshot = fixture.snapshot(LEADER);
-    assert_eq!(snapshot.replica_set.unwrap().key(), &key("x-rs"));
+    assert_eq!(snapshot.replica_set.unwrap().meta.key, key("x-rs"));
     assert_eq!(snapshot.deployment.unwrap().key(), &key("x"));
     assert_eq!(snapshot.leaders, [], "only collected for exhausted groups");
 }

@@ -20,17 +20,18 @@ impl Retention {
     /// Returns `None` for a child whose DisaggregatedSet is terminating or not cached.
     pub(crate) fn observe(lws: &Lws, cache: &Cache) -> Option<Self> {
         let policy = RetentionPolicy::new(&lws.spec);
-        let owner = match &lws.meta.controller_ref {
-            Some(owner) if owner.kind == Kind::DisaggregatedSet.name() => owner,
-            _ => {
-                return Some(Self {
-                    policy,
-                    parent: None,
-                });
-            }
-        };
-        let ds = cache.disaggregated_set(&lws.key().sibling(&owner.name))?;
-        if ds.meta.uid != owner.uid || ds.meta.is_terminating() {
+        if lws
+            .meta
+            .controller_of_kind(Kind::DisaggregatedSet)
+            .is_none()
+        {
+            return Some(Self {
+                policy,
+                parent: None,
+            });
+        }
+        let ds = cache.controlling_ds(lws)?;
+        if ds.meta.is_terminating() {
             return None;
         }
         Some(Self {

@@ -114,15 +114,9 @@ fn set_condition(
     generation: i64,
     now: Timestamp,
 ) -> bool {
-    let new = Condition {
-        type_: desired.kind.to_owned(),
-        status: if desired.is_true { "True" } else { "False" }.to_owned(),
-        reason: desired.reason.to_owned(),
-        message: desired.message.to_owned(),
-        observed_generation: Some(generation),
-        last_transition_time: Time(now),
-    };
-    put(conditions, new)
+    let status = if desired.is_true { "True" } else { "False" };
+    let detail = ConditionDetail::new(desired.reason, desired.message);
+    put(conditions, desired.kind, status, detail, generation, now)
 }
 
 /// Sets `Available` to false, and returns whether it was not. Its reason and message follow from

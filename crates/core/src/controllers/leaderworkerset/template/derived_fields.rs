@@ -9,6 +9,7 @@
 use serde_json::Value;
 
 use super::list_items::{by_key, key_of};
+use crate::model::json::list_at_mut;
 
 /// The lists of a pod spec whose items can have an image. Each has the pointer from an item to the
 /// object with the image, and the names of that object's fields for the image and its pull policy.
@@ -33,8 +34,7 @@ pub(super) fn default_pull_policies(previous: &Value, template: &mut Value) {
             Some(default_pull_policy(image))
         };
         let previous = by_key(previous.pointer(list).unwrap_or(&Value::Null), "name");
-        let items = template.pointer_mut(list).and_then(Value::as_array_mut);
-        for item in items.into_iter().flatten() {
+        for item in list_at_mut(template, list) {
             let before = previous.get(key_of(item, "name")).copied();
             if let Some(default) = default_of(item)
                 && before.and_then(default_of) != Some(default)
@@ -63,8 +63,7 @@ fn default_pull_policy(image: &str) -> &'static str {
 /// If the controller did not own that, it would stay next to the source of a later template, and
 /// the API server would reject the volume for having two.
 pub(super) fn default_volume_sources(template: &mut Value) {
-    let volumes = template.pointer_mut("/spec/volumes");
-    for volume in volumes.and_then(Value::as_array_mut).into_iter().flatten() {
+    for volume in list_at_mut(template, "/spec/volumes") {
         if let Some(fields) = volume.as_object_mut()
             && fields.iter().all(|(key, it)| key == "name" || it.is_null())
         {

@@ -1,0 +1,18 @@
+//! Finds lists in untrusted JSON. A value that is absent or of another type is an empty list.
+
+use serde_json::Value;
+
+/// JSON pointers to the container lists of a pod or pod template.
+pub(crate) const CONTAINER_LISTS: [&str; 2] = ["/spec/containers", "/spec/initContainers"];
+
+/// Returns the list at a JSON pointer.
+pub(crate) fn list_at<'a>(value: &'a Value, pointer: &str) -> &'a [Value] {
+    let list = value.pointer(pointer).and_then(Value::as_array);
+    list.map_or(&[], Vec::as_slice)
+}
+
+/// Like [`list_at`], to change the items.
+pub(crate) fn list_at_mut<'a>(value: &'a mut Value, pointer: &str) -> &'a mut [Value] {
+    let list = value.pointer_mut(pointer).and_then(Value::as_array_mut);
+    list.map(Vec::as_mut_slice).unwrap_or_default()
+}
