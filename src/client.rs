@@ -11,7 +11,9 @@ use http::header::USER_AGENT;
 use kube::client::ClientBuilder;
 use kube::config::{KubeConfigOptions, Kubeconfig, KubeconfigError};
 use kube::{Client, Config};
+use lws_core::runtime::with_address;
 use tower::timeout::TimeoutLayer;
+use tower::util::MapErrLayer;
 use tower_http::timeout::ResponseBodyTimeoutLayer;
 
 use crate::metrics::Metrics;
@@ -90,11 +92,13 @@ fn client(
     }
     let host = config.cluster_url.authority();
     let request_counter = metrics.requests(host.map_or("", |authority| authority.as_str()));
+    let add_address = MapErrLayer::new(with_address(config.cluster_url.to_string()));
     // `Config::read_timeout` would arm a timer for every socket read, causing extra wakeups.
     Ok(ClientBuilder::try_from(config)?
         .with_layer(&TimeoutLayer::new(idle_timeout))
         .with_layer(&ResponseBodyTimeoutLayer::new(idle_timeout))
         .with_layer(&request_counter)
+        .with_layer(&add_address)
         .build())
 }
 
@@ -157,7 +161,7 @@ mod tests {
         });
         let server = ResponseBodyTimeoutLayer::new(IDLE_TIMEOUT).layer(server);
         let pods: Api<Pod> = Api::all(Client::new(server, "ns"));
-        let errors = crate::informer::events(pods, watcher::Config::default())
+        let errors = lws_webhook::watch_events(pods, watcher::Config::default())
             .filter_map(async |event| event.err())
             .take_until(tokio::time::sleep(10 * IDLE_TIMEOUT));
         assert_eq!(errors.count().await, 0);

@@ -4,20 +4,19 @@
 //! after the initial LISTs, so that they never plan from an empty cache. The result is a
 //! [`Capabilities`].
 
-use std::sync::Arc;
 use std::time::Duration;
 
+use kube::Client;
 use lws_core::model::{
     Capabilities, DisabledFeatures, DomainSupport, Kind, SchedulerProvider, ServedKinds,
 };
+use lws_core::runtime::error_chain;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::client::Clients;
 use crate::config::{Configuration, FeatureGates};
-use crate::events::EventRecorder;
-use crate::runtime::{SharedRuntime, Watched};
-use crate::watches;
+use crate::runtime::Watched;
+use crate::watches::{self, Watches};
 
 /// Bounds the delay of startup, which waits for the first discovery request.
 const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -87,30 +86,22 @@ fn are_required_kinds_served(provider: SchedulerProvider, served: ServedKinds) -
 
 /// The discovery state of the optional APIs.
 pub struct Discovery {
-    clients: Clients,
-    runtime: Arc<SharedRuntime>,
-    recorder: EventRecorder,
+    client: Client,
+    watches: Watches,
     capabilities_tx: watch::Sender<Capabilities>,
 }
 
 impl Discovery {
     /// Runs discovery once, and starts the watches if their kinds are served.
-    pub async fn start(
-        mut capabilities: Capabilities,
-        clients: &Clients,
-        runtime: &Arc<SharedRuntime>,
-        recorder: &EventRecorder,
-    ) -> Self {
+    pub async fn start(mut capabilities: Capabilities, client: Client, watches: Watches) -> Self {
         let discovery = Self {
-            clients: clients.clone(),
-            runtime: runtime.clone(),
-            recorder: recorder.clone(),
+            client,
+            watches,
             capabilities_tx: watch::Sender::new(capabilities),
         };
         // Nothing waits for this watch, so it needs a head start on the first PodGroup.
         if capabilities.scheduler_provider == Some(SchedulerProvider::Volcano) {
-            let tasks = watches::start_priority_classes(&clients.watches, runtime, recorder);
-            tokio::spawn(tasks.join_all());
+            tokio::spawn(discovery.watches.start_priority_classes().join_all());
         }
         if let Some(provider) = capabilities.scheduler_provider {
             capabilities.served = discovery.discover(provider).await.unwrap_or_default();
@@ -154,7 +145,7 @@ impl Discovery {
             }
         }
         let kind = Watched::Written(Kind::ComputeDomain);
-        let is_failing = self.recorder.metrics().watch(kind.name()).failing;
+        let is_failing = self.watches.recorder.metrics().watch(kind.name()).failing;
         loop {
             tokio::time::sleep(DOMAIN_INTERVAL).await;
             // While the watch works, the API is served and no request is needed.
@@ -165,7 +156,7 @@ impl Discovery {
             self.publish_domain_support(DomainSupport::Unserved);
             self.wait_until_domains_are_served().await;
             // This ends the backoff of the watch.
-            self.runtime.relist(kind).notify_one();
+            self.watches.runtime.relist(kind).notify_one();
         }
     }
 
@@ -205,12 +196,12 @@ impl Discovery {
         if !self.serves_compute_domains().await? {
             return Some(false);
         }
-        let request = watches::has_managed_domain(&self.clients.requests);
+        let request = watches::has_managed_domain(&self.client);
         match timeout(DISCOVERY_TIMEOUT, request).await {
             Ok(Ok(exists)) => Some(exists),
             Ok(Err(kube::Error::Api(status))) if status.code == 403 => Some(false),
             Ok(Err(error)) => {
-                tracing::warn!(%error, "listing the remaining ComputeDomains failed");
+                tracing::warn!(error = %error_chain(&error), "listing the remaining ComputeDomains failed");
                 None
             }
             Err(_) => {
@@ -229,9 +220,7 @@ impl Discovery {
 
     /// Nothing but the groups that need a domain waits for the initial LIST of this watch.
     fn watch_compute_domains(&self) {
-        let client = &self.clients.watches;
-        let tasks = watches::start_compute_domains(client, &self.runtime, &self.recorder);
-        tokio::spawn(tasks.join_all());
+        tokio::spawn(self.watches.start_compute_domains().join_all());
     }
 
     async fn poll_gang_scheduling(&self) {
@@ -255,7 +244,7 @@ impl Discovery {
             );
             if are_required_kinds_served(provider, served) {
                 self.start_watches(provider);
-                self.runtime.wait_for_sync().await;
+                self.watches.runtime.wait_for_sync().await;
             }
             capabilities = Capabilities {
                 served,
@@ -271,16 +260,14 @@ impl Discovery {
 
     /// Passes the capabilities to the controllers and the webhooks.
     fn publish(&self, capabilities: Capabilities) {
-        self.runtime.set_capabilities(capabilities);
+        self.watches.runtime.set_capabilities(capabilities);
         self.capabilities_tx.send_replace(capabilities);
     }
 
     fn start_watches(&self, provider: SchedulerProvider) {
-        self.runtime
-            .require_sync(watches::gang_scheduling_kinds(provider));
-        let client = &self.clients.watches;
-        let tasks = watches::start_gang_scheduling(provider, client, &self.runtime, &self.recorder);
-        tokio::spawn(tasks.join_all());
+        let kinds = watches::gang_scheduling_kinds(provider);
+        self.watches.runtime.require_sync(kinds);
+        tokio::spawn(self.watches.start_gang_scheduling(provider).join_all());
     }
 
     /// Returns the served kinds, or `None` if the request failed.
@@ -295,12 +282,12 @@ impl Discovery {
 
     /// Returns the kinds of an API group and version, or `None` if the request failed.
     async fn kinds(&self, api: &str) -> Option<Vec<String>> {
-        let request = self.clients.requests.list_api_group_resources(api);
+        let request = self.client.list_api_group_resources(api);
         let found = match timeout(DISCOVERY_TIMEOUT, request).await {
             Ok(Ok(list)) => list.resources,
             Ok(Err(kube::Error::Api(status))) if status.code == 404 => Vec::new(),
             Ok(Err(error)) => {
-                tracing::warn!(%error, "discovery of {api} failed");
+                tracing::warn!(error = %error_chain(&error), "discovery of {api} failed");
                 return None;
             }
             Err(_) => {

@@ -20,6 +20,7 @@ use lws_core::model::decode::Lenient;
 use lws_core::plan::events::correlator::{CorrelatedEvent, EventCorrelator};
 use lws_core::plan::events::{Event, Reference};
 use lws_core::runtime::fair_queue::FairQueue;
+use lws_core::runtime::{api_status, error_chain};
 use parking_lot::Mutex;
 use serde_json::json;
 use tokio::sync::Notify;
@@ -167,8 +168,9 @@ impl EventSink {
             } else {
                 match timeout(POST_TIMEOUT, self.post(&event)).await {
                     Ok(Ok(())) => return Ok(()),
-                    Ok(Err(error)) if is_permanent(&error) => return Err(error.to_string()),
-                    Ok(Err(error)) => Err(error.to_string()),
+                    Ok(Err(error)) if is_namespace_deleted(&error) => return Ok(()),
+                    Ok(Err(error)) if is_permanent(&error) => return Err(error_chain(&error)),
+                    Ok(Err(error)) => Err(error_chain(&error)),
                     Err(_) => Err("request timed out".to_owned()),
                 }
             };
@@ -277,9 +279,18 @@ impl EventSink {
         };
         let api: Api<KubeEvent> = Api::namespaced(self.client.clone(), &namespace);
         if let Ok(Err(error)) = timeout(POST_TIMEOUT, self.create(&api, &event)).await {
-            tracing::warn!(%error, "failed to post the leader election event");
+            tracing::warn!(error = %error_chain(&error), "failed to post the leader election event");
         }
     }
+}
+
+/// Returns whether the event's namespace is terminating or gone, which is no fault.
+fn is_namespace_deleted(error: &kube::Error) -> bool {
+    let details = api_status(error).and_then(|status| status.details.as_ref());
+    details.is_some_and(|it| {
+        let mut causes = it.causes.iter();
+        it.kind == "namespaces" || causes.any(|cause| cause.reason == "NamespaceTerminating")
+    })
 }
 
 /// Returns whether a retry would fail in the same way.

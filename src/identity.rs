@@ -5,6 +5,7 @@ use std::time::Duration;
 use k8s_openapi::api::authentication::v1::SelfSubjectReview;
 use kube::api::PostParams;
 use kube::{Api, Client};
+use lws_core::runtime::error_chain;
 use tokio::time::{sleep, timeout};
 
 const NAMESPACE_FILE: &str = "/var/run/secrets/kubernetes.io/serviceaccount/namespace";
@@ -27,14 +28,19 @@ pub fn operator_namespace() -> String {
 pub async fn user_name(client: &Client) -> String {
     let api = Api::<SelfSubjectReview>::all(client.clone());
     let (params, request) = (PostParams::default(), SelfSubjectReview::default());
+    let mut logged = String::new();
     loop {
-        match timeout(REVIEW_TIMEOUT, api.create(&params, &request)).await {
+        let error = match timeout(REVIEW_TIMEOUT, api.create(&params, &request)).await {
             Ok(Ok(review)) => {
                 let name = review.status.and_then(|status| status.user_info?.username);
                 return name.unwrap_or_default();
             }
-            Ok(Err(error)) => tracing::warn!(%error, "looking up the manager's user failed"),
-            Err(_) => tracing::warn!("looking up the manager's user timed out"),
+            Ok(Err(error)) => error_chain(&error),
+            Err(_) => "request timed out".to_owned(),
+        };
+        if error != logged {
+            tracing::warn!(error, "looking up the manager's user failed; retrying");
+            logged = error;
         }
         sleep(REVIEW_RETRY_DELAY).await;
     }

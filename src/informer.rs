@@ -3,17 +3,12 @@
 //! A relist is delivered as one batch so that the cache can detect objects deleted while the
 //! watch was down. Each kind has its own backoff, so one failing watch does not delay the others.
 
-use std::fmt::Debug;
 use std::pin::pin;
 use std::sync::Arc;
 
 use futures::{Stream, StreamExt as _};
-use kube::Api;
-use kube::runtime::WatchStreamExt as _;
-use kube::runtime::watcher::{self, Event, watcher};
+use kube::runtime::watcher::{self, Event};
 use lws_core::cache::Change;
-use lws_core::runtime::WATCH_TIMEOUT_SECONDS;
-use serde::de::DeserializeOwned;
 use tokio::sync::Notify;
 
 /// An update from an informer.
@@ -23,17 +18,6 @@ pub enum InformerEvent<T> {
     Listing,
     /// Objects were created, updated, deleted or relisted.
     Change(Change<T>),
-}
-
-/// Lists and watches one kind, retrying with backoff.
-pub fn events<K>(
-    api: Api<K>,
-    config: watcher::Config,
-) -> impl Stream<Item = watcher::Result<Event<K>>> + Send + use<K>
-where
-    K: kube::Resource + Clone + DeserializeOwned + Debug + Send + 'static,
-{
-    watcher(api, config.timeout(WATCH_TIMEOUT_SECONDS)).default_backoff()
 }
 
 /// Calls `emit` for every change, and never returns. A notification on `relist` forces a new LIST.
@@ -74,7 +58,8 @@ pub async fn run<K, T, S>(
                 Some(Ok(Event::Delete(object))) => {
                     emit(InformerEvent::Change(Change::Deleted(convert(object))))
                 }
-                Some(Err(error)) => tracing::warn!(kind, %error, "watch failed; retrying"),
+                // The stream logs its errors and retries.
+                Some(Err(_)) => {}
                 None => break,
             }
         }

@@ -16,13 +16,15 @@ use kube::{Api, Client, Resource as _};
 use lws_core::runtime::leader_election::{
     ElectionAction, Elector, LeaseWriteFailure, Record, TimingError, Timings,
 };
+use lws_core::runtime::{api_status, error_chain};
+use lws_webhook::watch_events;
 use prometheus::{IntCounter, IntGauge};
 use tokio::time::Instant;
 
 use crate::config::LeaderElection;
 use crate::events::EventSink;
 use crate::fence::Fence;
-use crate::{identity, informer};
+use crate::identity;
 
 /// A fatal leader election error.
 #[derive(Debug, thiserror::Error)]
@@ -110,7 +112,7 @@ impl Election {
         release: impl Future<Output = ()>,
     ) -> Result<(), LeaseError> {
         let config = watcher::Config::default().fields(&format!("metadata.name={}", self.name));
-        let mut events = pin!(informer::events(self.api.clone(), config));
+        let mut events = pin!(watch_events(self.api.clone(), config));
         let mut release = pin!(release);
         let mut on_elected = Some(on_elected);
         loop {
@@ -182,8 +184,7 @@ impl Election {
             Ok(Event::Init) => return,
             Ok(Event::InitApply(lease) | Event::Apply(lease)) => self.observe(Some(lease)),
             Ok(Event::Delete(_)) => self.observe(None),
-            Ok(Event::InitDone) => {}
-            Err(error) => tracing::warn!(%error, "Lease watch failed; retrying"),
+            Ok(Event::InitDone) | Err(_) => {}
         }
         self.elector
             .watching(is_watched, self.now(), fastrand::f64());
@@ -196,7 +197,7 @@ impl Election {
                 let record = self.store(lease);
                 return self.elector.read(record, self.now(), fastrand::f64());
             }
-            Ok(Err(error)) => error.to_string(),
+            Ok(Err(error)) => error_chain(&error),
             Err(_) => "request timed out".to_owned(),
         };
         tracing::warn!(target: "setup", error, "failed to get the Lease");
@@ -226,21 +227,20 @@ impl Election {
                     );
                 }
             }
-            Ok(Err(error)) => {
-                let kind = match &error {
-                    kube::Error::Api(status) if matches!(status.code, 404 | 409) => {
-                        LeaseWriteFailure::Conflict
-                    }
-                    _ => LeaseWriteFailure::Other,
-                };
-                self.failed(&error.to_string(), kind, sent_at);
-            }
+            Ok(Err(error)) => match api_status(&error).map(|status| status.code) {
+                // Losing the race to another replica is no fault.
+                Some(409) => self.elector.failed(LeaseWriteFailure::Conflict, sent_at),
+                Some(404) => {
+                    self.failed(&error_chain(&error), LeaseWriteFailure::Conflict, sent_at)
+                }
+                _ => self.failed(&error_chain(&error), LeaseWriteFailure::Other, sent_at),
+            },
             Err(_) => self.failed("request timed out", LeaseWriteFailure::Other, sent_at),
         }
     }
 
     fn failed(&mut self, error: &str, kind: LeaseWriteFailure, sent_at: Duration) {
-        tracing::warn!(target: "setup", error, ?kind, "failed to update the Lease");
+        tracing::warn!(target: "setup", error, "failed to update the Lease");
         self.elector.failed(kind, sent_at);
     }
 

@@ -1,9 +1,8 @@
 //! The client-side rate limit for reconciles. Watches and leader election are exempt.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use lws_webhook::PerNamespace;
 use parking_lot::Mutex;
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 use tokio::time::Instant;
@@ -21,28 +20,6 @@ impl NamespaceLocks {
         self.0
             .get_or_insert_with(namespace, AsyncMutex::default)
             .lock_owned()
-    }
-}
-
-/// One `T` per namespace, which is dropped when nothing uses it any more.
-#[derive(Debug)]
-pub(crate) struct PerNamespace<T>(Mutex<BTreeMap<String, Weak<T>>>);
-
-impl<T> Default for PerNamespace<T> {
-    fn default() -> Self {
-        Self(Mutex::default())
-    }
-}
-
-impl<T> PerNamespace<T> {
-    /// Returns the value that `namespace` is using, or else a new one.
-    pub(crate) fn get_or_insert_with(&self, namespace: &str, new: impl FnOnce() -> T) -> Arc<T> {
-        let mut values = self.0.lock();
-        values.retain(|_, value| value.strong_count() > 0);
-        let entry = values.entry(namespace.to_owned()).or_default();
-        let value = entry.upgrade().unwrap_or_else(|| Arc::new(new()));
-        *entry = Arc::downgrade(&value);
-        value
     }
 }
 

@@ -35,8 +35,8 @@ pub fn start(flags: &LogFlags) -> Result<(), tracing_subscriber::util::TryInitEr
         .try_init()
 }
 
-/// Builds the log filter. Libraries log warnings and errors. kube's client logs only errors,
-/// because its warnings include response bodies, which can contain user data.
+/// Builds the log filter. Libraries log warnings and errors. kube's own reports of failed
+/// requests are off: their callers log them, and response bodies can contain user data.
 fn filter(flags: &LogFlags) -> String {
     let default = if flags.zap_devel {
         LogLevel::Debug
@@ -55,7 +55,7 @@ fn filter(flags: &LogFlags) -> String {
         "warn"
     };
     format!(
-        "{libraries},kube_client::client=error,setup={own_level},lws={own_level},lws_manager={own_level},lws_core={own_level},lws_webhook={own_level}"
+        "{libraries},kube_client::client=off,kube_runtime=error,setup={own_level},lws={own_level},lws_manager={own_level},lws_core={own_level},lws_webhook={own_level}"
     )
 }
 
@@ -299,6 +299,6 @@ mod tests {
 
     #[test]
     fn response_bodies_are_never_logged() {
-        assert!(filter(&flags(&["--zap-log-level=9"])).contains("kube_client::client=error"));
+        assert!(filter(&flags(&["--zap-log-level=9"])).contains("kube_client::client=off"));
     }
 }

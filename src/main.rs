@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use lws::flags::Flags;
 use lws::{logging, manager, version};
+use lws_core::runtime::error_chain;
 use mimalloc::MiMalloc;
 
 /// Uses less CPU than glibc's allocator.
@@ -31,7 +32,7 @@ fn main() -> ExitCode {
     {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            tracing::error!(target: "setup", error = manager::error_chain(error.as_ref()), "exiting");
+            tracing::error!(target: "setup", error = error_chain(error.as_ref()), "exiting");
             ExitCode::FAILURE
         }
     }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use jiff::Timestamp;
 use kube::Client;
-use lws_core::runtime::Runtime;
+use lws_core::runtime::{Runtime, error_chain};
 use lws_webhook::{Tls, TlsError};
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::mpsc;
@@ -34,8 +34,9 @@ use crate::leader_election::{Election, ElectionMetrics, LeaseError};
 use crate::limiter::Limiter;
 use crate::metrics::{Authorizer, Metrics, MetricsError, MetricsServer};
 use crate::runtime::SharedRuntime;
+use crate::watches::Watches;
 use crate::webhooks::{WebhookError, Webhooks, cert_source};
-use crate::{client, config, controller, discovery, health, listen, signals, version, watches};
+use crate::{client, config, controller, discovery, health, listen, signals, version};
 
 /// Threads per Tokio runtime, regardless of the CPU count. Heavy work uses blocking threads, and a
 /// second thread would cost about 10% more CPU, because Tokio wakes it to steal short tasks.
@@ -122,21 +123,6 @@ fn tokio_runtime(name: &str) -> Builder {
         .thread_stack_size(STACK_SIZE)
         .enable_all();
     builder
-}
-
-/// Formats an error and its sources on one line, without repetitions.
-pub fn error_chain(error: &dyn Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        let more = error.to_string();
-        if !text.contains(&more) {
-            text.push_str(": ");
-            text.push_str(&more);
-        }
-        cause = error.source();
-    }
-    text
 }
 
 /// Interprets the `ENABLE_WEBHOOKS` environment variable.
@@ -239,19 +225,25 @@ impl Manager {
         metrics.register_runtime(&runtime);
         let capabilities = discovery::configured(configuration);
         discovery::log(capabilities);
-        let start_discovery = Discovery::start(capabilities, clients, &runtime, &recorder);
+        let watches = Watches {
+            client: clients.watches.clone(),
+            runtime: runtime.clone(),
+            recorder: recorder.clone(),
+        };
+        let start_discovery =
+            Discovery::start(capabilities, clients.requests.clone(), watches.clone());
         // Watches are spawned on the current Tokio runtime.
         let discovery = TokioContext::new(start_discovery, controllers.clone()).await;
         let watches = {
             let _context = controllers.enter();
-            watches::start(&clients.watches, &runtime, &recorder)
+            watches.start()
         };
         spawn(&fatal_errors, watches.join_all().map(|_| Ok(())));
         let maintenance = maintain_cache(runtime.clone(), health.clone());
         spawn_on(controllers, &fatal_errors, maintenance);
 
         let config::Webhook { host, port, .. } = &configuration.webhook;
-        let webhook_config = if has_webhooks {
+        let webhooks = if has_webhooks {
             // Only the replica that receives an eviction knows of it, so no fence applies.
             let recorder = EventRecorder::new(metrics.clone());
             let sink = EventSink::new(clients.requests.clone());
@@ -259,7 +251,7 @@ impl Manager {
                 .clone()
                 .run(sink, Fence::open(), close_events.clone());
             spawn_on(controllers, &fatal_errors, post_events.map(Ok));
-            Some(Webhooks {
+            let webhooks = Webhooks {
                 // The range was checked when the configuration was loaded.
                 listen: (host.clone(), u16::try_from(*port).unwrap_or_default()),
                 tls,
@@ -267,19 +259,17 @@ impl Manager {
                 runtime: runtime.clone(),
                 recorder,
                 capabilities: discovery.capabilities(),
+            };
+            let (client, health) = (clients.serving.clone(), health.clone());
+            let (metrics, closed) = (metrics.clone(), closed());
+            spawn(&fatal_errors, async move {
+                Ok(webhooks.serve(&client, &health, metrics, closed).await?)
             })
         } else {
-            None
+            health.set_webhooks_ready(true);
+            health.set_ca_injected(true);
+            tokio::spawn(closed())
         };
-        let client = clients.serving.clone();
-        let serve = serve_webhooks(
-            webhook_config,
-            client,
-            health.clone(),
-            metrics.clone(),
-            closed(),
-        );
-        let webhooks = spawn(&fatal_errors, serve);
 
         spawn_on(controllers, &fatal_errors, discovery.poll().map(Ok));
 
@@ -443,22 +433,6 @@ async fn serve_metrics(
     Ok(tokio::spawn(server.serve(closed)))
 }
 
-/// Serves the webhooks and rotates their certificates, unless webhooks are disabled.
-async fn serve_webhooks(
-    webhooks: Option<Webhooks>,
-    client: Client,
-    health: Arc<Health>,
-    metrics: Arc<Metrics>,
-    closed: impl Future<Output = ()>,
-) -> Result<(), ManagerError> {
-    let Some(webhooks) = webhooks else {
-        health.set_webhooks_ready(true);
-        health.set_ca_injected(true);
-        return Ok(());
-    };
-    Ok(webhooks.serve(&client, &health, metrics, closed).await?)
-}
-
 /// Starts leader election. The `elected` token is cancelled once this replica holds the Lease.
 fn elect(
     configuration: &Configuration,
@@ -519,7 +493,7 @@ async fn log_server_version(client: Client) {
             tracing::warn!(target: "setup", version = info.git_version, "API server is outside the supported versions 1.34 to 1.38");
         }
         Err(error) => {
-            tracing::warn!(target: "setup", %error, "failed to get the API server version")
+            tracing::warn!(target: "setup", error = error_chain(&error), "failed to get the API server version")
         }
     }
 }

@@ -12,11 +12,10 @@ use lws_core::cache::{Cache, Change, Object, Triggers};
 use lws_core::model::{Capabilities, Kind, ObjectKey, Target};
 use lws_core::runtime::workqueue::WorkItem;
 use lws_core::runtime::{COOLDOWN, Config, Controller, Dequeued, Observed, Runtime};
+use lws_webhook::PerNamespace;
 use parking_lot::{Condvar, Mutex, RwLock};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout_at};
-
-use crate::limiter::PerNamespace;
 
 /// Interval at which all objects are requeued. This is only a precaution: the simulation tests show
 /// that the controllers converge without resyncs.

@@ -4,8 +4,8 @@
 pub const GIT_VERSION: &str = concat!("v", env!("CARGO_PKG_VERSION"));
 /// Commit that was built.
 pub const GIT_COMMIT: &str = match option_env!("LWS_GIT_COMMIT") {
-    Some(commit) => commit,
-    None => "abcd01234",
+    Some(commit) if !commit.is_empty() => commit,
+    _ => "unknown",
 };
 /// Date of the build.
 pub const BUILD_DATE: &str = match option_env!("LWS_BUILD_DATE") {
@@ -47,7 +47,6 @@ fn arch() -> &'static str {
 
 fn agent(version: &str, os: &str, arch: &str, commit: &str) -> String {
     let short = commit.get(..7).unwrap_or(commit);
-    let short = if short.is_empty() { "unknown" } else { short };
     format!("lws/{version} ({os}/{arch}) {short}")
 }
 
@@ -72,7 +71,11 @@ mod tests {
 
     #[test]
     fn user_agent_has_version_platform_and_short_commit() {
-        for (commit, short) in [("a1b2c3d4e5", "a1b2c3d"), ("", "unknown"), ("abc", "abc")] {
+        for (commit, short) in [
+            ("a1b2c3d4e5", "a1b2c3d"),
+            ("unknown", "unknown"),
+            ("abc", "abc"),
+        ] {
             let expected = format!("lws/v1.0.0 (linux/amd64) {short}");
             assert_eq!(agent("v1.0.0", "linux", "amd64", commit), expected);
         }

@@ -12,6 +12,7 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use futures::StreamExt as _;
+use futures::future::BoxFuture;
 use k8s_openapi::api::apps::v1 as apps;
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::api::policy::v1 as policy;
@@ -31,6 +32,7 @@ use lws_core::model::{
     ComputeDomain, Ds, Kind, Lws, RoleScaler, SchedulerProvider, VolcanoGroup, VolcanoGroupSpec,
     wire,
 };
+use lws_webhook::watch_events;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use tokio::task::JoinSet;
@@ -142,213 +144,183 @@ pub async fn has_managed_domain(client: &Client) -> Result<bool, kube::Error> {
     Ok(!api.list(&first).await?.items.is_empty())
 }
 
-/// Starts the watch of ComputeDomains. It runs until the result is dropped.
-pub fn start_compute_domains(
-    client: &Client,
-    runtime: &Arc<SharedRuntime>,
-    recorder: &EventRecorder,
-) -> JoinSet<()> {
-    let mut watches = Watches::new(client, runtime, recorder);
-    // No selector: a domain of another owner can have a name that a group needs.
-    watches.add(
-        Kind::ComputeDomain,
-        watcher::Config::default(),
-        trim::<WireComputeDomain, _>,
-        Cache::apply_compute_domains,
-    );
-    watches.tasks
-}
-
-/// Starts the watches of a gang scheduling provider. They run until the result is dropped.
-pub fn start_gang_scheduling(
-    provider: SchedulerProvider,
-    client: &Client,
-    runtime: &Arc<SharedRuntime>,
-    recorder: &EventRecorder,
-) -> JoinSet<()> {
-    let mut watches = Watches::new(client, runtime, recorder);
-    let labeled = || watcher::Config::default().labels(label::NAME);
-    match provider {
-        SchedulerProvider::Kubernetes => {
-            // No selector: a LeaderWorkerSet can use its owner's Workload, which lacks the
-            // `leaderworkerset.sigs.k8s.io/name` label.
-            watches.add(
-                Kind::Workload,
-                watcher::Config::default(),
-                trim::<scheduling::Workload, _>,
-                Cache::apply_workloads,
-            );
-            watches.add(
-                Kind::PodGroup,
-                labeled(),
-                trim::<scheduling::PodGroup, _>,
-                Cache::apply_pod_groups,
-            );
-        }
-        SchedulerProvider::Volcano => {
-            watches.add(
-                Kind::VolcanoPodGroup,
-                labeled(),
-                trim::<VolcanoPodGroup, _>,
-                Cache::apply_volcano_groups,
-            );
-        }
-    }
-    watches.tasks
-}
-
-/// Starts the watch of PriorityClasses, for Volcano's PodGroups. It runs until the result is
-/// dropped.
-pub fn start_priority_classes(
-    client: &Client,
-    runtime: &Arc<SharedRuntime>,
-    recorder: &EventRecorder,
-) -> JoinSet<()> {
-    let mut watches = Watches::new(client, runtime, recorder);
-    watches.add(
-        Watched::PriorityClass,
-        watcher::Config::default(),
-        trim::<PriorityClass, _>,
-        Cache::apply_priority_classes,
-    );
-    watches.tasks
-}
-
-/// Starts the watches that every installation needs. They run until the result is dropped.
-pub fn start(
-    client: &Client,
-    runtime: &Arc<SharedRuntime>,
-    recorder: &EventRecorder,
-) -> JoinSet<()> {
-    let all = watcher::Config::default;
-    let labeled = || all().labels(label::NAME);
-    let mut watches = Watches::new(client, runtime, recorder);
-    watches.add(
-        Kind::LeaderWorkerSet,
-        all(),
-        |decoded: Trimmed<LeaderWorkerSet, Lws, Unsupported>| Lws {
-            unsupported: decoded.unsupported,
-            ..decoded.object
-        },
-        Cache::apply_leader_worker_sets,
-    );
-    watches.add(
-        Kind::DisaggregatedSet,
-        all(),
-        |decoded: Trimmed<DisaggregatedSet, Ds, Unsupported>| Ds {
-            unsupported: decoded.unsupported,
-            ..decoded.object
-        },
-        Cache::apply_disaggregated_sets,
-    );
-    watches.add(
-        Kind::RoleScaler,
-        all(),
-        |decoded: Trimmed<DisaggregatedSetRoleScaler, RoleScaler, Unsupported>| RoleScaler {
-            unsupported: decoded.unsupported,
-            ..decoded.object
-        },
-        Cache::apply_scalers,
-    );
-    watches.add(
-        Kind::StatefulSet,
-        labeled(),
-        trim::<wire::WireStatefulSet, _>,
-        Cache::apply_stateful_sets,
-    );
-    watches.add(
-        Kind::Deployment,
-        labeled(),
-        trim::<wire::WireDeployment, _>,
-        Cache::apply_deployments,
-    );
-    watches.add(
-        Kind::ReplicaSet,
-        labeled(),
-        trim::<wire::WireReplicaSet, _>,
-        Cache::apply_replica_sets,
-    );
-    watches.add(
-        Kind::ControllerRevision,
-        all().labels(REVISIONS),
-        trim::<apps::ControllerRevision, _>,
-        Cache::apply_revisions,
-    );
-    // No selector: the Service of a chart can have the name of a set.
-    watches.add(
-        Kind::Service,
-        all(),
-        trim::<core::Service, _>,
-        Cache::apply_services,
-    );
-    // No selector: a user's own PodDisruptionBudget may also cover leader pods.
-    watches.add(
-        Kind::PodDisruptionBudget,
-        all(),
-        trim::<policy::PodDisruptionBudget, _>,
-        Cache::apply_pdbs,
-    );
-    watches.add(
-        Kind::Pod,
-        labeled(),
-        trim::<wire::WirePod, _>,
-        Cache::apply_pods,
-    );
-    watches.add(
-        Kind::PersistentVolumeClaim,
-        labeled(),
-        trim::<PartialObjectMeta<core::PersistentVolumeClaim>, _>,
-        Cache::apply_claims,
-    );
-    watches.add(
-        Watched::Node,
-        all(),
-        trim::<wire::WireNode, _>,
-        Cache::apply_nodes,
-    );
-    watches.add(
-        Watched::Namespace,
-        all().fields("status.phase=Terminating"),
-        trim::<PartialObjectMeta<core::Namespace>, _>,
-        Cache::apply_namespaces,
-    );
-    watches.tasks
-}
-
 /// Returns the cached form of a `K`, which has only the fields that the controllers read.
 fn trim<K, T>(decoded: Trimmed<K, T>) -> T {
     decoded.object
 }
 
-struct Watches<'a> {
-    client: &'a Client,
-    runtime: &'a Arc<SharedRuntime>,
-    recorder: &'a EventRecorder,
-    tasks: JoinSet<()>,
+/// Starts watches on the current Tokio runtime. They run until their [`JoinSet`] is dropped.
+#[derive(Clone)]
+pub struct Watches {
+    /// The client for lists and watches.
+    pub client: Client,
+    /// The cache that the watches fill.
+    pub runtime: Arc<SharedRuntime>,
+    /// The recorder for objects with undecodable fields.
+    pub recorder: EventRecorder,
 }
 
-impl<'a> Watches<'a> {
-    fn new(
-        client: &'a Client,
-        runtime: &'a Arc<SharedRuntime>,
-        recorder: &'a EventRecorder,
-    ) -> Self {
-        Self {
-            client,
-            runtime,
-            recorder,
-            tasks: JoinSet::new(),
+impl Watches {
+    /// Starts the watch of ComputeDomains.
+    pub fn start_compute_domains(&self) -> JoinSet<()> {
+        // No selector: a domain of another owner can have a name that a group needs.
+        JoinSet::from_iter([self.watch(
+            Kind::ComputeDomain,
+            watcher::Config::default(),
+            trim::<WireComputeDomain, _>,
+            Cache::apply_compute_domains,
+        )])
+    }
+
+    /// Starts the watches of a gang scheduling provider.
+    pub fn start_gang_scheduling(&self, provider: SchedulerProvider) -> JoinSet<()> {
+        let labeled = || watcher::Config::default().labels(label::NAME);
+        match provider {
+            SchedulerProvider::Kubernetes => {
+                JoinSet::from_iter([
+                    // No selector: a LeaderWorkerSet can use its owner's Workload, which lacks the
+                    // `leaderworkerset.sigs.k8s.io/name` label.
+                    self.watch(
+                        Kind::Workload,
+                        watcher::Config::default(),
+                        trim::<scheduling::Workload, _>,
+                        Cache::apply_workloads,
+                    ),
+                    self.watch(
+                        Kind::PodGroup,
+                        labeled(),
+                        trim::<scheduling::PodGroup, _>,
+                        Cache::apply_pod_groups,
+                    ),
+                ])
+            }
+            SchedulerProvider::Volcano => JoinSet::from_iter([self.watch(
+                Kind::VolcanoPodGroup,
+                labeled(),
+                trim::<VolcanoPodGroup, _>,
+                Cache::apply_volcano_groups,
+            )]),
         }
     }
 
-    /// Spawns a watch. `convert` builds the cached form of an object, and `apply` stores it.
-    fn add<K, U, T>(
-        &mut self,
+    /// Starts the watch of PriorityClasses, for Volcano's PodGroups.
+    pub fn start_priority_classes(&self) -> JoinSet<()> {
+        JoinSet::from_iter([self.watch(
+            Watched::PriorityClass,
+            watcher::Config::default(),
+            trim::<PriorityClass, _>,
+            Cache::apply_priority_classes,
+        )])
+    }
+
+    /// Starts the watches that every installation needs.
+    pub fn start(&self) -> JoinSet<()> {
+        let all = watcher::Config::default;
+        let labeled = || all().labels(label::NAME);
+        JoinSet::from_iter([
+            self.watch(
+                Kind::LeaderWorkerSet,
+                all(),
+                |decoded: Trimmed<LeaderWorkerSet, Lws, Unsupported>| Lws {
+                    unsupported: decoded.unsupported,
+                    ..decoded.object
+                },
+                Cache::apply_leader_worker_sets,
+            ),
+            self.watch(
+                Kind::DisaggregatedSet,
+                all(),
+                |decoded: Trimmed<DisaggregatedSet, Ds, Unsupported>| Ds {
+                    unsupported: decoded.unsupported,
+                    ..decoded.object
+                },
+                Cache::apply_disaggregated_sets,
+            ),
+            self.watch(
+                Kind::RoleScaler,
+                all(),
+                |decoded: Trimmed<DisaggregatedSetRoleScaler, RoleScaler, Unsupported>| {
+                    RoleScaler {
+                        unsupported: decoded.unsupported,
+                        ..decoded.object
+                    }
+                },
+                Cache::apply_scalers,
+            ),
+            self.watch(
+                Kind::StatefulSet,
+                labeled(),
+                trim::<wire::WireStatefulSet, _>,
+                Cache::apply_stateful_sets,
+            ),
+            self.watch(
+                Kind::Deployment,
+                labeled(),
+                trim::<wire::WireDeployment, _>,
+                Cache::apply_deployments,
+            ),
+            self.watch(
+                Kind::ReplicaSet,
+                labeled(),
+                trim::<wire::WireReplicaSet, _>,
+                Cache::apply_replica_sets,
+            ),
+            self.watch(
+                Kind::ControllerRevision,
+                all().labels(REVISIONS),
+                trim::<apps::ControllerRevision, _>,
+                Cache::apply_revisions,
+            ),
+            // No selector: the Service of a chart can have the name of a set.
+            self.watch(
+                Kind::Service,
+                all(),
+                trim::<core::Service, _>,
+                Cache::apply_services,
+            ),
+            // No selector: a user's own PodDisruptionBudget may also cover leader pods.
+            self.watch(
+                Kind::PodDisruptionBudget,
+                all(),
+                trim::<policy::PodDisruptionBudget, _>,
+                Cache::apply_pdbs,
+            ),
+            self.watch(
+                Kind::Pod,
+                labeled(),
+                trim::<wire::WirePod, _>,
+                Cache::apply_pods,
+            ),
+            self.watch(
+                Kind::PersistentVolumeClaim,
+                labeled(),
+                trim::<PartialObjectMeta<core::PersistentVolumeClaim>, _>,
+                Cache::apply_claims,
+            ),
+            self.watch(
+                Watched::Node,
+                all(),
+                trim::<wire::WireNode, _>,
+                Cache::apply_nodes,
+            ),
+            self.watch(
+                Watched::Namespace,
+                all().fields("status.phase=Terminating"),
+                trim::<PartialObjectMeta<core::Namespace>, _>,
+                Cache::apply_namespaces,
+            ),
+        ])
+    }
+
+    /// Returns a watch. `convert` builds the cached form of an object, and `apply` stores it.
+    fn watch<K, U, T>(
+        &self,
         kind: impl Into<Watched>,
         config: watcher::Config,
         convert: fn(Trimmed<K, T, U>) -> T,
         apply: fn(&mut Cache, Change<T>) -> Triggers,
-    ) where
+    ) -> BoxFuture<'static, ()>
+    where
         K: Resource<DynamicType = ()> + 'static,
         U: 'static,
         Trimmed<K, T, U>: Clone + DeserializeOwned + Debug + Send + 'static,
@@ -363,10 +335,9 @@ impl<'a> Watches<'a> {
         let client = transport::wrap(pages::limit_bytes(self.client.clone()), monitor.clone());
         let api = Api::<Trimmed<K, T, U>>::all(client);
         let runtime = self.runtime.clone();
-        self.tasks.spawn(async move {
-            let open = || {
-                informer::events(api.clone(), config.clone()).inspect(|item| monitor.observe(item))
-            };
+        Box::pin(async move {
+            let open =
+                || watch_events(api.clone(), config.clone()).inspect(|item| monitor.observe(item));
             let emit = |update| match update {
                 InformerEvent::Listing => runtime.list_started(kind),
                 InformerEvent::Change(change) => runtime.apply(kind, change, apply),
@@ -381,6 +352,6 @@ impl<'a> Watches<'a> {
                 &runtime.relist(kind),
             )
             .await;
-        });
+        })
     }
 }

@@ -314,15 +314,15 @@ async fn measure(resource: &'static str, objects: Vec<Bytes>) -> Measurement {
     let runtime = Arc::new(SharedRuntime::new(1, 1, 1));
     let recorder = EventRecorder::new(Arc::new(Metrics::new().unwrap()));
 
-    let mut tasks = vec![
-        watches::start(&client, &runtime, &recorder),
-        watches::start_priority_classes(&client, &runtime, &recorder),
-    ];
+    let watches = watches::Watches {
+        client,
+        runtime: runtime.clone(),
+        recorder,
+    };
+    let mut tasks = vec![watches.start(), watches.start_priority_classes()];
     for provider in [SchedulerProvider::Kubernetes, SchedulerProvider::Volcano] {
         runtime.require_sync(watches::gang_scheduling_kinds(provider));
-        tasks.push(watches::start_gang_scheduling(
-            provider, &client, &runtime, &recorder,
-        ));
+        tasks.push(watches.start_gang_scheduling(provider));
     }
     let before = HEAP.current_usage();
     HEAP.reset_peak_usage();
@@ -338,6 +338,7 @@ async fn measure(resource: &'static str, objects: Vec<Bytes>) -> Measurement {
     for mut tasks in tasks {
         tasks.shutdown().await;
     }
+    drop(watches);
     let with_cache = HEAP.current_usage();
     drop(Arc::into_inner(runtime).unwrap());
     Measurement {

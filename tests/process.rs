@@ -197,3 +197,34 @@ fn failed_login_reveals_neither_its_arguments_nor_its_environment() {
     assert!(log.contains("auth exec command"), "{log}");
     assert!(!log.contains("secret-"), "{log}");
 }
+
+#[test]
+fn refused_connection_is_logged_once_per_watch_with_its_cause_and_address() {
+    let home = HangingServer::start();
+    let (kubeconfig, log_file) = (home.file(".kube/config"), home.file("log"));
+    let address = home.listener.local_addr().unwrap().to_string();
+    let text = fs::read_to_string(&kubeconfig).unwrap();
+    fs::write(&kubeconfig, text.replace(&address, "127.0.0.1:1")).unwrap();
+    let process = manager(&[
+        "--kubeconfig",
+        &kubeconfig,
+        "--config",
+        &home.file("config"),
+    ])
+    .env("ENABLE_WEBHOOKS", "false")
+    .stderr(fs::File::create(&log_file).unwrap())
+    .spawn()
+    .unwrap();
+    let read_log = || fs::read_to_string(&log_file).unwrap();
+    wait_for("a watch to fail", || read_log().contains("/api/v1/nodes"));
+    // The shutdown takes 3 s, in which every watch is retried.
+    terminate(&process);
+    assert_eq!(exit_code(process), Some(0));
+    let log = read_log();
+    assert_eq!(log.matches("/api/v1/nodes").count(), 1, "{log}");
+    assert!(!log.contains("\tERROR\t"), "{log}");
+    for line in log.lines().filter(|line| line.contains("\tWARN\t")) {
+        assert!(line.contains("http://127.0.0.1:1/"), "{line}");
+        assert!(line.contains("Connection refused"), "{line}");
+    }
+}

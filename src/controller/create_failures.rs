@@ -15,6 +15,7 @@ use kube::{Api, Client};
 use lws_core::cache::Triggers;
 use lws_core::controllers::leaderworkerset::{CreateFailure, LwsSnapshot, MissingPods};
 use lws_core::model::{Kind, ObjectKey, Uid};
+use lws_core::runtime::error_chain;
 use lws_core::status::conditions::{REPLICA_FAILURE, find_true};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -188,7 +189,9 @@ async fn list_quotas(client: Client, namespace: &str) -> Value {
     let mut quotas = Vec::new();
     match timeout(TIMEOUT, api.list(&params)).await {
         Ok(Ok(list)) => quotas = list.items,
-        Ok(Err(error)) => tracing::warn!(namespace, %error, "failed to list ResourceQuotas"),
+        Ok(Err(error)) => {
+            tracing::warn!(namespace, error = %error_chain(&error), "failed to list ResourceQuotas")
+        }
         Err(_) => tracing::warn!(namespace, "listing ResourceQuotas timed out"),
     }
     json!({"items": quotas})
@@ -214,7 +217,7 @@ async fn list_events(
         let page = match timeout_at(deadline, api.list(&params)).await {
             Ok(Ok(page)) => page,
             Ok(Err(error)) => {
-                tracing::warn!(namespace, %error, "failed to list events");
+                tracing::warn!(namespace, error = %error_chain(&error), "failed to list events");
                 break;
             }
             Err(_) => {

@@ -5,9 +5,8 @@
 
 use std::sync::Arc;
 
+use lws_webhook::PerNamespace;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-
-use crate::limiter::PerNamespace;
 
 /// The size up to which a reconcile needs no reservation. Typical templates are below it.
 pub(super) const UNRESERVED_BYTES: usize = 128 << 10;

@@ -9,6 +9,7 @@ use k8s_openapi::api::authorization::v1::{
 };
 use kube::api::PostParams;
 use kube::{Api, Client};
+use lws_core::runtime::error_chain;
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -189,7 +190,9 @@ where
         }
         match timeout(REVIEW_TIMEOUT, api.create(&PostParams::default(), review)).await {
             Ok(Ok(review)) => return Some(review),
-            Ok(Err(error)) => tracing::warn!(%error, "metrics access review failed"),
+            Ok(Err(error)) => {
+                tracing::warn!(error = %error_chain(&error), "metrics access review failed")
+            }
             Err(_) => tracing::warn!("metrics access review timed out"),
         }
     }

@@ -13,6 +13,7 @@ use lws_core::cache::Object;
 use lws_core::model::decode::DecodeErrors;
 use lws_core::model::{Meta, Target, Uid};
 use lws_core::plan::events::{Action, Event, Reference};
+use lws_core::runtime::error_chain;
 use parking_lot::Mutex;
 
 use super::Watched;
@@ -167,7 +168,8 @@ impl Monitor {
         let recorder = self.manager_events.clone();
         tokio::spawn(tokio::time::timeout(EVENT_TIMEOUT, async move {
             if let Err(error) = recorder.publish(&event, &pod).await {
-                tracing::warn!(kind, %error, "failed to emit an event about the watch");
+                let error = error_chain(&error);
+                tracing::warn!(kind, error, "failed to emit an event about the watch");
             }
         }));
     }
@@ -234,7 +236,7 @@ mod tests {
             client,
             monitor.clone(),
         ));
-        let mut stream = crate::informer::events(api, watcher::Config::default())
+        let mut stream = lws_webhook::watch_events(api, watcher::Config::default())
             .inspect(|item| monitor.observe(item))
             .boxed();
         let metrics = &monitor.metrics;

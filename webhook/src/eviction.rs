@@ -29,6 +29,7 @@ use lws_api::names::FIELD_MANAGER;
 use lws_core::disruption::eviction::{EvictionDecision, EvictionRequest, is_draining, is_new};
 use lws_core::model::wire::{WireNode, WirePod};
 use lws_core::model::{Meta, ObjectKey, Pod, Uid};
+use lws_core::runtime::error_chain;
 use parking_lot::Mutex;
 use serde::Deserialize;
 use tokio::sync::Semaphore;
@@ -455,7 +456,7 @@ impl Evictions {
                     );
                     Outcome::Allowed
                 }
-                error => Outcome::Error(format!("pod {}: {error}", pod.name)),
+                error => Outcome::Error(format!("pod {}: {}", pod.name, error_chain(&error))),
             })
     }
 }

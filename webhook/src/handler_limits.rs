@@ -23,7 +23,7 @@ const MAX_SMALL_PARSED_BYTES: usize = 1 << 20;
 pub(crate) struct HandlerLimits {
     small: Arc<Semaphore>,
     large: Arc<Semaphore>,
-    namespaces: Mutex<HashMap<String, Weak<Semaphore>>>,
+    namespaces: PerNamespace<Semaphore>,
 }
 
 impl HandlerLimits {
@@ -31,7 +31,7 @@ impl HandlerLimits {
         Self {
             small: Arc::new(Semaphore::new(MAX_SMALL_HANDLERS)),
             large: Arc::new(Semaphore::new(MAX_LARGE_HANDLERS)),
-            namespaces: Mutex::default(),
+            namespaces: PerNamespace::default(),
         }
     }
 
@@ -41,24 +41,39 @@ impl HandlerLimits {
         namespace: &str,
         body: &[u8],
     ) -> Option<[OwnedSemaphorePermit; 2]> {
+        let new = || Semaphore::new(MAX_HANDLERS_PER_NAMESPACE);
+        let own = self.namespaces.get_or_insert_with(namespace, new);
         // A namespace's backlog waits for its own semaphore. The shared ones are FIFO, so
         // namespaces alternate in them.
-        let permit = self.semaphore(namespace).acquire_owned().await.ok()?;
+        let permit = own.acquire_owned().await.ok()?;
         let is_small = body.len() <= MAX_SMALL_BODY_BYTES
             && JsonSize::estimate(body).total <= MAX_SMALL_PARSED_BYTES;
         let queue = if is_small { &self.small } else { &self.large };
         Some([permit, queue.clone().acquire_owned().await.ok()?])
     }
+}
 
-    fn semaphore(&self, namespace: &str) -> Arc<Semaphore> {
-        let mut namespaces = self.namespaces.lock();
-        if let Some(semaphore) = namespaces.get(namespace).and_then(Weak::upgrade) {
-            return semaphore;
+/// One `T` per namespace, which is dropped when nothing uses it any more.
+#[derive(Debug)]
+pub struct PerNamespace<T>(Mutex<HashMap<String, Weak<T>>>);
+
+impl<T> Default for PerNamespace<T> {
+    fn default() -> Self {
+        Self(Mutex::default())
+    }
+}
+
+impl<T> PerNamespace<T> {
+    /// Returns the value that `namespace` is using, or else a new one.
+    pub fn get_or_insert_with(&self, namespace: &str, new: impl FnOnce() -> T) -> Arc<T> {
+        let mut values = self.0.lock();
+        if let Some(value) = values.get(namespace).and_then(Weak::upgrade) {
+            return value;
         }
-        namespaces.retain(|_, semaphore| semaphore.strong_count() > 0);
-        let semaphore = Arc::new(Semaphore::new(MAX_HANDLERS_PER_NAMESPACE));
-        namespaces.insert(namespace.to_owned(), Arc::downgrade(&semaphore));
-        semaphore
+        values.retain(|_, value| value.strong_count() > 0);
+        let value = Arc::new(new());
+        values.insert(namespace.to_owned(), Arc::downgrade(&value));
+        value
     }
 }
 

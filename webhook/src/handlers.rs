@@ -16,6 +16,7 @@ use lws_core::model::{Capabilities, Kind, Meta, ObjectKey, Target, decode};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
+use tokio::sync::watch;
 use tracing::{debug, info};
 
 use crate::metrics::Metrics;
@@ -39,10 +40,19 @@ pub struct PodPolicy {
 }
 
 /// Looks up the [`PodPolicy`] of a LeaderWorkerSet.
-pub(crate) type PolicyLookup = dyn Fn(&ObjectKey, &str) -> PodPolicy + Send + Sync;
+type PolicyLookup = dyn Fn(&ObjectKey, &str) -> PodPolicy + Send + Sync;
 
 /// Looks up the metadata of a StatefulSet, Deployment or LeaderWorkerSet.
-pub(crate) type MetadataLookup = dyn Fn(&Target) -> Option<Meta> + Send + Sync;
+type MetadataLookup = dyn Fn(&Target) -> Option<Meta> + Send + Sync;
+
+/// What the handlers use besides the request. See [`Admission::new`](crate::Admission::new).
+pub(crate) struct Context {
+    pub(crate) manager_user: String,
+    pub(crate) capabilities: watch::Receiver<Capabilities>,
+    pub(crate) policy_of: Box<PolicyLookup>,
+    pub(crate) metadata_of: Box<MetadataLookup>,
+    pub(crate) metrics: Metrics,
+}
 
 /// An endpoint of the admission server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::EnumIter, strum::IntoStaticStr)]
@@ -87,15 +97,7 @@ impl Webhook {
     }
 
     /// Returns the response body for a request body. This is CPU-bound.
-    pub(crate) fn handle(
-        self,
-        body: &[u8],
-        manager_user: &str,
-        capabilities: &Capabilities,
-        policy_of: &PolicyLookup,
-        metadata_of: &MetadataLookup,
-        metrics: &Metrics,
-    ) -> Result<Vec<u8>, Box<Status>> {
+    pub(crate) fn handle(self, body: &[u8], context: &Context) -> Result<Vec<u8>, Box<Status>> {
         let size = JsonSize::estimate(body);
         if size.largest_object > MAX_OBJECT_BYTES || size.total > MAX_REVIEW_BYTES {
             if let Some(response) = allow_if_terminating(body) {
@@ -130,19 +132,12 @@ impl Webhook {
             ));
         }
         let objects = [&object, &old];
-        let response = match self.scaling_denial(&request, objects, manager_user, metadata_of) {
+        let response = match self.scaling_denial(&request, objects, context) {
             Some(denial) => {
-                metrics.record_denial(self.kind(), "replicas");
+                context.metrics.record_denial(self.kind(), "replicas");
                 status_response(request.uid.clone(), *failure(403, "Forbidden", &denial))
             }
-            None => self.admit(
-                &request,
-                objects,
-                manager_user,
-                capabilities,
-                policy_of,
-                metrics,
-            )?,
+            None => self.admit(&request, objects, context)?,
         };
         self.log(&request, &response);
         Ok(encode(response))
@@ -153,8 +148,7 @@ impl Webhook {
         self,
         request: &AdmissionRequest<DynamicObject>,
         [object, old]: [&Value; 2],
-        manager_user: &str,
-        metadata_of: &MetadataLookup,
+        context: &Context,
     ) -> Option<String> {
         let kind = match (self, request.resource.resource.as_str()) {
             (Self::ValidateWorkload, "statefulsets") => Kind::StatefulSet,
@@ -171,8 +165,8 @@ impl Webhook {
         let metadata = if request.sub_resource.as_deref() == Some("scale") {
             // A Scale has neither labels nor owners. The manager never writes one.
             let key = ObjectKey::new(request.namespace.as_deref()?, &request.name);
-            metadata_of(&Target::new(kind, key))?
-        } else if requester::is_manager(user, manager_user) {
+            (context.metadata_of)(&Target::new(kind, key))?
+        } else if requester::is_manager(user, &context.manager_user) {
             // The field manager is not checked, because upstream names none when it scales a role.
             return None;
         } else {
@@ -185,11 +179,10 @@ impl Webhook {
         self,
         request: &AdmissionRequest<DynamicObject>,
         [object, old]: [&Value; 2],
-        manager_user: &str,
-        capabilities: &Capabilities,
-        policy_of: &PolicyLookup,
-        metrics: &Metrics,
+        context: &Context,
     ) -> Result<AdmissionResponse, Box<Status>> {
+        let (manager_user, metrics) = (context.manager_user.as_str(), &context.metrics);
+        let capabilities = *context.capabilities.borrow();
         let mut response = AdmissionResponse::from(request);
         let old = match request.operation {
             Operation::Create => None,
@@ -243,7 +236,7 @@ impl Webhook {
                     .pointer("/metadata/labels")
                     .and_then(|it| it.get(label::REVISION)?.as_str());
                 let mut policy = pod::labeled_lws(object, namespace)
-                    .map(|lws| policy_of(&lws, revision.unwrap_or_default()))
+                    .map(|lws| (context.policy_of)(&lws, revision.unwrap_or_default()))
                     .unwrap_or_default();
                 // A policy that forbids the preferences must not fail the dry run of a template.
                 // Test: `preferences_that_a_policy_forbids_keep_no_group_down`.
@@ -260,13 +253,13 @@ impl Webhook {
                     has_disruption_policy: is_leader && policy.has_disruption_policy,
                     avoided_nodes: &policy.avoided_nodes,
                 };
-                match pod::mutate(&request, capabilities) {
+                match pod::mutate(&request, &capabilities) {
                     Ok(patch) => patch,
                     Err(denial) => return Ok(deny(response, "metadata", denial.to_string())),
                 }
             }
             Self::ValidateLws | Self::ValidateDs => {
-                let errors = set::validate(kind, object, old, field_manager, capabilities);
+                let errors = set::validate(kind, object, old, field_manager, &capabilities);
                 warn(&mut response, errors.warnings());
                 if let Some(first) = errors.iter().next() {
                     return Ok(deny(response, &first.path, errors.to_string()));

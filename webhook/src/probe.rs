@@ -11,7 +11,6 @@ use rustls::crypto::{
 };
 use rustls::{ClientConfig, DigitallySignedStruct, SignatureScheme};
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
-use thiserror::Error;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
@@ -19,26 +18,6 @@ use crate::certs::CertStore;
 
 /// Long enough for a TCP retransmission, in case a connection flood overflows the accept queue.
 const TIMEOUT: Duration = Duration::from_secs(5);
-
-/// The reason why the server is not ready.
-#[derive(Debug, Error)]
-pub enum NotReady {
-    /// No certificate is loaded yet.
-    #[error("no certificate is loaded")]
-    NoCertificate,
-    /// The connection or the handshake failed.
-    #[error("failed to connect to the webhook server")]
-    Connect(#[source] io::Error),
-    /// The handshake timed out.
-    #[error("TLS handshake with the webhook server timed out")]
-    Timeout,
-    /// Another process owns the port, or the certificate is outdated.
-    #[error("the webhook server presented an unexpected certificate")]
-    UnexpectedCertificate,
-    /// The TLS client could not be configured.
-    #[error("failed to configure TLS")]
-    Tls(#[source] rustls::Error),
-}
 
 /// The readiness check of a webhook server.
 #[derive(Debug, Clone)]
@@ -70,39 +49,35 @@ impl Probe {
     ///
     /// # Errors
     /// Returns the reason why it does not.
-    pub async fn ready(&self) -> Result<(), NotReady> {
+    pub async fn ready(&self) -> io::Result<()> {
         if self.certificates.leaf().is_none() {
-            return Err(NotReady::NoCertificate);
+            return Err(io::Error::other("no certificate is loaded"));
         }
-        let presented = tokio::time::timeout(TIMEOUT, self.handshake())
-            .await
-            .map_err(|_| NotReady::Timeout)??;
+        let presented = tokio::time::timeout(TIMEOUT, self.handshake()).await??;
         if presented.is_some() && presented == self.certificates.leaf() {
             Ok(())
         } else {
-            Err(NotReady::UnexpectedCertificate)
+            // Another process owns the port, or the certificate is outdated.
+            Err(io::Error::other("unexpected certificate"))
         }
     }
 
     /// Connects and returns the server's certificate.
-    async fn handshake(&self) -> Result<Option<CertificateDer<'static>>, NotReady> {
+    async fn handshake(&self) -> io::Result<Option<CertificateDer<'static>>> {
         let provider = Arc::clone(self.certificates.provider());
         let mut config = ClientConfig::builder_with_provider(Arc::clone(&provider))
             .with_safe_default_protocol_versions()
-            .map_err(NotReady::Tls)?
+            .map_err(io::Error::other)?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(AnyCertificate::new(provider)))
             .with_no_client_auth();
         config.alpn_protocols = vec![b"http/1.1".to_vec()];
-        let stream = TcpStream::connect(self.addresses.as_slice())
-            .await
-            .map_err(NotReady::Connect)?;
-        let peer = stream.peer_addr().map_err(NotReady::Connect)?;
+        let stream = TcpStream::connect(self.addresses.as_slice()).await?;
+        let peer = stream.peer_addr()?;
         let name = ServerName::IpAddress(peer.ip().into());
         let stream = TlsConnector::from(Arc::new(config))
             .connect(name, stream)
-            .await
-            .map_err(NotReady::Connect)?;
+            .await?;
         let (_, session) = stream.get_ref();
         Ok(session
             .peer_certificates()

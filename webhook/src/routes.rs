@@ -21,8 +21,7 @@ use tracing::{error, info};
 use crate::body::BodyReader;
 use crate::handler_limits::HandlerLimits;
 use crate::handlers::{
-    MetadataLookup, PodPolicy, PolicyLookup, Webhook, bad_request, encode, internal_error,
-    overloaded, status_response,
+    Context, PodPolicy, Webhook, bad_request, encode, internal_error, overloaded, status_response,
 };
 use crate::metrics::Metrics;
 use crate::reservations::{Owner, Reservation, ReservationPool};
@@ -38,11 +37,7 @@ const MIN_REQUEST_BYTES: usize = BUFFER_BYTES / (Admission::MAX_CONNECTIONS * 3 
 
 /// The admission endpoints and the resources that they share.
 pub struct Admission {
-    manager_user: Arc<str>,
-    capabilities: watch::Receiver<Capabilities>,
-    policy_of: Arc<PolicyLookup>,
-    metadata_of: Arc<MetadataLookup>,
-    metrics: Metrics,
+    context: Arc<Context>,
     buffers: Arc<ReservationPool>,
     handler_limits: HandlerLimits,
 }
@@ -63,11 +58,13 @@ impl Admission {
         metadata_of: impl Fn(&Target) -> Option<Meta> + Send + Sync + 'static,
     ) -> Self {
         Self {
-            manager_user: manager_user.into(),
-            capabilities,
-            policy_of: Arc::new(policy_of),
-            metadata_of: Arc::new(metadata_of),
-            metrics,
+            context: Arc::new(Context {
+                manager_user: manager_user.into(),
+                capabilities,
+                policy_of: Box::new(policy_of),
+                metadata_of: Box::new(metadata_of),
+                metrics,
+            }),
             buffers: ReservationPool::new(BUFFER_BYTES),
             handler_limits: HandlerLimits::new(),
         }
@@ -79,11 +76,11 @@ impl Admission {
         let mut router = Router::new();
         for webhook in Webhook::iter() {
             let admission = admission.clone();
-            admission.metrics.init_series(webhook.path());
+            admission.context.metrics.init_series(webhook.path());
             let handler = move |Extension(peer): Extension<Peer>,
                                 headers: HeaderMap,
                                 body: Body| async move {
-                let in_flight = admission.metrics.start_request(webhook.path());
+                let in_flight = admission.context.metrics.start_request(webhook.path());
                 let response = admission.respond(webhook, &peer, &headers, body).await;
                 in_flight.finish(response.status());
                 response
@@ -117,7 +114,9 @@ impl Admission {
         };
         let (path, reason) = (webhook.path(), &status.message);
         info!(webhook = path, client = %peer.address, uid, namespace, reason, "request rejected");
-        self.metrics.record_denial(webhook.kind(), &status.reason);
+        self.context
+            .metrics
+            .record_denial(webhook.kind(), &status.reason);
         reader.discard_rest().await;
 
         // Respond with an HTTP error instead of a denial. The mutation of workloads relies on
@@ -163,23 +162,9 @@ impl Admission {
         let (body, permit) = queued.await.ok_or_else(overloaded)??;
 
         // The thread owns the permit, because it keeps running if the client disconnects.
-        let (capabilities, metrics) = (*self.capabilities.borrow(), self.metrics.clone());
-        let (user, lookup) = (self.manager_user.clone(), self.policy_of.clone());
-        let metadata_of = self.metadata_of.clone();
-        let handler = move || {
-            (
-                webhook.handle(
-                    &body,
-                    &user,
-                    &capabilities,
-                    &*lookup,
-                    &*metadata_of,
-                    &metrics,
-                ),
-                permit,
-            )
-        };
-        let (response, _permit) = run_blocking(&self.metrics, handler).await?;
+        let context = self.context.clone();
+        let handler = move || (webhook.handle(&body, &context), permit);
+        let (response, _permit) = run_blocking(&self.context.metrics, handler).await?;
 
         // Closing the connection is the only way to free a response that the client does not read.
         let bytes = response?;

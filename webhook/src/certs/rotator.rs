@@ -13,10 +13,9 @@ use futures::stream::select_all;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::{DynamicObject, PostParams};
-use kube::runtime::WatchStreamExt as _;
 use kube::runtime::watcher::{self, Event};
 use kube::{Api, Client};
-use lws_core::runtime::WATCH_TIMEOUT_SECONDS;
+use lws_core::runtime::{api_status, error_chain};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::ca_bundle::{desired_bundle, overlap_end};
@@ -25,6 +24,7 @@ use super::issue::{IssueError, issue};
 use super::rotation::{RotationNeeded, rotation_needed};
 use super::x509::expiry;
 use super::{CertBundle, CertObserver, CertStore, CertificateError, Lifetimes};
+use crate::watch::watch_events;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Delay after the first failure. It doubles with each further failure.
@@ -148,18 +148,14 @@ impl<'a> CertRotator<'a> {
     /// # Errors
     /// Fails only at startup, if the Secret is missing or the CA cannot be injected in time.
     pub(super) async fn run(mut self) -> Result<Infallible, CertificateError> {
-        let named = |name: &str| {
-            watcher::Config::default()
-                .timeout(WATCH_TIMEOUT_SECONDS)
-                .fields(&format!("metadata.name={name}"))
-        };
-        let secrets =
-            watcher::watcher(self.secrets.clone(), named(&self.config.secret)).default_backoff();
+        let named =
+            |name: &str| watcher::Config::default().fields(&format!("metadata.name={name}"));
+        let secrets = watch_events(self.secrets.clone(), named(&self.config.secret));
         let mut streams = vec![secrets.map(WatchEvent::Secret).boxed()];
         for (index, ((api, _), (_, name))) in
             self.configurations.iter().zip(CONFIGURATIONS).enumerate()
         {
-            let events = watcher::watcher(api.clone(), named(name)).default_backoff();
+            let events = watch_events(api.clone(), named(name));
             streams.push(
                 events
                     .map(move |event| WatchEvent::Configuration(index, event))
@@ -200,9 +196,7 @@ impl<'a> CertRotator<'a> {
                     watched.apply(event);
                 }
             }
-            WatchEvent::Secret(Err(error)) | WatchEvent::Configuration(_, Err(error)) => {
-                tracing::warn!(target: "cert-rotation", %error, "watch failed; retrying");
-            }
+            WatchEvent::Secret(Err(_)) | WatchEvent::Configuration(_, Err(_)) => {}
         }
     }
 
@@ -224,7 +218,11 @@ impl<'a> CertRotator<'a> {
                 Err(CertificateError::NoSecret(self.config.secret.clone()))
             }
             Err(error) => {
-                tracing::warn!(target: "cert-rotation", %error, "failed to reconcile certificates; retrying");
+                // A conflict only means that another replica wrote first.
+                if api_status(&error).is_none_or(|status| status.code != 409) {
+                    let error = error_chain(&error);
+                    tracing::warn!(target: "cert-rotation", error, "failed to reconcile certificates; retrying");
+                }
                 let delay = INITIAL_BACKOFF * 2_u32.pow(self.failures.min(MAX_BACKOFF_DOUBLINGS));
                 self.failures = self.failures.saturating_add(1);
                 Ok(Instant::now() + delay.mul_f64(1.0 + 0.1 * fastrand::f64()))

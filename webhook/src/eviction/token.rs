@@ -12,13 +12,14 @@ use futures::StreamExt as _;
 use kube::api::{DynamicObject, PostParams};
 use kube::runtime::{WatchStreamExt as _, watcher};
 use kube::{Api, Client};
-use lws_core::runtime::WATCH_TIMEOUT_SECONDS;
+use lws_core::runtime::error_chain;
 use parking_lot::Mutex;
 use serde_json::Value;
 use tracing::warn;
 
 use crate::certs::configuration::{CONFIGURATIONS, resource};
 use crate::handlers::random;
+use crate::watch::watch_events;
 
 /// The path without the token. Unlike the whole path, it may appear in logs and metrics.
 pub(super) const PATH: &str = "/validate-eviction";
@@ -45,21 +46,12 @@ impl Token {
     pub async fn maintain(&self, client: Client) {
         let [(kind, name), _] = CONFIGURATIONS;
         let api = Api::<DynamicObject>::all_with(client, &resource(kind));
-        let config = watcher::Config::default()
-            .timeout(WATCH_TIMEOUT_SECONDS)
-            .fields(&format!("metadata.name={name}"));
+        let config = watcher::Config::default().fields(&format!("metadata.name={name}"));
         loop {
-            let events = watcher(api.clone(), config.clone()).default_backoff();
+            let events = watch_events(api.clone(), config.clone());
             let mut versions = pin!(events.applied_objects());
             while let Some(version) = versions.next().await {
-                let version = match version {
-                    Ok(version) => version,
-                    Err(error) => {
-                        warn!(%error, name, "failed to watch the webhook configuration");
-                        continue;
-                    }
-                };
-                let Some(update) = self.observe(version) else {
+                let Some(update) = version.ok().and_then(|it| self.observe(it)) else {
                     continue;
                 };
                 match api.replace(name, &PostParams::default(), &update).await {
@@ -67,7 +59,11 @@ impl Token {
                     // Another client updated it first, and the watch will deliver that version.
                     Err(kube::Error::Api(status)) if status.code == 409 => {}
                     Err(error) => {
-                        warn!(%error, name, "failed to set the path of the eviction webhook");
+                        let error = error_chain(&error);
+                        warn!(
+                            error,
+                            name, "failed to set the path of the eviction webhook"
+                        );
                         break;
                     }
                 }

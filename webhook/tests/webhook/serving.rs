@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use lws_webhook::certs::{CertFiles, CertificateError};
-use lws_webhook::{NotReady, Probe, Tls};
+use lws_webhook::{Probe, Tls};
 use prometheus::Registry;
 use rustls::version::{TLS12, TLS13};
 use serde_json::json;
@@ -128,7 +128,8 @@ async fn probe_fails_once_the_server_stops() {
     let probe = server.probe.clone();
     probe.ready().await.unwrap();
     server.stop().await.unwrap();
-    assert!(matches!(probe.ready().await, Err(NotReady::Connect(_))));
+    let error = probe.ready().await.unwrap_err();
+    assert_eq!(error.kind(), std::io::ErrorKind::ConnectionRefused);
 }
 
 /// Simulates a pod without IPv6, where connecting to `::1` fails.

@@ -86,13 +86,14 @@ async fn certificates_are_generated_served_injected_and_repaired() -> Result<()>
         let env = ctx.env();
         assert_eq!(read_secret(ctx).await?, CertBundle::default());
         let other_port = free_port()?;
-        env.start_manager()?;
-        ctx.dry_run_create(LwsBuilder::new("first", 1, 2)).await?;
-        // A second replica, which does not hold the Lease.
-        let standby = env.start_manager_with(|options| {
-            options.name = "standby".to_owned();
+        // Both replicas start at once, and race for the Secret, the CA bundles and the Lease.
+        let second = env.spawn_manager_with(|options| {
+            options.name = "second".to_owned();
             options.webhook_port = Some(other_port);
         })?;
+        env.start_manager()?;
+        ctx.dry_run_create(LwsBuilder::new("first", 1, 2)).await?;
+        wait_for("both replicas are ready", async || Ok(second.is_ready())).await?;
         let ports = [env.installation().webhook_port(), other_port];
         let wait_until_current = async |description: &str| {
             for port in ports {
@@ -122,7 +123,7 @@ async fn certificates_are_generated_served_injected_and_repaired() -> Result<()>
             .await?;
             wait_until_current(description).await?;
         }
-        assert!(standby.is_running() && standby.is_ready());
+        assert!(second.is_running() && second.is_ready());
 
         let before = read_secret(ctx).await?;
         replace(ctx, "/webhooks/0/clientConfig/caBundle", json!("")).await?;
@@ -136,18 +137,23 @@ async fn certificates_are_generated_served_injected_and_repaired() -> Result<()>
         wait_until_current("the caBundle is injected again").await?;
         assert_eq!(read_secret(ctx).await?, before);
 
+        for log in [env.manager_log(), std::fs::read_to_string(second.log())?] {
+            for unexpected in ["\tWARN\t", "\tERROR\t", "Status {"] {
+                assert!(!log.contains(unexpected), "{log}");
+            }
+        }
+
         let service = json!({"name": "lws-webhook-service", "namespace": "elsewhere"});
         let original = redirect(ctx, json!({"service": service})).await?;
         wait_for("the conflicting installation is reported", async || {
             let log = env.manager_log();
-            Ok(log.contains("point to another installation") && !standby.is_ready())
+            Ok(log.contains("point to another installation") && !second.is_ready())
         })
         .await?;
         redirect(ctx, original).await?;
-        wait_for(
-            "the standby is ready again",
-            async || Ok(standby.is_ready()),
-        )
+        wait_for("the second replica is ready again", async || {
+            Ok(second.is_ready())
+        })
         .await?;
         env.terminate_manager()
     })
