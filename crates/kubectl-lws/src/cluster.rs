@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use clap::builder::NonEmptyStringValueParser;
 use kube::api::{Api, ApiResource, DynamicObject, ListParams};
+use kube::client::ClientBuilder;
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::core::NamespaceResourceScope;
 use kube::{Client, Config, Resource};
@@ -14,7 +15,9 @@ use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::{ds_label, label};
 use lws_core::model::decode::Lenient;
+use lws_core::runtime::with_address;
 use serde::de::DeserializeOwned;
+use tower::util::MapErrLayer;
 
 use crate::{objects, request_timeout};
 
@@ -94,7 +97,9 @@ impl Connection {
             auth.impersonate_groups = Some(self.as_group.clone());
         }
         let namespace = config.default_namespace.clone();
-        let client = Client::try_from(config).context("cannot create the API client")?;
+        let add_address = MapErrLayer::new(with_address(config.cluster_url.to_string()));
+        let builder = ClientBuilder::try_from(config).context("cannot create the API client")?;
+        let client = builder.with_layer(&add_address).build();
         let client = request_timeout::apply(client, self.request_timeout.unwrap_or_default());
         Ok(Cluster { client, namespace })
     }

@@ -169,12 +169,12 @@ pub fn parse_selector(text: &str) -> Result<String, &'static str> {
 }
 
 impl Selection {
-    /// Finds the objects for a command that supports `kinds`. Fails if there are none.
+    /// Finds the objects. Fails if there are none.
     ///
     /// A selector skips the LeaderWorkerSets of a DisaggregatedSet, which manages their rollout.
-    pub async fn resolve(&self, cluster: &Cluster, kinds: &[Kind]) -> Result<Vec<ObjectName>> {
+    pub async fn resolve(&self, cluster: &Cluster) -> Result<Vec<ObjectName>> {
         if let Some(selector) = &self.selector {
-            return select(cluster, kinds, selector).await;
+            return select(cluster, selector).await;
         }
         let mut names = Vec::new();
         for name in qualify(&self.name) {
@@ -187,9 +187,9 @@ impl Selection {
     }
 }
 
-async fn select(cluster: &Cluster, kinds: &[Kind], selector: &str) -> Result<Vec<ObjectName>> {
+async fn select(cluster: &Cluster, selector: &str) -> Result<Vec<ObjectName>> {
     let mut names = Vec::new();
-    for &kind in kinds {
+    for kind in Kind::ALL {
         let params = ListParams::default().labels(selector);
         let listed = cluster.dynamic_api(kind).list(&params).await;
         let Some(objects) = if_accessible(kind, listed)? else {

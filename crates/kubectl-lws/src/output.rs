@@ -7,6 +7,7 @@ use anstream::{AutoStream, ColorChoice};
 use anstyle::AnsiColor;
 use anyhow::Result;
 use clap::ValueEnum;
+use lws_core::runtime::error_chain;
 use serde::Serialize;
 use textwrap::WordSplitter;
 
@@ -308,24 +309,7 @@ fn indented(message: &str) -> String {
 
 /// Formats an error and its causes without repetitions. Shows only the message of an API error.
 pub fn format_error(error: &anyhow::Error) -> String {
-    let mut message = String::new();
-    for cause in error.chain() {
-        let api_message = match cause.downcast_ref() {
-            Some(kube::Error::Api(status)) => Some(status.message.clone()),
-            _ => None,
-        };
-        let is_last = api_message.is_some();
-        let cause = api_message.unwrap_or_else(|| cause.to_string());
-        if message.is_empty() {
-            message = cause;
-        } else if !message.contains(&cause) {
-            message = format!("{message}: {cause}");
-        }
-        if is_last {
-            break;
-        }
-    }
-    message
+    error_chain(error.as_ref())
 }
 
 /// Reports an error after which the command continues.

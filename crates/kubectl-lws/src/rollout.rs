@@ -64,9 +64,7 @@ pub enum Command {
     /// Roll back to an earlier revision.
     Undo {
         #[command(flatten)]
-        selection: Selection,
-        #[command(flatten)]
-        write: UpdateOptions,
+        options: UpdateOptions,
         /// Revision number from `rollout history`. The default, 0, selects the previous revision.
         #[arg(
             long, value_name = "N", default_value_t = 0, allow_negative_numbers = true,
@@ -81,32 +79,20 @@ pub enum Command {
         dry_run: DryRun,
     },
     /// Recreate all groups, following the rollout strategy.
-    Restart {
-        #[command(flatten)]
-        selection: Selection,
-        #[command(flatten)]
-        write: UpdateOptions,
-    },
+    Restart(UpdateOptions),
     /// Stop updating further groups.
     #[command(
         after_help = "Failed groups are still recreated, the set can be scaled, and the progress deadline stops.
 If no rollout is in progress, the next template change replaces no group until it is resumed."
     )]
-    Pause {
-        #[command(flatten)]
-        selection: Selection,
-        #[command(flatten)]
-        write: UpdateOptions,
-    },
+    Pause(UpdateOptions),
     /// Resume a paused rollout.
     #[command(after_help = "Examples:
   kubectl lws rollout resume llm                   Update all groups
   kubectl lws rollout resume llm --partition 3     Update only groups 3 and above, as a canary")]
     Resume {
         #[command(flatten)]
-        selection: Selection,
-        #[command(flatten)]
-        write: UpdateOptions,
+        options: UpdateOptions,
         /// Lowest group index to update.
         #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(i32).range(0..))]
         partition: i32,
@@ -122,13 +108,12 @@ pub async fn run(connection: &Connection, command: &Command, colors: Colors) -> 
             watch,
             timeout,
         } => {
-            let names = selection.resolve(cluster, &Kind::ALL).await?;
+            let names = selection.resolve(cluster).await?;
             follow(cluster, &names, *watch, *timeout).await?;
         }
         Command::History(arguments) => history::run(cluster, arguments, colors).await?,
         Command::Undo {
-            selection,
-            write,
+            options,
             to_revision,
             dry_run,
         } => {
@@ -139,25 +124,21 @@ pub async fn run(connection: &Connection, command: &Command, colors: Colors) -> 
                     DryRun::Client | DryRun::Server => history.undo_with_diff(*to_revision, colors),
                 }
             };
-            update(cluster, selection, write, *dry_run, "roll back", plan).await?;
+            update(cluster, options, *dry_run, "roll back", plan).await?;
         }
-        Command::Restart { selection, write } => {
+        Command::Restart(options) => {
             let plan = async |name: &ObjectName| plan_restart(cluster, name).await;
-            update(cluster, selection, write, DryRun::None, "restart", plan).await?;
+            update(cluster, options, DryRun::None, "restart", plan).await?;
         }
-        Command::Pause { selection, write } => {
+        Command::Pause(options) => {
             let plan = async |name: &ObjectName| PauseState::fetch(cluster, name).await?.pause();
-            update(cluster, selection, write, DryRun::None, "pause", plan).await?;
+            update(cluster, options, DryRun::None, "pause", plan).await?;
         }
-        Command::Resume {
-            selection,
-            write,
-            partition,
-        } => {
+        Command::Resume { options, partition } => {
             let plan = async |name: &ObjectName| {
                 PauseState::fetch(cluster, name).await?.resume(*partition)
             };
-            update(cluster, selection, write, DryRun::None, "resume", plan).await?;
+            update(cluster, options, DryRun::None, "resume", plan).await?;
         }
     }
     Ok(ExitCode::SUCCESS)

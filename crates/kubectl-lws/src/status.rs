@@ -24,6 +24,7 @@ use kube::runtime::watcher;
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::leaderworkerset::LeaderWorkerSet;
 
+pub use self::reasons::as_cached;
 use self::render::View;
 use crate::cluster::{Cluster, Connection, Kind};
 use crate::names::{NameArg, ObjectName, parse_selector, qualify};

@@ -66,9 +66,11 @@ impl WriteOptions {
     }
 }
 
-/// The flags of every command that changes a set.
+/// The arguments of every command that changes a set.
 #[derive(clap::Args)]
 pub struct UpdateOptions {
+    #[command(flatten)]
+    selection: Selection,
     #[command(flatten)]
     write: WriteOptions,
     /// Change a set even if another object controls it, whose controller may undo the change.
@@ -80,23 +82,23 @@ pub struct UpdateOptions {
 /// cannot be planned or would be denied. `verb` names the operation in errors.
 pub async fn update(
     cluster: &Cluster,
-    selection: &Selection,
-    UpdateOptions { write, force }: &UpdateOptions,
+    options: &UpdateOptions,
     dry_run: DryRun,
     verb: &str,
     plan: impl AsyncFn(&ObjectName) -> Result<Update>,
 ) -> Result<()> {
     let failed = |name: &ObjectName| format!("cannot {verb} {name}");
     let mut updates = Vec::new();
-    for name in selection.resolve(cluster, &Kind::ALL).await? {
-        if !force {
+    for name in options.selection.resolve(cluster).await? {
+        if !options.force {
             ensure_no_controller(cluster, &name)
                 .await
                 .with_context(|| failed(&name))?;
         }
         updates.push((plan(&name).await.with_context(|| failed(&name))?, name));
     }
-    let (store, check) = (write.patch_params(), write.patch_params().dry_run());
+    let store = options.write.patch_params();
+    let check = store.clone().dry_run();
     if dry_run == DryRun::None {
         // The first update needs no check: if it is denied, nothing has been changed yet.
         for (update, name) in updates.iter().skip(1) {

@@ -10,8 +10,8 @@ use futures::{FutureExt, StreamExt};
 use k8s_openapi::api::core::v1::Pod;
 use kube::Resource;
 use kube::api::{Api, PartialObjectMeta};
-use kube::core::Status;
 use kube::runtime::{WatchStreamExt, watcher};
+use lws_core::runtime::{api_status, error_chain};
 use serde::de::DeserializeOwned;
 use tokio::time::{sleep, timeout};
 
@@ -92,7 +92,7 @@ fn is_transient(error: &anyhow::Error) -> bool {
 /// Fails on 401 and 403, and warns about any other watch error, which the watcher retries.
 pub fn check_error(error: &watcher::Error, description: &str) -> Result<()> {
     let response = api_status(error);
-    let message = response.map_or_else(|| error.to_string(), |status| status.message.clone());
+    let message = response.map_or_else(|| error_chain(error), |status| status.message.clone());
     if response.is_some_and(|status| matches!(status.code, 401 | 403)) {
         return Err(anyhow!("cannot watch {description}: {message}"));
     }
@@ -100,19 +100,10 @@ pub fn check_error(error: &watcher::Error, description: &str) -> Result<()> {
     Ok(())
 }
 
-/// Returns the API server's status, if it caused the watch error.
-fn api_status(error: &watcher::Error) -> Option<&Status> {
-    match error {
-        watcher::Error::InitialListFailed(kube::Error::Api(status))
-        | watcher::Error::WatchStartFailed(kube::Error::Api(status))
-        | watcher::Error::WatchFailed(kube::Error::Api(status))
-        | watcher::Error::WatchError(status) => Some(status),
-        _ => None,
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use kube::core::Status;
+
     use super::*;
 
     #[test]

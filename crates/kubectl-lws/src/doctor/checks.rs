@@ -5,6 +5,7 @@ use k8s_openapi::api::admissionregistration::v1::WebhookClientConfig;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::ResourceExt;
+use lws_core::model::Cause;
 use lws_core::plan::denial::{WebhookCallError, WebhookFailure};
 use x509_parser::pem::Pem;
 
@@ -12,6 +13,7 @@ use super::installation::{CRDS, DryRunResult, Installation, Lookup, MUTATING, VA
 use super::outcome::{Check, CheckStatus};
 use super::permissions::Permission;
 use super::{compute_domains, gang, webhook_rules};
+use crate::status::as_cached;
 
 /// The webhook configurations of an installation, each with the webhooks that no set works without.
 const WEBHOOKS: [(&str, &[&str]); 2] = [
@@ -263,6 +265,8 @@ fn secret(installation: &Installation) -> Check {
     }
 }
 
+/// Fails until every replica is up to date and available. Old managers keep running after a failed
+/// upgrade, and would pass all other checks.
 fn manager(installation: &Installation) -> Check {
     let area = "manager";
     let namespace = &installation.namespace;
@@ -274,21 +278,45 @@ fn manager(installation: &Installation) -> Check {
         }
         Ok(Some(manager)) => manager,
     };
-    let available = manager
-        .status
-        .as_ref()
-        .and_then(|status| status.available_replicas)
-        .unwrap_or_default();
+    let status = manager.status.clone().unwrap_or_default();
     let desired = manager.spec.replicas.unwrap_or(1);
-    let found = format!("{available} of {desired} replicas are available");
-    match available {
-        0 => Check::broken(area, found).advise(format!(
-            "kubectl -n {namespace} describe deployment {}",
-            manager.name_any()
-        )),
-        _ if available < desired => Check::warning(area, found),
-        _ => Check::good(area, found),
+    let available = status.available_replicas.unwrap_or(0);
+    let updated = status.updated_replicas.unwrap_or(0);
+    let old = status.replicas.unwrap_or(0) - updated;
+    let mut found = format!("{available} of {desired} replicas are available");
+    if status.observed_generation < manager.metadata.generation {
+        found = "the rollout has not started".to_owned();
+    } else if old > 0 {
+        found = format!("the rollout is incomplete (replicas: {old} old, {updated} new)");
+    } else if available >= desired.max(1) {
+        return Check::good(area, found);
     }
+    let mut object = format!("deployment {}", manager.name_any());
+    let mut conditions = status.conditions.into_iter().flatten();
+    let failure = conditions.find(|it| it.type_.as_deref() == Some("ReplicaFailure"));
+    if let Some(message) = failure.and_then(|it| it.message) {
+        found = format!("{found}. Pods cannot be created: {message}");
+    } else if let Some((name, cause)) = unready_manager(installation) {
+        found = format!("{found}. {cause}");
+        object = format!("pod {name}; kubectl -n {namespace} logs {name}");
+    }
+    Check::broken(area, found).advise(format!("kubectl -n {namespace} describe {object}"))
+}
+
+/// Returns the name of an unready pod of the manager, and why it is not ready.
+fn unready_manager(installation: &Installation) -> Option<(String, String)> {
+    let pods = installation.manager_pods.as_ref()?.iter();
+    let pod = pods
+        .filter_map(as_cached)
+        .filter(|pod| !pod.ready && !pod.is_terminal() && !pod.meta.is_terminating())
+        .max_by_key(Cause::of)?;
+    let name = pod.key().name.to_string();
+    let cause = match Cause::of(&pod) {
+        Some(cause) => cause.describe(&pod),
+        None if pod.has_restarted() => format!("Pod {name} has restarted and is not ready"),
+        None => format!("Pod {name} is not ready"),
+    };
+    Some((name, cause))
 }
 
 fn lease(installation: &Installation) -> Check {

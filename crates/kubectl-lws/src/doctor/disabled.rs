@@ -1,16 +1,14 @@
 //! Names the settings that switch something off, and the sets that need it.
 
 use kube::ResourceExt;
-use kube::api::{ApiResource, DynamicObject, ListParams};
-use lws_api::disaggregatedset::DisaggregatedSet;
-use lws_api::leaderworkerset::LeaderWorkerSet;
+use kube::api::DynamicObject;
 use lws_core::admission::set::disabled::fields;
 use serde_json::Value;
 
 use super::installation::{Installation, webhook_namespaces};
 use super::outcome::Check;
 use super::stored;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Kind};
 
 const AREA: &str = "switched off";
 
@@ -20,19 +18,8 @@ pub async fn checks(cluster: &Cluster, installation: &Installation) -> Vec<Check
     if checks.is_empty() {
         return checks;
     }
-    for resource in [
-        ApiResource::erase::<LeaderWorkerSet>(&()),
-        ApiResource::erase::<DisaggregatedSet>(&()),
-    ] {
-        match stored::list(cluster, &resource, &ListParams::default()).await {
-            Ok(sets) => {
-                for set in sets {
-                    checks.extend(check_set(&resource.kind, &set.object, installation));
-                }
-            }
-            Err(error) => checks.push(Check::unreadable(AREA, &error.to_string())),
-        }
-    }
+    let check = |kind: Kind, set: &DynamicObject| check_set(&kind.to_string(), set, installation);
+    checks.extend(stored::check_sets(cluster, AREA, &Kind::ALL, check).await);
     checks
 }
 

@@ -26,7 +26,7 @@ pub async fn checks(cluster: &Cluster) -> Vec<Check> {
     let resource = ApiResource::erase::<LeaderWorkerSet>(&());
     let sets = match stored::list(cluster, &resource, &ListParams::default()).await {
         Ok(sets) => sets,
-        Err(error) => return vec![Check::unreadable(AREA, &error.to_string())],
+        Err(error) => return vec![Check::request_failed(AREA, error)],
     };
     // The slices of a DisaggregatedSet have the same findings.
     let mut findings = BTreeSet::new();

@@ -13,6 +13,7 @@ use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret, Volume};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::Client;
 use kube::api::{Api, ListParams, PostParams};
+use kube::core::Selector;
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::{env, label};
 use lws_core::model::{DisabledFeatures, Kind};
@@ -78,6 +79,8 @@ pub struct Installation {
     /// Configuration of the manager.
     pub configuration: Lookup<ConfigMap>,
     pub manager: Lookup<Deployment>,
+    /// The pods of that Deployment, if they can be read.
+    pub manager_pods: Option<Vec<Pod>>,
     /// Kinds of `scheduling.k8s.io/v1beta1` that are served.
     pub scheduling: Vec<String>,
     /// Kinds of `scheduling.volcano.sh/v1beta1` that are served.
@@ -139,6 +142,7 @@ pub async fn gather(cluster: &Cluster, namespace: &str) -> Installation {
         volcano: served_kinds(client, "scheduling.volcano.sh/v1beta1").await,
         nvidia: served_kinds(client, Kind::ComputeDomain.api_version()).await,
         missing_permissions,
+        manager_pods: manager_pods(client, namespace, &manager).await,
         manager,
         namespace: namespace.to_owned(),
         now: Timestamp::now(),
@@ -160,6 +164,17 @@ pub async fn manager(client: &Client, namespace: &str) -> Lookup<Deployment> {
             .filter_map(|volume| volume.secret.as_ref())
             .any(|secret| secret.secret_name.as_deref() == Some(SECRET))
     }))
+}
+
+async fn manager_pods(
+    client: &Client,
+    namespace: &str,
+    manager: &Lookup<Deployment>,
+) -> Option<Vec<Pod>> {
+    let selector = manager.as_ref().ok()?.as_ref()?.spec.selector.clone();
+    let params = ListParams::default().labels_from(&Selector::try_from(selector).ok()?);
+    let api = Api::namespaced(client.clone(), namespace);
+    objects::list(&api, &params).await.ok()
 }
 
 fn config_map_name(manager: &Lookup<Deployment>) -> &str {

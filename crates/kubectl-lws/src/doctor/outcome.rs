@@ -2,6 +2,8 @@
 
 use serde::Serialize;
 
+use crate::output::format_error;
+
 /// The outcome of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, strum::Display)]
 #[strum(serialize_all = "camelCase")]
@@ -63,5 +65,10 @@ impl Check {
     /// Creates an inconclusive check for an object that could not be read.
     pub fn unreadable(area: &'static str, message: &str) -> Self {
         Self::unknown(area, format!("cannot be read: {message}"))
+    }
+
+    /// Creates an inconclusive check for a request that failed.
+    pub fn request_failed(area: &'static str, error: impl Into<anyhow::Error>) -> Self {
+        Self::unreadable(area, &format_error(&error.into()))
     }
 }

@@ -4,15 +4,14 @@
 //! `maxUnavailable: 0`. The CRD of v1.0.0, like that of this version, has the opposite defaults.
 
 use kube::ResourceExt;
-use kube::api::{ApiResource, DynamicObject, ListParams};
-use lws_api::disaggregatedset::DisaggregatedSet;
+use kube::api::DynamicObject;
 use lws_api::extensions::specs;
 use lws_core::model::{Meta, state};
 use serde_json::Value;
 
 use super::outcome::Check;
 use super::stored;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Kind};
 
 const AREA: &str = "rollout defaults";
 const ADVICE: &str = "to keep serving, set maxSurge: 1 and maxUnavailable: 0 in each role's \
@@ -20,11 +19,7 @@ const ADVICE: &str = "to keep serving, set maxSurge: 1 and maxUnavailable: 0 in 
 
 /// Returns one warning for each such set.
 pub async fn checks(cluster: &Cluster) -> Vec<Check> {
-    let resource = ApiResource::erase::<DisaggregatedSet>(&());
-    match stored::list(cluster, &resource, &ListParams::default()).await {
-        Ok(sets) => sets.iter().filter_map(|ds| check(&ds.object)).collect(),
-        Err(error) => vec![Check::unreadable(AREA, &error.to_string())],
-    }
+    stored::check_sets(cluster, AREA, &[Kind::DisaggregatedSet], |_, ds| check(ds)).await
 }
 
 fn check(ds: &DynamicObject) -> Option<Check> {

@@ -3,14 +3,12 @@
 use anyhow::Result;
 use kube::ResourceExt;
 use kube::api::{Api, ApiResource, DynamicObject, ListParams};
-use lws_api::disaggregatedset::DisaggregatedSet;
-use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::rolescaler::DisaggregatedSetRoleScaler;
 use lws_core::model::decode::Lenient;
 use serde_json::Value;
 
 use super::outcome::Check;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Kind};
 use crate::objects;
 use crate::schema;
 
@@ -21,13 +19,13 @@ const ADVICE: &str = "change or remove these fields before you install the CRDs 
 pub async fn checks(cluster: &Cluster) -> Vec<Check> {
     let mut checks = Vec::new();
     for resource in [
-        ApiResource::erase::<LeaderWorkerSet>(&()),
-        ApiResource::erase::<DisaggregatedSet>(&()),
+        Kind::LeaderWorkerSet.resource(),
+        Kind::DisaggregatedSet.resource(),
         ApiResource::erase::<DisaggregatedSetRoleScaler>(&()),
     ] {
         match check_kind(cluster, &resource).await {
             Ok(found) => checks.extend(found),
-            Err(error) => checks.push(Check::unreadable(AREA, &error.to_string())),
+            Err(error) => checks.push(Check::request_failed(AREA, error)),
         }
     }
     if checks.is_empty() {
@@ -59,6 +57,23 @@ async fn check_kind(cluster: &Cluster, resource: &ApiResource) -> Result<Vec<Che
         last.advice = Some(ADVICE.to_owned());
     }
     Ok(checks)
+}
+
+/// Runs `check` on each set of these kinds. A kind that cannot be listed is reported under `area`.
+pub(super) async fn check_sets<C: IntoIterator<Item = Check>>(
+    cluster: &Cluster,
+    area: &'static str,
+    kinds: &[Kind],
+    check: impl Fn(Kind, &DynamicObject) -> C,
+) -> Vec<Check> {
+    let mut checks = Vec::new();
+    for &kind in kinds {
+        match list(cluster, &kind.resource(), &ListParams::default()).await {
+            Ok(sets) => checks.extend(sets.iter().flat_map(|set| check(kind, &set.object))),
+            Err(error) => checks.push(Check::request_failed(area, error)),
+        }
+    }
+    checks
 }
 
 /// Lists the objects of a kind in all namespaces.

@@ -11,7 +11,6 @@ use kube::ResourceExt;
 use kube::api::{ApiResource, DynamicObject, ListParams};
 use lws_api::disaggregatedset::DisaggregatedSet;
 use lws_api::extensions::{PLACEMENT_POLICY, added_fields, specs};
-use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::{
     GROUP_READY, REPLACEMENT_GATE, annotation, ds_annotation, ds_label, label, role,
 };
@@ -32,7 +31,7 @@ use self::release::{Outcome, SetFacts};
 use super::installation::Installation;
 use super::outcome::Check;
 use super::stored::list;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Kind};
 
 const AREA: &str = "switch back";
 /// The conditions that upstream never removes, and that tools such as Helm would wait for.
@@ -77,21 +76,15 @@ impl Objects {
         let labeled = |selector: &str| ListParams::default().labels(selector);
         let leaders = labeled(&format!("{},{}={}", label::NAME, label::ROLE, role::LEADER));
         let pending = labeled(&format!("{}=0", label::WORKER_INDEX)).fields("status.phase=Pending");
-        let (children, sets) = all(
-            ApiResource::erase::<LeaderWorkerSet>(&()),
-            ListParams::default(),
-        )
-        .await?
-        .into_iter()
-        .partition(|set| set.labels().contains_key(ds_label::NAME));
+        let (children, sets) = all(Kind::LeaderWorkerSet.resource(), ListParams::default())
+            .await?
+            .into_iter()
+            .partition(|set| set.labels().contains_key(ds_label::NAME));
         Ok(Self {
             sets,
             children,
-            disaggregated_sets: all(
-                ApiResource::erase::<DisaggregatedSet>(&()),
-                ListParams::default(),
-            )
-            .await?,
+            disaggregated_sets: all(Kind::DisaggregatedSet.resource(), ListParams::default())
+                .await?,
             leader_stateful_sets: all(ApiResource::erase::<StatefulSet>(&()), leaders).await?,
             pending_leaders: all(ApiResource::erase::<Pod>(&()), pending).await?,
         })
@@ -110,7 +103,7 @@ pub async fn checks(
     }
     let mut checks = match Objects::read(cluster).await {
         Ok(objects) => [outcomes(&objects, release), obstacles(&objects)].concat(),
-        Err(error) => vec![Check::unreadable(AREA, &error.to_string())],
+        Err(error) => vec![Check::request_failed(AREA, error)],
     };
     checks.extend(certificate(installation));
     if checks.is_empty() {

@@ -67,6 +67,11 @@ fn secret_expiring_in(year: i32) -> Lookup<Secret> {
     existing(json!({"metadata": {}, "data": {"tls.crt": ByteString(pem(year).into_bytes())}}))
 }
 
+/// Returns the status of a Deployment.
+fn replicas(old: i32, new: i32, available: i32) -> Value {
+    json!({"observedGeneration": 2, "replicas": old + new, "updatedReplicas": new, "availableReplicas": available})
+}
+
 fn healthy() -> Installation {
     let crd = |name: &&str| {
         let version = json!({"name": "v1", "served": true, "storage": true});
@@ -88,8 +93,9 @@ fn healthy() -> Installation {
         leases: Ok(vec![held_lease("lws-system")]),
         configuration: configured("kind: Configuration"),
         manager: existing(
-            json!({"metadata": {}, "spec": {"replicas": 2, "selector": {}, "template": {}}, "status": {"availableReplicas": 2}}),
+            json!({"metadata": {}, "spec": {"replicas": 2, "selector": {}, "template": {}}, "status": replicas(0, 2, 2)}),
         ),
+        manager_pods: None,
         scheduling: Vec::new(),
         volcano: Vec::new(),
         nvidia: vec!["ComputeDomain".to_owned()],
@@ -313,6 +319,60 @@ fn reports_each_problem_with_advice() {
             check.advice.is_some() || check.status == CheckStatus::Unknown,
             "{check:?}"
         );
+    }
+}
+
+/// Returns the only problem of an installation whose Deployment and pod have these statuses.
+fn manager_problem(deployment: Value, pod: Value) -> String {
+    let mut state = healthy();
+    let manager = state.manager.as_mut().unwrap().as_mut().unwrap();
+    manager.metadata.generation = Some(2);
+    manager.status = from_json(deployment);
+    let metadata = json!({"name": "new", "namespace": "lws-system"});
+    let pod = json!({"metadata": metadata, "spec": {"containers": []}, "status": pod});
+    state.manager_pods = Some(vec![from_json(pod)]);
+    let found = problems(&state);
+    assert_eq!(found.len(), 1, "{found:?}");
+    assert_eq!(found[0].status, CheckStatus::Broken);
+    found[0].found.clone()
+}
+
+#[test]
+fn fails_until_all_new_managers_are_available() {
+    let mut unobserved = replicas(0, 2, 2);
+    unobserved["observedGeneration"] = json!(1);
+    let mut rejected = replicas(2, 0, 2);
+    rejected["conditions"] =
+        json!([{"type": "ReplicaFailure", "status": "True", "message": "exceeded quota"}]);
+    for (status, expected) in [
+        (unobserved, "has not started"),
+        (rejected, "cannot be created: exceeded quota"),
+        (replicas(2, 1, 2), "2 old, 1 new"),
+        (replicas(1, 2, 2), "1 old, 2 new"),
+        (replicas(0, 2, 1), "1 of 2 replicas are available"),
+    ] {
+        let found = manager_problem(status, json!({}));
+        assert!(found.contains(expected), "{found}");
+    }
+}
+
+#[test]
+fn says_why_a_new_manager_is_not_available() {
+    let waiting = |reason: &str| {
+        let container =
+            json!({"name": "manager", "restartCount": 0, "state": {"waiting": {"reason": reason}}});
+        json!({"containerStatuses": [container]})
+    };
+    let unschedulable = json!({"type": "PodScheduled", "status": "False", "reason": "Unschedulable",
+        "message": "0/1 nodes are available: 1 Insufficient cpu."});
+    for (status, expected) in [
+        (waiting("ErrImagePull"), "pod new is waiting (ErrImagePull)"),
+        (waiting("CrashLoopBackOff"), "pod new keeps crashing"),
+        (json!({"conditions": [unschedulable]}), "Insufficient cpu"),
+        (json!({"phase": "Running"}), "Pod new is not ready"),
+    ] {
+        let found = manager_problem(replicas(2, 1, 2), status);
+        assert!(found.contains(expected), "{found}");
     }
 }
 

@@ -2,52 +2,33 @@
 //! not show them to its user.
 
 use kube::ResourceExt;
-use kube::api::{ApiResource, DynamicObject, ListParams};
-use lws_api::disaggregatedset::DisaggregatedSet;
-use lws_api::leaderworkerset::LeaderWorkerSet;
+use kube::api::DynamicObject;
 use lws_api::names::ds_label;
 use lws_core::admission::set::{disaggregatedset, lws};
-use lws_core::model::{Capabilities, ErrorList};
-use serde_json::{Value, json};
+use lws_core::model::Capabilities;
+use serde_json::json;
 
 use super::outcome::Check;
 use super::stored;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Kind};
 
 const AREA: &str = "settings";
 
-type Validate = fn(&Value, Option<&Value>, &Capabilities) -> ErrorList;
-
 /// Returns one check for each warning.
 pub async fn checks(cluster: &Cluster) -> Vec<Check> {
-    let kinds: [(ApiResource, Validate); 2] = [
-        (ApiResource::erase::<LeaderWorkerSet>(&()), lws::validate),
-        (
-            ApiResource::erase::<DisaggregatedSet>(&()),
-            disaggregatedset::validate,
-        ),
-    ];
-    let mut checks = Vec::new();
-    for (resource, validate) in kinds {
-        match stored::list(cluster, &resource, &ListParams::default()).await {
-            Ok(sets) => {
-                let warnings = sets
-                    .iter()
-                    .flat_map(|it| of(&resource.kind, &it.object, validate));
-                checks.extend(warnings);
-            }
-            Err(error) => checks.push(Check::unreadable(AREA, &error.to_string())),
-        }
-    }
-    checks
+    stored::check_sets(cluster, AREA, &Kind::ALL, of).await
 }
 
-fn of(kind: &str, set: &DynamicObject, validate: Validate) -> Vec<Check> {
+fn of(kind: Kind, set: &DynamicObject) -> Vec<Check> {
     // The settings of a child are reported for its role.
     if set.labels().contains_key(ds_label::NAME) {
         return Vec::new();
     }
     let (namespace, name) = (set.namespace().unwrap_or_default(), set.name_any());
+    let validate = match kind {
+        Kind::LeaderWorkerSet => lws::validate,
+        Kind::DisaggregatedSet => disaggregatedset::validate,
+    };
     let found = validate(&json!(set), None, &Capabilities::default());
     let describe = |warning| Check::warning(AREA, format!("{kind} {namespace}/{name}: {warning}"));
     found.warnings().iter().map(describe).collect()

@@ -23,7 +23,7 @@ pub async fn checks(cluster: &Cluster, namespace: &str) -> Vec<Check> {
     let api = Api::namespaced(cluster.client.clone(), namespace);
     match objects::list(&api, &ListParams::default()).await {
         Ok(events) => evaluate(events, Timestamp::now()),
-        Err(error) => vec![Check::unreadable(AREA, &error.to_string())],
+        Err(error) => vec![Check::request_failed(AREA, error)],
     }
 }
 

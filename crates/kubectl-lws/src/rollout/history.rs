@@ -10,7 +10,7 @@ use similar::TextDiff;
 
 pub use self::fetch::fetch;
 use super::pause::PAUSED;
-use crate::cluster::{Cluster, Kind};
+use crate::cluster::Cluster;
 use crate::names::Selection;
 use crate::output::{self, Colors, Format, Style, Table};
 use crate::update::Update;
@@ -74,7 +74,7 @@ struct Entry {
 /// Runs `rollout history`.
 pub async fn run(cluster: &Cluster, arguments: &Arguments, colors: Colors) -> Result<()> {
     let mut reports = Vec::new();
-    for name in arguments.selection.resolve(cluster, &Kind::ALL).await? {
+    for name in arguments.selection.resolve(cluster).await? {
         let failed = || format!("cannot show the history of {name}");
         let history = fetch(cluster, &name).await.with_context(failed)?;
         let report = history.render(arguments, colors).with_context(failed)?;

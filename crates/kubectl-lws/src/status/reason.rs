@@ -28,8 +28,9 @@ pub(super) enum Origin {
     Text(String),
 }
 
-impl From<String> for Reason {
-    fn from(text: String) -> Self {
+impl<T: Into<String>> From<T> for Reason {
+    fn from(text: T) -> Self {
+        let text = text.into();
         Self { text, origin: None }
     }
 }

@@ -45,7 +45,7 @@ pub fn lws(snapshot: &Snapshot) -> Vec<Reason> {
     let name = snapshot.lws.name_any();
     let mut reasons: Vec<Reason> = Vec::new();
     if snapshot.lws.metadata.deletion_timestamp.is_some() {
-        reasons.push("the LeaderWorkerSet is being deleted".to_owned().into());
+        reasons.push("the LeaderWorkerSet is being deleted".into());
     }
     reasons.extend(kept_by_finalizer("LeaderWorkerSet", &snapshot.lws.metadata));
     reasons.extend(rejected_template(snapshot));
@@ -83,7 +83,7 @@ pub fn lws(snapshot: &Snapshot) -> Vec<Reason> {
         reasons.push(without_scheduler_report(&condition.message).into());
     }
     let workload = workload.map(|(_, meta)| Meta::filtered(meta));
-    reasons.extend(describe_stop(&snapshot.lws, workload.as_ref()).map(|it| it.to_owned().into()));
+    reasons.extend(describe_stop(&snapshot.lws, workload.as_ref()).map(Reason::from));
     // Failed creations are reported with the object that is missing.
     if let Some(condition) = find_true(snapshot.conditions(), REPLICA_FAILURE)
         && condition.reason == "FailedUpdate"
@@ -231,9 +231,7 @@ fn no_workload(snapshot: &Snapshot) -> Reason {
     } else if let Some(message) = messages.get("FailedCreate") {
         Reason::of_denial("the leader workload cannot be created", message)
     } else {
-        "the leader workload is not created yet; check the manager with `kubectl lws doctor`"
-            .to_owned()
-            .into()
+        "the leader workload is not created yet; check the manager with `kubectl lws doctor`".into()
     }
 }
 
@@ -247,7 +245,7 @@ pub fn group(snapshot: &Snapshot, index: &str, pods: &[&Pod], size: usize) -> Ve
     let mut reasons = Vec::new();
     reasons.extend(lingering_worker_sts(snapshot, index));
     let Some(leader) = pods.iter().find(|pod| is_leader(pod)) else {
-        reasons.push("no leader pod".to_owned().into());
+        reasons.push("no leader pod".into());
         return reasons;
     };
     let meta = Meta::filtered(&leader.metadata);
@@ -257,18 +255,12 @@ pub fn group(snapshot: &Snapshot, index: &str, pods: &[&Pod], size: usize) -> Ve
         // The command is short and has a line of its own, so that it can be copied.
         let index = shortened(index);
         return vec![
-            "restart limit exhausted; pods are kept for inspection"
-                .to_owned()
-                .into(),
+            "restart limit exhausted; pods are kept for inspection".into(),
             format!("to recreate it: kubectl lws recover {name} {index} -n {namespace}").into(),
         ];
     }
     if state::is_recreate_pending(&meta) {
-        reasons.push(
-            "failed; will be recreated after the restart backoff"
-                .to_owned()
-                .into(),
-        );
+        reasons.push("failed; will be recreated after the restart backoff".into());
     }
     if state::UnreadyRecord::read(&meta).is_some_and(|record| record.is_delayed)
         && !meta.is_terminating()
@@ -331,12 +323,10 @@ fn missing_workers(snapshot: &Snapshot, leader: &Pod) -> Reason {
     match worker_sts(snapshot, leader) {
         Some(workers) if is_controlled_by(&workers.metadata, &leader.metadata) => {
             create_failure(snapshot, &workers.metadata)
-                .unwrap_or_else(|| "workers are being created".to_owned().into())
+                .unwrap_or_else(|| "workers are being created".into())
         }
         Some(workers) if belongs_to_previous_leader(&workers.metadata, &name) => {
-            "the previous group's workers are still terminating"
-                .to_owned()
-                .into()
+            "the previous group's workers are still terminating".into()
         }
         Some(workers) => name_conflict("StatefulSet", &workers.metadata).into(),
         None => no_worker_sts(snapshot, leader),
@@ -372,7 +362,6 @@ fn no_worker_sts(snapshot: &Snapshot, leader: &Pod) -> Reason {
     if let Some(topology) = state::exclusive_topology(leader.annotations()) {
         let Some(node) = node_name(leader) else {
             return "workers are waiting for the leader to be scheduled (exclusive placement)"
-                .to_owned()
                 .into();
         };
         let found = snapshot.node(node);
@@ -384,15 +373,13 @@ fn no_worker_sts(snapshot: &Snapshot, leader: &Pod) -> Reason {
         }
     }
     if waits_for_leader(snapshot, leader) {
-        return "workers are waiting for the leader to be ready (startupPolicy LeaderReady)"
-            .to_owned()
-            .into();
+        return "workers are waiting for the leader to be ready (startupPolicy LeaderReady)".into();
     }
     let messages = warnings(&snapshot.events, &snapshot.lws.metadata);
     let failure = messages.get("FailedCreate").copied();
     match failure.or_else(|| pod_group_failure(snapshot)) {
         Some(message) => Reason::of_denial("workers cannot be created", message),
-        None => "workers are not created yet".to_owned().into(),
+        None => "workers are not created yet".into(),
     }
 }
 
@@ -464,7 +451,8 @@ fn cause(pod: &Pod) -> Option<(Cause, String)> {
     Some((cause, description))
 }
 
-fn as_cached(pod: &Pod) -> Option<model::Pod> {
+/// Converts a pod to the form in which the manager caches it.
+pub fn as_cached(pod: &Pod) -> Option<model::Pod> {
     let decoded: wire::WirePod = serde_json::from_str(&serde_json::to_string(pod).ok()?).ok()?;
     Some(decoded.into())
 }
