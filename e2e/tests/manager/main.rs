@@ -22,6 +22,7 @@ mod dedicated {
     mod stored_objects;
     mod tenant_isolation;
     mod unrelated_objects;
+    mod upgrade;
     mod volcano;
     mod without_webhooks;
 }

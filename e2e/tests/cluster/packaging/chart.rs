@@ -603,6 +603,19 @@ fn configures_service_account_annotations_and_webhook_timeout() {
 }
 
 #[test]
+fn eviction_webhook_can_cover_kube_system() {
+    for value in [
+        "webhook.evictionsInKubeSystem=true",
+        r#"webhook.namespaces=["kube-system"]"#,
+    ] {
+        let documents = chart_with(value);
+        let mut hooks = documents.webhooks();
+        let hook = hooks.find(|hook| hook["name"] == "veviction.kb.io");
+        assert!(hook.unwrap().get("matchConditions").is_none(), "{value}");
+    }
+}
+
+#[test]
 fn rbac_role_follows_a_renamed_lease() {
     for value in [
         r#"config={"leaderElection":{"resourceName":"custom"}}"#,

@@ -396,8 +396,15 @@ fn webhooks_point_to_the_service() {
     let service = json!({"name": "lws-webhook-service", "namespace": "lws-system"});
     assert_eq!(eviction[0]["clientConfig"], json!({"service": service}));
     assert_eq!(eviction[0]["failurePolicy"], "Ignore");
-    let selector = namespace_selector("NotIn", "kube-system");
-    assert_eq!(eviction[0]["namespaceSelector"], selector);
+    let condition = &eviction[0]["matchConditions"][0]["expression"];
+    assert_eq!(condition, "request.namespace != 'kube-system'");
+}
+
+#[test]
+fn default_webhooks_leave_the_namespace_selector_to_other_field_managers() {
+    for hook in default_overlay().webhooks() {
+        assert!(hook.get("namespaceSelector").is_none(), "{hook}");
+    }
 }
 
 #[test]

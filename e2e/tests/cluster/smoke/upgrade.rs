@@ -8,12 +8,10 @@ use anyhow::{Context, Result};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::api::{Api, ListParams};
 use lws_api::names::annotation::OVERRIDES;
-use lws_e2e::fixtures::takeover::{preserved_state, restore};
+use lws_e2e::fixtures::takeover::{PREVIOUS_RELEASE, preserved_state, restore};
 use lws_e2e::{DsBuilder, Kind, LwsBuilder, TestContext, Verb, on_own_cluster_in};
 use serde_json::{Value, json};
 
-/// The release whose objects `record_golden_objects` has written to `golden/lws-VERSION.jsonl`.
-const PREVIOUS_RELEASE: &str = "0.7.0";
 /// The namespace of the recording. It is part of the recorded pods' DNS names.
 const NAMESPACE: &str = "golden";
 const LWS_NAMES: [&str; 4] = ["plain", "perreplica", "subgroups", "hash"];

@@ -21,9 +21,9 @@ use lws_e2e::fixtures::tutorial::Tutorial;
 
 const CONFIG_MAP: &str = "configmap/lws-manager-config";
 const CONFIG_FILE: &str = "controller_manager_config.yaml";
-const WEBHOOKS: &str = "mutatingwebhookconfigurations,validatingwebhookconfigurations";
+pub(super) const WEBHOOKS: &str = "mutatingwebhookconfigurations,validatingwebhookconfigurations";
 /// Provides the files that the guides use, and removes the permissions of the test environment.
-const PREPARE: &str = r#"
+pub(super) const PREPARE: &str = r#"
 mkdir bin upstream
 ln -s "$KUBECTL" bin/kubectl
 ln -s "$HELM" bin/helm
@@ -253,7 +253,7 @@ async fn run_manager(ctx: &TestContext) -> Result<()> {
 }
 
 /// Runs a script in `dir` as the cluster's administrator, and returns its output.
-async fn bash(ctx: &TestContext, dir: &Path, script: &str) -> Result<String> {
+pub(super) async fn bash(ctx: &TestContext, dir: &Path, script: &str) -> Result<String> {
     let target = ctx.env().target();
     let path = format!("{}/bin:{}", dir.display(), std::env::var("PATH")?);
     let output = Command::new("bash")

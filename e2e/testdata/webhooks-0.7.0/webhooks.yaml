@@ -1,0 +1,210 @@
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingWebhookConfiguration
+metadata:
+  name: lws-mutating-webhook-configuration
+  labels:
+    {{- include "lws.labels" . | nindent 4 }}
+  {{- if .Values.enableCertManager }}
+  annotations:
+    cert-manager.io/inject-ca-from: {{ .Release.Namespace }}/lws-serving-cert
+  {{- end }}
+webhooks:
+- name: mleaderworkerset.kb.io
+  admissionReviewVersions: [v1]
+  clientConfig:
+    service:
+      name: lws-webhook-service
+      namespace: {{ .Release.Namespace }}
+      path: /mutate-leaderworkerset-x-k8s-io-v1-leaderworkerset
+  failurePolicy: Fail
+  reinvocationPolicy: IfNeeded
+  rules:
+  - {apiGroups: [leaderworkerset.x-k8s.io], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [leaderworkersets], scope: '*'}
+  sideEffects: None
+  timeoutSeconds: {{ include "lws.webhookTimeout" . }}
+  {{- include "lws.namespaceSelector" . }}
+# Merges the overrides, and puts back what an update omits. It fails open, because upstream does not
+# serve it during a switch. vdisaggregatedset.kb.io denies overrides that were not merged.
+- name: mdisaggregatedset.kb.io
+  admissionReviewVersions: [v1]
+  clientConfig:
+    service:
+      name: lws-webhook-service
+      namespace: {{ .Release.Namespace }}
+      path: /mutate-disaggregatedset-x-k8s-io-v1-disaggregatedset
+  failurePolicy: Ignore
+  reinvocationPolicy: IfNeeded
+  rules:
+  - {apiGroups: [disaggregatedset.x-k8s.io], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [disaggregatedsets], scope: '*'}
+  sideEffects: None
+  timeoutSeconds: {{ include "lws.webhookTimeout" . }}
+  {{- include "lws.namespaceSelector" . }}
+- name: mpod.kb.io
+  admissionReviewVersions: [v1]
+  clientConfig:
+    service:
+      name: lws-webhook-service
+      namespace: {{ .Release.Namespace }}
+      path: /mutate--v1-pod
+  failurePolicy: Fail
+  objectSelector:
+    matchExpressions:
+    - {key: leaderworkerset.sigs.k8s.io/name, operator: Exists}
+  rules:
+  - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods], scope: '*'}
+  sideEffects: None
+  timeoutSeconds: {{ include "lws.webhookTimeout" . }}
+  {{- include "lws.namespaceSelector" . }}
+# Raises the partition when a client edits the pod template of a leader StatefulSet, and keeps other
+# webhooks from changing a pod template when the controller scales. It must also match updates that
+# leave the template unchanged so far, to undo edits of the update strategy and to be reinvoked
+# after those webhooks. It can fail open, because vworkload.kb.io checks every new template.
+- name: mstatefulset.kb.io
+  admissionReviewVersions: [v1]
+  clientConfig:
+    service:
+      name: lws-webhook-service
+      namespace: {{ .Release.Namespace }}
+      path: /mutate-apps-v1-statefulset
+  failurePolicy: Ignore
+  objectSelector:
+    matchExpressions:
+    - {key: leaderworkerset.sigs.k8s.io/name, operator: Exists}
+  matchConditions:
+  - {name: not-terminating, expression: '!has(object.metadata.deletionTimestamp)'}
+  reinvocationPolicy: IfNeeded
+  rules:
+  - {apiGroups: [apps], apiVersions: [v1], operations: [UPDATE], resources: [statefulsets, deployments], scope: '*'}
+  sideEffects: None
+  timeoutSeconds: {{ include "lws.webhookTimeout" . }}
+  {{- include "lws.namespaceSelector" . }}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingWebhookConfiguration
+metadata:
+  name: lws-validating-webhook-configuration
+  labels:
+    {{- include "lws.labels" . | nindent 4 }}
+  {{- if .Values.enableCertManager }}
+  annotations:
+    cert-manager.io/inject-ca-from: {{ .Release.Namespace }}/lws-serving-cert
+  {{- end }}
+webhooks:
+- name: vleaderworkerset.kb.io
+  admissionReviewVersions: [v1]
+  clientConfig:
+    service:
+      name: lws-webhook-service
+      namespace: {{ .Release.Namespace }}
+      path: /validate-leaderworkerset-x-k8s-io-v1-leaderworkerset
+  failurePolicy: Fail
+  rules:
+  - {apiGroups: [leaderworkerset.x-k8s.io], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [leaderworkersets], scope: '*'}
+  sideEffects: None
+  timeoutSeconds: {{ include "lws.webhookTimeout" . }}
+  {{- include "lws.namespaceSelector" . }}
+- name: vdisaggregatedset.kb.io
+  admissionReviewVersions: [v1]
+  clientConfig:
+    service:
+      name: lws-webhook-service
+      namespace: {{ .Release.Namespace }}
+      path: /validate-disaggregatedset-x-k8s-io-v1-disaggregatedset
+  failurePolicy: Fail
+  rules:
+  - {apiGroups: [disaggregatedset.x-k8s.io], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [disaggregatedsets], scope: '*'}
+  sideEffects: None
+  timeoutSeconds: {{ include "lws.webhookTimeout" . }}
+  {{- include "lws.namespaceSelector" . }}
+# Denies changes to pod templates that would replace groups outside the rollout limits, and changes
+# to the replicas of a set's children. It fails closed, because no pod of a group can be created
+# while the manager is down.
+- name: vworkload.kb.io
+  admissionReviewVersions: [v1]
+  clientConfig:
+    service:
+      name: lws-webhook-service
+      namespace: {{ .Release.Namespace }}
+      path: /validate-apps-v1-workload
+  failurePolicy: Fail
+  matchConditions:
+  # A Scale has no labels, so an objectSelector cannot do this. The Scale of a workload is
+  # recognized by its pod selector, and that of a DisaggregatedSet's child by its name.
+  - name: belongs-to-a-set
+    expression: >-
+      request.kind.kind != 'Scale'
+      ? [object, oldObject].exists(it, it.metadata.?labels[?'leaderworkerset.sigs.k8s.io/name'].hasValue())
+      : request.resource.group != 'apps'
+      ? request.name.matches('-[0-9]+-[0-9a-f]{8}-')
+      : oldObject.?status.?selector.orValue('').startsWith('leaderworkerset.sigs.k8s.io/group-index=') ||
+      oldObject.?status.?selector.orValue('') ==
+      'leaderworkerset.sigs.k8s.io/name=' + request.name + ',leaderworkerset.sigs.k8s.io/worker-index=0'
+  - name: template-or-replicas-changed
+    expression: >-
+      object.?spec.?replicas.orValue(0) != oldObject.?spec.?replicas.orValue(0) ||
+      (request.kind.kind != 'Scale' && object.spec.template != oldObject.spec.template)
+  - {name: not-terminating, expression: '!has(object.metadata.deletionTimestamp)'}
+  - name: runs-groups
+    expression: >-
+      request.kind.kind == 'Scale' ||
+      object.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind in ['LeaderWorkerSet', 'Pod']) ||
+      (request.options.?fieldManager.orValue('') != '' &&
+      oldObject.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind in ['LeaderWorkerSet', 'Pod']))
+  # A controller's scaling is exempt. So is its new revision, unless the strategy would replace
+  # groups at once.
+  - name: not-a-paced-rollout
+    expression: >-
+      !request.userInfo.username.startsWith('system:serviceaccount:{{ .Release.Namespace }}:') ||
+      request.kind.kind == 'Scale' ||
+      (object.spec.template != oldObject.spec.template &&
+      (request.options.?fieldManager.orValue('') != 'lws' ||
+      object.metadata.?labels[?'leaderworkerset.sigs.k8s.io/template-revision-hash'] ==
+      oldObject.metadata.?labels[?'leaderworkerset.sigs.k8s.io/template-revision-hash'] ||
+      object.spec.?strategy.?type.orValue('') == 'Recreate' ||
+      (object.spec.?updateStrategy.?type.orValue('') == 'RollingUpdate' &&
+      object.spec.updateStrategy.?rollingUpdate.?partition.orValue(0) < oldObject.spec.replicas &&
+      object.spec.updateStrategy.?rollingUpdate.?partition.orValue(0) <
+      int(object.metadata.?annotations[?'leaderworkerset.sigs.k8s.io/replicas'].orValue('0')))))
+  rules:
+  - {apiGroups: [apps], apiVersions: [v1], operations: [UPDATE], resources: [statefulsets, deployments, statefulsets/scale, deployments/scale], scope: '*'}
+  - {apiGroups: [leaderworkerset.x-k8s.io], apiVersions: [v1], operations: [UPDATE], resources: [leaderworkersets/scale], scope: '*'}
+  sideEffects: None
+  timeoutSeconds: {{ include "lws.webhookTimeout" . }}
+  {{- include "lws.namespaceSelector" . }}
+{{- if include "lws.config" . | fromYaml | dig "featureGates" dict | default dict | dig "DisruptionPolicy" true }}
+# Evicts the leader in place of a worker if spec.disruptionPolicy is set. It receives all
+# evictions of its namespaces, so it fails open. Do not set a path: the manager adds a secret one.
+- name: veviction.kb.io
+  admissionReviewVersions: [v1]
+  clientConfig:
+    service:
+      name: lws-webhook-service
+      namespace: {{ .Release.Namespace }}
+  failurePolicy: Ignore
+  rules:
+  - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods/eviction], scope: '*'}
+  sideEffects: NoneOnDryRun
+  timeoutSeconds: 5
+  {{- if or (.Values.webhook).namespaces (.Values.webhook).evictionsInKubeSystem }}
+  {{- include "lws.namespaceSelector" . }}
+  {{- else }}
+  namespaceSelector:
+    matchExpressions:
+    - {key: kubernetes.io/metadata.name, operator: NotIn, values: [kube-system]}
+  {{- end }}
+{{- end }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: lws-webhook-service
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "lws.labels" . | nindent 4 }}
+spec:
+  ports:
+  - port: 443
+    protocol: TCP
+    targetPort: {{ include "lws.webhookPort" . }}
+  selector:
+    {{- include "lws.selectorLabels" . | nindent 4 }}
