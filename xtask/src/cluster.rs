@@ -1,8 +1,10 @@
 //! `cargo xtask cluster`: start, stop and show local clusters.
 
-use anyhow::{Context, Result};
+use std::path::Path;
+
+use anyhow::Result;
 use clap::{Args, Subcommand};
-use lws_testenv::{Cluster, Health, Interrupt, Kubernetes, Options, Progress};
+use lws_testenv::{Cluster, Health, Interrupt, Kubernetes, Options, Progress, Tools};
 
 use crate::repository;
 
@@ -10,7 +12,7 @@ const EXAMPLES: &str = "Examples:
   cargo xtask cluster up
   eval \"$(cargo xtask cluster env)\" && kubectl get nodes
   cargo xtask cluster up --name second --nodes 8
-  cargo xtask cluster up --name old --kubernetes 1.34
+  cargo xtask cluster up --name newest --kubernetes 1.38
   cargo xtask cluster up --name real --nodes 0 --real-node
   cargo xtask cluster status
   cargo xtask cluster down --all
@@ -36,9 +38,10 @@ enum Command {
     Up {
         #[command(flatten)]
         name: Name,
-        /// Version of the control plane: 1.34 (prebuilt) or 1.38.
-        #[arg(long, value_name = "VERSION", default_value = "1.38", value_parser = parse_version)]
-        kubernetes: Kubernetes,
+        /// Version of the control plane: 1.34, or 1.38, which is compiled on first use. The default
+        /// is the prebuilt version that the demo uses.
+        #[arg(long, value_name = "VERSION", value_parser = parse_version)]
+        kubernetes: Option<Kubernetes>,
         /// Number of fake nodes.
         #[arg(long, default_value_t = 3)]
         nodes: usize,
@@ -47,7 +50,7 @@ enum Command {
         /// `type=real:NoSchedule`.
         #[arg(long)]
         real_node: bool,
-        /// Disable the native gang scheduling API (Workload, PodGroup).
+        /// Disable the native gang scheduling API (Workload, PodGroup), which 1.34 lacks.
         #[arg(long)]
         no_gang_scheduling: bool,
     },
@@ -94,7 +97,10 @@ pub fn run(arguments: &Arguments) -> Result<()> {
             no_gang_scheduling,
         } => {
             let mut options = Options::new(&name.name);
-            options.kubernetes = *kubernetes;
+            options.kubernetes = match kubernetes {
+                Some(version) => *version,
+                None => Tools::prebuilt_version()?,
+            };
             options.nodes = *nodes;
             options.real_node = *real_node;
             options.gang_scheduling = !no_gang_scheduling;
@@ -132,21 +138,25 @@ fn up(mut options: Options) -> Result<()> {
 /// Prints the exports. A shell evaluates stdout, so all other output must use stderr.
 fn env(name: &str) -> Result<()> {
     let cluster = Cluster::get(name)?;
-    let kubectl = cluster.kubectl_path();
-    let tools = kubectl
-        .parent()
-        .context("kubectl has no parent directory")?;
     let plugin = repository::build_plugin()?;
-    let plugins = plugin
-        .parent()
-        .context("the plugin has no parent directory")?;
-    println!("export KUBECONFIG='{}'", cluster.kubeconfig().display());
-    println!(
-        "export PATH='{}:{}':\"$PATH\"",
-        tools.display(),
-        plugins.display()
-    );
+    let programs = [cluster.kubectl_path(), plugin.as_path()];
+    println!("{}", exports(cluster.kubeconfig(), &programs).join("\n"));
     Ok(())
+}
+
+/// Returns the shell commands that set KUBECONFIG and add the programs to PATH. A program without a
+/// directory is on PATH already.
+pub fn exports(kubeconfig: &Path, programs: &[&Path]) -> Vec<String> {
+    let directories: Vec<String> = programs
+        .iter()
+        .filter_map(|program| program.parent())
+        .map(|directory| directory.display().to_string())
+        .filter(|directory| !directory.is_empty())
+        .collect();
+    vec![
+        format!("export KUBECONFIG='{}'", kubeconfig.display()),
+        format!("export PATH='{}':\"$PATH\"", directories.join(":")),
+    ]
 }
 
 fn down(name: &str) -> Result<()> {
@@ -198,4 +208,21 @@ fn status() -> Result<()> {
         broken.join(", ")
     );
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn path_gets_the_plugin_and_only_a_kubectl_that_it_lacks() {
+        for (kubectl, expected) in [
+            ("kubectl", r#"export PATH='/debug':"$PATH""#),
+            ("/tools/kubectl", r#"export PATH='/tools:/debug':"$PATH""#),
+        ] {
+            let programs = [Path::new(kubectl), Path::new("/debug/kubectl-lws")];
+            let lines = exports(Path::new("/config"), &programs);
+            assert_eq!(lines, ["export KUBECONFIG='/config'", expected]);
+        }
+    }
 }

@@ -14,6 +14,7 @@ use lws_testenv::{
     Progress, Target, Tools, run_logged,
 };
 
+use crate::cluster::exports;
 use crate::demo::uids::Uids;
 use crate::repository;
 
@@ -32,8 +33,9 @@ const EXAMPLES: &str = "Examples:
 
 Without --kubeconfig or --context, the demo ignores KUBECONFIG and starts a local cluster. On an
 existing cluster, it fails if LeaderWorkerSet is already installed, and removes everything it
-created when it exits. The manager runs on this machine, so the API server must be able to reach
-it: see --webhook-host.";
+created when it exits. If the namespace lws-system exists already, it stays, with the manager's
+Lease. The manager runs on this machine, so the API server must be able to reach it: see
+--webhook-host.";
 
 /// Name of the local cluster.
 const CLUSTER: &str = "demo";
@@ -152,7 +154,9 @@ fn on_existing_cluster(arguments: &Arguments, interrupt: &Interrupt) -> Result<(
     ])?;
     println!("API server: {server}");
     let outcome = run_steps(&target, &build(progress)?, arguments, interrupt);
-    println!("\nRemoving the demo's objects from your cluster.");
+    if Installation::exists_in(&target).unwrap_or(false) {
+        println!("\nRemoving the demo's objects from your cluster.");
+    }
     let removed = Installation::remove_from(&target);
     outcome?;
     removed.context("failed to clean up; run the demo again on the same cluster")
@@ -308,7 +312,7 @@ fn wait_for_interrupt(
 ) -> Result<()> {
     println!("\n== Your turn");
     println!("In another terminal:\n");
-    for line in shell_setup(target) {
+    for line in shell_setup(target)? {
         println!("  {line}");
     }
     println!("  kubectl get lws,sts,pods -L {GROUP_INDEX}");
@@ -328,16 +332,17 @@ fn wait_for_interrupt(
 }
 
 /// Returns the commands that point a shell at the cluster.
-fn shell_setup(target: &Target) -> Vec<String> {
+fn shell_setup(target: &Target) -> Result<Vec<String>> {
     if Cluster::get(CLUSTER).is_ok_and(|cluster| cluster.kubeconfig() == target.kubeconfig()) {
-        return vec![format!(
+        return Ok(vec![format!(
             "eval \"$(cargo xtask cluster env --name {CLUSTER})\""
-        )];
+        )]);
     }
-    vec![
-        format!("export KUBECONFIG={}", target.kubeconfig().display()),
-        format!("alias kubectl={}", target.kubectl_path().display()),
-    ]
+    let plugin = repository::plugin_path()?;
+    Ok(exports(
+        target.kubeconfig(),
+        &[target.kubectl_path(), plugin.as_path()],
+    ))
 }
 
 /// Prints the heading of a step and returns the style of its progress lines.

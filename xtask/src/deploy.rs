@@ -18,8 +18,8 @@ const EXAMPLES: &str = "Examples:
   cargo xtask deploy --context kind-kind
   cargo xtask deploy --context staging --image registry.example/lws:dev
 
-Needs kubectl, and docker, podman or buildah. For a context named kind-NAME the image is loaded
-into that kind cluster. For any other context it is pushed.";
+Needs kubectl, and docker with buildx, podman or buildah. For a context named kind-NAME the image
+is loaded into that kind cluster. For any other context it is pushed.";
 
 /// Arguments of `cargo xtask deploy`.
 #[derive(clap::Args)]
@@ -59,6 +59,10 @@ pub fn run(arguments: &Arguments) -> Result<()> {
     let platform = node_platform(context)?;
 
     let scratch = tempfile::tempdir().context("failed to create a temporary directory")?;
+    println!(
+        "Building the image. The first build takes about 30 CPU minutes, and the compiler prints \
+         nothing while it optimizes the last crate."
+    );
     let image = Image::build(engine, reference, platform, scratch.path())?;
     let pull_policy = if let Some(cluster) = kind_cluster {
         image.load_into_kind(cluster, scratch.path())?;
@@ -187,6 +191,9 @@ impl Image {
                 .arg(".")
                 // The Dockerfile's cache mounts need BuildKit, which is opt-in before Docker 23.
                 .env("DOCKER_BUILDKIT", "1")
+                // Attestations give every build a new ID, which would restart unchanged managers.
+                // Test: `installs_the_built_image_and_waits_for_the_rollout`.
+                .env("BUILDX_NO_DEFAULT_ATTESTATIONS", "1")
                 .current_dir(repository::root()),
         )?;
         let id =

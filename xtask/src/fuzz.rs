@@ -65,7 +65,7 @@ pub fn all() -> Result<()> {
 fn build() -> Result<PathBuf> {
     let wrapper = repository::root().join(PACKAGE).join("rustc-with-coverage");
     let mut command = cargo(&["build", "--bin=lws-fuzz", "--features=lws-fuzz/libfuzzer"]);
-    command.args(repository::OPTIMIZED);
+    command.arg(repository::OPTIMIZED);
     repository::run(command.env("RUSTC_WORKSPACE_WRAPPER", wrapper.canonicalize()?))?;
     Ok(repository::target_dir()?.join("debug/lws-fuzz"))
 }

@@ -6,12 +6,11 @@ use std::process::Command;
 
 use anyhow::{Context, Result, bail};
 
-/// Cargo arguments that optimize the code that long simulations and fuzzing spend their time in.
-/// Unlike a separate profile, they reuse the compiled dependencies.
-pub const OPTIMIZED: [&str; 2] = [
-    "--config=profile.dev.package.lws-core.opt-level=2",
-    "--config=profile.dev.package.lws-core.debug-assertions=false",
-];
+/// The Cargo argument that optimizes the core and the simulator, for long simulations and fuzzing.
+pub const OPTIMIZED: &str = "--config=.cargo/optimized.toml";
+
+/// The Cargo argument that optimizes only the simulator.
+pub const OPTIMIZED_SIMULATOR: &str = "--config=profile.dev.package.lws-sim.opt-level=1";
 
 /// The Cargo argument that enables the binaries of the benchmark and the soak test.
 pub const LOAD_TESTS: &str = "--features=lws-e2e/load-tests";
@@ -31,7 +30,12 @@ pub fn read(file: &str) -> Result<String> {
 pub fn cargo<S: AsRef<OsStr>>(arguments: &[S]) -> Command {
     let mut command = lws_testenv::cargo();
     if let Some((subcommand, rest)) = arguments.split_first() {
-        command.arg(subcommand).arg("--locked").args(rest);
+        command.arg(subcommand).arg("--locked");
+        // `.ci/run` sets this variable. Cargo has none for the profile of a single package.
+        if std::env::var_os("LWS_OPTIMIZE_SIMULATOR").is_some() {
+            command.arg(OPTIMIZED_SIMULATOR);
+        }
+        command.args(rest);
     }
     command
 }
@@ -82,6 +86,11 @@ pub fn build_manager() -> Result<PathBuf> {
 /// Builds the kubectl plugin and returns the path of its binary.
 pub fn build_plugin() -> Result<PathBuf> {
     run(&mut lws_testenv::build_binaries())?;
+    plugin_path()
+}
+
+/// Returns the path to which [`lws_testenv::build_binaries`] writes the plugin.
+pub fn plugin_path() -> Result<PathBuf> {
     binary_path("kubectl-lws")
 }
 

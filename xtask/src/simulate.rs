@@ -6,7 +6,7 @@ use std::process::Command;
 use anyhow::Result;
 use clap::Args;
 
-use crate::repository::{self, cargo};
+use crate::repository::{self, OPTIMIZED_SIMULATOR, cargo};
 
 /// The variable that sets how many cases randomized tests run: `quick` (the default),
 /// `sparse`, `standard` or `full`.
@@ -64,19 +64,27 @@ pub struct Replay {
 /// Each test uses all cores and prints its own summary, so they run one at a time.
 pub fn all_tests() -> Command {
     let mut command = cargo(&["test", "--test", "simulation"]);
-    command.args(repository::OPTIMIZED).env(LEVEL, "full");
+    command.arg(repository::OPTIMIZED).env(LEVEL, "full");
     command.args(["--", "--include-ignored", "--nocapture", "--test-threads=1"]);
     command
 }
 
 /// Returns the command that runs the seeds of the sparse level, and the injected bugs.
 pub fn sparse_tests() -> Command {
-    let mut command = cargo(&["test", "--test", "simulation", "--"]);
+    let mut command = cargo(&["test", OPTIMIZED_SIMULATOR, "--test", "simulation", "--"]);
     command.env(LEVEL, "sparse");
     command.args(["--include-ignored", "--skip", "more_crashes"]);
     // These tests take their seeds from the level.
     command.args(["suites::", "independent_of_interleaving"]);
     command.args(["every_mutant_violates", "needs_each_policy"]);
+    command
+}
+
+/// Returns the command that replays the fuzz corpus and checks the memory per pod. It shares the
+/// build of [`sparse_tests`].
+pub fn corpus_and_memory_tests() -> Command {
+    let mut command = cargo(&["test", OPTIMIZED_SIMULATOR, "--no-fail-fast"]);
+    command.args(["--test=corpus", "--test=memory_per_pod", "--", "--ignored"]);
     command
 }
 

@@ -48,7 +48,7 @@ enum Part {
     E2e,
     /// Formatting, clippy, documentation and drift of generated files.
     Lint,
-    /// More seeds of the simulator's large scenarios, and the bugs that test its invariants.
+    /// More seeds of the simulator, its injected bugs and its memory test, and the fuzz corpus.
     Seeds,
     /// The features that the part e2e leaves out, on the prebuilt control plane.
     Features,
@@ -178,9 +178,14 @@ impl Part {
                 let mut tests = cargo(&["test", "--no-fail-fast", repository::LOAD_TESTS]);
                 report.tests(tests.args(["--bin=bench", "--bin=soak"]))
             }),
-            Self::Seeds => report.step("more seeds of the simulator", |report| {
-                report.tests(&mut simulate::sparse_tests())
-            }),
+            Self::Seeds => {
+                report.step("more seeds of the simulator", |report| {
+                    report.tests(&mut simulate::sparse_tests())
+                });
+                report.step("fuzz corpus and memory per pod", |report| {
+                    report.tests(&mut simulate::corpus_and_memory_tests())
+                });
+            }
             Self::Packaging => report.step("chart archive", |report| {
                 let chart_archive = ["test", "--bin=xtask", "--", "--ignored", "release::"];
                 report.tests(&mut cargo(&chart_archive))

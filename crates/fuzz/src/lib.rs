@@ -1,7 +1,7 @@
 //! Fuzz targets for untrusted input.
 //!
 //! `cargo xtask fuzz` runs them under libFuzzer, which enforces the time and memory limits.
-//! `corpus/` holds seeds and regression inputs for each target, and `cargo test` replays them.
+//! `corpus/` holds seeds and regression inputs for each target, and `.ci/run` replays them.
 
 #![deny(missing_docs)]
 

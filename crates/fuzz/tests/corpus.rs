@@ -5,6 +5,7 @@ use std::path::Path;
 use lws_fuzz::TARGETS;
 
 #[test]
+#[ignore = "suite seeds: replays every input of the corpus"]
 fn corpus_passes_every_fuzz_target() {
     let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus");
     let mut failures = Vec::new();

@@ -60,7 +60,7 @@ impl Options {
     pub fn new(name: &str) -> Self {
         Self {
             name: name.to_owned(),
-            kubernetes: Kubernetes::default(),
+            kubernetes: Kubernetes::NEWEST,
             upgradable: false,
             nodes: 3,
             real_node: false,
@@ -177,7 +177,7 @@ impl Cluster {
         let cache = Cache::from_env()?;
         let mut tools = Tools::ensure(&cache, options.kubernetes, options.progress)?;
         if options.upgradable {
-            tools.use_etcd_of(Kubernetes::default(), options.progress)?;
+            tools.use_etcd_of(Kubernetes::NEWEST, options.progress)?;
         }
         Self::stop_orphans()?;
         remove_old_logs(&cache.clusters(), LOG_TTL)?;

@@ -59,7 +59,7 @@ impl ImageTools {
 
     /// Checks that this machine can run a real node, and downloads whatever is missing.
     pub fn ensure(progress: Progress) -> Result<Self> {
-        prepare_real_node(Kubernetes::default(), progress)?;
+        prepare_real_node(Kubernetes::NEWEST, progress)?;
         let cache = Cache::from_env()?;
         let packages = Packages::IMAGE_TOOLS.ensure(&cache, progress)?;
         let compiler = Packages::COMPILER.ensure(&cache, progress)?;

@@ -96,8 +96,8 @@ impl Installation {
         let kinds = format!("{CLUSTER_KINDS},{WEBHOOK_KINDS}");
         let format = r#"-ojsonpath={range .items[*]}{.kind}/{.metadata.name}{"\n"}{end}"#;
         let existing = target.kubectl(&["get", &kinds, "-l", &format!("!{LABEL}"), format])?;
-        check_conflicts(&existing, &objects)?;
-        check_conflicts(&existing, &webhook_configurations)?;
+        let mut objects = objects_to_install(&existing, objects)?;
+        let webhook_configurations = objects_to_install(&existing, webhook_configurations)?;
 
         let installation = Self {
             target: target.clone(),
@@ -143,6 +143,12 @@ impl Installation {
     /// Deletes the webhook configurations.
     pub fn remove_webhooks(&self) -> Result<()> {
         delete_installed(&self.target, WEBHOOK_KINDS)
+    }
+
+    /// Returns whether the cluster has objects that [`Installation::install`] created.
+    pub fn exists_in(target: &Target) -> Result<bool> {
+        let names = target.kubectl(&["get", CLUSTER_KINDS, "-l", LABEL, "-oname"])?;
+        Ok(!names.trim().is_empty())
     }
 
     /// Deletes everything that [`Installation::install`] created. Deleting the CRDs also deletes
@@ -238,16 +244,25 @@ fn field<'a>(object: &'a Value, pointer: &str) -> &'a str {
         .unwrap_or_default()
 }
 
-/// Fails if one of `objects` already exists. `existing` lists the objects that this crate did not
-/// install, as one `Kind/name` per line.
-fn check_conflicts(existing: &str, objects: &[Value]) -> Result<()> {
+/// Returns the objects to install, or fails if one belongs to another installation. `existing`
+/// lists the objects that this crate did not install, as one `Kind/name` per line.
+///
+/// `helm uninstall` leaves the namespace. It is used as it is, and so never labeled or deleted.
+/// Test: `existing_namespace_is_used_but_not_taken_over`.
+fn objects_to_install(existing: &str, objects: Vec<Value>) -> Result<Vec<Value>> {
+    let mut missing = Vec::new();
     for object in objects {
-        let key = [field(object, "/kind"), field(object, "/metadata/name")].join("/");
-        if existing.lines().any(|line| line == key) {
-            bail!("{key} already exists and belongs to another installation; nothing was changed");
+        let key = [field(&object, "/kind"), field(&object, "/metadata/name")].join("/");
+        if !existing.lines().any(|line| line == key) {
+            missing.push(object);
+        } else if field(&object, "/kind") != "Namespace" {
+            bail!(
+                "{key} already exists and belongs to another installation; nothing was changed. \
+                 To remove that installation, see docs/getting-started/install.md#uninstall"
+            );
         }
     }
-    Ok(())
+    Ok(missing)
 }
 
 fn cert_dir(target: &Target) -> PathBuf {
@@ -303,8 +318,16 @@ mod tests {
 
     #[test]
     fn only_existing_objects_with_the_same_kind_and_name_conflict() {
-        let objects = [json!({"kind": "Namespace", "metadata": {"name": "a"}})];
-        assert!(check_conflicts("ClusterRole/a\nNamespace/ab\n", &objects).is_ok());
-        assert!(check_conflicts("Namespace/b\nNamespace/a\n", &objects).is_err());
+        let objects = vec![json!({"kind": "ClusterRole", "metadata": {"name": "a"}})];
+        assert!(objects_to_install("Namespace/a\nClusterRole/ab\n", objects.clone()).is_ok());
+        assert!(objects_to_install("ClusterRole/b\nClusterRole/a\n", objects).is_err());
+    }
+
+    #[test]
+    fn existing_namespace_is_used_but_not_taken_over() {
+        let objects = vec![json!({"kind": "Namespace", "metadata": {"name": "a"}})];
+        assert_eq!(objects_to_install("", objects.clone()).unwrap(), objects);
+        let installed = objects_to_install("Namespace/a\n", objects).unwrap();
+        assert!(installed.is_empty());
     }
 }

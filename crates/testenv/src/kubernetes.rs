@@ -1,18 +1,19 @@
 //! The tested control plane versions: the oldest and the newest that lws supports.
 
 /// A minor version of Kubernetes. The patch release is pinned in `xtask/tools`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kubernetes {
     /// 1.34.
     V1_34,
     /// 1.38.
-    #[default]
     V1_38,
 }
 
 impl Kubernetes {
     /// All versions, oldest first.
     pub const ALL: [Self; 2] = [Self::V1_34, Self::V1_38];
+    /// The newest version, which is compiled from source.
+    pub const NEWEST: Self = Self::V1_38;
 
     /// Returns the version as a string such as `1.38`.
     pub fn name(self) -> &'static str {

@@ -245,7 +245,7 @@ impl Tools {
         })
     }
 
-    /// Returns the version of Kubernetes that is available without compiling it, or the default
+    /// Returns the version of Kubernetes that is available without compiling it, or the newest
     /// version if there is none.
     ///
     /// # Errors
@@ -253,7 +253,7 @@ impl Tools {
     pub fn prebuilt_version() -> Result<Kubernetes> {
         let provided = Assets::from_env()?.and_then(|assets| assets.version);
         let pinned = Tool::ApiServer.package(PREBUILT).map(|_| PREBUILT);
-        Ok(provided.or(pinned).unwrap_or_default())
+        Ok(provided.or(pinned).unwrap_or(Kubernetes::NEWEST))
     }
 
     /// Returns the version of Kubernetes for end-to-end tests: `$LWS_KUBERNETES`, or the prebuilt
@@ -317,7 +317,7 @@ impl Tools {
     /// # Errors
     /// When Go cannot download the module.
     pub fn source_dir(tool: Tool) -> Result<PathBuf> {
-        tool.module(Kubernetes::default())?
+        tool.module(Kubernetes::NEWEST)?
             .download(&Cache::from_env()?)
     }
 

@@ -16,7 +16,7 @@ type Row = (String, [u32; 2]);
 
 /// Renders the chart as SVG.
 pub fn chart() -> Result<String> {
-    let output = repository::output(simulate::example("incidents").args(repository::OPTIMIZED))?;
+    let output = repository::output(simulate::example("incidents").arg(repository::OPTIMIZED))?;
     let (load, observed, rows): (u32, u32, Vec<Row>) = serde_json::from_str(&output)?;
     let (load, observed) = (minutes(load), minutes(observed));
     let title = format!("Minutes of serving lost (simulated, with a load of {load} minutes)");

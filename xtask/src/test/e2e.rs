@@ -159,7 +159,7 @@ impl Step {
 
     pub(super) fn run(&self, report: &mut Report, mut version: Kubernetes) -> Result<()> {
         if self.needs.contains(&Need::Newest) {
-            version = Kubernetes::default();
+            version = Kubernetes::NEWEST;
         }
         let mut tests = self.prepare(version)?;
         // Building first keeps the compiler from competing with a cluster.

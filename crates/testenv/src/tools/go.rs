@@ -121,7 +121,7 @@ impl Module {
         Ok(command)
     }
 
-    /// Returns flags that shorten the build. Inlining stays enabled only for etcd and the default
+    /// Returns flags that shorten the build. Inlining stays enabled only for etcd and the newest
     /// Kubernetes version, which benchmarks run against.
     fn compiler_flags(&self) -> &'static str {
         if self.dir.ends_with("kubernetes") || self.dir.ends_with("etcd") {

@@ -14,12 +14,13 @@ use tempfile::TempDir;
 static XTASK: LazyLock<PathBuf> = LazyLock::new(|| build_xtask().unwrap());
 
 /// A script that replaces a tool. It logs its command line, fails if that starts with `$FAILING`,
-/// and reports the tool's name as the ID of a built image.
+/// and derives the ID of a built image from the tool's name. As with buildx, the ID differs for
+/// every build unless attestations are off.
 const STUB: &str = r#"#!/bin/sh
 tool="${0##*/}"
 echo "$tool $*" >>"$PATH/calls"
 if [ "$tool $1" = "$FAILING" ]; then exit 1; fi
-if [ "$2" = --iidfile ]; then echo "$tool" >"$3"; fi
+if [ "$2" = --iidfile ]; then echo "$tool-${BUILDX_NO_DEFAULT_ATTESTATIONS:-$$}" >"$3"; fi
 "#;
 /// The arguments for deploying to a kind cluster and to a remote cluster.
 const KIND: &[&str] = &["--context=kind-dev"];
@@ -151,9 +152,12 @@ fn installs_the_built_image_and_waits_for_the_rollout() {
     assert_eq!(container["image"], "registry.example/lws:dev");
     assert_eq!(container["imagePullPolicy"], "Always");
 
-    // Another image under the same tag needs new pods, which cannot be scheduled now.
+    // No new pod can be scheduled now. The same image needs none, but another under its tag does.
     cluster
         .kubectl(&["cordon", "--selector=type=kwok"])
+        .unwrap();
+    remote
+        .deploy(&[REMOTE, &["--timeout=30s"]].concat(), "")
         .unwrap();
     let error = remote
         .deploy(&[REMOTE, &["--timeout=1s"]].concat(), "docker info")

@@ -93,7 +93,7 @@ fn report(trace: &Trace, number: usize, lines: &str) -> String {
         "  LWS_TRACE={} LWS_KUBERNETES={} \
          cargo test --features lws-e2e/e2e --test newest conformance::",
         trace.seed,
-        Kubernetes::default().name()
+        Kubernetes::NEWEST.name()
     );
     text
 }

@@ -1,5 +1,7 @@
 //! Checks the memory target of the `scale` benchmark on a smaller cluster. The test measures the
-//! whole process, so it has its own binary.
+//! whole process, so it has its own binary. It reads `/proc`.
+
+#![cfg(target_os = "linux")]
 
 #[path = "../benches/support/fixture.rs"]
 mod fixture;
@@ -18,7 +20,7 @@ use self::measure::{resident_mib, run_until_idle};
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "reads /proc")]
+#[ignore = "suite seeds: lists 10,000 pods twice"]
 fn memory_per_pod_is_within_the_target_even_during_a_relist() {
     let cluster = ScaledCluster {
         original: &converged(&vllm(2)),
