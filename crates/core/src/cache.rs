@@ -33,14 +33,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use jiff::Timestamp;
 use lws_api::failure::RecentFailure;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::label;
 
 pub use self::change::{Change, Object};
 use self::change::{Delta, Objects, deltas};
-use self::deleted_worker_sts::DeletionsByLeader;
 pub use self::deleted_worker_sts::WorkerStsDeletions;
 use self::index::Index;
 pub use self::nodes::LostNodes;
@@ -89,7 +87,8 @@ pub struct Cache {
     scalers: Objects<RoleScaler>,
     scalers_by_ds: Index<ObjectKey>,
     pods: Pods,
-    worker_sts_deletions: DeletionsByLeader,
+    /// By leader UID. An entry is removed together with its pod.
+    worker_sts_deletions: BTreeMap<Uid, WorkerStsDeletions>,
     /// By the UID of the set that will store them.
     unstored_failures: BTreeMap<Uid, failed_starts::UnstoredFailures>,
     /// By the UID of the LeaderWorkerSet.
@@ -422,11 +421,6 @@ impl Cache {
         }
     }
 
-    /// Returns the worker StatefulSet deletions observed for the leader pod with this UID.
-    pub fn worker_sts_deletions(&self, leader: &Uid) -> Option<&WorkerStsDeletions> {
-        self.worker_sts_deletions.get(leader)
-    }
-
     /// Returns whether the cache has observed a write.
     ///
     /// A watch delivers events in resourceVersion order, so a newer version of any object of the
@@ -666,7 +660,7 @@ impl Cache {
             self.index_domain_pod(&delta, &mut triggers);
             self.record_eviction(&delta);
             if let Some(old) = delta.deletion() {
-                self.worker_sts_deletions.forget(&old.meta.uid);
+                self.worker_sts_deletions.remove(&old.meta.uid);
             }
             self.index_orphan(Kind::Pod, &delta, &mut triggers);
             self.index_ready_worker(&delta, &mut triggers);
@@ -687,24 +681,11 @@ impl Cache {
         self.pods.remove_tombstone(group, uid);
     }
 
-    /// Records the time at which a deleted worker StatefulSet of `leader` was recreated.
-    pub fn record_worker_sts_creation(&mut self, leader: &Uid, at: Timestamp) {
-        self.worker_sts_deletions.created(leader, at);
-    }
-
     /// Removes tombstones older than [`TOMBSTONE_TTL`]. A standby replica calls this periodically.
     /// The cache has no clock, so a tombstone's age starts at the first call that finds it.
     pub fn expire_tombstones(&mut self, now: Duration) {
         self.pods.expire_tombstones(now);
         self.expire_unstored_failures(now);
-    }
-
-    fn record_worker_sts_deletion(&mut self, sts: &StatefulSet) {
-        let owner = sts.meta.controller_of_kind(Kind::Pod);
-        let leader = owner.and_then(|owner| self.pods.objects.get(&sts.key().sibling(&owner.name)));
-        if let Some(leader) = leader {
-            self.worker_sts_deletions.record(sts, &leader.meta);
-        }
     }
 
     fn record_latest_version<T: Object>(&mut self, kind: Kind, change: &Change<T>) {

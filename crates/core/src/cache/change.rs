@@ -146,6 +146,11 @@ impl<T> Delta<T> {
     pub(super) fn versions(&self) -> impl Iterator<Item = &Arc<T>> {
         self.old.iter().chain(&self.new)
     }
+
+    /// Returns whether the object is added or deleted, or `view` differs between its versions.
+    pub(super) fn changes<'a, V: PartialEq>(&'a self, view: impl Fn(&'a T) -> V) -> bool {
+        self.old.as_deref().map(&view) != self.new.as_deref().map(&view)
+    }
 }
 
 /// Compares `change` with the cached objects. An unchanged object yields no delta, and a new UID

@@ -95,22 +95,15 @@ impl Cache {
 
     /// Indexes a pod, and triggers its domain unless only the pod's readiness or the like changed.
     pub(super) fn index_domain_pod(&mut self, delta: &Delta<Pod>, triggers: &mut Triggers) {
-        let is_routine = match (&delta.old, &delta.new) {
-            (Some(old), Some(new)) => {
-                old.compute_domain == new.compute_domain
-                    && old.meta.labels == new.meta.labels
-                    && old.meta.controller_ref == new.meta.controller_ref
-                    && old.is_terminal() == new.is_terminal()
-            }
-            (None, _) | (_, None) => false,
-        };
+        let affects_domain = delta.changes(|pod| (&pod.compute_domain, pod.is_terminal()))
+            || delta.changes(|pod| (&pod.meta.labels, &pod.meta.controller_ref));
         for (pod, edit) in delta.edits() {
             if pod.compute_domain.is_empty() {
                 continue;
             }
             let domain = pod.key().sibling(&pod.compute_domain);
             self.domains.pods.edit(edit, &domain, pod.key());
-            if !is_routine {
+            if affects_domain {
                 triggers.domains.insert(domain);
             }
         }

@@ -4,11 +4,10 @@
 //! deletes every StatefulSet that is created for it. The group controller uses this count to back
 //! off instead of recreating the StatefulSet in a tight loop.
 
-use std::collections::BTreeMap;
-
 use jiff::Timestamp;
 
-use crate::model::{Meta, StatefulSet, Uid};
+use super::Cache;
+use crate::model::{Kind, StatefulSet, Uid};
 
 /// The deletions of one leader's worker StatefulSet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,37 +19,29 @@ pub struct WorkerStsDeletions {
     pub created: Option<Timestamp>,
 }
 
-/// Deletions by leader UID. An entry is removed together with its pod.
-#[derive(Clone, Debug, PartialEq, Eq, Default)]
-pub(super) struct DeletionsByLeader(BTreeMap<Uid, WorkerStsDeletions>);
-
-impl DeletionsByLeader {
-    pub(super) fn get(&self, leader: &Uid) -> Option<&WorkerStsDeletions> {
-        self.0.get(leader)
+impl Cache {
+    /// Returns the worker StatefulSet deletions observed for the leader pod with this UID.
+    pub fn worker_sts_deletions(&self, leader: &Uid) -> Option<&WorkerStsDeletions> {
+        self.worker_sts_deletions.get(leader)
     }
 
     /// Counts the deletion of a StatefulSet, unless it belonged to an earlier pod of the same name.
-    pub(super) fn record(&mut self, sts: &StatefulSet, leader: &Meta) {
-        if !sts.meta.is_controlled_by(&leader.uid) {
-            return;
+    pub(super) fn record_worker_sts_deletion(&mut self, sts: &StatefulSet) {
+        if let Some(owner) = sts.meta.controller_of_kind(Kind::Pod)
+            && let Some(leader) = self.pod(&sts.key().sibling(&owner.name))
+            && leader.meta.uid == owner.uid
+        {
+            let created = sts.meta.creation_timestamp;
+            let entry = self.worker_sts_deletions.entry(owner.uid.clone());
+            let deletions = entry.or_insert(WorkerStsDeletions { count: 0, created });
+            deletions.count = deletions.count.saturating_add(1);
         }
-        let deletions = self
-            .0
-            .entry(leader.uid.clone())
-            .or_insert(WorkerStsDeletions {
-                count: 0,
-                created: sts.meta.creation_timestamp,
-            });
-        deletions.count = deletions.count.saturating_add(1);
     }
 
-    pub(super) fn created(&mut self, leader: &Uid, at: Timestamp) {
-        if let Some(deletions) = self.0.get_mut(leader) {
+    /// Records the time at which a deleted worker StatefulSet of `leader` was recreated.
+    pub fn record_worker_sts_creation(&mut self, leader: &Uid, at: Timestamp) {
+        if let Some(deletions) = self.worker_sts_deletions.get_mut(leader) {
             deletions.created = Some(at);
         }
-    }
-
-    pub(super) fn forget(&mut self, pod: &Uid) {
-        self.0.remove(pod);
     }
 }

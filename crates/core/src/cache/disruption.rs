@@ -56,7 +56,7 @@ impl Cache {
         for delta in deltas(&self.disruptions.pdbs, change) {
             replace(&mut self.disruptions.pdbs, &delta);
             update_index(&mut self.disruptions.by_controller, &delta, controller_uid);
-            if is_status_update(&delta) {
+            if !delta.changes(|pdb| (&pdb.spec, &pdb.meta.labels, &pdb.meta.controller_ref)) {
                 continue;
             }
             triggers.add_for_ds_child(&delta);
@@ -148,13 +148,4 @@ impl Cache {
             self.disruptions.evicted.remove(lws.key());
         }
     }
-}
-
-fn is_status_update(delta: &Delta<Pdb>) -> bool {
-    let (Some(old), Some(new)) = (&delta.old, &delta.new) else {
-        return false;
-    };
-    old.spec == new.spec
-        && old.meta.labels == new.meta.labels
-        && old.meta.controller_ref == new.meta.controller_ref
 }

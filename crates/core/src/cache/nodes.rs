@@ -161,9 +161,7 @@ impl Cache {
                 (Some(old), Some(new)) => !old.is_equivalent(new),
                 _ => true,
             };
-            if delta.old.as_ref().map(|node| node.state)
-                != delta.new.as_ref().map(|node| node.state)
-            {
+            if delta.changes(|node| node.state) {
                 has_transition = true;
                 self.apply_node_transition(&delta, &mut triggers);
             }

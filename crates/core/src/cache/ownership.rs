@@ -84,14 +84,10 @@ impl Cache {
         delta: &Delta<T>,
         triggers: &mut Triggers,
     ) {
-        if let (Some(old), Some(new)) = (&delta.old, &delta.new) {
-            let (old, new) = (old.meta(), new.meta());
-            if old.controller_ref == new.controller_ref
-                && old.has_owners == new.has_owners
-                && old.labels == new.labels
-            {
-                return;
-            }
+        if !delta.changes(|it| (&it.meta().controller_ref, it.meta().has_owners))
+            && !delta.changes(|it| &it.meta().labels)
+        {
+            return;
         }
         for (object, edit) in delta.edits() {
             let meta = object.meta();

@@ -9,7 +9,6 @@
 //! elsewhere. The cache indexes them, so that such a change need not enqueue every group.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use jiff::Timestamp;
 use lws_api::names::{DS_GROUP, GROUP, annotation, ds_label, label};
@@ -71,8 +70,7 @@ impl Triggers {
         let Some(ds_key) = delta.versions().next().map(|object| object.key().clone()) else {
             return;
         };
-        let generation = |ds: &Option<Arc<Ds>>| ds.as_ref().map(|ds| ds.meta.generation);
-        if generation(&delta.old) != generation(&delta.new) {
+        if delta.changes(|ds| ds.meta.generation) {
             self.ds_spec_changed.insert(ds_key.clone());
         }
         self.ds.insert(ds_key);
@@ -90,20 +88,12 @@ impl Triggers {
 
     /// Triggers a DisaggregatedSet if the readiness, schedulability or sub-role of a pod changed.
     fn add_for_ds_pod(&mut self, delta: &Delta<Pod>) {
-        let view = |pod: &Option<Arc<Pod>>| {
-            pod.as_ref().map(|pod| {
-                let label = pod.meta.label(ds_label::SUBROLE).to_owned();
-                let is_ready = pod.is_running_and_ready();
-                (
-                    label,
-                    is_ready,
-                    pod.partial_readiness.clone(),
-                    pod.meta.is_terminating(),
-                    pod.unschedulable_since,
-                )
-            })
-        };
-        if view(&delta.old) != view(&delta.new) {
+        if delta.changes(|pod| pod.meta.label(ds_label::SUBROLE))
+            || delta.changes(Pod::is_running_and_ready)
+            || delta.changes(|pod| &pod.partial_readiness)
+            || delta.changes(|pod| pod.meta.is_terminating())
+            || delta.changes(|pod| pod.unschedulable_since)
+        {
             let keys = delta.versions().filter_map(|pod| pod.meta.ds_key());
             self.ds.extend(keys);
         }
@@ -148,8 +138,7 @@ impl Cache {
             triggers.add_groups(self.pods.in_backoff.get(&lws_key));
             triggers.add_groups(self.pods.gated.get(&lws_key));
         }
-        let generation = |lws: &Option<Arc<Lws>>| lws.as_ref().map(|lws| lws.meta.generation);
-        if generation(&delta.old) != generation(&delta.new) {
+        if delta.changes(|lws| lws.meta.generation) {
             triggers.lws_spec_changed.insert(lws_key.clone());
         }
         triggers.add_for_ds_child(delta);
@@ -398,52 +387,34 @@ impl Cache {
     pub(super) fn trigger_pod_group_users(&self, pod_group: &Meta, triggers: &mut Triggers) {
         triggers.groups.extend(controlling_pod(pod_group));
         let index = pod_group.label(label::GROUP_INDEX);
-        if let Some(labeled) = pod_group.lws_key() {
-            self.trigger_group_index(labeled, index, triggers);
+        let sets = [pod_group.lws_key(), controlling_lws(pod_group)];
+        for lws_key in sets.into_iter().flatten() {
+            let pods = self.pods_with_index(&lws_key, index);
+            triggers.add_groups(pods.filter(|pod| pod.is_leader()).map(|pod| pod.key()));
+            triggers.lws.insert(lws_key);
         }
-        if let Some(controller) = controlling_lws(pod_group) {
-            self.trigger_group_index(controller, index, triggers);
-        }
-    }
-
-    /// Enqueues a LeaderWorkerSet and its groups that have this index.
-    fn trigger_group_index(&self, lws_key: ObjectKey, index: &str, triggers: &mut Triggers) {
-        let leaders = self
-            .pods_with_index(&lws_key, index)
-            .filter(|pod| pod.is_leader());
-        triggers.add_groups(leaders.map(|leader| leader.key()));
-        triggers.lws.insert(lws_key);
     }
 
     /// Triggers the groups that wait for a topology label on their leader's node.
     pub(super) fn trigger_for_node(&self, delta: &Delta<Node>, triggers: &mut Triggers) {
-        let Some(new) = &delta.new else {
-            return;
-        };
-        if delta
-            .old
-            .as_ref()
-            .is_some_and(|old| old.meta.labels == new.meta.labels)
+        if let Some(new) = &delta.new
+            && delta.changes(|node| &node.meta.labels)
         {
-            return;
+            for pod in self.pods_on(&new.meta.key.name) {
+                if pod.is_leader() && self.waits_for_topology(pod) {
+                    triggers.groups.insert(pod.key().clone());
+                }
+            }
         }
-        let bound = self
-            .pods_on(&new.meta.key.name)
-            .filter(|pod| pod.is_leader())
-            .map(|pod| pod.key());
-        triggers.add_groups(bound.filter(|group| self.waits_for_topology(group)));
     }
 
     /// Returns whether the group uses exclusive placement and has no worker StatefulSet yet.
-    fn waits_for_topology(&self, group: &ObjectKey) -> bool {
-        let Some(leader) = self.pod(group) else {
-            return false;
-        };
+    fn waits_for_topology(&self, leader: &Pod) -> bool {
         let lws = leader.meta.lws_key().and_then(|lws_key| self.lws(&lws_key));
         // The leader may be of an older revision than the LeaderWorkerSet.
         let is_exclusive = lws.is_some_and(|lws| lws.spec.group_topology().is_some())
             || state::exclusive_topology(&leader.meta).is_some();
-        let workers = self.stateful_set(&group.sibling(leader.hostname_or_name()));
+        let workers = self.stateful_set(&leader.key().sibling(leader.hostname_or_name()));
         is_exclusive
             && !workers.is_some_and(|object| object.meta.is_controlled_by(&leader.meta.uid))
     }

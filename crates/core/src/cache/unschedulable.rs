@@ -33,11 +33,9 @@ impl Cache {
 
     /// Triggers a LeaderWorkerSet that lacks room, or just did, if the placement of a pod changed.
     pub(super) fn trigger_for_placement(&self, delta: &Delta<Pod>, triggers: &mut Triggers) {
-        let (old, new) = (delta.old.as_deref(), delta.new.as_deref());
-        let has_moved = old.map(placement) != new.map(placement);
-        let has_new_report =
-            old.map(|pod| &pod.scheduler_report) != new.map(|pod| &pod.scheduler_report);
-        if !has_moved && !has_new_report {
+        let new = delta.new.as_deref();
+        let has_moved = delta.changes(placement);
+        if !has_moved && !delta.changes(|pod| &pod.scheduler_report) {
             return;
         }
         for pod in delta.versions() {

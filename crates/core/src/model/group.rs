@@ -173,15 +173,7 @@ impl<'a> GroupView<'a> {
             return None;
         }
         let unready = Self::longest_unready(members.iter().copied(), ignored)?;
-        // A pod that is created with a node name bypasses the scheduler.
-        let bound_at = members
-            .iter()
-            .filter_map(|pod| {
-                pod.conditions
-                    .scheduled_at()
-                    .or(pod.meta.creation_timestamp)
-            })
-            .max()?;
+        let bound_at = members.iter().filter_map(|pod| pod.bound_at()).max()?;
         // The group may have been ready before it had a deadline, or while no manager ran. It then
         // gets the whole period from when it became unready.
         let reported = unready.conditions.containers_unready_since();

@@ -237,6 +237,13 @@ impl Pod {
         !self.node.is_empty()
     }
 
+    /// Returns when a bound pod got its node. One that is created with a node name bypasses the
+    /// scheduler, and is bound from its creation.
+    pub(crate) fn bound_at(&self) -> Option<jiff::Timestamp> {
+        let scheduled = self.conditions.scheduled_at();
+        scheduled.or(self.meta.creation_timestamp)
+    }
+
     /// Returns whether the scheduler has tried and failed to place this pod.
     pub fn is_unschedulable(&self) -> bool {
         self.phase == Phase::Pending && self.scheduling_failed && !self.meta.is_terminating()

@@ -163,10 +163,10 @@ enum State {
     RepeatingDryRun,
     /// The `managedFields` are read so that they can be upgraded before an apply.
     ReadingManagedFields,
-    /// The `managedFields` are upgraded before an apply.
-    UpgradingBeforeApply,
-    /// The `managedFields` are upgraded after a create.
-    UpgradingAfterCreate,
+    /// This patch upgrades the `managedFields` before an apply.
+    UpgradingBeforeApply(Value),
+    /// This patch upgrades the `managedFields` after a create.
+    UpgradingAfterCreate(Value),
 }
 
 /// A list of steps in execution.
@@ -175,8 +175,6 @@ pub struct Executor {
     steps: Vec<Arc<Step>>,
     position: usize,
     state: State,
-    /// The object whose `managedFields` are upgraded.
-    upgrading: Option<Value>,
     /// The kinds whose create a ResourceQuota rejected.
     over_quota: Vec<Kind>,
     outcome: Outcome,
@@ -190,7 +188,6 @@ impl Executor {
             steps: steps.into_iter().map(Arc::new).collect(),
             position: 0,
             state: State::Ready,
-            upgrading: None,
             over_quota: Vec::new(),
             outcome: Outcome {
                 results,
@@ -228,11 +225,13 @@ impl Executor {
                 other => other,
             },
             (State::ReadingExisting | State::ReadingManagedFields, _) => Request::Read { target },
-            (State::UpgradingBeforeApply | State::UpgradingAfterCreate, _) => Request::Patch {
-                target,
-                subresource: Subresource::None,
-                body: managed_fields_patch(self.upgrading.as_ref().unwrap_or(&Value::Null)),
-            },
+            (State::UpgradingBeforeApply(body) | State::UpgradingAfterCreate(body), _) => {
+                Request::Patch {
+                    target,
+                    subresource: Subresource::None,
+                    body: body.clone(),
+                }
+            }
         };
         Some(request)
     }
@@ -271,17 +270,17 @@ impl Executor {
                 self.handle_success(&step, answer.unwrap_or_default())
             }
             (State::ReadingExisting, Ok(object)) => self.check_existing(&step, object),
-            (State::ReadingManagedFields, Ok(object)) => self.upgrade_before_apply(&step, object),
-            (State::UpgradingBeforeApply, Ok(object)) => {
+            (State::ReadingManagedFields, Ok(object)) => self.upgrade_before_apply(&step, &object),
+            (State::UpgradingBeforeApply(_), Ok(object)) => {
                 self.expect_version(&step, &object);
                 self.state = State::Sent;
             }
-            (State::UpgradingAfterCreate, Ok(object)) => {
+            (State::UpgradingAfterCreate(_), Ok(object)) => {
                 self.expect_version(&step, &object);
                 self.advance();
             }
             // A failed upgrade after a create is retried before the next apply.
-            (State::UpgradingAfterCreate, Err(_)) => self.advance(),
+            (State::UpgradingAfterCreate(_), Err(_)) => self.advance(),
             (_, Err(failure)) if step.on_error == OnError::Tolerate => self.tolerate(failure),
             (_, Err(failure)) => self.handle_failure(&step, failure),
         }
@@ -305,11 +304,8 @@ impl Executor {
             Intent::Patch { precondition, .. }
                 if step.must_change && precondition.is_met_by(&metadata(&object)) =>
             {
-                let failure = Failure {
-                    kind: ErrorKind::Rejected,
-                    message: "a mutating webhook or policy undid the change".to_owned(),
-                    retry_after: None,
-                };
+                let message = "a mutating webhook or policy undid the change".to_owned();
+                let failure = own_failure(ErrorKind::Rejected, message);
                 return self.fail_with_event(step, failure, Some(ApiDenial::Other));
             }
             Intent::Delete {
@@ -335,11 +331,7 @@ impl Executor {
             }
             Intent::CheckQuotas { usage, .. } => {
                 if let Some(message) = usage.exceeded_limit(&object) {
-                    let failure = Failure {
-                        kind: ErrorKind::Rejected,
-                        message,
-                        retry_after: None,
-                    };
+                    let failure = own_failure(ErrorKind::Rejected, message);
                     return self.fail_with_event(step, failure, Some(ApiDenial::AboveHardLimit));
                 }
             }
@@ -359,9 +351,8 @@ impl Executor {
                 upgrade_managed_fields: true,
                 ..
             } => {
-                self.record(StepResult::Performed(object.clone()));
-                self.upgrading = Some(object);
-                self.state = State::UpgradingAfterCreate;
+                self.state = State::UpgradingAfterCreate(managed_fields_patch(&object));
+                self.record(StepResult::Performed(object));
             }
             // A plan can check hundreds of a tenant's objects, each of which can be large.
             Intent::Verify { .. } | Intent::DryRun { .. } => {
@@ -480,6 +471,7 @@ impl Executor {
         };
         let meta = metadata(&object);
         let ownership = classify(&meta, controller);
+        let already_exists = |message| own_failure(ErrorKind::AlreadyExists, message);
         match (on_already_exists, ownership) {
             (OnAlreadyExists::AcceptIfSameData { .. }, Ownership::Owned)
                 if object.get("data") == body.get("data") =>
@@ -559,14 +551,13 @@ impl Executor {
     }
 
     /// Starts the `managedFields` upgrade if `object` meets the preconditions of the apply.
-    fn upgrade_before_apply(&mut self, step: &Step, object: Value) {
+    fn upgrade_before_apply(&mut self, step: &Step, object: &Value) {
         if let Intent::Apply { precondition, .. } = &step.intent
-            && !precondition.is_met_by(&metadata(&object))
+            && !precondition.is_met_by(&metadata(object))
         {
             return self.stop_on_conflict();
         }
-        self.upgrading = Some(object);
-        self.state = State::UpgradingBeforeApply;
+        self.state = State::UpgradingBeforeApply(managed_fields_patch(object));
     }
 
     fn expect_deletion(&mut self, target: &Target, uid: &Uid) {
@@ -617,9 +608,10 @@ impl Executor {
     }
 }
 
-fn already_exists(message: String) -> Failure {
+/// Builds a failure that the executor finds in a successful response.
+fn own_failure(kind: ErrorKind, message: String) -> Failure {
     Failure {
-        kind: ErrorKind::AlreadyExists,
+        kind,
         message,
         retry_after: None,
     }
@@ -627,27 +619,15 @@ fn already_exists(message: String) -> Failure {
 
 /// Returns the expectation that the cache moves past the resourceVersion that caused a conflict.
 fn conflicting_version(intent: &Intent) -> Option<Written> {
-    let (Intent::Patch {
-        target,
-        precondition,
-        ..
-    }
-    | Intent::SetCondition {
-        target,
-        precondition,
-        ..
-    }
-    | Intent::Delete {
-        target,
-        precondition,
-        ..
-    }) = intent
+    let (Intent::Patch { precondition, .. }
+    | Intent::SetCondition { precondition, .. }
+    | Intent::Delete { precondition, .. }) = intent
     else {
         return None;
     };
     let version = precondition.resource_version.clone()?;
     Some(Written {
-        target: target.clone(),
+        target: intent.target().clone(),
         uid: precondition.uid.clone(),
         expectation: Expectation::NotVersion(version),
     })

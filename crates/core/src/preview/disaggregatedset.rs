@@ -15,12 +15,13 @@ use crate::controllers::disaggregatedset::children::{DsChild, DsChildren};
 use crate::controllers::disaggregatedset::max_unavailable::MaxUnavailable;
 use crate::controllers::disaggregatedset::planner::ReplicaCounts;
 use crate::controllers::disaggregatedset::revision::{TargetRevision, without_ineffective_request};
+use crate::controllers::disaggregatedset::scalers::initial_replicas;
 use crate::controllers::disaggregatedset::slice::{
     ChildSummary, Slice, SlicePacing, SliceTurns, planner_input,
 };
 use crate::controllers::disaggregatedset::sub_roles::{self, SubRoleState};
-use crate::controllers::disaggregatedset::targets::{RoleTarget, ScalingUnit};
-use crate::controllers::disaggregatedset::{scalers, targets};
+use crate::controllers::disaggregatedset::targets::{self, RoleTarget, ScalingUnit};
+use crate::model::numbers::unsigned;
 use crate::model::{Ds, Lws};
 use crate::resources::child_lws::{ChildLimits, ChildLws, child_lws};
 
@@ -95,14 +96,10 @@ pub fn preview(
     let effective = without_ineffective_request(ds, children, &[], true);
     let ds = effective.as_ref().unwrap_or(ds);
     let revision = TargetRevision::resolve(ds, children).revision;
-    let initial = |unit: &_| {
-        i32::try_from(scalers::initial_replicas(
-            ds, children, &revision, unit, &scaler,
-        ))
-        .ok()
-    };
+    let initial =
+        |unit: &_| i32::try_from(initial_replicas(ds, children, &revision, unit, &scaler)).ok();
     let roles = resolved(ds, |unit| scaler(unit).or_else(|| initial(unit)))?;
-    let desired = u32::try_from(ds.spec.slices()).unwrap_or_default();
+    let desired = unsigned(ds.spec.slices());
     // The creation of a DisaggregatedSet is not simulated, so only its slices count towards the
     // limit.
     check_size(total_groups(
@@ -143,13 +140,10 @@ pub fn preview_from_steady_state(
         i32::try_from(found.replicas).ok()
     };
     let after = resolved(new, |unit| {
-        i32::try_from(scalers::initial_replicas(
-            new, &running, &target, unit, scaler,
-        ))
-        .ok()
+        i32::try_from(initial_replicas(new, &running, &target, unit, scaler)).ok()
     })?;
     check_size(total_groups(old, &before).max(total_groups(new, &after)))?;
-    let slices = |ds: &Ds| u32::try_from(ds.spec.slices()).unwrap_or_default();
+    let slices = |ds: &Ds| unsigned(ds.spec.slices());
     let indexes = 0..slices(old).max(slices(new));
     let observed = indexes.clone().map(|index| {
         let children = if index < slices(old) {
@@ -174,16 +168,25 @@ fn preview_slices(
     indexes: impl IntoIterator<Item = u32>,
     slices: &[Slice],
 ) -> Vec<SlicePreview> {
-    let desired = u32::try_from(ds.spec.slices()).unwrap_or_default();
+    let desired = unsigned(ds.spec.slices());
     let kept = usize::try_from(desired)
         .ok()
         .and_then(|count| slices.get(..count));
     let turns = SliceTurns::decide(kept.unwrap_or(slices), SlicePacing::from_spec(&ds.spec));
     zip(indexes, slices)
         .enumerate()
-        .map(|(position, (index, slice))| SlicePreview {
-            queue_position: turns.queue.iter().position(|waiting| *waiting == position),
-            ..preview_slice(index, desired, slice)
+        .map(|(position, (index, slice))| {
+            let (roles, outcome) = if index < desired {
+                preview_slice(slice)
+            } else {
+                (Vec::new(), SliceOutcome::Removed)
+            };
+            SlicePreview {
+                slice: index,
+                roles,
+                outcome,
+                queue_position: turns.queue.iter().position(|waiting| *waiting == position),
+            }
         })
         .collect()
 }
@@ -265,9 +268,7 @@ fn slice(ds: &Ds, revision: &str, roles: &[RoleTarget], children: Vec<ChildSumma
 /// Summarizes a child from its status and annotations.
 fn summarize(child: &DsChild) -> Result<ChildSummary, SlicePreviewError> {
     let mut summary = ChildSummary::new(child);
-    let ready = u64::try_from(child.lws.status.ready_replicas)
-        .unwrap_or_default()
-        .min(summary.replicas);
+    let ready = u64::from(unsigned(child.lws.status.ready_replicas)).min(summary.replicas);
     let unready = summary.replicas - ready;
     summary.counts = Some(ReplicaCounts {
         initial: summary.initial.unwrap_or(summary.replicas),
@@ -307,19 +308,11 @@ fn ready_child(revision: &str, role: &RoleTarget) -> ChildSummary {
     }
 }
 
-/// Previews the slice at `index`, given the desired number of slices.
-fn preview_slice(index: u32, desired: u32, slice: &Slice) -> SlicePreview {
-    if index >= desired {
-        return SlicePreview {
-            slice: index,
-            roles: Vec::new(),
-            outcome: SliceOutcome::Removed,
-            queue_position: None,
-        };
-    }
+/// Returns the roles and sub-roles of a desired slice, and its change.
+fn preview_slice(slice: &Slice) -> (Vec<ScalingUnit>, SliceOutcome) {
     let live = || slice.children.iter().filter(|child| !child.is_terminating);
     if live().any(|child| child.revision != slice.revision) {
-        return preview_rollout(index, slice);
+        return preview_rollout(slice);
     }
     let (roles, from, to) = replica_changes(slice);
     let outcome = if live().next().is_none() {
@@ -329,12 +322,7 @@ fn preview_slice(index: u32, desired: u32, slice: &Slice) -> SlicePreview {
     } else {
         SliceOutcome::Scaled { from, to }
     };
-    SlicePreview {
-        slice: index,
-        roles,
-        outcome,
-        queue_position: None,
-    }
+    (roles, outcome)
 }
 
 /// Returns the roles and sub-roles with their current and desired replicas. Those of the spec come
@@ -355,7 +343,7 @@ fn replica_changes(slice: &Slice) -> (Vec<ScalingUnit>, Vec<u64>, Vec<u64>) {
     changes.into_iter().collect()
 }
 
-fn preview_rollout(index: u32, slice: &Slice) -> SlicePreview {
+fn preview_rollout(slice: &Slice) -> (Vec<ScalingUnit>, SliceOutcome) {
     let (roles, rollout) = planner_input(slice);
     let outcome = match rollout {
         Some(rollout) => SliceOutcome::Rolled {
@@ -366,12 +354,7 @@ fn preview_rollout(index: u32, slice: &Slice) -> SlicePreview {
         },
         None => SliceOutcome::Unchanged,
     };
-    SlicePreview {
-        slice: index,
-        roles,
-        outcome,
-        queue_position: None,
-    }
+    (roles, outcome)
 }
 
 #[cfg(test)]

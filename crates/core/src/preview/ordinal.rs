@@ -230,8 +230,9 @@ impl Simulation {
             return self.mark_one_ready();
         }
         self.converge(next);
-        if self.steps.len() > steps {
-            self.record_waiting();
+        if let Some(new_step) = self.steps.get_mut(steps) {
+            let waiting = self.groups.iter().filter(|(_, group)| !group.is_ready);
+            new_step.waiting = waiting.map(|(index, _)| *index).collect();
         }
         true
     }
@@ -262,18 +263,6 @@ impl Simulation {
     fn is_converged(&self, applied: RolloutStep) -> bool {
         u32::try_from(self.groups.len()) == Ok(applied.replicas)
             && rollout::replaceable(self.limits, applied, &self.groups).is_empty()
-    }
-
-    fn record_waiting(&mut self) {
-        let waiting = self
-            .groups
-            .iter()
-            .filter(|(_, group)| !group.is_ready)
-            .map(|(index, _)| *index)
-            .collect();
-        if let Some(step) = self.steps.last_mut() {
-            step.waiting = waiting;
-        }
     }
 
     /// Marks the unready group with the highest index ready. Returns `false` if there is none.

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use k8s_openapi::api::core::v1 as api;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::label;
-use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::{StringMap, group_size, lws_labels, owned_metadata, string_map, to_json};
@@ -90,20 +89,11 @@ pub fn explain_unusable(service: &Service, lws: &Lws, leader: Option<&Pod>) -> O
 /// Returns the merge patch that restores the selector and `publishNotReadyAddresses`, or `None` if
 /// both are intact. Other edits of the Service are preserved.
 pub fn repair(service: &Service, selector: &BTreeMap<String, String>) -> Option<Value> {
-    #[derive(Serialize)]
-    #[serde(rename_all = "camelCase")]
-    struct ServiceSpecPatch<'a> {
-        selector: BTreeMap<&'a str, Option<&'a String>>,
-        publish_not_ready_addresses: bool,
-    }
     if service.has_selector(selector) && service.publishes_not_ready {
         return None;
     }
     let stored = service.selector.iter().map(|(key, _)| key);
     let keys = stored.chain(selector.keys().map(String::as_str));
-    let spec = ServiceSpecPatch {
-        selector: keys.map(|key| (key, selector.get(key))).collect(),
-        publish_not_ready_addresses: true,
-    };
-    Some(json!({"spec": spec}))
+    let changes: BTreeMap<_, _> = keys.map(|key| (key, selector.get(key))).collect();
+    Some(json!({"spec": {"selector": changes, "publishNotReadyAddresses": true}}))
 }

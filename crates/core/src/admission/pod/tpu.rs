@@ -19,7 +19,6 @@ struct TpuContainer<'a> {
     index: usize,
     env: &'a [Value],
     port: String,
-    has_explicit_port: bool,
 }
 
 /// A TPU *slice*: Google's term for interconnected TPU hosts, unrelated to the slices of a
@@ -73,7 +72,6 @@ fn tpu_containers(pod: &Value, port_step: i64) -> impl Iterator<Item = TpuContai
         .map(move |(position, (list, index, container))| {
             let env = list_at(container, "/env");
             let own_port = variable(env, env::TPU_PROCESS_PORT);
-            let has_explicit_port = own_port.is_some();
             let default_port = || (FIRST_PORT + position * port_step).to_string();
             let port = own_port.map_or_else(default_port, |port| str_at(port, "/value").to_owned());
             TpuContainer {
@@ -81,7 +79,6 @@ fn tpu_containers(pod: &Value, port_step: i64) -> impl Iterator<Item = TpuContai
                 index,
                 env,
                 port,
-                has_explicit_port,
             }
         })
 }
@@ -228,7 +225,7 @@ impl TpuContainer<'_> {
             (env::TPU_NAME, slice.to_owned()),
             (env::TPU_PROCESS_ADDRESSES, addresses),
         ];
-        if !self.has_explicit_port {
+        if variable(self.env, env::TPU_PROCESS_PORT).is_none() {
             entries.push((env::TPU_PROCESS_PORT, self.port.clone()));
         }
         Addition {

@@ -7,6 +7,7 @@ use lws_api::names::{annotation, ds_annotation};
 use serde_json::{Value, json};
 
 use crate::admission::object::{raw, stored_role};
+use crate::admission::workload::template_edit::LWS_TEMPLATES;
 use crate::model::json::list_at_mut;
 use crate::model::state::Annotated as _;
 
@@ -26,10 +27,6 @@ const NOT_FOR_ROLES: [&str; 3] = [
     annotation::OVERRIDES,
     annotation::PAUSED,
     ds_annotation::PAUSED,
-];
-const TEMPLATES: [&str; 2] = [
-    "/spec/leaderWorkerTemplate/leaderTemplate",
-    "/spec/leaderWorkerTemplate/workerTemplate",
 ];
 
 /// Removes the copies from the pod templates and roles of either kind of set. Returns a warning
@@ -70,7 +67,7 @@ fn remove_from_templates<'a>(owner: &mut Value, stored: &Value, keys: &[&'a str]
     let mut misplaced = Vec::new();
     for &key in keys {
         let is_copy = owner.get_annotation(key).is_some();
-        for pointer in TEMPLATES {
+        for pointer in LWS_TEMPLATES {
             let Some(template) = owner.pointer_mut(pointer) else {
                 continue;
             };

@@ -27,12 +27,14 @@ use serde_json::{Value, json};
 use crate::admission::object::{controller_name, decode_stored, is_terminating, raw};
 use crate::admission::requester;
 use crate::model::Kind;
+use crate::model::json::list_at;
+use crate::model::state::Annotated as _;
 use crate::model::state::compute_domain::is_per_group;
 use crate::resources::revision::{revision_data, with_compute_domains};
 use crate::revision::normalize;
 
 const TEMPLATE: &str = "/spec/template";
-const LWS_TEMPLATES: [&str; 2] = [
+pub(in crate::admission) const LWS_TEMPLATES: [&str; 2] = [
     "/spec/leaderWorkerTemplate/leaderTemplate",
     "/spec/leaderWorkerTemplate/workerTemplate",
 ];
@@ -135,7 +137,7 @@ impl ObjectUpdate<'_> {
             return Ok(());
         }
         if !self.is_by_controller() {
-            let groups = annotation_of(self.old, annotation::REPLICAS);
+            let groups = self.old.get_annotation(annotation::REPLICAS);
             self.check_own_limits(groups.and_then(|groups| groups.parse().ok()))?;
         }
         if replicas(self.old) == 0 {
@@ -228,9 +230,10 @@ impl ObjectUpdate<'_> {
         if groups == Some(0) {
             return Ok(());
         }
-        let full_size = annotation_of(self.old, ds_annotation::INITIAL_REPLICAS);
+        let full_size = self.old.get_annotation(ds_annotation::INITIAL_REPLICAS);
         let full_size: Option<u64> = full_size.and_then(|groups| groups.parse().ok());
-        let limits = if annotation_of(self.old, ds_annotation::SUBROLE_REPLICAS).is_some() {
+        let sub_roles = self.old.get_annotation(ds_annotation::SUBROLE_REPLICAS);
+        let limits = if sub_roles.is_some() {
             "the limits of the sub-roles"
         } else if full_size.is_some() && full_size != groups {
             "the limits of the rollout in progress"
@@ -257,7 +260,7 @@ impl ObjectUpdate<'_> {
         if labels.get(label::REVISION).is_none() {
             return false;
         }
-        let desired = annotation_of(self.new, annotation::REPLICAS);
+        let desired = self.new.get_annotation(annotation::REPLICAS);
         let desired: Option<i64> = desired.and_then(|groups| groups.parse().ok());
         partition(self.new) < replicas(self.old).min(desired.unwrap_or_default())
     }
@@ -298,7 +301,7 @@ impl ObjectUpdate<'_> {
 
     fn restores_template(self) -> bool {
         let key = annotation::TEMPLATE_RESTORED;
-        annotation_of(self.new, key) != annotation_of(self.old, key)
+        self.new.get_annotation(key) != self.old.get_annotation(key)
     }
 
     /// Returns whether the controller prepares a worker StatefulSet for the deletion of its group,
@@ -345,8 +348,7 @@ fn recreates(workload: &Value) -> bool {
 }
 
 fn has_group_gate(deployment: &Value) -> bool {
-    let gates = raw(deployment, READINESS_GATES).as_array();
-    let mut gates = gates.into_iter().flatten();
+    let mut gates = list_at(deployment, READINESS_GATES).iter();
     gates.any(|gate| raw(gate, "/conditionType") == GROUP_READY)
 }
 
@@ -371,10 +373,6 @@ fn replicas(workload: &Value) -> i64 {
 fn revision_of(lws: &Value) -> Value {
     let spec: LeaderWorkerSetSpec = decode_stored(lws, "spec").unwrap_or_default();
     with_compute_domains(normalize(&revision_data(&spec)), is_per_group(lws))
-}
-
-fn annotation_of<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
-    raw(object, "/metadata/annotations").get(key)?.as_str()
 }
 
 #[cfg(test)]

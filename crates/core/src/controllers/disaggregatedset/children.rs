@@ -2,6 +2,7 @@
 //!
 //! Ownership is decided by UID, because any object can carry the same labels.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -173,15 +174,8 @@ pub fn newest_first<'a>(
         revisions.entry(child.revision()).or_default().push(child);
     }
     let mut list: Vec<_> = revisions.into_iter().collect();
-    let newest = |children: &[&DsChild]| {
-        children
-            .iter()
-            .filter_map(|child| child.lws.meta.creation_timestamp)
-            .max()
-    };
-    list.sort_by(|(a, children_a), (b, children_b)| {
-        (newest(children_b), a).cmp(&(newest(children_a), b))
-    });
+    let created = |child: &&DsChild| child.lws.meta.creation_timestamp;
+    list.sort_by_key(|(_, children)| Reverse(children.iter().filter_map(created).max()));
     list
 }
 

@@ -15,7 +15,7 @@ pub use self::group::ChildGroup;
 use self::workload::ChildWorkload;
 use super::planner::DoubtfulGroups;
 use crate::cache::Cache;
-use crate::model::numbers::count;
+use crate::model::numbers::{count, unsigned};
 use crate::model::{IgnoredContainers, Lws, Placement, Pod};
 use crate::room::{Pool, Shortages, cannot_serve};
 
@@ -149,7 +149,7 @@ impl Observation {
 /// # Errors
 /// Fails if a leader pod has no valid size annotation.
 pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
-    let replicas = u32::try_from(child.spec.replicas()).unwrap_or_default();
+    let replicas = unsigned(child.spec.replicas());
     let Some(workload) = ChildWorkload::find(child, cache) else {
         return Ok(Observation {
             replicas,
@@ -221,8 +221,7 @@ fn min_ready_from_status(child: &Lws) -> u32 {
     let status = &child.status;
     let desired = child.spec.replicas();
     let leaving = status.replicas.saturating_sub(desired).max(0);
-    let ready = status.ready_replicas.saturating_sub(leaving).min(desired);
-    u32::try_from(ready).unwrap_or_default()
+    unsigned(status.ready_replicas.saturating_sub(leaving).min(desired))
 }
 
 fn read_group(leader: &Arc<Pod>, child: &Lws, cache: &Cache) -> Result<ChildGroup, String> {

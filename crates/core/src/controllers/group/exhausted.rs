@@ -73,10 +73,7 @@ fn cleared_counts(group: &GroupContext<'_>) -> Result<Option<RestartCounts>, Pla
 /// `interrupted_exhaustion_is_resumed`.
 pub(super) fn terminate(group: &GroupContext<'_>, cause: Option<PodFailureCause>) -> Vec<Step> {
     let leader = group.leader;
-    let mut steps = Vec::new();
-    if let Some(mark) = mark_exhausted(leader) {
-        steps.push(mark);
-    }
+    let mut steps = Vec::from_iter(mark_exhausted(leader));
     for pod in members(group.snapshot, leader) {
         if is_retainable(group, pod) {
             let body = json!({"metadata": {"finalizers": with_exhausted_finalizer(pod)}});

@@ -13,7 +13,7 @@ use super::template::revisions::RevisionObject;
 use crate::controllers::claim_retention::RetentionPolicy;
 use crate::controllers::removal::Removal;
 use crate::disruption::budget::PdbWrite;
-use crate::model::{Kind, Lws, Service, Target};
+use crate::model::{Kind, Lws, Target};
 use crate::plan::events::Event;
 use crate::plan::ownership::{Ownership, check_owner, classify, controller};
 use crate::plan::{
@@ -166,12 +166,24 @@ fn ensure_service(context: &LwsContext<'_>, plan: &mut Plan) {
     if lws.spec.subdomain_policy() != SubdomainPolicy::Shared {
         return;
     }
+    let write = |reason, intent| {
+        Step::new(reason, intent)
+            .purpose(Purpose::SharedService)
+            .event_on_failure(events::service_not_created(lws))
+            .on_error(OnError::Continue)
+    };
     let Some(service) = &context.snapshot.service else {
-        return create_service(context, plan);
+        let target = Target::of(Kind::Service, &lws.meta);
+        let intent = Intent::create(target, shared_service(lws), OnAlreadyExists::AcceptAny);
+        plan.steps.push(write(Reason::ServiceMissing, intent));
+        return;
     };
     match classify(&service.meta, &controller(lws)) {
         Ownership::Owned if !service.meta.is_terminating() => {
-            repair_service(context, plan, service)
+            if let Some(body) = repair(service, &shared_selector(lws)) {
+                let intent = Intent::patch_unchanged(Kind::Service, &service.meta, body);
+                plan.steps.push(write(Reason::ServiceDiffers, intent));
+            }
         }
         Ownership::Owned | Ownership::Leftover => plan.requeue(LEFTOVER_REQUEUE_DELAY),
         Ownership::Foreign => {
@@ -181,29 +193,6 @@ fn ensure_service(context: &LwsContext<'_>, plan: &mut Plan) {
             }
         }
     }
-}
-
-fn create_service(context: &LwsContext<'_>, plan: &mut Plan) {
-    let lws = context.lws;
-    let target = Target::of(Kind::Service, &lws.meta);
-    let intent = Intent::create(target, shared_service(lws), OnAlreadyExists::AcceptAny);
-    write_service(context, plan, Reason::ServiceMissing, intent);
-}
-
-fn repair_service(context: &LwsContext<'_>, plan: &mut Plan, service: &Service) {
-    let Some(body) = repair(service, &shared_selector(context.lws)) else {
-        return;
-    };
-    let intent = Intent::patch_unchanged(Kind::Service, &service.meta, body);
-    write_service(context, plan, Reason::ServiceDiffers, intent);
-}
-
-fn write_service(context: &LwsContext<'_>, plan: &mut Plan, reason: Reason, intent: Intent) {
-    let step = Step::new(reason, intent)
-        .purpose(Purpose::SharedService)
-        .event_on_failure(events::service_not_created(context.lws))
-        .on_error(OnError::Continue);
-    plan.steps.push(step);
 }
 
 /// Makes the PodDisruptionBudget match `disruptionPolicy`.

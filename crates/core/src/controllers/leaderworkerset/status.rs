@@ -26,7 +26,7 @@ use self::causes::Causes;
 use self::results::{WorkloadResult, WriteResults};
 use self::summary::StatusSummary;
 use self::update::{StatusUpdate, build_status};
-use super::leader_workload::{Applied, LeaderWorkload, TemplateHashes};
+use super::leader_workload::{Applied, LeaderWorkload, TemplateHashes, workload_kind};
 use super::output::{GroupStatusInput, LwsPlan, LwsStatusInput};
 use super::snapshot::{LwsSnapshot, ReportedWrite};
 use super::steps::write_restart_counts;
@@ -34,7 +34,7 @@ use super::{events, hash, ordinal, stop};
 use crate::controllers::stored_revisions::by_key;
 use crate::disruption::budget;
 use crate::model::state::{RestartCounts, is_lws_paused, recent_failures};
-use crate::model::{Deployment, Kind, Revision, StatefulSet, Target, wire};
+use crate::model::{Deployment, Kind, Lws, Revision, StatefulSet, Target, wire};
 use crate::plan::events::{Action, Event};
 use crate::plan::outcome::Outcome;
 use crate::plan::ownership::check_owner;
@@ -96,11 +96,7 @@ pub fn plan_status(
     }
     failed_writes.extend_from_slice(&results.failed_writes);
     let (applied, settled_templates) = last_applied(snapshot, status_input, results.workload, now);
-    failed_writes.extend(mutated_write_failure(
-        snapshot,
-        status_input,
-        applied.as_ref(),
-    ));
+    failed_writes.extend(mutated_write_failure(lws, applied.as_ref()));
     let reported_write = health::write_to_report(snapshot, &failed_writes);
     health::diagnose(
         &mut summary,
@@ -360,23 +356,16 @@ fn last_applied(
 }
 
 /// Returns the last write of the leader workload as a failure, if it did not take effect.
-fn mutated_write_failure(
-    snapshot: &LwsSnapshot,
-    status_input: &LwsStatusInput,
-    applied: Option<&Applied>,
-) -> Option<FailedWrite> {
+fn mutated_write_failure(lws: &Lws, applied: Option<&Applied>) -> Option<FailedWrite> {
     let mutated_field = applied?.mutated_field.as_ref()?;
-    let kind = match status_input.group_input {
-        GroupStatusInput::Ordinal(_) => Kind::StatefulSet,
-        GroupStatusInput::Hash(_) => Kind::Deployment,
-    };
+    let kind = workload_kind(lws);
     Some(FailedWrite {
         id: WriteId {
             purpose: Purpose::LeaderWorkload,
-            target: Target::of(kind, &snapshot.lws.meta),
+            target: Target::of(kind, &lws.meta),
             is_create: false,
         },
-        event: events::leaders_not_updated(&snapshot.lws, kind),
+        event: events::leaders_not_updated(lws, kind),
         error: mutated_field.message.clone(),
         denial: None,
     })

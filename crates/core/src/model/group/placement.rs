@@ -106,11 +106,7 @@ impl Members {
         if count(self.pods().filter(|pod| pod.is_bound())) < self.leader.group_size()? {
             return None;
         }
-        // A pod whose template names a node is bound from its creation.
-        let bound_at = |pod: &Pod| {
-            let time = pod.conditions.scheduled_at();
-            time.or(pod.meta.creation_timestamp).unwrap_or_default()
-        };
+        let bound_at = |pod: &Pod| pod.bound_at().unwrap_or_default();
         self.pods().map(bound_at).max()
     }
 

@@ -42,18 +42,16 @@ pub(super) fn check_role(ds: &str, view: &RoleView<'_>, errors: &mut ErrorList) 
             "role {name}: spec.replicas {replicas} is ignored, the sum of its sub-roles is used"
         ));
     }
-    if let Some(metadata) = &view.role.metadata {
-        let metadata = metadata.unpack();
-        let is_set = |text: &Option<String>| text.as_ref().is_some_and(|text| !text.is_empty());
-        let finalizers = metadata.finalizers.as_deref().unwrap_or_default();
-        for (field, is_set) in [
-            ("name", is_set(&metadata.name)),
-            ("namespace", is_set(&metadata.namespace)),
-            ("finalizers", !finalizers.is_empty()),
-        ] {
-            if is_set {
-                errors.warn(format!("role {name}: metadata.{field} is ignored"));
-            }
+    let metadata = view.role.unpack_metadata();
+    let is_set = |text: &Option<String>| text.as_ref().is_some_and(|text| !text.is_empty());
+    let finalizers = metadata.finalizers.as_deref().unwrap_or_default();
+    for (field, is_set) in [
+        ("name", is_set(&metadata.name)),
+        ("namespace", is_set(&metadata.namespace)),
+        ("finalizers", !finalizers.is_empty()),
+    ] {
+        if is_set {
+            errors.warn(format!("role {name}: metadata.{field} is ignored"));
         }
     }
     for key in BTreeSet::from(ds_label::INJECTED) {

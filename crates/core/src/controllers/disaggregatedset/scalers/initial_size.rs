@@ -14,6 +14,7 @@ use crate::controllers::disaggregatedset::children::{DsChild, DsChildren};
 use crate::controllers::disaggregatedset::sub_roles::{self, SubRoleCounts, distribute};
 use crate::controllers::disaggregatedset::targets::ScalingUnit;
 use crate::model::Ds;
+use crate::model::numbers::unsigned;
 use crate::model::rename::{RoleContent, has_scaler, previous_names};
 
 /// Returns the initial replicas of a new scaler. `scaler` looks up `spec.replicas` of the scaler
@@ -223,9 +224,7 @@ fn initial_split(role: &Role, size: u32, sub_role: &str) -> u32 {
         .sub_roles()
         .iter()
         .partition(|entry| entry.scaling_mode() == ScalingMode::External);
-    let fixed = sum(fixed
-        .iter()
-        .map(|entry| u32::try_from(entry.replicas()).unwrap_or_default()));
+    let fixed = sum(fixed.iter().map(|entry| unsigned(entry.replicas())));
     let one_each: SubRoleCounts = external
         .iter()
         .map(|entry| (entry.name.as_str().into(), 1))

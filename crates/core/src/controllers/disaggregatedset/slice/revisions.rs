@@ -1,5 +1,6 @@
 //! Groups the children of a slice by revision.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -54,11 +55,7 @@ impl<'a> Revisions<'a> {
                 children,
             })
             .collect();
-        let age = |old: &OldRevision<'a>| {
-            let created = old.children.iter().map(|child| child.created).max();
-            (created, std::cmp::Reverse(old.revision))
-        };
-        old.sort_by(|one, other| age(other).cmp(&age(one)));
+        old.sort_by_key(|old| Reverse(old.children.iter().map(|child| child.created).max()));
         Self {
             target: by_role(&target),
             old,

@@ -263,8 +263,7 @@ fn awaited_groups(snapshot: &DsSnapshot) -> Vec<Arc<str>> {
         return Vec::new();
     }
     let children = snapshot.children.list.iter();
-    let (new, old): (Vec<_>, Vec<_>) =
-        children.partition(|child| child.revision() == snapshot.target.revision);
+    let (new, old): (Vec<_>, Vec<_>) = children.partition(|child| snapshot.is_target(child));
     old.into_iter()
         .chain(new)
         .filter_map(|child| snapshot.observation(child))
@@ -298,28 +297,17 @@ fn minimum(entries: &[ReplicaStatus]) -> (&'static str, ConditionDetail) {
         }
         Some(format!("{available} of {minimum}"))
     });
-    if let Some(roles) = below {
+    let (status, reason, message) = if let Some(roles) = below {
         let message = format!("Below minimum availability: {roles}");
-        (
-            "False",
-            ConditionDetail::new("MinimumReplicasUnavailable", message),
-        )
-    } else if entries
-        .iter()
-        .any(|entry| entry.min_available_replicas.is_none())
-    {
-        let message = "The desired replica count of a role is unknown";
-        (
-            "Unknown",
-            ConditionDetail::new("ReplicaTargetsUnresolved", message),
-        )
+        ("False", "MinimumReplicasUnavailable", message)
+    } else if entries.iter().any(|it| it.min_available_replicas.is_none()) {
+        let message = "The desired replica count of a role is unknown".to_owned();
+        ("Unknown", "ReplicaTargetsUnresolved", message)
     } else {
-        let message = "All roles have minimum availability";
-        (
-            "True",
-            ConditionDetail::new("MinimumReplicasAvailable", message),
-        )
-    }
+        let message = "All roles have minimum availability".to_owned();
+        ("True", "MinimumReplicasAvailable", message)
+    };
+    (status, ConditionDetail::new(reason, message))
 }
 
 /// Joins the entries for which `describe` returns a message. Returns `None` if there are none.

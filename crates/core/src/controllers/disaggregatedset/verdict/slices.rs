@@ -191,7 +191,7 @@ fn summarize(snapshot: &DsSnapshot, child: &DsChild, now: Timestamp) -> ChildSum
         unready: observed.unready().into(),
         unready_tail: observed.unready_tail(identity).into(),
         // No new group counts unless it is ready.
-        doubtful: if child.revision() == snapshot.target.revision.as_str() {
+        doubtful: if snapshot.is_target(child) {
             DoubtfulGroups::default()
         } else {
             observed.doubtful(identity)

@@ -44,9 +44,8 @@ pub(crate) fn baseline(
         // In the first step, every ready group counts, even one that already has the restored
         // revision, because all of them served before the edit.
         // Test: `groups_of_a_restored_revision_raise_the_baseline`.
-        .filter(|leader| revision.template_changed || is_old(leader, &revision.key))
-        .count();
-    Some(limits.raise_baseline(recorded, u32::try_from(ready_old).unwrap_or(u32::MAX)))
+        .filter(|leader| revision.template_changed || is_old(leader, &revision.key));
+    Some(limits.raise_baseline(recorded, count(ready_old)))
 }
 
 /// Returns whether a rollout starts now or has yet to remove an old group.

@@ -15,7 +15,7 @@ use crate::controllers::leaderworkerset::status::summary::{
     NOT_UPDATING, PROGRESSING, StatusSummary, UPDATING,
 };
 use crate::controllers::leaderworkerset::stop::progress_target;
-use crate::model::numbers::count;
+use crate::model::numbers::{count, unsigned};
 use crate::model::{Deployment, DeploymentStatus, GroupView, Pod};
 use crate::status::conditions::find_true;
 use crate::status::progress::ObservedRollout;
@@ -38,12 +38,9 @@ pub(crate) fn summarize(
     written: Option<Deployment>,
     now: Timestamp,
 ) -> StatusSummary {
-    let stored = if group_input.owns_deployment {
-        snapshot.deployment.as_deref()
-    } else {
-        None
-    };
-    let deployment = written.as_ref().or(stored);
+    let stored = snapshot.deployment.as_deref();
+    let owned = stored.filter(|_| group_input.owns_deployment);
+    let deployment = written.as_ref().or(owned);
     let mut progress = DeploymentProgress::new(deployment, snapshot, group_input.replicas);
     // After a failed write, the Deployment's status still describes the previous revision.
     progress.is_current &=
@@ -105,7 +102,7 @@ pub(crate) fn observed_rollout(
         .filter(|leader| !snapshot.availability.is_waiting(leader, now));
     // After `kubectl rollout restart` of the Deployment, leaders of this revision are outdated too.
     let old = count(old.iter());
-    let reported_old = u32::try_from(summary.replicas.saturating_sub(summary.updated)).unwrap_or(0);
+    let reported_old = unsigned(summary.replicas.saturating_sub(summary.updated));
     let superseded = reported_old.saturating_sub(old);
     ObservedRollout {
         target: progress_target(&snapshot.lws, revision_key),
@@ -150,7 +147,7 @@ impl DeploymentProgress {
         let revision = deployment.map_or("", |found| found.meta.label(label::REVISION));
         let is_rolling = counts.updated < counts.replicas
             || (!revision.is_empty() && leaders.iter().any(|leader| is_older(leader, revision)));
-        let has_all_leaders = to_i64(in_revision(leaders, revision).count()) >= i64::from(desired);
+        let has_all_leaders = count(in_revision(leaders, revision)) >= desired;
         let is_observed =
             deployment.is_some_and(|found| counts.observed_generation >= found.meta.generation);
         let is_complete = if is_observed {
@@ -163,8 +160,8 @@ impl DeploymentProgress {
         Self {
             desired: desired.into(),
             counts,
-            exhausted: to_i64(exhausted().count()),
-            exhausted_ready: to_i64(exhausted().filter(still_ready).count()),
+            exhausted: count(exhausted()).into(),
+            exhausted_ready: count(exhausted().filter(still_ready)).into(),
             is_rolling,
             is_current: !is_rolling && is_complete,
             awaits_min_ready: false,
@@ -223,8 +220,4 @@ impl DeploymentProgress {
 
 fn is_older(leader: &Pod, revision: &str) -> bool {
     !leader.meta.is_terminating() && leader.meta.label(label::REVISION) != revision
-}
-
-fn to_i64(count: usize) -> i64 {
-    i64::try_from(count).unwrap_or(i64::MAX)
 }

@@ -62,21 +62,32 @@ pub(crate) fn groups(
         .idle_groups
         .giving_way(revision_key, is_rollback, now);
     let giving_way: BTreeSet<&Uid> = giving_way.map(|leader| &leader.meta.uid).collect();
-    snapshot
-        .leaders
-        .iter()
-        .filter_map(|leader| {
-            group(
-                snapshot,
-                leader,
-                revision_key,
-                leader_sts,
-                is_rollback,
-                &giving_way,
-                &is_waiting,
-            )
+    let group = |leader: &Arc<Pod>| {
+        let index = leader.meta.group_index()?;
+        let worker_sts = snapshot.stateful_sets.get(&leader.key().name);
+        let view = GroupView::new(leader, worker_sts.map(Arc::as_ref))
+            .with_default_size(group_size(&snapshot.lws.spec));
+        let has_indexed_name = *leader.key().name == format!("{}-{index}", snapshot.lws.key().name);
+        let has_mislabeled_workers = view.needs_workers()
+            && view
+                .worker_sts()
+                .is_some_and(|sts| sts.meta.group_index() != Some(index));
+        Some(OrdinalGroup {
+            index,
+            matches_index: has_indexed_name && !has_mislabeled_workers,
+            is_complete: !view.lacks_worker_sts(),
+            has_updated_leader: view.has_updated_leader(revision_key, leader_sts),
+            is_recreating: view.is_recreating(),
+            is_ready: view.is_ready(),
+            is_available: view.is_ready() && !is_waiting(leader),
+            is_terminating: view.is_terminating(),
+            is_updated: view.is_updated(revision_key, leader_sts),
+            is_exhausted: leader.is_exhausted(),
+            has_ready_leader: view.has_ready_leader() && !is_rollback,
+            gives_way: giving_way.contains(&leader.meta.uid),
         })
-        .collect()
+    };
+    snapshot.leaders.iter().filter_map(group).collect()
 }
 
 /// Returns the states of the groups below `replicas`.
@@ -124,11 +135,10 @@ pub(crate) fn sts_state(
     revision_key: &str,
     now: Timestamp,
 ) -> StsState {
-    let number = |number: i32| u32::try_from(number).unwrap_or_default();
     let workload = LeaderWorkload::from(sts);
     StsState {
-        replicas: number(sts.replicas),
-        partition: number(effective_partition(sts)),
+        replicas: unsigned(sts.replicas),
+        partition: unsigned(effective_partition(sts)),
         desired_replicas: workload
             .desired_replicas()
             .unwrap_or(limits.desired_replicas),
@@ -250,38 +260,4 @@ pub(crate) fn mislabeled_leaders(snapshot: &LwsSnapshot) -> impl Iterator<Item =
                 leader.meta.label(label::GROUP_INDEX)
             )
         })
-}
-
-fn group(
-    snapshot: &LwsSnapshot,
-    leader: &Pod,
-    revision_key: &str,
-    leader_sts: Option<&StatefulSet>,
-    is_rollback: bool,
-    giving_way: &BTreeSet<&Uid>,
-    is_waiting: impl Fn(&Pod) -> bool,
-) -> Option<OrdinalGroup> {
-    let index = leader.meta.group_index()?;
-    let worker_sts = snapshot.stateful_sets.get(&leader.key().name);
-    let view = GroupView::new(leader, worker_sts.map(Arc::as_ref))
-        .with_default_size(group_size(&snapshot.lws.spec));
-    let has_indexed_name = *leader.key().name == format!("{}-{index}", snapshot.lws.key().name);
-    let has_mislabeled_workers = view.needs_workers()
-        && view
-            .worker_sts()
-            .is_some_and(|sts| sts.meta.group_index() != Some(index));
-    Some(OrdinalGroup {
-        index,
-        matches_index: has_indexed_name && !has_mislabeled_workers,
-        is_complete: !view.lacks_worker_sts(),
-        has_updated_leader: view.has_updated_leader(revision_key, leader_sts),
-        is_recreating: view.is_recreating(),
-        is_ready: view.is_ready(),
-        is_available: view.is_ready() && !is_waiting(leader),
-        is_terminating: view.is_terminating(),
-        is_updated: view.is_updated(revision_key, leader_sts),
-        is_exhausted: leader.is_exhausted(),
-        has_ready_leader: view.has_ready_leader() && !is_rollback,
-        gives_way: giving_way.contains(&leader.meta.uid),
-    })
 }

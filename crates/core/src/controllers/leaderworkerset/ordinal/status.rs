@@ -9,6 +9,7 @@ use crate::controllers::leaderworkerset::status::summary::{
     NOT_UPDATING, PROGRESSING, StatusSummary, UPDATING,
 };
 use crate::controllers::leaderworkerset::stop::progress_target;
+use crate::model::numbers::count;
 use crate::resources::int32;
 use crate::status::progress::ObservedRollout;
 
@@ -79,12 +80,7 @@ pub(crate) fn observed_rollout(
         .max(desired);
     let count_below = |end: u32, matches: fn(&OrdinalGroup) -> bool| {
         let in_range = |group: &OrdinalGroup| (partition..end).contains(&group.index);
-        let count = input
-            .groups
-            .iter()
-            .filter(|group| in_range(group) && matches(group))
-            .count();
-        u32::try_from(count).unwrap_or(u32::MAX)
+        count(input.groups.iter().filter(|it| in_range(it) && matches(it)))
     };
     let is_done = |group: &OrdinalGroup| group.is_updated && group.is_available;
     ObservedRollout {

@@ -14,9 +14,7 @@ use crate::controllers::leaderworkerset::leader_workload::mutated_write::{self, 
 use crate::controllers::leaderworkerset::leader_workload::verdict::{
     Workaround, WorkloadChange, WorkloadVerdict, assess_workload,
 };
-use crate::controllers::leaderworkerset::leader_workload::{
-    WorkloadOwnership, record_baseline, record_spares,
-};
+use crate::controllers::leaderworkerset::leader_workload::{record_baseline, record_spares};
 use crate::controllers::leaderworkerset::ownership::claims;
 use crate::controllers::leaderworkerset::spares;
 use crate::controllers::leaderworkerset::stop::cause::StopCause;
@@ -44,10 +42,7 @@ impl<'a> OrdinalRollout<'a> {
     /// Chooses the next rollout step.
     pub fn decide(context: &LwsContext<'a>, now: Timestamp) -> Self {
         let (snapshot, limits, revision) = (context.snapshot, context.limits, &context.revision);
-        let sts = match context.workload {
-            WorkloadOwnership::Owned(_) => snapshot.leader_sts.as_deref(),
-            WorkloadOwnership::Missing | WorkloadOwnership::Foreign => None,
-        };
+        let sts = context.workload.owned().and(snapshot.leader_sts.as_deref());
         let is_waiting = |leader: &Pod| snapshot.availability.is_waiting(leader, now);
         let groups = groups::groups(snapshot, &revision.key, is_waiting, now);
         let current = sts.map(|sts| groups::sts_state(snapshot, sts, limits, &revision.key, now));
@@ -238,10 +233,7 @@ impl<'a> OrdinalRollout<'a> {
         let Some(current) = self.current else {
             return Vec::new();
         };
-        let mut on_update = Vec::new();
-        if let Some(event) = events::scaling_down(lws, current, next) {
-            on_update.push(event);
-        }
+        let mut on_update = Vec::from_iter(events::scaling_down(lws, current, next));
         // Only a lower partition under `RollingUpdate` makes Kubernetes update groups.
         if !context.revision.template_changed && !current.on_delete && self.stop.is_none() {
             on_update.extend(events::updating(
