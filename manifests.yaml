@@ -20463,13 +20463,10 @@ webhooks:
       name: lws-webhook-service
       namespace: lws-system
   failurePolicy: Ignore
+  matchConditions:
+  - expression: request.namespace != 'kube-system'
+    name: not-kube-system
   name: veviction.kb.io
-  namespaceSelector:
-    matchExpressions:
-    - key: kubernetes.io/metadata.name
-      operator: NotIn
-      values:
-      - kube-system
   rules:
   - apiGroups:
     - ""
