@@ -204,7 +204,7 @@ fn status() -> Result<()> {
     }
     anyhow::ensure!(
         broken.is_empty(),
-        "broken: {}; `cargo xtask cluster up` repairs it",
+        "broken: {}; `cargo xtask cluster up` with the same options repairs it",
         broken.join(", ")
     );
     Ok(())

@@ -120,7 +120,8 @@ async fn requests_fail_if_the_leader_stops_before_a_worker_that_serves() -> Resu
         objects[0]["spec"]["podTerminationPolicy"] = Value::Null;
         let failures = failed_requests(vllm, &objects)?;
         println!("{failures:#?}");
-        ensure!(!failures.is_empty(), "no request failed");
+        let is_cut_off = |failure: &String| failure.contains("vLLM ended the stream early");
+        ensure!(failures.iter().any(is_cut_off), "no response was cut off");
         Ok(())
     })
     .await
