@@ -18,6 +18,9 @@ use crate::world::{Setup, simulate};
 /// The numbers of schedules after which both sides are compared. Chance decides who gets scarce
 /// nodes, so a story that looks worse gets the next number.
 const SCHEDULES: [u64; 4] = [2, 4, 8, 16];
+/// The schedules after which a random story fails. Among thousands of stories, one can look worse
+/// by chance after 16, whereas a real loss only becomes clearer.
+const CONFIRMING_SCHEDULES: u64 = 128;
 /// The standard errors by which the mean of all schedules must be worse.
 const STANDARD_ERRORS: f64 = 3.0;
 /// The serving time that each group may lose to timing: timers have whole seconds, a crash has a
@@ -38,18 +41,18 @@ pub fn scenarios() -> Vec<Scenario> {
 
 /// Runs a story with its policies, and checks the outcome against the control.
 pub(super) fn compared(story: Story) -> Case {
-    story
-        .with_policies()
-        .check(move |world: &World| match find_regression(&story, world)? {
+    story.with_policies().check(move |world: &World| {
+        match find_regression(&story, world, &SCHEDULES)? {
             Some(regression) => Err(regression.report),
             None => Ok(()),
-        })
+        }
+    })
 }
 
 /// Like [`compared`], but accepts a regression that one [`TradeOff`] explains, and prints its price.
 fn compared_with_trade_offs(story: Story) -> Case {
     story.with_policies().check(move |world: &World| {
-        let Some(Regression { losses, report }) = find_regression(&story, world)? else {
+        let Some(Regression { losses, .. }) = find_regression(&story, world, &SCHEDULES)? else {
             return Ok(());
         };
         let seed = world.setup().seed;
@@ -65,14 +68,17 @@ fn compared_with_trade_offs(story: Story) -> Case {
                 return Ok(());
             }
         }
-        Err(report)
+        match find_regression(&story, world, &[CONFIRMING_SCHEDULES])? {
+            Some(regression) => Err(regression.report),
+            None => Ok(()),
+        }
     })
 }
 
 fn all_pass(stories: &[Story], seed: u64) -> Result<bool, String> {
     for story in stories {
         let world = run(&story.with_policies().seed(seed).setup)?;
-        if find_regression(story, &world)?.is_some() {
+        if find_regression(story, &world, &SCHEDULES)?.is_some() {
             return Ok(false);
         }
     }
@@ -88,14 +94,18 @@ struct Regression {
 
 /// Compares `world`, a finished run of `story`, with the control. Fails if a run breaks an absolute
 /// rule.
-fn find_regression(story: &Story, world: &World) -> Result<Option<Regression>, String> {
+fn find_regression(
+    story: &Story,
+    world: &World,
+    schedules: &[u64],
+) -> Result<Option<Regression>, String> {
     let mut runs = Runs::default();
     runs.add(story, world)?;
     if runs.is_tie(story) {
         return Ok(None);
     }
-    for schedules in SCHEDULES {
-        while (runs.outcomes.len() as u64) < schedules {
+    for &count in schedules {
+        while (runs.outcomes.len() as u64) < count {
             let mut setup = world.setup().clone();
             setup.seed += runs.outcomes.len() as u64;
             setup.trace = false;
