@@ -15,7 +15,7 @@ use crate::disruption::moves::Moves;
 use crate::disruption::moves::tests::{cluster, movable};
 use crate::model::Ds;
 use crate::plan::outcome::Outcome;
-use crate::testing::{StepExt, at, format_steps};
+use crate::testing::{StepExt, at, format_steps, leader};
 
 /// Builds the `nginx` fixture with a merge patch.
 fn nginx_with(patch: Value) -> Ds {
@@ -127,11 +127,13 @@ fn waiting_slice_is_scaled_only_if_its_groups_keep_their_size() {
 fn no_slice_begins_during_a_move_unless_nothing_serves() {
     let old = nginx(json!({}), json!({}));
     let new = nginx(json!({}), json!({"leaderWorkerTemplate": {"size": 2}}));
-    for (groups, ready_decodes, waits) in [
-        ("ready@0 loading", 2, true),
-        ("ready@0 pending", 2, false),
-        ("ready@0 loading", 0, false),
+    for (groups, decodes_unready_for, waits) in [
+        ("ready@0 loading", None, true),
+        ("ready@0 pending", None, false),
+        ("ready@0 loading", Some(5), true),
+        ("ready@0 loading", Some(600), false),
     ] {
+        let ready_decodes = if decodes_unready_for.is_some() { 0 } else { 2 };
         let patch = json!({"spec": {"slices": 2, "progressDeadlineSeconds": 60}});
         let mut children = Vec::new();
         for slice in 0..2 {
@@ -143,12 +145,24 @@ fn no_slice_begins_during_a_move_unless_nothing_serves() {
         let mut observed = snapshot(ds_with("nginx-disagg", json!(new.spec), patch), children);
         let set = movable(1).build();
         observed.moves = vec![Moves::observe(&set, &cluster(&set, 1, groups))];
+        for child in &observed.children.list {
+            if let (Some(seconds), "decode") = (decodes_unready_for, child.role()) {
+                let pod = leader("x", 0).created_at(at(-900));
+                let mut group = labeled_group("x", 0, &[""]);
+                group.leader = pod.unready_since(at(-seconds)).build().into();
+                group.is_ready = false;
+                let observation = Ok(current_observation(2, vec![group]));
+                observed
+                    .observations
+                    .insert(child.name().clone(), observation);
+            }
+        }
 
         let steps = format_steps(&planned(&observed).plan.steps);
         let begins = steps
             .iter()
             .any(|it| it.starts_with("create LeaderWorkerSet"));
-        assert_eq!(begins, !waits, "{groups}, {ready_decodes}");
+        assert_eq!(begins, !waits, "{groups}, {decodes_unready_for:?}");
         let status = status_steps(&observed)[0].body()["status"].clone();
         assert_eq!(status["rolloutProgress"].is_null(), waits);
         let conditions = status["conditions"].as_array().unwrap();
