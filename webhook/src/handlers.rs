@@ -45,7 +45,7 @@ type PolicyLookup = dyn Fn(&ObjectKey, &str) -> PodPolicy + Send + Sync;
 /// Looks up the metadata of a StatefulSet, Deployment or LeaderWorkerSet.
 type MetadataLookup = dyn Fn(&Target) -> Option<Meta> + Send + Sync;
 
-/// What the handlers use besides the request. See [`Admission::new`](crate::Admission::new).
+/// The state that all handlers share. See [`Admission::new`](crate::Admission::new).
 pub(crate) struct Context {
     pub(crate) manager_user: String,
     pub(crate) capabilities: watch::Receiver<Capabilities>,

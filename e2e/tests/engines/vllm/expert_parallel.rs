@@ -10,7 +10,7 @@ use anyhow::{Result, ensure};
 use lws_testenv::{Traffic, Vllm};
 use serde_json::{Value, json};
 
-use super::serving::{kubectl, with_vllm};
+use super::serving::{kubectl, move_only_group, with_vllm};
 
 const EXAMPLE: &str = "expert-parallel.yaml";
 const SIZE: usize = 2;
@@ -58,13 +58,7 @@ impl Stop {
                 (1, 1)
             }
             Self::Move => {
-                patch(json!({"disruptionPolicy": {"waitForReplacementSeconds": 720}}))?;
-                vllm.evict("vllm-ep-0")?;
-                // Until index 0 has returned, the spare would pass for the desired group.
-                vllm.wait_until("the spare group is gone", || {
-                    thread::sleep(POLL_INTERVAL);
-                    Ok(!kubectl(vllm, "get pods -oname")?.contains("vllm-ep-1"))
-                })?;
+                move_only_group(vllm, "vllm-ep")?;
                 (1, 0)
             }
         };

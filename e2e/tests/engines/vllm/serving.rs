@@ -115,11 +115,13 @@ struct Expected {
 }
 
 /// Evicts group 0 without a cordon, and waits until it has returned and the spare group is gone.
-fn move_only_group(vllm: &Vllm) -> Result<()> {
-    vllm.evict("vllm-0")?;
+pub(crate) fn move_only_group(vllm: &Vllm, set: &str) -> Result<()> {
+    let patch = json!({"spec": {"disruptionPolicy": {"waitForReplacementSeconds": 720}}});
+    kubectl(vllm, &format!("patch lws/{set} --type=merge -p={patch}"))?;
+    vllm.evict(&format!("{set}-0"))?;
     vllm.wait_until("the spare group is gone", || {
         thread::sleep(REQUEST_INTERVAL);
-        Ok(!kubectl(vllm, "get pods -oname")?.contains("vllm-1"))
+        Ok(!kubectl(vllm, "get pods -oname")?.contains(&format!("{set}-1")))
     })
 }
 
@@ -176,9 +178,7 @@ async fn production_example_serves_through_disruptions_and_recovers_from_failure
         let scale = || kubectl(vllm, "scale lws/vllm --replicas=1").map(drop);
         check_serving_during(vllm, Expected { groups: 1, kept: 1 }, scale).context("scale-down")?;
 
-        let patch = json!({"spec": {"disruptionPolicy": {"waitForReplacementSeconds": 720}}});
-        kubectl(vllm, &format!("patch lws/vllm --type=merge -p={patch}"))?;
-        let evict = || move_only_group(vllm);
+        let evict = || move_only_group(vllm, "vllm");
         check_serving_during(vllm, Expected { groups: 1, kept: 0 }, evict).context("move")?;
 
         // Both containers exit when a rank dies, and the kubelet may report either one first.

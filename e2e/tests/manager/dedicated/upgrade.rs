@@ -107,7 +107,8 @@ async fn upgrade_twice(cluster: &'static str, install: &str, upgrade: &str) -> R
     .await
 }
 
-/// Adds a term that AKS adds. A selector is atomic, so whoever edits it owns all of it.
+/// Excludes the namespaces of the control plane, as AKS does. A selector is an atomic field, so the
+/// field manager that edits it owns all its terms.
 fn exclude_control_plane(hook: &mut Value) {
     let term = json!({"key": "control-plane", "operator": "NotIn", "values": ["true"]});
     let stored = &mut hook["namespaceSelector"]["matchExpressions"];

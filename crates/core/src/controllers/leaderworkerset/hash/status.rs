@@ -38,9 +38,10 @@ pub(crate) fn summarize(
     written: Option<Deployment>,
     now: Timestamp,
 ) -> StatusSummary {
-    let stored = snapshot.deployment.as_deref();
-    let owned = stored.filter(|_| group_input.owns_deployment);
-    let deployment = written.as_ref().or(owned);
+    let deployment = match &written {
+        None if group_input.owns_deployment => snapshot.deployment.as_deref(),
+        written => written.as_ref(),
+    };
     let mut progress = DeploymentProgress::new(deployment, snapshot, group_input.replicas);
     // After a failed write, the Deployment's status still describes the previous revision.
     progress.is_current &=
