@@ -10,6 +10,7 @@ mod user_budgets;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use jiff::Timestamp;
 use k8s_openapi::api::policy::v1::PodDisruptionBudgetSpec;
@@ -20,6 +21,7 @@ use self::scope::Scope;
 use self::user_budgets::UserBudgets;
 use crate::cache::Cache;
 use crate::disruption::budget_spec;
+use crate::model::availability::until_next;
 use crate::model::{Creator, Ds, Kind, Lws, Meta, Pdb, Target};
 use crate::plan::batch::BATCH_SIZE;
 use crate::plan::events::{Action, Event, Reference};
@@ -213,14 +215,17 @@ impl DisruptionBudgets {
 
     /// Decides on the writes. `replicas` maps a role to its desired groups in all slices, if they
     /// are known.
-    pub(crate) fn writes(&self, replicas: impl Fn(&str) -> Option<u32>) -> Vec<PdbWrite<'_>> {
+    pub(crate) fn writes(
+        &self,
+        replicas: impl Fn(&str) -> Option<u32>,
+        now: Timestamp,
+    ) -> Vec<PdbWrite<'_>> {
         let mut writes = Vec::new();
         let mut needed = BTreeSet::new();
         for (name, scope) in &self.scopes {
             let desired = |users: &UserBudgets<'_>| {
-                scope.spec(replicas(&scope.role)?, users.own_members?, |group| {
-                    users.is_excluded(group)
-                })
+                let is_excluded = |group: &_| users.is_excluded(group);
+                scope.spec(replicas(&scope.role)?, users.own_members?, is_excluded, now)
             };
             match self.coverage(name, scope) {
                 Coverage::Missing(users) => {
@@ -248,6 +253,12 @@ impl DisruptionBudgets {
         // The watch events of these writes trigger the reconcile that does the rest.
         writes.truncate(BATCH_SIZE);
         writes
+    }
+
+    /// Returns the delay until a budget can change without an event.
+    pub(crate) fn requeue_after(&self, now: Timestamp) -> Option<Duration> {
+        let scopes = self.scopes.values();
+        until_next(scopes.flat_map(|scope| scope.slices.deadlines()), now)
     }
 
     /// Returns the budgets that this controller created. Another controller may give its own budget

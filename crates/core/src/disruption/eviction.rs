@@ -261,7 +261,8 @@ fn decide_for_group(
         return after_leader;
     }
 
-    let is_released = stranded::is_released(lws, leader, cache);
+    let slices = stranded::Slices::observe(lws, cache);
+    let is_released = slices.released(now).contains(&leader);
     // A move comes first, because its spare group also opens a closed budget. It is skipped if the
     // node is about to go, the group is due for recreation anyway, or the spare would find no node.
     // Tests: `group_with_a_replaced_worker_does_not_wait`, `released_group_waits_for_no_spare`.

@@ -125,15 +125,52 @@ pub(super) fn serving_groups<'a>(
     leaders.filter(move |leader| is_serving(lws, leader, cache))
 }
 
-/// Returns whether one revision of a slice *serves*: each of its `roles` has a serving group.
-fn revision_serves(roles: &[&Lws], cache: &Cache) -> bool {
-    roles
-        .iter()
-        .all(|role| serving_groups(role, cache).next().is_some())
+/// Whether a group, or several groups together, are serving. Ordered from worst to best.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Serving {
+    No,
+    /// A group is [newly unready](newly_unready_until). It stays protected until this time, but
+    /// nothing relies on it.
+    Until(Timestamp),
+    Yes,
+}
+
+impl Serving {
+    fn of(lws: &Lws, leader: &Arc<Pod>, cache: &Cache) -> Self {
+        if is_serving(lws, leader, cache) {
+            return Self::Yes;
+        }
+        newly_unready_until(lws, &cache.members(leader), cache).map_or(Self::No, Self::Until)
+    }
+
+    /// Returns whether at least this number of `groups` of `lws` serve.
+    pub fn of_at_least(groups: i32, lws: &Lws, cache: &Cache) -> Self {
+        let Ok(rank) = usize::try_from(groups.saturating_sub(1)) else {
+            return Self::Yes;
+        };
+        if serving_groups(lws, cache).nth(rank).is_some() {
+            return Self::Yes;
+        }
+        let leaders = cache.leaders_of(lws.key());
+        let mut states: Vec<Self> = leaders.map(|it| Self::of(lws, it, cache)).collect();
+        states.sort_unstable();
+        states.into_iter().nth_back(rank).unwrap_or(Self::No)
+    }
+
+    /// Returns whether one revision of a slice *serves*: each of its `roles` has a serving group.
+    pub fn of_revision(roles: &[&Lws], cache: &Cache) -> Self {
+        let states = roles.iter().map(|role| Self::of_at_least(1, role, cache));
+        states.min().unwrap_or(Self::No)
+    }
+
+    /// Returns whether the groups are serving or still newly unready.
+    pub fn counts_at(self, now: Timestamp) -> bool {
+        self > Self::Until(now)
+    }
 }
 
 /// The effect of a group's eviction on whether some slice of its DisaggregatedSet
-/// [serves](revision_serves).
+/// [serves](Serving::of_revision).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SliceLoss {
     /// The set keeps serving, the policy lets all groups go, or waiting would not help.
@@ -161,16 +198,10 @@ impl SliceLoss {
             }
         }
         let own = slice_and_revision(lws);
-        let own_roles = slices.remove(&own);
-        // A newly unready group keeps its slice protected, but no other slice relies on it.
-        let may_serve = |role: &Lws, leader: &Arc<Pod>| {
-            is_serving(role, leader, cache)
-                || newly_unready_until(role, &cache.members(leader), cache) > Some(now)
-        };
-        let has_group = |role: &Lws| cache.leaders_of(role.key()).any(|it| may_serve(role, it));
-        if !may_serve(lws, leader)
-            || !own_roles.is_some_and(|roles| roles.into_iter().all(has_group))
+        let own_roles = slices.remove(&own).unwrap_or_default();
+        if !Serving::of(lws, leader, cache).counts_at(now)
             || serving_groups(lws, cache).any(|other| other.meta.uid != leader.meta.uid)
+            || !Serving::of_revision(&own_roles, cache).counts_at(now)
             || Limit::of(lws, cache).is_some_and(|limit| limit.min_available == 0)
         {
             return Self::Acceptable;
@@ -183,7 +214,7 @@ impl SliceLoss {
         };
         match slices
             .iter()
-            .rfind(|(_, roles)| revision_serves(roles, cache))
+            .rfind(|(_, roles)| Serving::of_revision(roles, cache) == Serving::Yes)
         {
             Some((other, _)) if *other < own => Self::Highest,
             None if slices.values().any(|roles| roles.iter().all(will_return)) => Self::Last,

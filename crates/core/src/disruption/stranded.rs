@@ -8,108 +8,144 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use jiff::Timestamp;
 use lws_api::names::ds_label;
 
-use super::groups::{is_serving, max_unavailable, newly_unready_until};
+use super::groups::{Serving, is_drained, max_unavailable};
 use crate::cache::Cache;
-use crate::model::numbers::{count, unsigned};
+use crate::model::numbers::count;
 use crate::model::{Lws, Pod};
 use crate::resources::affinity::ties_groups;
 use crate::room::{Lack, Shortages};
 
-/// Returns whether the group of `leader` is released. It waits for no spare, which would be tied to
-/// the same domain. Test: `released_group_waits_for_no_spare`.
-pub(super) fn is_released(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
-    let released = released_leaders(lws, cache);
-    released.iter().any(|it| it.meta.uid == leader.meta.uid)
+/// The slices that one budget covers. Empty if it cannot release a group.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct Slices {
+    /// The number of slices that the policy lets go at a time.
+    limit: u32,
+    slices: Vec<Slice>,
 }
 
-/// Returns the leaders of the groups that the budget of `lws` or of its role releases.
-pub(crate) fn released_leaders<'a>(lws: &'a Lws, cache: &'a Cache) -> Vec<&'a Pod> {
-    let role = lws.meta.label(ds_label::ROLE);
-    leaving_slices(lws, cache)
-        .into_iter()
-        .flatten()
-        .filter(|set| set.meta.label(ds_label::ROLE) == role)
-        .flat_map(|set| cache.leaders_of(set.key()))
-        .filter(|leader| {
-            cache
-                .members(leader)
-                .pods()
-                .any(|it| cache.is_on_drained_node(it))
-        })
-        .map(|leader| &**leader)
-        .collect()
+#[derive(Clone, Debug, PartialEq)]
+struct Slice {
+    /// Whether one of its revisions serves.
+    serving: Serving,
+    /// See [`tied_groups`]. The slice is stranded once these do not count as serving.
+    tied_groups: Serving,
+    has_drained_pod: bool,
+    has_staying_pod: bool,
+    /// A node has room for one of its pods, but is in another domain. Otherwise, the groups that
+    /// leave would find no nodes either.
+    has_room_elsewhere: bool,
+    /// The leaders of the budget's groups that have a pod on a cordoned node.
+    drained_leaders: Vec<Arc<Pod>>,
 }
 
-/// Returns the sets of each stranded slice that the policy of `lws` lets go. Test:
-/// `budget_releases_the_cordoned_groups_of_one_stranded_slice_at_a_time`.
-fn leaving_slices<'a>(lws: &'a Lws, cache: &'a Cache) -> Vec<Vec<&'a Lws>> {
-    // `minAvailable` promises a capacity, whereas `maxUnavailable` only sets a pace. Test:
-    // `only_a_positive_max_unavailable_releases_groups`.
-    let policy = lws.spec.disruption_policy.as_ref();
-    if policy.is_none_or(|policy| policy.min_available.is_some())
-        || !cache.peers_of(lws).any(|set| is_stranded(set, cache))
-    {
-        return Vec::new();
-    }
-    let limit = max_unavailable(lws, cache);
-    if limit == 0 {
-        return Vec::new();
-    }
-    let mut slices: BTreeMap<&str, Vec<&Lws>> = BTreeMap::new();
-    for set in cache.peers_of(lws).filter(|set| !set.meta.is_terminating()) {
-        let slice = set.meta.label(ds_label::SLICE);
-        slices.entry(slice).or_default().push(set);
-    }
-    let total = count(slices.values());
-    let serves = |sets: &[&Lws]| has_every_role(sets, cache, |set, it| is_serving(set, it, cache));
-    let mut down = count(slices.values().filter(|sets| !serves(sets)));
-
-    let mut leaving = Vec::new();
-    for sets in slices.into_values() {
-        let (drained, staying): (Vec<_>, Vec<_>) = sets
-            .iter()
-            .flat_map(|&set| cache.pods_of(set.key()))
-            .filter(|pod| pod.is_bound() && !pod.meta.is_terminating())
-            .partition(|pod| cache.is_on_drained_node(pod));
-        if drained.is_empty() || !sets.iter().any(|set| is_stranded(set, cache)) {
-            continue;
+impl Slices {
+    /// Reads the slices for the budget of `lws` or of its role.
+    pub fn observe(lws: &Lws, cache: &Cache) -> Self {
+        // `minAvailable` promises a capacity, whereas `maxUnavailable` only sets a pace. Test:
+        // `only_a_positive_max_unavailable_releases_groups`.
+        let policy = lws.spec.disruption_policy.as_ref();
+        let mut peers = cache.peers_of(lws);
+        if policy.is_none_or(|policy| policy.min_available.is_some())
+            || peers.all(|set| tied_groups(set, cache) == Serving::Yes)
+        {
+            return Self::default();
         }
-        // The limit counts slices here. A slice that is down already has nothing to lose.
-        if has_every_role(&sets, cache, |set, it| may_serve(set, it, cache)) {
-            let others_down = down - u32::from(!serves(&sets));
-            // If this is the last slice that serves, its release causes an outage. That is worth it
-            // only if all its pods leave, because any that stays keeps the slice in its domain.
-            let is_last = others_down + 1 == total;
-            if others_down >= limit
-                || (is_last && !staying.is_empty())
-                || !has_room_elsewhere(&sets, cache)
-            {
+        let limit = max_unavailable(lws, cache);
+        let mut pods = cache.peers_of(lws).flat_map(|set| cache.pods_of(set.key()));
+        if limit == 0 || !pods.any(|pod| cache.is_on_drained_node(pod)) {
+            return Self::default();
+        }
+        let role = lws.meta.label(ds_label::ROLE);
+        let live = cache.peers_of(lws).filter(|set| !set.meta.is_terminating());
+        let slices = by_label(live, ds_label::SLICE)
+            .map(|sets| Slice::observe(&sets, role, cache))
+            .collect();
+        Self { limit, slices }
+    }
+
+    /// Returns the leaders of the groups that the budget releases. Tests:
+    /// `budget_releases_the_cordoned_groups_of_one_stranded_slice_at_a_time`,
+    /// `failed_probe_releases_no_group`, `hung_group_is_released_at_its_deadline`.
+    pub fn released(&self, now: Timestamp) -> Vec<&Arc<Pod>> {
+        let mut down = count(self.slices.iter().filter(|it| it.serving != Serving::Yes));
+        let mut released = Vec::new();
+        for slice in &self.slices {
+            if !slice.has_drained_pod || slice.tied_groups.counts_at(now) {
                 continue;
             }
-            down = others_down + 1;
+            // A slice that is down already has nothing to lose.
+            if slice.serving.counts_at(now) {
+                let others_down = down - u32::from(slice.serving != Serving::Yes);
+                // The release of the last slice that serves causes an outage. That is worth it only
+                // if all its pods leave, because any that stays keeps the slice in its domain.
+                let is_last = others_down + 1 == count(self.slices.iter());
+                if others_down >= self.limit
+                    || (is_last && slice.has_staying_pod)
+                    || !slice.has_room_elsewhere
+                {
+                    continue;
+                }
+                down = others_down + 1;
+            }
+            released.extend(&slice.drained_leaders);
         }
-        leaving.push(sets);
+        released
     }
-    leaving
+
+    /// Returns the times at which [`Self::released`] can change.
+    pub fn deadlines(&self) -> impl Iterator<Item = Timestamp> {
+        let states = self
+            .slices
+            .iter()
+            .flat_map(|it| [it.serving, it.tied_groups]);
+        states.filter_map(|state| match state {
+            Serving::Until(deadline) => Some(deadline),
+            Serving::No | Serving::Yes => None,
+        })
+    }
 }
 
-/// Returns whether `set` is tied to a domain, and lacks a node for a group that is not a spare.
-/// Test: `groups_of_a_leader_worker_set_are_released_only_if_they_attract_each_other`.
-fn is_stranded(set: &Lws, cache: &Cache) -> bool {
-    let leaders = cache.leaders_of(set.key());
-    // While all desired groups serve, the group without a node is a spare, and the budget does not
-    // wait for its return. Test: `unschedulable_spare_releases_no_group`.
-    lacks(set, Lack::Nodes, cache)
-        && count(leaders.filter(|it| may_serve(set, it, cache))) < unsigned(set.spec.replicas())
-        && ties_groups(set)
+impl Slice {
+    fn observe(sets: &[&Lws], role: &str, cache: &Cache) -> Self {
+        let (drained, staying): (Vec<_>, Vec<_>) = sets
+            .iter()
+            .flat_map(|set| cache.pods_of(set.key()))
+            .filter(|pod| pod.is_bound() && !pod.meta.is_terminating())
+            .partition(|pod| cache.is_on_drained_node(pod));
+        let required = sets.iter().copied().filter(|set| set.full_size() > 0);
+        let revisions = by_label(required, ds_label::REVISION);
+        let serving = revisions.map(|roles| Serving::of_revision(&roles, cache));
+        let needed = sets.iter().map(|set| tied_groups(set, cache));
+        Self {
+            serving: serving.max().unwrap_or(Serving::No),
+            tied_groups: needed.min().unwrap_or(Serving::Yes),
+            has_drained_pod: !drained.is_empty(),
+            has_staying_pod: !staying.is_empty(),
+            has_room_elsewhere: sets.iter().any(|set| lacks(set, Lack::Topology, cache)),
+            drained_leaders: sets
+                .iter()
+                .filter(|set| set.meta.label(ds_label::ROLE) == role)
+                .flat_map(|set| cache.leaders_of(set.key()))
+                .filter(|leader| is_drained(&cache.members(leader), cache))
+                .cloned()
+                .collect(),
+        }
+    }
 }
 
-/// Returns whether a node has room for a pod of a slice, but is in another domain. Otherwise, the
-/// groups that leave would find no nodes either.
-fn has_room_elsewhere(slice: &[&Lws], cache: &Cache) -> bool {
-    slice.iter().any(|set| lacks(set, Lack::Topology, cache))
+/// Returns whether the desired groups of `set` serve, or `Yes` unless it is tied to a domain and has
+/// a group without a node. While they serve, that group is a spare, and strands nothing. Tests:
+/// `groups_of_a_leader_worker_set_are_released_only_if_they_attract_each_other`,
+/// `unschedulable_spare_releases_no_group`.
+fn tied_groups(set: &Lws, cache: &Cache) -> Serving {
+    if lacks(set, Lack::Nodes, cache) && ties_groups(set) {
+        Serving::of_at_least(set.spec.replicas(), set, cache)
+    } else {
+        Serving::Yes
+    }
 }
 
 fn lacks(set: &Lws, lack: Lack, cache: &Cache) -> bool {
@@ -117,24 +153,14 @@ fn lacks(set: &Lws, lack: Lack, cache: &Cache) -> bool {
     shortages.lacking(lack).next().is_some()
 }
 
-/// Returns whether a group serves, or has served and only fails a probe. That alone releases no
-/// group, however long it lasts. Test: `failed_probe_releases_no_group`.
-fn may_serve(set: &Lws, leader: &Arc<Pod>, cache: &Cache) -> bool {
-    is_serving(set, leader, cache)
-        || newly_unready_until(set, &cache.members(leader), cache).is_some()
-}
-
-/// Returns whether each role of some revision of a slice has a group whose leader `matches`.
-fn has_every_role(
-    slice: &[&Lws],
-    cache: &Cache,
-    matches: impl Fn(&Lws, &Arc<Pod>) -> bool,
-) -> bool {
-    let has_group = |role: &&Lws| cache.leaders_of(role.key()).any(|it| matches(role, it));
-    let mut revisions: BTreeMap<&str, Vec<&Lws>> = BTreeMap::new();
-    for &set in slice.iter().filter(|set| set.full_size() > 0) {
-        let revision = set.meta.label(ds_label::REVISION);
-        revisions.entry(revision).or_default().push(set);
+/// Groups `sets` by the value of a label, in ascending order.
+fn by_label<'a>(
+    sets: impl Iterator<Item = &'a Lws>,
+    key: &str,
+) -> impl Iterator<Item = Vec<&'a Lws>> {
+    let mut groups: BTreeMap<&str, Vec<&Lws>> = BTreeMap::new();
+    for set in sets {
+        groups.entry(set.meta.label(key)).or_default().push(set);
     }
-    revisions.values().any(|roles| roles.iter().all(has_group))
+    groups.into_values()
 }

@@ -57,7 +57,7 @@ fn reconcile(snapshot: &DsSnapshot, decisions: &DsDecisions<'_>, now: Timestamp)
     if let Some(targets) = &decisions.targets {
         writes.reconcile_slices(&decisions.slices, targets, &decisions.templates);
     }
-    writes.reconcile_disruption_budgets(&decisions.desired);
+    writes.reconcile_disruption_budgets(&decisions.desired, now);
     writes.release_services();
     // No group depends on the history, so it comes last.
     writes.record_history();
@@ -96,6 +96,7 @@ fn requeue_after(
 ) -> Option<Duration> {
     let timer = timing::requeue_after(snapshot, now)
         .into_iter()
+        .chain(snapshot.pdbs.as_ref().and_then(|it| it.requeue_after(now)))
         .chain(decisions.scale_delays.requeue_after(now))
         .min();
     // Polling does not help while the API server rejects a template.

@@ -9,6 +9,7 @@ mod in_place;
 mod patches;
 mod slices;
 
+use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 
 pub(super) use self::builder::DsWrites;
@@ -134,7 +135,7 @@ impl DsWrites<'_> {
     }
 
     /// Sizes the PodDisruptionBudgets for the `desired` replicas in every slice.
-    pub fn reconcile_disruption_budgets(&mut self, desired: &[DesiredRole]) {
+    pub fn reconcile_disruption_budgets(&mut self, desired: &[DesiredRole], now: Timestamp) {
         let snapshot = self.snapshot;
         let slices = snapshot.slices();
         let replicas = |name: &str| {
@@ -153,7 +154,7 @@ impl DsWrites<'_> {
         let Some(pdbs) = &self.snapshot.pdbs else {
             return;
         };
-        for write in pdbs.writes(replicas) {
+        for write in pdbs.writes(replicas, now) {
             match write {
                 PdbWrite::CheckOwner => self.push_guarded(pdbs.step(write)),
                 PdbWrite::Create(..) => {

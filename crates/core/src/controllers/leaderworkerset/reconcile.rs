@@ -258,7 +258,7 @@ fn report_gated_leaders(
     start::writes::emit(snapshot, &start::all_wait(snapshot, reason), plan, now);
 }
 
-/// Returns the delay until a group becomes available, or the deadline of a move or rollout passes.
+/// Returns the delay until a group becomes available, or a deadline passes.
 ///
 /// The stored deadline is enough, because writing a new one triggers another reconcile.
 fn next_timer(snapshot: &LwsSnapshot, now: Timestamp) -> Option<Duration> {
@@ -267,6 +267,7 @@ fn next_timer(snapshot: &LwsSnapshot, now: Timestamp) -> Option<Duration> {
         snapshot.availability.requeue_after(now),
         snapshot.moves.requeue_after(now),
         snapshot.idle_groups.requeue_after(now),
+        snapshot.pdbs.as_ref().and_then(|it| it.requeue_after(now)),
         causes::requeue_after(snapshot, now),
         time_left(
             status.rollout_progress.as_ref(),

@@ -83,7 +83,7 @@ impl<'a> LwsVerdict<'a> {
             }
         };
         let pdbs = match &snapshot.pdbs {
-            Some(pdbs) => pdbs.writes(|_| u32::try_from(context.lws.spec.replicas()).ok()),
+            Some(pdbs) => pdbs.writes(|_| u32::try_from(context.lws.spec.replicas()).ok(), now),
             None => Vec::new(),
         };
         Self {

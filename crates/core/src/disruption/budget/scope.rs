@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use jiff::Timestamp;
 use k8s_openapi::api::policy::v1::PodDisruptionBudgetSpec;
 use lws_api::leaderworkerset::DisruptionPolicy;
 use lws_api::names::label;
 
 use crate::cache::Cache;
 use crate::disruption::budget_spec::{self, SelectedGroups, SelectedMembers, Selection};
-use crate::disruption::stranded::released_leaders;
+use crate::disruption::stranded::Slices;
 use crate::model::numbers::count;
 use crate::model::{GroupView, IgnoredContainers, Lws, Pod};
 use crate::resources::group_size;
@@ -33,6 +34,7 @@ pub(super) struct Scope {
     pub labels: BTreeMap<String, String>,
     pub sets: Vec<Arc<Lws>>,
     pub groups: Vec<KeyedGroup>,
+    pub slices: Slices,
 }
 
 /// The pods that have the same group key, which a selector can only leave out together.
@@ -45,9 +47,6 @@ pub(super) struct KeyedGroup {
     /// Test: `leaving_groups_and_stray_pods_neither_add_nor_take_a_disruption`.
     non_members: Vec<Arc<Pod>>,
     ignored: IgnoredContainers,
-    /// The group is [released](crate::disruption::stranded), so it counts as gone.
-    /// Test: `budget_releases_the_cordoned_groups_of_one_stranded_slice_at_a_time`.
-    is_released: bool,
 }
 
 impl Scope {
@@ -81,15 +80,7 @@ impl Scope {
                 }
             }
         }
-        for leader in sets
-            .iter()
-            .take(1)
-            .flat_map(|lws| released_leaders(lws, cache))
-        {
-            if let Some(group) = groups.get_mut(&(leader.meta.label(label::GROUP_KEY), "")) {
-                group.is_released = true;
-            }
-        }
+        let slices = sets.first().map(|lws| Slices::observe(lws, cache));
         let groups: Vec<_> = groups.into_values().collect();
         Self {
             role: role.to_owned(),
@@ -97,6 +88,7 @@ impl Scope {
             labels,
             sets,
             groups,
+            slices: slices.unwrap_or_default(),
         }
     }
 
@@ -114,9 +106,16 @@ impl Scope {
         replicas: u32,
         members: SelectedMembers,
         is_excluded: impl Fn(&KeyedGroup) -> bool,
+        now: Timestamp,
     ) -> Option<PodDisruptionBudgetSpec> {
+        let released = self.slices.released(now).into_iter();
+        let released: BTreeSet<_> = released.map(|it| it.meta.label(label::GROUP_KEY)).collect();
+        let is_released =
+            |it: &KeyedGroup| it.listable_key().is_some_and(|it| released.contains(it));
+        // A whole group counts as serving, unless it is released.
+        let is_serving = |group: &KeyedGroup| group.is_whole() && !is_released(group);
         let min_groups = budget_spec::min_available(&self.policy, replicas)?;
-        let is_open = count(self.groups.iter().filter(|group| group.is_serving())) > min_groups;
+        let is_open = count(self.groups.iter().filter(|group| is_serving(group))) > min_groups;
         let sets = self.listed_sets();
         let room = MAX_LISTED.saturating_sub(sets.len());
         let existing = count(self.groups.iter().filter_map(KeyedGroup::leader));
@@ -126,10 +125,10 @@ impl Scope {
         let serving: BTreeSet<&str> = self
             .groups
             .iter()
-            .filter(|group| group.is_serving() && !is_excluded(group))
+            .filter(|group| is_serving(group) && !is_excluded(group))
             .filter_map(KeyedGroup::listable_key)
             .collect();
-        let expects_groups = missing > 0 || !self.groups.iter().all(KeyedGroup::is_serving);
+        let expects_groups = missing > 0 || !self.groups.iter().all(is_serving);
         // While the budget allows an eviction and more groups are expected, it selects only the
         // serving groups. It has no reserve for the others, so each of their workers would allow
         // one more disruption. Test:
@@ -147,12 +146,13 @@ impl Scope {
             // The groups of a user's budget are excluded first, because a pod that two budgets
             // select cannot be evicted. Test: `budget_selects_the_pods_that_users_budgets_leave`.
             let excluded = self.groups.iter().filter(|group| is_excluded(group));
-            // No group obstructs a budget that refuses nothing.
-            // Test: `budget_that_needs_no_group_keeps_no_pod_and_lists_no_group`.
-            let obstructing = self
-                .groups
-                .iter()
-                .filter(|group| min_groups > 0 && self.obstructs(group, members, is_open));
+            // No group obstructs a budget that refuses nothing. Any other would refuse to evict a
+            // released group, which has not failed, so that its leader stays ready. Tests:
+            // `budget_that_needs_no_group_keeps_no_pod_and_lists_no_group`,
+            // `released_group_is_left_out_although_its_leader_has_the_readiness_gate`.
+            let obstructing = self.groups.iter().filter(|group| {
+                min_groups > 0 && (is_released(group) || self.obstructs(group, members, is_open))
+            });
             let keys = excluded
                 .chain(obstructing)
                 .filter_map(KeyedGroup::listable_key);
@@ -162,8 +162,8 @@ impl Scope {
         let (mut needed_groups, mut reserve) = (min_groups, 0_u32);
         for group in &self.groups {
             if groups.includes(&group.key) && members.count(group.size()) > 0 {
-                reserve = reserve.saturating_add(group.reserve(members));
-            } else if group.is_serving() {
+                reserve = reserve.saturating_add(group.reserve(members, is_serving(group)));
+            } else if is_serving(group) {
                 // A serving group that the budget does not select still counts for the policy, so
                 // one selected group fewer must stay.
                 // Test: `budget_selects_the_pods_that_users_budgets_leave`.
@@ -191,23 +191,17 @@ impl Scope {
         Some(budget_spec::spec(&selection, min_pods))
     }
 
-    /// Returns whether `group` is not serving, and would block an eviction that the policy allows
+    /// Returns whether `group` is not whole, and would block an eviction that the policy allows
     /// if the budget selected it. The budget *is open* if the policy lets one more serving group
     /// go.
     fn obstructs(&self, group: &KeyedGroup, members: SelectedMembers, is_open: bool) -> bool {
-        // A released group has not failed, so its `group-ready` gate keeps the leader ready, and a
-        // closed budget would refuse to evict it.
-        // Test: `released_group_is_left_out_although_its_leader_has_the_readiness_gate`.
-        if group.is_released {
-            return true;
-        }
-        if group.is_serving() {
+        if group.is_whole() {
             return false;
         }
         // In an open budget, each pod that the group lacks would use up the disruption that is
         // meant for a serving group. Test: `large_set_lists_the_groups_that_do_not_serve`.
         if is_open {
-            return group.reserve(members) > 0;
+            return group.reserve(members, false) > 0;
         }
         // A closed budget refuses to evict the healthy pods of the group. That blocks nothing if
         // the webhook evicts the leader in their place, and the `group-ready` gate keeps that
@@ -252,30 +246,28 @@ impl Scope {
 impl KeyedGroup {
     /// Returns how many of its selected pods can be healthy while the group is not serving. This
     /// *reserve* is usually the number of its workers.
-    fn reserve(&self, members: SelectedMembers) -> u32 {
+    fn reserve(&self, members: SelectedMembers, is_serving: bool) -> u32 {
         let pods = self.members.iter().chain(&self.non_members);
         let healthy = count(pods.filter(|pod| members.includes(pod) && is_healthy(pod)));
-        if self.is_serving() {
+        if is_serving {
             return healthy.saturating_sub(1);
         }
         healthy.max(members.count(self.size()).saturating_sub(1))
     }
 
-    /// Returns whether the budget counts the group as serving: all its pods exist and are
-    /// [healthy](is_healthy), and it is not released and does not wait to be recreated after a
-    /// backoff.
+    /// Returns whether the group is *whole*: all its pods exist and are
+    /// [healthy](is_healthy), and it does not wait to be recreated after a backoff.
     ///
     /// A worker may be unready because of an ignored container. Its leader stays ready then, so a
     /// budget that counted the group as unavailable would allow no eviction, not even of this
     /// group. Test: `group_counts_as_whole_while_only_an_ignored_container_of_a_worker_is_down`.
-    fn is_serving(&self) -> bool {
+    fn is_whole(&self) -> bool {
         let pods: Vec<&Pod> = self.members.iter().map(Arc::as_ref).collect();
         self.leader().is_some_and(|leader| {
             GroupView::of_leader(leader).is_ready_by_labels(&pods, &self.ignored)
                 // The pods of a group that waits to be recreated can be ready, but they will be
                 // deleted. Test: `group_that_waits_to_be_recreated_takes_the_disruption`.
                 && !leader.is_recreate_pending()
-                && !self.is_released
         })
     }
 

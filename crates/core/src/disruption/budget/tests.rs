@@ -6,12 +6,14 @@ mod stranded;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::testing::{Builder, CacheExt, StepExt, controlled_by, demo_with, merged, step_reasons};
+use crate::testing::{
+    Builder, CacheExt, NOW, StepExt, controlled_by, demo_with, merged, step_reasons,
+};
 
 impl DisruptionBudgets {
     /// Returns the steps of [`Self::writes`].
     pub(crate) fn plan(&self, replicas: impl Fn(&str) -> Option<u32>) -> Vec<Step> {
-        self.writes(replicas)
+        self.writes(replicas, NOW)
             .into_iter()
             .map(|write| self.step(write))
             .collect()

@@ -148,6 +148,20 @@ fn failed_probe_releases_no_group() {
 }
 
 #[test]
+fn hung_group_is_released_at_its_deadline() {
+    let cache = with_slices(&["!b c"], &json!({}));
+    let ds = cache.disaggregated_set(&key("pd")).unwrap();
+    let budgets = DisruptionBudgets::for_ds(ds, &cache).unwrap();
+    for (second, expected, delay) in [(119, "", Some(1)), (120, "d0-0 p0-1", None)] {
+        let writes = budgets.writes(|_| Some(4), at(second)).into_iter();
+        let specs = Vec::from_iter(writes.map(|it| budgets.step(it).body()["spec"].clone()));
+        assert_eq!(left_out(&specs), expected, "{second}");
+        let requeue = budgets.requeue_after(at(second));
+        assert_eq!(requeue.map(|it| it.as_secs()), delay, "{second}");
+    }
+}
+
+#[test]
 fn released_group_is_left_out_although_its_leader_has_the_readiness_gate() {
     let mut cache = with_slices(&["?c w", "ww w"], &json!({}));
     let gates = json!({"readinessGates": [{"conditionType": GROUP_READY}]});
