@@ -8,6 +8,7 @@ use lws_e2e::fixtures::ds_rollout::wait_for_rollout;
 use lws_e2e::{
     DsBuilder, Kind, NamespaceState, RESERVED_TAINT, RoleCounts, TestContext, on_shared_cluster,
 };
+use lws_testenv::START_AFTER;
 use serde_json::{Value, json};
 
 const ROLES: [&str; 2] = ["prefill", "decode"];
@@ -28,10 +29,14 @@ async fn roll_on_full_node(
     ctx.add_node_with(&node, json!({"type": "kwok"}), capacity)
         .await?;
     let set = |image: &str| {
-        DsBuilder::new("llm", &[(ROLES[0], sizes[0]), (ROLES[1], sizes[1])]).pods(json!({"spec": {
-            "containers": [{"name": "c", "image": image, "resources": {"limits": {&gpu: "1"}}}],
-            "tolerations": [{"key": RESERVED_TAINT, "operator": "Exists"}],
-        }}))
+        DsBuilder::new("llm", &[(ROLES[0], sizes[0]), (ROLES[1], sizes[1])]).pods(json!({
+            // Without a load, a new group could be ready between two deletions of the same step.
+            "metadata": {"annotations": {START_AFTER: "3s"}},
+            "spec": {
+                "containers": [{"name": "c", "image": image, "resources": {"limits": {&gpu: "1"}}}],
+                "tolerations": [{"key": RESERVED_TAINT, "operator": "Exists"}],
+            },
+        }))
     };
     ctx.create_ds_and_wait(set("nginx:1.27")).await?;
 
