@@ -60,7 +60,7 @@ pub fn run(arguments: &Arguments) -> Result<()> {
 
     let scratch = tempfile::tempdir().context("failed to create a temporary directory")?;
     println!(
-        "Building the image. The first build takes about 30 CPU minutes, and the compiler prints \
+        "Building the image. The first build takes about 25 CPU minutes, and the compiler prints \
          nothing while it optimizes the last crate."
     );
     let image = Image::build(engine, reference, platform, scratch.path())?;
