@@ -20168,7 +20168,7 @@ spec:
         - --zap-log-level=2
         command:
         - /manager
-        image: localhost/lws:v0.7.0
+        image: localhost/lws:v0.8.0
         imagePullPolicy: IfNotPresent
         livenessProbe:
           httpGet:
