@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use lws_api::leaderworkerset::LeaderWorkerTemplate;
-use lws_api::names::label;
+use lws_api::names::{ds_label, label};
 
 use super::{Lack, Pool, Shortage};
 use crate::cache::{Cache, RoleScope};
@@ -32,7 +32,27 @@ pub fn cannot_serve(group: &Members, lws: &Lws, cache: &Cache) -> bool {
     let crashes = group.leader.blocked_container.is_some();
     let lacks_room = || group.placed_at().is_none() && Shortage::of(group, lws, cache).is_some();
     let revision = group.leader.meta.label(label::REVISION);
-    !lws.has_worked(revision) && (crashes || lacks_room() || is_stalled(lws, cache))
+    !lws.has_worked(revision)
+        && (crashes
+            || lacks_room()
+            || needs_role_without_room(lws, cache)
+            || is_stalled(lws, cache))
+}
+
+/// Returns whether another role of the same slice and revision has room for none of its groups.
+///
+/// For example, a pending new prefill takes the nodes of a crashed old one, and the new decode stays
+/// pending. Neither revision has all its roles until the new prefill gives way. Test:
+/// `loading_group_yields_while_another_role_of_its_revision_has_no_room`.
+fn needs_role_without_room(lws: &Lws, cache: &Cache) -> bool {
+    let shares = |key, peer: &Lws| peer.meta.label(key) == lws.meta.label(key);
+    let is_placed =
+        |leader: &Arc<Pod>| leader.is_bound() && cache.members(leader).placed_at().is_some();
+    cache
+        .peers_of(lws)
+        .filter(|peer| shares(ds_label::SLICE, peer) && shares(ds_label::REVISION, peer))
+        .filter(|role| role.key() != lws.key() && cache.lacks_room(role))
+        .any(|role| !cache.leaders_of(role.key()).any(is_placed))
 }
 
 /// A group that holds room, and is not ready.

@@ -14,7 +14,7 @@ use std::path::Path;
 use self::Expected::{Down, Up, Waits};
 use super::prelude::*;
 use super::story::Incident::{Crash, DrainAll, Rollout, Scale};
-use super::story::{Loss, Outcome, Placement, Story};
+use super::story::{HANDOVER_SECONDS, Loss, Outcome, Placement, Story};
 use crate::level::Level;
 
 /// The time that an outage may take beyond its load, for old pods to exit and new ones to start.
@@ -144,7 +144,34 @@ pub fn scenarios() -> Vec<Scenario> {
     vec![
         scenario("short_load", [sampled, cells], 120),
         scenario("long_load", [0, cells], 600),
+        Scenario::seeded(
+            "crash_in_a_waiting_rollout",
+            [12, 96],
+            crash_in_a_waiting_rollout,
+        ),
     ]
+}
+
+/// On a full pool, a pending new group can take the nodes of an old one that has crashed. Each
+/// revision then lacks a role. Any 12 successive seeds cover three shapes, both identities and two
+/// crashed groups.
+fn crash_in_a_waiting_rollout(seed: u64) -> Case {
+    let (decodes, size) = [(1, 1), (1, 2), (2, 2)][seed as usize % 3];
+    let story = Story {
+        is_hash: seed % 2 == 1,
+        policies: json!({"capacityPolicy": {}}),
+        events: vec![(60, Rollout("v2")), (100, Crash(seed as usize / 2 % 2, 0))],
+        ..set(&[(1, size, SURGE), (decodes, size, SURGE)])
+    };
+    let case = story.with_policies().seed(seed);
+    case.check(move |world: &World| {
+        let outcome = Outcome::of(world, &story);
+        let limit = story.load_seconds + HANDOVER_SECONDS;
+        ensure(
+            outcome.down_seconds <= limit,
+            format!("{outcome:?} in {story:?}"),
+        )
+    })
 }
 
 impl Shape {

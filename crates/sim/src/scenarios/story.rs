@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use lws_api::extensions::EXTENSIONS;
 
-pub use self::outcome::{Loss, Outcome};
+pub use self::outcome::{HANDOVER_SECONDS, Loss, Outcome};
 use crate::actors::kubelet::GpuFault;
 use crate::mutants::{Mutant, Mutation};
 use crate::scenarios::prelude::*;

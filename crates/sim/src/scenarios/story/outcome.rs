@@ -28,7 +28,7 @@ const WAITING_STATES: [&str; 8] = [
 
 /// The time in which a group that cannot serve must give way. It takes 15 seconds for the scheduler
 /// to settle and up to 20 to terminate, and a group can need the nodes of two others.
-const HANDOVER_SECONDS: u64 = 90;
+pub const HANDOVER_SECONDS: u64 = 90;
 
 /// Something that a user loses in a run. Less is better.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::EnumIter)]

@@ -638,6 +638,28 @@ fn revision_that_cannot_serve_yields_at_once_only_to_one_that_has_worked() {
 }
 
 #[test]
+fn loading_group_yields_while_another_role_of_its_revision_has_no_room() {
+    for (case, slice, revision, groups, expected) in [
+        ("no room", 0, "new", &[0][..], &["prefill-0"][..]),
+        ("room for one group", 0, "new", &[3, 0], &[]),
+        ("scaled to zero", 0, "new", &[], &[]),
+        ("other slice", 1, "new", &[0], &[]),
+        ("other revision", 0, "other", &[0], &[]),
+    ] {
+        let child = |name, slice, revision| {
+            role(set(name))
+                .label(ds_label::SLICE, slice)
+                .label(ds_label::REVISION, revision)
+        };
+        let old = child("old", 0, "old").status(json!({"workingRevisions": ["r"]}));
+        let mut namespace = Namespace::of(old, &[0])
+            .and(child("prefill", 0, "new"), &[3])
+            .and(child("decode", slice, revision), groups);
+        assert_eq!(namespace.reconcile(START + 15), expected, "{case}");
+    }
+}
+
+#[test]
 fn group_that_cannot_serve_backs_off_only_after_two_rounds() {
     for (rounds, expected) in [(1, &["bad-0"][..]), (2, &[])] {
         let child = |name| role(set(name)).label(ds_label::REVISION, name);
