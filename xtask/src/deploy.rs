@@ -61,7 +61,7 @@ pub fn run(arguments: &Arguments) -> Result<()> {
     let scratch = tempfile::tempdir().context("failed to create a temporary directory")?;
     println!(
         "Building the image. The first build takes about 25 CPU minutes, and the compiler prints \
-         nothing while it optimizes the last crate."
+         nothing while it optimizes the binary."
     );
     let image = Image::build(engine, reference, platform, scratch.path())?;
     let pull_policy = if let Some(cluster) = kind_cluster {
