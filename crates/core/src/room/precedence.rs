@@ -16,8 +16,9 @@ use crate::status::conditions::{STALLED, find_true};
 use crate::status::progress::DEADLINE_EXCEEDED;
 
 /// Returns whether an unready group *cannot serve*: a container cannot start, or its revision has
-/// never worked, and crashes or has run out of room or time. A group that is merely loading may
-/// serve soon. Test: `only_a_group_that_cannot_start_or_has_never_worked_cannot_serve`.
+/// never worked, and crashes or has run out of room or time. That includes the room for another
+/// role. Otherwise, a group that is loading may serve soon.
+/// Test: `only_a_group_that_cannot_start_or_has_never_worked_cannot_serve`.
 pub fn cannot_serve(group: &Members, lws: &Lws, cache: &Cache) -> bool {
     let is_crash = |it: &BlockedContainer| matches!(it.fault, ContainerFault::Crash(_));
     let mut blocked = group
@@ -41,8 +42,8 @@ pub fn cannot_serve(group: &Members, lws: &Lws, cache: &Cache) -> bool {
 
 /// Returns whether another role of the same slice and revision has room for none of its groups.
 ///
-/// For example, a pending new prefill takes the nodes of a crashed old one, and the new decode stays
-/// pending. Neither revision has all its roles until the new prefill gives way. Test:
+/// For example, a pending new prefill takes the nodes of a crashed old one, and the new decode
+/// stays pending. Neither revision has all its roles until the new prefill gives way. Test:
 /// `loading_group_yields_while_another_role_of_its_revision_has_no_room`.
 fn needs_role_without_room(lws: &Lws, cache: &Cache) -> bool {
     let shares = |key, peer: &Lws| peer.meta.label(key) == lws.meta.label(key);
