@@ -13,6 +13,7 @@ mod node;
 mod pod;
 mod revision;
 mod service;
+pub mod serving;
 pub mod state;
 pub mod unsupported;
 mod values;

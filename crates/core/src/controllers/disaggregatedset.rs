@@ -17,9 +17,9 @@
 //! To predict the next step of a rollout, once `slice/rollout.rs` has created the new children:
 //!
 //! 1. `planner/state.rs`: the counts that go in and come out.
-//! 2. `planner.rs`: all decisions, in order.
-//! 3. `planner/step.rs`: the ordinary step and three exceptions. The fourth is in `capacity.rs`.
-//! 4. `planner/bounds.rs`: the fewest and the most groups of each role.
+//! 2. `planner/attempts.rs`: the steps that are tried, in order, and the limits that each relaxes.
+//! 3. `planner/step.rs`: the change that each attempt proposes.
+//! 4. `planner/role_bounds.rs`: the fewest and the most groups of each role.
 //! 5. `planner/retire.rs`: how far an old revision shrinks, and whether its unready groups stay.
 //! 6. `planner/scale_up.rs`: how far the new revision grows.
 //! 7. `planner/window.rs`: the proportion between the roles.

@@ -1,26 +1,27 @@
 //! Chooses the next replica counts of one slice during a rollout.
 //!
-//! `decide_by_role` lists the decisions in order. It sees only the numbers in a [`SliceRollout`],
+//! `attempts.rs` lists the steps in order. The planner sees only the numbers in a [`SliceRollout`],
 //! and keeps no state between steps. `docs/design/disaggregatedset.md` has worked examples.
 
+mod attempts;
 mod bounds;
-mod capacity;
 mod check;
 mod outage;
 mod rename;
 mod retire;
+mod role_bounds;
 mod scale_down;
 mod scale_up;
-mod selection;
 mod state;
 mod step;
 mod stopped;
 mod sub_roles;
 mod window;
 
+use lws_api::disaggregatedset::ScaleDownPolicy;
+
 pub use self::check::Violation;
-use self::check::{check, check_with_sub_roles};
-pub use self::outage::{Outage, needed_max_unavailable};
+pub use self::outage::Outage;
 use self::rename::Renames;
 pub use self::scale_down::deferred_replicas;
 pub use self::state::{
@@ -28,7 +29,6 @@ pub use self::state::{
     SliceRollout, StepKind, SubRoleGroups,
 };
 pub use self::stopped::{RunningLimits, RunningRevision, RunningSlice, StoppedSize};
-use self::sub_roles::SubRoleRetirement;
 
 /// The planner's verdict on one slice.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,66 +50,54 @@ pub enum RolloutDecision {
 /// # Errors
 /// Fails if the chosen step breaks an invariant, which indicates a bug in the planner.
 pub fn decide(rollout: &SliceRollout) -> Result<RolloutDecision, Violation> {
+    if !rollout.has_old_replicas() && has_final_counts(rollout) {
+        let is_ready = |role: &RoleState| role.target.committed >= role.desired;
+        if rollout.roles.iter().all(is_ready) {
+            return Ok(RolloutDecision::Complete);
+        }
+        return Ok(RolloutDecision::AwaitingReadiness);
+    }
     let renames = Renames::find(rollout);
-    Ok(match decide_by_role(&renames.with_new_names(rollout))? {
-        RolloutDecision::Step(step) => RolloutDecision::Step(renames.with_old_names(step)),
-        other => other,
+    match attempts::next_step(&renames.with_new_names(rollout))? {
+        Some(step) => Ok(RolloutDecision::Step(renames.with_old_names(step))),
+        None => Ok(RolloutDecision::Blocked),
+    }
+}
+
+/// Checks whether the target has its final size. Under `Deferred`, groups above the desired
+/// replicas are removed after the rollout.
+fn has_final_counts(rollout: &SliceRollout) -> bool {
+    rollout.roles.iter().all(|role| match rollout.policy {
+        ScaleDownPolicy::Deferred => role.target.replicas >= role.desired,
+        ScaleDownPolicy::Immediate => role.target.replicas == role.desired,
     })
 }
 
-/// Decides about a rollout in which no role is renamed.
-fn decide_by_role(rollout: &SliceRollout) -> Result<RolloutDecision, Violation> {
-    if let Some(step) = capacity::retire_broken_roles(rollout) {
-        return Ok(RolloutDecision::Step(step));
+/// Returns the position of each role whose `maxUnavailable` keeps a blocked rollout from replacing
+/// groups in place, and the value that would allow it.
+/// Test: `blocked_rollout_goes_on_with_the_max_unavailable_that_it_names`.
+pub fn needed_max_unavailable(rollout: &SliceRollout) -> Vec<(usize, u64)> {
+    let rollout = Renames::find(rollout).with_new_names(rollout);
+    if retire::awaits_recovery(&rollout) {
+        return Vec::new(); // That wait ends by itself.
     }
-    if retire::awaits_recovery(rollout) {
-        return Ok(RolloutDecision::Blocked);
+    let replaced = || {
+        let roles = rollout.roles.iter().enumerate();
+        roles.filter(|(index, role)| role.desired > 0 && rollout.old_replicas(*index) > 0)
+    };
+    let strict = || replaced().filter(|(_, role)| role.max_unavailable == 0);
+    if rollout.lacks_room() && strict().next().is_some() {
+        return strict().map(|(index, _)| (index, 1)).collect();
     }
-    let candidates = selection::candidates(rollout);
-    let step = if !candidates.is_empty() {
-        // From the least to the most disruptive kind. Each is tried on all old revisions before the
-        // next, so a limit is exceeded only if no revision can make progress within the limits.
-        let first = |build: fn(&SliceRollout, usize) -> Option<ReplicaStep>| {
-            candidates.iter().find_map(|active| build(rollout, *active))
-        };
-        selection::ordinary(rollout, &candidates)
-            .or_else(|| first(step::unblock))
-            .or_else(|| first(step::bootstrap))
-            .or_else(|| first(capacity::make_room))
-            .or_else(|| first(step::fallback))
-    } else if !selection::has_final_counts(rollout) {
-        selection::finish_target(rollout)
-    } else if selection::is_ready(rollout) {
-        return Ok(RolloutDecision::Complete);
-    } else {
-        return Ok(RolloutDecision::AwaitingReadiness);
-    };
-    let Some(step) = step else {
-        return Ok(RolloutDecision::Blocked);
-    };
-    check(rollout, &step)?;
-
-    // The step treats sub-roles as independent. It is adjusted here, because the retirement of one
-    // sub-role can remove the groups of another.
-    let step = match sub_roles::assess(rollout, &step) {
-        SubRoleRetirement::Safe | SubRoleRetirement::Unavoidable => {
-            return Ok(RolloutDecision::Step(step));
-        }
-        SubRoleRetirement::Wait => return Ok(RolloutDecision::Blocked),
-        SubRoleRetirement::Partial { old } => ReplicaStep { old, ..step },
-        SubRoleRetirement::Fallback => ReplicaStep {
-            kind: StepKind::Fallback,
-            ..step
-        },
-        SubRoleRetirement::Bootstrap { old, target } => ReplicaStep {
-            kind: StepKind::Bootstrap,
-            active: step.active,
-            old,
-            target,
-        },
-    };
-    check_with_sub_roles(rollout, &step)?;
-    Ok(RolloutDecision::Step(step))
+    // A new group that has its nodes may still wait for the volume of an old one. That looks like
+    // a slow start, so only limits that allow an outage at once would end it.
+    if rollout.target_serves() || !replaced().any(|(_, role)| role.may_lose_all_groups()) {
+        return Vec::new();
+    }
+    replaced()
+        .filter(|(_, role)| !role.may_lose_all_groups())
+        .map(|(index, role)| (index, role.desired))
+        .collect()
 }
 
 #[cfg(test)]

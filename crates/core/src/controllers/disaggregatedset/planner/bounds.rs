@@ -1,16 +1,39 @@
-//! Derives each role's floor, ceiling and sums over the revisions, for one choice of the
-//! [active](super::state::ReplicaStep) revision.
+//! The limits of one step. The step is built from them, and then checked against them.
 
-use std::iter::zip;
+use lws_api::disaggregatedset::ScaleUpPolicy;
 
-use lws_api::disaggregatedset::{ScaleDownPolicy, ScaleUpPolicy};
+use super::outage::{self, Outage};
+use super::role_bounds::RoleBounds;
+use super::state::SliceRollout;
 
-use super::outage::Outage;
-use super::state::{ReplicaCounts, RoleState, SliceRollout};
+/// A limit that an [attempt](super::attempts) relaxes, and how far.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Relax {
+    /// A role may retire one group ahead of the window.
+    WindowByOne,
+    /// The window does not apply.
+    Window,
+    /// A role may add one group, even if it is at or above its ceiling.
+    CeilingByOne,
+    /// The target may lose groups that it will need, for a role that is owed room.
+    TargetSize,
+    /// The floor of a growing role is based on its old size, as in a LeaderWorkerSet.
+    FloorToOldSize,
+    /// The floor falls by one group in each role that is unschedulable and above its ceiling.
+    UnschedulableFloorsByOne,
+    /// The floor falls by one group in every role.
+    AllFloorsByOne,
+    /// The active revision may stop serving, if the roles allow that on a full cluster.
+    Outage,
+    /// The active revision may lose its [broken](RoleBounds::is_broken) roles and their sub-roles.
+    BrokenRoles,
+}
 
 /// The bounds of all roles.
 #[derive(Clone, Debug)]
 pub(super) struct Bounds {
+    /// Position of the active revision in [`SliceRollout::old`].
+    pub active: Option<usize>,
     /// One row per role, indexed like [`SliceRollout::roles`].
     pub rows: Vec<RoleBounds>,
     /// The active revision may stop serving. Each role still keeps its own floor of ready groups.
@@ -21,61 +44,12 @@ pub(super) struct Bounds {
     pub scale_up_policy: ScaleUpPolicy,
 }
 
-/// The limits of one role, and its groups in all revisions.
-#[derive(Clone, Debug, Default)]
-pub(super) struct RoleBounds {
-    pub role: RoleState,
-
-    /// The *floor*: groups that must stay available over all revisions. It is normally
-    /// `desired - maxUnavailable`.
-    pub floor: u64,
-    /// The *ceiling*: the most replicas over all revisions. It is normally `desired + maxSurge`.
-    pub ceiling: u64,
-    /// Replicas above the ceiling that may retire regardless of the other roles' progress.
-    pub excess: u64,
-
-    /// Groups of the active revision.
-    pub active: ReplicaCounts,
-    /// Full size in the active revision.
-    pub baseline: u64,
-    /// Committed serving groups of the active revision.
-    pub active_serving: u64,
-    /// Committed groups of the inactive revisions, whether or not they serve.
-    pub inactive_committed: u64,
-    /// Committed serving groups of the inactive revisions.
-    pub inactive_serving: u64,
-    /// Groups of the target.
-    pub target: ReplicaCounts,
-    /// Committed serving groups of the target.
-    pub target_serving: u64,
-
-    /// Replicas of all old revisions.
-    pub old_replicas: u64,
-    /// Largest baseline among the old revisions that have replicas.
-    pub old_size: u64,
-    /// Ready groups of all revisions, whether or not they serve or are committed.
-    pub total_ready: u64,
-    /// [Doubtful](super::DoubtfulGroups) groups of the inactive revisions.
-    pub inactive_doubtful: u64,
-    /// Serving groups of all revisions, whether or not they are committed.
-    pub total_serving: u64,
-}
-
 impl Bounds {
     /// Computes the bounds for retiring the old revision at index `active`, if any.
     pub fn new(rollout: &SliceRollout, active: Option<usize>) -> Self {
-        let mut rows = target_rows(rollout);
-        for (index, revision) in rollout.old.iter().enumerate() {
-            add_old_revision(&mut rows, revision, Some(index) == active);
-        }
-        set_ceilings(&mut rows, rollout.policy);
-
-        for row in &mut rows {
-            // Based on the desired size, so that old groups keep serving during a scale-up.
-            // Test: `scale_up_keeps_old_groups_until_the_floor_of_the_new_size_is_met`.
-            row.floor = row.role.desired.saturating_sub(row.role.max_unavailable);
-        }
+        let rows = RoleBounds::rows(rollout, active);
         Self {
+            active,
             allows_outage: Outage::of_active(rollout, &rows) == Outage::AtOnce,
             owed_roles: rows.iter().filter(|row| row.is_owed_room()).count(),
             scale_up_policy: rollout.scale_up_policy,
@@ -83,11 +57,61 @@ impl Bounds {
         }
     }
 
+    /// Computes the bounds with relaxed limits, which are applied in order.
+    pub fn relaxed(rollout: &SliceRollout, active: Option<usize>, relaxes: &[Relax]) -> Self {
+        let mut bounds = Self::new(rollout, active);
+        for relax in relaxes {
+            match relax {
+                Relax::FloorToOldSize => bounds.base_floors_on_old_size(),
+                Relax::UnschedulableFloorsByOne => {
+                    bounds.lower_floors(RoleBounds::has_unschedulable_surge)
+                }
+                Relax::AllFloorsByOne => bounds.lower_floors(|_| true),
+                Relax::Outage => bounds.allows_outage = outage::without_room(rollout, &bounds.rows),
+                Relax::BrokenRoles => {
+                    bounds.allows_outage = true;
+                    for row in bounds.rows.iter_mut().filter(|row| row.is_broken(rollout)) {
+                        row.floor = 0;
+                    }
+                }
+                // The check reads these directly.
+                Relax::WindowByOne | Relax::Window | Relax::CeilingByOne | Relax::TargetSize => {}
+            }
+        }
+        bounds
+    }
+
+    /// Gives up no more than one group, because a percentage was resolved against the new size.
+    /// Test: `only_old_group_makes_room_for_several_smaller_ones_if_the_limits_let_it_go`.
+    fn base_floors_on_old_size(&mut self) {
+        for row in &mut self.rows {
+            if row.old_size > 0 && row.role.desired > row.old_size {
+                let floor = row.old_size - row.role.max_unavailable.min(1);
+                row.floor = row.floor.min(floor);
+            }
+        }
+    }
+
+    /// Lowers the floors of the selected roles by one group, but normally not to 0.
+    /// Test: `fallback_lowers_a_floor_to_zero_only_to_end_an_outage`.
+    fn lower_floors(&mut self, is_selected: fn(&RoleBounds) -> bool) {
+        let is_down = self.allows_outage && self.rows.iter().all(|row| row.total_serving == 0);
+        for row in self.rows.iter_mut().filter(|row| is_selected(row)) {
+            if is_down && row.has_unschedulable_surge() {
+                // Keeping even the last ready group would make the outage permanent.
+                row.floor = row.floor.min(row.total_ready).saturating_sub(1);
+            } else if row.floor > 1 {
+                row.floor -= 1;
+            }
+        }
+    }
+
     /// Computes the bounds for shrinking the target. It takes the place of the active revision, so
     /// that the availability rules of a retirement apply to it.
-    pub fn for_target(rollout: &SliceRollout) -> Self {
+    pub fn for_target(&self, rollout: &SliceRollout) -> Self {
         let mut bounds = Self::new(rollout, None);
-        for row in &mut bounds.rows {
+        for (row, relaxed) in bounds.rows.iter_mut().zip(&self.rows) {
+            row.floor = relaxed.floor;
             row.baseline = row.role.desired;
             row.active = std::mem::take(&mut row.target);
             row.active_serving = std::mem::take(&mut row.target_serving);
@@ -106,140 +130,10 @@ impl Bounds {
     }
 }
 
-impl RoleBounds {
-    /// Returns the committed serving groups outside the active revision.
-    pub fn serving_elsewhere(&self) -> u64 {
-        self.inactive_serving + self.target_serving
-    }
-
-    /// Returns the committed groups outside the active revision, whether or not they serve.
-    pub fn committed_elsewhere(&self) -> u64 {
-        if self.role.desired == 0 {
-            // The target is about to lose its groups of this role.
-            return self.inactive_committed;
-        }
-        self.inactive_committed + self.target.committed
-    }
-
-    /// Returns the replicas of all revisions.
-    pub fn total_replicas(&self) -> u64 {
-        self.old_replicas + self.target.replicas
-    }
-
-    /// Checks whether other roles must leave room for this one. That is the case if its new pods
-    /// are unschedulable, and it has either freed the room for them or has no new group yet,
-    /// without which the target cannot serve.
-    ///
-    /// A role with `maxUnavailable: 0` relies on added capacity for that first group. It may be
-    /// waiting for a node of its own pool, which no other role could give it.
-    /// Test: `surge_group_is_not_withdrawn_for_a_role_that_has_freed_nothing`.
-    pub fn is_owed_room(&self) -> bool {
-        let first = self.role.max_unavailable.min(1);
-        self.role.is_unschedulable && self.target.committed < self.freed().max(first)
-    }
-
-    /// Returns how many groups of the target take the place of retired ones.
-    pub fn freed(&self) -> u64 {
-        if self.old_size == 0 {
-            return self.role.desired;
-        }
-        self.size_in_place().saturating_sub(self.old_replicas)
-    }
-
-    /// Returns the role's groups in a rollout [in place](super::capacity).
-    pub fn size_in_place(&self) -> u64 {
-        self.old_size.min(self.role.desired)
-    }
-
-    /// Checks whether the role has groups above its ceiling and cannot schedule its new pods.
-    pub fn is_surge_stuck(&self) -> bool {
-        self.role.is_unschedulable && self.total_replicas() > self.ceiling
-    }
-}
-
-/// Builds one row per role with the groups of the target.
-fn target_rows(rollout: &SliceRollout) -> Vec<RoleBounds> {
-    let serving = zip(
-        rollout.target_serving_of(|counts| counts.ready),
-        rollout.target_serving(),
-    );
-    let mut rows = Vec::new();
-    for (role, (serving, committed_serving)) in zip(&rollout.roles, serving) {
-        let mut row = RoleBounds {
-            role: *role,
-            target: role.target,
-            ..RoleBounds::default()
-        };
-        if role.desired > 0 {
-            row.target_serving = committed_serving;
-            row.total_serving = serving;
-            row.total_ready = role.target.ready;
-        }
-        rows.push(row);
-    }
-    rows
-}
-
-/// Adds the groups of one old revision to the sums.
-fn add_old_revision(rows: &mut [RoleBounds], revision: &[ReplicaCounts], is_active: bool) {
-    let has_replicas = revision.iter().any(|counts| counts.replicas > 0);
-    let serving = zip(
-        ReplicaCounts::serving(revision, |counts| counts.ready),
-        ReplicaCounts::serving(revision, |counts| counts.committed),
-    );
-    for ((row, counts), (serving, committed_serving)) in zip(zip(rows, revision), serving) {
-        if is_active {
-            row.active = *counts;
-            row.baseline = counts.baseline();
-            row.active_serving = committed_serving;
-        }
-        if has_replicas {
-            row.old_replicas += counts.replicas;
-            row.old_size = row.old_size.max(counts.baseline());
-        }
-        // The availability of a removed role does not matter.
-        if row.role.desired == 0 {
-            continue;
-        }
-        row.total_ready += counts.ready;
-        row.total_serving += serving;
-        if !is_active {
-            row.inactive_committed += counts.committed;
-            row.inactive_doubtful += counts.doubtful.count;
-            row.inactive_serving += committed_serving;
-        }
-    }
-}
-
-/// Sets the ceilings, and the excess above them.
-///
-/// A role that shrinks from 8 to 4 groups already occupies the capacity for 8, so its ceiling is
-/// `8 + maxSurge`. The ceiling is `4 + maxSurge` only if that capacity must be freed during the
-/// rollout.
-/// Test: `ceiling_of_a_shrinking_role_is_based_on_its_old_size_unless_the_capacity_is_needed`.
-fn set_ceilings(rows: &mut [RoleBounds], policy: ScaleDownPolicy) {
-    let is_immediate = policy == ScaleDownPolicy::Immediate;
-    let some_role_grows = rows.iter().any(|row| row.role.desired > row.old_size);
-    for row in rows {
-        let size = if is_immediate {
-            row.role.desired
-        } else if some_role_grows && row.role.max_surge == 0 {
-            // Without surge the cluster may be full, and then the role that grows needs the
-            // capacity of the role that shrinks.
-            row.role.desired
-        } else {
-            row.baseline.max(row.role.desired)
-        };
-        row.ceiling = size + row.role.max_surge;
-        if (is_immediate || some_role_grows) && row.role.desired > 0 {
-            row.excess = row.total_replicas().saturating_sub(row.ceiling);
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::controllers::disaggregatedset::planner::state::ReplicaCounts;
     use crate::testing::slice::{SliceModel, ready};
 
     #[test]

@@ -5,10 +5,11 @@
 
 use std::iter::zip;
 
-use super::bounds::{Bounds, RoleBounds};
-use super::state::{ReplicaStep, SliceRollout, StepKind};
+use super::bounds::{Bounds, Relax};
+use super::role_bounds::RoleBounds;
+use super::state::{ReplicaStep, SliceRollout};
 use super::window::Window;
-use super::{capacity, outage, retire, scale_down, scale_up, step};
+use super::{retire, scale_down, scale_up};
 
 /// An invariant that a step breaks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -31,80 +32,48 @@ pub enum Violation {
     /// A role drops below its floor.
     #[error("a role exceeds maxUnavailable")]
     Availability,
-    /// The changes are not allowed for the step's [`StepKind`].
+    /// The step grows although it relaxes a limit to remove groups, or the reverse.
     #[error("the changes do not match the kind of step")]
     WrongKind,
 }
 
-/// Validates `step` against the state that it was planned from, and returns the first invariant
-/// that it breaks.
-pub(super) fn check(rollout: &SliceRollout, step: &ReplicaStep) -> Result<(), Violation> {
-    StepChecker::new(rollout, step, Strictness::Full).check()
-}
-
-/// Validates a step that protects sub-roles from each other.
-pub(super) fn check_with_sub_roles(
+/// Returns the first invariant that `step` breaks, beyond the limits that it `relaxes`.
+pub(super) fn check(
     rollout: &SliceRollout,
     step: &ReplicaStep,
+    relaxes: &[Relax],
 ) -> Result<(), Violation> {
-    StepChecker::new(rollout, step, Strictness::UserLimits).check()
-}
-
-/// The rules that apply to a step.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Strictness {
-    Full,
-    /// The limits that users set, but not the window or the purpose of a fallback. Delaying one
-    /// sub-role lets the others leave the window, and shrinking one can free the capacity that
-    /// another needs. Rejecting such a step would stall the rollout.
-    UserLimits,
+    let step = StepChecker {
+        rollout,
+        step,
+        relaxes,
+        bounds: Bounds::relaxed(rollout, step.active, relaxes),
+    };
+    let require = |holds: bool, violation| if holds { Ok(()) } else { Err(violation) };
+    require(step.has_all_counts(), Violation::Direction)?;
+    require(
+        step.retires() || step.grows() || step.shrinks(),
+        Violation::Empty,
+    )?;
+    require(step.keeps_direction(), Violation::Direction)?;
+    require(step.keeps_ceiling(), Violation::Ceiling)?;
+    if !relaxes.contains(&Relax::Window) {
+        require(step.grows_within_window(), Violation::Window)?;
+        require(step.retires_within_window(), Violation::Window)?;
+    }
+    require(step.keeps_complete(), Violation::Completeness)?;
+    require(step.keeps_available(), Violation::Availability)?;
+    require(step.matches_purpose(), Violation::WrongKind)
 }
 
 struct StepChecker<'a> {
     rollout: &'a SliceRollout,
     step: &'a ReplicaStep,
-    strictness: Strictness,
+    relaxes: &'a [Relax],
     bounds: Bounds,
 }
 
-impl<'a> StepChecker<'a> {
-    fn new(rollout: &'a SliceRollout, step: &'a ReplicaStep, strictness: Strictness) -> Self {
-        let bounds = Bounds::new(rollout, step.active);
-        let bounds = match step.kind {
-            // A step that makes room becomes a fallback if it takes groups of another sub-role.
-            StepKind::Fallback if strictness == Strictness::UserLimits => {
-                step::fallback_bounds(outage::without_room(rollout, bounds))
-            }
-            StepKind::Fallback => step::fallback_bounds(bounds),
-            StepKind::MakeRoom => outage::without_room(rollout, capacity::in_place(bounds)),
-            _ => bounds,
-        };
-        Self {
-            rollout,
-            step,
-            strictness,
-            bounds,
-        }
-    }
-
-    fn check(&self) -> Result<(), Violation> {
-        let require = |holds: bool, violation| if holds { Ok(()) } else { Err(violation) };
-        require(self.has_all_counts(), Violation::Direction)?;
-        require(
-            self.retires() || self.grows() || self.shrinks(),
-            Violation::Empty,
-        )?;
-        require(self.keeps_direction(), Violation::Direction)?;
-        require(self.keeps_ceiling(), Violation::Ceiling)?;
-        if self.strictness == Strictness::Full {
-            require(self.grows_within_window(), Violation::Window)?;
-            require(self.retires_within_window(), Violation::Window)?;
-        }
-        require(self.keeps_complete(), Violation::Completeness)?;
-        require(self.keeps_available(), Violation::Availability)?;
-        require(self.matches_kind(), Violation::WrongKind)
-    }
-
+impl StepChecker<'_> {
     fn has_all_counts(&self) -> bool {
         let (step, roles) = (self.step, self.bounds.rows.len());
         let has_no_old_revision = step.active.is_none() && step.old.is_empty();
@@ -122,17 +91,14 @@ impl<'a> StepChecker<'a> {
         }
         self.target().all(|(row, count)| {
             let lowest = scale_down::scaled_down(self.rollout.policy, row);
-            let is_withdrawn = self.step.kind == StepKind::MakeRoom
-                && count >= capacity::withdrawn(&self.bounds, row);
+            let is_withdrawn = self.relaxes.contains(&Relax::TargetSize)
+                && count >= scale_down::withdrawn(&self.bounds, row);
             count >= lowest || is_withdrawn
         })
     }
 
     fn keeps_ceiling(&self) -> bool {
-        let extra = match self.step.kind {
-            StepKind::Bootstrap => 1,
-            _ => 0,
-        };
+        let extra = u64::from(self.relaxes.contains(&Relax::CeilingByOne));
         self.target().all(|(row, count)| {
             let highest = row.ceiling.max(row.total_replicas()) + extra;
             count <= row.target.replicas || row.old_replicas + count <= highest
@@ -140,27 +106,18 @@ impl<'a> StepChecker<'a> {
     }
 
     fn grows_within_window(&self) -> bool {
-        if self.step.kind == StepKind::GrowOnly {
-            return true;
-        }
         let needed = |row: &RoleBounds| scale_up::needed_replicas(row);
         let window = Window::new(
             self.target()
                 .map(|(row, count)| (needed(row), count.max(row.target.replicas))),
         );
-        self.target().all(|(row, count)| {
-            count <= row.target.replicas
-                || count <= scale_up::immediate_replicas(&self.bounds, row)
-                || window.is_some_and(|window| count <= window.max_progress(needed(row)))
-        })
+        self.target()
+            .all(|(row, count)| count <= scale_up::highest_in_window(&self.bounds, window, row))
     }
 
     fn retires_within_window(&self) -> bool {
         let window = retire::window(&self.bounds, &self.step.old);
-        let ahead = match self.step.kind {
-            StepKind::Unblock | StepKind::MakeRoom => 1,
-            _ => 0,
-        };
+        let ahead = u64::from(self.relaxes.contains(&Relax::WindowByOne));
         self.old().all(|(row, count)| {
             count >= retire::lowest_in_window(window, row, row.excess.max(ahead))
         })
@@ -185,25 +142,16 @@ impl<'a> StepChecker<'a> {
             .target()
             .map(|(row, count)| count.min(row.target.replicas))
             .collect();
-        let as_active = match self.step.kind {
-            StepKind::MakeRoom => capacity::in_place(Bounds::for_target(self.rollout)),
-            _ => Bounds::for_target(self.rollout),
-        };
-        retire::is_safe(&as_active, &shrunk)
+        retire::is_safe(&self.bounds.for_target(self.rollout), &shrunk)
     }
 
-    fn matches_kind(&self) -> bool {
-        let only_retires = !self.grows() && !self.shrinks();
-        match (self.step.kind, self.strictness) {
-            (StepKind::Ordinary, _) => true,
-            (StepKind::Unblock, _) | (StepKind::Fallback, Strictness::UserLimits) => only_retires,
-            (StepKind::Fallback, Strictness::Full) => {
-                only_retires && step::frees_capacity(&self.bounds, &self.step.old)
-            }
-            (StepKind::MakeRoom, _) => self.rollout.is_at_standstill() && !self.grows(),
-            (StepKind::Bootstrap, _) => !self.retires() && !self.shrinks(),
-            (StepKind::GrowOnly, _) => self.bounds.rows.iter().all(|row| row.old_replicas == 0),
-        }
+    fn matches_purpose(&self) -> bool {
+        self.relaxes.iter().all(|relax| match relax {
+            Relax::Window => true,
+            Relax::CeilingByOne => !self.retires() && !self.shrinks(),
+            Relax::TargetSize | Relax::FloorToOldSize => !self.grows(),
+            _ => !self.grows() && !self.shrinks(),
+        })
     }
 
     /// Pairs each role with its next count in the active revision.

@@ -6,10 +6,9 @@
 //! that one group serves. So prefill gets a group above `maxSurge`, and its old group goes first
 //! only if there is no room for that.
 
-use super::bounds::{Bounds, RoleBounds};
 use super::rename::Renames;
+use super::role_bounds::RoleBounds;
 use super::state::SliceRollout;
-use super::{retire, selection};
 
 /// When the limits of the roles allow an outage, from the strictest case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -26,9 +25,10 @@ impl Outage {
     /// Returns when all old revisions of a slice may stop serving.
     pub fn of_slice(rollout: &SliceRollout) -> Self {
         let rollout = Renames::find(rollout).with_new_names(rollout);
-        selection::candidates(&rollout)
+        rollout
+            .candidates()
             .into_iter()
-            .map(|old| Self::of_active(&rollout, &Bounds::new(&rollout, Some(old)).rows))
+            .map(|old| Self::of_active(&rollout, &RoleBounds::rows(&rollout, Some(old))))
             .min()
             .unwrap_or(Self::Never)
     }
@@ -75,20 +75,18 @@ fn has_failed(rollout: &SliceRollout, row: &RoleBounds) -> bool {
         && !rollout.has_newly_unready_group
 }
 
-/// Relaxes `bounds` for a rollout that lacks room, and that waiting cannot help.
-pub(super) fn without_room(rollout: &SliceRollout, mut bounds: Bounds) -> Bounds {
-    let rows = &bounds.rows;
+/// Checks whether an outage is allowed in a rollout that lacks room, and that waiting cannot help.
+pub(super) fn without_room(rollout: &SliceRollout, rows: &[RoleBounds]) -> bool {
     // A role that grows from one group gives it up only for its own new groups.
     let needs_stop = |row: &RoleBounds| {
         row.role.may_lose_all_groups() || (may_stop(row) && row.role.is_unschedulable)
     };
-    bounds.allows_outage = match Outage::of_active(rollout, rows) {
+    match Outage::of_active(rollout, rows) {
         Outage::AtOnce => true,
         _ if rollout.has_untried_role => false,
         Outage::WithoutRoom => kept_roles(rows).any(needs_stop),
         Outage::Never => lacks_only_failed_roles(rollout, rows),
-    };
-    bounds
+    }
 }
 
 /// Checks whether the active revision is already down, and the target lacks only the roles that
@@ -98,31 +96,4 @@ fn lacks_only_failed_roles(rollout: &SliceRollout, rows: &[RoleBounds]) -> bool 
     let mut required = rows.iter().filter(|row| row.role.desired > 0);
     rows.iter().any(|row| has_failed(rollout, row))
         && required.all(|row| row.target.committed > 0 || has_failed(rollout, row))
-}
-
-/// Returns the position of each role whose `maxUnavailable` keeps a blocked rollout from replacing
-/// groups in place, and the value that would allow it.
-/// Test: `blocked_rollout_goes_on_with_the_max_unavailable_that_it_names`.
-pub fn needed_max_unavailable(rollout: &SliceRollout) -> Vec<(usize, u64)> {
-    let rollout = Renames::find(rollout).with_new_names(rollout);
-    if retire::awaits_recovery(&rollout) {
-        return Vec::new(); // That wait ends by itself.
-    }
-    let replaced = || {
-        let roles = rollout.roles.iter().enumerate();
-        roles.filter(|(index, role)| role.desired > 0 && rollout.old_replicas(*index) > 0)
-    };
-    let strict = || replaced().filter(|(_, role)| role.max_unavailable == 0);
-    if rollout.lacks_room() && strict().next().is_some() {
-        return strict().map(|(index, _)| (index, 1)).collect();
-    }
-    // A new group that has its nodes may still wait for the volume of an old one. That looks like
-    // a slow start, so only limits that allow an outage at once would end it.
-    if rollout.target_serves() || !replaced().any(|(_, role)| role.may_lose_all_groups()) {
-        return Vec::new();
-    }
-    replaced()
-        .filter(|(_, role)| !role.may_lose_all_groups())
-        .map(|(index, role)| (index, role.desired))
-        .collect()
 }

@@ -2,10 +2,11 @@
 
 use std::iter::zip;
 
-use super::bounds::{Bounds, RoleBounds};
-use super::selection;
+use super::bounds::Bounds;
+use super::role_bounds::RoleBounds;
 use super::state::{ReplicaCounts, SliceRollout};
 use super::window::Window;
+use crate::model::serving::revision_serves;
 
 /// Returns the next replicas of the active revision, never more than it has.
 ///
@@ -159,7 +160,7 @@ pub(super) fn awaits_recovery(rollout: &SliceRollout) -> bool {
     {
         return false;
     }
-    selection::candidates(rollout).into_iter().any(|active| {
+    rollout.candidates().into_iter().any(|active| {
         let bounds = Bounds::new(rollout, Some(active));
         let counts = next_replicas(rollout, &bounds);
         let mut kept = counts.clone();
@@ -266,17 +267,14 @@ fn keeps_serving(row: &RoleBounds, lost: u64, left: u64) -> bool {
 /// loses its last ready group.
 /// Test: `retirement_that_takes_the_last_ready_group_of_a_required_role_is_unsafe`.
 fn serving_after(bounds: &Bounds, counts: &[u64]) -> Vec<u64> {
-    let mut serving = Vec::new();
-    for (row, count) in zip(&bounds.rows, counts) {
-        let left = row
-            .active_serving
-            .saturating_sub(row.active.lost_at(*count));
-        if row.baseline > 0 && (*count == 0 || left == 0) {
-            return vec![0; bounds.rows.len()];
-        }
-        serving.push(left);
+    let left =
+        |row: &RoleBounds, count| row.active_serving.saturating_sub(row.active.lost_at(count));
+    let roles = || zip(&bounds.rows, counts.iter().copied());
+    let after = roles().map(|(row, count)| (row.baseline > 0, count > 0 && left(row, count) > 0));
+    if !revision_serves(after) {
+        return vec![0; bounds.rows.len()];
     }
-    serving
+    roles().map(|(row, count)| left(row, count)).collect()
 }
 
 #[cfg(test)]

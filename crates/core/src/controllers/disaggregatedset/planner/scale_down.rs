@@ -4,9 +4,10 @@ use std::iter::zip;
 
 use lws_api::disaggregatedset::ScaleDownPolicy;
 
-use super::bounds::{Bounds, RoleBounds};
-use super::retire;
+use super::bounds::Bounds;
+use super::role_bounds::RoleBounds;
 use super::state::SliceRollout;
+use super::{retire, scale_up};
 
 /// Returns the desired replicas of an externally scaled role under the `Deferred` policy.
 ///
@@ -29,23 +30,15 @@ pub(super) fn towards(
     bounds: &Bounds,
     goal: impl Fn(&RoleBounds) -> u64,
 ) -> Option<Vec<u64>> {
-    within(&Bounds::for_target(rollout), bounds, goal)
-}
-
-/// Like [`towards`], but with the floors of `as_active`, which is based on [`Bounds::for_target`].
-pub(super) fn within(
-    as_active: &Bounds,
-    bounds: &Bounds,
-    goal: impl Fn(&RoleBounds) -> u64,
-) -> Option<Vec<u64>> {
     let goals: Vec<u64> = bounds.rows.iter().map(goal).collect();
     if goals == bounds.target_replicas() {
         return None;
     }
-    let counts: Vec<u64> = zip(goals, retire::lowest_safe(as_active))
+    let as_active = bounds.for_target(rollout);
+    let counts: Vec<u64> = zip(goals, retire::lowest_safe(&as_active))
         .map(|(goal, lowest)| goal.max(lowest))
         .collect();
-    if !retire::is_safe(as_active, &counts) {
+    if !retire::is_safe(&as_active, &counts) {
         return None;
     }
     Some(counts)
@@ -64,6 +57,20 @@ pub(super) fn scaled_down(policy: ScaleDownPolicy, row: &RoleBounds) -> u64 {
     // Test: `target_keeps_its_groups_within_max_surge_or_while_scale_downs_are_deferred`.
     let headroom = (desired + row.role.max_surge).saturating_sub(row.old_replicas);
     keep_started_groups(row, headroom)
+}
+
+/// Returns the size to which a role of the target shrinks, to free room for a role that is
+/// [owed room](RoleBounds::is_owed_room).
+///
+/// Groups that are pending occupy nothing. They stay, so that a node autoscaler sees them.
+/// Test: `surge_group_gives_back_the_room_that_another_role_freed`.
+pub(super) fn withdrawn(bounds: &Bounds, row: &RoleBounds) -> u64 {
+    match scale_up::growth_limit(bounds, row) {
+        Some(limit) if row.target.committed > limit || row.role.has_partial_group => {
+            limit.min(row.target.replicas)
+        }
+        Some(_) | None => row.target.replicas,
+    }
 }
 
 /// Raises `goal` to the desired replicas, so that groups that are starting and will be needed later

@@ -4,18 +4,9 @@ use std::iter::zip;
 
 use lws_api::disaggregatedset::ScaleUpPolicy;
 
-use super::bounds::{Bounds, RoleBounds};
-use super::capacity;
+use super::bounds::Bounds;
+use super::role_bounds::RoleBounds;
 use super::window::Window;
-
-/// The upper bounds for one role of the target.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct GrowthLimit {
-    /// Replicas needed to replace the active revision.
-    pub needed: u64,
-    /// Replicas that the ceiling and the limit on starting groups allow, or [`immediate_replicas`].
-    pub allowed: u64,
-}
 
 /// Returns the next replicas of the target, never fewer than it has.
 ///
@@ -26,27 +17,27 @@ pub(super) struct GrowthLimit {
 /// For example, prefill and decode have 8 and 4 groups and `maxSurge: 2`, so their ceilings are 10
 /// and 6. Next to 6 and 2 old groups, there is room for 4 new ones of each. But prefill is then at
 /// 2/4 of its size, so decode may reach only 3/4. The result is 4 and 3.
-pub(super) fn next_replicas(bounds: &Bounds, limits: &[GrowthLimit]) -> Vec<u64> {
-    let proposal = |limit: &GrowthLimit| limit.needed.min(limit.allowed);
-    let window = Window::new(limits.iter().map(|limit| (limit.needed, proposal(limit))));
-    zip(&bounds.rows, limits)
-        .map(|(row, limit)| {
-            let max_progress = window.map_or(u64::MAX, |window| window.max_progress(limit.needed));
-            proposal(limit)
-                .min(max_progress)
-                .max(immediate_replicas(bounds, row))
-                .max(row.target.replicas)
-        })
+pub(super) fn next_replicas(bounds: &Bounds, limits: &[u64]) -> Vec<u64> {
+    let roles =
+        || zip(&bounds.rows, limits).map(|(row, limit)| (row, needed_replicas(row), *limit));
+    let window = Window::new(roles().map(|(_, needed, limit)| (needed, needed.min(limit))));
+    roles()
+        .map(|(row, _, limit)| limit.min(highest_in_window(bounds, window, row)))
         .collect()
 }
 
-/// Returns the limits of each role.
-pub(super) fn limits(bounds: &Bounds) -> Vec<GrowthLimit> {
+/// Returns the most replicas that `window` allows a role of the target.
+pub(super) fn highest_in_window(bounds: &Bounds, window: Option<Window>, row: &RoleBounds) -> u64 {
+    let max_progress = window.map_or(0, |window| window.max_progress(needed_replicas(row)));
+    max_progress
+        .max(immediate_replicas(bounds, row))
+        .max(row.target.replicas)
+}
+
+/// Returns the replicas that the ceiling and the limit on starting groups allow each role.
+pub(super) fn limits(bounds: &Bounds) -> Vec<u64> {
     let largest = bounds.rows.iter().map(size).max().unwrap_or_default();
-    let limit = |row: &RoleBounds| GrowthLimit {
-        needed: needed_replicas(row),
-        allowed: allowed_replicas(bounds, row, largest),
-    };
+    let limit = |row| allowed_replicas(bounds, row, largest);
     bounds.rows.iter().map(limit).collect()
 }
 
@@ -68,14 +59,27 @@ pub(super) fn needed_replicas(row: &RoleBounds) -> u64 {
 /// Unready old groups count, so that a failure alone adds nothing. For example, with 4 old groups
 /// and 10 desired, the result is 6.
 /// Test: `unready_groups_of_all_old_revisions_count_towards_an_immediate_scale_up`.
-pub(super) fn immediate_replicas(bounds: &Bounds, row: &RoleBounds) -> u64 {
+fn immediate_replicas(bounds: &Bounds, row: &RoleBounds) -> u64 {
     if bounds.scale_up_policy == ScaleUpPolicy::Deferred {
         return 0;
     }
     let missing = row.role.desired.saturating_sub(row.old_replicas);
     // On a full cluster, the added groups must not take the room that another role needs to finish
     // the rollout. Test: `immediate_scale_up_gives_back_the_room_that_another_role_freed`.
-    missing.min(capacity::growth_limit(bounds, row).unwrap_or(u64::MAX))
+    missing.min(growth_limit(bounds, row).unwrap_or(u64::MAX))
+}
+
+/// Returns the most replicas that a role of the target gets while another role is owed room, or
+/// `None` if no other is. Without this limit, withdrawn groups would come back at once.
+/// Test: `surge_group_gives_back_the_room_that_another_role_freed`.
+pub(super) fn growth_limit(bounds: &Bounds, row: &RoleBounds) -> Option<u64> {
+    if bounds.owed_roles <= usize::from(row.is_owed_room()) || row.role.desired == 0 {
+        return None;
+    }
+    // A role that may lose no group cannot advance without one surge group.
+    // Test: `role_keeps_one_surge_group_if_it_may_lose_none`.
+    let needed_surge = u64::from(row.role.max_unavailable == 0);
+    Some((row.freed() + needed_surge).max(1))
 }
 
 fn allowed_replicas(bounds: &Bounds, row: &RoleBounds, largest: u64) -> u64 {
@@ -96,7 +100,7 @@ fn allowed_replicas(bounds: &Bounds, row: &RoleBounds, largest: u64) -> u64 {
     role.desired
         .min(below_ceiling)
         .min(paced)
-        .min(capacity::growth_limit(bounds, row).unwrap_or(u64::MAX))
+        .min(growth_limit(bounds, row).unwrap_or(u64::MAX))
         .max(immediate_replicas(bounds, row))
         .max(row.target.replicas)
 }

@@ -7,6 +7,8 @@ use std::iter::zip;
 
 use lws_api::disaggregatedset::{ScaleDownPolicy, ScaleUpPolicy};
 
+use crate::model::serving::revision_serves;
+
 /// One slice in a rollout.
 ///
 /// The *target* is the revision of the current spec, and all others are *old*. A rollout grows the
@@ -80,9 +82,27 @@ impl SliceRollout {
     /// Returns those of the target's groups, as selected by `count`, that serve.
     pub(super) fn target_serving_of(&self, count: fn(&ReplicaCounts) -> u64) -> Vec<u64> {
         serving(
-            self.roles.iter().map(|role| role.desired),
+            self.roles.iter().map(|role| role.desired > 0).collect(),
             self.roles.iter().map(|role| count(&role.target)).collect(),
         )
+    }
+
+    /// Lists the old revisions that have replicas, in retirement order.
+    ///
+    /// Revisions without a ready group come first, because removing them costs no availability.
+    /// Then newer ones precede older ones, which keeps the longest-running revision for a rollback.
+    /// Tests: `unready_revision_retires_before_newer_ones`,
+    /// `second_update_retires_the_newer_revision_first`.
+    pub(super) fn candidates(&self) -> Vec<usize> {
+        let mut old: Vec<_> = self.old.iter().enumerate().collect();
+        old.retain(|(_, roles)| roles.iter().any(|role| role.replicas > 0));
+        old.sort_by_key(|(_, roles)| roles.iter().any(|role| role.ready > 0));
+        old.into_iter().map(|(index, _)| index).collect()
+    }
+
+    /// Checks whether any old revision has replicas.
+    pub(super) fn has_old_replicas(&self) -> bool {
+        self.old.iter().flatten().any(|counts| counts.replicas > 0)
     }
 
     /// Returns the replicas of a role, summed over the old revisions.
@@ -205,7 +225,10 @@ impl ReplicaCounts {
     /// is above 0, and *serves* only while each of these has a ready group.
     pub(crate) fn serving(revision: &[Self], count: fn(&Self) -> u64) -> Vec<u64> {
         serving(
-            revision.iter().map(|counts| counts.baseline()),
+            revision
+                .iter()
+                .map(|counts| counts.baseline() > 0)
+                .collect(),
             revision.iter().map(count).collect(),
         )
     }
@@ -222,16 +245,13 @@ impl ReplicaCounts {
     }
 }
 
-/// Returns `groups` if every required role has one, and zeros otherwise.
-fn serving(full_sizes: impl Iterator<Item = u64>, groups: Vec<u64>) -> Vec<u64> {
-    let scarcest = zip(full_sizes, &groups)
-        .filter(|(size, _)| *size > 0)
-        .map(|(_, count)| *count)
-        .min();
-    match scarcest {
-        Some(1..) => groups,
-        Some(0) | None => vec![0; groups.len()],
+/// Returns `groups` if the revision requires a role and serves, and zeros otherwise.
+fn serving(required: Vec<bool>, mut groups: Vec<u64>) -> Vec<u64> {
+    let has_group = groups.iter().map(|count| *count > 0);
+    if !required.contains(&true) || !revision_serves(zip(required, has_group)) {
+        groups.fill(0);
     }
+    groups
 }
 
 /// An old child whose groups are divided among sub-roles.
@@ -295,7 +315,7 @@ pub struct ReplicaStep {
     pub target: Vec<u64>,
 }
 
-/// The kind of a step, which determines the limits that it may exceed.
+/// The kind of a step, as events and previews name it. `attempts.rs` has its exact limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
 #[strum(serialize_all = "camelCase")]
 pub enum StepKind {

@@ -1,26 +1,57 @@
-//! Builds the ordinary step, and three of the four exceptions for a rollout that has none. The
-//! other one is [`make_room`](super::capacity::make_room).
-//!
-//! Each function takes the position of the active revision, and returns `None` if its step does not
-//! apply or would change nothing.
+//! The changes that the [attempts](super::attempts) propose, within the bounds that they are given.
 
 use std::iter::zip;
 
-use super::bounds::{Bounds, RoleBounds};
-use super::state::{ReplicaStep, SliceRollout, StepKind};
+use super::bounds::Bounds;
+use super::role_bounds::RoleBounds;
+use super::state::{ReplicaCounts, SliceRollout};
 use super::{retire, scale_down, scale_up};
+
+/// The next replicas of the active revision, and those of the target.
+pub(super) type Proposal = (Vec<u64>, Vec<u64>);
+
+/// Retires the broken roles of the revision that [gives way](SliceRollout::giving_way). Its other
+/// roles stay, because a router may use them alone, as llm-d does with decode groups.
+/// Test: `only_the_roles_without_a_ready_leader_give_way`.
+pub(super) fn retire_broken_roles(rollout: &SliceRollout, bounds: &Bounds) -> Option<Proposal> {
+    let serving = ReplicaCounts::serving(rollout.old.get(bounds.active?)?, |counts| counts.ready);
+    if bounds.active != rollout.giving_way || serving.iter().any(|groups| *groups > 0) {
+        return None;
+    }
+    let mut old = bounds.active_replicas();
+    for (row, count) in zip(&bounds.rows, &mut old) {
+        if row.is_broken(rollout) {
+            *count = 0;
+        }
+    }
+    Some((old, bounds.target_replicas()))
+}
+
+/// Grows the target to its full size.
+pub(super) fn grow_to_full_size(_: &SliceRollout, bounds: &Bounds) -> Option<Proposal> {
+    let full_size = |row: &RoleBounds| row.role.desired.max(row.target.replicas);
+    Some((Vec::new(), bounds.rows.iter().map(full_size).collect()))
+}
+
+/// Proposes the [`ordinary`] step, unless it shrinks the target.
+pub(super) fn retire_and_grow(rollout: &SliceRollout, bounds: &Bounds) -> Option<Proposal> {
+    let (old, target) = ordinary(rollout, bounds)?;
+    if zip(&bounds.rows, &target).any(|(row, count)| *count < row.target.replicas) {
+        return None;
+    }
+    Some((old, target))
+}
 
 /// Retires down to the floors and grows up to the ceilings. Both are computed from the current
 /// counts, so neither relies on the other.
-pub(super) fn ordinary(rollout: &SliceRollout, active: Option<usize>) -> Option<ReplicaStep> {
-    let bounds = Bounds::new(rollout, active);
-    let old = retire::next_replicas(rollout, &bounds);
-    let mut target = scale_up::next_replicas(&bounds, &scale_up::limits(&bounds));
+pub(super) fn ordinary(rollout: &SliceRollout, bounds: &Bounds) -> Option<Proposal> {
+    let old = retire::next_replicas(rollout, bounds);
+    let mut target = scale_up::next_replicas(bounds, &scale_up::limits(bounds));
     // A retirement relies on the target's ready groups, so the target shrinks only without one.
     // Test: `immediate_policy_retires_before_it_shrinks_the_target`.
     let goal = |row: &RoleBounds| scale_down::scaled_down(rollout.policy, row);
     if old == bounds.active_replicas()
-        && let Some(shrunk) = scale_down::towards(rollout, &bounds, goal)
+        && let Some(shrunk) = scale_down::towards(rollout, bounds, goal)
     {
         for ((count, shrunk), row) in zip(zip(&mut target, shrunk), &bounds.rows) {
             if shrunk < row.target.replicas {
@@ -28,32 +59,18 @@ pub(super) fn ordinary(rollout: &SliceRollout, active: Option<usize>) -> Option<
             }
         }
     }
-    step_if_changed(&bounds, StepKind::Ordinary, active, old, target)
+    Some((old, target))
 }
 
-/// Retires one group ahead of the other roles to make room for a role that would otherwise need a
-/// [`bootstrap`] step.
-///
-/// The user sets `maxSurge`, whereas the window is internal, so the window is exceeded first. The
-/// floors still apply. Test: `window_is_exceeded_before_max_surge`.
-pub(super) fn unblock(rollout: &SliceRollout, active: usize) -> Option<ReplicaStep> {
-    let bootstrapped = bootstrap(rollout, active)?.target;
-    let bounds = Bounds::new(rollout, Some(active));
-    for (index, (row, count)) in zip(&bounds.rows, bootstrapped).enumerate() {
-        let is_stuck = count > row.target.replicas;
-        // The revision stops serving with the last group of a role, which the limits must allow.
-        // Test: `unblock_retires_the_last_old_group_of_a_role_only_if_an_outage_is_allowed`.
-        let kept = if bounds.allows_outage { 0 } else { 1 };
-        if !is_stuck || row.active.replicas <= kept {
-            continue;
-        }
-        let mut old = bounds.active_replicas();
-        *old.get_mut(index)? -= 1;
-        if retire::is_safe(&bounds, &old) {
-            return retire_active(&bounds, StepKind::Unblock, active, old);
-        }
-    }
-    None
+/// Retires one group of a role that would otherwise need a [`bootstrap`] step.
+pub(super) fn unblock(rollout: &SliceRollout, bounds: &Bounds) -> Option<Proposal> {
+    let (_, grown) = bootstrap(rollout, bounds)?;
+    // The revision stops serving with the last group of a role, which the limits must allow.
+    // Test: `unblock_retires_the_last_old_group_of_a_role_only_if_an_outage_is_allowed`.
+    let kept = if bounds.allows_outage { 0 } else { 1 };
+    let eligible = zip(&bounds.rows, grown)
+        .map(|(row, count)| count > row.target.replicas && row.active.replicas > kept);
+    retire_one(bounds, eligible)
 }
 
 /// Adds one group above `maxSurge` to the roles for which waiting would not help.
@@ -66,27 +83,16 @@ pub(super) fn unblock(rollout: &SliceRollout, active: usize) -> Option<ReplicaSt
 /// is its ceiling. Old group 0 is broken, so it is also at its floor of 3, and a scale-down would
 /// remove the ready group 2. A second new group lets the retirement continue.
 /// Test: `broken_old_group_does_not_block_a_ready_target`.
-pub(super) fn bootstrap(rollout: &SliceRollout, active: usize) -> Option<ReplicaStep> {
-    // An ordinary step may become possible once the previous scale-down has been observed.
-    // Test: `bootstrap_waits_until_the_last_scale_down_is_observed`.
-    if rollout
-        .old
-        .iter()
-        .flatten()
-        .any(|old| old.has_unobserved_write())
-    {
-        return None;
-    }
-    let bounds = Bounds::new(rollout, Some(active));
+pub(super) fn bootstrap(rollout: &SliceRollout, bounds: &Bounds) -> Option<Proposal> {
     let is_target_ready = bounds
         .rows
         .iter()
         .all(|row| row.target.committed >= row.target.replicas.max(row.role.desired.min(1)));
     let awaits_room = rollout.has_untried_role || (rollout.lacks_room() && rollout.has_exiting_pod);
-    let mut limits = scale_up::limits(&bounds);
+    let mut limits = scale_up::limits(bounds);
     for (row, limit) in zip(&bounds.rows, &mut limits) {
-        if limit.allowed > row.target.replicas {
-            // The role has room, and is blocked only by the others.
+        if *limit > row.target.replicas {
+            // The role has room, and waits only for the others.
             continue;
         }
         if awaits_room && row.role.may_lose_all_groups() {
@@ -99,111 +105,64 @@ pub(super) fn bootstrap(rollout: &SliceRollout, active: usize) -> Option<Replica
         // Tests: `bootstrap_protects_the_last_ready_group`,
         // `broken_old_group_does_not_block_a_ready_target`.
         if row.target.replicas == 0 || is_target_ready {
-            limit.allowed += 1;
+            *limit += 1;
         }
     }
-    let target = scale_up::next_replicas(&bounds, &limits);
-    resize_target(&bounds, StepKind::Bootstrap, active, target)
+    let target = scale_up::next_replicas(bounds, &limits);
+    Some((bounds.active_replicas(), target))
 }
 
-/// Gives up one group of availability when groups above `maxSurge` cannot be scheduled.
-///
-/// On a full cluster, only an old group can free the capacity for the group above `maxSurge` that
-/// a [`bootstrap`] step adds. The floors are recomputed from the spec for every step, so repeated
-/// fallbacks do not lower them further while the slice serves.
-pub(super) fn fallback(rollout: &SliceRollout, active: usize) -> Option<ReplicaStep> {
-    if rollout.has_exiting_pod {
-        // Wait for the terminating pod, because the room that it frees may be enough.
-        // Test: `unschedulable_group_above_max_surge_causes_a_fallback_step`.
-        return None;
-    }
-    let strict = Bounds::new(rollout, Some(active));
-    let relaxed = fallback_bounds(strict.clone());
-    // The roles that are not stuck keep their floors, unless the others cannot retire without them.
-    // Test: `fallback_takes_a_group_of_another_role_only_if_the_stuck_one_cannot_retire_alone`.
-    let mut relaxed_if_stuck = relaxed.clone();
-    for (row, strict) in zip(&mut relaxed_if_stuck.rows, &strict.rows) {
-        if !row.is_surge_stuck() {
-            row.floor = strict.floor;
-        }
-    }
-    for bounds in [relaxed_if_stuck, relaxed] {
-        let old = retire::next_replicas(rollout, &bounds);
-        if frees_capacity(&bounds, &old) {
-            return retire_active(&bounds, StepKind::Fallback, active, old);
+/// Retires one old group of a role that has more ready groups than it would have in place.
+/// Test: `old_group_is_retired_once_its_replacement_is_ready`.
+pub(super) fn retire_replaced_group(_: &SliceRollout, bounds: &Bounds) -> Option<Proposal> {
+    // The revision stops serving with the last group of a role, so that group stays.
+    // Test: `last_old_group_of_a_role_is_not_retired_ahead_of_the_other_roles`.
+    let is_eligible =
+        |row: &RoleBounds| row.total_ready > row.size_in_place() && row.active.replicas > 1;
+    retire_one(bounds, bounds.rows.iter().map(is_eligible))
+}
+
+/// Removes new groups that have taken the room of another role.
+pub(super) fn withdraw(rollout: &SliceRollout, bounds: &Bounds) -> Option<Proposal> {
+    let target = scale_down::towards(rollout, bounds, |row| scale_down::withdrawn(bounds, row))?;
+    Some((bounds.active_replicas(), target))
+}
+
+/// Retires down to the floors.
+pub(super) fn retire_to_floors(rollout: &SliceRollout, bounds: &Bounds) -> Option<Proposal> {
+    let old = retire::next_replicas(rollout, bounds);
+    Some((old, bounds.target_replicas()))
+}
+
+/// Retires down to the floors, if that frees capacity for unschedulable groups above `maxSurge`.
+/// Test: `fallback_gives_up_no_group_that_the_limits_protect`.
+pub(super) fn retire_for_surge(rollout: &SliceRollout, bounds: &Bounds) -> Option<Proposal> {
+    retire_to_floors(rollout, bounds).filter(|(old, _)| {
+        zip(&bounds.rows, old)
+            .any(|(row, count)| *count < row.active.replicas && row.has_unschedulable_surge())
+    })
+}
+
+/// Retires one group of the first `eligible` role for which that is safe.
+fn retire_one(bounds: &Bounds, eligible: impl Iterator<Item = bool>) -> Option<Proposal> {
+    for (index, _) in eligible.enumerate().filter(|(_, is_eligible)| *is_eligible) {
+        let mut old = bounds.active_replicas();
+        *old.get_mut(index)? -= 1;
+        if retire::is_safe(bounds, &old) {
+            return Some((old, bounds.target_replicas()));
         }
     }
     None
 }
 
-/// Relaxes `bounds` for a fallback. Serving stops only if they allow an outage.
-/// Test: `fallback_lowers_a_floor_to_zero_only_to_end_an_outage`.
-pub(super) fn fallback_bounds(mut bounds: Bounds) -> Bounds {
-    let is_down = bounds.allows_outage && bounds.rows.iter().all(|row| row.total_serving == 0);
-    for row in &mut bounds.rows {
-        row.floor = if is_down && row.is_surge_stuck() {
-            // Keeping even the last ready group would make the outage permanent.
-            row.floor.min(row.total_ready).saturating_sub(1)
-        } else if row.floor > 1 {
-            row.floor - 1
-        } else {
-            // Every other role keeps its last group.
-            row.floor
-        };
-    }
-    bounds
-}
-
-/// Checks whether retiring to `counts` frees capacity for unschedulable groups above `maxSurge`.
-/// Test: `fallback_gives_up_no_group_that_the_limits_protect`.
-pub(super) fn frees_capacity(bounds: &Bounds, counts: &[u64]) -> bool {
-    zip(&bounds.rows, counts)
-        .any(|(row, count)| *count < row.active.replicas && row.is_surge_stuck())
-}
-
-fn retire_active(
-    bounds: &Bounds,
-    kind: StepKind,
-    active: usize,
-    old: Vec<u64>,
-) -> Option<ReplicaStep> {
-    step_if_changed(bounds, kind, Some(active), old, bounds.target_replicas())
-}
-
-fn resize_target(
-    bounds: &Bounds,
-    kind: StepKind,
-    active: usize,
-    target: Vec<u64>,
-) -> Option<ReplicaStep> {
-    step_if_changed(bounds, kind, Some(active), bounds.active_replicas(), target)
-}
-
-fn step_if_changed(
-    bounds: &Bounds,
-    kind: StepKind,
-    active: Option<usize>,
-    old: Vec<u64>,
-    target: Vec<u64>,
-) -> Option<ReplicaStep> {
-    if old == bounds.active_replicas() && target == bounds.target_replicas() {
-        return None;
-    }
-    Some(ReplicaStep {
-        kind,
-        active,
-        old,
-        target,
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::controllers::disaggregatedset::planner::bounds::Relax;
     use crate::testing::slice::{SliceModel, ready, replicas};
 
     fn fallback_floors(slice: &SliceModel) -> Vec<u64> {
-        let bounds = fallback_bounds(Bounds::new(&slice.rollout(), Some(0)));
+        let bounds = Bounds::relaxed(&slice.rollout(), Some(0), &[Relax::AllFloorsByOne]);
         bounds.rows.iter().map(|row| row.floor).collect()
     }
 
@@ -214,7 +173,8 @@ mod tests {
                 .max_unavailable(max_unavailable)
                 .old(ready([1, 1]))
                 .target(ready([3, 3]));
-            let old = unblock(&slice.rollout(), 0).map(|step| step.old);
+            let bounds = Bounds::new(&slice.rollout(), Some(0));
+            let old = unblock(&slice.rollout(), &bounds).map(|(old, _)| old);
             assert_eq!(old, expected, "{slice:?}");
         }
     }
@@ -235,6 +195,51 @@ mod tests {
                 .target(replicas(target));
             slice.roles[1].is_unschedulable = is_unschedulable;
             assert_eq!(fallback_floors(&slice), floors, "{slice:?}");
+        }
+    }
+
+    #[test]
+    fn old_group_is_retired_once_its_replacement_is_ready() {
+        for (new_ready, expected) in [([1, 0], Some(vec![3, 4])), ([0, 0], None)] {
+            let slice = SliceModel::desired([4, 4])
+                .max_surge(1)
+                .max_unavailable(1)
+                .old(ready([4, 4]))
+                .target(replicas([1, 1]).ready(new_ready));
+            let bounds = Bounds::new(&slice.rollout(), Some(0));
+            let old = retire_replaced_group(&slice.rollout(), &bounds).map(|(old, _)| old);
+            assert_eq!(old, expected, "{slice:?}");
+        }
+    }
+
+    #[test]
+    fn last_old_group_of_a_role_is_not_retired_ahead_of_the_other_roles() {
+        for (old, expected) in [([2, 1], Some(vec![1, 1])), ([1, 1], None)] {
+            let slice = SliceModel::desired([4, 4])
+                .max_surge(2)
+                .old(ready(old))
+                .target(ready([4, 3]));
+            let bounds = Bounds::new(&slice.rollout(), Some(0));
+            let old = retire_replaced_group(&slice.rollout(), &bounds).map(|(old, _)| old);
+            assert_eq!(old, expected, "{slice:?}");
+        }
+    }
+
+    #[test]
+    fn role_keeps_one_surge_group_if_it_may_lose_none() {
+        for (max_unavailable, expected) in [(1, 1), (0, 2)] {
+            let slice = SliceModel::desired([3, 3])
+                .max_surge(1)
+                .max_unavailables([max_unavailable, 1])
+                .old(ready([2, 2]))
+                .target(replicas([2, 2]).ready([2, 0]))
+                .unschedulable_role(1);
+            let bounds = Bounds::new(&slice.rollout(), Some(0));
+            assert_eq!(
+                scale_down::withdrawn(&bounds, &bounds.rows[0]),
+                expected,
+                "{slice:?}"
+            );
         }
     }
 }

@@ -5,42 +5,13 @@
 //! no revision has all roles, `completion.rs` moves the missing ones to an old revision.
 
 mod completion;
+mod running;
 
 use std::iter::zip;
 
 use self::completion::Completion;
+pub use self::running::{RunningLimits, RunningRevision, RunningSlice};
 use super::state::ReplicaCounts;
-
-/// The revisions of one slice. Every list has one entry per role, and each sub-role counts as one.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RunningSlice {
-    /// Desired replicas; `None` for a role that was removed from the spec.
-    pub desired: Vec<Option<u64>>,
-    /// The rollout limits of each role.
-    pub limits: Vec<RunningLimits>,
-    /// The revisions that have children, longest-running first.
-    pub revisions: Vec<RunningRevision>,
-    /// The progress deadline has passed, so the target counts as broken.
-    pub is_stalled: bool,
-}
-
-/// The rollout limits of one role of a [`RunningSlice`].
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct RunningLimits {
-    /// `maxSurge`, in groups.
-    pub max_surge: u64,
-    /// `maxUnavailable`, in groups.
-    pub max_unavailable: u64,
-}
-
-/// One revision of a [`RunningSlice`].
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RunningRevision {
-    /// It is the revision of the current spec.
-    pub is_target: bool,
-    /// The groups of each role; `None` if the revision has no child for the role.
-    pub roles: Vec<Option<ReplicaCounts>>,
-}
 
 /// The next size of one role in one revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -115,28 +86,6 @@ impl RunningSlice {
         } else {
             baseline
         }
-    }
-
-    /// Checks whether every role that `revision` requires has a ready group. Groups of the target
-    /// count only once they are committed. Test: `target_grows_only_once_its_groups_are_committed`.
-    pub fn serves(&self, revision: &RunningRevision) -> bool {
-        let mut required = self.required_roles(revision).peekable();
-        required.peek().is_some()
-            && required.all(|role| {
-                let counts = revision.role(role).unwrap_or_default();
-                if revision.is_target {
-                    counts.committed > 0
-                } else {
-                    counts.ready.min(counts.replicas) > 0
-                }
-            })
-    }
-
-    /// Checks whether every ready group is committed, so that it is known which groups serve.
-    /// Test: `scale_down_waits_until_the_last_write_is_observed`.
-    pub fn is_settled(&self) -> bool {
-        let mut counts = self.revisions.iter().flat_map(|r| r.roles.iter().flatten());
-        !counts.any(|counts| counts.has_unobserved_write())
     }
 
     /// Returns the positions of the revisions that may get more groups, in the order of preference.
@@ -223,39 +172,6 @@ impl RunningSlice {
         floor.saturating_sub(usable).min(room)
     }
 
-    /// Returns the groups that `role` lacks over all revisions.
-    fn missing_groups(&self, role: usize) -> u64 {
-        let desired = self.desired.get(role).copied().flatten().unwrap_or(0);
-        let needed = if self.is_added(role) {
-            self.new_name_share(desired)
-        } else {
-            desired
-        };
-        needed.saturating_sub(self.counts(role).map(|counts| counts.replicas).sum())
-    }
-
-    fn is_added(&self, role: usize) -> bool {
-        self.old_revisions().all(|old| old.role(role).is_none())
-    }
-
-    /// Returns the part of an added role's `desired` groups that removed roles no longer cover.
-    /// Test: `renamed_role_keeps_its_groups_and_its_new_name_only_its_share`.
-    fn new_name_share(&self, desired: u64) -> u64 {
-        let mut share = desired;
-        for (role, in_spec) in self.desired.iter().enumerate() {
-            if in_spec.is_some() {
-                continue;
-            }
-            let old = || self.old_revisions().filter_map(move |old| old.role(role));
-            let size = old().map(ReplicaCounts::baseline).max().unwrap_or(0);
-            let retired = size.saturating_sub(old().map(|counts| counts.replicas).sum());
-            if let Some(replaced) = desired.saturating_mul(retired).checked_div(size) {
-                share = share.min(replaced);
-            }
-        }
-        share
-    }
-
     /// Checks whether the user has lowered the replicas of `role`. The total does not show that,
     /// because a rollout can stop with surge groups.
     /// Tests: `slice_that_is_not_scaled_keeps_its_groups_and_needs_no_requeue`,
@@ -315,37 +231,5 @@ impl RunningSlice {
             surplus -= removed;
         }
         rows.into_iter().map(|(_, _, next)| next).collect()
-    }
-
-    /// Lists the roles without which `revision` cannot serve.
-    /// Test: `revision_serves_without_a_role_that_is_scaled_to_0`.
-    fn required_roles(&self, revision: &RunningRevision) -> impl Iterator<Item = usize> {
-        self.desired
-            .iter()
-            .enumerate()
-            .filter(move |(role, desired)| match desired {
-                Some(0) => false,
-                Some(_) if revision.is_target => true,
-                None if revision.is_target => false,
-                Some(_) | None => revision.role(*role).is_some_and(|old| old.baseline() > 0),
-            })
-            .map(|(role, _)| role)
-    }
-
-    /// Lists the groups of `role` in each revision, with zeros where a revision lacks it.
-    fn counts(&self, role: usize) -> impl Iterator<Item = ReplicaCounts> {
-        self.revisions
-            .iter()
-            .map(move |revision| revision.role(role).unwrap_or_default())
-    }
-
-    fn old_revisions(&self) -> impl Iterator<Item = &RunningRevision> {
-        self.revisions.iter().filter(|revision| !revision.is_target)
-    }
-}
-
-impl RunningRevision {
-    fn role(&self, role: usize) -> Option<ReplicaCounts> {
-        self.roles.get(role).copied().flatten()
     }
 }

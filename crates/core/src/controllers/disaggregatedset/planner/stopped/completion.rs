@@ -6,7 +6,7 @@
 
 use std::iter::zip;
 
-use super::{RunningRevision, RunningSlice};
+use super::running::{RunningRevision, RunningSlice};
 
 /// An old revision that would serve if it had groups of its *empty* roles: those with desired
 /// replicas of which it has a child, but no group.
@@ -73,12 +73,8 @@ impl<'a> Completion<'a> {
     /// Test: `old_revision_gets_back_the_role_that_the_rollout_has_retired`.
     fn other_roles_are_ready(&self) -> bool {
         let required = self.slice.required_roles(self.old);
-        let mut others = required.filter(|role| !self.adds(*role)).peekable();
-        others.peek().is_some()
-            && others.all(|role| {
-                let counts = self.old.role(role).unwrap_or_default();
-                counts.ready.min(counts.replicas) > 0
-            })
+        self.old
+            .serves_with(required.filter(|role| !self.adds(*role)))
     }
 
     /// Checks whether each empty role can have an old group next to those that the target keeps.

@@ -107,7 +107,7 @@ fn unschedulable_group_above_max_surge_causes_a_fallback_step() {
 }
 
 #[test]
-fn fallback_takes_a_group_of_another_role_only_if_the_stuck_one_cannot_retire_alone() {
+fn fallback_takes_a_group_of_another_role_only_if_it_has_to() {
     // The first role is as far ahead of the second as the window allows.
     let slice = SliceModel::desired([4, 4])
         .max_surges([0, 1])

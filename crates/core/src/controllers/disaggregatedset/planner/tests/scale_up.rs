@@ -24,11 +24,11 @@ fn immediate_scale_up_ignores_the_window_only_for_the_missing_groups() {
         .old(ready([4, 4]).baseline([4, 4]))
         .target(replicas([1, 1]));
     let step = ordinary().old([4, 4]).target([8, 1]);
-    assert_eq!(check(&slice.rollout(), &step), Err(Violation::Window));
+    assert_eq!(check(&slice.rollout(), &step, &[]), Err(Violation::Window));
     let slice = slice.immediate_scale_up();
     assert_eq!(slice.next_step(), step);
     let surge = ordinary().old([4, 4]).target([9, 1]);
-    assert_eq!(check(&slice.rollout(), &surge), Err(Violation::Window));
+    assert_eq!(check(&slice.rollout(), &surge, &[]), Err(Violation::Window));
 }
 
 #[test]

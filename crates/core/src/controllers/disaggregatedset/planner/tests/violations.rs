@@ -2,8 +2,9 @@
 
 use crate::controllers::disaggregatedset::planner::SliceRollout;
 use crate::controllers::disaggregatedset::planner::Violation::*;
-use crate::controllers::disaggregatedset::planner::check::{check, check_with_sub_roles};
-use crate::testing::slice::{SliceModel, bootstrap, fallback, grow_only, ordinary, ready};
+use crate::controllers::disaggregatedset::planner::bounds::Relax;
+use crate::controllers::disaggregatedset::planner::check::check;
+use crate::testing::slice::{SliceModel, ordinary, ready};
 
 fn start() -> SliceRollout {
     SliceModel::template_change([4, 4]).surge_only(1).rollout()
@@ -47,13 +48,8 @@ fn unsafe_steps_are_rejected() {
             ordinary().old([3, 3]).target([1, 1]),
             Err(Availability),
         ),
-        (
-            start(),
-            grow_only().old([4, 4]).target([1, 1]),
-            Err(WrongKind),
-        ),
     ] {
-        assert_eq!(check(&rollout, &step), expected, "{step:?}");
+        assert_eq!(check(&rollout, &step, &[]), expected, "{step:?}");
     }
 }
 
@@ -63,48 +59,25 @@ fn step_without_a_count_for_every_role_is_rejected() {
         ordinary().old([4]).target([1, 1]),
         ordinary().old([4, 4]).target([1]),
     ] {
-        assert_eq!(check(&start(), &step), Err(Direction), "{step:?}");
+        assert_eq!(check(&start(), &step, &[]), Err(Direction), "{step:?}");
     }
 }
 
 #[test]
-fn step_that_protects_sub_roles_is_checked_against_the_limits() {
-    for (rollout, step, expected) in [
-        (start(), ordinary().old([4, 4]).target([0, 0]), Err(Empty)),
-        (
-            start(),
-            ordinary().old([5, 4]).target([1, 1]),
-            Err(Direction),
-        ),
-        (start(), ordinary().old([4, 4]).target([2, 1]), Err(Ceiling)),
-        (
-            start(),
-            bootstrap().old([4, 4]).target([3, 3]),
-            Err(Ceiling),
-        ),
-        (
-            last_groups(),
-            ordinary().old([0, 1]).target([4, 4]),
-            Err(Completeness),
-        ),
-        (
-            start(),
-            ordinary().old([3, 3]).target([1, 1]),
-            Err(Availability),
-        ),
-        (
-            start(),
-            fallback().old([2, 2]).target([0, 0]),
-            Err(Availability),
-        ),
-        (
-            start(),
-            fallback().old([3, 3]).target([1, 1]),
-            Err(WrongKind),
-        ),
-        (start(), fallback().old([3, 4]).target([0, 0]), Ok(())),
-        (large_surge(), ordinary().old([4, 4]).target([4, 0]), Ok(())),
+fn step_exceeds_only_the_limit_that_it_relaxes() {
+    for (relax, old, target, expected) in [
+        (Relax::Window, [4, 4], [2, 1], Err(Ceiling)),
+        (Relax::Window, [3, 3], [1, 1], Err(Availability)),
+        (Relax::CeilingByOne, [4, 4], [2, 2], Ok(())),
+        (Relax::CeilingByOne, [4, 4], [3, 3], Err(Ceiling)),
+        (Relax::AllFloorsByOne, [3, 4], [0, 0], Ok(())),
+        (Relax::AllFloorsByOne, [2, 2], [0, 0], Err(Availability)),
+        (Relax::AllFloorsByOne, [3, 3], [1, 1], Err(WrongKind)),
+        (Relax::BrokenRoles, [0, 0], [0, 0], Err(Availability)),
     ] {
-        assert_eq!(check_with_sub_roles(&rollout, &step), expected, "{step:?}");
+        let step = ordinary().old(old).target(target);
+        assert_eq!(check(&start(), &step, &[relax]), expected, "{step:?}");
     }
+    let ahead = ordinary().old([4, 4]).target([4, 0]);
+    assert_eq!(check(&large_surge(), &ahead, &[Relax::Window]), Ok(()));
 }

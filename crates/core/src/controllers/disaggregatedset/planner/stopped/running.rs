@@ -1,0 +1,126 @@
+//! The revisions of a stopped slice: which of them serve, and which groups they lack.
+
+use crate::controllers::disaggregatedset::planner::state::ReplicaCounts;
+use crate::model::serving::revision_serves;
+
+/// The revisions of one slice. Every list has one entry per role, and each sub-role counts as one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RunningSlice {
+    /// Desired replicas; `None` for a role that was removed from the spec.
+    pub desired: Vec<Option<u64>>,
+    /// The rollout limits of each role.
+    pub limits: Vec<RunningLimits>,
+    /// The revisions that have children, longest-running first.
+    pub revisions: Vec<RunningRevision>,
+    /// The progress deadline has passed, so the target counts as broken.
+    pub is_stalled: bool,
+}
+
+/// The rollout limits of one role of a [`RunningSlice`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RunningLimits {
+    /// `maxSurge`, in groups.
+    pub max_surge: u64,
+    /// `maxUnavailable`, in groups.
+    pub max_unavailable: u64,
+}
+
+/// One revision of a [`RunningSlice`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RunningRevision {
+    /// It is the revision of the current spec.
+    pub is_target: bool,
+    /// The groups of each role; `None` if the revision has no child for the role.
+    pub roles: Vec<Option<ReplicaCounts>>,
+}
+
+impl RunningSlice {
+    /// Checks whether every role that `revision` requires has a ready group. Groups of the target
+    /// count only once they are committed. Test: `target_grows_only_once_its_groups_are_committed`.
+    pub fn serves(&self, revision: &RunningRevision) -> bool {
+        revision.serves_with(self.required_roles(revision))
+    }
+
+    /// Checks whether every ready group is committed, so that it is known which groups serve.
+    /// Test: `scale_down_waits_until_the_last_write_is_observed`.
+    pub fn is_settled(&self) -> bool {
+        let mut counts = self.revisions.iter().flat_map(|r| r.roles.iter().flatten());
+        !counts.any(|counts| counts.has_unobserved_write())
+    }
+
+    /// Returns the groups that `role` lacks over all revisions.
+    pub(super) fn missing_groups(&self, role: usize) -> u64 {
+        let desired = self.desired.get(role).copied().flatten().unwrap_or(0);
+        let needed = if self.is_added(role) {
+            self.new_name_share(desired)
+        } else {
+            desired
+        };
+        needed.saturating_sub(self.counts(role).map(|counts| counts.replicas).sum())
+    }
+
+    pub(super) fn is_added(&self, role: usize) -> bool {
+        self.old_revisions().all(|old| old.role(role).is_none())
+    }
+
+    /// Returns the part of an added role's `desired` groups that removed roles no longer cover.
+    /// Test: `renamed_role_keeps_its_groups_and_its_new_name_only_its_share`.
+    fn new_name_share(&self, desired: u64) -> u64 {
+        let mut share = desired;
+        for (role, in_spec) in self.desired.iter().enumerate() {
+            if in_spec.is_some() {
+                continue;
+            }
+            let old = || self.old_revisions().filter_map(move |old| old.role(role));
+            let size = old().map(ReplicaCounts::baseline).max().unwrap_or(0);
+            let retired = size.saturating_sub(old().map(|counts| counts.replicas).sum());
+            if let Some(replaced) = desired.saturating_mul(retired).checked_div(size) {
+                share = share.min(replaced);
+            }
+        }
+        share
+    }
+
+    /// Lists the roles without which `revision` cannot serve.
+    /// Test: `revision_serves_without_a_role_that_is_scaled_to_0`.
+    pub(super) fn required_roles(&self, revision: &RunningRevision) -> impl Iterator<Item = usize> {
+        self.desired
+            .iter()
+            .enumerate()
+            .filter(move |(role, desired)| match desired {
+                Some(0) => false,
+                Some(_) if revision.is_target => true,
+                None if revision.is_target => false,
+                Some(_) | None => revision.role(*role).is_some_and(|old| old.baseline() > 0),
+            })
+            .map(|(role, _)| role)
+    }
+
+    /// Lists the groups of `role` in each revision, with zeros where a revision lacks it.
+    pub(super) fn counts(&self, role: usize) -> impl Iterator<Item = ReplicaCounts> {
+        self.revisions
+            .iter()
+            .map(move |revision| revision.role(role).unwrap_or_default())
+    }
+
+    fn old_revisions(&self) -> impl Iterator<Item = &RunningRevision> {
+        self.revisions.iter().filter(|revision| !revision.is_target)
+    }
+}
+
+impl RunningRevision {
+    /// Checks whether there are `required` roles, and the revision serves if it needs only those.
+    pub(super) fn serves_with(&self, required: impl Iterator<Item = usize>) -> bool {
+        let has_group = |role| match self.role(role) {
+            Some(counts) if self.is_target => counts.committed > 0,
+            Some(counts) => counts.ready.min(counts.replicas) > 0,
+            None => false,
+        };
+        let mut roles = required.map(|role| (true, has_group(role))).peekable();
+        roles.peek().is_some() && revision_serves(roles)
+    }
+
+    pub(super) fn role(&self, role: usize) -> Option<ReplicaCounts> {
+        self.roles.get(role).copied().flatten()
+    }
+}
