@@ -10,7 +10,7 @@ use lws_api::capacity::NodeFailure;
 use serde_json::json;
 
 use super::context::GroupContext;
-use super::failure::{FailureKind, PodFailure};
+use super::failure::PodFailure;
 use super::rules;
 use super::snapshot::was_worker_of;
 use crate::model::state::failure_log::{failed_start_among, missed_deadline};
@@ -41,13 +41,7 @@ pub(super) fn record(
     {
         return None;
     }
-    let is_deadline = |it: &&PodFailure<'_>| {
-        matches!(
-            it.kind,
-            FailureKind::StartupDeadline | FailureKind::UnreadyDeadline
-        )
-    };
-    let failure = match detected.filter(is_deadline) {
+    let failure = match detected.filter(|it| it.kind.is_deadline()) {
         Some(deadline) => {
             let (pods, cause) = (Vec::from_iter(group.members()), deadline.cause());
             missed_deadline(&pods, deadline.pod, group.lws, cause.reason())?

@@ -41,6 +41,17 @@ pub(super) enum FailureKind {
     WorkerLost,
 }
 
+impl FailureKind {
+    /// Returns whether the pod failed only by staying unready for too long.
+    pub(super) fn is_deadline(self) -> bool {
+        match self {
+            Self::StartupDeadline | Self::UnreadyDeadline => true,
+            Self::Restarted | Self::Deleted | Self::Terminal => false,
+            Self::RecreatePending | Self::WorkerLost => false,
+        }
+    }
+}
+
 impl<'a> PodFailure<'a> {
     /// Creates a failure with the default action, to which `failurePolicy.rules` do not apply.
     pub(super) fn new(pod: &'a Pod, kind: FailureKind) -> Self {

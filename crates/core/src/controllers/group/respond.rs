@@ -180,11 +180,7 @@ pub(super) fn record_failure(
     // Unlike a restart, unreadiness can be temporary, so verify that the cached worker is current.
     // The patch of the leader has its own precondition. Test:
     // `deadline_checks_that_the_worker_is_still_unready`.
-    if matches!(
-        failed.kind,
-        FailureKind::StartupDeadline | FailureKind::UnreadyDeadline
-    ) && !failed.pod.is_leader()
-    {
+    if failed.kind.is_deadline() && !failed.pod.is_leader() {
         steps.push(steps::verify_unready(failed.pod));
     }
     // The status may already list a disrupted leader at this time, and must not list it twice.
