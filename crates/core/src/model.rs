@@ -36,7 +36,9 @@ pub use gang::{
     WorkloadControllerRef,
 };
 pub use group::ignored_containers::IgnoredContainers;
-pub use group::{GroupView, Members, Placement, availability, identity, membership, recovery};
+pub use group::{
+    Excludes, GroupView, Health, Members, Placement, availability, identity, membership, recovery,
+};
 pub use lws::{CLAIM_MISSING, Lws};
 pub(crate) use meta::FOREGROUND_FINALIZER;
 pub use meta::creator::Creator;
@@ -54,7 +56,7 @@ pub(crate) use pod::is_positive;
 pub use pod::partial_readiness::PartialReadiness;
 pub use pod::scheduler_report::SchedulerReport;
 pub use pod::{Phase, Pod, Restart};
-pub use revision::Revision;
+pub use revision::{Revision, is_given_up, is_rollback};
 pub use service::Service;
 pub use values::compact::{CompactList, CompactMap};
 pub use values::field_error::{ErrorList, FieldError, FieldErrorType};

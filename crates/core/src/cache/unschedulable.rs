@@ -24,8 +24,8 @@ impl Cache {
     }
 
     /// Returns whether a LeaderWorkerSet has unschedulable pods, exceeds a quota or has a record of
-    /// yields.
-    pub fn lacks_room(&self, lws: &Lws) -> bool {
+    /// yields. This only saves work: `room::Shortage` says which groups lack room.
+    pub fn may_lack_room(&self, lws: &Lws) -> bool {
         lws.status.yields.is_some()
             || lws.exceeds_quota()
             || self.pods.unschedulable.get(lws.key()).next().is_some()
@@ -40,7 +40,7 @@ impl Cache {
         }
         for pod in delta.versions() {
             if let Some(lws) = pod.meta.lws_key().and_then(|key| self.lws(&key))
-                && (pod.is_unschedulable() || self.lacks_room(lws))
+                && (pod.is_unschedulable() || self.may_lack_room(lws))
             {
                 triggers.lws.insert(lws.key().clone());
                 if has_moved && yields::deadline(lws).is_some() {

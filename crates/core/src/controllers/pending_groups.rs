@@ -129,7 +129,7 @@ pub fn pending_groups(lws: &Lws, shortages: &Shortages, cache: &Cache) -> Vec<Pe
 /// two revisions that have never worked do not take the room from each other in turn. Test:
 /// `revision_that_cannot_serve_yields_at_once_only_to_one_that_has_worked`.
 pub fn giving_way(lws: &Lws, cache: &Cache) -> Vec<(Members, Arc<str>)> {
-    if !cache.peers_of(lws).any(|peer| cache.lacks_room(peer)) {
+    if !cache.peers_of(lws).any(|peer| cache.may_lack_room(peer)) {
         return Vec::new();
     }
     let holders = IdleGroup::all(lws, cache)

@@ -10,8 +10,9 @@ use lws_api::names::{ds_label, label};
 use crate::cache::{Cache, RoleScope};
 use crate::disruption::budget_spec;
 use crate::model::numbers::{count, unsigned};
-use crate::model::{GroupView, IgnoredContainers, Lws, Members, Phase, Pod, recovery, state};
-use crate::plan::RecordedFailure;
+use crate::model::{
+    Excludes, GroupView, IgnoredContainers, Lws, Members, Phase, Pod, recovery, state,
+};
 
 /// A `disruptionPolicy`, resolved for the groups of one LeaderWorkerSet or role.
 struct Limit {
@@ -58,7 +59,7 @@ pub(super) fn max_unavailable(lws: &Lws, cache: &Cache) -> u32 {
     Limit::of(lws, cache).map_or(0, |limit| limit.desired.saturating_sub(limit.min_available))
 }
 
-/// Returns whether a group is *serving*: it is ready, is not terminating and has not failed.
+/// Returns whether a group [is serving](crate::model::Health::is_serving).
 pub(super) fn is_serving(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
     let members: Vec<&Pod> = cache
         .pods_with_index(lws.key(), leader.meta.label(label::GROUP_INDEX))
@@ -66,7 +67,9 @@ pub(super) fn is_serving(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
         .filter(|pod| cache.is_member(lws, pod))
         .collect();
     let ignored = IgnoredContainers::of(lws.spec.failure_policy.as_ref());
-    GroupView::of_leader(leader).is_ready_by_labels(&members, &ignored) && !has_failed(leader)
+    let view = GroupView::of_leader(leader);
+    view.health(view.is_ready_by_labels(&members, &ignored), Excludes::All)
+        .is_serving()
 }
 
 /// Returns the time until which a group that is not serving is [newly unready](recovery), and so
@@ -80,7 +83,7 @@ pub(super) fn newly_unready_until(lws: &Lws, group: &Members, cache: &Cache) -> 
             && cache.lost_node_of(pod).is_none()
     };
     if is_serving(lws, &group.leader, cache)
-        || has_failed(&group.leader)
+        || group.leader.has_failed_group()
         || has_replaced_worker(group)
         || group.lacks_pods()
         || !group.pods().all(is_running)
@@ -110,10 +113,6 @@ pub(super) fn has_replaced_worker(group: &Members) -> bool {
     let workers: Vec<&Pod> = group.workers.iter().map(Arc::as_ref).collect();
     state::WorkerRecord::read(&group.leader.meta)
         .is_some_and(|record| record.count == workers.len() && !record.matches(&workers))
-}
-
-fn has_failed(leader: &Pod) -> bool {
-    leader.is_recreate_pending() || leader.is_exhausted() || RecordedFailure::read(leader).is_some()
 }
 
 /// Returns the leaders of the groups that are [serving](is_serving).

@@ -136,7 +136,7 @@ impl Moves {
             } else {
                 None
             };
-            let is_placed = is_placed(lws, &members);
+            let is_placed = members.placement(lws).has_nodes();
             // The load of an evicted group can take longer than the wait. A group that is older than
             // the spare was not evicted for it, and may hang for good.
             // Test: `ordinal_spare_of_a_cancelled_drain_does_not_hide_a_hung_group`.
@@ -338,17 +338,10 @@ fn index_of(lws: &Lws, leader: &Pod) -> Option<u32> {
     }
 }
 
-fn is_placed(lws: &Lws, group: &Members) -> bool {
-    matches!(
-        group.placement(lws),
-        Placement::Placed | Placement::AwaitingLeader
-    )
-}
-
 /// Returns whether a group fills its place without asking for room. An exhausted group does,
 /// although it has no nodes.
 fn is_settled(lws: &Lws, group: &Members) -> bool {
-    group.leader.is_exhausted() || is_placed(lws, group)
+    group.leader.is_exhausted() || group.placement(lws).has_nodes()
 }
 
 /// Returns whether a desired group of `lws` asks for room, or is about to.

@@ -1,6 +1,7 @@
 //! The definitions of a group's states, such as ready, available and updated.
 
 pub mod availability;
+mod health;
 pub mod identity;
 pub(super) mod ignored_containers;
 pub mod membership;
@@ -13,6 +14,7 @@ use jiff::Timestamp;
 use lws_api::leaderworkerset::StartupPolicy;
 use lws_api::names::label;
 
+pub use self::health::{Excludes, Health};
 pub use self::placement::{Members, Placement};
 use super::identity::parse_ordinal;
 use super::membership::worker_ordinal_of;

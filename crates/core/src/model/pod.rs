@@ -232,6 +232,11 @@ impl Pod {
         state::is_recreate_pending(&self.meta)
     }
 
+    /// Returns whether this leader's group *has failed*, and is to be recreated or kept down.
+    pub fn has_failed_group(&self) -> bool {
+        self.is_recreate_pending() || self.is_exhausted() || state::has_failure(&self.meta)
+    }
+
     /// Returns whether the pod is assigned to a node.
     pub fn is_bound(&self) -> bool {
         !self.node.is_empty()

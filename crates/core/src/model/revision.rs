@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use jiff::Timestamp;
 use k8s_openapi::api::apps::v1 as apps;
 use lws_api::names::{annotation, label};
 use lws_api::packed::Packed;
@@ -53,4 +54,19 @@ impl From<apps::ControllerRevision> for Revision {
             has_template: template.is_some_and(|template| !template.is_null()),
         }
     }
+}
+
+/// Returns whether a `revision` is *given up*: the user has returned to a `target` that is older.
+/// Both are given by their creation times.
+pub fn is_given_up(revision: Option<Timestamp>, target: Option<Timestamp>) -> bool {
+    target.is_some() && revision > target
+}
+
+/// Returns whether an update is a *rollback*: it has `old` revisions, and all are
+/// [given up](is_given_up).
+pub fn is_rollback(
+    old: impl Iterator<Item = Option<Timestamp>>,
+    target: Option<Timestamp>,
+) -> bool {
+    old.min().is_some_and(|oldest| is_given_up(oldest, target))
 }

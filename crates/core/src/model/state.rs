@@ -101,7 +101,7 @@ pub use self::disaggregatedset::{
 };
 pub use self::group::{
     encode_eviction_request, encode_exhausted, encode_recovery_request, encode_recreate_pending,
-    encode_was_ready, eviction_requested_at, is_exhausted, is_recovery_requested,
+    encode_was_ready, eviction_requested_at, has_failure, is_exhausted, is_recovery_requested,
     is_recreate_pending, is_requested_by_drain, raw_exhausted, recreate_pending_since, was_ready,
 };
 pub use self::ignored_restarts::IgnoredRestarts;

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::PodFailureCause;
 use crate::model::Pod;
-use crate::model::state::{Annotation, UidBinding};
+use crate::model::state::{self, Annotation, UidBinding};
 
 /// The content of the leader's `group-failure` annotation: a failure, and the action that
 /// `failurePolicy` selected for it.
@@ -28,12 +28,10 @@ pub(crate) struct RecordedFailure {
 impl RecordedFailure {
     /// Reads the leader's record, unless it is malformed or belongs to another pod.
     pub(crate) fn read(leader: &Pod) -> Option<Self> {
-        let text = leader.meta.annotations.get(annotation::GROUP_FAILURE)?;
-        let record: Self = serde_json::from_str(text).ok()?;
-        if !UidBinding::new(&leader.meta.uid).matches(&record.leader) {
+        if !state::has_failure(&leader.meta) {
             return None;
         }
-        Some(record)
+        serde_json::from_str(leader.meta.annotation(annotation::GROUP_FAILURE)).ok()
     }
 
     /// Encodes the record of a failure for `leader`, as a JSON object.

@@ -52,7 +52,7 @@ fn needs_role_without_room(lws: &Lws, cache: &Cache) -> bool {
     cache
         .peers_of(lws)
         .filter(|peer| shares(ds_label::SLICE, peer) && shares(ds_label::REVISION, peer))
-        .filter(|role| role.key() != lws.key() && cache.lacks_room(role))
+        .filter(|role| role.key() != lws.key() && cache.may_lack_room(role))
         .any(|role| !cache.leaders_of(role.key()).any(is_placed))
 }
 

@@ -20,7 +20,7 @@ pub enum Lack {
     Quota,
 }
 
-/// A group that *lacks room*: it asks for a node or for quota, and has been refused.
+/// A group that is *refused*, or *lacks room*: it has asked in vain for a node or for quota.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Shortage {
     /// The existing pods of the group.

@@ -75,7 +75,7 @@ pub fn observe(namespace: &str, cache: &Cache) -> Option<CapacitySnapshot> {
         .partition(|lws| yields::deadline(lws).is_some());
     for lws in &participants {
         let giving_way = giving_way(lws, cache);
-        if cache.lacks_room(lws) || !giving_way.is_empty() {
+        if cache.may_lack_room(lws) || !giving_way.is_empty() {
             let set = PendingSet::observe(lws, giving_way, cache);
             snapshot.pending_sets.push(set);
         }

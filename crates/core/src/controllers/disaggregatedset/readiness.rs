@@ -16,7 +16,7 @@ use self::workload::ChildWorkload;
 use super::planner::DoubtfulGroups;
 use crate::cache::Cache;
 use crate::model::numbers::{count, unsigned};
-use crate::model::{IgnoredContainers, Lws, Placement, Pod};
+use crate::model::{Health, IgnoredContainers, Lws, Placement, Pod};
 use crate::room::{Pool, Shortages, cannot_serve};
 
 /// The observed groups of one child.
@@ -74,13 +74,13 @@ impl Observation {
     /// Counts the replicas that are missing, unready or terminating. Surge groups of a rollout
     /// within the child do not make up for them.
     pub fn unready(&self) -> u32 {
-        let is_desired =
-            |group: &ChildGroup| group.ordinal.is_none_or(|index| index < self.replicas);
-        let serves = |group: &&ChildGroup| {
-            group.is_ready && is_desired(group) && !group.view().is_losing_pods(&group.workers)
-        };
-        let serving = count(self.groups.iter().filter(serves));
-        self.replicas.saturating_sub(serving)
+        self.replicas
+            .saturating_sub(self.count_desired(Health::Serving))
+    }
+
+    fn count_desired(&self, health: Health) -> u32 {
+        let groups = self.groups.iter();
+        count(groups.filter(|it| it.ordinal < Some(self.replicas) && it.health() == health))
     }
 
     /// Counts the [unready tail](super::planner::ReplicaCounts::unready_tail). Retiring it costs no
@@ -96,12 +96,11 @@ impl Observation {
     /// Counts the [doubtful groups](DoubtfulGroups) that no scale-down is about to remove.
     pub fn doubtful(&self, identity: GroupIdentity) -> DoubtfulGroups {
         let has_ready_leader = |group: &ChildGroup| group.view().is_ready_in_deployment();
-        let groups = self.groups.iter().filter(|group| {
-            let is_desired = group.ordinal.is_none_or(|index| index < self.replicas);
-            is_desired && !group.is_ready && has_ready_leader(group)
-        });
         DoubtfulGroups {
-            count: count(groups).min(self.unready()).into(),
+            count: self
+                .count_desired(Health::Doubtful)
+                .min(self.unready())
+                .into(),
             tail: self.tail(identity, has_ready_leader).into(),
         }
     }
@@ -171,7 +170,7 @@ pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
     };
     let is_scarce = cache
         .peers_of(child)
-        .any(|set| cache.lacks_room(set) || is_queued(set));
+        .any(|set| cache.may_lack_room(set) || is_queued(set));
     let is_broken = |group: &ChildGroup| {
         !group.is_ready && cannot_serve(&cache.members(&group.leader), child, cache)
     };

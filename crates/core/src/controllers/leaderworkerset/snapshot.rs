@@ -33,6 +33,7 @@ use crate::model::{
 };
 use crate::plan::FailedWrite;
 use crate::plan::denial::{ApiDenial, lasting_reason, without_usage};
+use crate::resources::group_size;
 use crate::room::Shortages;
 
 /// A LeaderWorkerSet and its related objects at one point in time.
@@ -119,13 +120,20 @@ impl LwsSnapshot {
         }
     }
 
+    /// Returns the group of `leader`, for either identity.
+    pub(super) fn group<'a>(&'a self, leader: &'a Pod) -> GroupView<'a> {
+        let workers = self.stateful_sets.get(&leader.key().name);
+        let workers = workers.or_else(|| self.stateful_sets.get(leader.hostname_or_name()));
+        GroupView::new(leader, workers.map(Arc::as_ref))
+            .with_default_size(group_size(&self.lws.spec))
+    }
+
     /// Returns whether the group of `leader` is ready, for either identity.
     pub(super) fn is_group_ready(&self, leader: &Pod) -> bool {
         if leader.is_hash() {
             return GroupView::of_leader(leader).is_ready_in_deployment();
         }
-        let workers = self.stateful_sets.get(&leader.key().name);
-        GroupView::new(leader, workers.map(Arc::as_ref)).is_ready()
+        self.group(leader).is_ready()
     }
 
     /// Returns the workload of the kind that `groupIdentity` requires, regardless of its owner.

@@ -12,7 +12,7 @@ use crate::cache::Cache;
 use crate::disruption::budget_spec::{self, SelectedGroups, SelectedMembers, Selection};
 use crate::disruption::stranded::Slices;
 use crate::model::numbers::count;
-use crate::model::{GroupView, IgnoredContainers, Lws, Pod};
+use crate::model::{Excludes, GroupView, IgnoredContainers, Lws, Pod};
 use crate::resources::group_size;
 
 /// The maximum number of LeaderWorkerSets and groups that a selector lists. The cache drops a
@@ -112,8 +112,8 @@ impl Scope {
         let released: BTreeSet<_> = released.map(|it| it.meta.label(label::GROUP_KEY)).collect();
         let is_released =
             |it: &KeyedGroup| it.listable_key().is_some_and(|it| released.contains(it));
-        // A whole group counts as serving, unless it is released.
-        let is_serving = |group: &KeyedGroup| group.is_whole() && !is_released(group);
+        // A group that is released no longer counts.
+        let is_serving = |group: &KeyedGroup| group.is_serving() && !is_released(group);
         let min_groups = budget_spec::min_available(&self.policy, replicas)?;
         let is_open = count(self.groups.iter().filter(|group| is_serving(group))) > min_groups;
         let sets = self.listed_sets();
@@ -191,11 +191,11 @@ impl Scope {
         Some(budget_spec::spec(&selection, min_pods))
     }
 
-    /// Returns whether `group` is not whole, and would block an eviction that the policy allows
+    /// Returns whether `group` is not serving, and would block an eviction that the policy allows
     /// if the budget selected it. The budget *is open* if the policy lets one more serving group
     /// go.
     fn obstructs(&self, group: &KeyedGroup, members: SelectedMembers, is_open: bool) -> bool {
-        if group.is_whole() {
+        if group.is_serving() {
             return false;
         }
         // In an open budget, each pod that the group lacks would use up the disruption that is
@@ -255,19 +255,21 @@ impl KeyedGroup {
         healthy.max(members.count(self.size()).saturating_sub(1))
     }
 
-    /// Returns whether the group is *whole*: all its pods exist and are
-    /// [healthy](is_healthy), and it does not wait to be recreated after a backoff.
+    /// Returns whether the group [is serving](crate::model::Health::is_serving).
+    /// Test: `group_that_waits_to_be_recreated_takes_the_disruption`.
     ///
     /// A worker may be unready because of an ignored container. Its leader stays ready then, so a
     /// budget that counted the group as unavailable would allow no eviction, not even of this
     /// group. Test: `group_counts_as_whole_while_only_an_ignored_container_of_a_worker_is_down`.
-    fn is_whole(&self) -> bool {
+    fn is_serving(&self) -> bool {
         let pods: Vec<&Pod> = self.members.iter().map(Arc::as_ref).collect();
         self.leader().is_some_and(|leader| {
-            GroupView::of_leader(leader).is_ready_by_labels(&pods, &self.ignored)
-                // The pods of a group that waits to be recreated can be ready, but they will be
-                // deleted. Test: `group_that_waits_to_be_recreated_takes_the_disruption`.
-                && !leader.is_recreate_pending()
+            let view = GroupView::of_leader(leader);
+            view.health(
+                view.is_ready_by_labels(&pods, &self.ignored),
+                Excludes::DeletionAndBackoff,
+            )
+            .is_serving()
         })
     }
 

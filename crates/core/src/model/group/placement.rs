@@ -33,6 +33,13 @@ pub enum Placement {
     Scheduling,
 }
 
+impl Placement {
+    /// Returns whether the group has all the nodes that it needs for now.
+    pub fn has_nodes(self) -> bool {
+        matches!(self, Self::Placed | Self::AwaitingLeader)
+    }
+}
+
 /// The existing pods of one group.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Members {

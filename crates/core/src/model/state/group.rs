@@ -37,6 +37,14 @@ pub fn encode_recreate_pending(now: Timestamp) -> Annotation {
     (annotation::GROUP_RECREATE_PENDING, format!("{now:.0}"))
 }
 
+/// Returns whether a failure is recorded for this leader. `plan::RecordedFailure` reads the details.
+pub fn has_failure(leader: &Meta) -> bool {
+    let text = leader.annotations.get(annotation::GROUP_FAILURE);
+    let record = text.and_then(|text| serde_json::from_str::<serde_json::Value>(text).ok());
+    let owner = record.as_ref().and_then(|it| it.get("leader")?.as_str());
+    owner.is_some_and(|owner| UidBinding::new(&leader.uid).matches(owner))
+}
+
 /// Returns whether `maxGroupRestarts` or a `FailGroup` rule has exhausted the leader's group.
 pub fn is_exhausted(leader: &Meta) -> bool {
     raw_exhausted(leader) == Some("true")

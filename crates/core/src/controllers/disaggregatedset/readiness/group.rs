@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use lws_api::names::ds_label;
 
 use crate::model::availability::available_at;
-use crate::model::{GroupView, Placement, Pod, recovery};
+use crate::model::{GroupView, Health, Placement, Pod, recovery};
 
 /// One group of a child, with its pods.
 #[derive(Clone, Debug, PartialEq)]
@@ -41,6 +41,11 @@ impl ChildGroup {
             .filter(|pod| pod.ready || !self.is_ready);
         let pods = std::iter::once(&self.leader).chain(workers);
         available_at(pods.map(Arc::as_ref), min_ready_seconds)
+    }
+
+    /// Returns whether the group serves.
+    pub fn health(&self) -> Health {
+        self.view().health_with(&self.workers, self.is_ready)
     }
 
     /// Checks whether the group has been ready for `min_ready_seconds`.

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::state::{ChildSummary, Slice};
+use crate::model::is_given_up;
 
 /// One child per role.
 pub(super) type ByRole<'a> = BTreeMap<&'a Arc<str>, &'a ChildSummary>;
@@ -65,7 +66,8 @@ impl<'a> Revisions<'a> {
     /// Checks whether the target was created before one of the old revisions.
     pub fn is_rollback(&self) -> bool {
         let target = self.target.values().filter_map(|child| child.created).max();
-        target.is_some() && self.old_children().any(|child| child.created > target)
+        self.old_children()
+            .any(|child| is_given_up(child.created, target))
     }
 
     /// Lists the children of all old revisions.

@@ -16,7 +16,7 @@ use super::revisions::Revisions;
 use super::running;
 use super::state::{Slice, SliceStop};
 use super::units;
-use crate::model::{IntOrPercent, Round};
+use crate::model::{IntOrPercent, Round, is_rollback};
 
 /// The settings and the state that can stop a rollout. The default stops none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -175,7 +175,7 @@ impl TargetGroups {
 #[derive(Clone, Copy)]
 enum Direction {
     Forward,
-    /// The target has run for longer than each old revision of the slice.
+    /// See [`is_rollback`].
     Rollback {
         /// `maxUnavailable` lets the rollback stop all groups of a role.
         may_go_down: bool,
@@ -194,12 +194,9 @@ impl SliceProgress {
                     .map(|(children, _)| children.revision.clone())
                     .collect()
             });
-        let target_created = first_created.get(&slice.revision);
-        let mut old_created = revisions
-            .old
-            .iter()
-            .map(|old| first_created.get(old.revision));
-        let direction = if target_created.is_some() && old_created.all(|it| it > target_created) {
+        let created = |revision| first_created.get(revision).copied().flatten();
+        let old = revisions.old.iter().map(|old| created(old.revision));
+        let direction = if is_rollback(old, created(&slice.revision)) {
             let may_go_down = units
                 .iter()
                 .any(|unit| (1..=unit.limits.max_unavailable).contains(&unit.desired));

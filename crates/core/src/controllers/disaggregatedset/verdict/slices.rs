@@ -208,7 +208,7 @@ fn summarize(snapshot: &DsSnapshot, child: &DsChild, now: Timestamp) -> ChildSum
     };
     let (loading, waiting): (Vec<_>, Vec<_>) = groups()
         .filter(|group| !group.is_ready || is_soaking(snapshot, child, group, now))
-        .partition(|group| has_nodes(group.placement));
+        .partition(|group| group.placement.has_nodes());
     let ready_sub_roles: BTreeSet<Option<&str>> = groups()
         .filter(|group| group.is_ready)
         .map(ChildGroup::sub_role)
@@ -223,7 +223,7 @@ fn summarize(snapshot: &DsSnapshot, child: &DsChild, now: Timestamp) -> ChildSum
         is_untried: child.replicas() > 0
             && !has_timed_out(unschedulable_since)
             && groups()
-                .all(|group| is_new(group) && !group.is_ready && !has_nodes(group.placement)),
+                .all(|group| is_new(group) && !group.is_ready && !group.placement.has_nodes()),
         // A large role may always have a busy group, so only one without a ready group counts.
         has_newly_unready_group: groups().any(|group| {
             group.is_newly_unready(now) && !ready_sub_roles.contains(&group.sub_role())
@@ -270,11 +270,6 @@ fn gives_way(snapshot: &DsSnapshot, child: &DsChild) -> bool {
         || children.any(|new| new.revision() == target && new.lws.exceeds_quota())
 }
 
-/// Checks whether a group has all the nodes that it needs for now.
-fn has_nodes(placement: Placement) -> bool {
-    matches!(placement, Placement::Placed | Placement::AwaitingLeader)
-}
-
 /// Checks whether the unready groups of `child` may depend on a role of their revision that has no
 /// room for any group. A router is ready only once it has engines, so a rollout that waited for it
 /// would never make room for them.
@@ -286,7 +281,7 @@ fn may_wait_for_starved_role(snapshot: &DsSnapshot, child: &DsChild) -> bool {
     let is_starved = |role: &Observation| {
         let placements = || role.groups.iter().map(|group| group.placement);
         (role.unschedulable_since.is_some() || placements().any(|it| it == Placement::Queued))
-            && !placements().any(has_nodes)
+            && !placements().any(Placement::has_nodes)
     };
     let Some(own) = snapshot.observation(child) else {
         return false;

@@ -13,9 +13,8 @@ use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::leaderworkerset::template::revisions;
 use crate::model::numbers::{count, unsigned};
-use crate::model::{GroupView, Pod, StatefulSet, Uid};
+use crate::model::{Excludes, Health, Pod, StatefulSet, Uid};
 use crate::plan::denial::WebhookFailure;
-use crate::resources::group_size;
 use crate::room::Shortage;
 use crate::status::conditions::{FAILED_CREATE, REPLICA_FAILURE, find_true};
 
@@ -26,24 +25,24 @@ pub(crate) struct OrdinalGroup {
     pub index: u32,
     /// The leader is named `<lws>-<index>`, and its worker StatefulSet has the same index.
     pub matches_index: bool,
-    /// The opposite of [`GroupView::lacks_worker_sts`].
+    /// The opposite of [`lacks_worker_sts`](crate::model::GroupView::lacks_worker_sts).
     pub is_complete: bool,
-    /// See [`GroupView::has_updated_leader`].
+    /// See [`has_updated_leader`](crate::model::GroupView::has_updated_leader).
     pub has_updated_leader: bool,
-    /// See [`GroupView::is_recreating`].
+    /// See [`is_recreating`](crate::model::GroupView::is_recreating).
     pub is_recreating: bool,
-    /// See [`GroupView::is_ready`].
+    /// See [`is_ready`](crate::model::GroupView::is_ready).
     pub is_ready: bool,
-    /// The group is ready, and [`GroupView::available_at`] has passed.
+    /// The group is ready, and [`available_at`](crate::model::GroupView::available_at) has passed.
     pub is_available: bool,
-    /// See [`GroupView::is_terminating`].
-    pub is_terminating: bool,
-    /// See [`GroupView::is_updated`].
+    /// See [`health`](crate::model::GroupView::health).
+    pub health: Health,
+    /// See [`is_updated`](crate::model::GroupView::is_updated).
     pub is_updated: bool,
     /// See [`Pod::is_exhausted`].
     pub is_exhausted: bool,
-    /// The leader is Ready. This is false in a rollback, which gives up on unready old groups.
-    pub has_ready_leader: bool,
+    /// Its revision [is given up](crate::model::is_given_up).
+    pub is_given_up: bool,
     /// See [`GroupState::gives_way`].
     pub gives_way: bool,
 }
@@ -64,9 +63,7 @@ pub(crate) fn groups(
     let giving_way: BTreeSet<&Uid> = giving_way.map(|leader| &leader.meta.uid).collect();
     let group = |leader: &Arc<Pod>| {
         let index = leader.meta.group_index()?;
-        let worker_sts = snapshot.stateful_sets.get(&leader.key().name);
-        let view = GroupView::new(leader, worker_sts.map(Arc::as_ref))
-            .with_default_size(group_size(&snapshot.lws.spec));
+        let view = snapshot.group(leader);
         let has_indexed_name = *leader.key().name == format!("{}-{index}", snapshot.lws.key().name);
         let has_mislabeled_workers = view.needs_workers()
             && view
@@ -80,10 +77,10 @@ pub(crate) fn groups(
             is_recreating: view.is_recreating(),
             is_ready: view.is_ready(),
             is_available: view.is_ready() && !is_waiting(leader),
-            is_terminating: view.is_terminating(),
+            health: view.health(view.is_ready(), Excludes::Deletion),
             is_updated: view.is_updated(revision_key, leader_sts),
             is_exhausted: leader.is_exhausted(),
-            has_ready_leader: view.has_ready_leader() && !is_rollback,
+            is_given_up: is_rollback,
             gives_way: giving_way.contains(&leader.meta.uid),
         })
     };
@@ -105,18 +102,13 @@ pub(crate) fn states(groups: &[OrdinalGroup], replicas: u32) -> GroupStates {
             // `minReadySeconds` does not apply to an old group: it serves as soon as it is ready,
             // so deleting it would cost capacity. Test:
             // `partition_is_lowered_only_once_the_new_group_is_available`.
-            let counts_as_ready = if group.has_updated_leader {
-                group.is_available
-            } else {
-                group.is_ready
-            };
+            let is_soaking = group.has_updated_leader && !group.is_available;
             let state = GroupState {
-                is_ready: counts_as_ready && !group.is_terminating && !is_mixed,
+                is_ready: group.health.is_serving() && !is_soaking && !is_mixed,
                 is_updated: group.has_updated_leader,
-                may_be_serving: group.has_ready_leader
+                may_be_serving: matches!(group.health, Health::Doubtful | Health::Failed)
                     && !group.has_updated_leader
-                    && !group.is_ready
-                    && !group.is_terminating,
+                    && !group.is_given_up,
                 // An idle group can be ready here, such as one whose worker StatefulSet was scaled
                 // down. The floor relies on it then. Test:
                 // `group_that_counts_as_ready_does_not_give_way`.

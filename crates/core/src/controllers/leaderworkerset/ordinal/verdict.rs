@@ -184,9 +184,9 @@ impl<'a> OrdinalRollout<'a> {
             if self.next.on_delete && !sts.on_delete {
                 return vec![Workaround::SwitchToOnDelete(sts)];
             }
-            let blocked = self.blocked_groups(context, sts);
-            if !blocked.is_empty() {
-                workarounds.push(Workaround::ReplaceLeaders(sts, blocked));
+            let skipped = self.skipped_leaders(context, sts);
+            if !skipped.is_empty() {
+                workarounds.push(Workaround::ReplaceLeaders(sts, skipped));
             }
         }
         if let Some((sts, surplus)) = retry.and_then(|retry| retry.surplus.clone()) {
@@ -197,7 +197,7 @@ impl<'a> OrdinalRollout<'a> {
 
     /// Returns the leaders of the old groups that the controller has to delete itself.
     /// Test: `blocked_leader_is_deleted_only_if_the_stateful_set_would_recreate_it_as_updated`.
-    fn blocked_groups<'s>(&self, context: &LwsContext<'s>, sts: &StatefulSet) -> Vec<&'s Pod> {
+    fn skipped_leaders<'s>(&self, context: &LwsContext<'s>, sts: &StatefulSet) -> Vec<&'s Pod> {
         let leaders = context.snapshot.leaders.iter().filter(|leader| {
             leader.meta.is_controlled_by(&sts.meta.uid) && !leader.meta.is_terminating()
         });
@@ -214,17 +214,17 @@ impl<'a> OrdinalRollout<'a> {
             self.next,
             &self.states,
         ));
-        let mut blocked = Vec::new();
+        let mut skipped = Vec::new();
         for leader in leaders {
             // The group controller itself removes a group that has exceeded `maxGroupRestarts`.
             if !leader.is_exhausted()
                 && let Some(index) = leader.meta.group_index()
                 && indexes.contains(&index)
             {
-                blocked.push(&**leader);
+                skipped.push(&**leader);
             }
         }
-        blocked
+        skipped
     }
 
     /// Returns the events to emit once the StatefulSet has been updated.

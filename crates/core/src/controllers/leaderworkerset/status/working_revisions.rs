@@ -4,15 +4,13 @@
 //! The list is stored, because the only group of a set may be the one that a bad node keeps down.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use jiff::Timestamp;
 use lws_api::capacity::MAX_WORKING_REVISIONS;
 use lws_api::names::label;
 
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
-use crate::model::{GroupView, Pod};
-use crate::resources::group_size;
+use crate::model::{Excludes, Pod};
 
 /// Returns the keys of the revisions that have an available group, and then of those that had one.
 pub(super) fn list(snapshot: &LwsSnapshot, now: Timestamp) -> Vec<String> {
@@ -39,14 +37,11 @@ pub(super) fn list(snapshot: &LwsSnapshot, now: Timestamp) -> Vec<String> {
 }
 
 fn is_working(snapshot: &LwsSnapshot, leader: &Pod, now: Timestamp) -> bool {
-    let workers = snapshot.stateful_sets.get(&leader.key().name);
-    let workers = workers.or_else(|| snapshot.stateful_sets.get(leader.hostname_or_name()));
-    let group = GroupView::new(leader, workers.map(Arc::as_ref))
-        .with_default_size(group_size(&snapshot.lws.spec));
-    // Containers that keep crashing during a backoff can be ready in between.
-    group.is_ready()
+    let group = snapshot.group(leader);
+    group
+        .health(group.is_ready(), Excludes::Backoff)
+        .is_serving()
         && !snapshot.availability.is_waiting(leader, now)
-        && !leader.is_recreate_pending()
 }
 
 #[cfg(test)]

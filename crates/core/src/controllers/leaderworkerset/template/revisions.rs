@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use crate::controllers::stored_revisions::{by_key, eligible, placement_of, restore};
 use crate::model::state::compute_domain::is_per_group;
-use crate::model::{CompactMap, GroupView, Lws, Pod, Revision, Uid, state};
+use crate::model::{self, CompactMap, GroupView, Lws, Pod, Revision, Uid, state};
 use crate::plan::ownership::is_named_after;
 use crate::resources::revision::{
     canonical, revision_data, revision_hash, revision_name, with_compute_domains,
@@ -256,9 +256,6 @@ pub(crate) fn is_rollback(
             .meta
             .creation_timestamp
     };
-    let Some(restored) = created(revision_key) else {
-        return false;
-    };
     // Each lookup scans the revisions, whose number grows with the groups, so look up a key once.
     let old: BTreeSet<&str> = leaders
         .iter()
@@ -266,7 +263,7 @@ pub(crate) fn is_rollback(
         .map(|leader| leader.meta.label(label::REVISION))
         .filter(|key| *key != revision_key)
         .collect();
-    !old.is_empty() && old.into_iter().all(|key| created(key) > Some(restored))
+    model::is_rollback(old.into_iter().map(created), created(revision_key))
 }
 
 /// Returns whether an [`eligible`] revision is an orphan that the LWS adopts.

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use super::*;
 use crate::controllers::leaderworkerset::status::update::{StatusUpdate, build_status};
 use crate::controllers::leaderworkerset::tests::fixture::limits_for;
+use crate::model::Health;
 use crate::model::Lws;
 use crate::status::patch::lws_status_patch;
 use crate::testing::{
@@ -25,9 +26,13 @@ fn groups(codes: &str, exhausted: &[u32]) -> Vec<OrdinalGroup> {
             is_ready: group.is_ready,
             is_available: group.is_ready,
             is_updated: group.is_updated,
-            is_terminating: false,
+            health: match (group.is_ready, exhausted.contains(&index)) {
+                (true, false) => Health::Serving,
+                (true, true) => Health::Failed,
+                (false, _) => Health::Down,
+            },
             is_exhausted: exhausted.contains(&index),
-            has_ready_leader: group.is_ready,
+            is_given_up: false,
             gives_way: false,
         })
         .collect()

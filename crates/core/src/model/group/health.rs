@@ -1,0 +1,75 @@
+//! Whether a group serves. Only this module combines readiness with termination and failure.
+
+use std::sync::Arc;
+
+use super::GroupView;
+use crate::model::Pod;
+
+/// Whether a group serves. The first variant that applies is the one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Health {
+    /// The group is being deleted. Its pods may still be ready.
+    Leaving,
+    /// The group [has failed](Pod::has_failed_group), although its containers are ready again.
+    Failed,
+    /// The group is ready. Only such a group justifies the removal of another.
+    Serving,
+    /// The group is unready, but its leader is Ready and so gets requests.
+    Doubtful,
+    /// The leader is not Ready.
+    Down,
+}
+
+/// The circumstances in which a caller does not count a ready group.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Excludes {
+    /// It is being deleted.
+    Deletion,
+    /// It waits for its restart backoff.
+    Backoff,
+    /// Either of those.
+    DeletionAndBackoff,
+    /// It is being deleted, or is exhausted.
+    DeletionAndExhaustion,
+    /// It is being deleted, or has failed in any way.
+    All,
+}
+
+impl Health {
+    /// Returns whether the group is *serving*: it is ready, is not terminating and has not failed.
+    pub fn is_serving(self) -> bool {
+        self == Self::Serving
+    }
+}
+
+impl GroupView<'_> {
+    /// Returns the health, given the answer of one of the [sources of readiness](GroupView).
+    pub fn health(self, is_ready: bool, excludes: Excludes) -> Health {
+        let has_failed = match excludes {
+            Excludes::Deletion => false,
+            Excludes::Backoff | Excludes::DeletionAndBackoff => self.leader.is_recreate_pending(),
+            Excludes::DeletionAndExhaustion => self.leader.is_exhausted(),
+            Excludes::All => self.leader.has_failed_group(),
+        };
+        if self.is_terminating() && excludes != Excludes::Backoff {
+            Health::Leaving
+        } else if is_ready && has_failed {
+            Health::Failed
+        } else if is_ready {
+            Health::Serving
+        } else if self.has_ready_leader() {
+            Health::Doubtful
+        } else {
+            Health::Down
+        }
+    }
+
+    /// Like [`health`](Self::health), but notices the deletion of one of the `workers` before that
+    /// worker becomes unready.
+    pub fn health_with(self, workers: &[Arc<Pod>], is_ready: bool) -> Health {
+        if is_ready && workers.iter().any(|pod| pod.meta.is_terminating()) {
+            return Health::Leaving;
+        }
+        self.health(is_ready, Excludes::DeletionAndExhaustion)
+    }
+}
