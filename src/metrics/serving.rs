@@ -7,6 +7,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::names::ds_label;
 use lws_core::cache::{Cache, Triggers};
 use lws_core::disruption::budget::DISRUPTION_PROTECTED;
+use lws_core::model::serving::scarcest_role;
 use lws_core::model::{Ds, Excludes, GroupView, Kind, Lws, Members, Meta, ObjectKey, Pod};
 use lws_core::status::conditions::{MOVING, NODE_LOST, find_true};
 use lws_webhook::Registrar;
@@ -73,16 +74,17 @@ fn export_ds(key: &ObjectKey, cache: &Cache, gauges: &Gauges, usage: &mut Usage)
 /// Exports the series without a role. A request needs every role of one slice and revision, so each
 /// of those counts the ready groups of the role that has the fewest.
 fn export_matched_groups(ds: &Ds, cache: &Cache, gauges: &Gauges) {
-    let mut matched = BTreeMap::new();
+    let mut revisions: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for child in cache.children_of(&ds.meta.key) {
         let (meta, ready) = (&child.meta, child.status.ready_replicas);
-        if meta.is_controlled_by(&ds.meta.uid) && child.full_size() > 0 {
+        if meta.is_controlled_by(&ds.meta.uid) {
             let key = (meta.label(ds_label::SLICE), meta.label(ds_label::REVISION));
-            let fewest = matched.entry(key).or_insert(ready);
-            *fewest = ready.min(*fewest);
+            let roles = revisions.entry(key).or_default();
+            roles.push((child.full_size() > 0, ready));
         }
     }
-    let ready = matched.into_values().fold(0, i32::saturating_add);
+    let matched = revisions.into_values().filter_map(scarcest_role);
+    let ready = matched.fold(0, i32::saturating_add);
     let mut roles = ds.status.entries();
     roles.retain(|entry| ds.spec.roles.iter().any(|role| role.name == entry.name));
     let smallest = roles.iter().filter_map(|role| role.desired_replicas).min();

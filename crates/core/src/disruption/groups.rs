@@ -10,6 +10,7 @@ use lws_api::names::{ds_label, label};
 use crate::cache::{Cache, RoleScope};
 use crate::disruption::budget_spec;
 use crate::model::numbers::{count, unsigned};
+use crate::model::serving::scarcest_role;
 use crate::model::{
     Excludes, GroupView, IgnoredContainers, Lws, Members, Phase, Pod, recovery, state,
 };
@@ -156,10 +157,12 @@ impl Serving {
         states.into_iter().nth_back(rank).unwrap_or(Self::No)
     }
 
-    /// Returns whether one revision of a slice *serves*: each of its `roles` has a serving group.
+    /// Returns whether the revision with these `roles` [serves](crate::model::serving).
     pub fn of_revision(roles: &[&Lws], cache: &Cache) -> Self {
-        let states = roles.iter().map(|role| Self::of_at_least(1, role, cache));
-        states.min().unwrap_or(Self::No)
+        let states = roles
+            .iter()
+            .map(|role| (role.full_size() > 0, Self::of_at_least(1, role, cache)));
+        scarcest_role(states).unwrap_or(Self::No)
     }
 
     /// Returns whether the groups are serving or still newly unready.

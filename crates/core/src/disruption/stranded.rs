@@ -115,8 +115,7 @@ impl Slice {
             .flat_map(|set| cache.pods_of(set.key()))
             .filter(|pod| pod.is_bound() && !pod.meta.is_terminating())
             .partition(|pod| cache.is_on_drained_node(pod));
-        let required = sets.iter().copied().filter(|set| set.full_size() > 0);
-        let revisions = by_label(required, ds_label::REVISION);
+        let revisions = by_label(sets.iter().copied(), ds_label::REVISION);
         let serving = revisions.map(|roles| Serving::of_revision(&roles, cache));
         let needed = sets.iter().map(|set| tied_groups(set, cache));
         Self {

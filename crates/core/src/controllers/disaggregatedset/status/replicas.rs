@@ -10,6 +10,7 @@ use crate::controllers::disaggregatedset::children::DsChild;
 use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
 use crate::controllers::disaggregatedset::sub_roles;
 use crate::controllers::disaggregatedset::targets::{self, DesiredRole, RoleTarget};
+use crate::model::serving::revision_serves;
 
 /// Group counts of one child, or of one sub-role in it.
 #[derive(Clone, Copy, Default)]
@@ -116,8 +117,7 @@ fn stored(snapshot: &DsSnapshot, role: &str, sub_role: Option<&str>) -> Option<R
     }
 }
 
-/// Lists the children whose slice and revision have a ready group of every required role. The
-/// target requires the roles of the spec, and an old revision those that it had at its full size.
+/// Lists the children whose slice and revision [serve](revision_serves).
 fn serving_children<'a>(
     snapshot: &'a DsSnapshot,
     desired: &[DesiredRole],
@@ -136,18 +136,21 @@ fn serving_children<'a>(
                 .is_some_and(|counts| counts.ready > 0)
         };
         if *revision == snapshot.target.revision {
-            return desired.iter().flat_map(|role| &role.units).all(|unit| {
-                unit.replicas == Some(0) || has_ready(&unit.key.role, unit.key.sub_role.as_deref())
-            });
+            let units = desired.iter().flat_map(|role| &role.units);
+            return revision_serves(units.map(|unit| {
+                let has_group = has_ready(&unit.key.role, unit.key.sub_role.as_deref());
+                (unit.replicas != Some(0), has_group)
+            }));
         }
-        children
-            .iter()
-            .all(|child| match sub_roles::recorded_baseline(child) {
+        revision_serves(children.iter().flat_map(|child| {
+            match sub_roles::recorded_baseline(child) {
                 Some(baseline) => baseline
                     .iter()
-                    .all(|(name, count)| count == 0 || has_ready(child.role(), Some(name))),
-                None => child.full_size() == 0 || has_ready(child.role(), None),
-            })
+                    .map(|(name, count)| (count > 0, has_ready(child.role(), Some(name))))
+                    .collect(),
+                None => vec![(child.full_size() > 0, has_ready(child.role(), None))],
+            }
+        }))
     });
     revisions.into_values().flatten().collect()
 }
