@@ -137,7 +137,7 @@ impl Unused {
                     leader: leader.clone(),
                     workers: workers.to_vec(),
                 };
-                self.partial_groups += i64::from(group.is_partial());
+                self.partial_groups += i64::from(group.is_partial(lws));
             }
         }
     }
@@ -181,7 +181,7 @@ impl Gauges {
             )?,
             partial: register.gauges(
                 "lws_role_partial_groups",
-                "Groups that have both a scheduled and an unschedulable pod",
+                "Groups that hold some of their nodes or quota, and are refused the rest",
                 &Role::LABELS,
             )?,
             idle_accelerators: register.gauges(

@@ -70,6 +70,14 @@ fn accelerators_are_idle_while_their_group_does_not_serve() {
 }
 
 #[test]
+fn group_whose_worker_a_quota_rejects_is_partial() {
+    let set = with_condition(lws("demo", 1), "QuotaExceeded", "True");
+    let leader = running(pod("demo", 0, 0, 2), 1, false);
+    let scraped = scrape(&runtime_with(vec![set], vec![leader]));
+    assert_eq!(values(&scraped, "lws_role_partial_groups"), [1.0]);
+}
+
+#[test]
 fn children_count_as_the_role_that_they_run() {
     let children = vec![child("old", 0), child("new", 1)];
     let pods = vec![

@@ -3,6 +3,8 @@
 //!
 //! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default.
 
+mod vocabulary;
+
 use jiff::Timestamp;
 use lws_api::disaggregatedset::DisaggregatedSetSpec;
 use lws_api::leaderworkerset::LeaderWorkerSetSpec;

@@ -230,13 +230,14 @@ fn read_group(leader: &Arc<Pod>, child: &Lws, cache: &Cache) -> Result<ChildGrou
     }
     let view = cache.group_view(leader);
     let members = cache.members(leader);
-    let placement = members.placement(child);
+    let (placement, is_partial) = (members.placement(child), members.is_partial(child));
     let workers = members.workers;
     let ignored = IgnoredContainers::of(child.spec.failure_policy.as_ref());
     Ok(ChildGroup {
         leader: leader.clone(),
         ordinal: ordinal(&key.name, &child.key().name),
         placement,
+        is_partial,
         is_ready: view.are_all_pods_ready(&workers, &ignored),
         will_remain: view.is_stable(&workers),
         workers,

@@ -117,26 +117,29 @@ impl Members {
         self.pods().map(bound_at).max()
     }
 
-    /// Returns whether the group is *partial*: one pod is bound and another is unschedulable, so
-    /// the group occupies a node although it cannot serve.
-    pub fn is_partial(&self) -> bool {
-        let lacks_room = |pod: &Pod| {
+    /// Returns whether this group of `lws` is *partial*: it holds some of the nodes or of the quota
+    /// that it needs, and is refused the rest.
+    pub fn is_partial(&self, lws: &Lws) -> bool {
+        if self.placement(lws) == Placement::OverQuota {
+            return !self.pods().all(Pod::lacks_claim);
+        }
+        let is_refused = |pod: &Pod| {
             !pod.is_bound() && pod.is_unschedulable() && pod.unschedulable_since.is_some()
         };
-        self.pods().any(Pod::is_bound) && self.pods().any(lacks_room)
+        self.pods().any(Pod::is_bound) && self.pods().any(is_refused)
     }
 
-    /// Returns whether this group of `lws` holds some of the nodes or of the quota that it needs,
-    /// lacks the rest, and may *yield*: be recreated so that others can use what it holds.
+    /// Returns whether this group of `lws` is partial and may *yield*: be recreated so that others
+    /// can use what it holds.
     pub fn may_yield(&self, lws: &Lws) -> bool {
-        let is_stuck = match self.placement(lws) {
-            Placement::OverQuota => !self.pods().all(Pod::lacks_claim),
+        let can_help = match self.placement(lws) {
+            Placement::OverQuota => true,
             // The scheduler of a gang controls its placement, but not its use of a quota.
             // Test: `gang_yields_only_for_quota`.
-            Placement::Unschedulable => self.is_partial() && !self.is_gang(lws),
+            Placement::Unschedulable => !self.is_gang(lws),
             _ => false,
         };
-        is_stuck && self.may_be_recreated_for_room()
+        can_help && self.is_partial(lws) && self.may_be_recreated_for_room()
     }
 
     /// Returns whether this group of `lws` is scheduled as a gang.

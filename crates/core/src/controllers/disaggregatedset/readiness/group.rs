@@ -19,6 +19,8 @@ pub struct ChildGroup {
     pub ordinal: Option<u32>,
     /// Where the group stands with the scheduler.
     pub placement: Placement,
+    /// See [`Members::is_partial`](crate::model::Members::is_partial).
+    pub is_partial: bool,
     /// See [`GroupView::are_all_pods_ready`].
     pub is_ready: bool,
     /// The group is [stable](GroupView::is_stable), and no scale-down is about to remove it.
@@ -62,11 +64,6 @@ impl ChildGroup {
     /// Checks whether the group is [newly unready](recovery::rollout_deadline).
     pub fn is_newly_unready(&self, now: Timestamp) -> bool {
         !self.is_ready && recovery::rollout_deadline(&self.leader, &self.workers) > Some(now)
-    }
-
-    /// Checks whether a pod has a node, or counts against a quota that keeps others from existing.
-    pub fn occupies_capacity(&self, exceeds_quota: bool) -> bool {
-        exceeds_quota || self.pods().any(|pod| pod.is_bound())
     }
 
     /// Returns whether the group is [active](GroupView::is_active).

@@ -249,6 +249,7 @@ pub(crate) fn labeled_group(child: &str, ordinal: u32, labels: &[&str]) -> Child
         leader: pods.next().expect("a leader"),
         workers: pods.collect(),
         ordinal: Some(ordinal),
+        is_partial: false,
         is_ready: true,
         will_remain: true,
     }

@@ -197,7 +197,6 @@ fn summarize(snapshot: &DsSnapshot, child: &DsChild, now: Timestamp) -> ChildSum
             observed.doubtful(identity)
         },
     });
-    let exceeds_quota = child.lws.exceeds_quota();
     let has_timed_out = |since: Option<Timestamp>| {
         since.is_some_and(|since| now.duration_since(since) >= ROLLOUT_TOLERANCE)
     };
@@ -206,9 +205,9 @@ fn summarize(snapshot: &DsSnapshot, child: &DsChild, now: Timestamp) -> ChildSum
         let all = observation.iter().flat_map(|observed| &observed.groups);
         all.filter(|group| group.placement != Placement::Ended)
     };
-    let (loading, waiting): (Vec<_>, Vec<_>) = groups()
-        .filter(|group| !group.is_ready || is_soaking(snapshot, child, group, now))
-        .partition(|group| group.placement.has_nodes());
+    let is_loading = |group: &ChildGroup| {
+        group.placement.has_nodes() && (!group.is_ready || is_soaking(snapshot, child, group, now))
+    };
     let ready_sub_roles: BTreeSet<Option<&str>> = groups()
         .filter(|group| group.is_ready)
         .map(ChildGroup::sub_role)
@@ -228,10 +227,8 @@ fn summarize(snapshot: &DsSnapshot, child: &DsChild, now: Timestamp) -> ChildSum
         has_newly_unready_group: groups().any(|group| {
             group.is_newly_unready(now) && !ready_sub_roles.contains(&group.sub_role())
         }),
-        has_loading_group: !loading.is_empty() && !may_wait_for_starved_role(snapshot, child),
-        has_partial_group: waiting
-            .iter()
-            .any(|group| group.occupies_capacity(exceeds_quota)),
+        has_loading_group: groups().any(is_loading) && !may_wait_for_starved_role(snapshot, child),
+        has_partial_group: groups().any(|group| group.is_partial),
         // A pod that outlasts its grace period by this long is stuck, for example on a lost node. A
         // rollout that waited for its room might never continue.
         // Test: `retirement_exceeds_max_unavailable_once_pods_are_unschedulable_for_a_minute`.

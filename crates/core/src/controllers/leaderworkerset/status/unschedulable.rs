@@ -34,7 +34,7 @@ pub(super) fn describe(snapshot: &LwsSnapshot, causes: &Causes) -> Option<String
     let mut message = format!("{} group(s) cannot be scheduled", pending.len());
     let partial: Vec<_> = pending
         .into_iter()
-        .filter(|group| group.members().is_partial())
+        .filter(|group| group.members().is_partial(lws))
         .collect();
     if partial.is_empty() {
         message.push_str(". Add capacity, or check the requests and constraints of their pods");

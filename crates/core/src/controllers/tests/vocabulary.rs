@@ -1,0 +1,48 @@
+//! Each test asks all controllers that use a word of the glossary, and expects one answer.
+
+use serde_json::json;
+
+use crate::cache::Cache;
+use crate::controllers::disaggregatedset::readiness;
+use crate::controllers::leaderworkerset;
+use crate::model::{Lws, Pod};
+use crate::testing::*;
+
+/// Caches `set` with its leader StatefulSet and `leaders`, which have the revision `v1`.
+fn add(cache: &mut Cache, set: &Lws, leaders: impl IntoIterator<Item = Builder<Pod>>) {
+    let name = &*set.key().name;
+    cache.put(set.clone());
+    cache.put(
+        leader_sts(name)
+            .replicas(set.spec.replicas())
+            .observed_generation(9),
+    );
+    for leader in leaders {
+        cache.put(
+            leader
+                .revision("v1")
+                .controlled_by("StatefulSet", name, &format!("{name}-sts")),
+        );
+    }
+}
+
+/// The manager's metrics have a test of the same name.
+#[test]
+fn group_whose_worker_a_quota_rejects_is_partial() {
+    for (conditions, expected) in [("QuotaExceeded=True", true), ("", false)] {
+        let set = demo()
+            .status(json!({"conditions": parse_conditions(conditions)}))
+            .build();
+        let mut cache = Cache::default();
+        add(&mut cache, &set, [leader("demo", 0).size(3).on_node("a")]);
+        cache.put(worker_sts("demo", 0));
+        let members = cache.members(cache.pod(&key("demo-0")).unwrap());
+        let pending = leaderworkerset::observe(set.key(), &cache).unwrap().pending;
+        let answers = [
+            members.is_partial(&set),
+            pending.iter().any(|group| group.may_yield),
+            readiness::observe(&set, &cache).unwrap().groups[0].is_partial,
+        ];
+        assert_eq!(answers, [expected; 3], "{conditions}");
+    }
+}
