@@ -2,7 +2,7 @@
 
 mod history;
 pub mod pause;
-mod verify;
+pub(crate) mod verify;
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};

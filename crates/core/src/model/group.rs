@@ -225,8 +225,8 @@ impl<'a> GroupView<'a> {
     /// This needs neither StatefulSets nor a running controller, so a client can use it to check a
     /// status that may be outdated.
     pub fn is_ready_by_labels(self, pods: &[&Pod], ignored: &IgnoredContainers) -> bool {
-        let is_up = |pod: &Pod| ignored.is_ready(pod) && !pod.meta.is_terminating();
-        is_up(self.leader) && count(pods.iter().filter(|pod| is_up(pod))) >= self.size.unwrap_or(1)
+        let up = pods.iter().filter(|pod| ignored.is_up(pod));
+        ignored.is_up(self.leader) && count(up) >= self.size.unwrap_or(1)
     }
 
     /// Returns the time from which the group is *available*: all its pods have been ready for

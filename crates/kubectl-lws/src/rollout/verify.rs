@@ -115,7 +115,7 @@ fn describe(ready: usize, desired: i32, owner: &str) -> Option<String> {
 }
 
 /// Counts the groups of `lws` whose leader and workers all exist and are ready.
-fn ready_groups(lws: &Lws, pods: &[Pod]) -> usize {
+pub(crate) fn ready_groups(lws: &Lws, pods: &[Pod]) -> usize {
     let mut pods: Vec<_> = pods
         .iter()
         .filter(|pod| *pod.meta.label(label::NAME) == *lws.key().name)

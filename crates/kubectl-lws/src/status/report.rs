@@ -11,7 +11,7 @@ use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet};
 use lws_api::names::label;
 use lws_core::controllers::group::remaining_backoff;
 use lws_core::model::state::RestartCounts;
-use lws_core::model::{Meta, state};
+use lws_core::model::{IgnoredContainers, Meta, state};
 use lws_core::status::conditions::{MOVING, find_true};
 use serde::Serialize;
 
@@ -326,7 +326,9 @@ fn group(
     });
     // The report shows this count and explains a shortfall in it, also for a group that has no
     // leader and therefore no `GroupView`.
-    let ready = pods.iter().filter(|pod| is_ready(pod)).count();
+    let ignored = IgnoredContainers::of(snapshot.lws.spec.failure_policy.as_ref());
+    let cached = pods.iter().filter_map(|pod| reasons::as_cached(pod));
+    let ready = cached.filter(|pod| ignored.is_up(pod)).count();
     Group {
         index: index.to_owned(),
         leader: leader.map(ResourceExt::name_any),
@@ -341,8 +343,6 @@ fn group(
         move_role: None,
         is_exhausted: meta.as_ref().is_some_and(state::is_exhausted),
         backoff_seconds: leader.and_then(|leader| backoff(snapshot, leader, restarts)),
-        // The reasons explain the displayed counts. `GroupView::is_ready_by_labels` is stricter: it
-        // also requires the leader to be among the ready pods, and their phase to be `Running`.
         reasons: if ready < size {
             reasons::group(snapshot, index, &pods, size)
         } else {

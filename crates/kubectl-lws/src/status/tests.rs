@@ -113,6 +113,35 @@ fn failed_create(uid: &str, message: &str) -> Event {
 }
 
 #[test]
+fn status_and_rollout_status_agree_about_a_sidecar_that_is_down() {
+    let container = |name: &str, ready: bool| {
+        json!({
+            "name": name, "ready": ready, "state": {"running": {}},
+            "image": "", "imageID": "", "restartCount": 0,
+        })
+    };
+    let containers = [container("engine", true), container("logs", false)];
+    for (ignored, expected) in [("logs", true), ("other", false)] {
+        let mut snapshot = healthy();
+        let rule = json!({"action": "Ignore", "containerNames": [ignored]});
+        snapshot.lws.spec.failure_policy = Some(from_json(json!({"rules": [rule]})));
+        snapshot.pods[1] = worker(merged(
+            unready(),
+            json!({"status": {"containerStatuses": containers}}),
+        ));
+        let pods = Vec::from_iter(snapshot.pods.iter().filter_map(super::reasons::as_cached));
+        let ready = crate::rollout::verify::ready_groups(&snapshot.lws.clone().into(), &pods);
+        let shown = tree(&report(&snapshot), false);
+        assert_eq!(
+            [ready == 1, !shown.contains("NotReady")],
+            [expected; 2],
+            "{shown}"
+        );
+        assert_reason(&snapshot, "container logs");
+    }
+}
+
+#[test]
 fn explains_the_waits_for_a_compute_domain() {
     let mut snapshot = healthy();
     let request = [(

@@ -48,6 +48,11 @@ impl IgnoredContainers {
         pod.is_running_and_ready() || (!pod.is_leader() && self.excuse(pod))
     }
 
+    /// Returns whether `pod` [counts as ready](Self::is_ready), and is not terminating.
+    pub fn is_up(&self, pod: &Pod) -> bool {
+        self.is_ready(pod) && !pod.meta.is_terminating()
+    }
+
     /// Returns whether only ignored containers keep `pod` from being ready.
     ///
     /// Another container must be ready. A pod all of whose containers are ignored is one whose
