@@ -14,7 +14,7 @@ use jiff::{SignedDuration, Timestamp};
 use lws_api::failure::RecentFailure;
 use lws_core::cache::Cache;
 use lws_core::controllers::group::GroupSnapshot;
-use lws_core::model::{Excludes, GroupView, Kind, Lws, Members, ObjectKey, Pod, Uid};
+use lws_core::model::{GroupView, Kind, Lws, Members, ObjectKey, Pod, Uid};
 use lws_webhook::Registrar;
 use parking_lot::Mutex;
 use prometheus::{Histogram, HistogramOpts, HistogramVec, IntCounterVec, Registry, Result};
@@ -210,9 +210,7 @@ impl GroupMetrics {
             }
         }
 
-        let serves = view
-            .health(view.is_ready(), Excludes::DeletionAndBackoff)
-            .is_serving();
+        let serves = view.health(view.is_ready()).is_serving();
         if serves && !group.has_served && !group.has_failed {
             if let (Some(created), Some(placed)) = (created, group.placed_at) {
                 self.startups.observe(seconds(created, now));

@@ -8,7 +8,7 @@ use lws_api::names::ds_label;
 use lws_core::cache::{Cache, Triggers};
 use lws_core::disruption::budget::DISRUPTION_PROTECTED;
 use lws_core::model::serving::scarcest_role;
-use lws_core::model::{Ds, Excludes, GroupView, Kind, Lws, Members, Meta, ObjectKey, Pod};
+use lws_core::model::{Ds, GroupView, Kind, Lws, Members, Meta, ObjectKey, Pod};
 use lws_core::status::conditions::{MOVING, NODE_LOST, find_true};
 use lws_webhook::Registrar;
 use prometheus::{IntGaugeVec, Result};
@@ -148,9 +148,7 @@ fn serves(leader: &Pod, cache: &Cache) -> bool {
         .worker_sts_of(leader)
         .map(|sts| cache.with_ready_workers(sts));
     let group = GroupView::new(leader, sts.as_deref());
-    group
-        .health(group.is_ready(), Excludes::Deletion)
-        .is_serving()
+    group.health(group.is_ready()).is_serving()
 }
 
 struct Gauges {

@@ -37,7 +37,7 @@ pub use gang::{
 };
 pub use group::ignored_containers::IgnoredContainers;
 pub use group::{
-    Excludes, GroupView, Health, Members, Placement, availability, identity, membership, recovery,
+    GroupView, Health, Members, Placement, availability, identity, membership, recovery,
 };
 pub use lws::{CLAIM_MISSING, Lws};
 pub(crate) use meta::FOREGROUND_FINALIZER;

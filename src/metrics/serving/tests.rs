@@ -1,5 +1,5 @@
 use lws_api::disaggregatedset::DisaggregatedSet;
-use lws_api::names::ds_label;
+use lws_api::names::{annotation, ds_label};
 use lws_core::cache::Change;
 use prometheus::Registry;
 use prometheus::proto::MetricFamily;
@@ -49,6 +49,8 @@ fn accelerators_are_idle_while_their_group_does_not_serve() {
     }]);
     let mut failed = single(false);
     failed["status"]["phase"] = json!("Failed");
+    let mut in_backoff = single(true);
+    in_backoff["metadata"]["annotations"][annotation::GROUP_RECREATE_PENDING] = json!("true");
     let mut impostor = single(false);
     impostor["metadata"]["name"] = json!("other");
     for (case, pods, idle, partial) in [
@@ -56,6 +58,7 @@ fn accelerators_are_idle_while_their_group_does_not_serve() {
         ("ready", vec![single(true)], 0.0, 0.0),
         ("loading", vec![single(false)], 8.0, 0.0),
         ("terminating", vec![terminating(single(true))], 8.0, 0.0),
+        ("in backoff", vec![in_backoff], 8.0, 0.0),
         ("failed", vec![failed], 0.0, 0.0),
         ("copied labels", vec![impostor], 0.0, 0.0),
         ("starting", vec![leader.clone(), worker.clone()], 8.0, 0.0),

@@ -85,7 +85,7 @@ impl Cache {
             && old.is_running_and_ready() == new.is_running_and_ready()
             && old.partial_readiness == new.partial_readiness
             && old.meta.is_terminating() == new.meta.is_terminating()
-            && old.is_recreate_pending() == new.is_recreate_pending()
+            && old.has_failed_group() == new.has_failed_group()
             && old.meta.labels == new.meta.labels
             && old.meta.controller_ref == new.meta.controller_ref
         {

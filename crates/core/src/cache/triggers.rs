@@ -90,6 +90,7 @@ impl Triggers {
     fn add_for_ds_pod(&mut self, delta: &Delta<Pod>) {
         if delta.changes(|pod| pod.meta.label(ds_label::SUBROLE))
             || delta.changes(Pod::is_running_and_ready)
+            || delta.changes(Pod::has_failed_group)
             || delta.changes(|pod| &pod.partial_readiness)
             || delta.changes(|pod| pod.meta.is_terminating())
             || delta.changes(|pod| pod.unschedulable_since)
@@ -433,6 +434,7 @@ struct LeaderView<'a> {
     revision: &'a str,
     size: &'a str,
     exhausted: &'a str,
+    failed: bool,
     recreation_delayed: bool,
     eviction_requested_at: Option<Timestamp>,
     ready: bool,
@@ -454,6 +456,7 @@ fn leader_view(pod: &Pod) -> Option<LeaderView<'_>> {
         revision: pod.meta.label(label::REVISION),
         size: state::raw_group_size(&pod.meta).unwrap_or_default(),
         exhausted: state::raw_exhausted(&pod.meta).unwrap_or_default(),
+        failed: pod.has_failed_group(),
         recreation_delayed: state::UnreadyRecord::read(&pod.meta).is_some_and(|it| it.is_delayed),
         eviction_requested_at: state::eviction_requested_at(&pod.meta),
         ready: pod.is_running_and_ready(),

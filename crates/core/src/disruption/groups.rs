@@ -11,9 +11,7 @@ use crate::cache::{Cache, RoleScope};
 use crate::disruption::budget_spec;
 use crate::model::numbers::{count, unsigned};
 use crate::model::serving::scarcest_role;
-use crate::model::{
-    Excludes, GroupView, IgnoredContainers, Lws, Members, Phase, Pod, recovery, state,
-};
+use crate::model::{GroupView, IgnoredContainers, Lws, Members, Phase, Pod, recovery, state};
 
 /// A `disruptionPolicy`, resolved for the groups of one LeaderWorkerSet or role.
 struct Limit {
@@ -69,7 +67,7 @@ pub(super) fn is_serving(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
         .collect();
     let ignored = IgnoredContainers::of(lws.spec.failure_policy.as_ref());
     let view = GroupView::of_leader(leader);
-    view.health(view.is_ready_by_labels(&members, &ignored), Excludes::All)
+    view.health(view.is_ready_by_labels(&members, &ignored))
         .is_serving()
 }
 

@@ -14,7 +14,7 @@ use jiff::Timestamp;
 use lws_api::leaderworkerset::StartupPolicy;
 use lws_api::names::label;
 
-pub use self::health::{Excludes, Health};
+pub use self::health::Health;
 pub use self::placement::{Members, Placement};
 use super::identity::parse_ordinal;
 use super::membership::worker_ordinal_of;
@@ -310,18 +310,11 @@ impl GroupView<'_> {
         !self.leader.meta.is_terminating() && !self.leader.is_terminal()
     }
 
-    /// Returns whether a pod is being deleted, or will be because the group is
-    /// [exhausted](Pod::is_exhausted). Unlike [`is_terminating`](Self::is_terminating), this
-    /// notices the deletion of one of the `workers` before that worker becomes unready.
-    pub fn is_losing_pods(self, workers: &[Arc<Pod>]) -> bool {
-        self.leader.is_exhausted() || self.pods(workers).any(|pod| pod.meta.is_terminating())
-    }
-
     /// Returns whether nothing in progress within the group can remove one of its pods. That
     /// includes a change to the worker StatefulSet that its controller has yet to observe.
     pub fn is_stable(self, workers: &[Arc<Pod>]) -> bool {
-        !self.is_losing_pods(workers)
-            && self.has_required_sts(|sts| !sts.meta.is_terminating() && sts.is_observed())
+        self.health_with(workers, true).is_serving()
+            && self.has_required_sts(StatefulSet::is_observed)
     }
 }
 

@@ -78,16 +78,19 @@ fn good_start(pod: &Pod, sets: &[&Lws], cache: &Cache) -> Option<Timestamp> {
     let lws = sets.iter().find(|set| *set.key() == key)?;
     let leader = cache.leader_of(pod)?;
     let group = cache.group_view(leader);
-    if pod.meta.is_terminating() || !group.is_active() || leader.is_recreate_pending() {
-        return None;
-    }
     let ignored = IgnoredContainers::of(lws.spec.failure_policy.as_ref());
     let workers = cache.workers_of(group);
-    let available = group.available_at(&workers, &ignored, lws.spec.min_ready_seconds)?;
+    let available = group.available_at(&workers, &ignored, lws.spec.min_ready_seconds);
+    if !group
+        .health_with(&workers, available.is_some())
+        .is_serving()
+    {
+        return None;
+    }
     let ready = leader
         .ready_transition
         .max(leader.meta.creation_timestamp)?;
-    Some(available.max(ready))
+    Some(available?.max(ready))
 }
 
 /// Returns the write that stores the new failures of a log, removes those that no longer count, and

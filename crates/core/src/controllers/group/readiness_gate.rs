@@ -14,6 +14,7 @@ use super::steps;
 use crate::model::membership::{is_leader, is_worker};
 use crate::model::{Kind, Pod, StatefulSet, Target};
 use crate::plan::{Intent, Precondition, Reason, Step};
+use crate::status::conditions::{UPDATE_IN_PROGRESS, find_true};
 
 /// A change to the [readiness gates](Pod::group_ready) of at least one pod, in the order of the
 /// writes.
@@ -43,6 +44,12 @@ pub(super) fn assess<'a>(
     let snapshot = group.snapshot;
     let leader: &Pod = group.leader;
     if can_serve(snapshot) {
+        // A Deployment would remove another group on the strength of one that has failed.
+        // Test: `gate_of_a_failed_group_stays_closed_during_a_rollout`.
+        let is_rolling = find_true(&group.lws.status.conditions, UPDATE_IN_PROGRESS).is_some();
+        if is_rolling && leader.is_hash() && leader.has_failed_group() {
+            return None;
+        }
         return open(snapshot, leader);
     }
     let mut pods = open_gates(snapshot);

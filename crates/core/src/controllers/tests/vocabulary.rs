@@ -1,10 +1,13 @@
 //! Each test asks all controllers that use a word of the glossary, and expects one answer.
 
+use lws_api::names::annotation;
 use serde_json::json;
 
 use crate::cache::Cache;
 use crate::controllers::disaggregatedset::readiness;
-use crate::controllers::leaderworkerset;
+use crate::controllers::leaderworkerset::tests::fixture::reconcile;
+use crate::controllers::leaderworkerset::{self, ordinal};
+use crate::disruption::groups::is_evictable;
 use crate::model::{Lws, Pod};
 use crate::testing::*;
 
@@ -44,5 +47,33 @@ fn group_whose_worker_a_quota_rejects_is_partial() {
             readiness::observe(&set, &cache).unwrap().groups[0].is_partial,
         ];
         assert_eq!(answers, [expected; 3], "{conditions}");
+    }
+}
+
+/// For the manager's metrics, see `accelerators_are_idle_while_their_group_does_not_serve`.
+#[test]
+fn failed_group_whose_containers_are_ready_again_does_not_serve() {
+    for (mark, expected) in [("true", false), ("", true)] {
+        let set = demo()
+            .size(1)
+            .replicas(1)
+            .observed_generation(9)
+            .spec(json!({"disruptionPolicy": {}}))
+            .build();
+        let pod = leader("demo", 0).size(1).on_node("a").ready();
+        let pod = pod.annotation(annotation::GROUP_RECREATE_PENDING, mark);
+        let mut cache = Cache::default();
+        add(&mut cache, &set, [pod.clone()]);
+        let snapshot = leaderworkerset::observe(set.key(), &cache).unwrap();
+        let groups = ordinal::groups::groups(&snapshot, "v1", |_| false, NOW);
+        let role = readiness::observe(&set, &cache).unwrap();
+        let answers = [
+            is_evictable(&set, &pod.build(), &cache),
+            reconcile(&snapshot).status()["workingRevisions"] == json!(["v1"]),
+            ordinal::groups::states(&groups, 1)[&0].is_ready,
+            role.committed() == 1,
+            role.unready() == 0,
+        ];
+        assert_eq!(answers, [expected; 5]);
     }
 }

@@ -12,7 +12,7 @@ use crate::cache::Cache;
 use crate::disruption::budget_spec::{self, SelectedGroups, SelectedMembers, Selection};
 use crate::disruption::stranded::Slices;
 use crate::model::numbers::count;
-use crate::model::{Excludes, GroupView, IgnoredContainers, Lws, Pod};
+use crate::model::{GroupView, IgnoredContainers, Lws, Pod};
 use crate::resources::group_size;
 
 /// The maximum number of LeaderWorkerSets and groups that a selector lists. The cache drops a
@@ -265,11 +265,8 @@ impl KeyedGroup {
         let pods: Vec<&Pod> = self.members.iter().map(Arc::as_ref).collect();
         self.leader().is_some_and(|leader| {
             let view = GroupView::of_leader(leader);
-            view.health(
-                view.is_ready_by_labels(&pods, &self.ignored),
-                Excludes::DeletionAndBackoff,
-            )
-            .is_serving()
+            view.health(view.is_ready_by_labels(&pods, &self.ignored))
+                .is_serving()
         })
     }
 

@@ -20,21 +20,6 @@ pub enum Health {
     Down,
 }
 
-/// The circumstances in which a caller does not count a ready group.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Excludes {
-    /// It is being deleted.
-    Deletion,
-    /// It waits for its restart backoff.
-    Backoff,
-    /// Either of those.
-    DeletionAndBackoff,
-    /// It is being deleted, or is exhausted.
-    DeletionAndExhaustion,
-    /// It is being deleted, or has failed in any way.
-    All,
-}
-
 impl Health {
     /// Returns whether the group is *serving*: it is ready, is not terminating and has not failed.
     pub fn is_serving(self) -> bool {
@@ -44,16 +29,10 @@ impl Health {
 
 impl GroupView<'_> {
     /// Returns the health, given the answer of one of the [sources of readiness](GroupView).
-    pub fn health(self, is_ready: bool, excludes: Excludes) -> Health {
-        let has_failed = match excludes {
-            Excludes::Deletion => false,
-            Excludes::Backoff | Excludes::DeletionAndBackoff => self.leader.is_recreate_pending(),
-            Excludes::DeletionAndExhaustion => self.leader.is_exhausted(),
-            Excludes::All => self.leader.has_failed_group(),
-        };
-        if self.is_terminating() && excludes != Excludes::Backoff {
+    pub fn health(self, is_ready: bool) -> Health {
+        if self.is_terminating() {
             Health::Leaving
-        } else if is_ready && has_failed {
+        } else if is_ready && self.leader.has_failed_group() {
             Health::Failed
         } else if is_ready {
             Health::Serving
@@ -70,6 +49,6 @@ impl GroupView<'_> {
         if is_ready && workers.iter().any(|pod| pod.meta.is_terminating()) {
             return Health::Leaving;
         }
-        self.health(is_ready, Excludes::DeletionAndExhaustion)
+        self.health(is_ready)
     }
 }

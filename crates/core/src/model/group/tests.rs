@@ -277,21 +277,21 @@ fn deletion_predicates_depend_on_what_is_deleted() {
         (
             "terminating leader",
             |group| group.leader.meta.deletion_timestamp = Some(at(0)),
-            &["terminating", "recreating", "losing pods"],
+            &["terminating", "recreating"],
         ),
         (
             "failed leader",
             |group| group.leader.phase = Phase::Failed,
             &["stable"],
         ),
-        ("exhausted", Objects::exhaust, &["active", "losing pods"]),
+        ("exhausted", Objects::exhaust, &["active"]),
         (
             "exhausted and terminating",
             |group| {
                 group.exhaust();
                 group.leader.meta.deletion_timestamp = Some(at(0));
             },
-            &["terminating", "losing pods"],
+            &["terminating"],
         ),
         (
             "worker with the annotation of an exhausted leader",
@@ -303,7 +303,7 @@ fn deletion_predicates_depend_on_what_is_deleted() {
         (
             "terminating worker",
             |group| group.worker().meta.deletion_timestamp = Some(at(0)),
-            &["active", "losing pods"],
+            &["active"],
         ),
         (
             "terminating StatefulSet",
@@ -324,7 +324,6 @@ fn deletion_predicates_depend_on_what_is_deleted() {
             ("terminating", group.is_terminating()),
             ("recreating", group.is_recreating()),
             ("active", group.is_active()),
-            ("losing pods", group.is_losing_pods(workers)),
             ("stable", group.is_stable(workers)),
         ]);
         assert_eq!(holding, *expected, "{case}");

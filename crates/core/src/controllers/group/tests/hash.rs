@@ -621,3 +621,18 @@ fn group_is_ready_only_while_its_own_workers_are_running() {
     fixture.reconcile(LEADER);
     assert_eq!(group_ready(&fixture), NOT_READY);
 }
+
+#[test]
+fn gate_of_a_failed_group_stays_closed_during_a_rollout() {
+    for (conditions, expected) in [("UpdateInProgress=True", None), ("", READY)] {
+        let backoff = json!({"baseSeconds": 3600, "capSeconds": 3600});
+        let mut fixture = hash_lws(json!({"leaderWorkerTemplate": {"restartBackoff": backoff}}));
+        let status = json!({"conditions": crate::testing::parse_conditions(conditions)});
+        fixture.edit(Kind::LeaderWorkerSet, "x", json!({"status": status}));
+        add_group(&mut fixture, LEADER, KEY, 2);
+        fixture.set_restart_counts(&json!({format!("{REVISION}/{KEY}"): 1}).to_string());
+        fixture.annotate(LEADER, annotation::GROUP_RECREATE_PENDING, "true");
+        fixture.reconcile(LEADER);
+        assert_eq!(group_ready(&fixture), expected, "{conditions}");
+    }
+}

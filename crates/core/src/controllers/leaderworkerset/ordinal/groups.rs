@@ -13,7 +13,7 @@ use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::leaderworkerset::template::revisions;
 use crate::model::numbers::{count, unsigned};
-use crate::model::{Excludes, Health, Pod, StatefulSet, Uid};
+use crate::model::{Health, Pod, StatefulSet, Uid};
 use crate::plan::denial::WebhookFailure;
 use crate::room::Shortage;
 use crate::status::conditions::{FAILED_CREATE, REPLICA_FAILURE, find_true};
@@ -77,7 +77,7 @@ pub(crate) fn groups(
             is_recreating: view.is_recreating(),
             is_ready: view.is_ready(),
             is_available: view.is_ready() && !is_waiting(leader),
-            health: view.health(view.is_ready(), Excludes::Deletion),
+            health: view.health(view.is_ready()),
             is_updated: view.is_updated(revision_key, leader_sts),
             is_exhausted: leader.is_exhausted(),
             is_given_up: is_rollback,

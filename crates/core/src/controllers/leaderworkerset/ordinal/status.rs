@@ -107,7 +107,7 @@ struct GroupCounts {
     available: u32,
     /// Updated groups, surge included.
     updated: u32,
-    /// Desired groups that are available and not exhausted.
+    /// Desired groups that are available and serving.
     serving: u32,
     /// Desired groups at or above the user's partition.
     to_update: u32,
@@ -135,7 +135,7 @@ impl GroupCounts {
         self.ready += u32::from(group.is_ready);
         self.available += u32::from(group.is_available);
         self.updated += u32::from(group.is_updated);
-        self.serving += u32::from(is_desired && group.is_available && !group.is_exhausted);
+        self.serving += u32::from(is_desired && group.is_available && group.health.is_serving());
         self.to_update += u32::from(is_in_rollout);
         self.to_update_updated += u32::from(is_in_rollout && group.is_updated);
         self.to_update_done += u32::from(is_in_rollout && group.is_updated && group.is_available);

@@ -180,10 +180,11 @@ pub(super) fn write_to_report(
 
 /// Finds an exhausted group that neither a rollout nor a scale-down will remove.
 fn exhausted(snapshot: &LwsSnapshot, revision_key: &str, desired: u32) -> Option<ConditionDetail> {
-    let serving = snapshot
-        .leaders
-        .iter()
-        .filter(|leader| GroupView::of_leader(leader).has_ready_leader() && !leader.is_exhausted());
+    let serving = snapshot.leaders.iter().filter(|leader| {
+        GroupView::of_leader(leader)
+            .health(leader.ready)
+            .is_serving()
+    });
     let lacks_groups = u32::try_from(serving.count()).is_ok_and(|count| count < desired);
     let leader = snapshot.leaders.iter().find(|leader| {
         if !leader.is_exhausted() || is_outdated(&snapshot.lws, leader, revision_key) {

@@ -10,7 +10,7 @@ use lws_api::capacity::MAX_WORKING_REVISIONS;
 use lws_api::names::label;
 
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
-use crate::model::{Excludes, Pod};
+use crate::model::Pod;
 
 /// Returns the keys of the revisions that have an available group, and then of those that had one.
 pub(super) fn list(snapshot: &LwsSnapshot, now: Timestamp) -> Vec<String> {
@@ -38,10 +38,7 @@ pub(super) fn list(snapshot: &LwsSnapshot, now: Timestamp) -> Vec<String> {
 
 fn is_working(snapshot: &LwsSnapshot, leader: &Pod, now: Timestamp) -> bool {
     let group = snapshot.group(leader);
-    group
-        .health(group.is_ready(), Excludes::Backoff)
-        .is_serving()
-        && !snapshot.availability.is_waiting(leader, now)
+    group.health(group.is_ready()).is_serving() && !snapshot.availability.is_waiting(leader, now)
 }
 
 #[cfg(test)]
