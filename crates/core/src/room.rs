@@ -4,6 +4,7 @@
 //! |---|---|
 //! | Does this group lack room, since when, and why? | [`Shortage`] |
 //! | Which groups of this set do? | [`Shortages`] |
+//! | Has this role room for none of its groups? | [`Starvation`] |
 //! | Which nodes could its pods use, and who else wants them? | [`Pool`] |
 //! | Which group has such nodes, and cannot serve? | [`IdleGroup`] |
 //!
@@ -18,7 +19,7 @@ mod shortage;
 
 pub use self::pool::{Pool, competing_peers};
 pub use self::precedence::{IdleGroup, WantedRoom, cannot_serve, is_stalled};
-pub use self::shortage::{Lack, Shortage, Shortages};
+pub use self::shortage::{Lack, Shortage, Shortages, Starvation};
 
 #[cfg(test)]
 mod tests;

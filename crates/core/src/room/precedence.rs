@@ -9,7 +9,7 @@ use std::sync::Arc;
 use lws_api::leaderworkerset::LeaderWorkerTemplate;
 use lws_api::names::{ds_label, label};
 
-use super::{Lack, Pool, Shortage};
+use super::{Lack, Pool, Shortage, Starvation};
 use crate::cache::{Cache, RoleScope};
 use crate::model::{BlockedContainer, ContainerFault, IgnoredContainers, Lws, Members, Pod};
 use crate::status::conditions::{STALLED, find_true};
@@ -47,13 +47,11 @@ pub fn cannot_serve(group: &Members, lws: &Lws, cache: &Cache) -> bool {
 /// `loading_group_yields_while_another_role_of_its_revision_has_no_room`.
 fn needs_role_without_room(lws: &Lws, cache: &Cache) -> bool {
     let shares = |key, peer: &Lws| peer.meta.label(key) == lws.meta.label(key);
-    let is_placed =
-        |leader: &Arc<Pod>| leader.is_bound() && cache.members(leader).placed_at().is_some();
     cache
         .peers_of(lws)
         .filter(|peer| shares(ds_label::SLICE, peer) && shares(ds_label::REVISION, peer))
-        .filter(|role| role.key() != lws.key() && cache.may_lack_room(role))
-        .any(|role| !cache.leaders_of(role.key()).any(is_placed))
+        .filter(|role| role.key() != lws.key())
+        .any(|role| Starvation::of(role, cache) == Some(Starvation::Refused))
 }
 
 /// A group that holds room, and is not ready.

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 
 use crate::cache::Cache;
-use crate::model::{Lws, Members, Pod, state};
+use crate::model::{Lws, Members, Placement, Pod, state};
 
 /// The reason that a group lacks room.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -152,5 +152,39 @@ impl Shortages {
         let groups = self.groups.iter();
         let unschedulable = groups.filter_map(|group| group.unschedulable_since);
         unschedulable.chain(self.over_quota_since).min()
+    }
+}
+
+/// The reason that a role is *starved*: a group waits for room, and none has its nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Starvation {
+    /// A group is [refused](Shortage), or has yielded.
+    Refused,
+    /// A group is [queued](Placement::Queued). The queue decides who gets room that is freed.
+    Queued,
+}
+
+impl Starvation {
+    /// Returns `None` unless `role` is starved.
+    pub fn of(role: &Lws, cache: &Cache) -> Option<Self> {
+        let mut is_refused = role.exceeds_quota();
+        let mut is_queued = false;
+        for leader in cache.leaders_of(role.key()) {
+            match cache.members(leader).placement(role) {
+                Placement::Placed | Placement::AwaitingLeader => return None,
+                Placement::Queued => is_queued = true,
+                Placement::Preempting | Placement::OverQuota | Placement::Unschedulable => {
+                    is_refused = true
+                }
+                Placement::Ended | Placement::Gated | Placement::Scheduling => {
+                    is_refused |= role.status.yields.is_some()
+                }
+            }
+        }
+        match (is_refused, is_queued) {
+            (true, _) => Some(Self::Refused),
+            (false, true) => Some(Self::Queued),
+            (false, false) => None,
+        }
     }
 }

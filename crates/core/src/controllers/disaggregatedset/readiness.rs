@@ -17,7 +17,7 @@ use super::planner::DoubtfulGroups;
 use crate::cache::Cache;
 use crate::model::numbers::{count, unsigned};
 use crate::model::{Health, IgnoredContainers, Lws, Placement, Pod};
-use crate::room::{Pool, Shortages, cannot_serve};
+use crate::room::{Pool, Shortages, Starvation, cannot_serve};
 
 /// The observed groups of one child.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -34,6 +34,8 @@ pub struct Observation {
     pub is_stale: bool,
     /// The earliest time at which a pod became unschedulable or was rejected by a quota.
     pub unschedulable_since: Option<Timestamp>,
+    /// The child is [starved](Starvation).
+    pub is_starved: bool,
     /// The pool of the child, while it or another child of its set lacks room or is queued.
     pub pool: Pool,
     /// The nodes of its pods, observed like `pool`.
@@ -180,6 +182,7 @@ pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
     let mut observation = Observation {
         is_observed,
         unschedulable_since: Shortages::observe(child, cache).since(),
+        is_starved: Starvation::of(child, cache).is_some(),
         pool: if is_scarce {
             Pool::of(child, cache)
         } else {

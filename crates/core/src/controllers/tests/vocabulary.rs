@@ -1,6 +1,6 @@
 //! Each test asks all controllers that use a word of the glossary, and expects one answer.
 
-use lws_api::names::annotation;
+use lws_api::names::{annotation, ds_label};
 use serde_json::json;
 
 use crate::cache::Cache;
@@ -9,6 +9,7 @@ use crate::controllers::leaderworkerset::tests::fixture::reconcile;
 use crate::controllers::leaderworkerset::{self, ordinal};
 use crate::disruption::groups::is_evictable;
 use crate::model::{Lws, Pod};
+use crate::room::cannot_serve;
 use crate::testing::*;
 
 /// Caches `set` with its leader StatefulSet and `leaders`, which have the revision `v1`.
@@ -75,5 +76,40 @@ fn failed_group_whose_containers_are_ready_again_does_not_serve() {
             role.unready() == 0,
         ];
         assert_eq!(answers, [expected; 5]);
+    }
+}
+
+#[test]
+fn role_is_starved_only_while_no_group_has_its_nodes_and_a_queue_makes_no_group_yield() {
+    let role = |name: &str| {
+        let set = lws(name).label(ds_label::NAME, "llm").controlled_by(
+            "DisaggregatedSet",
+            "llm",
+            "llm-uid",
+        );
+        set.spec(json!({"startupPolicy": "LeaderReady"})).build()
+    };
+    let decode = |index| leader("decode", index).size(2).phase("Pending");
+    let refused = decode(0).condition(json!({
+        "type": "PodScheduled", "status": "False", "reason": "Unschedulable",
+        "lastTransitionTime": NOW.to_string(),
+    }));
+    let queued = decode(0).scheduling_gates(&["kueue.x-k8s.io/admission"]);
+    for (leaders, is_starved, yields) in [
+        (vec![refused.clone()], true, true),
+        (vec![refused, decode(1).on_node("b")], false, false),
+        (vec![queued], true, false),
+    ] {
+        let mut cache = Cache::default();
+        add(
+            &mut cache,
+            &role("prefill"),
+            [leader("prefill", 0).size(1).on_node("a")],
+        );
+        add(&mut cache, &role("decode"), leaders);
+        let planned = readiness::observe(&role("decode"), &cache).unwrap();
+        assert_eq!(planned.is_starved, is_starved);
+        let loading = cache.members(cache.pod(&key("prefill-0")).unwrap());
+        assert_eq!(cannot_serve(&loading, &role("prefill"), &cache), yields);
     }
 }

@@ -200,6 +200,7 @@ fn room_is_made_although_a_role_on_other_nodes_waits_for_the_starved_one() {
                 let template = json!({"workerTemplate": {"spec": {"nodeSelector": decode_nodes}}});
                 *child = patched(child, json!({"spec": {"leaderWorkerTemplate": template}}));
                 observation.unschedulable_since = Some(at(0));
+                observation.is_starved = ready_decode_groups == 0;
                 for group in observation.groups.iter_mut().skip(ready_decode_groups) {
                     (group.is_ready, group.placement) = (false, Placement::Unschedulable);
                 }

@@ -275,11 +275,6 @@ fn gives_way(snapshot: &DsSnapshot, child: &DsChild) -> bool {
 /// taken the role's room, and is then scaled down once it is ready, which costs no old group.
 /// Test: `room_is_made_although_a_role_on_other_nodes_waits_for_the_starved_one`.
 fn may_wait_for_starved_role(snapshot: &DsSnapshot, child: &DsChild) -> bool {
-    let is_starved = |role: &Observation| {
-        let placements = || role.groups.iter().map(|group| group.placement);
-        (role.unschedulable_since.is_some() || placements().any(|it| it == Placement::Queued))
-            && !placements().any(Placement::has_nodes)
-    };
     let Some(own) = snapshot.observation(child) else {
         return false;
     };
@@ -288,7 +283,7 @@ fn may_wait_for_starved_role(snapshot: &DsSnapshot, child: &DsChild) -> bool {
         .in_slice(child.slice)
         .filter(|other| other.revision() == child.revision() && other.name() != child.name())
         .filter_map(|other| snapshot.observation(other))
-        .any(|other| is_starved(other) && !own.pool.competes_with(&other.pool))
+        .any(|other| other.is_starved && !own.pool.competes_with(&other.pool))
 }
 
 /// Reads the sub-role state of `child`. Returns `None` if it neither has nor needs any.
