@@ -1,6 +1,7 @@
 //! Sets up a namespace for a test, watches it and waits for conditions in it.
 
 mod golden;
+pub(crate) mod gpus;
 mod health;
 mod helm;
 mod kubelet;
@@ -29,10 +30,10 @@ use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::timeout_at;
 
+use self::gpus::{GpuSource, POOL};
 pub use self::plugin::CommandOutput;
 pub use self::writes::Denial;
 use crate::cluster::{self, client_config};
-use crate::gpus::POOL;
 use crate::object::{Kind, Object};
 use crate::state::NamespaceState;
 
@@ -58,7 +59,7 @@ pub struct TestContext {
     state: Arc<Mutex<NamespaceState>>,
     changes: watch::Receiver<()>,
     nodes: Mutex<Vec<String>>,
-    pub(crate) gpu_source: Mutex<crate::GpuSource>,
+    gpu_source: Mutex<GpuSource>,
     _watches: JoinSet<()>,
 }
 

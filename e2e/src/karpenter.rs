@@ -14,8 +14,8 @@ use lws_testenv::{Component, Progress, Tool, Tools};
 use serde_json::{Value, json};
 
 use crate::background::BackgroundCommand;
+use crate::context::gpus::{GPU, POOL};
 use crate::context::{TestContext, wait_for};
-use crate::gpus::{GPU, POOL};
 use crate::object::Object;
 
 /// The GPUs of every node that Karpenter launches.

@@ -31,7 +31,6 @@ mod cluster;
 mod context;
 pub mod fixtures;
 mod foreign_webhook;
-mod gpus;
 mod karpenter;
 mod kserve;
 mod kueue;
@@ -47,13 +46,13 @@ pub use builders::{DsBuilder, LwsBuilder, default_pod, standalone_pod, unrelated
 pub use cluster::{
     build_manager, build_plugin, client_config, plugin_command, stored_max_unavailable,
 };
+pub use context::gpus::{GPU, GpuSource, Shape};
 pub use context::{
     CommandOutput, Denial, RESERVED_TAINT, TestContext, on_new_installation, on_own_cluster,
     on_own_cluster_in, on_own_cluster_with, on_shared_cluster, on_upgradable_cluster,
     run_exclusively, wait_for,
 };
 pub use foreign_webhook::ForeignWebhook;
-pub use gpus::{GPU, GpuSource, Shape};
 pub use karpenter::{GPUS_PER_NODE, Karpenter, NODE_PURPOSE, NodePool};
 pub use kserve::KServe;
 pub use kueue::{Kueue, QUEUE, TOPOLOGY_QUEUE, URGENT, is_admitted};

@@ -11,8 +11,8 @@ use lws_testenv::{Progress, Tool, Tools};
 use serde_json::{Value, json};
 
 use crate::background::BackgroundCommand;
+use crate::context::gpus::POOL;
 use crate::context::{TestContext, wait_for};
-use crate::gpus::POOL;
 use crate::object::Object;
 
 const GROUP: &str = "scheduling.volcano.sh";
