@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 
 use super::Precondition::{Absent, Matching, Mismatched};
-use super::{ObjectName, Operation, Precondition};
+use super::{ObjectName, Operation, Precondition, Trace};
 use crate::actors::kubelet::MANUAL_STATUS;
 use crate::apiserver::{Cascade, Kind};
 use crate::random::Rng;
@@ -13,7 +13,7 @@ use crate::random::Rng;
 type Generator = (&'static str, bool, fn(&mut Rng) -> Vec<Operation>);
 
 /// All generators.
-pub const ALL: [Generator; 6] = [
+const ALL: [Generator; 6] = [
     ("objects", false, objects),
     ("owners", false, owners),
     ("StatefulSets", false, stateful_set_edits),
@@ -24,6 +24,21 @@ pub const ALL: [Generator; 6] = [
 
 /// Number of requests in a trace of standalone objects.
 const LENGTH: usize = 12;
+
+impl Trace {
+    /// Generates a trace. Consecutive seeds cycle through all generators.
+    pub fn generate(seed: u64) -> Self {
+        let mut rng = Rng::new(seed);
+        let index = usize::try_from(seed).unwrap_or(0) % ALL.len();
+        let (generator, needs_manager, generate) = ALL[index];
+        Self {
+            seed,
+            generator,
+            needs_manager,
+            operations: generate(&mut rng),
+        }
+    }
+}
 
 fn object_name(kind: Kind, name: &str) -> ObjectName {
     ObjectName {

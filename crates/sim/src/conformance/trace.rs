@@ -5,9 +5,8 @@ use std::fmt;
 use serde_json::{Value, json};
 use strum::IntoEnumIterator;
 
-use super::{generators, mask};
+use super::mask;
 use crate::apiserver::{Cascade, Kind};
-use crate::random::Rng;
 
 /// A UID that no object has.
 pub const UNKNOWN_UID: &str = "00000000-0000-0000-0000-000000000000";
@@ -25,21 +24,6 @@ pub struct Trace {
     pub needs_manager: bool,
     /// The requests, in order.
     pub operations: Vec<Operation>,
-}
-
-impl Trace {
-    /// Generates a trace. Consecutive seeds cycle through all generators.
-    pub fn generate(seed: u64) -> Self {
-        let mut rng = Rng::new(seed);
-        let index = usize::try_from(seed).unwrap_or(0) % generators::ALL.len();
-        let (generator, needs_manager, generate) = generators::ALL[index];
-        Self {
-            seed,
-            generator,
-            needs_manager,
-            operations: generate(&mut rng),
-        }
-    }
 }
 
 /// The kind and name of an object.
