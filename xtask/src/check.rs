@@ -10,6 +10,7 @@ use lws_testenv::{Progress, Tool, Tools};
 use crate::citations;
 use crate::crds;
 use crate::docs;
+use crate::imports;
 use crate::manifests;
 use crate::repository::{self, cargo};
 
@@ -22,12 +23,13 @@ pub struct Arguments {}
 pub type Check = (&'static str, fn() -> Result<()>);
 
 /// The checks of the `lint` suite, quickest first.
-pub const CHECKS: [Check; 10] = [
+pub const CHECKS: [Check; 11] = [
     ("format", format),
     ("cited tests", citations::check),
     ("dependency features", dependency_features),
     ("documentation", docs::check),
     ("links", links),
+    ("imports", imports::check),
     ("crds", crds::check_committed),
     ("manifests", manifests::check_committed),
     ("generated documentation", docs::check_committed),

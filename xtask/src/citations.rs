@@ -1,32 +1,26 @@
 //! Checks that the tests which comments name as their evidence exist.
 
 use std::collections::BTreeSet;
-use std::fs;
-use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 
 use crate::repository;
 
 /// Checks that each cited name is that of a function or of a simulator scenario.
 pub fn check() -> Result<()> {
-    let root = repository::root();
-    let mut sources = Vec::new();
-    read_sources(&root, &mut sources)?;
-
-    let simulator = root.join("crates/sim");
+    let sources = repository::rust_sources()?;
     let mut known = BTreeSet::new();
     for (path, text) in &sources {
         let functions = text.split("fn ").filter_map(|rest| rest.split_once('('));
         known.extend(functions.map(|(name, _)| name));
-        if path.starts_with(&simulator) {
+        if path.starts_with("crates/sim") {
             known.extend(text.split('"'));
         }
     }
 
     let mut missing = Vec::new();
     for (path, text) in &sources {
-        let file = path.strip_prefix(&root)?.display();
+        let file = path.display();
         for name in cited_names(text) {
             if !known.contains(name.as_str()) {
                 missing.push(format!("{file}: {name}"));
@@ -38,25 +32,6 @@ pub fn check() -> Result<()> {
         "comments cite tests that do not exist:\n{}",
         missing.join("\n")
     );
-    Ok(())
-}
-
-/// Adds the path and the text of each Rust file below `dir`.
-fn read_sources(dir: &Path, sources: &mut Vec<(PathBuf, String)>) -> Result<()> {
-    let context = |path: &Path| format!("failed to read {}", path.display());
-    for entry in fs::read_dir(dir).with_context(|| context(dir))? {
-        let entry = entry?;
-        let (path, name) = (entry.path(), entry.file_name());
-        if name == "target" || name.to_string_lossy().starts_with('.') {
-            continue;
-        }
-        if entry.file_type()?.is_dir() {
-            read_sources(&path, sources)?;
-        } else if path.extension().is_some_and(|extension| extension == "rs") {
-            let text = fs::read_to_string(&path).with_context(|| context(&path))?;
-            sources.push((path, text));
-        }
-    }
     Ok(())
 }
 

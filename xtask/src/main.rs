@@ -14,6 +14,7 @@ mod deploy;
 mod docs;
 mod fuzz;
 mod generated;
+mod imports;
 mod manifests;
 mod release;
 mod repository;

@@ -1,5 +1,6 @@
 //! Repository paths and helpers that run commands.
 
+use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -23,6 +24,32 @@ pub fn root() -> PathBuf {
 /// Reads a file, given its path relative to the repository root.
 pub fn read(file: &str) -> Result<String> {
     std::fs::read_to_string(root().join(file)).with_context(|| format!("failed to read {file}"))
+}
+
+/// Returns the text of each Rust file, by its path relative to the repository root.
+pub fn rust_sources() -> Result<BTreeMap<PathBuf, String>> {
+    let mut sources = BTreeMap::new();
+    read_sources(&root(), &mut sources)?;
+    Ok(sources)
+}
+
+/// Adds the path and the text of each Rust file below `dir`.
+fn read_sources(dir: &Path, sources: &mut BTreeMap<PathBuf, String>) -> Result<()> {
+    let context = |path: &Path| format!("failed to read {}", path.display());
+    for entry in std::fs::read_dir(dir).with_context(|| context(dir))? {
+        let entry = entry?;
+        let (path, name) = (entry.path(), entry.file_name());
+        if name == "target" || name.to_string_lossy().starts_with('.') {
+            continue;
+        }
+        if entry.file_type()?.is_dir() {
+            read_sources(&path, sources)?;
+        } else if path.extension().is_some_and(|extension| extension == "rs") {
+            let text = std::fs::read_to_string(&path).with_context(|| context(&path))?;
+            sources.insert(path.strip_prefix(root())?.to_owned(), text);
+        }
+    }
+    Ok(())
 }
 
 /// Returns a cargo command that fails instead of changing `Cargo.lock`. The first argument is the

@@ -11,7 +11,7 @@ use crate::cache::Cache;
 use crate::controllers::pending_groups::{PendingGroup, giving_way, pending_groups};
 use crate::model::state::{self, yields};
 use crate::model::{Lws, Members, Placement, Pod};
-use crate::room::{Shortages, WantedRoom};
+use crate::room::{Shortages, Starvation, WantedRoom};
 
 /// The state of `capacityPolicy` in one namespace.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -41,8 +41,7 @@ pub struct PendingSet {
     pub has_spares: bool,
     /// The groups that give way, each with the name of a leader or set that waits for its room.
     pub giving_way: Vec<(Members, Arc<str>)>,
-    /// Whether the set is a child of a DisaggregatedSet, and none of its groups is bound
-    /// completely.
+    /// Whether the set is a child of a DisaggregatedSet, and is [starved](Starvation).
     pub is_starved_role: bool,
     /// Whether the desired groups and all others, such as surge groups, exist and are bound.
     pub is_placed: bool,
@@ -120,7 +119,7 @@ impl PendingSet {
                 .collect(),
             is_starved_role: lws.meta.controller_ref.is_some()
                 && lws.meta.ds_key().is_some()
-                && placed == 0,
+                && Starvation::of(lws, cache).is_some(),
             is_placed: placed >= desired.max(existing) && !cache.lacks_leaders(lws),
             wanted: WantedRoom::new(&Vec::from_iter(&shortages.groups), template, lws, cache),
             has_spares: cache.leader_workload(lws).map_or(0, state::spare_replicas) > 0

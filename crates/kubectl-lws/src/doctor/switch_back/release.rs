@@ -25,7 +25,7 @@ impl Release {
     pub fn parse(text: &str) -> Result<Self, &'static str> {
         let numbers = text.trim_start_matches('v').split('.').map(str::parse);
         match numbers.collect::<Result<Vec<u32>, _>>().as_deref() {
-            Ok([0, ..10, ..]) => Ok(Self::Older),
+            Ok([0, 0..10, ..]) => Ok(Self::Older),
             Ok([0, 10, ..]) => Ok(Self::V0_10),
             Ok([0, 11] | [0, 11, 0]) => Ok(Self::V0_11),
             Ok([0, 11, _]) => Ok(Self::V0_11_1),
