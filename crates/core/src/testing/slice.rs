@@ -292,7 +292,7 @@ impl SliceModel {
             roles: self.roles.clone(),
             old: self.old.clone(),
             shared_children: Vec::new(),
-            is_rollback: self.is_rollback,
+            given_up: if self.is_rollback { self.old.len() } else { 0 },
             giving_way: self.giving_way,
             has_loading_group: self.has_loading_group,
             has_exiting_pod: self.has_exiting_pod,

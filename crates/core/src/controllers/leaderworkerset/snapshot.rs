@@ -21,6 +21,7 @@ use self::node_loss::NodeLoss;
 use self::retention::Retention;
 use self::shortfall::Shortfall;
 use super::leader_workload::{Applied, LeaderWorkload, TemplateHashes, WorkloadOwnership};
+use super::template::revisions::{self, Rollback};
 use crate::cache::Cache;
 use crate::controllers::awaited_domain::AwaitedDomain;
 use crate::controllers::pending_groups::{PendingGroup, pending_groups};
@@ -118,6 +119,11 @@ impl LwsSnapshot {
             GroupIdentity::Ordinal => owner.uid == workload.meta.uid,
             GroupIdentity::Hash => self.replica_sets.contains_key(&owner.uid),
         }
+    }
+
+    /// Compares the revisions of the leaders with `revision_key`.
+    pub(crate) fn rollback(&self, revision_key: &str) -> Rollback<'_> {
+        revisions::rollback(&self.lws, &self.revisions, &self.leaders, revision_key)
     }
 
     /// Returns the group of `leader`, for either identity.

@@ -1,15 +1,19 @@
 //! Each test asks all controllers that use a word of the glossary, and expects one answer.
 
+use std::sync::Arc;
+
 use lws_api::names::{annotation, ds_label};
 use serde_json::json;
 
 use crate::cache::Cache;
 use crate::controllers::disaggregatedset::readiness;
-use crate::controllers::leaderworkerset::tests::fixture::reconcile;
+use crate::controllers::disaggregatedset::slice::planner_input;
+use crate::controllers::leaderworkerset::tests::fixture::{reconcile, revision, without_children};
 use crate::controllers::leaderworkerset::{self, ordinal};
 use crate::disruption::groups::is_evictable;
 use crate::model::{Lws, Pod};
 use crate::room::cannot_serve;
+use crate::testing::slice::{SliceModel, ready};
 use crate::testing::*;
 
 /// Caches `set` with its leader StatefulSet and `leaders`, which have the revision `v1`.
@@ -112,4 +116,37 @@ fn role_is_starved_only_while_no_group_has_its_nodes_and_a_queue_makes_no_group_
         let loading = cache.members(cache.pod(&key("prefill-0")).unwrap());
         assert_eq!(cannot_serve(&loading, &role("prefill"), &cache), yields);
     }
+}
+
+/// Revisions 1, 2 and 3 each have a doubtful group, and the user returns to revision 2.
+#[test]
+fn only_a_revision_that_is_newer_than_the_target_is_given_up() {
+    let mut set = without_children(default_lws());
+    for number in 1..=3 {
+        let mut stored = revision(&set.lws, &number.to_string(), number);
+        Arc::make_mut(&mut stored).meta.creation_timestamp = Some(at(number));
+        set.revisions.push(stored);
+        let pod = leader("demo", number).size(3).revision(&number.to_string());
+        set.leaders.push(pod.ready().shared());
+    }
+    let groups = ordinal::groups::states(&ordinal::groups::groups(&set, "2", |_| false, NOW), 4);
+    assert_eq!(
+        [1, 3].map(|index| groups[&index].may_be_serving),
+        [true, false]
+    );
+
+    let mut roles = SliceModel::desired([3])
+        .old(ready([1]))
+        .old(ready([1]))
+        .target(ready([1]))
+        .with_children();
+    roles.revision = roles.child("2-a").revision.clone();
+    for child in &mut roles.children {
+        child.counts.as_mut().unwrap().doubtful.count = 1;
+    }
+    let newest_first = planner_input(&roles).1.unwrap().old;
+    assert_eq!(
+        [1, 0].map(|index| newest_first[index][0].doubtful.count),
+        [1, 0]
+    );
 }

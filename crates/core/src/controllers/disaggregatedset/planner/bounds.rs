@@ -34,6 +34,8 @@ pub(super) enum Relax {
 pub(super) struct Bounds {
     /// Position of the active revision in [`SliceRollout::old`].
     pub active: Option<usize>,
+    /// The active revision is [given up](SliceRollout::given_up).
+    pub is_given_up: bool,
     /// One row per role, indexed like [`SliceRollout::roles`].
     pub rows: Vec<RoleBounds>,
     /// The active revision may stop serving. Each role still keeps its own floor of ready groups.
@@ -50,6 +52,7 @@ impl Bounds {
         let rows = RoleBounds::rows(rollout, active);
         Self {
             active,
+            is_given_up: active.is_some_and(|index| index < rollout.given_up),
             allows_outage: Outage::of_active(rollout, &rows) == Outage::AtOnce,
             owed_roles: rows.iter().filter(|row| row.is_owed_room()).count(),
             scale_up_policy: rollout.scale_up_policy,
@@ -70,7 +73,11 @@ impl Bounds {
                 Relax::Outage => bounds.allows_outage = outage::without_room(rollout, &bounds.rows),
                 Relax::BrokenRoles => {
                     bounds.allows_outage = true;
-                    for row in bounds.rows.iter_mut().filter(|row| row.is_broken(rollout)) {
+                    for row in bounds
+                        .rows
+                        .iter_mut()
+                        .filter(|row| row.is_broken(bounds.is_given_up))
+                    {
                         row.floor = 0;
                     }
                 }

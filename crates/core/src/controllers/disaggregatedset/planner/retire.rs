@@ -20,7 +20,7 @@ use crate::model::serving::revision_serves;
 /// decode group. The result is 4 and 1.
 pub(super) fn next_replicas(rollout: &SliceRollout, bounds: &Bounds) -> Vec<u64> {
     let mut counts = lowest_safe(bounds);
-    if unready_old_groups(rollout) == UnreadyOldGroups::Keep {
+    if unready_old_groups(rollout, bounds) == UnreadyOldGroups::Keep {
         keep_unready(bounds, &mut counts);
     }
     keep_within_window(bounds, &mut counts);
@@ -118,7 +118,7 @@ enum UnreadyOldGroups {
 /// stalled rollout would therefore lose a group for good with every crash, eviction or failed
 /// probe. Tests: `unready_old_groups_are_kept_while_new_groups_are_unavailable`,
 /// `unready_old_groups_make_way_for_a_target_that_has_worked`.
-fn unready_old_groups(rollout: &SliceRollout) -> UnreadyOldGroups {
+fn unready_old_groups(rollout: &SliceRollout, bounds: &Bounds) -> UnreadyOldGroups {
     let roles = &rollout.roles;
     if !roles.iter().any(|role| role.is_starting()) {
         // No new group can still fail to start. This includes the first step of a rollout, so a fix
@@ -126,17 +126,17 @@ fn unready_old_groups(rollout: &SliceRollout) -> UnreadyOldGroups {
         return UnreadyOldGroups::Retire;
     }
     let target_serves = rollout.target_serves();
-    let is_given_up = rollout.is_rollback && !rollout.has_newly_unready_group;
+    let is_given_up = bounds.is_given_up && !rollout.has_newly_unready_group;
     if (target_serves || is_given_up) && rollout.is_unschedulable() {
         // The target is known to work, and needs their capacity.
         // Test: `pending_rollback_waits_for_a_role_that_has_just_become_unready`.
         return UnreadyOldGroups::Retire;
     }
-    if rollout.is_rollback && target_serves {
+    if bounds.is_given_up && target_serves {
         // After a rollback, the old revision is the broken one.
         return UnreadyOldGroups::Retire;
     }
-    if rollout.is_rollback
+    if bounds.is_given_up
         && roles.iter().any(|role| role.target.committed > 0)
         && rollout.old.iter().flatten().all(|old| old.ready == 0)
     {
@@ -153,15 +153,14 @@ fn unready_old_groups(rollout: &SliceRollout) -> UnreadyOldGroups {
 /// are kept, and a fix on a full cluster would never get their room.
 /// Test: `first_step_waits_for_a_role_that_has_just_become_unready`.
 pub(super) fn awaits_recovery(rollout: &SliceRollout) -> bool {
-    if !rollout.has_newly_unready_group
-        || rollout.is_rollback
-        || rollout.target_serves()
-        || unready_old_groups(rollout) == UnreadyOldGroups::Keep
-    {
+    if !rollout.has_newly_unready_group || rollout.target_serves() {
         return false;
     }
     rollout.candidates().into_iter().any(|active| {
         let bounds = Bounds::new(rollout, Some(active));
+        if bounds.is_given_up || unready_old_groups(rollout, &bounds) == UnreadyOldGroups::Keep {
+            return false;
+        }
         let counts = next_replicas(rollout, &bounds);
         let mut kept = counts.clone();
         keep_unready(&bounds, &mut kept);

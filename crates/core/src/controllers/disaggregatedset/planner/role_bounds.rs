@@ -104,8 +104,8 @@ impl RoleBounds {
 
     /// Checks whether the role has no Ready leader in the active revision. In a rollback, the user
     /// has given up on the other roles too.
-    pub fn is_broken(&self, rollout: &SliceRollout) -> bool {
-        rollout.is_rollback || self.active.with_doubtful().ready == 0
+    pub fn is_broken(&self, is_given_up: bool) -> bool {
+        is_given_up || self.active.with_doubtful().ready == 0
     }
 
     /// Checks whether the role has groups above its ceiling and cannot schedule its new pods.

@@ -27,8 +27,8 @@ pub struct SliceRollout {
     pub old: Vec<Vec<ReplicaCounts>>,
     /// The children of old revisions that have sub-roles.
     pub shared_children: Vec<SharedChild>,
-    /// The target was created before one of the old revisions, so the user has returned to it.
-    pub is_rollback: bool,
+    /// The number of old revisions that are [given up](crate::model::is_given_up), which come first.
+    pub given_up: usize,
     /// The position of an old revision that has room which the target lacks, and a role none of
     /// whose groups can serve or [may be serving](DoubtfulGroups).
     pub giving_way: Option<usize>,

@@ -20,7 +20,7 @@ pub(super) fn retire_broken_roles(rollout: &SliceRollout, bounds: &Bounds) -> Op
     }
     let mut old = bounds.active_replicas();
     for (row, count) in zip(&bounds.rows, &mut old) {
-        if row.is_broken(rollout) {
+        if row.is_broken(bounds.is_given_up) {
             *count = 0;
         }
     }

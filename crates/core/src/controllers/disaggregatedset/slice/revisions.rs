@@ -63,11 +63,14 @@ impl<'a> Revisions<'a> {
         }
     }
 
-    /// Checks whether the target was created before one of the old revisions.
-    pub fn is_rollback(&self) -> bool {
+    /// Counts the old revisions that are [given up](is_given_up), which come first.
+    pub fn given_up(&self) -> usize {
         let target = self.target.values().filter_map(|child| child.created).max();
-        self.old_children()
-            .any(|child| is_given_up(child.created, target))
+        self.old.partition_point(|old| {
+            old.children
+                .iter()
+                .any(|child| is_given_up(child.created, target))
+        })
     }
 
     /// Lists the children of all old revisions.

@@ -29,13 +29,9 @@ pub(super) fn by_age<'a>(slice: &'a Slice, revisions: &Revisions<'a>) -> Vec<Rev
     let mut by_role = revisions.target.clone();
     by_role.retain(|_, child| !child.is_terminating);
     if !by_role.is_empty() {
-        // After a rollback, the target comes first, because it is older than the revision that it
-        // replaces. Test: `scale_up_uses_the_longest_running_revision_that_serves`.
-        let position = if revisions.is_rollback() {
-            0
-        } else {
-            list.len()
-        };
+        // After a rollback, the target is older than the revisions that it replaces.
+        // Test: `scale_up_uses_the_longest_running_revision_that_serves`.
+        let position = list.len() - revisions.given_up();
         let revision = &slice.revision;
         list.insert(position, RevisionChildren { revision, by_role });
     }

@@ -80,29 +80,31 @@ pub(super) fn planner_input(
     revisions: &Revisions<'_>,
     units: &[RolloutUnit<'_>],
 ) -> Option<SliceRollout> {
-    let is_rollback = revisions.is_rollback();
-    // In a rollback, the user has given up on the unready old groups, also if they may be serving.
-    let old_counts = |counts: ReplicaCounts| ReplicaCounts {
-        doubtful: if is_rollback {
-            DoubtfulGroups::default()
-        } else {
-            counts.doubtful
-        },
-        ..counts
-    };
-    let gives_way = |child: &&ChildSummary| {
-        let counts = child.counts.map(old_counts);
-        child.gives_way && counts.is_some_and(|it| it.doubtful.count == 0)
-    };
+    let given_up = revisions.given_up();
+    let mut giving_way = None;
     let mut old = Vec::new();
     let mut shared_children = Vec::new();
     for (index, revision) in revisions.old.iter().enumerate() {
+        // The unready groups of a revision that is given up go even if they may be serving.
+        let old_counts = |mut counts: ReplicaCounts| {
+            if index < given_up {
+                counts.doubtful = DoubtfulGroups::default();
+            }
+            counts
+        };
         let counts = |unit: &RolloutUnit<'_>| {
             let child = revision.by_role.get(&unit.key.role).copied();
             unit.counts_in(child).map(old_counts)
         };
         old.push(units.iter().map(counts).collect::<Option<_>>()?);
         for child in revision.by_role.values() {
+            if child.gives_way
+                && child
+                    .counts
+                    .is_some_and(|it| old_counts(it).doubtful.count == 0)
+            {
+                giving_way.get_or_insert(index);
+            }
             shared_children.extend(shared_child(index, child, units));
         }
     }
@@ -116,11 +118,8 @@ pub(super) fn planner_input(
             .collect::<Option<_>>()?,
         old,
         shared_children,
-        is_rollback,
-        giving_way: revisions
-            .old
-            .iter()
-            .position(|old| old.by_role.values().any(gives_way)),
+        given_up,
+        giving_way,
         has_loading_group: target().any(|child| child.has_loading_group),
         has_queued_group: target().any(|child| child.has_queued_group),
         has_untried_role: target().any(|child| child.is_untried),

@@ -6,7 +6,7 @@ use lws_api::names::label;
 use crate::controllers::leaderworkerset::leader_workload::LeaderWorkload;
 use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
-use crate::controllers::leaderworkerset::template::revisions::{self, CurrentRevision};
+use crate::controllers::leaderworkerset::template::revisions::CurrentRevision;
 use crate::model::numbers::count;
 use crate::model::{Deployment, GroupView, Pod};
 
@@ -80,7 +80,7 @@ pub(super) fn lowered_floor(
     now: Timestamp,
 ) -> u32 {
     let (leaders, key) = (&snapshot.leaders, &revision.key);
-    let is_rollback = revisions::is_rollback(&snapshot.lws, &snapshot.revisions, leaders, key);
+    let rollback = snapshot.rollback(key);
     let ready = leaders
         .iter()
         .filter(|leader| GroupView::of_leader(leader).is_ready_in_deployment());
@@ -90,10 +90,14 @@ pub(super) fn lowered_floor(
     let available = u32::try_from(ready.clone().count().saturating_sub(unconfirmed)).unwrap_or(0);
     // Only the restored revision works, so no old group is worth waiting for.
     // Test: `rollback_lowers_the_floor_if_only_the_restored_revision_has_ready_groups`.
-    if is_rollback && available > 0 && !ready.clone().any(|leader| is_old(leader, key)) {
+    if rollback.is_rollback && available > 0 && !ready.clone().any(|leader| is_old(leader, key)) {
         return floor.min(available);
     }
-    let giving_way = count(snapshot.idle_groups.giving_way(key, is_rollback, now));
+    let giving_way = count(
+        snapshot
+            .idle_groups
+            .giving_way(key, &rollback.given_up, now),
+    );
     if giving_way == 0 {
         return floor;
     }

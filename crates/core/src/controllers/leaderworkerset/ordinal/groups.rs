@@ -11,7 +11,6 @@ use super::rollout::{GroupState, GroupStates, StsState};
 use crate::controllers::leaderworkerset::leader_workload::LeaderWorkload;
 use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
-use crate::controllers::leaderworkerset::template::revisions;
 use crate::model::numbers::{count, unsigned};
 use crate::model::{Health, Pod, StatefulSet, Uid};
 use crate::plan::denial::WebhookFailure;
@@ -56,10 +55,10 @@ pub(crate) fn groups(
     now: Timestamp,
 ) -> Vec<OrdinalGroup> {
     let leader_sts = up_to_date_sts(snapshot, revision_key);
-    let is_rollback = is_rollback(snapshot, revision_key);
+    let given_up = snapshot.rollback(revision_key).given_up;
     let giving_way = snapshot
         .idle_groups
-        .giving_way(revision_key, is_rollback, now);
+        .giving_way(revision_key, &given_up, now);
     let giving_way: BTreeSet<&Uid> = giving_way.map(|leader| &leader.meta.uid).collect();
     let group = |leader: &Arc<Pod>| {
         let index = leader.meta.group_index()?;
@@ -80,7 +79,7 @@ pub(crate) fn groups(
             health: view.health(view.is_ready()),
             is_updated: view.is_updated(revision_key, leader_sts),
             is_exhausted: leader.is_exhausted(),
-            is_given_up: is_rollback,
+            is_given_up: given_up.contains(leader.meta.label(label::REVISION)),
             gives_way: giving_way.contains(&leader.meta.uid),
         })
     };
@@ -147,17 +146,8 @@ pub(crate) fn sts_state(
             .idle_groups
             .are_all_broken(revision_key, limits.desired_replicas),
         rejects_old_leaders: rejects_old_leaders(snapshot, sts, revision_key),
-        is_rollback: is_rollback(snapshot, revision_key),
+        is_rollback: snapshot.rollback(revision_key).is_rollback,
     }
-}
-
-fn is_rollback(snapshot: &LwsSnapshot, revision_key: &str) -> bool {
-    revisions::is_rollback(
-        &snapshot.lws,
-        &snapshot.revisions,
-        &snapshot.leaders,
-        revision_key,
-    )
 }
 
 /// Returns whether the surge was refused nodes or quota, so that the rollout may give it up.

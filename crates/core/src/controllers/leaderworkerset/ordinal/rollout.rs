@@ -443,7 +443,7 @@ impl Rollout<'_> {
         // allowed, so that a broken revision can be replaced.
         // Test: `unready_groups_are_replaced_gradually`.
         let before = self.serving(current);
-        // After a rollback (see `revisions::is_rollback`), only groups of the restored revision may
+        // After a rollback (see `revisions::rollback`), only groups of the restored revision may
         // serve. The unready old groups are then broken and not loading, so all may go at once.
         // Test: `rollback_replaces_a_failed_revision_despite_unready_restored_groups`.
         let is_restored = is_rollback && self.done() > 0 && before.ready == self.done();

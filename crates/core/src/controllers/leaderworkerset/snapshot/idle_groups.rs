@@ -1,5 +1,6 @@
 //! Finds the groups that a rollout may retire because they [cannot serve](crate::room::cannot_serve).
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -92,10 +93,13 @@ impl IdleGroups {
     pub(crate) fn giving_way(
         &self,
         revision: &str,
-        is_rollback: bool,
+        given_up: &BTreeSet<&str>,
         now: Timestamp,
     ) -> impl Iterator<Item = &Pod> {
-        let is_given_up = move |it: &Entry| is_rollback && it.newly_unready_until <= Some(now);
+        let is_given_up = move |it: &Entry| {
+            given_up.contains(it.leader.meta.label(label::REVISION))
+                && it.newly_unready_until <= Some(now)
+        };
         self.old(revision)
             .filter(move |it| it.is_in_the_way && (it.is_down_for_good || is_given_up(it)))
             .map(|group| &*group.leader)

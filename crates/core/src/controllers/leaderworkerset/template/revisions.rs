@@ -243,13 +243,13 @@ impl DesiredData {
 /// it works.
 ///
 /// For example, with revisions A, B and C created in that order, a return to A from leaders of B
-/// and C is a rollback. A return to B is not one while a leader of A remains.
-pub(crate) fn is_rollback(
+/// and C is a rollback. A return to B beside a leader of A gives up only C.
+pub(crate) fn rollback<'a>(
     lws: &Lws,
     revisions: &[Arc<Revision>],
-    leaders: &[Arc<Pod>],
+    leaders: &'a [Arc<Pod>],
     revision_key: &str,
-) -> bool {
+) -> Rollback<'a> {
     // The revisions of StatefulSets have the same key, but are created with each group.
     let created = |key: &str| {
         by_key(revisions, &lws.meta.uid, key)?
@@ -257,13 +257,27 @@ pub(crate) fn is_rollback(
             .creation_timestamp
     };
     // Each lookup scans the revisions, whose number grows with the groups, so look up a key once.
-    let old: BTreeSet<&str> = leaders
+    let mut old: BTreeSet<&str> = leaders
         .iter()
         .filter(|leader| !GroupView::of_leader(leader).is_recreating())
         .map(|leader| leader.meta.label(label::REVISION))
         .filter(|key| *key != revision_key)
         .collect();
-    model::is_rollback(old.into_iter().map(created), created(revision_key))
+    let target = created(revision_key);
+    let is_rollback = model::is_rollback(old.iter().map(|key| created(key)), target);
+    old.retain(|key| model::is_given_up(created(key), target));
+    Rollback {
+        is_rollback,
+        given_up: old,
+    }
+}
+
+/// The result of [`rollback`].
+pub(crate) struct Rollback<'a> {
+    /// See [`model::is_rollback`].
+    pub is_rollback: bool,
+    /// The keys of the revisions that [are given up](model::is_given_up).
+    pub given_up: BTreeSet<&'a str>,
 }
 
 /// Returns whether an [`eligible`] revision is an orphan that the LWS adopts.

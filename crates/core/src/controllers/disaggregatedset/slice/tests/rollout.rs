@@ -316,7 +316,7 @@ fn terminating_old_child_is_not_deleted_again() {
 #[test]
 fn target_without_children_is_not_a_rollback() {
     let slice = surging([2]).old(ready([2])).with_children();
-    assert!(!planner_input(&slice).1.unwrap().is_rollback);
+    assert_eq!(planner_input(&slice).1.unwrap().given_up, 0);
 }
 
 #[test]
