@@ -33,6 +33,11 @@ impl RunningSlice {
         for (role, desired) in self.desired.iter().enumerate() {
             let current: Vec<u64> = self.counts(role).map(|counts| counts.replicas).collect();
             let next = match *desired {
+                Some(0) if is_settled => self
+                    .revisions
+                    .iter()
+                    .map(|it| self.kept_at_0(it, role))
+                    .collect(),
                 Some(desired) if is_settled && self.is_scaled_down(role, desired) => {
                     self.shrunk(role, desired, &serves)
                 }
@@ -82,7 +87,7 @@ impl RunningSlice {
         };
         let baseline = counts.initial.max(reached.min(desired));
         if is_final {
-            baseline.min(desired)
+            baseline.min(desired.max(counts.replicas))
         } else {
             baseline
         }
@@ -183,6 +188,21 @@ impl RunningSlice {
             None => self.counts(role).map(|counts| counts.initial).max(),
         };
         recorded > Some(desired) || self.counts(role).any(|counts| counts.replicas > desired)
+    }
+
+    /// Returns the replicas that `revision` keeps of a role that is scaled to 0.
+    ///
+    /// The old templates may need that role, even if the new ones do not. So an old revision keeps
+    /// its ready groups while its other roles run.
+    /// Test: `both_planners_need_a_role_at_0_only_in_an_old_revision`.
+    fn kept_at_0(&self, revision: &RunningRevision, role: usize) -> u64 {
+        let counts = revision.role(role).unwrap_or_default().with_doubtful();
+        let keeps_running = zip(&self.desired, &revision.roles)
+            .any(|(desired, other)| *desired > Some(0) && other.is_some_and(|it| it.replicas > 0));
+        if revision.is_target || !keeps_running || counts.ready == 0 {
+            return 0;
+        }
+        counts.replicas.saturating_sub(counts.unready_tail)
     }
 
     /// Returns the replicas of `role` in each revision after a scale-down to `desired`.

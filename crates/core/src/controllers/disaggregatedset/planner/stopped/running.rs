@@ -88,9 +88,9 @@ impl RunningSlice {
             .iter()
             .enumerate()
             .filter(move |(role, desired)| match desired {
-                Some(0) => false,
-                Some(_) if revision.is_target => true,
-                None if revision.is_target => false,
+                _ if revision.is_target => **desired > Some(0),
+                // Once these groups are gone, the baseline falls to 0 too.
+                Some(0) => revision.role(*role).is_some_and(|old| old.replicas > 0),
                 Some(_) | None => revision.role(*role).is_some_and(|old| old.baseline() > 0),
             })
             .map(|(role, _)| role)

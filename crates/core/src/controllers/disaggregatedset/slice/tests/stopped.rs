@@ -1,6 +1,7 @@
 //! Slices whose rollout is stopped.
 
 use super::*;
+use crate::controllers::disaggregatedset::planner::ReplicaCounts;
 use crate::testing::slice::sub_role_child;
 
 fn stopped(model: SliceModel, stop: SliceStop) -> Slice {
@@ -213,6 +214,37 @@ fn revision_serves_without_a_role_that_is_scaled_to_0() {
         .old(ready([1, 0]))
         .target(replicas([1, 0]));
     assert_eq!(paused(model.scaled_to([3, 0])), [2, 0, 1, 0]);
+}
+
+#[test]
+fn both_planners_need_a_role_at_0_only_in_an_old_revision() {
+    for (old_ready, old_serves) in [(0, false), (1, true)] {
+        let model = surging([2, 1])
+            .old(replicas([2, 1]).ready([2, old_ready]))
+            .target(ready([1, 0]))
+            .scaled_to([2, 0]);
+        let expected = [old_serves, true];
+
+        let rollout = model.rollout();
+        let old = ReplicaCounts::serving(&rollout.old[0], |counts| counts.ready);
+        assert_eq!([old[0] > 0, rollout.target_serves()], expected, "rolling");
+
+        let slice = model.with_children();
+        let revisions = revisions::Revisions::new(&slice);
+        let by_age = running::by_age(&slice, &revisions);
+        let running = running::count(&slice, &by_age, &units::list(&slice, &revisions)).unwrap();
+        let serves = Vec::from_iter(running.revisions.iter().map(|it| running.serves(it)));
+        assert_eq!(serves, expected, "stopped");
+
+        if old_serves {
+            assert_eq!(model.next_step().old[1], 1);
+        }
+        assert_eq!(stalled(model.clone())[1], old_ready);
+
+        let unused = model.scaled_to([0, 0]);
+        assert_eq!(unused.next_step().old, [0, 0]);
+        assert_eq!(paused(unused), [0, 0, 0, 0]);
+    }
 }
 
 #[test]
