@@ -374,7 +374,7 @@ impl<'a> RolloutWrites<'a> {
             for child in &revision.children {
                 // A volume claim that the child still owns would be deleted with it.
                 // Test: `retired_child_is_not_deleted_while_it_owns_a_claim`.
-                if !child.is_deletion_blocked {
+                if !child.awaits_claims {
                     let child = child.name.clone();
                     self.actions.push(SliceAction::Delete { child });
                 }

@@ -63,7 +63,7 @@ pub struct ChildSummary {
     /// The child has a deletion timestamp.
     pub is_terminating: bool,
     /// Deleting the child now would delete volume claims that must be retained.
-    pub is_deletion_blocked: bool,
+    pub awaits_claims: bool,
     /// `spec.replicas`.
     pub replicas: u64,
     /// Annotation `initial-replicas`; `None` when missing or invalid.

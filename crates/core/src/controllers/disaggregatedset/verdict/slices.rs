@@ -214,7 +214,7 @@ fn summarize(snapshot: &DsSnapshot, child: &DsChild, now: Timestamp) -> ChildSum
         .collect();
     ChildSummary {
         counts,
-        is_deletion_blocked: snapshot.claims.block_deletion(child),
+        awaits_claims: snapshot.claims.block_deletion(child),
         is_unscheduled: known.is_some_and(Observation::is_unscheduled),
         has_unschedulable_pod: has_timed_out(unschedulable_since),
         has_queued_group: groups()

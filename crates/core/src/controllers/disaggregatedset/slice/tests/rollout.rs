@@ -345,6 +345,6 @@ fn retired_child_stays_while_its_deletion_is_blocked() {
         .old(ready([0, 0]))
         .target(ready([2, 2]))
         .with_children();
-    slice.child("1-a").is_deletion_blocked = true;
+    slice.child("1-a").awaits_claims = true;
     assert_eq!(plan(&slice).actions, [delete("1-b")]);
 }
