@@ -6,6 +6,7 @@ use std::{fs, io};
 
 use anyhow::{Context, Result, bail};
 use lws_api::names::{DS_GROUP, GROUP};
+use lws_core::model::json::str_at;
 use serde_json::Value;
 
 use crate::cluster::Kind;
@@ -20,16 +21,11 @@ pub struct Manifest {
 
 impl Manifest {
     pub fn name(&self) -> &str {
-        self.str_at("/metadata/name")
+        str_at(&self.object, "/metadata/name")
     }
 
     pub fn namespace(&self) -> Option<&str> {
-        Some(self.str_at("/metadata/namespace")).filter(|name| !name.is_empty())
-    }
-
-    fn str_at(&self, pointer: &str) -> &str {
-        let value = self.object.pointer(pointer);
-        value.and_then(Value::as_str).unwrap_or_default()
+        Some(str_at(&self.object, "/metadata/namespace")).filter(|name| !name.is_empty())
     }
 }
 
@@ -134,14 +130,9 @@ fn normalize_numbers(value: &mut Value) {
 
 /// Returns `None` for an object of another kind, and fails on an unsupported version.
 fn to_manifest(object: Value) -> Result<Option<Manifest>> {
-    let text = |field_name: &str| {
-        object
-            .get(field_name)
-            .and_then(Value::as_str)
-            .unwrap_or_default()
-    };
-    let (group, version) = text("apiVersion").split_once('/').unwrap_or_default();
-    let kind = match (group, text("kind")) {
+    let text = |pointer: &str| str_at(&object, pointer);
+    let (group, version) = text("/apiVersion").split_once('/').unwrap_or_default();
+    let kind = match (group, text("/kind")) {
         (GROUP, "LeaderWorkerSet") => Kind::LeaderWorkerSet,
         (DS_GROUP, "DisaggregatedSet") => Kind::DisaggregatedSet,
         _ => return Ok(None),
@@ -149,7 +140,7 @@ fn to_manifest(object: Value) -> Result<Option<Manifest>> {
     if version != "v1" {
         bail!(
             "{kind} has unsupported apiVersion {}; use v1",
-            text("apiVersion")
+            text("/apiVersion")
         );
     }
     Ok(Some(Manifest { kind, object }))

@@ -3,6 +3,7 @@
 use k8s_openapi::ByteString;
 use kube::api::{ApiResource, DynamicObject};
 use kube::core::GroupVersionKind;
+use lws_core::model::json::list_at;
 use serde_json::{Value, json};
 
 use super::contains_certificate;
@@ -69,12 +70,7 @@ fn is_terminating(configuration: &DynamicObject) -> bool {
 }
 
 fn webhooks(configuration: &DynamicObject) -> impl Iterator<Item = &Value> {
-    configuration
-        .data
-        .get("webhooks")
-        .and_then(Value::as_array)
-        .into_iter()
-        .flatten()
+    list_at(&configuration.data, "/webhooks").iter()
 }
 
 /// Returns the DNS name of the Service that a webhook calls.

@@ -15,7 +15,7 @@ mod tpu;
 use json_patch::Patch;
 use k8s_openapi::api::core::v1::{PodReadinessGate, PodSchedulingGate};
 use lws_api::names::{GROUP_READY, REPLACEMENT_GATE, annotation, label};
-use object::{MemberRole, SubmittedPod, str_at};
+use object::{MemberRole, SubmittedPod};
 use placement::{Colocation, PlacementUnit, add_exclusive_terms};
 use serde_json::{Value, json};
 use thiserror::Error;
@@ -23,7 +23,7 @@ pub(super) use tpu::requests_tpus;
 
 use crate::faulty_nodes::AvoidedNodes;
 use crate::model::identity::{group_key, hash_group_key, short_key, subgroup_index, subgroup_key};
-use crate::model::json::list_at;
+use crate::model::json::{list_at, str_at};
 use crate::model::state::{self, Annotated};
 use crate::model::{Capabilities, ObjectKey};
 use crate::plan::scheduling_gate::COST_WHILE_GATED;

@@ -4,7 +4,7 @@ pub(crate) mod clock;
 pub(super) mod compact;
 pub(super) mod field_error;
 pub(super) mod int_or_percent;
-pub(crate) mod json;
+pub mod json;
 pub(crate) mod numbers;
 pub(super) mod quantity;
 pub(crate) mod resource_version;

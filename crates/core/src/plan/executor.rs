@@ -9,6 +9,7 @@ use std::sync::Arc;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use crate::model::json::str_at;
 use crate::model::{Kind, Meta, Target, Uid, wire};
 use crate::plan::denial::ApiDenial;
 use crate::plan::dropped_fields::with_free_name;
@@ -570,17 +571,13 @@ impl Executor {
 
     /// Records that the cache must observe `object` before the next reconcile.
     fn expect_version(&mut self, step: &Step, object: &Value) {
-        let read = |field| {
-            let value = object.get("metadata").and_then(|meta| meta.get(field));
-            value.and_then(Value::as_str).unwrap_or_default()
-        };
-        let version = read("resourceVersion");
+        let version = str_at(object, "/metadata/resourceVersion");
         if version.is_empty() {
             return;
         }
         self.outcome.written.push(Written {
             target: step.intent.target().clone(),
-            uid: read("uid").into(),
+            uid: str_at(object, "/metadata/uid").into(),
             expectation: Expectation::Version(version.into()),
         });
     }

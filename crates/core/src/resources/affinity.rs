@@ -10,7 +10,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::to_json;
-use crate::model::json::list_at;
+use crate::model::json::{list_at, str_at};
 use crate::model::{Lws, MemberLabels, Pod, PodSelector, state};
 
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
@@ -202,10 +202,7 @@ pub fn remove_from(template: &mut Value, ds: &str, slice: u32) {
 }
 
 fn is_generated(candidate: &Value, ds: &str, slice: u32) -> bool {
-    let topology = candidate
-        .get("topologyKey")
-        .and_then(Value::as_str)
-        .unwrap_or_default();
+    let topology = str_at(candidate, "/topologyKey");
     [
         same_slice(ds, slice),
         other_slices(ds, slice),

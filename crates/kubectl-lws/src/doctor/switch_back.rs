@@ -15,6 +15,7 @@ use lws_api::names::{
     GROUP_READY, REPLACEMENT_GATE, annotation, ds_annotation, ds_label, label, role,
 };
 use lws_core::controllers::disaggregatedset::revision::upstream_hash;
+use lws_core::model::json::list_at;
 use lws_core::model::state::Annotated as _;
 use lws_core::model::state::compute_domain::{is_per_group, is_per_slice};
 use lws_core::model::{Ds, Meta, state};
@@ -167,11 +168,13 @@ fn obstacles(objects: &Objects) -> Vec<Check> {
 /// Returns the facts that the spec of either kind of set shows.
 fn facts(set: &Value) -> SetFacts {
     let all = || specs(set.get("spec").unwrap_or(&Value::Null)).map(|(_, spec)| spec);
-    let claims = |spec| items(spec, "/leaderWorkerTemplate/volumeClaimTemplates").len();
+    let claims = |spec| list_at(spec, "/leaderWorkerTemplate/volumeClaimTemplates").len();
     let recent_fields = [
         (
             "subRoles",
-            items(set, "/spec/roles").any(|role| items(role, "/subRoles").len() > 0),
+            list_at(set, "/spec/roles")
+                .iter()
+                .any(|role| !list_at(role, "/subRoles").is_empty()),
         ),
         (
             "podTerminationPolicy",
@@ -272,7 +275,7 @@ fn report(kind: &str, object: &DynamicObject, obstacles: Vec<Obstacle>) -> Vec<C
 /// Finds the obstacles in a LeaderWorkerSet or DisaggregatedSet.
 fn in_set(set: &Value) -> Vec<Obstacle> {
     let mut obstacles = Vec::new();
-    for condition in items(set, "/status/conditions") {
+    for condition in list_at(set, "/status/conditions") {
         if let Some(name) = condition.get("type").and_then(Value::as_str)
             && TRANSIENT_CONDITIONS.contains(&name)
             && condition.get("status").and_then(Value::as_str) == Some("True")
@@ -305,7 +308,10 @@ fn in_set(set: &Value) -> Vec<Obstacle> {
              denies or rolls out an update without it",
         ));
     }
-    if is_per_group(set) || is_per_slice(set) || items(set, "/spec/roles").any(is_per_group) {
+    if is_per_group(set)
+        || is_per_slice(set)
+        || list_at(set, "/spec/roles").iter().any(is_per_group)
+    {
         obstacles.push((
             "it asks for ComputeDomains".to_owned(),
             "opt out, which starts a rollout; upstream v1.0.0 neither creates nor deletes them",
@@ -372,7 +378,10 @@ fn in_leader_stateful_set(sts: &Value) -> Vec<Obstacle> {
              upstream replaces the leaders without waiting for their groups",
         ));
     }
-    if items(sts, "/spec/volumeClaimTemplates").any(has_fields_that_upstream_omits) {
+    if list_at(sts, "/spec/volumeClaimTemplates")
+        .iter()
+        .any(has_fields_that_upstream_omits)
+    {
         obstacles.push((
             "its volumeClaimTemplates have fields that upstream omits".to_owned(),
             "after the switch, delete it with --cascade=orphan; until then upstream cannot scale \
@@ -383,7 +392,7 @@ fn in_leader_stateful_set(sts: &Value) -> Vec<Obstacle> {
 }
 
 fn in_leader(pod: &Value) -> Vec<Obstacle> {
-    let mut gates = items(pod, "/spec/schedulingGates");
+    let mut gates = list_at(pod, "/spec/schedulingGates").iter();
     if !gates.any(|gate| gate.get("name").and_then(Value::as_str) == Some(REPLACEMENT_GATE)) {
         return Vec::new();
     }
@@ -394,7 +403,8 @@ fn in_leader(pod: &Value) -> Vec<Obstacle> {
 }
 
 fn has_group_ready(template: &Value) -> bool {
-    items(template, "/spec/readinessGates")
+    list_at(template, "/spec/readinessGates")
+        .iter()
         .any(|gate| gate.get("conditionType").and_then(Value::as_str) == Some(GROUP_READY))
 }
 
@@ -405,11 +415,6 @@ fn has_fields_that_upstream_omits(claim: &Value) -> bool {
             .and_then(Value::as_object)
             .is_some_and(|fields| fields.keys().any(|name| !copied.contains(&name.as_str())))
     })
-}
-
-fn items<'a>(object: &'a Value, pointer: &str) -> std::slice::Iter<'a, Value> {
-    let list = object.pointer(pointer).and_then(Value::as_array);
-    list.map(Vec::as_slice).unwrap_or_default().iter()
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! Checks that the webhook configurations are those of this release, which they are not after an
 //! upgrade of only the image.
 
+use lws_core::model::json::list_at;
 use serde_json::{Value, json};
 
 use super::installation::Installation;
@@ -63,6 +64,5 @@ fn problem(expected: &Value, installed: &[Value]) -> Option<String> {
 fn webhooks(configurations: &[Value]) -> impl Iterator<Item = &Value> {
     configurations
         .iter()
-        .filter_map(|configuration| configuration.get("webhooks")?.as_array())
-        .flatten()
+        .flat_map(|configuration| list_at(configuration, "/webhooks"))
 }

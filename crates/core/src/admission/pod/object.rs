@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::{Denial, MAX_ADDED_BYTES, PodRequest};
 use crate::model::identity::parse_ordinal;
+use crate::model::json::str_at;
 use crate::model::state::{self, Annotated};
 
 /// The position of a pod in its group.
@@ -166,12 +167,4 @@ impl Annotated for SubmittedPod<'_> {
         let annotations = self.json.get("metadata")?.get("annotations")?;
         annotations.get(key)?.as_str()
     }
-}
-
-/// Returns the string at a JSON pointer, or an empty string.
-pub(super) fn str_at<'a>(value: &'a Value, pointer: &str) -> &'a str {
-    value
-        .pointer(pointer)
-        .and_then(Value::as_str)
-        .unwrap_or_default()
 }

@@ -5,9 +5,9 @@ use kube::core::{Expression, Selector};
 use lws_api::names::label;
 use serde_json::{Value, json};
 
-use super::object::{SubmittedPod, str_at};
+use super::object::SubmittedPod;
 use crate::admission::formats::is_qualified_name;
-use crate::model::json::list_at;
+use crate::model::json::{list_at, str_at};
 use crate::model::state;
 use crate::resources::affinity::{required_affinity, slice_topology};
 

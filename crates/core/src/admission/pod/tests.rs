@@ -13,9 +13,8 @@ mod tpu;
 
 use serde_json::{Value, json};
 
-use super::object::str_at;
 use super::{Denial, PodRequest, mutate};
-use crate::model::json::list_at;
+use crate::model::json::{list_at, str_at};
 use crate::model::{Capabilities, SchedulerProvider};
 
 const PREFIX: &str = "leaderworkerset.sigs.k8s.io/";

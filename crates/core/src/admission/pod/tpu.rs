@@ -5,8 +5,9 @@ use serde_json::Value;
 
 use super::Denial;
 use super::env::Addition;
-use super::object::{MemberRole, SubmittedPod, str_at};
+use super::object::{MemberRole, SubmittedPod};
 use crate::model::identity::subgroup_members;
+use crate::model::json::str_at;
 use crate::model::json::{CONTAINER_LISTS, list_at};
 use crate::model::{is_positive, state};
 

@@ -1,12 +1,18 @@
-//! Finds lists in untrusted JSON. A value that is absent or of another type is an empty list.
+//! Finds lists and strings in untrusted JSON. A value that is absent or of another type is empty.
 
 use serde_json::Value;
 
 /// JSON pointers to the container lists of a pod or pod template.
 pub(crate) const CONTAINER_LISTS: [&str; 2] = ["/spec/containers", "/spec/initContainers"];
 
+/// Returns the string at a JSON pointer.
+pub fn str_at<'a>(value: &'a Value, pointer: &str) -> &'a str {
+    let text = value.pointer(pointer).and_then(Value::as_str);
+    text.unwrap_or_default()
+}
+
 /// Returns the list at a JSON pointer.
-pub(crate) fn list_at<'a>(value: &'a Value, pointer: &str) -> &'a [Value] {
+pub fn list_at<'a>(value: &'a Value, pointer: &str) -> &'a [Value] {
     let list = value.pointer(pointer).and_then(Value::as_array);
     list.map_or(&[], Vec::as_slice)
 }
