@@ -42,8 +42,7 @@ pub(super) fn gather(shared: &SharedRuntime, progress: &Progress) -> Result<Vec<
     let roles = serving::export(register, shared, &keys)?;
     shared.read_cache(|cache| {
         export_roles(register, cache, &keys.ds)?;
-        export_deadlines(register, cache, &keys.lws, &keys.ds)?;
-        export_avoided_nodes(register, cache, &keys.lws, &keys.ds)?;
+        export_set_status(register, cache, &keys.lws, &keys.ds)?;
         progress.groups.export(register, cache, roles)
     })?;
     shared.read(|runtime| export_queues(register, runtime, shared.now()))?;
@@ -168,52 +167,34 @@ fn export_roles(register: Registrar<'_>, cache: &Cache, keys: &Keys) -> Result<(
     Ok(())
 }
 
-fn export_deadlines(register: Registrar<'_>, cache: &Cache, lws: &Keys, ds: &Keys) -> Result<()> {
+fn export_set_status(register: Registrar<'_>, cache: &Cache, lws: &Keys, ds: &Keys) -> Result<()> {
     let exceeded = register.gauges(
         "lws_progress_deadline_exceeded",
         "Whether a rollout has exceeded progressDeadlineSeconds",
         &["kind", "namespace", "name"],
     )?;
-    let export = |kind: Kind, key: &ObjectKey, conditions: &[Condition]| {
-        let is_exceeded = conditions
-            .iter()
-            .any(|condition| condition.reason == DEADLINE_EXCEEDED);
-        let labels = [kind.name(), &*key.namespace, &*key.name];
-        exceeded.with_label_values(&labels).set(is_exceeded.into());
-    };
-    for lws in lws.iter().filter_map(|key| cache.lws(key)) {
-        export(Kind::LeaderWorkerSet, lws.key(), &lws.status.conditions);
-    }
-    for ds in ds.iter().filter_map(|key| cache.disaggregated_set(key)) {
-        export(Kind::DisaggregatedSet, ds.key(), &ds.status.conditions);
-    }
-    Ok(())
-}
-
-/// Exports one series for each avoided node, so that a query can find the nodes that several sets
-/// avoid.
-fn export_avoided_nodes(
-    register: Registrar<'_>,
-    cache: &Cache,
-    lws: &Keys,
-    ds: &Keys,
-) -> Result<()> {
+    // One series for each node, so that a query can find the nodes that several sets avoid.
     let avoided = register.gauges(
         "lws_node_avoided",
         "A node that the new pods of a set avoid",
         &["kind", "namespace", "name", "node"],
     )?;
-    let export = |kind: Kind, key: &ObjectKey, nodes: &[String]| {
+    let export = |kind: Kind, key: &ObjectKey, conditions: &[Condition], nodes: &[String]| {
+        let is_exceeded = conditions.iter().any(|it| it.reason == DEADLINE_EXCEEDED);
+        let labels = [kind.name(), &*key.namespace, &*key.name];
+        exceeded.with_label_values(&labels).set(is_exceeded.into());
         for node in nodes {
             let labels = [kind.name(), &*key.namespace, &*key.name, node.as_str()];
             avoided.with_label_values(&labels).set(1);
         }
     };
     for lws in lws.iter().filter_map(|key| cache.lws(key)) {
-        export(Kind::LeaderWorkerSet, lws.key(), &lws.status.avoided_nodes);
+        let (conditions, nodes) = (&lws.status.conditions, &lws.status.avoided_nodes);
+        export(Kind::LeaderWorkerSet, lws.key(), conditions, nodes);
     }
     for ds in ds.iter().filter_map(|key| cache.disaggregated_set(key)) {
-        export(Kind::DisaggregatedSet, ds.key(), &ds.status.avoided_nodes);
+        let (conditions, nodes) = (&ds.status.conditions, &ds.status.avoided_nodes);
+        export(Kind::DisaggregatedSet, ds.key(), conditions, nodes);
     }
     Ok(())
 }
