@@ -5,7 +5,7 @@
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{Event, Pod, PodCondition, PodStatus};
+use k8s_openapi::api::core::v1::{Event, Pod, PodStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 use kube::ResourceExt;
 use lws_api::leaderworkerset::{GroupIdentity, StartupPolicy, SubdomainPolicy};
@@ -21,13 +21,14 @@ use lws_core::plan::denial::{ApiDenial, WebhookFailure};
 use lws_core::plan::scheduling_gate::{DEFERRED, WAITING};
 use lws_core::resources::service::explain_unusable;
 use lws_core::status::conditions::{
-    NODE_LOST, PROGRESSING, RECREATION_DELAYED, REPLICA_FAILURE, STALLED, UNSCHEDULABLE, find_true,
+    NODE_LOST, PROGRESSING, RECREATION_DELAYED, REPLICA_FAILURE, STALLED, UNSCHEDULABLE, find,
+    find_true,
 };
 use lws_core::status::progress::DEADLINE_EXCEEDED;
 use lws_core::status::template_check::TEMPLATE_REJECTED;
 
 use super::reason::Reason;
-use super::snapshot::{Snapshot, events_for, is_leader, is_ready, node_name, warnings};
+use super::snapshot::{Snapshot, condition, events_for, is_leader, is_ready, node_name, warnings};
 use crate::objects::{is_controlled_by, label_value, last_observed};
 use crate::output::shortened;
 use crate::rollout::pause::describe_stop;
@@ -205,9 +206,7 @@ pub fn refused_eviction(events: &[Event], set: &ObjectMeta, now: Timestamp) -> O
 
 /// Explains why `disruptionPolicy` is not enforced as specified.
 pub fn ignored_disruption_policy(conditions: &[Condition]) -> Option<String> {
-    let condition = conditions
-        .iter()
-        .find(|condition| condition.type_ == DISRUPTION_PROTECTED)?;
+    let condition = find(conditions, DISRUPTION_PROTECTED)?;
     if condition.reason == BUDGET_MANAGED {
         return None;
     }
@@ -217,10 +216,8 @@ pub fn ignored_disruption_policy(conditions: &[Condition]) -> Option<String> {
 /// Explains why the StatefulSet or Deployment of the leaders is missing. The controller creates the
 /// gang scheduling objects first, so their failure takes precedence.
 fn no_workload(snapshot: &Snapshot) -> Reason {
-    let scheduling = snapshot
-        .conditions()
-        .iter()
-        .find(|condition| condition.type_ == WORKLOAD_SCHEDULING && condition.status == "False");
+    let scheduling =
+        find(snapshot.conditions(), WORKLOAD_SCHEDULING).filter(|it| it.status == "False");
     let messages = warnings(&snapshot.events, &snapshot.lws.metadata);
     if let Some(condition) = scheduling {
         format!(
@@ -546,14 +543,6 @@ fn pod_group_failure(snapshot: &Snapshot) -> Option<&str> {
     ["PodGroupCreateFailed", "APINotAvailable"]
         .into_iter()
         .find_map(|reason| messages.get(reason).copied())
-}
-
-fn condition<'a>(status: &'a PodStatus, kind: &str) -> Option<&'a PodCondition> {
-    status
-        .conditions
-        .iter()
-        .flatten()
-        .find(|condition| condition.type_ == kind)
 }
 
 fn are_containers_ready(status: &PodStatus) -> bool {
