@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use clap::builder::NonEmptyStringValueParser;
-use kube::api::{Api, ApiResource, DynamicObject, ListParams};
+use kube::api::{Api, ApiResource, DynamicObject, ListParams, PostParams};
 use kube::client::ClientBuilder;
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::core::NamespaceResourceScope;
@@ -20,6 +20,12 @@ use serde::de::DeserializeOwned;
 use tower::util::MapErrLayer;
 
 use crate::{objects, request_timeout};
+
+/// The parameters of a creation that stores nothing.
+pub const DRY_RUN: PostParams = PostParams {
+    dry_run: true,
+    field_manager: None,
+};
 
 /// Flags that every command takes.
 #[derive(clap::Args, Clone, Debug, Default)]

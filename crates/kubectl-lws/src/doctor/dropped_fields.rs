@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::Result;
-use kube::api::{Api, ApiResource, DynamicObject, GroupVersionKind, ListParams, PostParams};
+use kube::api::{Api, ApiResource, DynamicObject, GroupVersionKind, ListParams};
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::ds_label;
 use lws_core::model::Lws;
@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::outcome::Check;
 use super::stored;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, DRY_RUN};
 use crate::output::format_error;
 
 const AREA: &str = "dropped fields";
@@ -51,10 +51,6 @@ pub async fn checks(cluster: &Cluster) -> Vec<Check> {
 
 /// Creates the workloads of a group in dry runs, and returns the fields that they lose.
 async fn dropped_fields(cluster: &Cluster, lws: &Lws) -> Result<BTreeSet<String>> {
-    let parameters = PostParams {
-        dry_run: true,
-        ..PostParams::default()
-    };
     let mut fields = BTreeSet::new();
     for (target, body) in template_check::objects(lws, "doctor") {
         let Some(expected) = template_check::expected_template(&body) else {
@@ -67,7 +63,7 @@ async fn dropped_fields(cluster: &Cluster, lws: &Lws) -> Result<BTreeSet<String>
             &ApiResource::from_gvk(&kind),
         );
         let workload = serde_json::from_value(with_free_name(&body))?;
-        let answer: Value = api.create(&parameters, &workload).await?.data;
+        let answer: Value = api.create(&DRY_RUN, &workload).await?.data;
         fields.extend(expected.dropped_from(&answer));
     }
     Ok(fields)

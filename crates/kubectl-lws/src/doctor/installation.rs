@@ -23,7 +23,7 @@ use serde_json::{Value, json};
 
 use super::configuration;
 use super::permissions::{self, Permission};
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, DRY_RUN};
 use crate::objects;
 use crate::output::format_error;
 
@@ -238,12 +238,8 @@ async fn dry_run<K>(api: Api<K>, object: Value, is_mutated: fn(&K) -> bool) -> D
 where
     K: Clone + std::fmt::Debug + DeserializeOwned + Serialize,
 {
-    let params = PostParams {
-        dry_run: true,
-        ..PostParams::default()
-    };
     let created = match serde_json::from_value::<K>(object) {
-        Ok(object) => api.create(&params, &object).await.map_err(error_message),
+        Ok(object) => api.create(&DRY_RUN, &object).await.map_err(error_message),
         Err(error) => Err(error.to_string()),
     };
     match created {

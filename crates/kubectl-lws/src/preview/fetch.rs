@@ -7,7 +7,7 @@ use std::sync::Arc;
 use anyhow::{Context, Result};
 use k8s_openapi::api::apps::v1::ControllerRevision;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kube::api::{Api, DynamicObject, Patch, PatchParams, PostParams};
+use kube::api::{Api, DynamicObject, Patch, PatchParams};
 use kube::core::Request;
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::{ds_label, label};
@@ -22,7 +22,7 @@ use lws_core::model::{Lws, RoleScaler, Uid, wire};
 use serde_json::{Value, json};
 
 use super::decode::lws;
-use crate::cluster::{Cluster, Kind};
+use crate::cluster::{Cluster, DRY_RUN, Kind};
 use crate::manifest::Manifest;
 
 /// The field manager of `kubectl apply --server-side`.
@@ -112,12 +112,8 @@ pub(super) async fn create(
     object: &Value,
     validation: &str,
 ) -> Result<kube::Result<Lenient<DynamicObject>>> {
-    let dry = PostParams {
-        dry_run: true,
-        ..PostParams::default()
-    };
     let body = serde_json::to_vec(object)?;
-    let mut request = Request::new(api.resource_url()).create(&dry, body)?;
+    let mut request = Request::new(api.resource_url()).create(&DRY_RUN, body)?;
     *request.uri_mut() = format!("{}&fieldValidation={validation}", request.uri()).parse()?;
     Ok(cluster.client.request(request).await)
 }

@@ -23,6 +23,7 @@ pub async fn check(
     object: &Value,
     warnings: &mut Vec<String>,
 ) -> Result<Option<String>> {
+    let rejection = |message: &str| format!("the cluster rejects a pod template: {message}");
     for lws in leader_worker_sets(kind, object)? {
         for (target, body) in template_check::objects(&lws, REVISION) {
             let version = target.kind.api_version();
@@ -39,9 +40,7 @@ pub async fn check(
             };
             let message = &status.message;
             if is_caused_by_template(status.code, ApiDenial::from_message(message)) {
-                return Ok(Some(format!(
-                    "the cluster rejects a pod template: {message}"
-                )));
+                return Ok(Some(rejection(message)));
             }
             let warning = format!("the dry run of a pod template is inconclusive: {message}");
             if !warnings.contains(&warning) {
@@ -54,9 +53,7 @@ pub async fn check(
             && let Some(message) =
                 template_check::group_usage(&lws).exceeded_limit(&json!({"items": list.items}))
         {
-            return Ok(Some(format!(
-                "the cluster rejects a pod template: {message}"
-            )));
+            return Ok(Some(rejection(&message)));
         }
     }
     Ok(None)
