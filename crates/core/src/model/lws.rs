@@ -46,13 +46,6 @@ impl Lws {
         is_named_without_slice(&self.key().name, |key| self.meta.labels.get(key))
     }
 
-    /// Returns whether the set has ever been available. Until then, the condition is `Unknown` or
-    /// absent.
-    pub(crate) fn has_been_available(&self) -> bool {
-        let mut conditions = self.status.conditions.iter();
-        conditions.any(|it| it.type_ == "Available" && it.status != "Unknown")
-    }
-
     /// Returns whether the status reports that a pod or another object cannot be written.
     pub fn has_failed_write(&self) -> bool {
         let mut conditions = self.status.conditions.iter();

@@ -13,6 +13,7 @@ use crate::plan::ownership::{Ownership, classify};
 use crate::plan::{Intent, OnAlreadyExists, PlanError, Reason, Step};
 use crate::resources::affinity::leader_topology;
 use crate::resources::worker_sts::{WorkerSts, worker_sts, worker_sts_name};
+use crate::status::conditions::has_been_available;
 
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The maximum delay before a repeatedly deleted worker StatefulSet is recreated.
@@ -230,7 +231,7 @@ pub(super) fn create(group: &GroupContext<'_>, domain: Option<&TopologyDomain>) 
 /// Builds the event for the workers of a replaced or added group. While a set first starts, every
 /// group gets workers, and the set's own events already say so.
 fn created(group: &GroupContext<'_>) -> Option<Event> {
-    if !group.lws.has_been_available() {
+    if !has_been_available(&group.lws.status.conditions) {
         return None;
     }
     let note = format!(

@@ -15,6 +15,7 @@ use crate::plan::events::{Action, Event};
 use crate::plan::scheduling_gate::{DEFERRED, WAITING, remove_gate};
 use crate::plan::{OnError, Plan, Step};
 use crate::resources::affinity::colocation_topology;
+use crate::status::conditions::has_been_available;
 
 /// A leader's wait is reported from this age on, and checked again at this interval. Shorter waits
 /// are routine, and not worth a request.
@@ -57,7 +58,7 @@ fn admit(lws: &Lws, leader: &Pod, now: Timestamp) -> Step {
     };
     let step = remove_gate(leader, topology.as_deref(), avoided);
     // The first leaders of a set replace nothing.
-    if !lws.has_been_available() && !has_waited(leader, now) {
+    if !has_been_available(&lws.status.conditions) && !has_waited(leader, now) {
         return step;
     }
     let note = format!("Leader pod {} admitted for scheduling", leader.key().name);
