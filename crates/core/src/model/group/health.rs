@@ -1,4 +1,4 @@
-//! Whether a group serves. Only this module combines readiness with termination and failure.
+//! Whether a group serves. Ask here instead of combining readiness with termination and failure.
 
 use std::sync::Arc;
 
