@@ -12,6 +12,7 @@ use crate::disruption::budget_spec;
 use crate::model::numbers::{count, unsigned};
 use crate::model::serving::scarcest_role;
 use crate::model::{GroupView, IgnoredContainers, Lws, Members, Phase, Pod, recovery, state};
+use crate::status::conditions::has_been_available;
 
 /// A `disruptionPolicy`, resolved for the groups of one LeaderWorkerSet or role.
 struct Limit {
@@ -210,7 +211,8 @@ impl SliceLoss {
             let exhausted = cache
                 .leaders_of(role.key())
                 .filter(|leader| leader.is_exhausted());
-            role.has_been_available() && unsigned(role.spec.replicas()) > count(exhausted)
+            has_been_available(&role.status.conditions)
+                && unsigned(role.spec.replicas()) > count(exhausted)
         };
         match slices
             .iter()

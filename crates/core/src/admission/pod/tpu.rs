@@ -7,8 +7,7 @@ use super::Denial;
 use super::env::Addition;
 use super::object::{MemberRole, SubmittedPod};
 use crate::model::identity::subgroup_members;
-use crate::model::json::str_at;
-use crate::model::json::{CONTAINER_LISTS, list_at};
+use crate::model::json::{CONTAINER_LISTS, list_at, str_at};
 use crate::model::{is_positive, state};
 
 /// Default port of the first TPU container.

@@ -17,7 +17,7 @@ use crate::model::{Deployment, Kind, Pod};
 use crate::resources::leader_deployment::{DeploymentParameters, leader_deployment};
 use crate::resources::leader_template::LeaderTemplate;
 use crate::resources::service::shared_service;
-use crate::status::conditions::find;
+use crate::status::conditions::{find, has_been_available};
 use crate::testing::{
     Builder, CacheExt, at, decode, demo, key, leader, node, parse_conditions, worker, worker_sts,
 };
@@ -171,7 +171,10 @@ fn reason_tells_the_causes_apart_at_the_first_start_and_in_an_outage() {
             set.assert_reports("NodeLost", "not ready: lost");
 
             let lws = set.cache.lws(&key("demo")).unwrap();
-            assert_eq!(lws.has_been_available(), !stored.is_empty());
+            assert_eq!(
+                has_been_available(&lws.status.conditions),
+                !stored.is_empty()
+            );
         });
     }
 }
