@@ -81,10 +81,9 @@ fn good_start(pod: &Pod, sets: &[&Lws], cache: &Cache) -> Option<Timestamp> {
     let ignored = IgnoredContainers::of(lws.spec.failure_policy.as_ref());
     let workers = cache.workers_of(group);
     let available = group.available_at(&workers, &ignored, lws.spec.min_ready_seconds);
-    if !group
-        .health_with(&workers, available.is_some())
-        .is_serving()
-    {
+    let health = group.health_with(&workers, available.is_some());
+    // The pod can be a worker of the previous leader.
+    if pod.meta.is_terminating() || !health.is_serving() {
         return None;
     }
     let ready = leader

@@ -228,7 +228,9 @@ fn summarize(snapshot: &DsSnapshot, child: &DsChild, now: Timestamp) -> ChildSum
             group.is_newly_unready(now) && !ready_sub_roles.contains(&group.sub_role())
         }),
         has_loading_group: groups().any(is_loading) && !may_wait_for_starved_role(snapshot, child),
-        has_partial_group: groups().any(|group| group.is_partial),
+        has_partial_group: groups().any(|group| {
+            group.is_partial || (group.placement == Placement::Queued && group.leader.is_bound())
+        }),
         // A pod that outlasts its grace period by this long is stuck, for example on a lost node. A
         // rollout that waited for its room might never continue.
         // Test: `retirement_exceeds_max_unavailable_once_pods_are_unschedulable_for_a_minute`.
