@@ -432,7 +432,11 @@ fn has_unreserved_worker(lws: &Lws, cache: &Cache, now: Timestamp) -> bool {
         .filter(|pdb| !pdb.is_closed() && !pdb.is_unlimited())
         .filter_map(|pdb| pdb.selector())
         .collect();
-    leaders_with_same_budget(lws, cache)
+    let role = lws.meta.label(ds_label::ROLE);
+    cache
+        .peers_of(lws)
+        .filter(|set| set.meta.label(ds_label::ROLE) == role)
+        .flat_map(|set| cache.leaders_of(set.key()))
         .filter(|leader| !leader.ready && !leader.meta.is_terminating())
         .flat_map(|leader| cache.workers_of(cache.group_view(leader)))
         .filter(|worker| is_new(&worker.meta, now))
@@ -441,21 +445,6 @@ fn has_unreserved_worker(lws: &Lws, cache: &Cache, now: Timestamp) -> bool {
                 .iter()
                 .any(|selector| selector.matches(|key| worker.meta.labels.get(key)))
         })
-}
-
-/// Returns the leaders of `lws`, and of the other LeaderWorkerSets of its DisaggregatedSet role.
-fn leaders_with_same_budget<'a>(
-    lws: &'a Lws,
-    cache: &'a Cache,
-) -> impl Iterator<Item = &'a Arc<Pod>> {
-    let role = lws.meta.label(ds_label::ROLE);
-    let mut sets = vec![lws.key()];
-    for child in cache.siblings_of(lws) {
-        if child.key() != lws.key() && child.meta.label(ds_label::ROLE) == role {
-            sets.push(child.key());
-        }
-    }
-    sets.into_iter().flat_map(move |key| cache.leaders_of(key))
 }
 
 /// Returns whether the node is being drained of a pod that was created at `created`. A pod that is

@@ -68,8 +68,7 @@ pub(super) fn is_serving(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
         .collect();
     let ignored = IgnoredContainers::of(lws.spec.failure_policy.as_ref());
     let view = GroupView::of_leader(leader);
-    view.health(view.is_ready_by_labels(&members, &ignored))
-        .is_serving()
+    view.health_by_labels(&members, &ignored).is_serving()
 }
 
 /// Returns the time until which a group that is not serving is [newly unready](recovery), and so

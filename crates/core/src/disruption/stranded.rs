@@ -149,7 +149,7 @@ fn tied_groups(set: &Lws, cache: &Cache) -> Serving {
 
 fn lacks(set: &Lws, lack: Lack, cache: &Cache) -> bool {
     let shortages = Shortages::observe(set, cache);
-    shortages.lacking(lack).next().is_some()
+    shortages.groups.iter().any(|group| group.lacks(lack))
 }
 
 /// Groups `sets` by the value of a label, in ascending order.

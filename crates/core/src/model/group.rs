@@ -100,19 +100,13 @@ impl<'a> GroupView<'a> {
         self.leader.is_running_and_ready() && self.has_required_sts(StatefulSet::is_ready)
     }
 
-    /// Returns whether the leader's `Ready` condition is True. With `groupIdentity: Hash`, a
-    /// readiness gate makes that condition follow [`can_serve`](Self::can_serve), so it describes
-    /// the whole group.
-    pub fn has_ready_leader(self) -> bool {
-        self.leader.ready
-    }
-
     /// Returns whether the leader Deployment counts the group as ready.
     ///
-    /// The Deployment paces a Hash rollout and sees only leaders. Numbers that are compared with
-    /// its status must count as it does, even while the readiness gate lags behind the workers.
+    /// The Deployment paces a Hash rollout and sees only leaders, whose readiness gate follows
+    /// [`can_serve`](Self::can_serve). Numbers that are compared with its status must count as it
+    /// does, even while that gate lags behind the workers.
     pub fn is_ready_in_deployment(self) -> bool {
-        self.has_ready_leader() && !self.leader.meta.is_terminating()
+        self.leader.ready && !self.leader.meta.is_terminating()
     }
 
     /// Returns whether every member exists and can serve requests. The workers are those of `pods`

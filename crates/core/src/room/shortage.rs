@@ -142,11 +142,6 @@ impl Shortages {
         groups.find(|group| group.members.leader.meta.uid == leader.meta.uid)
     }
 
-    /// Iterates over the groups that have `lack` among their reasons.
-    pub fn lacking(&self, lack: Lack) -> impl Iterator<Item = &Shortage> {
-        self.groups.iter().filter(move |group| group.lacks(lack))
-    }
-
     /// Returns the time since which the set has lacked nodes or quota.
     pub fn since(&self) -> Option<Timestamp> {
         let groups = self.groups.iter();

@@ -11,7 +11,7 @@ use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::{ds_label, label};
 use lws_api::rolescaler::DisaggregatedSetRoleScaler;
 use lws_core::model::membership::retain_members;
-use lws_core::model::{GroupView, IgnoredContainers, Lws, Pod, wire};
+use lws_core::model::{GroupView, Health, IgnoredContainers, Lws, Pod, wire};
 
 use crate::cluster::{Cluster, Kind};
 use crate::names::ObjectName;
@@ -137,7 +137,8 @@ pub(crate) fn ready_groups(lws: &Lws, pods: &[Pod]) -> usize {
 fn is_ready(pods: &[&Pod], ignored: &IgnoredContainers) -> bool {
     pods.iter()
         .filter(|pod| pod.is_leader())
-        .any(|leader| GroupView::of_leader(leader).is_ready_by_labels(pods, ignored))
+        .map(|leader| GroupView::of_leader(leader).health_by_labels(pods, ignored))
+        .any(Health::is_serving)
 }
 
 #[cfg(test)]

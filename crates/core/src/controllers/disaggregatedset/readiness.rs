@@ -60,16 +60,11 @@ impl Observation {
     /// For example, an Ordinal child was scaled from 4 to 3, group 1 is unready, and the pods of
     /// group 3 still run. 3 groups are ready, but only 0 and 2 are committed. A retirement that
     /// relied on group 3 would fall below `maxUnavailable` a moment later.
-    pub fn committed(&self) -> u32 {
-        self.committed_where(|_| true)
-    }
-
-    /// Counts the [committed](Self::committed) groups that satisfy `predicate`.
-    pub fn committed_where(&self, predicate: impl Fn(&ChildGroup) -> bool) -> u32 {
+    pub fn committed(&self, is_soaking: impl Fn(&ChildGroup) -> bool) -> u32 {
         if !self.is_observed {
             return 0;
         }
-        let stays = |group: &&ChildGroup| group.is_ready && group.will_remain && predicate(group);
+        let stays = |it: &&ChildGroup| it.is_ready && it.will_remain && !is_soaking(it);
         count(self.groups.iter().filter(stays)).min(self.replicas)
     }
 
@@ -122,11 +117,7 @@ impl Observation {
                 .filter(|ordinal| *ordinal < self.replicas.saturating_add(self.spares))
                 .max()
                 .map_or(0, |highest| highest + 1),
-            GroupIdentity::Hash => count(
-                self.groups
-                    .iter()
-                    .filter(|group| group.view().has_ready_leader()),
-            ),
+            GroupIdentity::Hash => count(self.groups.iter().filter(|group| group.leader.ready)),
         };
         self.replicas.saturating_sub(kept)
     }
@@ -183,19 +174,6 @@ pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
         is_observed,
         unschedulable_since: Shortages::observe(child, cache).since(),
         is_starved: Starvation::of(child, cache).is_some(),
-        pool: if is_scarce {
-            Pool::of(child, cache)
-        } else {
-            Pool::default()
-        },
-        nodes: if is_scarce {
-            cache
-                .pods_of(child.key())
-                .map(|pod| pod.node.clone())
-                .collect()
-        } else {
-            Vec::new()
-        },
         cannot_serve: child.status.working_revisions.is_empty()
             && !groups.is_empty()
             && groups.iter().all(is_broken),
@@ -206,8 +184,13 @@ pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
         groups,
         replicas,
         spares: workload.spares(),
-        is_stale: false,
+        ..Observation::default()
     };
+    if is_scarce {
+        observation.pool = Pool::of(child, cache);
+        let pods = cache.pods_of(child.key());
+        observation.nodes = pods.map(|pod| pod.node.clone()).collect();
+    }
     observation.is_stale = observation.ready() < min_ready_from_status(child);
     Ok(observation)
 }

@@ -121,6 +121,12 @@ impl LwsSnapshot {
         }
     }
 
+    /// Lists the leaders that are [ready in their Deployment](GroupView::is_ready_in_deployment).
+    pub(super) fn ready_leaders(&self) -> impl Iterator<Item = &Pod> + Clone {
+        let leaders = self.leaders.iter().map(Arc::as_ref);
+        leaders.filter(|leader| GroupView::of_leader(leader).is_ready_in_deployment())
+    }
+
     /// Compares the revisions of the leaders with `revision_key`.
     pub(crate) fn rollback(&self, revision_key: &str) -> Rollback<'_> {
         revisions::rollback(&self.lws, &self.revisions, &self.leaders, revision_key)

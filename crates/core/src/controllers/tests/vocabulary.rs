@@ -76,7 +76,7 @@ fn failed_group_whose_containers_are_ready_again_does_not_serve() {
             is_evictable(&set, &pod.build(), &cache),
             reconcile(&snapshot).status()["workingRevisions"] == json!(["v1"]),
             ordinal::groups::states(&groups, 1)[&0].is_ready,
-            role.committed() == 1,
+            role.committed(|_| false) == 1,
             role.unready() == 0,
         ];
         assert_eq!(answers, [expected; 5]);

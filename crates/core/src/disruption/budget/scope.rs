@@ -265,8 +265,7 @@ impl KeyedGroup {
         let pods: Vec<&Pod> = self.members.iter().map(Arc::as_ref).collect();
         self.leader().is_some_and(|leader| {
             let view = GroupView::of_leader(leader);
-            view.health(view.is_ready_by_labels(&pods, &self.ignored))
-                .is_serving()
+            view.health_by_labels(&pods, &self.ignored).is_serving()
         })
     }
 

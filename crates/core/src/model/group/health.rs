@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::GroupView;
-use crate::model::Pod;
+use crate::model::{IgnoredContainers, Pod};
 
 /// Whether a group serves. The first variant that applies is the one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,11 +36,16 @@ impl GroupView<'_> {
             Health::Failed
         } else if is_ready {
             Health::Serving
-        } else if self.has_ready_leader() {
+        } else if self.leader.ready {
             Health::Doubtful
         } else {
             Health::Down
         }
+    }
+
+    /// Returns the health, with readiness [by labels](Self::is_ready_by_labels).
+    pub fn health_by_labels(self, pods: &[&Pod], ignored: &IgnoredContainers) -> Health {
+        self.health(self.is_ready_by_labels(pods, ignored))
     }
 
     /// Like [`health`](Self::health), but notices the deletion of one of the `workers` before that

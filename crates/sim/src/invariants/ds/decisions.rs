@@ -190,7 +190,7 @@ impl<'a> SlicePlan<'a> {
             let ready = read::children(self.snapshot, self.slice)
                 .find(|child| child.role() == role.name && !read::is_old(self.snapshot, child))
                 .and_then(|child| read::observation(self.snapshot, child))
-                .map_or(0, |observation| observation.committed());
+                .map_or(0, |observation| observation.committed(|_| false));
             if i64::from(ready) < read::desired(self.snapshot, role).unwrap_or(0) {
                 let name = &role.name;
                 return Invariant::RetireBeforeDelete.fail(format!(

@@ -102,8 +102,8 @@ impl RoleBounds {
         self.old_size.min(self.role.desired)
     }
 
-    /// Checks whether the role has no Ready leader in the active revision. In a rollback, the user
-    /// has given up on the other roles too.
+    /// Checks whether the role has no Ready leader in the active revision. In a revision that is
+    /// given up, every role counts as broken.
     pub fn is_broken(&self, is_given_up: bool) -> bool {
         is_given_up || self.active.with_doubtful().ready == 0
     }

@@ -52,23 +52,13 @@ impl ChildGroup {
 
     /// Checks whether the group has been ready for `min_ready_seconds`.
     pub fn is_available(&self, min_ready_seconds: Option<i32>, now: Timestamp) -> bool {
-        if !self.is_ready {
-            return false;
-        }
-        min_ready_seconds.is_none()
-            || self
-                .available_at(min_ready_seconds)
-                .is_some_and(|time| time <= now)
+        let since = self.available_at(min_ready_seconds);
+        self.is_ready && (min_ready_seconds.is_none() || since.is_some_and(|time| time <= now))
     }
 
     /// Checks whether the group is [newly unready](recovery::rollout_deadline).
     pub fn is_newly_unready(&self, now: Timestamp) -> bool {
         !self.is_ready && recovery::rollout_deadline(&self.leader, &self.workers) > Some(now)
-    }
-
-    /// Returns whether the group is [active](GroupView::is_active).
-    pub fn is_active(&self) -> bool {
-        self.view().is_active()
     }
 
     /// Checks whether all pods have the same sub-role label, or all have none.
@@ -87,7 +77,7 @@ impl ChildGroup {
         Some(label)
     }
 
-    pub(super) fn view(&self) -> GroupView<'_> {
+    pub(crate) fn view(&self) -> GroupView<'_> {
         GroupView::of_leader(&self.leader)
     }
 }

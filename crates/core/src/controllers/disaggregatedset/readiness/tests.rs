@@ -103,7 +103,7 @@ impl Fixture {
     /// Returns the numbers of ready and of committed groups.
     fn ready_and_committed(&self) -> (u32, u32) {
         let observation = self.observed();
-        (observation.ready(), observation.committed())
+        (observation.ready(), observation.committed(|_| false))
     }
 }
 

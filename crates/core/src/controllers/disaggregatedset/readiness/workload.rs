@@ -122,7 +122,10 @@ fn mark_excess(replica_sets: &[&Arc<ReplicaSet>], groups: &mut [ChildGroup]) {
         }
     }
     for (replica_set, owned) in replica_sets.iter().zip(by_owner) {
-        let active = owned.iter().filter(|group| group.is_active()).count();
+        let active = owned
+            .iter()
+            .filter(|group| group.view().is_active())
+            .count();
         let excess =
             active.saturating_sub(usize::try_from(replica_set.replicas).unwrap_or_default());
         let relied_on = owned

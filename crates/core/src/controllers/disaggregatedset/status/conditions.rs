@@ -268,7 +268,7 @@ fn awaited_groups(snapshot: &DsSnapshot) -> Vec<Arc<str>> {
         .chain(new)
         .filter_map(|child| snapshot.observation(child))
         .flat_map(|observed| &observed.groups)
-        .filter(|group| group.is_active() && !group.is_ready)
+        .filter(|group| group.view().is_active() && !group.is_ready)
         .map(|group| group.leader.key().name.clone())
         .collect()
 }
@@ -441,7 +441,7 @@ fn is_assigned(snapshot: &DsSnapshot, child: &DsChild) -> bool {
         observation
             .groups
             .iter()
-            .filter(|group| group.is_active())
+            .filter(|group| group.view().is_active())
             .all(|group| group.sub_role().is_some_and(is_valid))
     })
 }

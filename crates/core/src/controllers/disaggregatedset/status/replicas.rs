@@ -202,7 +202,7 @@ fn count(
     let mut counts = ReportedCounts::default();
     for group in &snapshot.observation(child)?.groups {
         // A ReplicaSet has already replaced a leader that is terminating or finished.
-        let is_replaced = group.leader.is_hash() && !group.is_active();
+        let is_replaced = group.leader.is_hash() && !group.view().is_active();
         let is_member = group
             .sub_role()
             .is_some_and(|label| sub_role.is_none_or(|name| name == label));

@@ -325,7 +325,7 @@ impl LabeledGroup {
             has_consistent_labels: group.has_consistent_labels(),
             is_ready: group.is_ready,
             will_remain: observation.is_observed && group.will_remain,
-            is_terminating: !group.is_active(),
+            is_terminating: !group.view().is_active(),
         }
     }
 }

@@ -186,7 +186,7 @@ fn summarize(snapshot: &DsSnapshot, child: &DsChild, now: Timestamp) -> ChildSum
         replicas: child.replicas().into(),
         ready: observed.ready().into(),
         committed: observed
-            .committed_where(|group| !is_soaking(snapshot, child, group, now))
+            .committed(|group| is_soaking(snapshot, child, group, now))
             .into(),
         unready: observed.unready().into(),
         unready_tail: observed.unready_tail(identity).into(),

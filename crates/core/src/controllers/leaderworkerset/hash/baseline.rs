@@ -8,7 +8,7 @@ use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::leaderworkerset::template::revisions::CurrentRevision;
 use crate::model::numbers::count;
-use crate::model::{Deployment, GroupView, Pod};
+use crate::model::{Deployment, Pod};
 
 /// Returns the [baseline](LeaderWorkload::baseline) of the rollout; `None` without a rollout.
 ///
@@ -38,9 +38,7 @@ pub(crate) fn baseline(
     // are capacity that the rollout must preserve.
     // Test: `baseline_is_kept_while_old_groups_may_exist`.
     let ready_old = snapshot
-        .leaders
-        .iter()
-        .filter(|leader| GroupView::of_leader(leader).is_ready_in_deployment())
+        .ready_leaders()
         // In the first step, every ready group counts, even one that already has the restored
         // revision, because all of them served before the edit.
         // Test: `groups_of_a_restored_revision_raise_the_baseline`.
@@ -79,11 +77,9 @@ pub(super) fn lowered_floor(
     unconfirmed: usize,
     now: Timestamp,
 ) -> u32 {
-    let (leaders, key) = (&snapshot.leaders, &revision.key);
+    let key = &revision.key;
     let rollback = snapshot.rollback(key);
-    let ready = leaders
-        .iter()
-        .filter(|leader| GroupView::of_leader(leader).is_ready_in_deployment());
+    let ready = snapshot.ready_leaders();
     // The Deployment compares the floor with its available groups, so a floor that included the
     // unconfirmed ones would keep failed groups until `minReadySeconds` has passed.
     // Test: `rollback_lowers_the_floor_to_the_groups_that_are_available`.

@@ -162,7 +162,7 @@ fn keeps_old_groups(input: &ReplacementInput<'_>) -> bool {
     let live = || leaders(input.pods).filter(|leader| LeaderState::from_pod(leader).is_live());
     let starting = live()
         .filter(|leader| is_desired(leader, input.revision))
-        .filter(|leader| !GroupView::of_leader(leader).has_ready_leader())
+        .filter(|leader| !leader.ready)
         .count();
     !input.revision.is_empty() && live().count() <= input.min_ready.saturating_add(starting)
 }

@@ -3,8 +3,6 @@
 //! A readiness gate keeps each leader unready until its workers are ready, so the Deployment's
 //! replica counts describe groups, not leader pods.
 
-use std::sync::Arc;
-
 use jiff::Timestamp;
 use lws_api::names::label;
 
@@ -76,10 +74,8 @@ fn available(snapshot: &LwsSnapshot, ready: i32, now: Timestamp) -> i32 {
     if snapshot.lws.spec.min_ready_seconds() == 0 {
         return ready;
     }
-    let available = snapshot.leaders.iter().filter(|leader| {
-        GroupView::of_leader(leader).is_ready_in_deployment()
-            && !snapshot.availability.is_waiting(leader, now)
-    });
+    let leaders = snapshot.ready_leaders();
+    let available = leaders.filter(|leader| !snapshot.availability.is_waiting(leader, now));
     ready.min(i32::try_from(available.count()).unwrap_or(i32::MAX))
 }
 
@@ -137,13 +133,7 @@ struct DeploymentProgress {
 impl DeploymentProgress {
     fn new(deployment: Option<&Deployment>, snapshot: &LwsSnapshot, desired: u32) -> Self {
         let leaders = &snapshot.leaders;
-        let exhausted = || {
-            leaders
-                .iter()
-                .filter(|leader| LeaderState::from_pod(leader) == LeaderState::Exhausted)
-        };
-        let still_ready =
-            |leader: &&Arc<Pod>| GroupView::of_leader(leader).is_ready_in_deployment();
+        let is_exhausted = |leader: &Pod| LeaderState::from_pod(leader) == LeaderState::Exhausted;
         let counts = deployment.map_or_else(DeploymentStatus::default, |found| found.status);
         let revision = deployment.map_or("", |found| found.meta.label(label::REVISION));
         let is_rolling = counts.updated < counts.replicas
@@ -161,8 +151,8 @@ impl DeploymentProgress {
         Self {
             desired: desired.into(),
             counts,
-            exhausted: count(exhausted()).into(),
-            exhausted_ready: count(exhausted().filter(still_ready)).into(),
+            exhausted: count(leaders.iter().filter(|it| is_exhausted(it))).into(),
+            exhausted_ready: count(snapshot.ready_leaders().filter(|it| is_exhausted(it))).into(),
             is_rolling,
             is_current: !is_rolling && is_complete,
             awaits_min_ready: false,

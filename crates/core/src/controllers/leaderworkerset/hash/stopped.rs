@@ -32,7 +32,7 @@ use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::leaderworkerset::stop::NewGroups;
 use crate::controllers::leaderworkerset::stop::cause::StopCause;
 use crate::model::numbers::{count, unsigned};
-use crate::model::{Deployment, GroupView, IntOrPercent, Pod, ReplicaSet, Round, state};
+use crate::model::{Deployment, IntOrPercent, Pod, ReplicaSet, Round, state};
 use crate::plan::metadata_patch::MetadataPatch;
 
 /// The writes that keep a rollout stopped.
@@ -138,10 +138,8 @@ fn new_groups(context: &LwsContext<'_>, now: Timestamp) -> NewGroups {
         .filter(|replica_set| replica_set.meta.label(label::REVISION) == key)
         .map(|replica_set| unsigned(replica_set.replicas))
         .fold(0, u32::saturating_add);
-    let available = snapshot.leaders.iter().filter(|leader| {
-        leader.meta.label(label::REVISION) == key
-            && GroupView::of_leader(leader).is_ready_in_deployment()
-            && !snapshot.availability.is_waiting(leader, now)
+    let available = snapshot.ready_leaders().filter(|leader| {
+        leader.meta.label(label::REVISION) == key && !snapshot.availability.is_waiting(leader, now)
     });
     NewGroups {
         // A paused Deployment can give its surge to a ReplicaSet that has no slot for it.
@@ -162,10 +160,8 @@ struct ReplicaSetShare {
 
 impl ReplicaSetShare {
     fn of(replica_set: &ReplicaSet, context: &LwsContext<'_>) -> Self {
-        let ready = context.snapshot.leaders.iter().filter(|leader| {
-            leader.meta.is_controlled_by(&replica_set.meta.uid)
-                && GroupView::of_leader(leader).is_ready_in_deployment()
-        });
+        let leaders = context.snapshot.ready_leaders();
+        let ready = leaders.filter(|leader| leader.meta.is_controlled_by(&replica_set.meta.uid));
         Self {
             replicas: unsigned(replica_set.replicas),
             ready: count(ready),

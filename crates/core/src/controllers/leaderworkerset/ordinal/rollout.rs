@@ -23,6 +23,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use crate::controllers::leaderworkerset::limits::{API_MAX, RolloutLimits};
+use crate::model::numbers;
 
 /// The rollout state stored in the leader StatefulSet.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -212,21 +213,20 @@ pub fn replaceable(limits: RolloutLimits, applied: RolloutStep, groups: &GroupSt
         let spare_kept = rollout.kept(partition).saturating_sub(rollout.min_kept());
         let spare_kept = spare_kept.saturating_sub(missing);
         let down = old(below.clone(), GroupState::is_down, spare_kept);
-        let limit = u32::min(spare_kept - len(&down), spare - len(&doubtful));
+        let limit = u32::min(
+            spare_kept - numbers::count(down.iter()),
+            spare - numbers::count(doubtful.iter()),
+        );
         doubtful.extend(old(below, |it| it.may_be_serving, limit));
         indexes.extend(down);
     }
     spare = u32::min(
-        spare - len(&doubtful),
+        spare - numbers::count(doubtful.iter()),
         serving.ready.saturating_sub(rollout.floor),
     );
     indexes.extend(doubtful);
     indexes.extend(old(partition..replicas, |it| it.is_ready, spare));
     indexes
-}
-
-fn len(indexes: &[u32]) -> u32 {
-    u32::try_from(indexes.len()).unwrap_or(u32::MAX)
 }
 
 /// Returns the baseline: the number of groups before the rollout.
@@ -524,8 +524,7 @@ fn count(groups: &GroupStates, indexes: Range<u32>, matches: impl Fn(GroupState)
     if indexes.is_empty() {
         return 0;
     }
-    let matching = groups.range(indexes).filter(|(_, group)| matches(**group));
-    u32::try_from(matching.count()).unwrap_or(u32::MAX)
+    numbers::count(groups.range(indexes).filter(|(_, group)| matches(**group)))
 }
 
 /// Counts the indexes whose group is missing or does not match.

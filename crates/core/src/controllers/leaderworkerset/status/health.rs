@@ -16,6 +16,7 @@ use crate::controllers::leaderworkerset::snapshot::{LwsSnapshot, ReportedWrite};
 use crate::controllers::leaderworkerset::status::summary::{
     AVAILABLE, EXHAUSTED, PROGRESSING, StatusSummary, UPDATING,
 };
+use crate::model::numbers::count;
 use crate::model::{CLAIM_MISSING, GroupView, Kind, Pod, Uid, clock, state};
 use crate::plan::denial::ApiDenial;
 use crate::plan::events::{Action, Event, Reference};
@@ -180,12 +181,8 @@ pub(super) fn write_to_report(
 
 /// Finds an exhausted group that neither a rollout nor a scale-down will remove.
 fn exhausted(snapshot: &LwsSnapshot, revision_key: &str, desired: u32) -> Option<ConditionDetail> {
-    let serving = snapshot.leaders.iter().filter(|leader| {
-        GroupView::of_leader(leader)
-            .health(leader.ready)
-            .is_serving()
-    });
-    let lacks_groups = u32::try_from(serving.count()).is_ok_and(|count| count < desired);
+    let serves = |it: &Pod| snapshot.group(it).health(it.ready).is_serving();
+    let lacks_groups = count(snapshot.leaders.iter().filter(|it| serves(it))) < desired;
     let leader = snapshot.leaders.iter().find(|leader| {
         if !leader.is_exhausted() || is_outdated(&snapshot.lws, leader, revision_key) {
             return false;
