@@ -53,6 +53,7 @@ mod node_loss;
 mod ordinal;
 mod other_writers;
 mod ownership;
+mod pairs;
 mod policy_defaults;
 mod pool_upgrades;
 pub mod published;
@@ -75,7 +76,9 @@ mod prelude {
     pub use super::checks::*;
     pub use crate::actors::capacity::Capacity;
     pub use crate::actors::ds_user::{self, DsEdit, DsSpec, Role};
-    pub use crate::actors::kubelet::{BROKEN, BROKEN_SIDECAR, Event, FORBIDDEN, MISTYPED};
+    pub use crate::actors::kubelet::{
+        BROKEN, BROKEN_SIDECAR, CRASHING, Event, FORBIDDEN, MISTYPED,
+    };
     pub use crate::actors::user::UserAction::*;
     pub use crate::actors::user::*;
     pub use crate::actors::{annotation, controller, is_ready, label, number, uid};
@@ -122,6 +125,7 @@ pub fn suite(name: &str) -> Vec<Scenario> {
         "incidents" => incidents::scenarios(),
         "corrections" => corrections::scenarios(),
         "pool_upgrades" => pool_upgrades::scenarios(),
+        "pairs" => pairs::scenarios(),
         "published" => published::scenarios(),
         "avoidance" => avoidance::scenarios(),
         "crashes" => crashes::scenarios(),

@@ -179,6 +179,10 @@ pub struct World {
     loaded: BTreeSet<[String; 2]>,
     /// The nodes that have a broken GPU.
     gpu_faults: BTreeMap<&'static str, crate::actors::kubelet::GpuFault>,
+    /// The images that have stopped working.
+    image_faults: BTreeMap<&'static str, Option<crate::actors::kubelet::ImageFault>>,
+    /// The UIDs of the pods whose containers never exit.
+    unkillable: BTreeSet<String>,
     /// The possible actions of Kubernetes, cached for a store version. Version 0 invalidates them.
     cached_actions: (u64, Vec<(Arc<Action>, Actor)>),
     /// The next time at which the possible actions change without a write.
@@ -242,6 +246,8 @@ impl World {
             reservations: scheduler::Reservations::default(),
             loaded: BTreeSet::new(),
             gpu_faults: BTreeMap::new(),
+            image_faults: BTreeMap::new(),
+            unkillable: BTreeSet::new(),
             cached_actions: (0, Vec::new()),
             pod_timer: None,
             setup,

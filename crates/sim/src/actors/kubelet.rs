@@ -10,6 +10,8 @@ use crate::apiserver::{Key, is_terminating, str_at};
 pub const BROKEN: &str = "broken";
 /// Image that the kubelet cannot pull.
 pub const MISTYPED: &str = "mistyped";
+/// Image whose leaders crash while they load.
+pub const CRASHING: &str = "crashing";
 /// Image that works, but whose workers have a sidecar that the kubelet cannot pull.
 pub const BROKEN_SIDECAR: &str = "broken-sidecar";
 /// Image whose pods an admission policy denies.
@@ -50,6 +52,15 @@ pub enum GpuFault {
     HangsOnceReady,
 }
 
+/// The way in which an image that has worked fails every later start. Running pods are not affected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ImageFault {
+    /// Its tag is gone, or the registry is away.
+    Unpullable,
+    /// Its leaders crash while they load, as with an expired token.
+    Crashes,
+}
+
 /// A transition in a pod's lifecycle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Event {
@@ -57,6 +68,8 @@ pub enum Event {
     Bind,
     /// The containers start, unless the kubelet rejects the pod.
     Start,
+    /// The image cannot be pulled.
+    FailPull,
     /// The containers become ready, and so does the pod if its readiness gates are True.
     Ready,
     /// The Ready condition catches up with the readiness gates.
@@ -142,6 +155,11 @@ fn cannot_pull(pod: &Value) -> bool {
     }
 }
 
+fn failed_pull() -> Value {
+    let state = json!({"waiting": {"reason": "ImagePullBackOff"}});
+    json!({"containerStatuses": [{"name": "main", "restartCount": 0, "state": state}]})
+}
+
 fn is_rejected(pod: &Value) -> bool {
     match pod["spec"]["containers"][0]["image"].as_str() {
         Some(REJECTED) => true,
@@ -211,10 +229,8 @@ pub fn write(key: Key, pod: &Value, event: Event, node: &str, now: Timestamp) ->
         Event::Start if is_rejected(pod) => {
             json!({"phase": "Failed", "reason": REJECTION, "conditions": null})
         }
-        Event::Start if cannot_pull(pod) => {
-            let state = json!({"waiting": {"reason": "ImagePullBackOff"}});
-            json!({"containerStatuses": [{"name": "main", "restartCount": 0, "state": state}]})
-        }
+        Event::Start if cannot_pull(pod) => failed_pull(),
+        Event::FailPull => failed_pull(),
         Event::Start => running(0, false),
         Event::Ready | Event::SyncReadinessGates => running(restarts(pod), true),
         Event::Restart => running(restarts(pod) + 1, false),

@@ -137,6 +137,10 @@ pub enum UserAction {
     DeleteNode(&'static str),
     /// Drains these nodes, this many at once. Each is replaced within this many seconds.
     UpgradeNodes(Vec<&'static str>, usize, u64),
+    /// Makes every later start of an image fail, or with `None` succeed again.
+    SetImageFault(&'static str, Option<super::kubelet::ImageFault>),
+    /// Makes the pods that now run on a node ignore SIGKILL. The node stays Ready.
+    HangInDriver(&'static str),
     /// Breaks a GPU of a node for good.
     BreakGpu(&'static str, super::kubelet::GpuFault),
     /// Binds the pending pods to these nodes, which has an entry for each pod: group by group, the

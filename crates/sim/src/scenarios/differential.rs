@@ -75,6 +75,54 @@ fn compared_with_trade_offs(story: Story) -> Case {
     })
 }
 
+/// Checks only the [serving time of whole revisions](Outcome::lost_model_seconds) against the
+/// control, with the same margins and trade-offs. `own` is the outcome of `story` with this `seed`.
+pub(super) fn check_model_seconds(story: &Story, own: Outcome, seed: u64) -> Result<(), String> {
+    let Some(seconds) = added_model_seconds(story, vec![own], seed)? else {
+        return Ok(());
+    };
+    let passes = |variant: &Story| added_model_seconds(variant, Vec::new(), seed) == Ok(None);
+    let explains = |trade_off: TradeOff| {
+        let variants = trade_off.variants(story);
+        seconds <= trade_off.limit(Loss::ServingSeconds, story)
+            && !variants.is_empty()
+            && variants.iter().all(passes)
+    };
+    ensure(
+        TradeOff::iter().any(explains),
+        format!("the policies cost {seconds:.0} s of serving"),
+    )
+}
+
+/// Returns the mean loss against the control, if it is beyond the margins. `outcomes` has the first
+/// schedules, as far as they have been played.
+fn added_model_seconds(
+    story: &Story,
+    mut outcomes: Vec<Outcome>,
+    seed: u64,
+) -> Result<Option<f64>, String> {
+    let margin =
+        timing_margin(Loss::ServingSeconds, story) + exemption(Loss::ServingSeconds, story);
+    let lost = |runs: &[Outcome]| mean_and_variance(runs, |it| it.lost_model_seconds as f64);
+    let mut controls = Vec::new();
+    for (index, seed) in (seed..seed + SCHEDULES[SCHEDULES.len() - 1]).enumerate() {
+        let play = |case: Case| run(&case.seed(seed).setup).map(|it| Outcome::of(&it, story));
+        if outcomes.len() == index {
+            outcomes.push(play(story.with_policies())?);
+        }
+        if lost(&outcomes).0 <= margin {
+            return Ok(None);
+        }
+        controls.push(play(story.control(&outcomes[index].waiting_drains))?);
+        if lost(&outcomes).0 - lost(&controls).0 <= margin {
+            return Ok(None);
+        }
+    }
+    let ((own, own_variance), (control, control_variance)) = (lost(&outcomes), lost(&controls));
+    let noise = ((own_variance + control_variance) / controls.len() as f64).sqrt();
+    Ok((own - control > margin + STANDARD_ERRORS * noise).then_some(own - control))
+}
+
 fn all_pass(stories: &[Story], seed: u64) -> Result<bool, String> {
     for story in stories {
         let world = run(&story.with_policies().seed(seed).setup)?;
@@ -175,7 +223,8 @@ impl Runs {
         let mut found = Vec::new();
         for loss in Loss::iter() {
             let [(own, own_variance), (control, control_variance)] =
-                [&self.outcomes, &self.controls].map(|runs| mean_and_variance(runs, loss));
+                [&self.outcomes, &self.controls]
+                    .map(|runs| mean_and_variance(runs, |it| it.loss(loss)));
             let noise = ((own_variance + control_variance) / self.outcomes.len() as f64).sqrt();
             let margin =
                 timing_margin(loss, story) + exemption(loss, story) + self.transfer(loss, story);
@@ -194,8 +243,8 @@ impl Runs {
             return 0.0;
         }
         let gain = |loss| {
-            let [(own, _), (control, _)] =
-                [&self.outcomes, &self.controls].map(|runs| mean_and_variance(runs, loss));
+            let [(own, _), (control, _)] = [&self.outcomes, &self.controls]
+                .map(|runs| mean_and_variance(runs, |it| it.loss(loss)));
             (control - own).max(0.0)
         };
         // The team that waits then starts on other nodes.
@@ -217,8 +266,8 @@ impl Runs {
     }
 }
 
-fn mean_and_variance(runs: &[Outcome], loss: Loss) -> (f64, f64) {
-    let values = || runs.iter().map(|outcome| outcome.loss(loss));
+fn mean_and_variance(runs: &[Outcome], loss: impl Fn(&Outcome) -> f64) -> (f64, f64) {
+    let values = || runs.iter().map(&loss);
     let mean = values().sum::<f64>() / runs.len() as f64;
     let squares: f64 = values().map(|value| (value - mean).powi(2)).sum();
     (mean, squares / runs.len() as f64)

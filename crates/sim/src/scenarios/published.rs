@@ -18,14 +18,14 @@ use super::story::{HANDOVER_SECONDS, Loss, Outcome, Placement, Story};
 use crate::level::Level;
 
 /// The time that an outage may take beyond its load, for old pods to exit and new ones to start.
-const MARGIN_SECONDS: u64 = 30;
+pub(super) const MARGIN_SECONDS: u64 = 30;
 /// The time for which a rollout is observed, in loads.
 const OBSERVED_LOADS: u64 = 8;
 const CELLS_PER_SHAPE: usize = 3 * OPERATIONS.len();
 /// The default `maxSurge` and `maxUnavailable`.
-const DEFAULT: (i64, i64) = (0, 1);
+pub(super) const DEFAULT: (i64, i64) = (0, 1);
 /// The limits with which a new group starts before an old one stops.
-const SURGE: (i64, i64) = (1, 0);
+pub(super) const SURGE: (i64, i64) = (1, 0);
 
 /// The result of an operation. In each case, all desired groups serve in the end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -117,7 +117,7 @@ fn table() -> Vec<Shape> {
 }
 
 /// Returns a set without policies, from the groups, the size and the limits of each role.
-fn set(roles: &[(i64, i64, (i64, i64))]) -> Story {
+pub(super) fn set(roles: &[(i64, i64, (i64, i64))]) -> Story {
     Story {
         replicas: roles.iter().map(|role| role.0).collect(),
         per_role: roles.iter().map(|role| (role.1, role.2)).collect(),
@@ -230,7 +230,7 @@ impl Shape {
 }
 
 /// Returns the annotation in the YAML block of the guide that has this index.
-fn recommended_overrides(index: usize) -> String {
+pub(super) fn recommended_overrides(index: usize) -> String {
     let page = read_page("tasks/overrides.md");
     let mut blocks = page.split("```").filter_map(|it| it.strip_prefix("yaml"));
     let manifest: Value = serde_saphyr::from_str(blocks.nth(index).unwrap()).unwrap();

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use lws_api::extensions::EXTENSIONS;
 
 pub use self::outcome::{HANDOVER_SECONDS, Loss, Outcome};
-use crate::actors::kubelet::GpuFault;
+use crate::actors::kubelet::{GpuFault, ImageFault};
 use crate::mutants::{Mutant, Mutation};
 use crate::scenarios::prelude::*;
 
@@ -120,6 +120,12 @@ pub enum Incident {
     NeighborCrash,
     /// A crash in a group that serves, by age, of the pod with this worker index.
     Crash(usize, usize),
+    /// A crash of the pod on this node.
+    CrashOn(usize),
+    /// The pod on this node can no longer be killed.
+    Unkillable(usize),
+    /// An image stops working, or with `None` works again.
+    Image(&'static str, Option<ImageFault>),
     /// The youngest group crashes while it loads. No node causes that, and a retry cures it.
     FailedStart,
     /// A pod on this node stays unready.
@@ -220,7 +226,12 @@ impl Story {
 
     /// Returns the control, in which the drained nodes in `gone` never return.
     pub fn control(&self, gone: &BTreeSet<&str>) -> Case {
-        self.case(&json!({}), gone)
+        let plain = Self {
+            overrides: None,
+            ..self.clone()
+        };
+        plain
+            .case(&json!({}), gone)
             .with(|setup| setup.mutation = Mutation(Some(Mutant::IgnoresStartOrder)))
     }
 
@@ -387,11 +398,11 @@ impl Story {
         }
     }
 
-    fn size_and_limits(&self, role: usize) -> (i64, (i64, i64)) {
+    pub fn size_and_limits(&self, role: usize) -> (i64, (i64, i64)) {
         *self.per_role.get(role).unwrap_or(&(self.size, self.limits))
     }
 
-    fn pods(&self) -> i64 {
+    pub fn pods(&self) -> i64 {
         self.pods_of(self.replicas.iter().map(|replicas| replicas * self.slices))
     }
 
@@ -469,6 +480,12 @@ impl Story {
                     vec![Pod(leader, Event::Restart)]
                 }
                 Incident::Crash(group, worker) => vec![CrashServingGroup(group, worker)],
+                Incident::CrashOn(node) => vec![DisruptPodOn(
+                    NODES[node],
+                    PodFault::IfRunning(Event::Restart),
+                )],
+                Incident::Unkillable(node) => vec![HangInDriver(NODES[node])],
+                Incident::Image(image, fault) => vec![SetImageFault(image, fault)],
                 Incident::FailedStart => vec![CrashLoadingLeader],
                 Incident::Hang(node) => vec![DisruptPodOn(NODES[node], PodFault::StayUnready)],
                 Incident::Fault(node, fault) => vec![BreakGpu(NODES[node], fault)],

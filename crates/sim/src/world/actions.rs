@@ -264,7 +264,7 @@ impl World {
             _ if self.waits_for_node(action) => true,
             Action::Kubelet(_, Event::Bind) => !capacity.can_bind_pod(&self.store),
             Action::Kubelet(key, Event::Restart | Event::Flap) => {
-                let time = |pod| self.gpu_failure_time(pod).or(kubelet::crash_time(pod));
+                let time = |pod| self.failure_time(pod).or(kubelet::crash_time(pod));
                 let due = self.store.get(key).and_then(|pod| time(pod));
                 due.is_some_and(|due| due > self.store.now())
             }

@@ -13,6 +13,7 @@ use super::nodes::OutageKind;
 use super::{NODES, World, wall_time};
 use crate::actors::capacity::Capacity;
 use crate::actors::kubelet::Event;
+use crate::actors::scheduler::pods_on;
 use crate::actors::user::UserAction;
 use crate::actors::{Write, controller, kubelet, label, node_autoscaler, number, uid, user};
 use crate::apiserver::{Cascade, Deletion, Key, Kind, api, str_at};
@@ -158,7 +159,7 @@ impl World {
             .flat_map(|seconds| pods().filter_map(move |pod| kubelet::available_at(pod, seconds)));
         let times = available
             .chain(pods().filter_map(|pod| self.load_time(pod)))
-            .chain(pods().filter_map(|pod| self.gpu_failure_time(pod)))
+            .chain(pods().filter_map(|pod| self.failure_time(pod)))
             .chain(pods().filter_map(kubelet::crash_time));
         let next = times.filter(|time| *time > self.store.now()).min()?;
         Duration::try_from(next.duration_since(wall_time(Duration::ZERO))).ok()
@@ -235,6 +236,16 @@ impl World {
             UserAction::BreakGpu(node, fault) => {
                 self.gpu_faults.insert(node, fault);
                 // Invalidate the cached actions, which changed without a write.
+                self.cached_actions.0 = 0;
+            }
+            UserAction::SetImageFault(image, fault) => {
+                self.image_faults.insert(image, fault);
+                self.cached_actions.0 = 0;
+            }
+            UserAction::HangInDriver(node) => {
+                let pods = pods_on(&self.store, node);
+                self.unkillable
+                    .extend(pods.map(|(_, pod)| uid(pod).to_owned()));
                 self.cached_actions.0 = 0;
             }
             UserAction::CrashManager => self.crash_active_manager(),

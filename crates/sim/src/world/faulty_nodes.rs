@@ -1,38 +1,69 @@
-//! Nodes with a broken GPU that stays advertised, and the images that nodes report.
+//! Nodes with a broken GPU that stays advertised, images that fail, and the images that nodes report.
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
 use super::World;
-use crate::actors::kubelet::{self, CONTAINERS_READY, Event, GPU_FAULT_SECONDS, GpuFault};
+use crate::actors::kubelet::{
+    self, CONTAINERS_READY, Event, GPU_FAULT_SECONDS, GpuFault, ImageFault,
+};
 use crate::actors::scheduler::{node_name, pods_on};
-use crate::actors::{Write, is_leader, placement, restarts};
+use crate::actors::{Write, is_leader, placement, restarts, uid};
 use crate::apiserver::{Key, Kind, is_terminating};
 use crate::invariants::objects::group_of;
 
-/// The next effect of a faulty GPU on a running pod.
+/// The next effect of a faulty GPU or image on a pod.
 enum Effect {
-    /// The pod never becomes ready.
+    /// The pod stays as it is.
     Stuck,
     /// An event is due from this time on.
     Due(Event, Timestamp),
 }
 
 impl World {
-    /// Returns the next event of a pod, which a faulty GPU may cause or prevent.
+    /// Returns the next event of a pod, which a faulty GPU or image may cause or prevent.
     pub(super) fn next_pod_event(&self, pod: &Value) -> Option<Event> {
-        match self.gpu_effect(pod) {
+        match self.effect(pod) {
             Some(Effect::Stuck) => None,
             Some(Effect::Due(event, _)) => Some(event),
             None => kubelet::next(pod),
         }
     }
 
-    /// Returns the time at which a faulty GPU makes a pod fail.
-    pub(super) fn gpu_failure_time(&self, pod: &Value) -> Option<Timestamp> {
-        match self.gpu_effect(pod)? {
+    /// Returns the time at which a faulty GPU or image makes a pod fail.
+    pub(super) fn failure_time(&self, pod: &Value) -> Option<Timestamp> {
+        match self.effect(pod)? {
             Effect::Due(_, time) => Some(time),
             Effect::Stuck => None,
+        }
+    }
+
+    fn effect(&self, pod: &Value) -> Option<Effect> {
+        if is_terminating(pod) {
+            return self.unkillable.contains(uid(pod)).then_some(Effect::Stuck);
+        }
+        self.gpu_effect(pod).or_else(|| self.image_effect(pod))
+    }
+
+    fn image_effect(&self, pod: &Value) -> Option<Effect> {
+        let fault = match pod["spec"]["containers"][0]["image"].as_str()? {
+            kubelet::CRASHING => ImageFault::Crashes,
+            image => (*self.image_faults.get(image)?)?,
+        };
+        let bound = kubelet::bound_at(pod)?;
+        match (fault, kubelet::next(pod)?) {
+            (ImageFault::Unpullable, Event::Start)
+                if pod["status"]["containerStatuses"].is_array() =>
+            {
+                Some(Effect::Stuck)
+            }
+            (ImageFault::Unpullable, Event::Start) => Some(Effect::Due(Event::FailPull, bound)),
+            (ImageFault::Crashes, Event::Ready) if restarts(pod) > 0 => Some(Effect::Stuck),
+            (ImageFault::Crashes, Event::Ready) if is_leader(pod) => {
+                let delay = SignedDuration::from_secs(self.setup.load_seconds / 2);
+                Some(Effect::Due(Event::Restart, bound + delay))
+            }
+            _ => None,
         }
     }
 
@@ -45,7 +76,7 @@ impl World {
             }
             _ => node_name(pod) == Some(**node),
         })?;
-        if is_terminating(pod) || pod["status"]["phase"] != "Running" {
+        if pod["status"]["phase"] != "Running" {
             return None;
         }
         let delay = SignedDuration::from_secs(GPU_FAULT_SECONDS as i64);

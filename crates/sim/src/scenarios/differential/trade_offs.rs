@@ -82,7 +82,8 @@ fn delays_evictions(story: &Story) -> bool {
 }
 
 fn without_warm_nodes(mut story: Story) -> Option<Story> {
-    if !delays_evictions(&story) && story.groups_leaving_too_early() == 0 {
+    let moves_a_group = delays_evictions(&story) || story.groups_leaving_too_early() > 0;
+    if !moves_a_group || story.warm_load_seconds == story.load_seconds {
         return None;
     }
     story.warm_load_seconds = story.load_seconds;

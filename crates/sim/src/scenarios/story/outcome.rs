@@ -68,6 +68,10 @@ pub struct Outcome {
     pub lost_first_seconds: u64,
     /// The seconds for which no slice has had a revision with a serving group of every role.
     pub down_seconds: u64,
+    /// Like [`Loss::ServingSeconds`], but a group counts only if its revision has every role.
+    pub lost_model_seconds: u64,
+    /// The second from which the last image serves until the end of the run.
+    pub last_image_serves_from: u64,
     /// Those of the `waiting_drains` that have no pod of a group that serves.
     idle_drains: usize,
     /// The status names something for the user to do.
@@ -149,6 +153,8 @@ impl Outcome {
             neighbor_serves: serving.values().any(|pods| is_neighbor(pods[0])),
             lost_first_seconds: timeline.lost_first_seconds as u64,
             down_seconds: timeline.down_seconds,
+            lost_model_seconds: timeline.lost_model_seconds as u64,
+            last_image_serves_from: timeline.last_image_serves_from,
             idle_drains: idle_drains.len(),
             is_explained,
             missing_groups,
@@ -202,6 +208,8 @@ struct Timeline {
     lost_first_seconds: i64,
     lost_neighbor_seconds: i64,
     down_seconds: u64,
+    lost_model_seconds: i64,
+    last_image_serves_from: u64,
     /// The first [`wasted_room`] that has lasted for more than [`HANDOVER_SECONDS`].
     wasted_room: Option<String>,
     is_contested: bool,
@@ -217,7 +225,8 @@ impl Timeline {
         let mut writes = kinds.map(|kind| commits(world, kind).peekable());
         let (mut objects, mut desired) = (Objects::new(), BTreeMap::new());
         let (mut missing, mut waste, mut waste_seconds) = ([0; 3], None, 0);
-        let (mut timeline, mut is_pending, mut is_down) = (Self::default(), false, false);
+        let (mut timeline, mut is_pending, mut model) = (Self::default(), false, Vec::new());
+        let mut missing_in_model = 0;
         for second in 0..story.seconds() {
             let now = start + SignedDuration::from_secs(second as i64);
             let previous = std::mem::replace(&mut desired, story.groups_after(second));
@@ -237,7 +246,9 @@ impl Timeline {
                     let pods = pods_in(&objects).filter(|pod| is_neighbor(pod) == of_neighbor);
                     desired.values().sum::<i64>() - count_serving(pods, desired)
                 });
-                is_down = !model_serves(&objects, story);
+                model = pods_of_serving_revisions(&objects, story);
+                missing_in_model =
+                    desired.values().sum::<i64>() - count_serving(model.iter().copied(), &desired);
                 waste = wasted_room(&objects, story, story.image_after(second));
                 let was_pending = is_pending;
                 is_pending = needs_pending_group(&objects, missing[0]);
@@ -246,7 +257,11 @@ impl Timeline {
             timeline.lost_seconds += missing[0];
             timeline.lost_neighbor_seconds += missing[1];
             timeline.lost_first_seconds += missing[2];
-            timeline.down_seconds += u64::from(is_down);
+            timeline.down_seconds += u64::from(model.is_empty());
+            timeline.lost_model_seconds += missing_in_model;
+            if !model.iter().any(|pod| image(pod) == story.final_image()) {
+                timeline.last_image_serves_from = second + 1;
+            }
             waste_seconds = if waste.is_some() {
                 waste_seconds + 1
             } else {
@@ -267,15 +282,18 @@ fn pods_in<'a>(objects: &Objects<'a>) -> impl Iterator<Item = &'a Value> {
     pods.map(|(_, pod)| *pod)
 }
 
-/// Returns whether some slice has a revision with a serving group of every role.
-fn model_serves(objects: &Objects<'_>, story: &Story) -> bool {
-    let mut roles: BTreeMap<_, BTreeSet<&str>> = BTreeMap::new();
+/// Returns the pods of the serving groups whose slice and revision have one of every role.
+fn pods_of_serving_revisions<'a>(objects: &Objects<'a>, story: &Story) -> Vec<&'a Value> {
+    let mut revisions: BTreeMap<_, Vec<&Value>> = BTreeMap::new();
     for pods in serving_groups(pods_in(objects).filter(|pod| !is_neighbor(pod))).values() {
-        let [slice, revision, role] =
-            [ds_label::SLICE, ds_label::REVISION, ds_label::ROLE].map(|it| label(pods[0], it));
-        roles.entry((slice, revision)).or_default().insert(role);
+        let key = [ds_label::SLICE, ds_label::REVISION].map(|it| label(pods[0], it));
+        revisions.entry(key).or_default().extend(pods);
     }
-    roles.values().any(|it| it.len() == story.replicas.len())
+    revisions.retain(|_, pods| {
+        let roles = BTreeSet::from_iter(pods.iter().map(|pod| label(pod, ds_label::ROLE)));
+        roles.len() == story.replicas.len()
+    });
+    revisions.into_values().flatten().collect()
 }
 
 /// Returns whether the set has a pending group that it needs: it has `missing` groups, or a node is
@@ -333,7 +351,7 @@ fn image(pod: &Value) -> &str {
 }
 
 fn is_good(image: &str) -> bool {
-    ![BROKEN, MISTYPED, UNSCHEDULABLE].contains(&image)
+    ![BROKEN, CRASHING, MISTYPED, UNSCHEDULABLE].contains(&image)
 }
 
 fn is_neighbor(pod: &Value) -> bool {

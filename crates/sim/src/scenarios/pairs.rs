@@ -1,0 +1,42 @@
+//! Two things at once: an [`Event`](cell::Event) meets a set in some [`State`].
+//!
+//! The expected result of a [`Cell`] follows from its nodes and images, and from no rule of lws.
+//! `docs/design/testing.md` states the promises that [`promises`] checks.
+
+mod cell;
+mod promises;
+
+use self::cell::{Annotation, Cell, Room, Shape, State};
+use super::prelude::*;
+
+pub fn scenarios() -> Vec<Scenario> {
+    let (usual, others): (Vec<_>, Vec<_>) = Cell::all().into_iter().partition(is_usual);
+    vec![
+        Scenario::seeded("usual", [usual.len() as u64; 2], move |seed| {
+            case(usual[seed as usize % usual.len()]).seed(seed)
+        }),
+        // The prime stride spreads the seeds over the cells, and repeats none.
+        Scenario::seeded("drawn", [40, 1_000], move |seed| {
+            case(others[seed as usize * 7919 % others.len()]).seed(seed)
+        }),
+    ]
+}
+
+/// Returns whether a cell has one group per role, and what the guide asks for. A rollout that waits
+/// has room for one group less.
+fn is_usual(cell: &Cell) -> bool {
+    let room = match (cell.shape, cell.state) {
+        (Shape::OneGroup, State::Waiting) => Room::None,
+        (Shape::OneAndOne, State::Waiting) => Room::OneGroup,
+        (Shape::OneGroup | Shape::OneAndOne, _) => Room::EachRole,
+        _ => return false,
+    };
+    cell.annotation == Annotation::WithRoom && cell.room == room
+}
+
+fn case(cell: Cell) -> Case {
+    let story = cell.story();
+    story
+        .with_policies()
+        .check(move |world: &World| promises::check(cell, &story, world))
+}

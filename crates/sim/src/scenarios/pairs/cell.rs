@@ -1,0 +1,230 @@
+//! The states, events, sets and clusters that are combined.
+
+use serde_json::Value;
+use strum::{EnumIter, IntoEnumIterator as _};
+
+use crate::actors::kubelet::{BROKEN, CRASHING, ImageFault, MISTYPED};
+use crate::scenarios::published::{DEFAULT, SURGE, recommended_overrides, set};
+use crate::scenarios::story::Incident::{self, *};
+use crate::scenarios::story::{FOREVER, Story};
+
+/// The seconds to load the model, on any node.
+pub const LOAD: u64 = 120;
+/// The seconds after which a drained node returns, if it does.
+pub const REPAIR: u64 = 60;
+
+/// One combination.
+#[derive(Clone, Copy, Debug)]
+pub struct Cell {
+    pub state: State,
+    pub event: Event,
+    pub shape: Shape,
+    pub is_hash: bool,
+    pub annotation: Annotation,
+    pub room: Room,
+}
+
+/// The situation of the set before the event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumIter)]
+pub enum State {
+    AtRest,
+    /// The drain of the first node has just begun.
+    Moving,
+    /// The first groups of a good rollout are loading.
+    Loading,
+    /// A good rollout lacks room for its first groups.
+    Waiting,
+    NewHangs,
+    NewCrashes,
+    NewUnpullable,
+    /// The groups serve, but would crash if they had to start again.
+    OldCrashes,
+    OldUnpullable,
+}
+
+/// The second thing that happens. A fault hits the first group of the first role.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumIter)]
+pub enum Event {
+    Drain,
+    DrainForGood,
+    LostNode,
+    Crash,
+    CrashWithStuckPod,
+    ScaleUp,
+    ScaleDown,
+    /// A good image. If the old one no longer starts, this follows a crash.
+    Fix,
+    Undo,
+}
+
+/// The groups of each role. A group has two pods, or with llm-d's limits one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumIter)]
+pub enum Shape {
+    OneGroup,
+    FourGroups,
+    OneAndOne,
+    OneAndTwo,
+    LlmD,
+}
+
+/// The annotations of `docs/tasks/overrides.md`, in its order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumIter)]
+pub enum Annotation {
+    WithRoom,
+    ForFullClusters,
+    None,
+}
+
+/// The groups that fit on the free nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumIter)]
+pub enum Room {
+    None,
+    OneGroup,
+    EachRole,
+}
+
+impl State {
+    pub fn is_old_broken(self) -> bool {
+        matches!(self, Self::OldCrashes | Self::OldUnpullable)
+    }
+
+    /// Returns the incident that causes the state, and the seconds from it to the event.
+    fn cause(self) -> Option<(Incident, u64)> {
+        Some(match self {
+            Self::AtRest => return None,
+            Self::Moving => (Drain(0, Some(REPAIR)), LOAD / 4),
+            Self::Loading => (Rollout("v2"), LOAD / 4),
+            Self::Waiting => (Rollout("v2"), 2 * LOAD),
+            Self::NewHangs => (Rollout(BROKEN), 2 * LOAD),
+            Self::NewCrashes => (Rollout(CRASHING), 2 * LOAD),
+            Self::NewUnpullable => (Rollout(MISTYPED), 2 * LOAD),
+            Self::OldCrashes => (Image("v1", Some(ImageFault::Crashes)), 1),
+            Self::OldUnpullable => (Image("v1", Some(ImageFault::Unpullable)), 1),
+        })
+    }
+}
+
+impl Shape {
+    /// Returns the set without any annotation, on a full pool.
+    fn set(self) -> Story {
+        match self {
+            Self::OneGroup => set(&[(1, 2, DEFAULT)]),
+            Self::FourGroups => set(&[(4, 2, DEFAULT)]),
+            Self::OneAndOne => set(&[(1, 2, DEFAULT); 2]),
+            Self::OneAndTwo => set(&[(1, 2, DEFAULT), (2, 2, DEFAULT)]),
+            Self::LlmD => Story {
+                size: 1,
+                ..set(&[(1, 1, DEFAULT), (1, 1, SURGE)])
+            },
+        }
+    }
+}
+
+impl Cell {
+    /// Lists the cells that have a meaning.
+    pub fn all() -> Vec<Self> {
+        let mut cells = Vec::new();
+        for (shape, is_hash) in Shape::iter().flat_map(|it| [(it, false), (it, true)]) {
+            for state in State::iter() {
+                for event in Event::iter() {
+                    for annotation in Annotation::iter() {
+                        cells.extend(Room::iter().map(|room| Self {
+                            state,
+                            event,
+                            shape,
+                            is_hash,
+                            annotation,
+                            room,
+                        }));
+                    }
+                }
+            }
+        }
+        cells.retain(|cell| cell.has_meaning());
+        cells
+    }
+
+    fn has_meaning(self) -> bool {
+        let is_rolling = matches!(self.state.cause(), Some((Rollout(_), _)));
+        if (self.event == Event::Undo && !is_rolling)
+            || (self.room == Room::OneGroup && self.roles() == 1)
+        {
+            return false;
+        }
+        match self.state {
+            State::Moving => self.annotation == Annotation::WithRoom,
+            State::Loading => self.rollout_fits(),
+            State::Waiting => !self.rollout_fits(),
+            _ => true,
+        }
+    }
+
+    pub fn roles(self) -> u64 {
+        match self.shape {
+            Shape::OneGroup | Shape::FourGroups => 1,
+            Shape::OneAndOne | Shape::OneAndTwo | Shape::LlmD => 2,
+        }
+    }
+
+    /// Returns whether a new revision has room, or its limits let it replace the old one in place.
+    pub fn rollout_fits(self) -> bool {
+        self.room == Room::EachRole
+            || (self.annotation != Annotation::WithRoom && self.shape != Shape::LlmD)
+    }
+
+    /// Returns the set and its cluster, without events.
+    pub fn set(self) -> Story {
+        let mut story = Story {
+            is_hash: self.is_hash,
+            load_seconds: LOAD,
+            warm_load_seconds: LOAD,
+            ..self.shape.set()
+        };
+        story.spare_pods = match self.room {
+            Room::None => 0,
+            Room::OneGroup => story.size,
+            Room::EachRole => story.size * self.roles() as i64,
+        };
+        if self.annotation != Annotation::None {
+            let text = recommended_overrides(self.annotation as usize);
+            // The margins and the length of the run follow from the policies.
+            story.policies = serde_saphyr::from_str::<Value>(&text).unwrap();
+            story.overrides = Some(text);
+        }
+        story
+    }
+
+    pub fn story(self) -> Story {
+        let mut story = self.set();
+        let mut delay = 10;
+        if let Some((cause, seconds)) = self.state.cause() {
+            story.events.push((delay, cause));
+            delay = seconds;
+        }
+        // A second drain needs another node than the first.
+        let node = story.size as usize - 1;
+        let drained = if self.state == State::Moving {
+            story.pods() as usize - 1
+        } else {
+            node
+        };
+        story.events.extend(match self.event {
+            Event::Drain => vec![(delay, Drain(drained, Some(REPAIR)))],
+            Event::DrainForGood => vec![(delay, Drain(drained, None))],
+            Event::LostNode => vec![(delay, Outage(node, FOREVER))],
+            Event::Crash => vec![(delay, CrashOn(node))],
+            Event::CrashWithStuckPod => vec![(delay, Unkillable(node)), (0, CrashOn(0))],
+            Event::ScaleUp => vec![(delay, Scale(story.replicas[0] + 1))],
+            Event::ScaleDown => {
+                story.replicas[0] = story.replicas[0].max(2);
+                vec![(delay, Scale(story.replicas[0] / 2))]
+            }
+            Event::Fix if self.state.is_old_broken() => {
+                vec![(delay, CrashOn(node)), (2 * LOAD, Rollout("v3"))]
+            }
+            Event::Fix => vec![(delay, Rollout("v3"))],
+            Event::Undo => vec![(delay, Rollout("v1"))],
+        });
+        story
+    }
+}

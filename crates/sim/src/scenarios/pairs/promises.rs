@@ -1,0 +1,104 @@
+//! The limits that each promise sets for a cell, or `None` where it does not apply.
+
+use super::cell::{Annotation, Cell, Event, LOAD, REPAIR, Room, State};
+use crate::scenarios::differential::check_model_seconds;
+use crate::scenarios::published::MARGIN_SECONDS;
+use crate::scenarios::story::{HANDOVER_SECONDS, Outcome, Story};
+use crate::world::World;
+
+/// The time for groups to give way, for their pods to exit and for new ones to start.
+pub const DELAYS: u64 = HANDOVER_SECONDS + MARGIN_SECONDS;
+/// The default grace period, and the minute after which a pod is stuck. A lost node needs no more.
+const NOTICE: u64 = 30 + 60;
+
+/// Checks a finished run of a cell, and prints its losses for a comparison between versions.
+pub fn check(cell: Cell, story: &Story, world: &World) -> Result<(), String> {
+    let outcome = Outcome::of(world, story);
+    let (down, lost) = (outcome.down_seconds, outcome.lost_model_seconds);
+    let until_served = outcome
+        .last_image_serves_from
+        .saturating_sub(story.seconds() - story.rest());
+    println!("{cell:?}: down {down} s, lost {lost} s, last image after {until_served} s");
+    for (promise, seconds, limit) in [
+        ("no downtime", down, planned_downtime(cell)),
+        ("the model comes back", down, recovery(cell, story)),
+        (
+            "a fix or an undo serves",
+            until_served,
+            correction(cell, story),
+        ),
+        ("a scale-up serves", lost, scale_up(cell)),
+    ] {
+        if let Some(limit) = limit
+            && seconds > limit
+        {
+            return Err(format!(
+                "broken promise: {promise}, {seconds} s instead of {limit} s"
+            ));
+        }
+    }
+    if cell.annotation == Annotation::None || std::env::var_os("NOCONTROL").is_some() {
+        return Ok(());
+    }
+    check_model_seconds(story, outcome, world.setup().seed)
+}
+
+fn is_protected(cell: Cell) -> bool {
+    cell.annotation == Annotation::WithRoom && !cell.state.is_old_broken()
+}
+
+fn planned_downtime(cell: Cell) -> Option<u64> {
+    let applies = match cell.event {
+        // A hang has not shown itself yet, and a second drain takes a second node away.
+        Event::Drain | Event::DrainForGood => {
+            !matches!(cell.state, State::NewHangs | State::Moving)
+        }
+        Event::ScaleUp | Event::ScaleDown | Event::Fix | Event::Undo => true,
+        Event::LostNode | Event::Crash | Event::CrashWithStuckPod => false,
+    };
+    (applies && is_protected(cell) && cell.room == Room::EachRole).then_some(0)
+}
+
+fn recovery(cell: Cell, story: &Story) -> Option<u64> {
+    let notice = match (cell.event, cell.room) {
+        // The group no longer fits.
+        (Event::DrainForGood | Event::LostNode | Event::CrashWithStuckPod, Room::None) => {
+            return None;
+        }
+        (Event::LostNode | Event::CrashWithStuckPod, _) => NOTICE,
+        (Event::Drain, Room::None) => REPAIR,
+        _ => 0,
+    };
+    let other_delay = match cell.state {
+        State::NewHangs => story.wait()?,
+        // Without room, the first drain causes an outage of its own.
+        State::Moving if cell.room != Room::EachRole => REPAIR + LOAD,
+        _ => 0,
+    };
+    is_protected(cell)
+        .then_some(LOAD + DELAYS + notice + other_delay + story.scheduling_deadline()?)
+}
+
+fn correction(cell: Cell, story: &Story) -> Option<u64> {
+    let fits = match (cell.event, cell.state) {
+        (Event::Undo, _) | (Event::Fix, State::OldUnpullable) => true,
+        (Event::Fix, State::OldCrashes) => {
+            cell.annotation != Annotation::None || cell.rollout_fits()
+        }
+        (Event::Fix, _) => cell.rollout_fits(),
+        _ => false,
+    };
+    fits.then_some(cell.roles() * (LOAD + DELAYS) + story.scheduling_deadline().unwrap_or(0))
+}
+
+fn scale_up(cell: Cell) -> Option<u64> {
+    let has_shown_itself = matches!(
+        cell.state,
+        State::AtRest | State::NewCrashes | State::NewUnpullable
+    );
+    (cell.event == Event::ScaleUp
+        && has_shown_itself
+        && is_protected(cell)
+        && cell.room != Room::None)
+        .then_some(LOAD + DELAYS)
+}
