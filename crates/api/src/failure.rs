@@ -193,6 +193,21 @@ pub struct PodConditionPattern {
     pub status: Option<String>,
 }
 
+/// A revision whose groups have had nodes, and do not start.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase", default)]
+pub struct FailingRevision {
+    /// The revision, as in the label template-revision-hash.
+    pub revision: String,
+    /// The kind of fault, such as ImagePullError or CrashLoop.
+    pub reason: String,
+    /// The pod or group that showed the fault.
+    pub message: String,
+    /// Time since which the revision has been failing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time: Option<Time>,
+}
+
 /// A failure that caused a group to be recreated or exhausted.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
@@ -223,6 +238,9 @@ pub struct RecentFailure {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1024))]
     pub message: Option<String>,
+    /// Whether the group had never been ready. Known only under a policy that records readiness.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub failed_start: bool,
     /// Time of the failure.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time: Option<Time>,

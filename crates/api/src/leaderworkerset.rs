@@ -30,7 +30,7 @@ use crate::capacity::{
     AvoidNodes, CapacityPolicy, MAX_AVOIDED_NODES, MAX_WORKING_REVISIONS, NodeFailure, YieldStatus,
 };
 use crate::dry_run::DryRunFailure;
-use crate::failure::{FailurePolicy, MAX_RECENT_FAILURES, RecentFailure, enabled};
+use crate::failure::{FailingRevision, FailurePolicy, MAX_RECENT_FAILURES, RecentFailure, enabled};
 use crate::names::annotation::{EXCLUSIVE_TOPOLOGY, SUBGROUP_EXCLUSIVE_TOPOLOGY};
 use crate::placement::GroupPlacement;
 use crate::progress::RolloutProgress;
@@ -723,6 +723,11 @@ pub struct LeaderWorkerSetStatus {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = MAX_WORKING_REVISIONS), extend("x-kubernetes-list-type" = "atomic"))]
     pub working_revisions: Vec<String>,
+    /// Revisions whose groups have had nodes and do not start. A new revision that is failing gives
+    /// way to the old one, and an old one to its fix (alpha extension).
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = MAX_WORKING_REVISIONS), extend("x-kubernetes-list-type" = "atomic"))]
+    pub failing_revisions: Vec<FailingRevision>,
     /// Keys of the terminating groups that get no replacement, as after a scale-down, with
     /// groupIdentity Hash. No new leader waits for them (alpha extension).
     #[serde(skip_serializing_if = "Vec::is_empty")]

@@ -118,6 +118,7 @@ impl Cache {
         {
             triggers.lws.insert(lws.key().clone());
             triggers.ds.extend(lws.meta.ds_key());
+            self.trigger_waiting_peers(lws, triggers);
         }
     }
 

@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 
 use super::change::{Change, Delta, deltas};
 use super::pods::group_of;
 use super::{Cache, Triggers, replace};
-use crate::model::{Node, NodeState, ObjectKey, Pod};
+use crate::model::recovery::ROLLOUT_TOLERANCE;
+use crate::model::{Lws, Node, NodeState, ObjectKey, Pod};
 
 /// The *lost* nodes: those that are not ready, and those that were deleted while they had pods.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -129,6 +130,29 @@ impl Cache {
                 self.lost_nodes.states.remove(name);
             }
         }
+    }
+
+    /// Returns the time from which a pod of `lws` is of no use, and keeps its name from a
+    /// replacement: its node is lost, or it does not finish terminating.
+    pub(crate) fn holds_name_at(&self, lws: &Lws, pod: &Pod) -> Option<Timestamp> {
+        let Some(node) = self.lost_node_of(pod) else {
+            return pod
+                .meta
+                .deletion_timestamp?
+                .checked_add(ROLLOUT_TOLERANCE)
+                .ok();
+        };
+        let policy = lws.spec.failure_policy.clone().unwrap_or_default();
+        if policy.force_delete_after_seconds().is_some() {
+            return None;
+        }
+        let seconds = policy.node_lost_after_seconds(&lws.spec.leader_worker_template)?;
+        let since = node
+            .lost_since()?
+            .max(self.lost_nodes.cluster_stable_since?);
+        since
+            .checked_add(SignedDuration::from_secs(seconds.into()))
+            .ok()
     }
 
     /// Returns whether fewer than half of the nodes are ready.

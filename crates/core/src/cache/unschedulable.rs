@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use lws_api::names::label;
+use lws_api::names::{ds_label, label};
 
 use super::change::Delta;
 use super::pods::group_of;
@@ -43,6 +43,7 @@ impl Cache {
                 && (pod.is_unschedulable() || self.may_lack_room(lws))
             {
                 triggers.lws.insert(lws.key().clone());
+                self.trigger_waiting_peers(lws, triggers);
                 if has_moved && yields::deadline(lws).is_some() {
                     triggers.add_capacity(lws.key());
                 }
@@ -57,6 +58,18 @@ impl Cache {
         }
     }
 
+    /// Triggers the children of other revisions that have `waitForReplacementSeconds`. Whether they
+    /// get a spare or count as failing depends on `lws`.
+    pub(super) fn trigger_waiting_peers(&self, lws: &Lws, triggers: &mut Triggers) {
+        let revision = lws.meta.label(ds_label::REVISION);
+        for peer in self.peers_of(lws) {
+            if peer.replacement_wait().is_some() && peer.meta.label(ds_label::REVISION) != revision
+            {
+                triggers.lws.insert(peer.key().clone());
+            }
+        }
+    }
+
     /// Triggers the capacity controller, and the groups that must yield if the deadline or the
     /// record of a LeaderWorkerSet changed.
     pub(super) fn trigger_for_yields(&self, delta: &Delta<Lws>, triggers: &mut Triggers) {
@@ -66,6 +79,22 @@ impl Cache {
                 || (lws.exceeds_quota() && yields::deadline(lws).is_some()))
         {
             triggers.add_capacity(lws.key());
+        }
+        if let Some(lws) = new
+            && delta.changes(|it| {
+                (
+                    &it.status.failing_revisions,
+                    it.status.ready_replicas == 0,
+                    &it.status.state,
+                )
+            })
+        {
+            self.trigger_waiting_peers(lws, triggers);
+            if yields::deadline(lws).is_some()
+                && self.peers_of(lws).any(|it| self.may_lack_room(it))
+            {
+                triggers.add_capacity(lws.key());
+            }
         }
         if old.and_then(yields::deadline) == new.and_then(yields::deadline)
             && old.and_then(yields::read) == new.and_then(yields::read)

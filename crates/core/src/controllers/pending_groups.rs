@@ -9,7 +9,7 @@ use lws_api::names::{ds_label, label};
 use super::stored_revisions::{by_key, restore};
 use crate::cache::Cache;
 use crate::model::state::yields;
-use crate::model::{Lws, Members, Pod, Revision};
+use crate::model::{Lws, Members, Pod, Revision, is_fix};
 use crate::resources::affinity::colocation_topology;
 use crate::resources::requests::devices;
 use crate::room::{IdleGroup, Lack, Shortage, Shortages, WantedRoom, is_stalled};
@@ -132,8 +132,10 @@ pub fn giving_way(lws: &Lws, cache: &Cache) -> Vec<(Members, Arc<str>)> {
     if !cache.peers_of(lws).any(|peer| cache.may_lack_room(peer)) {
         return Vec::new();
     }
-    let holders = IdleGroup::all(lws, cache)
-        .filter(|group| group.cannot_serve && group.members.may_be_recreated_for_room());
+    let holders = cache
+        .leaders_of(lws.key())
+        .filter_map(|leader| IdleGroup::giving_way(leader, lws, cache))
+        .filter(|group| group.members.may_be_recreated_for_room());
     let holders = Vec::from_iter(holders);
     if holders.is_empty() {
         return Vec::new();
@@ -150,9 +152,10 @@ pub fn giving_way(lws: &Lws, cache: &Cache) -> Vec<(Members, Arc<str>)> {
         );
         let comes_first = |other: &&WaitingRevision<'_>| {
             let revision = RevisionOf::new(other.set, &other.key, cache);
+            let is_sound = other.set.has_worked(&other.key)
+                && (is_stalled || !is_fix(own.applied, other.set.failing_since(&other.key)));
             // The roles of one revision need each other, so none gives way to another.
-            revision.key != own.key
-                && (other.set.has_worked(&other.key) || (is_stalled && revision.order > own.order))
+            revision.key != own.key && (is_sound || (is_stalled && revision.order > own.order))
         };
         let mut others = waiting.iter().filter(comes_first);
         if let Some(other) = others.find(|other| holder.occupies(&other.room)) {
@@ -204,6 +207,7 @@ impl<'a> WaitingRevision<'a> {
 /// The revision of a group within its DisaggregatedSet, or else within its LeaderWorkerSet.
 struct RevisionOf<'a> {
     key: &'a str,
+    applied: Option<Timestamp>,
     /// Higher for a later revision. A child has one revision, and is created for it.
     order: (Option<Timestamp>, Option<i64>),
 }
@@ -213,6 +217,7 @@ impl<'a> RevisionOf<'a> {
         let stored = by_key(cache.revisions_of(set.key()), &set.meta.uid, key);
         Self {
             key: set.meta.labels.get(ds_label::REVISION).unwrap_or(key),
+            applied: stored.and_then(|it| it.meta.creation_timestamp),
             order: (set.meta.creation_timestamp, stored.map(|it| it.number)),
         }
     }

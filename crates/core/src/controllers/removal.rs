@@ -49,7 +49,7 @@ pub(super) enum Removal<'a> {
     /// The group [cannot serve](crate::room::cannot_serve), and `status.yields` tells it to give up its
     /// nodes.
     GivesWay {
-        /// A member that is not ready.
+        /// A member that is not ready, or the leader if another role keeps the group from serving.
         unready: &'a Pod,
         /// The leader or the set that waits for the room.
         waiting: &'a str,

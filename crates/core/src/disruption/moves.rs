@@ -17,14 +17,14 @@ use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 use lws_api::leaderworkerset::GroupIdentity;
-use lws_api::names::ds_label;
+use lws_api::names::{ds_label, label};
 
 use super::groups::{is_drained, is_serving, max_unavailable, newly_unready_until};
 use crate::cache::{Cache, RoleScope};
 use crate::model::availability::until_next;
 use crate::model::numbers::{count, unsigned};
-use crate::model::{IgnoredContainers, Lws, Members, Meta, Placement, Pod, clock, state};
-use crate::room::{Shortages, competing_peers};
+use crate::model::{IgnoredContainers, Lws, Members, Meta, Pod, clock, state};
+use crate::room::{self, Fallback, Shortages, is_set_aside};
 use crate::status::conditions::{STALLED, UPDATE_IN_PROGRESS, find_true};
 
 /// A mark outlasts the wait by at least this time, so that a retry finds the wait over. Clients
@@ -44,8 +44,8 @@ pub struct Moves {
     pub lacks_nodes: bool,
     /// A group is marked, and this [other role](overcommitted_role) would take its nodes.
     pub(crate) overcommitted_role: Option<Box<str>>,
-    /// The set has spares, and more groups that compete with it lack room than have a spare.
-    pub(crate) is_contested: bool,
+    /// The revision of the leader workload [is failing](Lws::is_failing), and so is any spare.
+    pub(crate) is_failing: bool,
     /// `spec.replicas`.
     pub(crate) desired: u32,
     /// The spare groups that the leader workload asks for.
@@ -78,6 +78,9 @@ pub(crate) struct MovableGroup {
     /// for `waitForReplacementSeconds`. `None` if it is serving, has yet to ask for room, or has
     /// returned after the start of a spare and is loading.
     pub overdue_at: Option<Timestamp>,
+    /// The time from which this desired Ordinal index *cannot return*, because a pod
+    /// [holds its name](Cache::holds_name_at).
+    pub cannot_return_at: Option<Timestamp>,
 }
 
 impl MovableGroup {
@@ -107,13 +110,11 @@ impl Moves {
     pub(crate) fn observe(lws: &Lws, cache: &Cache) -> Self {
         let workload = cache.leader_workload(lws);
         let spares = workload.map_or(0, state::spare_replicas);
-        let policy = lws.spec.disruption_policy.as_ref();
-        let seconds = policy.and_then(|policy| policy.wait_for_replacement_seconds);
-        if seconds.is_none() && spares == 0 {
+        if lws.replacement_wait().is_none() && spares == 0 {
             return Self::default();
         }
         let desired = unsigned(lws.spec.replicas());
-        let full_wait = SignedDuration::from_secs(seconds.unwrap_or(0).max(0).into());
+        let full_wait = lws.replacement_wait().unwrap_or_default();
         let ignored = IgnoredContainers::of(lws.spec.failure_policy.as_ref());
         let first_spare = cache
             .leaders_of(lws.key())
@@ -139,7 +140,6 @@ impl Moves {
             let is_placed = members.placement(lws).has_nodes();
             // The load of an evicted group can take longer than the wait. A group that is older than
             // the spare was not evicted for it, and may hang for good.
-            // Test: `ordinal_spare_of_a_cancelled_drain_does_not_hide_a_hung_group`.
             let has_returned = is_placed && leader.meta.creation_timestamp > first_spare;
             let overdue_at = if available_at.is_some() || has_returned {
                 None
@@ -163,13 +163,20 @@ impl Moves {
                 is_placed,
                 is_settled: is_settled(lws, &members),
                 overdue_at,
+                cannot_return_at: match index {
+                    Some(index) if index < desired && available_at.is_none() => {
+                        cannot_return_at(lws, leader, cache)
+                    }
+                    Some(_) | None => None,
+                },
             });
         }
         groups.sort_by_key(|group| group.marked_at);
-        let is_rolling = is_rolling(lws, workload, cache);
+        let fallback = Fallback::observe(lws, cache);
+        let is_rolling = is_rolling(lws, workload, fallback.as_ref(), cache);
         let is_marked = groups.iter().any(|group| group.marked_at.is_some());
         Self {
-            wait: if needs_user(lws, is_rolling, cache) {
+            wait: if fallback.is_none() && needs_user(lws, is_rolling, cache) {
                 SignedDuration::ZERO
             } else {
                 full_wait
@@ -185,7 +192,7 @@ impl Moves {
             } else {
                 None
             },
-            is_contested: spares > 0 && is_contested(lws, cache),
+            is_failing: workload.is_some_and(|it| lws.is_failing(it.label(label::REVISION))),
             desired,
             spares,
             groups,
@@ -225,6 +232,22 @@ impl Moves {
     pub(crate) fn marked(&self, now: Timestamp) -> impl Iterator<Item = &MovableGroup> {
         let groups = self.groups.iter();
         groups.filter(move |group| self.time_left(group, now).is_some())
+    }
+
+    /// Counts the indexes that [cannot return](MovableGroup::cannot_return_at), and get a spare.
+    pub(crate) fn lost_indexes(&self, now: Timestamp) -> u32 {
+        if self.wait.is_zero() {
+            return 0;
+        }
+        let times = self.groups.iter().filter_map(|it| it.cannot_return_at);
+        count(times.filter(|time| *time <= now))
+    }
+
+    /// Returns whether the set has a spare, or would get one without a rollout.
+    pub(crate) fn needs_spare(&self, now: Timestamp) -> bool {
+        self.spares > 0
+            || self.lost_indexes(now) > 0
+            || self.marked(now).any(|it| !it.has_drain_ended)
     }
 
     /// Returns the available groups, spares included.
@@ -275,13 +298,17 @@ impl Moves {
     pub(crate) fn requeue_after(&self, now: Timestamp) -> Option<Duration> {
         let marks = self.marked(now).filter_map(|group| group.marked_at);
         let ages = [self.wait, self.wait + self.expiry_delay()];
-        let ends = marks.flat_map(|time| ages.map(|age| time.checked_add(age)));
+        let ends = marks.flat_map(|time| ages.map(|age| time.checked_add(age).ok()));
+        let ends = ends.chain(self.groups.iter().map(|group| group.cannot_return_at));
         // An overdue group matters only for the decision to keep a spare.
         if self.spares == 0 {
             return until_next(ends.flatten(), now);
         }
-        let overdue = self.groups.iter().filter_map(|group| group.overdue_at);
-        until_next(ends.flatten().chain(overdue), now)
+        let overdue = self
+            .groups
+            .iter()
+            .flat_map(|it| [it.overdue_at, it.newly_unready_until]);
+        until_next(ends.chain(overdue).flatten(), now)
     }
 }
 
@@ -311,16 +338,22 @@ fn overcommitted_role(lws: &Lws, cache: &Cache) -> Option<Box<str>> {
     None
 }
 
-/// Returns whether more groups that compete with `lws` lack room than have a spare. One without a
-/// spare could then take the nodes of a removed spare, and the evicted group would have neither.
-/// Test: `ordinal_spare_stays_if_other_groups_could_take_its_nodes`.
-fn is_contested(lws: &Lws, cache: &Cache) -> bool {
-    let (mut waiting, mut spares) = (0, 0_u32);
-    for set in competing_peers(lws, cache) {
-        waiting += groups_lacking_room(set, cache);
-        spares = spares.saturating_add(spares_of(set, cache));
+fn cannot_return_at(lws: &Lws, leader: &Pod, cache: &Cache) -> Option<Timestamp> {
+    // An exhausted group is meant to stay down.
+    if leader.is_exhausted() {
+        return None;
     }
-    waiting > spares
+    let pods = cache.pods_with_index(lws.key(), leader.meta.label(label::GROUP_INDEX));
+    pods.filter(|pod| cache.is_member(lws, pod))
+        .filter_map(|pod| cache.holds_name_at(lws, pod))
+        .min()
+}
+
+/// Returns the sets that compete with `lws` for nodes, except those that give way.
+fn competing_peers<'a>(lws: &'a Lws, cache: &'a Cache) -> Vec<&'a Lws> {
+    let mut peers = room::competing_peers(lws, cache);
+    peers.retain(|peer| !is_set_aside(peer, cache));
+    peers
 }
 
 fn groups_lacking_room(lws: &Lws, cache: &Cache) -> u32 {
@@ -357,14 +390,10 @@ fn lacks_nodes(lws: &Lws, cache: &Cache) -> bool {
 /// Returns the last time at which a pod of a group was created, or got its answer from the
 /// scheduler. Returns `None` while the group is leaving, or the scheduler has yet to see its pods.
 fn last_progress(lws: &Lws, group: &Members) -> Option<Timestamp> {
-    let is_in_transit = matches!(
-        group.placement(lws),
-        Placement::Ended | Placement::Gated | Placement::Scheduling
-    );
     // An exhausted group has ended too, but does not return by itself. It must become overdue, or
     // its spare would stay until the user acts. Test:
     // `ordinal_spare_with_nodes_stays_until_the_evicted_index_is_available_or_overdue`.
-    if is_in_transit && !group.leader.is_exhausted() {
+    if group.placement(lws).is_in_transit() && !group.leader.is_exhausted() {
         return None;
     }
     let times = group.pods().flat_map(|pod| {
@@ -377,12 +406,23 @@ fn last_progress(lws: &Lws, group: &Members) -> Option<Timestamp> {
     times.flatten().max()
 }
 
-fn is_rolling(lws: &Lws, workload: Option<&Meta>, cache: &Cache) -> bool {
+fn is_rolling(
+    lws: &Lws,
+    workload: Option<&Meta>,
+    fallback: Option<&Fallback>,
+    cache: &Cache,
+) -> bool {
     let revision = lws.meta.label(ds_label::REVISION);
-    let runs_other_revision =
-        |peer: &Lws| peer.spec.replicas() > 0 && peer.meta.label(ds_label::REVISION) != revision;
+    let runs_other_revision = |peer: &Lws| {
+        peer.spec.replicas() > 0
+            && peer.meta.label(ds_label::REVISION) != revision
+            && !is_set_aside(peer, cache)
+    };
+    // The condition refers to the template of the spec, also while the set runs its fallback.
+    let is_updating = find_true(&lws.status.conditions, UPDATE_IN_PROGRESS).is_some()
+        && !fallback.is_some_and(|it| it.is_in_use);
     workload.and_then(state::rollout_baseline).is_some()
-        || find_true(&lws.status.conditions, UPDATE_IN_PROGRESS).is_some()
+        || is_updating
         || cache.peers_of(lws).any(runs_other_revision)
 }
 

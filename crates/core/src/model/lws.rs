@@ -1,6 +1,8 @@
 //! LeaderWorkerSets.
 
+use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use lws_api::failure::FailingRevision;
 use lws_api::leaderworkerset::{LeaderWorkerSet, LeaderWorkerSetSpec, LeaderWorkerSetStatus};
 use lws_api::names::ds_label;
 
@@ -60,6 +62,53 @@ impl Lws {
             .any(|it| it == revision)
     }
 
+    /// Returns the entry of a revision in `status.failingRevisions`.
+    pub fn failure_of(&self, revision: &str) -> Option<&FailingRevision> {
+        let mut failing = self.status.failing_revisions.iter();
+        failing.find(|it| it.revision == revision)
+    }
+
+    /// Returns whether a revision is *failing*: its groups have had nodes, and do not start. See
+    /// `docs/design/failing-revisions.md`.
+    pub fn is_failing(&self, revision: &str) -> bool {
+        self.failure_of(revision).is_some()
+    }
+
+    /// Returns the time since which a revision [is failing](Self::is_failing).
+    pub fn failing_since(&self, revision: &str) -> Option<Timestamp> {
+        Some(self.failure_of(revision)?.time.as_ref()?.0)
+    }
+
+    /// Returns the time since which the one revision of a DisaggregatedSet's child is failing.
+    pub fn role_failing_since(&self) -> Option<Timestamp> {
+        self.failing_since(&self.status.failing_revisions.first()?.revision)
+    }
+
+    /// Returns whether the one revision of a DisaggregatedSet's child [has worked](Self::has_worked).
+    pub fn has_role_worked(&self) -> bool {
+        !self.status.working_revisions.is_empty()
+    }
+
+    /// Returns `waitForReplacementSeconds`.
+    pub fn replacement_wait(&self) -> Option<SignedDuration> {
+        let policy = self.spec.disruption_policy.as_ref()?;
+        let seconds = policy.wait_for_replacement_seconds?;
+        Some(SignedDuration::from_secs(seconds.max(0).into()))
+    }
+
+    /// Returns whether the leaders record that their group [was ready](state::was_ready). The
+    /// deadlines, `avoidNodes` and evictions need that, to tell a failed start from a later failure.
+    pub fn records_readiness(&self) -> bool {
+        let spec = &self.spec;
+        let has_deadline = spec
+            .failure_policy
+            .as_ref()
+            .is_some_and(|it| it.has_deadline());
+        (has_deadline && spec.leader_worker_template.recreates_groups())
+            || spec.avoid_nodes().is_some()
+            || spec.disruption_policy.is_some()
+    }
+
     /// Returns whether the status reports that a ResourceQuota rejects an object of the set, or
     /// [may reject a claim](CLAIM_MISSING).
     pub fn exceeds_quota(&self) -> bool {
@@ -67,7 +116,7 @@ impl Lws {
     }
 
     /// Returns the time since which [`Self::exceeds_quota`] has been true.
-    pub(crate) fn over_quota_since(&self) -> Option<jiff::Timestamp> {
+    pub(crate) fn over_quota_since(&self) -> Option<Timestamp> {
         let conditions = self.status.conditions.iter();
         conditions
             .filter(|it| match it.type_.as_str() {

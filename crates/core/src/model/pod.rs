@@ -21,8 +21,8 @@ use self::conditions::{DISRUPTION_TARGET, TERMINATION_TARGET};
 use super::state::compute_domain::is_valid_name;
 use super::state::recent_failures::truncate;
 use super::{
-    AwaitedClaim, BlockedContainer, FOREGROUND_FINALIZER, Meta, ObjectKey, PartialReadiness,
-    PodConditions, SchedulerReport, state, wire,
+    AwaitedClaim, BlockedContainer, ContainerFault, FOREGROUND_FINALIZER, Meta, ObjectKey,
+    PartialReadiness, PodConditions, SchedulerReport, state, wire,
 };
 
 const DEFAULT_GRACE_PERIOD_SECONDS: u32 = 30;
@@ -294,6 +294,13 @@ impl Pod {
             || self.running_init_container.is_some()
             || self.awaits_workers();
         has_cause && !self.meta.is_terminating() && !self.is_terminal()
+    }
+
+    /// Returns whether a container cannot be pulled or started, or a leader keeps crashing. A worker
+    /// can keep crashing only because it waits for a leader that loads.
+    pub fn cannot_start(&self) -> bool {
+        let fault = self.blocked_container.as_ref().map(|it| &it.fault);
+        fault.is_some_and(|it| self.is_leader() || !matches!(it, ContainerFault::Crash(_)))
     }
 
     /// Returns whether the pod is `Running` and `Ready`.

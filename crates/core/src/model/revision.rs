@@ -70,3 +70,10 @@ pub fn is_rollback(
 ) -> bool {
     old.min().is_some_and(|oldest| is_given_up(oldest, target))
 }
+
+/// Returns whether a template may be the *fix* of a [failing](super::Lws::is_failing) revision: it
+/// was `applied` after that began to fail. An earlier template may be as broken, and the old
+/// revision may recover, for example when its registry returns.
+pub fn is_fix(applied: Option<Timestamp>, failing_since: Option<Timestamp>) -> bool {
+    failing_since.is_some() && failing_since <= applied
+}

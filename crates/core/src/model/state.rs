@@ -59,6 +59,7 @@
 //! | LeaderWorkerSet | `paused` | [`is_lws_paused`] | user, plugin | LWS, plugin | The rollout is not paused |
 //! | LeaderWorkerSet | `status.unreplacedGroups` | `leaderworkerset::hash::replacement` | LWS | LWS | Each terminating group blocks a leader |
 //! | LeaderWorkerSet | `status.workingRevisions` | `Lws::has_worked` | LWS | LWS, group | Failures steer only their own revision until a group is available |
+//! | LeaderWorkerSet | `status.failingRevisions` | `Lws::is_failing` | LWS | all, webhook | A revision is failing once its groups show that again |
 //! | LeaderWorkerSet | `status.recentFailures` | `state::recent_failures` | LWS | LWS, group, plugin | The list starts empty |
 //! | LeaderWorkerSet | `status.yields` | [`yields`] | capacity | capacity, LWS, group, plugin | No group yields, and no replacement waits for a round |
 //! | Child, ControllerRevision | `content-hash` | [`content_hash`] | DS | DS | A child's revision label is its hash |

@@ -7,16 +7,15 @@
 use std::sync::Arc;
 
 use lws_api::leaderworkerset::LeaderWorkerTemplate;
-use lws_api::names::{ds_label, label};
+use lws_api::names::label;
 
+use super::fallback::{is_set_aside, is_stalled, roles, took_nodes_of_old_role};
 use super::{Lack, Pool, Shortage, Starvation};
-use crate::cache::{Cache, RoleScope};
+use crate::cache::Cache;
 use crate::model::{BlockedContainer, ContainerFault, IgnoredContainers, Lws, Members, Pod};
-use crate::status::conditions::{STALLED, find_true};
-use crate::status::progress::DEADLINE_EXCEEDED;
 
 /// Returns whether an unready group *cannot serve*: a container cannot start, or its revision has
-/// never worked, and crashes or has run out of room or time. That includes the room for another
+/// never worked, and is failing or has run out of room or time. That includes the room for another
 /// role. Otherwise, a group that is loading may serve soon.
 /// Test: `only_a_group_that_cannot_start_or_has_never_worked_cannot_serve`.
 pub fn cannot_serve(group: &Members, lws: &Lws, cache: &Cache) -> bool {
@@ -35,6 +34,8 @@ pub fn cannot_serve(group: &Members, lws: &Lws, cache: &Cache) -> bool {
     let revision = group.leader.meta.label(label::REVISION);
     !lws.has_worked(revision)
         && (crashes
+            || lws.is_failing(revision)
+            || took_nodes_of_old_role(group, lws, cache)
             || lacks_room()
             || needs_role_without_room(lws, cache)
             || is_stalled(lws, cache))
@@ -46,10 +47,7 @@ pub fn cannot_serve(group: &Members, lws: &Lws, cache: &Cache) -> bool {
 /// stays pending. Neither revision has all its roles until the new prefill gives way. Test:
 /// `loading_group_yields_while_another_role_of_its_revision_has_no_room`.
 fn needs_role_without_room(lws: &Lws, cache: &Cache) -> bool {
-    let shares = |key, peer: &Lws| peer.meta.label(key) == lws.meta.label(key);
-    cache
-        .peers_of(lws)
-        .filter(|peer| shares(ds_label::SLICE, peer) && shares(ds_label::REVISION, peer))
+    roles(lws, cache)
         .filter(|role| role.key() != lws.key())
         .any(|role| Starvation::of(role, cache) == Some(Starvation::Refused))
 }
@@ -81,6 +79,18 @@ impl IdleGroup {
         })
     }
 
+    /// Returns the group of `leader` if it cannot serve. A ready group cannot either while its
+    /// revision [is set aside](is_set_aside).
+    pub fn giving_way(leader: &Arc<Pod>, lws: &Lws, cache: &Cache) -> Option<Self> {
+        if leader.is_bound() && is_set_aside(lws, cache) {
+            return Some(Self {
+                members: cache.members(leader),
+                cannot_serve: true,
+            });
+        }
+        Self::of(leader, lws, cache).filter(|group| group.cannot_serve)
+    }
+
     /// Iterates over the idle groups of `lws`. It visits every pod.
     pub fn all<'a>(lws: &'a Lws, cache: &'a Cache) -> impl Iterator<Item = Self> + 'a {
         cache
@@ -93,15 +103,6 @@ impl IdleGroup {
     pub fn occupies(&self, wanted: &WantedRoom) -> bool {
         wanted.quota || self.members.pods().any(|pod| wanted.has_node_of(pod))
     }
-}
-
-/// Returns whether the rollout of `lws` or of its DisaggregatedSet has stalled.
-pub fn is_stalled(lws: &Lws, cache: &Cache) -> bool {
-    let conditions = match RoleScope::of(lws, cache).role {
-        Some((ds, _)) => &ds.status.conditions,
-        None => &lws.status.conditions,
-    };
-    find_true(conditions, STALLED).is_some_and(|it| it.reason == DEADLINE_EXCEEDED)
 }
 
 /// The room that some groups of one template are waiting for.

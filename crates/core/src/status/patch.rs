@@ -9,7 +9,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::capacity::YieldStatus;
 use lws_api::disaggregatedset::{DisaggregatedSetStatus, RoleStatus};
 use lws_api::dry_run::DryRunFailure;
-use lws_api::failure::RecentFailure;
+use lws_api::failure::{FailingRevision, RecentFailure};
 use lws_api::leaderworkerset::LeaderWorkerSetStatus;
 use lws_api::progress::RolloutProgress;
 use lws_api::rolescaler::DisaggregatedSetRoleScalerStatus;
@@ -35,6 +35,7 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
         #[serde(skip_serializing_if = "Vec::is_empty")]
         recent_failures: &'a Vec<RecentFailure>,
         working_revisions: Option<&'a Vec<String>>,
+        failing_revisions: Option<&'a Vec<FailingRevision>>,
         unreplaced_groups: Option<&'a Vec<String>>,
         hpa_pod_selector: Option<&'a String>,
         observed_generation: Option<NonZeroI64>,
@@ -52,6 +53,7 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
         observed_generation,
         recent_failures,
         working_revisions,
+        failing_revisions,
         unreplaced_groups,
         // The capacity controller writes these.
         node_failures: _,
@@ -69,6 +71,7 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
         replicas: NonZeroI32::new(*replicas),
         recent_failures,
         working_revisions: non_empty(working_revisions),
+        failing_revisions: non_empty(failing_revisions),
         unreplaced_groups: non_empty(unreplaced_groups),
         hpa_pod_selector: non_empty(hpa_pod_selector),
         observed_generation: NonZeroI64::new(*observed_generation),

@@ -126,8 +126,9 @@ impl SetFacts<'_> {
         let blocks_move = self.relies_on_spare && find(PODS_FAILING).is_some();
         if find(AVAILABLE).is_some() && !blocks_move {
             None
-        } else if let Some(failing) = find(PODS_FAILING) {
-            let state = failing.reason.parse().unwrap_or(SetState::ContainerError);
+        } else if let Some(failing) = find(PODS_FAILING)
+            && let Ok(state) = failing.reason.parse()
+        {
             Some((state, failing.message.clone()))
         } else if self.is_node_lost
             && let Some(lost) = find(NODE_LOST)

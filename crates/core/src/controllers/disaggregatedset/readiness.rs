@@ -174,7 +174,7 @@ pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
         is_observed,
         unschedulable_since: Shortages::observe(child, cache).since(),
         is_starved: Starvation::of(child, cache).is_some(),
-        cannot_serve: child.status.working_revisions.is_empty()
+        cannot_serve: !child.has_role_worked()
             && !groups.is_empty()
             && groups.iter().all(is_broken),
         terminating_until: cache

@@ -7,7 +7,7 @@ use lws_api::failure::{FailureAction, RecentFailure};
 use lws_api::names::label;
 
 use crate::model::state::recent_failures::truncate;
-use crate::model::{Pod, Restart};
+use crate::model::{Lws, Pod, Restart, state};
 use crate::plan::{PodFailureCause, PodFailureKind};
 
 /// The failure of one pod, before the failure policy has selected an action for it.
@@ -113,6 +113,7 @@ impl<'a> PodFailure<'a> {
 /// Builds the entry for `status.recentFailures`. `observed` is the time of the failure, unless a
 /// container reported a plausible one.
 pub(super) fn status_entry(
+    lws: &Lws,
     leader: &Pod,
     cause: &PodFailureCause,
     observed: Timestamp,
@@ -140,6 +141,7 @@ pub(super) fn status_entry(
             .and_then(|restart| text(&restart.message))
             .or_else(|| text(&cause.message))
             .or_else(|| text(&cause.to_string())),
+        failed_start: lws.records_readiness() && !state::was_ready(&leader.meta),
         // The API stores whole seconds.
         time: Timestamp::from_second(time.as_second()).ok().map(Time),
     }

@@ -113,7 +113,12 @@ pub(super) fn predecessor_entry(snapshot: &GroupSnapshot) -> Option<RecentFailur
     // Every manager derives the same time, so a failover does not list the failure twice.
     let replaced_at = snapshot.leader.as_ref()?.meta.creation_timestamp;
     let time = failure.time().or(replaced_at)?;
-    Some(status_entry(failure.pod, &failure.cause(), time))
+    Some(status_entry(
+        snapshot.owning_lws()?,
+        failure.pod,
+        &failure.cause(),
+        time,
+    ))
 }
 
 /// Returns the UID of the failed leader if its tombstone can be dropped: the failure `is_reported`

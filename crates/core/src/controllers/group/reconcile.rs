@@ -213,7 +213,7 @@ fn recent_failure(
         return None;
     }
     if let Some(recorded) = RecordedFailure::read(leader) {
-        return Some(status_entry(leader, &recorded.cause, recorded.time.0));
+        return Some(status_entry(lws, leader, &recorded.cause, recorded.time.0));
     }
     // Kubernetes replaces a disrupted leader without any write by this controller.
     if (leader.meta.is_terminating() || leader.is_terminal())
@@ -237,7 +237,7 @@ fn recent_failure(
         GroupVerdict::Keep(..) => return leader_exit::predecessor_entry(snapshot),
         _ => return None,
     };
-    Some(status_entry(leader, &cause, now))
+    Some(status_entry(lws, leader, &cause, now))
 }
 
 /// Returns the status entry for a leader that was evicted or preempted at `time`, unless that was
@@ -252,7 +252,7 @@ fn disruption_entry(lws: &Lws, leader: &Pod, time: Timestamp) -> Option<RecentFa
         // The leader is evicted in place of any worker, so its node may not be the drained one.
         cause.node = Box::default();
     }
-    Some(status_entry(leader, &cause, time))
+    Some(status_entry(lws, leader, &cause, time))
 }
 
 /// Returns an error for each pod that lacks a required label. The rest of the group is still

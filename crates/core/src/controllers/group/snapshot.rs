@@ -171,8 +171,7 @@ fn observe_leader(leader: &Arc<Pod>, cache: &Cache, snapshot: &mut GroupSnapshot
             snapshot.pools = NodePools::observe(lws, cache);
         }
         if lws.status.yields.is_some() {
-            snapshot.cannot_serve =
-                IdleGroup::of(leader, lws, cache).is_some_and(|it| it.cannot_serve);
+            snapshot.cannot_serve = IdleGroup::giving_way(leader, lws, cache).is_some();
         }
         snapshot.pacing = PacingSnapshot::observe(lws, leader, &snapshot.workers, cache);
         // A manager that may not evict deletes the leader instead.

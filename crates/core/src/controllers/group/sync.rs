@@ -105,12 +105,9 @@ fn unrecorded_restarts<'a>(group: &GroupContext<'a>) -> Option<MissingAnnotation
     Some(MissingAnnotation::IgnoredRestarts(restarts))
 }
 
-/// Returns whether a group is ready and not yet marked as having been ready. The deadlines,
-/// `avoidNodes` and evictions need that mark, to tell a failed start from a later failure.
+/// Returns whether a group is ready and not yet marked as having been ready.
 fn completes_startup(group: &GroupContext<'_>) -> bool {
-    let has_deadline = group.failure_policy().is_some_and(|it| it.has_deadline());
-    let spec = &group.lws.spec;
-    (has_deadline || spec.avoid_nodes().is_some() || spec.disruption_policy.is_some())
+    group.lws.records_readiness()
         && !state::was_ready(&group.leader.meta)
         && group.are_containers_ready()
 }

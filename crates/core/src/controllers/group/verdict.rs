@@ -314,7 +314,10 @@ fn due_yield<'a>(group: &GroupContext<'a>, now: Timestamp) -> Option<Removal<'a>
             return None;
         }
         return Some(Removal::GivesWay {
-            unready: group.members().find(|pod| !pod.containers_ready)?,
+            unready: group
+                .members()
+                .find(|pod| !pod.containers_ready)
+                .unwrap_or(group.leader),
             waiting: entry.competitor.as_deref()?,
         });
     }

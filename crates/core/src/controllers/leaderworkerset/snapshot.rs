@@ -1,6 +1,7 @@
 //! Collects the cached objects that a LeaderWorkerSet (LWS) reconcile reads.
 
 mod availability;
+mod failing;
 mod gates;
 pub(super) mod idle_groups;
 mod node_loss;
@@ -10,11 +11,13 @@ pub(super) mod shortfall;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use jiff::Timestamp;
 use lws_api::failure::RecentFailure;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::label;
 
 use self::availability::Availability;
+use self::failing::StartEvidence;
 use self::gates::GateSnapshot;
 use self::idle_groups::IdleGroups;
 use self::node_loss::NodeLoss;
@@ -25,17 +28,18 @@ use super::template::revisions::{self, Rollback};
 use crate::cache::Cache;
 use crate::controllers::awaited_domain::AwaitedDomain;
 use crate::controllers::pending_groups::{PendingGroup, pending_groups};
+use crate::controllers::stored_revisions::by_key;
 use crate::disruption::budget::DisruptionBudgets;
 use crate::disruption::moves::Moves;
 use crate::gang_scheduling::GangSnapshot;
 use crate::model::{
     CompactMap, Deployment, GroupView, Kind, Lws, ObjectKey, Pod, ReplicaSet, Revision, Service,
-    StatefulSet, Uid, VolumeClaim,
+    StatefulSet, Uid, VolumeClaim, is_fix,
 };
 use crate::plan::FailedWrite;
 use crate::plan::denial::{ApiDenial, lasting_reason, without_usage};
 use crate::resources::group_size;
-use crate::room::Shortages;
+use crate::room::{Fallback, Shortages, protects_old_groups};
 
 /// A LeaderWorkerSet and its related objects at one point in time.
 #[derive(Clone, Debug, PartialEq)]
@@ -57,6 +61,10 @@ pub struct LwsSnapshot {
     pub shortages: Shortages,
     /// The groups that have nodes and are not ready.
     pub idle_groups: IdleGroups,
+    /// The evidence on which revisions are failing.
+    pub starts: StartEvidence,
+    /// The old revision, while the new one is failing.
+    pub fallback: Option<Fallback>,
     /// The pods that [are blocked](Pod::is_blocked), by name.
     pub blocked_pods: Vec<Arc<Pod>>,
     /// All pods, except those stuck terminating because a node is not ready. Empty unless a leader
@@ -127,6 +135,40 @@ impl LwsSnapshot {
         leaders.filter(|leader| GroupView::of_leader(leader).is_ready_in_deployment())
     }
 
+    /// Returns whether the old groups that are down get to restart, instead of being replaced by the
+    /// untried revision `key`. They do unless that revision may be their fix.
+    /// Test: `old_group_that_goes_down_during_a_rollout_keeps_its_revision`.
+    pub(crate) fn lets_old_groups_restart(&self, key: &str) -> bool {
+        let lws = &*self.lws;
+        if !protects_old_groups(lws) || lws.has_worked(key) {
+            return false;
+        }
+        let Some(revision) = by_key(&self.revisions, &lws.meta.uid, key) else {
+            return false;
+        };
+        let applied = revision.meta.creation_timestamp;
+        self.leaders
+            .iter()
+            .filter(|it| !it.ready && !it.meta.is_terminating())
+            .all(|leader| {
+                let old = leader.meta.label(label::REVISION);
+                let down_since = leader.ready_transition.or(leader.meta.creation_timestamp);
+                let needs_fix = is_fix(applied, lws.failing_since(old))
+                    || (down_since <= applied && !lws.is_failing(key));
+                old == key || (lws.has_worked(old) && !needs_fix)
+            })
+    }
+
+    /// Returns the leaders of the old groups that give way to a group of the revision `key`.
+    pub(crate) fn giving_way(&self, key: &str, now: Timestamp) -> Vec<&Pod> {
+        if self.idle_groups.count_old(key) == 0 || self.lets_old_groups_restart(key) {
+            return Vec::new();
+        }
+        self.idle_groups
+            .giving_way(key, &self.rollback(key).given_up, now)
+            .collect()
+    }
+
     /// Compares the revisions of the leaders with `revision_key`.
     pub(crate) fn rollback(&self, revision_key: &str) -> Rollback<'_> {
         revisions::rollback(&self.lws, &self.revisions, &self.leaders, revision_key)
@@ -194,6 +236,8 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<LwsSnapshot> {
         pods,
         node_loss,
         pending: pending_groups(&lws, &shortages, cache),
+        starts: StartEvidence::observe(&lws, &blocked_pods, cache),
+        fallback: Fallback::observe(&lws, cache),
         shortages,
         blocked_pods,
         idle_groups,

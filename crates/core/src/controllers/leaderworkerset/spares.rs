@@ -65,21 +65,23 @@ pub(super) fn for_hash(moves: &Moves, limits: RolloutLimits, now: Timestamp) -> 
 
 /// Returns the indexes to add to a StatefulSet without a rollout.
 ///
-/// A spare stays while an evicted group is being recreated. It is removed if it has no nodes, or if
-/// that group is overdue, because the spare may then occupy the nodes that the group lacks. That
-/// does not apply if other groups are waiting for nodes too, and could take them instead. Test:
-/// `ordinal_spare_stays_if_other_groups_could_take_its_nodes`.
+/// A spare that serves stays until the evicted index is available again, however long its node is
+/// away. Any other spare is removed if it has no nodes, or once that index is overdue. It may never
+/// start, as with a `ReadWriteOnce` volume, and occupy the nodes that the index lacks.
 pub(super) fn for_ordinal(moves: &Moves, limits: RolloutLimits, now: Timestamp) -> u32 {
-    let not_awaited = moves.groups.iter().filter(|group| {
-        let is_given_up = group.is_overdue(now) && !moves.is_contested;
-        group.index < Some(moves.desired) && (group.is_available(now) || is_given_up)
-    });
-    let returning = moves.desired.saturating_sub(count(not_awaited));
+    type Matches<'a> = &'a dyn Fn(&MovableGroup) -> bool;
     let requested = requested(moves, limits, now);
-    let needed = usize::try_from(returning.saturating_add(requested)).unwrap_or(usize::MAX);
     // A StatefulSet removes its highest indexes, so keeping a spare keeps those below it.
     // Test: `ordinal_spare_with_nodes_stays_until_the_evicted_index_is_available_or_overdue`.
-    let keeping = |is_useful: &dyn Fn(&MovableGroup) -> bool| {
+    let keeping = |is_useful: Matches<'_>, needs_no_spare: Matches<'_>| {
+        let desired = moves
+            .groups
+            .iter()
+            .filter(|it| it.index < Some(moves.desired));
+        let returning = moves
+            .desired
+            .saturating_sub(count(desired.filter(|it| needs_no_spare(it))));
+        let needed = usize::try_from(returning.saturating_add(requested)).unwrap_or(usize::MAX);
         let useful = moves.groups.iter().filter(|group| is_useful(group));
         let mut offsets: Vec<u32> = useful
             .filter_map(|group| group.index?.checked_sub(moves.desired))
@@ -88,9 +90,20 @@ pub(super) fn for_ordinal(moves: &Moves, limits: RolloutLimits, now: Timestamp) 
         offsets.truncate(needed);
         offsets.last().map_or(0, |highest| highest + 1)
     };
-    requested
-        .max(keeping(&|group| group.is_placed))
-        .max(keeping(&|group| group.is_available(now)))
+    let serving = keeping(
+        &|spare| spare.available_at.is_some() || spare.newly_unready_until > Some(now),
+        &|group| group.is_available(now),
+    );
+    let loading = keeping(&|spare| spare.is_placed, &|group| {
+        group.is_available(now) || group.is_overdue(now)
+    });
+    // Test: `index_that_cannot_return_gets_a_spare`.
+    let for_lost = if moves.is_rolling {
+        0
+    } else {
+        moves.lost_indexes(now)
+    };
+    requested.max(serving).max(loading).max(for_lost)
 }
 
 /// Counts the spares for the groups that have yet to be evicted. An Ordinal spare gets no spare of

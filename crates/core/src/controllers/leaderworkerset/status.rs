@@ -207,6 +207,12 @@ fn desired_status(
     update.status.working_revisions = working_revisions::list(snapshot, now);
     update.status.recent_failures =
         recent_failures::merge(&update.status.recent_failures, &snapshot.failures);
+    update.status.failing_revisions = snapshot.starts.failing_revisions(
+        lws,
+        &status_input.revision_key,
+        &update.status.recent_failures,
+        now,
+    );
     update
         .status
         .unreplaced_groups

@@ -1,6 +1,7 @@
 //! Decides whether the rollout of a LeaderWorkerSet (LWS) is stopped, whatever its `groupIdentity`.
 
 pub(super) mod cause;
+pub(super) mod fallback;
 pub(super) mod parking;
 
 use jiff::Timestamp;

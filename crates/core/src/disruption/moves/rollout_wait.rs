@@ -22,7 +22,7 @@ impl Moves {
         conditions: &[Condition],
         now: Timestamp,
     ) -> Option<Duration> {
-        if self.spares == 0 || self.wait.is_zero() || self.is_rolling {
+        if self.spares == 0 || self.wait.is_zero() || self.is_rolling || self.is_failing {
             return None;
         }
         // The new template may be the repair, but one failed probe does not show a need for that.

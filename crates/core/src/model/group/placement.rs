@@ -34,6 +34,11 @@ pub enum Placement {
 }
 
 impl Placement {
+    /// Returns whether the group is leaving, or the scheduler has yet to see its pods.
+    pub fn is_in_transit(self) -> bool {
+        matches!(self, Self::Ended | Self::Gated | Self::Scheduling)
+    }
+
     /// Returns whether the group has all the nodes that it needs for now.
     pub fn has_nodes(self) -> bool {
         matches!(self, Self::Placed | Self::AwaitingLeader)

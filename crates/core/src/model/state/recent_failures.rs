@@ -40,6 +40,22 @@ fn may_be_eviction(failure: &RecentFailure) -> bool {
     is_voluntary_disruption(&failure.reason) || failure.reason == WORKER_LOST
 }
 
+/// Formats a failure, as in `Pod llm-0-1 on node a failed (OOMKilled, container c, exit code 137)`.
+pub(crate) fn describe(failure: &RecentFailure) -> String {
+    let mut text = format!("Pod {}", failure.pod);
+    if let Some(node) = &failure.node {
+        text.push_str(&format!(" on node {node}"));
+    }
+    let mut details = vec![failure.reason.clone()];
+    details.extend(failure.container.iter().map(|it| format!("container {it}")));
+    details.extend(failure.exit_code.map(|code| format!("exit code {code}")));
+    text.push_str(&format!(" failed ({})", details.join(", ")));
+    if let Some(message) = &failure.message {
+        text.push_str(&format!(": {message}"));
+    }
+    text
+}
+
 /// Returns the end of a message, which is where a log or a Python traceback has the error.
 pub(crate) fn truncate(message: &str) -> &str {
     let message = message.trim();

@@ -45,8 +45,8 @@ pub enum SliceStop {
     Paused,
     /// Other slices must finish or recover, or a move must end, before this one begins.
     AwaitingTurn,
-    /// The progress deadline has passed, and the target may be broken.
-    DeadlineExceeded,
+    /// The target is failing, or may be because the progress deadline has passed.
+    Failing,
 }
 
 /// The names and counts of one [`DsChild`].

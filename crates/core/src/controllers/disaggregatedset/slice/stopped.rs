@@ -13,9 +13,9 @@ use crate::controllers::disaggregatedset::planner::StoppedSize;
 use crate::controllers::disaggregatedset::sub_roles::{SubRoleCounts, SyncRequest};
 use crate::controllers::disaggregatedset::targets::RoleTarget;
 
-/// The message for a rollout that is stopped by its deadline.
-const AWAITS_RECOVERY: &str =
-    "the progress deadline has passed, so no group is replaced until all new groups are available";
+/// The message for a rollout that is stopped by its target.
+const AWAITS_RECOVERY: &str = "the new revision is failing or past its progress deadline, so no \
+                               group is replaced until it recovers";
 
 /// The next change of one child.
 enum StoppedChange<'a> {
@@ -62,7 +62,7 @@ pub(super) fn plan(
             events.push(SliceEvent::Started);
         }
         SliceVerdict::CreatingTarget
-    } else if stop == SliceStop::DeadlineExceeded {
+    } else if stop == SliceStop::Failing {
         let reason = AWAITS_RECOVERY.to_owned();
         events.push(SliceEvent::Blocked { reason });
         SliceVerdict::Blocked

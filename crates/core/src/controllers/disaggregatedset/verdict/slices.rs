@@ -16,7 +16,8 @@ use crate::controllers::disaggregatedset::max_unavailable::MaxUnavailable;
 use crate::controllers::disaggregatedset::planner::{DoubtfulGroups, ReplicaCounts};
 use crate::controllers::disaggregatedset::readiness::{ChildGroup, Observation};
 use crate::controllers::disaggregatedset::slice::{
-    self, ChildSummary, Slice, SliceError, SlicePacing, SlicePlan, SliceTurns, SliceVerdict,
+    self, ChildSummary, Slice, SliceError, SlicePacing, SlicePlan, SliceStop, SliceTurns,
+    SliceVerdict,
 };
 use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
 use crate::controllers::disaggregatedset::sub_roles::{SubRoleCountsError, SubRoleState};
@@ -26,6 +27,7 @@ use crate::model::Placement;
 use crate::model::recovery::ROLLOUT_TOLERANCE;
 use crate::plan::batch::CreateBatch;
 use crate::resources::requests::Requests;
+use crate::room::is_fix_of;
 
 /// The decision for one slice in this reconcile.
 pub(crate) struct SliceDecision<'a> {
@@ -89,14 +91,19 @@ pub(super) fn decide<'a>(
             stop: None,
         })
         .collect();
-    let pacing = pacing(snapshot, now);
+    let pacing = pacing(snapshot, targets, now);
     let turns = SliceTurns::decide(&observed, pacing);
 
+    let is_overdue = pacing.is_failing && is_overdue(snapshot, now);
     let mut batch = CreateBatch::default();
     let mut slices = Vec::new();
     for (position, (&index, mut slice)) in zip(&indexes, observed).enumerate() {
         slice.stop = turns.stops.get(&position).copied();
-        if pacing.awaits_move || (turns.queue.contains(&position) && !pacing.is_overdue) {
+        let is_waiting = matches!(
+            slice.stop,
+            Some(SliceStop::AwaitingTurn | SliceStop::Failing)
+        );
+        if pacing.awaits_move || (is_waiting && !is_overdue) {
             // A role that is left out of the desired roles keeps its current replicas.
             slice
                 .roles
@@ -139,16 +146,40 @@ pub(super) fn decide<'a>(
 }
 
 /// Returns what can stop the rollout, which is nothing if there is none.
-fn pacing(snapshot: &DsSnapshot, now: Timestamp) -> SlicePacing {
+fn pacing(snapshot: &DsSnapshot, targets: &[RoleTarget], now: Timestamp) -> SlicePacing {
     if !snapshot.has_old_children() {
         return SlicePacing::default();
     }
     SlicePacing {
         is_paused: snapshot.is_paused(),
-        is_overdue: is_overdue(snapshot, now),
+        is_failing: is_overdue(snapshot, now) || is_target_failing(snapshot, targets, now),
         awaits_move: snapshot.awaits_move(now),
         ..SlicePacing::from_spec(&snapshot.ds.spec)
     }
+}
+
+/// Checks whether a role of the target is failing and has never worked, and the user has asked that
+/// a bad revision cost no old group.
+fn is_target_failing(snapshot: &DsSnapshot, targets: &[RoleTarget], now: Timestamp) -> bool {
+    let has_worked = |role| {
+        snapshot
+            .target_children()
+            .any(|it| it.role() == role && it.lws.has_role_worked())
+    };
+    // Without a group, the role could not show that it has recovered.
+    let is_failing =
+        |child: &DsChild| child.replicas() > 0 && has_lasted(child.lws.role_failing_since(), now);
+    let mut units = targets.iter().flat_map(|role| &role.units);
+    snapshot.ds.status.rollout_progress.is_some()
+        && units.all(|unit| unit.limits.max_unavailable == 0)
+        && snapshot
+            .target_children()
+            .any(|it| is_failing(it) && !has_worked(it.role()))
+}
+
+/// Checks whether a state has lasted for long enough that a rollout acts on it.
+fn has_lasted(since: Option<Timestamp>, now: Timestamp) -> bool {
+    since.is_some_and(|since| now.duration_since(since) >= ROLLOUT_TOLERANCE)
 }
 
 /// Checks whether the spec changes both the replicas of `role` and the size or requests of its
@@ -197,9 +228,7 @@ fn summarize(snapshot: &DsSnapshot, child: &DsChild, now: Timestamp) -> ChildSum
             observed.doubtful(identity)
         },
     });
-    let has_timed_out = |since: Option<Timestamp>| {
-        since.is_some_and(|since| now.duration_since(since) >= ROLLOUT_TOLERANCE)
-    };
+    let has_timed_out = |since| has_lasted(since, now);
     let is_new = |group: &ChildGroup| !has_timed_out(group.leader.meta.creation_timestamp);
     let groups = || {
         let all = observation.iter().flat_map(|observed| &observed.groups);
@@ -226,7 +255,7 @@ fn summarize(snapshot: &DsSnapshot, child: &DsChild, now: Timestamp) -> ChildSum
         // A large role may always have a busy group, so only one without a ready group counts.
         has_newly_unready_group: groups().any(|group| {
             group.is_newly_unready(now) && !ready_sub_roles.contains(&group.sub_role())
-        }),
+        }) || is_restarting(snapshot, child),
         has_loading_group: groups().any(is_loading) && !may_wait_for_starved_role(snapshot, child),
         has_partial_group: groups().any(|group| {
             group.is_partial || (group.placement == Placement::Queued && group.leader.is_bound())
@@ -237,17 +266,55 @@ fn summarize(snapshot: &DsSnapshot, child: &DsChild, now: Timestamp) -> ChildSum
         has_exiting_pod: observation
             .and_then(|observed| observed.terminating_until)
             .is_some_and(|until| now.duration_since(until) < ROLLOUT_TOLERANCE),
-        gives_way: gives_way(snapshot, child),
+        gives_way: gives_way(snapshot, child, now),
         sub_role_state: sub_role_state(snapshot, child, now),
         ..ChildSummary::new(child)
     }
 }
 
-/// Checks whether `child` is old and [cannot serve](Observation::cannot_serve), while the target
+/// Checks whether an old role is down only because its groups were recreated during the rollout. A
+/// `capacityPolicy` gets it its nodes back, so it is given the time to load.
+fn is_restarting(snapshot: &DsSnapshot, old: &DsChild) -> bool {
+    let new = || {
+        snapshot
+            .target_children()
+            .filter(|it| it.slice == old.slice)
+    };
+    let (Some(first), Some(own)) = (
+        new().find(|it| it.replicas() > 0),
+        snapshot.observation(old),
+    ) else {
+        return false;
+    };
+    let began = first.lws.meta.creation_timestamp;
+    let is_recreated = |it: &ChildGroup| {
+        it.placement == Placement::Ended
+            || (!it.is_ready && it.leader.meta.creation_timestamp > began)
+    };
+    let is_worse = is_fix_of(&first.lws, &old.lws)
+        || (old.lws.role_failing_since().is_some() && new().any(|it| it.lws.has_role_worked()));
+    old.lws.spec.scheduling_deadline().is_some()
+        && old.replicas() > 0
+        && old.lws.has_role_worked()
+        && old.lws.meta.creation_timestamp < began
+        && !is_worse
+        && own.groups.iter().all(is_recreated)
+}
+
+/// Checks whether an old role keeps failing, and the target is its [fix](is_fix_of) and does not fail
+/// as well. Test: `failing_role_gives_way_only_to_a_template_that_came_after_the_fault`.
+fn has_fix(snapshot: &DsSnapshot, old: &DsChild, now: Timestamp) -> bool {
+    has_lasted(old.lws.role_failing_since(), now)
+        && snapshot
+            .target_children()
+            .all(|new| is_fix_of(&new.lws, &old.lws) && new.lws.role_failing_since().is_none())
+}
+
+/// Checks whether `child` is old and [cannot serve](Observation::cannot_serve) or has a fix, while the target
 /// lacks room in a pool in which some role of its revision has a node. Retiring a revision on other
 /// nodes would free nothing for the target.
 /// Test: `broken_revision_is_retired_for_room_only_if_the_target_can_use_its_nodes`.
-fn gives_way(snapshot: &DsSnapshot, child: &DsChild) -> bool {
+fn gives_way(snapshot: &DsSnapshot, child: &DsChild, now: Timestamp) -> bool {
     let target = snapshot.target.revision.as_str();
     let observed = |revision| {
         let children = snapshot.children.in_slice(child.slice);
@@ -256,7 +323,11 @@ fn gives_way(snapshot: &DsSnapshot, child: &DsChild) -> bool {
             .filter_map(|other| snapshot.observation(other))
     };
     let own = snapshot.observation(child);
-    if child.revision() == target || !own.is_some_and(|own| own.replicas > 0 && own.cannot_serve) {
+    let is_down = |own: &Observation| {
+        (own.replicas > 0 && own.cannot_serve)
+            || (own.ready() == 0 && has_fix(snapshot, child, now))
+    };
+    if child.revision() == target || !own.is_some_and(is_down) {
         return false;
     }
     let wants_a_node = |new: &Observation| {

@@ -78,7 +78,7 @@ pub(super) fn lowered_floor(
     now: Timestamp,
 ) -> u32 {
     let key = &revision.key;
-    let rollback = snapshot.rollback(key);
+    let is_rollback = snapshot.rollback(key).is_rollback;
     let ready = snapshot.ready_leaders();
     // The Deployment compares the floor with its available groups, so a floor that included the
     // unconfirmed ones would keep failed groups until `minReadySeconds` has passed.
@@ -86,14 +86,10 @@ pub(super) fn lowered_floor(
     let available = u32::try_from(ready.clone().count().saturating_sub(unconfirmed)).unwrap_or(0);
     // Only the restored revision works, so no old group is worth waiting for.
     // Test: `rollback_lowers_the_floor_if_only_the_restored_revision_has_ready_groups`.
-    if rollback.is_rollback && available > 0 && !ready.clone().any(|leader| is_old(leader, key)) {
+    if is_rollback && available > 0 && !ready.clone().any(|leader| is_old(leader, key)) {
         return floor.min(available);
     }
-    let giving_way = count(
-        snapshot
-            .idle_groups
-            .giving_way(key, &rollback.given_up, now),
-    );
+    let giving_way = count(snapshot.giving_way(key, now).iter());
     if giving_way == 0 {
         return floor;
     }

@@ -56,9 +56,7 @@ pub(crate) fn groups(
 ) -> Vec<OrdinalGroup> {
     let leader_sts = up_to_date_sts(snapshot, revision_key);
     let given_up = snapshot.rollback(revision_key).given_up;
-    let giving_way = snapshot
-        .idle_groups
-        .giving_way(revision_key, &given_up, now);
+    let giving_way = snapshot.giving_way(revision_key, now).into_iter();
     let giving_way: BTreeSet<&Uid> = giving_way.map(|leader| &leader.meta.uid).collect();
     let group = |leader: &Arc<Pod>| {
         let index = leader.meta.group_index()?;
@@ -127,6 +125,7 @@ pub(crate) fn sts_state(
     now: Timestamp,
 ) -> StsState {
     let workload = LeaderWorkload::from(sts);
+    let may_replace = !snapshot.lets_old_groups_restart(revision_key);
     StsState {
         replicas: unsigned(sts.replicas),
         partition: unsigned(effective_partition(sts)),
@@ -140,11 +139,13 @@ pub(crate) fn sts_state(
         // A surge can wait for room for days. One failed probe in that time must not get an old
         // group replaced in place.
         // Test: `old_group_keeps_its_nodes_during_its_first_unready_minute`.
-        surge_lacks_room: surge_lacks_room(snapshot, limits, revision_key)
+        surge_lacks_room: may_replace
+            && surge_lacks_room(snapshot, limits, revision_key)
             && !snapshot.idle_groups.may_all_recover(revision_key, now),
-        are_idle_groups_broken: snapshot
-            .idle_groups
-            .are_all_broken(revision_key, limits.desired_replicas),
+        are_idle_groups_broken: may_replace
+            && snapshot
+                .idle_groups
+                .are_all_broken(revision_key, limits.desired_replicas),
         rejects_old_leaders: rejects_old_leaders(snapshot, sts, revision_key),
         is_rollback: snapshot.rollback(revision_key).is_rollback,
     }

@@ -10,6 +10,7 @@ use lws_api::names::label;
 
 use super::summary::StatusSummary;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
+use crate::model::state::recent_failures::describe;
 use crate::model::{EVICTED, Lws, is_voluntary_disruption};
 use crate::plan::events::{Action, Event, GROUP_FAILED};
 use crate::status::conditions::{
@@ -39,6 +40,17 @@ pub(super) fn report(
             conditions,
         ),
     };
+    // The groups of a new revision may have given way, and taken their pods along.
+    let detail = detail.or_else(|| {
+        let mut failing = status.failing_revisions.iter();
+        let failing =
+            failing.find(|it| it.revision == revision_key && !lws.has_worked(revision_key))?;
+        let message = format!(
+            "Revision {revision_key} is failing; fix or undo it. {}",
+            failing.message
+        );
+        Some(ConditionDetail::new(&failing.reason, message))
+    });
     let generation = lws.meta.generation;
     let Some(detail) = detail else {
         set_or_remove(conditions, PODS_FAILING, None, generation, now);
@@ -133,20 +145,4 @@ pub(super) fn new_failure_events(lws: &Lws, failures: &[RecentFailure]) -> Vec<E
         events.extend(Event::warnings_with_parent(lws, GROUP_FAILED, &note));
     }
     events
-}
-
-/// Formats a failure, as in `Pod llm-0-1 on node a failed (OOMKilled, container c, exit code 137)`.
-pub(super) fn describe(failure: &RecentFailure) -> String {
-    let mut text = format!("Pod {}", failure.pod);
-    if let Some(node) = &failure.node {
-        text.push_str(&format!(" on node {node}"));
-    }
-    let mut details = vec![failure.reason.clone()];
-    details.extend(failure.container.iter().map(|it| format!("container {it}")));
-    details.extend(failure.exit_code.map(|code| format!("exit code {code}")));
-    text.push_str(&format!(" failed ({})", details.join(", ")));
-    if let Some(message) = &failure.message {
-        text.push_str(&format!(": {message}"));
-    }
-    text
 }

@@ -201,7 +201,7 @@ fn exhausted(snapshot: &LwsSnapshot, revision_key: &str, desired: u32) -> Option
         .chain(&snapshot.lws.status.recent_failures)
         .filter(|failure| failure.group == group);
     if let Some(last) = of_group.max_by_key(|failure| &failure.time) {
-        message.push_str(&format!(". {}", super::failing_pods::describe(last)));
+        message.push_str(&format!(". {}", state::recent_failures::describe(last)));
     }
     Some(ConditionDetail::new(EXHAUSTED, message))
 }

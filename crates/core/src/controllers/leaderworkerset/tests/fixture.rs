@@ -52,6 +52,8 @@ pub(crate) fn without_children(lws: Lws) -> LwsSnapshot {
         pending: Vec::new(),
         shortages: Default::default(),
         idle_groups: Default::default(),
+        starts: Default::default(),
+        fallback: None,
         blocked_pods: Vec::new(),
         gates: Default::default(),
         awaited_domains: Default::default(),

@@ -1,0 +1,37 @@
+//! Restores the old template while a failing rollout is in the way of the revision that serves.
+//!
+//! That removes the new groups, so a scale-up, a restart or a spare gets their nodes and their
+//! indexes. Afterwards the rollout begins again, and its surge shows whether the fault has ended.
+
+use std::sync::Arc;
+
+use jiff::Timestamp;
+
+use crate::controllers::leaderworkerset::context::LwsContext;
+use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
+use crate::controllers::leaderworkerset::template::template_check::with_template_of;
+
+/// Returns the snapshot with the template of the [fallback](crate::room::Fallback), while that
+/// revision needs a group or a spare.
+pub(crate) fn decide(context: &LwsContext<'_>, now: Timestamp) -> Option<LwsSnapshot> {
+    let snapshot = context.snapshot;
+    let fallback = snapshot.fallback.as_ref()?;
+    // One failed pull must not undo a scale-up, whereas a drain has no time to lose.
+    let is_needed =
+        (fallback.lacks_groups && fallback.due_at <= now) || snapshot.moves.needs_spare(now);
+    if fallback.failing != context.revision.key || !is_needed {
+        return None;
+    }
+    let mut reverted = with_template_of(snapshot, &fallback.revision)?;
+    Arc::make_mut(&mut reverted.lws).spec.rollout_strategy =
+        context.lws.spec.rollout_strategy.clone();
+    Some(reverted)
+}
+
+/// Returns the context for the result of [`decide`], or `None` if the revision cannot be reproduced.
+pub(crate) fn context(reverted: &LwsSnapshot) -> Option<LwsContext<'_>> {
+    let key = &reverted.fallback.as_ref()?.revision;
+    LwsContext::new(reverted)
+        .ok()
+        .filter(|it| it.revision.key == *key)
+}

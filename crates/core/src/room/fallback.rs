@@ -1,0 +1,188 @@
+//! A new revision that fails gives way to the one that serves. See
+//! `docs/design/failing-revisions.md`.
+
+use jiff::Timestamp;
+use lws_api::leaderworkerset::GroupIdentity;
+use lws_api::names::{ds_label, label};
+
+use super::shortage::Starvation;
+use crate::cache::{Cache, RoleScope};
+use crate::model::numbers::unsigned;
+use crate::model::recovery::ROLLOUT_TOLERANCE;
+use crate::model::{IntOrPercent, Lws, Members, Round, is_fix, is_given_up, state};
+use crate::status::conditions::{STALLED, availability, find_true};
+use crate::status::progress::DEADLINE_EXCEEDED;
+
+/// Returns whether the rollout of `lws` or of its DisaggregatedSet has stalled.
+pub fn is_stalled(lws: &Lws, cache: &Cache) -> bool {
+    let conditions = match RoleScope::of(lws, cache).role {
+        Some((ds, _)) => &ds.status.conditions,
+        None => &lws.status.conditions,
+    };
+    find_true(conditions, STALLED).is_some_and(|it| it.reason == DEADLINE_EXCEEDED)
+}
+
+/// Returns whether the user has asked that a bad revision cost no old group, with
+/// `maxUnavailable: 0` and a progress deadline.
+pub fn protects_old_groups(lws: &Lws) -> bool {
+    let spec = &lws.spec;
+    let resolve = |limit, round| IntOrPercent::resolve(&limit, unsigned(spec.replicas()), round);
+    spec.progress_deadline_seconds.is_some()
+        && resolve(spec.max_unavailable(), Round::Down) == Some(0)
+        && resolve(spec.max_surge(), Round::Up) > Some(0)
+}
+
+/// The *fallback* of a LeaderWorkerSet whose new revision has never worked, and is failing or
+/// stalled: the revision that has served last.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Fallback {
+    /// The key of that revision.
+    pub revision: String,
+    /// The key of the new revision.
+    pub failing: String,
+    /// The time from which the fault has lasted long enough to act on it.
+    pub due_at: Timestamp,
+    /// The leader workload has the template of the fallback.
+    pub is_in_use: bool,
+    /// Fewer of its groups than desired have had their answer from the scheduler, or the new groups
+    /// that it replaces have yet to go.
+    pub lacks_groups: bool,
+}
+
+impl Fallback {
+    /// Returns `None` unless `lws` has a fallback.
+    pub fn observe(lws: &Lws, cache: &Cache) -> Option<Self> {
+        let failing = lws
+            .status
+            .rollout_progress
+            .as_ref()?
+            .target
+            .split('/')
+            .next()?;
+        let revision = lws.status.working_revisions.first()?;
+        let is_held = state::is_lws_paused(&lws.meta) || lws.spec.partition() > 0;
+        if lws.has_worked(failing) || is_held || !protects_old_groups(lws) {
+            return None;
+        }
+        let is_stalled = is_stalled(lws, cache);
+        let due_at = if is_stalled {
+            Timestamp::MIN
+        } else {
+            lws.failing_since(failing)?
+                .checked_add(ROLLOUT_TOLERANCE)
+                .ok()?
+        };
+        let is_in_use = cache.leader_workload(lws)?.label(label::REVISION) == revision;
+        let (mut groups, mut has_new_group) = (0, false);
+        for leader in cache.leaders_of(lws.key()) {
+            let key = leader.meta.label(label::REVISION);
+            if key == revision {
+                groups += i32::from(
+                    leader.is_exhausted() || !cache.members(leader).placement(lws).is_in_transit(),
+                );
+            } else if lws.has_worked(key) {
+                // Returning to one of two revisions that serve would replace the other.
+                return None;
+            } else {
+                has_new_group |= !leader.meta.is_terminating();
+            }
+        }
+        // A stalled rollout is stopped, and so adds old groups by itself.
+        let may_grow = !is_stalled && !lws.is_failing(revision);
+        Some(Self {
+            revision: revision.clone(),
+            failing: failing.to_owned(),
+            due_at,
+            is_in_use,
+            lacks_groups: may_grow
+                && (groups < lws.spec.replicas() || (is_in_use && has_new_group)),
+        })
+    }
+}
+
+/// Returns the time from which a group of a revision that has worked lacks nodes, in `lws` or in
+/// another child of its DisaggregatedSet. An Ordinal index that cannot return needs them for a spare.
+pub fn old_group_lacks_room_at(lws: &Lws, cache: &Cache) -> Option<Timestamp> {
+    if cache
+        .leaders_of(lws.key())
+        .all(|it| lws.has_worked(it.meta.label(label::REVISION)))
+    {
+        return None;
+    }
+    let mut times = Vec::new();
+    for set in cache.peers_of(lws).filter(|set| set.has_role_worked()) {
+        let is_old = |key| set.has_worked(key) && !set.is_failing(key);
+        if set.exceeds_quota()
+            || cache
+                .unschedulable_groups(set)
+                .any(|it| is_old(it.meta.label(label::REVISION)))
+        {
+            return Some(Timestamp::MIN);
+        }
+        if set.spec.group_identity() == GroupIdentity::Ordinal {
+            let pods = cache
+                .pods_of(set.key())
+                .filter(|it| is_old(it.meta.label(label::REVISION)));
+            times.extend(pods.filter_map(|pod| cache.holds_name_at(set, pod)));
+        }
+    }
+    times.into_iter().min()
+}
+
+/// Returns whether the child `new` may be the [fix](is_fix) of the child `old`, or its undo.
+pub fn is_fix_of(new: &Lws, old: &Lws) -> bool {
+    let (applied, since) = (new.meta.creation_timestamp, old.role_failing_since());
+    is_fix(applied, since) || (since.is_some() && is_given_up(old.meta.creation_timestamp, applied))
+}
+
+/// Returns whether the revision of the DisaggregatedSet's `child` is *set aside*: it has a
+/// fallback, and a role without a ready group that is failing, refused or stalled.
+/// Its groups then give way to those of the fallback, even if they are ready.
+pub fn is_set_aside(child: &Lws, cache: &Cache) -> bool {
+    let is_out = |role: &Lws| {
+        role.status.ready_replicas == 0
+            && (role.role_failing_since().is_some()
+                || is_stalled(role, cache)
+                || Starvation::of(role, cache) == Some(Starvation::Refused))
+    };
+    fallback_roles(child, cache).next().is_some() && roles(child, cache).any(is_out)
+}
+
+/// Returns whether `group` was pending when a role of the fallback went down, and has got its nodes
+/// since, although no role of its own revision has worked.
+pub(super) fn took_nodes_of_old_role(group: &Members, child: &Lws, cache: &Cache) -> bool {
+    let pending = group.leader.meta.creation_timestamp..=group.placed_at();
+    let went_down = |old: &Lws| {
+        let since = availability(&old.status.conditions).map(|it| it.last_transition_time.0);
+        old.status.ready_replicas == 0 && pending.contains(&since)
+    };
+    fallback_roles(child, cache).any(went_down) && !roles(child, cache).any(Lws::has_role_worked)
+}
+
+/// Lists the roles of the earlier revisions in the slice of `child` that could serve again: every
+/// role has replicas and has worked, and `child` is the fix of none.
+fn fallback_roles<'a>(child: &'a Lws, cache: &'a Cache) -> impl Iterator<Item = &'a Lws> {
+    let is_intact = move |role: &Lws| {
+        role.spec.replicas() > 0 && role.has_role_worked() && !is_fix_of(child, role)
+    };
+    cache.peers_of(child).filter(move |old| {
+        shares(ds_label::SLICE, old, child)
+            && !shares(ds_label::REVISION, old, child)
+            && old.meta.creation_timestamp < child.meta.creation_timestamp
+            && is_intact(old)
+            && roles(old, cache).all(is_intact)
+    })
+}
+
+/// Lists the required roles of the slice and revision of `child`.
+pub(super) fn roles<'a>(child: &'a Lws, cache: &'a Cache) -> impl Iterator<Item = &'a Lws> {
+    cache.peers_of(child).filter(move |it| {
+        shares(ds_label::SLICE, it, child)
+            && shares(ds_label::REVISION, it, child)
+            && it.full_size() > 0
+    })
+}
+
+fn shares(key: &str, one: &Lws, other: &Lws) -> bool {
+    one.meta.label(key) == other.meta.label(key)
+}
