@@ -15,6 +15,7 @@ pub mod overlays;
 pub mod overrides;
 pub mod rbac;
 pub mod readme;
+pub mod starts;
 pub mod steady_state;
 pub mod takeover;
 pub mod tenant;

@@ -24,4 +24,5 @@ mod disruption {
     mod rollbacks;
     mod shared_cause;
     mod slices;
+    mod two_at_once;
 }

@@ -3,12 +3,13 @@
 //! A group has 2 pods, each of which needs a GPU. A DisaggregatedSet splits its groups between two
 //! roles. Fixtures and terms are defined in [`lws_e2e`].
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use lws_api::names::label;
 use lws_e2e::Shape::{Disaggregated, Hash, Ordinal};
 use lws_e2e::fixtures::capacity::{NEW, is_new, pod, wait_for_bound_pods};
+use lws_e2e::fixtures::starts::{Start, run_kubelets};
 use lws_e2e::{Kind, LwsBuilder, Object, Shape, TestContext, on_shared_cluster};
 use lws_testenv::{DELETE_AFTER, START_AFTER};
 use serde_json::{Value, json};
@@ -320,21 +321,28 @@ async fn spare_leaves_an_exact_quota_to_a_group_that_crashes_during_the_wait() -
     .await
 }
 
-/// The spare takes the free nodes, and no drained node returns.
+/// The spare takes the free nodes and never becomes ready, and no drained node returns.
 #[tokio::test]
-async fn ordinal_spare_gives_its_nodes_to_an_index_that_finds_none() -> Result<()> {
+async fn unready_ordinal_spare_gives_its_nodes_to_an_index_that_finds_none() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let old = ctx.add_gpu_nodes("old", 2, 1).await?;
-        start(ctx, Ordinal, set(ctx, 1, 1, SHORT_WAIT)).await?;
-        ctx.add_gpu_nodes("spare", 2, 1).await?;
-        drain(ctx, &old[0], LONG_WAIT).await?;
-        wait_for_moves_to_end(ctx, 1).await
+        let only_the_index_loads = |pod: &Object| match pod.label(label::GROUP_INDEX) {
+            Some("0") => Start::Loads,
+            _ => Start::Hangs,
+        };
+        run_kubelets(ctx, only_the_index_loads, async {
+            let old = ctx.add_gpu_nodes("old", 2, 1).await?;
+            start(ctx, Ordinal, set(ctx, 1, 1, SHORT_WAIT).manual_readiness()).await?;
+            ctx.add_gpu_nodes("spare", 2, 1).await?;
+            drain(ctx, &old[0], LONG_WAIT).await?;
+            wait_for_moves_to_end(ctx, 1).await
+        })
+        .await
     })
     .await
 }
 
 #[tokio::test]
-async fn ordinal_spare_of_a_cancelled_drain_does_not_hide_a_hung_group() -> Result<()> {
+async fn ordinal_spare_of_a_cancelled_drain_serves_until_a_hung_group_is_back() -> Result<()> {
     on_shared_cluster(async |ctx| {
         ctx.add_gpu_nodes("old", 6, 1).await?;
         start(ctx, Ordinal, set(ctx, 2, 1, SHORT_WAIT)).await?;
@@ -342,17 +350,17 @@ async fn ordinal_spare_of_a_cancelled_drain_does_not_hide_a_hung_group() -> Resu
         ctx.make_unready("llm-1-1").await?;
         refused_drain(ctx, &node, RETRY - 1).await?;
         ctx.kubectl(&["uncordon", &node]).await?;
-        ctx.wait_for("the spare exists", |state| {
-            state.pods_of("llm").count() == 6
+        ctx.wait_for("the spare serves", |state| {
+            state.serving_groups().len() == 2
         })
         .await?;
-        ctx.wait_for("it is gone, and the status shows the hung group", |state| {
-            let lws = state.lws("llm");
-            state.pods_of("llm").count() == 4
-                && !lws.is("Moving")
-                && lws.int_at("/status/readyReplicas") == 1
-        })
-        .await
+        let since = ctx.history_position();
+        tokio::time::sleep(Duration::from_secs(5 * SHORT_WAIT)).await;
+        ctx.make_ready("llm-1-1").await?;
+        wait_for_moves_to_end(ctx, 2).await?;
+        let fewest = ctx.state().fewest_whole_groups(since, |_| true);
+        ensure!(fewest == 2, "only {fewest} groups served");
+        Ok(())
     })
     .await
 }

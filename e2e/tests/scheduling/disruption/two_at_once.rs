@@ -1,0 +1,433 @@
+//! What serves comes first, also when a fault meets a move or an unfinished rollout.
+//!
+//! The sets have the first annotation of `docs/tasks/overrides.md`, with shorter times. Each node
+//! fits one pod, and a group has two. A model serves while some revision has a ready group of every
+//! role. Fixtures and terms are defined in [`lws_e2e`].
+
+use std::cell::Cell;
+use std::fmt::Debug;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use lws_api::names::{annotation, ds_label, label};
+use lws_e2e::fixtures::capacity::{NEW, OLD, is_new, pod, wait_for_bound_pods, wait_for_only};
+use lws_e2e::fixtures::starts::{Start, has_failed, run_kubelets};
+use lws_e2e::{
+    DsBuilder, Kind, LwsBuilder, NamespaceState, Object, TestContext, on_shared_cluster,
+};
+use lws_testenv::{DELETE_AFTER, START_AFTER};
+use serde_json::{Value, json};
+use tokio::time::sleep;
+
+/// The seconds that a pod loads, and that a drain waits for a replacement.
+const LOAD: u64 = 4;
+const WAIT: u64 = 30;
+/// Covers a load, and the delays that notice a fault: a wait or a minute, and a yield.
+const RECOVERY: Duration = Duration::from_secs(120);
+
+/// The names of the roles and their groups. A single role stands for a LeaderWorkerSet.
+type Roles = &'static [(&'static str, usize)];
+const ONE_GROUP: Roles = &[("", 1)];
+const TWO_ROLES: Roles = &[("prefill", 1), ("decode", 1)];
+const BOTH: &[Roles] = &[ONE_GROUP, TWO_ROLES];
+
+#[derive(Clone, Copy, Debug)]
+enum Fault {
+    Crash,
+    /// The node stays away.
+    Drain,
+    DrainAndReturn,
+    LostNode,
+}
+
+struct Model<'a> {
+    ctx: &'a TestContext,
+    identity: &'static str,
+    roles: Vec<(&'static str, usize)>,
+    overrides: Value,
+    load: u64,
+    /// How pods start from now on: the old ones of the first role, and all new ones.
+    old: &'a Cell<Start>,
+    new: &'a Cell<Start>,
+}
+
+/// Runs a scenario for each set and variant, with both identities.
+async fn play<Variant: Copy + Debug>(
+    sets: &[Roles],
+    variants: &[Variant],
+    scenario: impl AsyncFn(Model<'_>, Variant) -> Result<()>,
+) -> Result<()> {
+    let mut cases = Vec::new();
+    for &roles in sets {
+        for &variant in variants {
+            cases.extend(["Ordinal", "Hash"].map(|identity| (identity, roles, variant)));
+        }
+    }
+    let run = async |ctx: &TestContext, (identity, roles, variant): (_, Roles, _)| {
+        let (old, new) = (&Cell::new(Start::Loads), &Cell::new(Start::Loads));
+        let overrides = json!({
+            "failurePolicy": {"startupDeadlineSeconds": 3600, "nodeLost": {"afterSeconds": 5}},
+            "disruptionPolicy": {"waitForReplacementSeconds": WAIT},
+            "capacityPolicy": {"schedulingDeadlineSeconds": 5},
+            "rolloutStrategy": {"rollingUpdateConfiguration": {"maxSurge": 1, "maxUnavailable": 0}},
+            "progressDeadlineSeconds": 4200,
+        });
+        let start = |pod: &Object| match role_of(pod) {
+            _ if is_new(pod) => new.get(),
+            role if role == roles[0].0 => old.get(),
+            _ => Start::Loads,
+        };
+        let model = Model {
+            ctx,
+            identity,
+            roles: roles.to_vec(),
+            overrides,
+            load: LOAD,
+            old,
+            new,
+        };
+        run_kubelets(ctx, start, scenario(model, variant)).await
+    };
+    on_shared_cluster(async |ctx| ctx.for_every_case(cases.len(), cases, run).await).await
+}
+
+fn role_of(pod: &Object) -> &str {
+    pod.label(ds_label::ROLE).unwrap_or_default()
+}
+
+/// Returns the leaders of the ready groups of a role that run `image`.
+fn ready(state: &NamespaceState, role: &str, image: &str) -> Vec<Object> {
+    let pods = state.serving_groups().into_iter().flatten();
+    let leaders = pods.filter(|it| it.is_leader() && role_of(it) == role && it.image() == image);
+    leaders.cloned().collect()
+}
+
+fn is_unschedulable(pod: &Object) -> bool {
+    let scheduled = pod.condition_entry("PodScheduled");
+    scheduled.is_some_and(|it| it["reason"] == "Unschedulable")
+}
+
+impl Model<'_> {
+    fn kind(&self) -> Kind {
+        match self.roles.len() {
+            1 => Kind::Lws,
+            _ => Kind::DisaggregatedSet,
+        }
+    }
+
+    fn pods(&self) -> usize {
+        self.roles.iter().map(|(_, groups)| 2 * groups).sum()
+    }
+
+    async fn apply(&self, image: &str) -> Result<()> {
+        let times = json!({START_AFTER: format!("{}s", self.load), DELETE_AFTER: "1s"});
+        let lws = |groups: usize| {
+            LwsBuilder::new("llm", groups as i64, 2)
+                .identity(self.identity)
+                .pod(pod(self.ctx, image, 1))
+                .pod(json!({"metadata": {"annotations": times}}))
+                .pod(json!({"spec": {"terminationGracePeriodSeconds": 2}}))
+                .manual_readiness()
+                .json()
+        };
+        let add = |ds: DsBuilder, &(role, groups): &(&str, usize)| {
+            ds.role(role, json!({"spec": lws(groups)["spec"]}))
+        };
+        let mut set = match &self.roles[..] {
+            [(_, groups)] => lws(*groups),
+            roles => roles.iter().fold(DsBuilder::new("llm", &[]), add).into(),
+        };
+        set["metadata"]["annotations"] = json!({annotation::OVERRIDES: self.overrides.to_string()});
+        self.ctx.apply(set).await.map(drop)
+    }
+
+    /// Starts the old revision with `room` for more groups. Returns a leader of the first role.
+    async fn start(&self, room: usize) -> Result<Object> {
+        let ctx = self.ctx;
+        ctx.add_gpu_nodes("a", self.pods() + 2 * room, 1).await?;
+        self.apply(OLD).await?;
+        wait_for_only(ctx, OLD, self.pods()).await?;
+        ctx.wait_for_steady_state().await?;
+        self.old_leader(self.roles[0].0)
+    }
+
+    fn old_leader(&self, role: &str) -> Result<Object> {
+        let leader = ready(&self.ctx.state(), role, OLD).pop();
+        leader.context("no old group is ready")
+    }
+
+    /// Applies the new revision, and waits until one of its pods has `reached` a state.
+    async fn roll_out(&self, start: Start, reached: fn(&Object) -> bool) -> Result<()> {
+        self.new.set(start);
+        self.apply(NEW).await?;
+        self.wait_for_pod("the rollout has begun", |it| is_new(it) && reached(it))
+            .await
+    }
+
+    /// Waits until a pod `matches`, and gives the controllers time to see it.
+    async fn wait_for_pod(&self, text: &str, matches: impl Fn(&Object) -> bool) -> Result<()> {
+        self.wait_for(text, |state| state.versions(Kind::Pod).any(&matches))
+            .await?;
+        sleep(Duration::from_secs(3)).await;
+        Ok(())
+    }
+
+    async fn wait_for(&self, text: &str, holds: impl Fn(&NamespaceState) -> bool) -> Result<()> {
+        self.ctx.wait_for_within(RECOVERY, text, holds).await
+    }
+
+    async fn inject(&self, fault: Fault, pod: &Object) -> Result<()> {
+        match fault {
+            Fault::Crash => self.ctx.restart_container(pod.name(), "c").await,
+            Fault::Drain => self.ctx.drain_node_of(pod).await,
+            Fault::DrainAndReturn => {
+                self.ctx.drain_node_of(pod).await?;
+                self.uncordon_node_of(pod).await
+            }
+            Fault::LostNode => self.ctx.lose_node_of(pod).await,
+        }
+    }
+
+    async fn uncordon_node_of(&self, pod: &Object) -> Result<()> {
+        let node = pod.str_at("/spec/nodeName");
+        self.ctx.kubectl(&["uncordon", node]).await.map(drop)
+    }
+
+    fn serves(&self, state: &NamespaceState, image: &str) -> bool {
+        let mut roles = self.roles.iter();
+        roles.all(|(role, _)| !ready(state, role, image).is_empty())
+    }
+
+    /// Checks that the old revision serves without the group of `member`, and keeps serving.
+    async fn ensure_recovery(&self, member: &Object) -> Result<()> {
+        self.wait_for("the old revision serves again", |state| {
+            self.serves(state, OLD) && !state.serving_uids().contains(member.uid())
+        })
+        .await?;
+        let since = self.ctx.history_position();
+        sleep(Duration::from_secs(15)).await;
+        self.ensure_no_gap(since)
+    }
+
+    fn ensure_no_gap(&self, since: usize) -> Result<()> {
+        for &(role, _) in &self.roles {
+            let selects = |pod: &Object| role_of(pod) == role && !is_new(pod);
+            let fewest = self.ctx.state().fewest_whole_groups(since, selects);
+            ensure!(fewest > 0, "the old revision was down (role {role:?})");
+        }
+        Ok(())
+    }
+}
+
+/// The spare takes the only free nodes. A load that exceeds the wait costs one outage.
+#[tokio::test]
+async fn spare_serves_for_as_long_as_the_drained_node_is_away() -> Result<()> {
+    play(
+        BOTH,
+        &[(LOAD, WAIT), (15, 10)],
+        async |mut model, (load, wait)| {
+            model.load = load;
+            model.overrides["disruptionPolicy"]["waitForReplacementSeconds"] = json!(wait);
+            let leader = model.start(1).await?;
+            let mut since = model.ctx.history_position();
+            model.inject(Fault::Drain, &leader).await?;
+            model.ensure_recovery(&leader).await?;
+            if load > wait {
+                since = model.ctx.history_position();
+            }
+            sleep(Duration::from_secs(2 * wait)).await;
+            model.uncordon_node_of(&leader).await?;
+            wait_for_only(model.ctx, OLD, model.pods()).await?;
+            model.ensure_no_gap(since)
+        },
+    )
+    .await
+}
+
+#[tokio::test]
+async fn new_revision_without_room_for_one_role_gives_up_its_ready_groups() -> Result<()> {
+    let faults = [Fault::Drain, Fault::LostNode];
+    play(&[TWO_ROLES], &faults, async |model, fault| {
+        model.start(1).await?;
+        model.roll_out(Start::Loads, is_unschedulable).await?;
+        model
+            .wait_for("one new role is ready", |it| it.serving_groups().len() == 3)
+            .await?;
+        let lacks_decode = ready(&model.ctx.state(), "decode", NEW).is_empty();
+        let leader = model.old_leader(if lacks_decode { "decode" } else { "prefill" })?;
+        model.inject(fault, &leader).await?;
+        model.ensure_recovery(&leader).await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn old_group_returns_while_a_bad_rollout_waits_on_a_full_pool() -> Result<()> {
+    let variants = [
+        (Start::LacksImage, Fault::Crash),
+        (Start::LacksImage, Fault::DrainAndReturn),
+        (Start::Hangs, Fault::Crash),
+    ];
+    play(BOTH, &variants, async |model, (start, fault)| {
+        let leader = model.start(0).await?;
+        model.roll_out(start, is_unschedulable).await?;
+        model.inject(fault, &leader).await?;
+        model.ensure_recovery(&leader).await
+    })
+    .await
+}
+
+/// The set has the annotation for full clusters, and so the default limits.
+#[tokio::test]
+async fn old_role_that_restarts_once_is_not_retired_for_a_revision_that_hangs() -> Result<()> {
+    let roles: Roles = &[("prefill", 1), ("decode", 2)];
+    play(&[roles], &[()], async |mut model, ()| {
+        model.overrides = json!({
+            "failurePolicy": model.overrides["failurePolicy"],
+            "disruptionPolicy": {},
+            "capacityPolicy": model.overrides["capacityPolicy"],
+        });
+        let leader = model.start(0).await?;
+        model.roll_out(Start::Hangs, is_unschedulable).await?;
+        // A rollout may make room after a minute.
+        sleep(Duration::from_secs(65)).await;
+        model.inject(Fault::Crash, &leader).await?;
+        model.ensure_recovery(&leader).await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn drained_group_returns_beside_a_revision_that_hangs() -> Result<()> {
+    let faults = [Fault::Drain, Fault::DrainAndReturn];
+    play(BOTH, &faults, async |model, fault| {
+        let leader = model.start(model.roles.len()).await?;
+        model.roll_out(Start::Hangs, Object::is_leader).await?;
+        wait_for_bound_pods(model.ctx, 2 * model.pods()).await?;
+        model.inject(fault, &leader).await?;
+        model.ensure_recovery(&leader).await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn drain_beside_a_mistyped_tag_costs_no_serving_time() -> Result<()> {
+    play(BOTH, &[()], async |model, ()| {
+        let leader = model.start(model.roles.len()).await?;
+        let since = model.ctx.history_position();
+        model.roll_out(Start::LacksImage, has_failed).await?;
+        model.inject(Fault::Drain, &leader).await?;
+        model.ensure_recovery(&leader).await?;
+        sleep(Duration::from_secs(WAIT)).await;
+        model.ensure_no_gap(since)
+    })
+    .await
+}
+
+/// The pool has room for one more group of each role at the largest size.
+#[tokio::test]
+async fn old_revision_scales_beside_a_mistyped_tag() -> Result<()> {
+    let sets: [Roles; 2] = [&[("", 4)], &[("decode", 4), ("prefill", 1)]];
+    play(&sets, &[()], async |mut model, ()| {
+        let leader = model.start(4 + model.roles.len()).await?;
+        let since = model.ctx.history_position();
+        model.roll_out(Start::LacksImage, has_failed).await?;
+        for groups in [2, 4, 8] {
+            model.roles[0].1 = groups;
+            model.apply(NEW).await?;
+            let holds = |it: &NamespaceState| ready(it, role_of(&leader), OLD).len() == groups;
+            model
+                .wait_for(&format!("{groups} groups serve"), holds)
+                .await?;
+        }
+        model.ensure_no_gap(since)
+    })
+    .await
+}
+
+#[tokio::test]
+async fn failing_old_role_gives_way_to_a_later_fix_on_a_full_pool() -> Result<()> {
+    let starts = [Start::LacksImage, Start::Crashes];
+    play(BOTH, &starts, async |model, start| {
+        let leader = model.start(0).await?;
+        model.old.set(start);
+        model.inject(Fault::Crash, &leader).await?;
+        let fails_again = |pod: &Object| pod.uid() != leader.uid() && has_failed(pod);
+        model.wait_for_pod("a start fails", fails_again).await?;
+        model.apply(NEW).await?;
+        wait_for_only(model.ctx, NEW, model.pods()).await
+    })
+    .await
+}
+
+/// The registry is away for longer than any minute of tolerance.
+#[tokio::test]
+async fn failing_old_role_does_not_give_way_to_an_earlier_bad_rollout() -> Result<()> {
+    play(BOTH, &[()], async |model, ()| {
+        let leader = model.start(0).await?;
+        model.roll_out(Start::LacksImage, is_unschedulable).await?;
+        model.old.set(Start::LacksImage);
+        model.inject(Fault::Crash, &leader).await?;
+        sleep(Duration::from_secs(130)).await;
+        model.old.set(Start::Loads);
+        model.ensure_recovery(&leader).await
+    })
+    .await
+}
+
+/// The wait outlasts the test, so its end cannot free the room.
+#[tokio::test]
+async fn spare_that_cannot_pull_its_image_does_not_delay_the_fix() -> Result<()> {
+    play(BOTH, &[()], async |mut model, ()| {
+        model.overrides["disruptionPolicy"]["waitForReplacementSeconds"] = json!(720);
+        let leader = model.start(model.roles.len()).await?;
+        model.old.set(Start::LacksImage);
+        let drain = format!("drain {} --timeout=9s", leader.str_at("/spec/nodeName"));
+        let outcome = model.ctx.kubectl_line(&drain).await;
+        ensure!(outcome.is_err(), "the drain did not wait");
+        model.wait_for_pod("the spare fails", has_failed).await?;
+        model.apply(NEW).await?;
+        model
+            .wait_for("the fix serves", |it| model.serves(it, NEW))
+            .await
+    })
+    .await
+}
+
+/// The variant is the worker index of the stuck pod. Its node stays Ready.
+#[tokio::test]
+async fn model_returns_beside_a_pod_that_cannot_be_killed() -> Result<()> {
+    play(BOTH, &["0", "1"], async |model, index| {
+        let ctx = model.ctx;
+        let leader = model.start(model.roles.len()).await?;
+        let in_group = |pod: &&Object| role_of(pod) == role_of(&leader);
+        let mut pods = Vec::from_iter(ctx.state().all(Kind::Pod).filter(in_group).cloned());
+        pods.sort_by_key(|pod| pod.label(label::WORKER_INDEX) == Some(index));
+        let (crashed, stuck) = (&pods[0], &pods[1]);
+        ctx.block_termination(&[stuck.name()]).await?;
+        model.inject(Fault::Crash, crashed).await?;
+        model.ensure_recovery(crashed).await?;
+
+        let since = ctx.history_position();
+        let names = [stuck.name(), stuck.str_at("/spec/nodeName")];
+        ctx.wait_for("a condition names the pod and its node", |state| {
+            let conditions = state.get(model.kind(), "llm").at("/status/conditions");
+            let conditions = conditions.as_array().into_iter().flatten();
+            let mut messages = conditions.filter_map(|it| it["message"].as_str());
+            messages.any(|message| names.iter().all(|name| message.contains(name)))
+        })
+        .await?;
+        let awaits_kubelet = |member: &Object| {
+            ctx.state().all(Kind::Pod).any(|pod| {
+                pod.uid() == member.uid() && pod["metadata"]["deletionGracePeriodSeconds"] != 0
+            })
+        };
+        ensure!(awaits_kubelet(stuck), "the stuck pod was force-deleted");
+        ensure!(!awaits_kubelet(crashed), "the other pod has not stopped");
+
+        ctx.finish_termination(&[stuck.name()]).await?;
+        wait_for_only(ctx, OLD, model.pods()).await?;
+        model.ensure_no_gap(since)
+    })
+    .await
+}
