@@ -3,12 +3,14 @@
 //! A model serves while some revision has a ready group of every role. No policy is set. Fixtures
 //! and terms are defined in [`lws_e2e`].
 
+use std::cell::Cell;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use lws_api::names::ds_label;
 use lws_e2e::fixtures::capacity::rollouts::{BROKEN, Full, Rollout, all_finish};
 use lws_e2e::fixtures::capacity::{NEW, OLD, pod, wait_for_bound_pods, wait_for_only};
+use lws_e2e::fixtures::starts::{Start, has_failed, run_kubelets};
 use lws_e2e::{DsBuilder, Kind, LwsBuilder, Object, TestContext, on_shared_cluster};
 use lws_testenv::START_AFTER;
 use serde_json::json;
@@ -35,8 +37,10 @@ enum Case {
     BadImage,
     OneNode,
     ScaleUpOnFullNode,
-    DeadPrefillInFullRack,
-    DeadPrefillOnSharedNode,
+    HungPrefillInFullRack,
+    HungPrefillOnSharedNode,
+    /// The only node has this many GPUs.
+    DeadPrefill(u32),
     FullQueue,
     UnreadyInstall,
     MistypedInstall,
@@ -50,8 +54,10 @@ async fn rollout_stops_a_model_only_without_room_and_if_no_role_forbids_it() -> 
         (Model::LlmD, Case::BadImage),
         (Model::LlmD, Case::OneNode),
         (Model::LlmD, Case::ScaleUpOnFullNode),
-        (Model::LlmD, Case::DeadPrefillInFullRack),
-        (Model::LlmD, Case::DeadPrefillOnSharedNode),
+        (Model::LlmD, Case::HungPrefillInFullRack),
+        (Model::LlmD, Case::HungPrefillOnSharedNode),
+        (Model::LlmD, Case::DeadPrefill(5)),
+        (Model::LlmD, Case::DeadPrefill(8)),
         (Model::LlmD, Case::UnreadyInstall),
         (Model::LlmD, Case::MistypedInstall),
         (Model::DefaultLimits, Case::FreeNodes),
@@ -74,8 +80,9 @@ async fn rollout_stops_a_model_only_without_room_and_if_no_role_forbids_it() -> 
             Case::BadImage => old_revision_outlasts_a_bad_image(run).await,
             Case::OneNode => serves_until_there_is_room(run, 8, 1).await,
             Case::ScaleUpOnFullNode => serves_until_there_is_room(run, 5, 2).await,
-            Case::DeadPrefillInFullRack => dead_prefill_makes_room_for_its_replacement(run).await,
-            Case::DeadPrefillOnSharedNode => decode_gets_the_free_room_first(run).await,
+            Case::HungPrefillInFullRack => hung_prefill_makes_room_for_its_replacement(run).await,
+            Case::HungPrefillOnSharedNode => decode_gets_the_free_room_first(run).await,
+            Case::DeadPrefill(gpus) => dead_prefill_gives_way_to_its_fix(run, gpus).await,
             Case::FullQueue => finishes_in_a_full_queue(run).await,
             Case::UnreadyInstall | Case::MistypedInstall => {
                 corrected_install_starts_at_once(run, case).await
@@ -233,7 +240,7 @@ async fn serves_until_there_is_room(run: Run<'_>, gpus: u32, prefill: usize) -> 
 }
 
 /// Each role has a rack of its own, and only that of decode has room for another group.
-async fn dead_prefill_makes_room_for_its_replacement(run: Run<'_>) -> Result<()> {
+async fn hung_prefill_makes_room_for_its_replacement(run: Run<'_>) -> Result<()> {
     let ctx = run.ctx;
     let in_rack = |set: DsBuilder, role| {
         let group = json!({"workerTemplate": {"spec": {"nodeSelector": {"rack": role}}}});
@@ -264,6 +271,29 @@ async fn decode_gets_the_free_room_first(run: Run<'_>) -> Result<()> {
     ctx.hang(old_pod(ctx, "prefill")?.name()).await?;
     ctx.wait_for_steady_state().await?;
     run.roll_out(NEW).await.map(drop)
+}
+
+/// The old image is gone when prefill restarts. The new decode fits only in place of the old one,
+/// whose `maxUnavailable: 0` protects nothing while the model is down.
+async fn dead_prefill_gives_way_to_its_fix(run: Run<'_>, gpus: u32) -> Result<()> {
+    let (ctx, old) = (run.ctx, Cell::new(Start::Loads));
+    let scenario = async {
+        ctx.add_gpu_nodes("a", 1, gpus).await?;
+        ctx.apply(run.set(OLD).manual_readiness()).await?;
+        wait_for_only(ctx, OLD, run.groups()).await?;
+        ctx.wait_for_steady_state().await?;
+        old.set(Start::LacksImage);
+        let crashed = old_pod(ctx, "prefill")?;
+        ctx.restart_container(crashed.name(), "c").await?;
+        ctx.wait_for("the next prefill cannot pull its image", |state| {
+            let mut pods = state.all(Kind::Pod);
+            pods.any(|pod| pod.uid() != crashed.uid() && has_failed(pod))
+        })
+        .await?;
+        ctx.wait_for_steady_state().await?;
+        run.roll_out(NEW).await.map(drop)
+    };
+    run_kubelets(ctx, |_| old.get(), scenario).await
 }
 
 async fn finishes_in_a_full_queue(run: Run<'_>) -> Result<()> {
