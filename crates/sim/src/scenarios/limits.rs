@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use lws_api::names::ds_label;
 
 use super::prelude::*;
+use crate::actors::kubelet::is_condition_true;
 
 /// Pairs of maxSurge and maxUnavailable.
 const LIMITS: [(i64, i64); 6] = [(0, 1), (0, 1), (0, 2), (1, 0), (1, 0), (1, 1)];
@@ -104,14 +105,20 @@ impl Rollout {
     }
 
     /// Limits the nodes or the quota to exactly replicas plus maxSurge. Beside a role with
-    /// `maxUnavailable: 0`, a role of one group must keep serving too, and so needs a surge group.
+    /// `maxUnavailable: 0`, a role of one group must keep serving too, so without a surge group the
+    /// rollout may wait. Its status must then name the remedy.
     fn on_full_cluster(mut self, rng: &mut Rng) -> Self {
         let must_serve = self.pools.iter().any(|pool| pool.unavailable == 0);
-        let least = if must_serve { 2 } else { 1 };
+        if must_serve && self.pools.iter().any(|it| it.replicas + it.surge == 1) {
+            self.case = self
+                .case
+                .with_ds(|ds| ds.may_stall = true)
+                .check(finishes_or_names_the_limit);
+        }
         let groups: i64 = self
             .pools
             .iter()
-            .map(|pool| (pool.replicas + pool.surge).max(least))
+            .map(|pool| pool.replicas + pool.surge)
             .sum();
         let pods = usize::try_from(groups * self.size).unwrap();
         self.case.setup.capacity = rng.choose(&[Capacity::Nodes(pods), Capacity::Quota(pods)]);
@@ -278,6 +285,15 @@ impl Rollout {
         let sum = |pool: usize| revisions.values().map(|groups| groups[pool]).sum();
         (0..self.pools.len()).map(sum).collect()
     }
+}
+
+fn finishes_or_names_the_limit(world: &World) -> Result<(), String> {
+    let ds = world.store.get(&ds_user::key()).ok_or("the set is gone")?;
+    let conditions = ds["status"]["conditions"].to_string();
+    ensure(
+        is_condition_true(ds, "Available") || conditions.contains("maxUnavailable"),
+        format!("the rollout waits without a remedy: {conditions}"),
+    )
 }
 
 fn scenario(name: &str, seeds: u64, generate: fn(&mut Rng) -> Rollout) -> Scenario {
