@@ -226,14 +226,15 @@ fn falls_below(step: &RolloutStep, role: &Role, limit: i64) -> bool {
 }
 
 /// Returns whether the retired revision may stop serving. A floor of 0 speaks only for its own
-/// role. The others lose their service only for lack of room, and never with `maxUnavailable: 0`.
+/// role. The others lose their service only for lack of room, and with `maxUnavailable: 0` only
+/// if a role stays down anyway.
 fn allows_outage(step: &RolloutStep) -> bool {
     step.retired().any(|old| {
         let roles = || step.roles.iter().filter(|role| old.has(role));
         let kept = || roles().filter(|role| role.replicas > 0);
         let may_stop = |role: &Role| size_in_place(step, role) <= role.max_unavailable;
         let is_lost = roles().any(|role| old.groups(role).replicas.before == 0);
-        let is_down = roles().any(|role| old.groups(role).ready.before == 0);
+        let is_down = roles().any(|role| old.groups(role).stays_down);
         let needs_room =
             step.lacks_capacity && (is_down || kept().all(|it| it.max_unavailable > 0));
         is_lost || (kept().any(may_stop) && (kept().all(|it| floor(step, it) <= 0) || needs_room))

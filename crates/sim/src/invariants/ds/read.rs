@@ -18,6 +18,8 @@ use super::rollout_step::{self, Count, Groups, Revision, RolloutStep};
 
 /// The time after which an unschedulable pod allows a rollout to exceed `maxUnavailable`.
 const UNSCHEDULABLE_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
+/// The time for which an unready pod may still recover.
+const UNREADY_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
 
 /// Returns a role's desired replicas per slice, or `None` while a scaler is missing.
 pub fn desired(snapshot: &DsSnapshot, role: &Role) -> Option<i64> {
@@ -153,6 +155,7 @@ pub fn rollout_step(
                 before: ready(before),
                 after: ready(after.min(before)),
             },
+            stays_down: ready(before) == 0 && has_lasting_fault(child, observation, now),
         };
         revision.0.insert(child.role().to_owned(), groups);
     }
@@ -173,6 +176,23 @@ pub fn rollout_step(
         announces_fallback: has_warning(events, "AvailabilityFallback", slice),
         makes_room: has_warning(events, "MakingRoom", slice),
     })
+}
+
+/// Returns whether a child has failed repeatedly, its pods are rejected, or each of its groups has
+/// a pod that cannot start or has been unready for a minute.
+fn has_lasting_fault(child: &DsChild, observation: &Observation, now: Timestamp) -> bool {
+    let is_broken = |group: &ChildGroup| {
+        group.pods().filter(|pod| !pod.ready).any(|pod| {
+            let since = pod.ready_transition.or(pod.meta.creation_timestamp);
+            pod.blocked_container.is_some()
+                || since.is_some_and(|since| now.duration_since(since) >= UNREADY_TIMEOUT)
+        })
+    };
+    let (status, groups) = (&child.lws.status, &observation.groups);
+    let mut conditions = status.conditions.iter();
+    status.recent_failures.len() > 1
+        || conditions.any(|it| it.type_ == "ReplicaFailure" && it.status == "True")
+        || (!groups.is_empty() && groups.iter().all(is_broken))
 }
 
 /// Counts the ready groups that are sure to remain if a child has `replicas`.

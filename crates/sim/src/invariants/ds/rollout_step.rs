@@ -50,6 +50,8 @@ pub struct Groups {
     pub replicas: Count,
     /// Ready groups that are not about to be removed. New groups count after `minReadySeconds`.
     pub ready: Count,
+    /// No group is ready, and that is more than a restart or a failed probe.
+    pub stays_down: bool,
 }
 
 /// A number of groups before and after the step.

@@ -23,6 +23,7 @@ const fn ready(groups: i64) -> Groups {
         full_size: groups,
         replicas: count,
         ready: count,
+        stays_down: false,
     }
 }
 
@@ -188,6 +189,21 @@ fn old_revision_without_one_of_its_roles_is_reported() {
         (Kept, "outage allowed", slice().limits(0, 2).old(&[ready(1).to(0), ready(1)])),
         (Broken, "only one role allows it", desired(&[1, 4]).old(&[ready(1).to(0), ready(4).to(3)])),
         (Kept, "no room", desired(&[1, 4]).old(&[ready(1).to(0), ready(4).to(3)]).unschedulable()),
+    ]);
+}
+
+#[test]
+#[rustfmt::skip]
+fn outage_for_a_role_that_is_only_briefly_unready_is_reported() {
+    let retire = |stays_down| {
+        let unready = Groups { stays_down, ..ready(1).unready(1) };
+        let mut step = desired(&[1, 1]).old(&[unready.to(0), ready(1)]).unschedulable();
+        (step.roles[1].max_surge, step.roles[1].max_unavailable) = (1, 0);
+        step
+    };
+    assert_steps(old_revisions_keep_all_roles_or_none, [
+        (Kept, "it stays down", retire(true)),
+        (Broken, "it may recover", retire(false)),
     ]);
 }
 
