@@ -11,7 +11,7 @@ use lws_e2e::{GPU, GpuSource, Kind, Object, TestContext, on_shared_cluster};
 use lws_testenv::MANUAL_STATUS;
 use serde_json::{Value, json};
 
-/// The seconds of a wait or a deadline that is meant to run out.
+/// The seconds of a wait or a deadline that is meant to run out. It exceeds `minReadySeconds`.
 const SHORT: u32 = 4;
 
 /// Runs a test with GPUs from limits, as in the README, and from claims.
