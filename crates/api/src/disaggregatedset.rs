@@ -517,7 +517,7 @@ pub struct DisaggregatedSetStatus {
     pub node_failures: BTreeMap<String, NodeFailure>,
     /// Conditions of type Available, Progressing, SubRolesAssigned, MinimumReplicasAvailable (newer
     /// than upstream v1.0.0), Reconciling, Stalled, Paused, ReplicaFailure, DisruptionProtected,
-    /// Moving, NodeLost, PodsFailing, RecreationDelayed and UnsupportedFields.
+    /// Moving, NodeLost, PodsFailing, PodsStuck, RecreationDelayed and UnsupportedFields.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "conditions")]
     pub conditions: Vec<Condition>,

@@ -675,7 +675,7 @@ pub const MAX_UNREPLACED_GROUPS: usize = 256;
 pub struct LeaderWorkerSetStatus {
     /// Conditions of type Available, Progressing, UpdateInProgress, Degraded, Reconciling, Stalled,
     /// Paused, ReplicaFailure, QuotaExceeded, DisruptionProtected, Moving, NodeLost, PodsFailing,
-    /// RecreationDelayed, WorkloadSchedulingCreated and UnsupportedFields.
+    /// PodsStuck, RecreationDelayed, WorkloadSchedulingCreated and UnsupportedFields.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "conditions")]
     pub conditions: Vec<Condition>,

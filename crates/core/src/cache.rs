@@ -22,6 +22,7 @@ mod predicates;
 mod ready_workers;
 mod role_scope;
 mod scheduling;
+mod stuck;
 mod triggers;
 mod unschedulable;
 
@@ -671,6 +672,7 @@ impl Cache {
             self.trigger_for_pod(&delta, &mut triggers, &mut waiting);
             self.trigger_for_placement(&delta, &mut triggers);
             triggers.add_for_blocked_pod(&delta);
+            triggers.add_for_terminating_pod(&delta);
         }
         self.trigger_waiting(waiting, &mut triggers);
         triggers

@@ -8,7 +8,6 @@ use jiff::{SignedDuration, Timestamp};
 use super::change::{Change, Delta, deltas};
 use super::pods::group_of;
 use super::{Cache, Triggers, replace};
-use crate::model::recovery::ROLLOUT_TOLERANCE;
 use crate::model::{Lws, Node, NodeState, ObjectKey, Pod};
 
 /// The *lost* nodes: those that are not ready, and those that were deleted while they had pods.
@@ -133,14 +132,10 @@ impl Cache {
     }
 
     /// Returns the time from which a pod of `lws` is of no use, and keeps its name from a
-    /// replacement: its node is lost, or it does not finish terminating.
+    /// replacement: its node is lost, or it is [stuck](Self::stuck_at) and overdue.
     pub(crate) fn holds_name_at(&self, lws: &Lws, pod: &Pod) -> Option<Timestamp> {
         let Some(node) = self.lost_node_of(pod) else {
-            return pod
-                .meta
-                .deletion_timestamp?
-                .checked_add(ROLLOUT_TOLERANCE)
-                .ok();
+            return Some(self.stuck_at(pod)?.max(pod.overdue_at()?));
         };
         let policy = lws.spec.failure_policy.clone().unwrap_or_default();
         if policy.force_delete_after_seconds().is_some() {
@@ -252,16 +247,14 @@ impl Cache {
         };
     }
 
-    /// Enqueues the group and LeaderWorkerSet of a pod on a lost node, and of a deleted leader
-    /// whose finalizers may be waiting for such a pod.
+    /// Enqueues the group and LeaderWorkerSet of a pod on a lost node.
     pub(super) fn track_lost_pod(&mut self, delta: &Delta<Pod>, triggers: &mut Triggers) {
         for pod in delta.versions() {
             // A deleted node is listed only while it has pods.
             if pod.is_bound() && self.node(&pod.node).is_none() {
                 self.index_node(&pod.node);
             }
-            let may_wait = pod.is_leader() && pod.awaits_only_finalizers && self.has_lost_nodes();
-            if may_wait || self.lost_node_of(pod).is_some() {
+            if self.lost_node_of(pod).is_some() {
                 triggers.add_owners(pod);
             }
         }

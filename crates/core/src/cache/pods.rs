@@ -100,6 +100,7 @@ fn has_same_index_keys(old: &Pod, new: &Pod) -> bool {
     a.labels == b.labels
         && a.annotations == b.annotations
         && a.finalizers == b.finalizers
+        && a.is_terminating() == b.is_terminating()
         && old.gates == new.gates
         && old.node == new.node
         && old.is_unschedulable() == new.is_unschedulable()
@@ -128,6 +129,8 @@ pub(super) struct Pods {
     pub(super) unschedulable: Index<ObjectKey>,
     /// [Blocked](Pod::is_blocked) pods, by LeaderWorkerSet.
     pub(super) blocked: Index<ObjectKey>,
+    /// Terminating pods, by LeaderWorkerSet.
+    pub(super) terminating: Index<ObjectKey>,
     /// Pods by node name.
     pub(super) by_node: Index<Box<str>>,
 }
@@ -202,6 +205,9 @@ impl Pods {
         }
         if pod.is_unschedulable() {
             self.unschedulable.edit(edit, &lws_key, &group);
+        }
+        if pod.meta.is_terminating() {
+            self.terminating.edit(edit, &lws_key, pod.key());
         }
         if pod.is_blocked() {
             self.blocked.edit(edit, &lws_key, pod.key());

@@ -303,11 +303,6 @@ impl Cache {
         if old_lws != new_lws {
             waiting.gated.extend(old_lws);
         }
-        // A Hash replacement does not wait for the finalizers of a group that has exited.
-        let lingers = |pod: &Pod| pod.has_exited() && !pod.meta.finalizers.is_empty();
-        if new.is_some_and(|pod| pod.is_hash() && lingers(pod)) && !old.is_some_and(lingers) {
-            waiting.gated.extend(new_lws.clone());
-        }
         // The next group of a rollout starts once the previous one has its nodes.
         if new.is_some_and(Pod::is_bound) && !old.is_some_and(Pod::is_bound) {
             waiting.gated.extend(new_lws);

@@ -34,8 +34,6 @@ const RETRY_WINDOW: SignedDuration = SignedDuration::from_secs(30);
 const NEW_POD_AGE: SignedDuration = SignedDuration::from_secs(30);
 /// The reason of the event for an eviction that a PodDisruptionBudget refuses.
 pub const EVICTION_REFUSED: &str = "EvictionRefused";
-/// The time past its grace period after which a terminating pod counts as stuck.
-const STUCK_AFTER: SignedDuration = SignedDuration::from_secs(30);
 
 /// An eviction to admit.
 #[derive(Clone, Debug, Default)]
@@ -545,11 +543,11 @@ fn leader_of<'a>(
     }
 }
 
-/// Waits for a terminating pod, unless a finalizer or a lost node keeps it indefinitely. Test:
+/// Waits for a terminating pod until it is [overdue](Pod::overdue_at). It may never go. Test:
 /// `terminating_worker_does_not_evict_its_leader`.
 fn wait_for(pod: &Pod, now: Timestamp) -> EvictionDecision {
-    match pod.meta.deletion_timestamp {
-        Some(deadline) if now.duration_since(deadline) > STUCK_AFTER => EvictionDecision::Allow,
+    match pod.overdue_at() {
+        Some(overdue_at) if now >= overdue_at => EvictionDecision::Allow,
         _ => EvictionDecision::Wait,
     }
 }

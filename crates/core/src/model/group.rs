@@ -340,15 +340,6 @@ impl<'a> GroupView<'a> {
             .is_some_and(|size| count(workers.iter()) == size.saturating_sub(1))
     }
 
-    /// Returns whether the remaining `members` of a group would be gone without the finalizers of
-    /// other programs. See [`Pod::is_lingering`].
-    pub fn is_only_lingering(members: &[&Pod]) -> bool {
-        members.iter().any(|pod| pod.is_lingering())
-            && members
-                .iter()
-                .all(|pod| pod.has_exited() && !pod.is_exhausted())
-    }
-
     /// Returns whether `pod` has one of the names that the group's workers get. Unlike
     /// [`owns_worker`](Self::owns_worker), this also holds for a worker of a previous leader.
     pub fn has_worker_name(self, pod: &Pod) -> bool {

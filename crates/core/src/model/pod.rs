@@ -292,6 +292,7 @@ impl Pod {
             || self.awaited_claim.is_some()
             || self.blocked_container.is_some()
             || self.running_init_container.is_some()
+            || self.lacks_sandbox()
             || self.awaits_workers();
         has_cause && !self.meta.is_terminating() && !self.is_terminal()
     }
@@ -340,8 +341,7 @@ impl Pod {
         ) {
             return Some(reported);
         }
-        let grace_period = jiff::SignedDuration::from_secs(self.grace_period_seconds.into());
-        reported.checked_sub(grace_period).ok()
+        reported.checked_sub(self.grace_period()).ok()
     }
 
     /// Returns whether the pod is being deleted and no longer waits for its containers.
@@ -355,9 +355,55 @@ impl Pod {
     /// Nothing should wait for the removal of such a pod, because that program may be waiting too.
     /// A batch scheduler, for example, keeps each pod of a job until all of them have ended.
     pub fn is_lingering(&self) -> bool {
+        self.has_exited() && self.foreign_finalizer().is_some()
+    }
+
+    /// Returns the first finalizer that belongs to neither lws nor the garbage collector.
+    pub fn foreign_finalizer(&self) -> Option<&str> {
         let known = [EXHAUSTED_FINALIZER, FOREGROUND_FINALIZER, "orphan"];
-        let mut finalizers = self.meta.finalizers.iter();
-        self.has_exited() && finalizers.any(|name| !known.contains(&name))
+        self.meta
+            .finalizers
+            .iter()
+            .find(|name| !known.contains(name))
+    }
+
+    /// Returns whether this is an exited leader that only its foreground deletion keeps.
+    pub fn awaits_only_dependents(&self) -> bool {
+        self.is_leader()
+            && self.awaits_only_finalizers
+            && self.meta.has_finalizer(FOREGROUND_FINALIZER)
+            && !self.is_lingering()
+    }
+
+    /// Returns `terminationGracePeriodSeconds`.
+    pub fn grace_period(&self) -> jiff::SignedDuration {
+        jiff::SignedDuration::from_secs(self.grace_period_seconds.into())
+    }
+
+    /// Returns when the pod was deleted, assuming that it has the grace period of its spec.
+    pub fn deleted_at(&self) -> Option<jiff::Timestamp> {
+        let deadline = self.meta.deletion_timestamp?;
+        Some(
+            deadline
+                .checked_sub(self.grace_period())
+                .unwrap_or(deadline),
+        )
+    }
+
+    /// Returns when a terminating pod is *overdue*: a minute past its deletion deadline.
+    pub fn overdue_at(&self) -> Option<jiff::Timestamp> {
+        let deadline = self.meta.deletion_timestamp?;
+        deadline
+            .checked_add(super::recovery::ROLLOUT_TOLERANCE)
+            .ok()
+    }
+
+    /// Returns whether the kubelet has yet to report the sandbox of a pod that it starts. It may
+    /// report the sandbox only after it has pulled the images.
+    pub fn lacks_sandbox(&self) -> bool {
+        self.phase == Phase::Pending
+            && self.is_bound()
+            && self.conditions.has("PodReadyToStartContainers", "False")
     }
 
     /// Returns whether a container or init container of a pending or running pod has restarted.

@@ -69,7 +69,7 @@ pub enum Reason {
     LeaderTerminated,
     /// The node of a pod of the group is not ready.
     NodeLost,
-    /// The leader is stuck terminating on a node that is not ready, so its workers are deleted.
+    /// The leader is stuck terminating, so its workers are deleted.
     LeaderStuck,
     /// The pod is stuck terminating on an unreachable or deleted node, and is force-deleted.
     PodUnreachable,

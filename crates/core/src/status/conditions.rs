@@ -37,11 +37,15 @@ pub const FAILED_CREATE: &str = "FailedCreate";
 pub const QUOTA_EXCEEDED: &str = "QuotaExceeded";
 /// Pods are on nodes that are not ready.
 pub const NODE_LOST: &str = "NodeLost";
+/// A pod is [stuck](crate::cache::Cache::stuck_at) for another reason than a lost node.
+pub const PODS_STUCK: &str = "PodsStuck";
+/// The reason of [`PODS_STUCK`] if an Ordinal group needs the name of that pod.
+pub const REPLACEMENT_BLOCKED: &str = "ReplacementBlocked";
 /// A pod cannot start, or groups keep crashing. The reason is the state that this leads to.
 pub const PODS_FAILING: &str = "PodsFailing";
 /// The reason of [`RECONCILING`] while only its workers keep a leader unready.
 pub const WORKERS_NOT_READY: &str = "WorkersNotReady";
-/// The reason of `Reconciling` while a pod waits for another program's gate or an init container.
+/// The reason of `Reconciling` while a pod waits for a foreign gate, sandbox or init container.
 pub const PODS_WAITING: &str = "PodsWaiting";
 /// Groups have exceeded `unreadyDeadlineSeconds`, and wait in a queue to be recreated.
 pub const RECREATION_DELAYED: &str = "RecreationDelayed";

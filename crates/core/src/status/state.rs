@@ -8,8 +8,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use strum::{EnumString, IntoStaticStr};
 
 use super::conditions::{
-    AVAILABLE, ConditionDetail, MOVING, NODE_LOST, PAUSED, PODS_FAILING, RECONCILING,
-    REPLICA_FAILURE, STALLED, availability, find_true, put,
+    AVAILABLE, ConditionDetail, MOVING, NODE_LOST, PAUSED, PODS_FAILING, PODS_STUCK, RECONCILING,
+    REPLACEMENT_BLOCKED, REPLICA_FAILURE, STALLED, availability, find_true, put,
 };
 use super::progress::DEADLINE_EXCEEDED;
 use crate::model::{Cause, ContainerFault};
@@ -22,6 +22,7 @@ pub(crate) enum SetState {
     ImagePullError,
     ContainerError,
     NodeLost,
+    PodsStuck,
     Unschedulable,
     ReplicaFailure,
     /// The set has been available, and can answer no request. It is stalled, or no cause is known.
@@ -44,7 +45,9 @@ impl From<&Cause> for SetState {
             Cause::Container(_, ContainerFault::Image(_)) => Self::ImagePullError,
             Cause::Container(_, ContainerFault::Crash(_)) => Self::CrashLoop,
             Cause::Container(..) => Self::ContainerError,
-            Cause::Gate(_) | Cause::Initializing(_) | Cause::WorkersNotReady => Self::Starting,
+            Cause::Gate(_) | Cause::NoSandbox | Cause::Initializing(_) | Cause::WorkersNotReady => {
+                Self::Starting
+            }
         }
     }
 }
@@ -134,6 +137,10 @@ impl SetFacts<'_> {
             && let Some(lost) = find(NODE_LOST)
         {
             Some((SetState::NodeLost, lost.message.clone()))
+        } else if let Some(stuck) = find(PODS_STUCK)
+            && stuck.reason == REPLACEMENT_BLOCKED
+        {
+            Some((SetState::PodsStuck, stuck.message.clone()))
         } else if let Some(message) = self.unschedulable {
             Some((SetState::Unschedulable, message.to_owned()))
         } else {

@@ -20,7 +20,7 @@ use lws_core::model::state::Annotated as _;
 use lws_core::model::state::compute_domain::{is_per_group, is_per_slice};
 use lws_core::model::{Ds, Meta, state};
 use lws_core::status::conditions::{
-    MOVING, NODE_LOST, PODS_FAILING, QUOTA_EXCEEDED, RECONCILING, RECREATION_DELAYED,
+    MOVING, NODE_LOST, PODS_FAILING, PODS_STUCK, QUOTA_EXCEEDED, RECONCILING, RECREATION_DELAYED,
     REPLICA_FAILURE, STALLED,
 };
 use serde_json::{Value, json};
@@ -36,12 +36,13 @@ use crate::cluster::{Cluster, Kind};
 
 const AREA: &str = "switch back";
 /// The conditions that upstream never removes, and that tools such as Helm would wait for.
-const TRANSIENT_CONDITIONS: [&str; 8] = [
+const TRANSIENT_CONDITIONS: [&str; 9] = [
     RECONCILING,
     STALLED,
     REPLICA_FAILURE,
     QUOTA_EXCEEDED,
     NODE_LOST,
+    PODS_STUCK,
     PODS_FAILING,
     RECREATION_DELAYED,
     MOVING,

@@ -21,8 +21,8 @@ use lws_core::plan::denial::{ApiDenial, WebhookFailure};
 use lws_core::plan::scheduling_gate::{DEFERRED, WAITING};
 use lws_core::resources::service::explain_unusable;
 use lws_core::status::conditions::{
-    NODE_LOST, PROGRESSING, RECREATION_DELAYED, REPLICA_FAILURE, STALLED, UNSCHEDULABLE, find,
-    find_true,
+    NODE_LOST, PODS_STUCK, PROGRESSING, RECREATION_DELAYED, REPLICA_FAILURE, STALLED,
+    UNSCHEDULABLE, find, find_true,
 };
 use lws_core::status::progress::DEADLINE_EXCEEDED;
 use lws_core::status::template_check::TEMPLATE_REJECTED;
@@ -50,7 +50,7 @@ pub fn lws(snapshot: &Snapshot) -> Vec<Reason> {
     }
     reasons.extend(kept_by_finalizer("LeaderWorkerSet", &snapshot.lws.metadata));
     reasons.extend(rejected_template(snapshot));
-    for kind in [NODE_LOST, RECREATION_DELAYED] {
+    for kind in [NODE_LOST, PODS_STUCK, RECREATION_DELAYED] {
         reasons.extend(find_true(snapshot.conditions(), kind).map(Reason::of_condition));
     }
     let workload = match snapshot.lws.spec.group_identity() {
@@ -420,7 +420,10 @@ pub fn pod(snapshot: &Snapshot, pod: &Pod) -> Option<Reason> {
     if let Some(text) = gated(snapshot, pod).or_else(|| node_problem(snapshot, pod)) {
         return Some(text.into());
     }
-    if let Some((cause, description)) = cause(pod) {
+    // Only the pod's events tell a missing sandbox from an image pull.
+    if let Some((cause, description)) = cause(pod)
+        && cause != Cause::NoSandbox
+    {
         // The scheduler's own message also has the counts, and the nodes that the pod cannot use.
         let text = match (&cause, condition(&status, "PodScheduled")) {
             (Cause::Unschedulable(_), Some(found)) => {

@@ -7,7 +7,7 @@ use lws_api::disaggregatedset::{DisaggregatedSet, ReplicaStatus};
 use lws_core::faulty_nodes::explain_suspects;
 use lws_core::plan::events::GROUP_FAILED;
 use lws_core::status::conditions::{
-    NODE_LOST, PODS_FAILING, REPLICA_FAILURE, STALLED, UNSCHEDULABLE, find_true,
+    NODE_LOST, PODS_FAILING, PODS_STUCK, REPLICA_FAILURE, STALLED, UNSCHEDULABLE, find_true,
 };
 use lws_core::status::template_check::TEMPLATE_REJECTED;
 use serde::Serialize;
@@ -23,9 +23,10 @@ use crate::rollout::pause::describe_wait;
 /// Normal event that explains why a rollout is not progressing.
 const DRAIN_BLOCKED: &str = "RevisionDrainBlocked";
 /// The reasons of the events whose cause, while it lasts, is in a condition or a child's report.
-const REPEATED: [&str; 6] = [
+const REPEATED: [&str; 7] = [
     GROUP_FAILED,
     NODE_LOST,
+    PODS_STUCK,
     PODS_FAILING,
     REPLICA_FAILURE,
     TEMPLATE_REJECTED,

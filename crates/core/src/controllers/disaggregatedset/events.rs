@@ -7,7 +7,9 @@ use super::children::DsChild;
 use super::targets::ScalingUnit;
 use crate::model::{Ds, Kind, RoleScaler};
 use crate::plan::events::{Action, Event, Reference};
-use crate::status::conditions::{NODE_LOST, PODS_FAILING, REPLICA_FAILURE, find_changed};
+use crate::status::conditions::{
+    NODE_LOST, PODS_FAILING, PODS_STUCK, REPLICA_FAILURE, find_changed,
+};
 use crate::status::progress::DEADLINE_EXCEEDED;
 
 impl From<&RoleScaler> for Reference {
@@ -200,7 +202,7 @@ pub(super) fn deadline_exceeded(ds: &Ds, status: &DisaggregatedSetStatus) -> Opt
 /// whose own events are hard to find once a rollout has deleted it.
 pub(super) fn problems(ds: &Ds, status: &DisaggregatedSetStatus) -> Vec<Event> {
     let mut events = Vec::new();
-    for kind in [NODE_LOST, PODS_FAILING, REPLICA_FAILURE] {
+    for kind in [NODE_LOST, PODS_FAILING, PODS_STUCK, REPLICA_FAILURE] {
         if let Some(problem) = find_changed(&ds.status.conditions, &status.conditions, kind) {
             events.push(Event::warning(ds, kind, Action::Wait, &problem.message));
         }

@@ -256,8 +256,7 @@ pub(super) fn stuck_pods<'a>(
 fn overdue_leader<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> Option<LostPod<'a>> {
     let leader = LostPod::find(snapshot, snapshot.leader.as_ref()?)?;
     let deadline = leader.pod.meta.deletion_timestamp?;
-    let grace_period = SignedDuration::from_secs(leader.pod.grace_period_seconds.into());
-    let deleted_at = deadline.checked_sub(grace_period).unwrap_or(deadline);
+    let deleted_at = leader.pod.deleted_at()?;
     let due = match leader.node {
         NodeState::Deleted => return None,
         // No kubelet has seen the deletion, so the leader is not finishing its requests. Test:

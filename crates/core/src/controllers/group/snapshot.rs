@@ -28,6 +28,8 @@ use crate::room::node_pool::NodePools;
 pub struct GroupSnapshot {
     /// The leader pod, or `None` if it is gone or not cached yet.
     pub leader: Option<Arc<Pod>>,
+    /// The time from which the leader [is stuck](Cache::stuck_at).
+    pub leader_stuck_at: Option<Timestamp>,
     /// The other pods of the group, by ordinal.
     pub workers: Vec<Arc<Pod>>,
     /// The last observed state of each deleted worker whose deletion has not been handled yet.
@@ -143,6 +145,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<GroupSnapshot> {
 /// Adds the leader and the objects that are found through it.
 fn observe_leader(leader: &Arc<Pod>, cache: &Cache, snapshot: &mut GroupSnapshot) {
     snapshot.leader = Some(leader.clone());
+    snapshot.leader_stuck_at = cache.stuck_at(leader);
     snapshot.replica_set = replica_set(leader, cache).cloned();
     snapshot.service = cache
         .service(&leader.key().sibling(&leader.subdomain))

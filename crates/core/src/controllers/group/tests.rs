@@ -20,6 +20,7 @@ mod restart_limit;
 mod scheduling;
 mod shared_cause;
 mod stale_policy;
+mod stuck;
 mod volcano;
 mod worker_uids;
 mod yields;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use lws_api::failure::FailureAction;
 use lws_api::leaderworkerset::{GroupIdentity, PodTerminationPolicy};
 
@@ -111,8 +111,10 @@ pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> As
         Some(lws) if !lws.meta.is_terminating() && !snapshot.namespace_terminating => lws,
         // The set may be missing only because its watch lags, so the tombstones stay. If it really
         // is deleted, they go with the leader. Test: `tombstone_is_kept_until_the_set_is_cached`.
-        _ if snapshot.has_uncached_lws() => return assess_deleted(snapshot).keeping_tombstones(),
-        _ => return assess_deleted(snapshot).handling(all_tombstones()),
+        _ if snapshot.has_uncached_lws() => {
+            return assess_deleted(snapshot, timers).keeping_tombstones();
+        }
+        _ => return assess_deleted(snapshot, timers).handling(all_tombstones()),
     };
     let abandoned = exhausted::abandoned_pods(snapshot);
     if !abandoned.is_empty() {
@@ -145,7 +147,7 @@ pub(super) fn assess<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> As
     // The group is already being replaced or removed, so its failures are not counted. Test:
     // `terminating_leader_is_neither_deleted_nor_counted`.
     if leader.meta.is_terminating() {
-        let workers = workers_to_stop(snapshot, leader, is_parallel(lws));
+        let workers = workers_to_stop(snapshot, leader, is_parallel(lws), timers);
         // The worker StatefulSet still owns its claims, and its deletion would take them along. It
         // waits until the LeaderWorkerSet controller has removed that owner. Test:
         // `workers_are_not_terminated_early_while_their_deletion_would_delete_claims`.
@@ -362,7 +364,7 @@ fn assess_failure<'a>(
 }
 
 /// Decides about a group whose LeaderWorkerSet or namespace is being deleted or is gone.
-fn assess_deleted(snapshot: &GroupSnapshot) -> GroupVerdict<'_> {
+fn assess_deleted<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> GroupVerdict<'a> {
     let retained = exhausted::retained_pods(snapshot);
     let Some(leader) = &snapshot.leader else {
         return GroupVerdict::tear_down(None, retained);
@@ -377,7 +379,11 @@ fn assess_deleted(snapshot: &GroupSnapshot) -> GroupVerdict<'_> {
     // The leader has a copy of the policy, which outlives the LeaderWorkerSet. Test:
     // `termination_annotation_of_the_leader_applies_once_the_lws_is_gone`.
     let by_annotation = state::has_parallel_termination(&leader.meta.annotations);
-    let workers = workers_to_stop(snapshot, leader, by_spec || by_annotation);
+    let workers = match workers_to_stop(snapshot, leader, by_spec || by_annotation, timers) {
+        // Test: `workers_of_an_overdue_leader_stay_if_their_deletion_is_unsafe_or_needless`.
+        Some((_, Reason::LeaderStuck)) if snapshot.endangers_claims => None,
+        workers => workers,
+    };
     GroupVerdict::tear_down(workers, retained)
 }
 
@@ -388,6 +394,7 @@ fn workers_to_stop<'a>(
     snapshot: &'a GroupSnapshot,
     leader: &Pod,
     is_parallel: bool,
+    timers: &mut Timers,
 ) -> Option<(&'a StatefulSet, Reason)> {
     let sts = snapshot.worker_sts_awaiting_collection()?;
     if is_parallel {
@@ -398,6 +405,15 @@ fn workers_to_stop<'a>(
     let awaits_kubelet = leader.is_terminal() && !leader.meta.has_finalizer(FOREGROUND_FINALIZER);
     if awaits_kubelet || leader.is_lingering() {
         return Some((sts, Reason::LeaderExited));
+    }
+    // On a lost node the leader may still serve, so `node_loss` decides with its own guards. Test:
+    // `workers_of_an_overdue_leader_stay_if_their_deletion_is_unsafe_or_needless`.
+    if snapshot.lost_nodes.get(leader).is_some() || leader.meta.has_finalizer(FOREGROUND_FINALIZER)
+    {
+        return None;
+    }
+    if timers.has_expired(snapshot.leader_stuck_at?, SignedDuration::ZERO) {
+        return Some((sts, Reason::LeaderStuck));
     }
     None
 }

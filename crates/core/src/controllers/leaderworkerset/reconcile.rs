@@ -275,6 +275,7 @@ fn next_timer(snapshot: &LwsSnapshot, now: Timestamp) -> Option<Duration> {
         snapshot.starts.requeue_after(now),
         until_next(snapshot.fallback.iter().map(|it| it.due_at), now),
         snapshot.idle_groups.requeue_after(now),
+        snapshot.stuck_pods.requeue_after(now),
         snapshot.pdbs.as_ref().and_then(|it| it.requeue_after(now)),
         causes::requeue_after(snapshot, now),
         time_left(

@@ -7,6 +7,7 @@ pub(super) mod idle_groups;
 mod node_loss;
 pub(super) mod retention;
 pub(super) mod shortfall;
+mod stuck_pods;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,6 +24,7 @@ use self::idle_groups::IdleGroups;
 use self::node_loss::NodeLoss;
 use self::retention::Retention;
 use self::shortfall::Shortfall;
+use self::stuck_pods::StuckPods;
 use super::leader_workload::{Applied, LeaderWorkload, TemplateHashes, WorkloadOwnership};
 use super::template::revisions::{self, Rollback};
 use crate::cache::Cache;
@@ -67,8 +69,10 @@ pub struct LwsSnapshot {
     pub fallback: Option<Fallback>,
     /// The pods that [are blocked](Pod::is_blocked), by name.
     pub blocked_pods: Vec<Arc<Pod>>,
-    /// All pods, except those stuck terminating because a node is not ready. Empty unless a leader
-    /// with `groupIdentity: Hash` has a scheduling gate, or such a group is terminating.
+    /// The pods that are or will become stuck.
+    pub stuck_pods: StuckPods,
+    /// All pods. Empty unless a leader with `groupIdentity: Hash` has a scheduling gate, or such a
+    /// group is terminating.
     pub pods: Vec<Arc<Pod>>,
     /// The state that determines whether gated leaders can start.
     pub gates: GateSnapshot,
@@ -209,7 +213,6 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<LwsSnapshot> {
         .collect();
     let leaders: Vec<_> = cache.leaders_of(key).cloned().collect();
     let gated: Vec<_> = leaders.iter().filter(|leader| leader.is_gated()).collect();
-    let node_loss = NodeLoss::observe(&lws, cache);
     let deployment = cache.deployment(key);
     let blocked_pods = cache.blocked_pods(&lws);
     let idle_groups = IdleGroups::observe(&lws, &shortages, &blocked_pods, cache);
@@ -220,7 +223,6 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<LwsSnapshot> {
             && cache
                 .leader_of(pod)
                 .is_none_or(|leader| cache.is_member(&lws, leader))
-            && !node_loss.is_stuck(pod)
     };
     let needs_pods = gated.iter().any(|leader| leader.is_hash())
         || (lws.spec.group_identity() == GroupIdentity::Hash
@@ -234,7 +236,8 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<LwsSnapshot> {
         replica_sets: deployment.map_or_else(BTreeMap::new, |found| replica_sets(found, cache)),
         deployment: deployment.cloned(),
         pods,
-        node_loss,
+        node_loss: NodeLoss::observe(&lws, cache),
+        stuck_pods: StuckPods::observe(&lws, cache),
         pending: pending_groups(&lws, &shortages, cache),
         starts: StartEvidence::observe(&lws, &blocked_pods, cache),
         fallback: Fallback::observe(&lws, cache),
@@ -368,7 +371,7 @@ mod tests {
 
     use super::*;
     use crate::controllers::leaderworkerset::tests::fixture::two_ready_groups;
-    use crate::testing::{CacheExt, default_lws, demo_with, leader, node};
+    use crate::testing::{CacheExt, default_lws, demo_with, leader};
 
     #[test]
     fn snapshot_contains_the_objects_of_the_lws() {
@@ -405,17 +408,13 @@ mod tests {
     }
 
     #[test]
-    fn pods_are_listed_only_for_a_gated_leader_and_exclude_foreign_and_stuck_ones() {
+    fn pods_are_listed_only_for_a_gated_leader_and_exclude_foreign_ones() {
         let lws = demo_with(json!({"spec": {"groupIdentity": "Hash"}}));
         let mut cache = Cache::default();
         cache.put(lws.clone());
-        cache.put(
-            node("lost").status(json!({"conditions": [{"type": "Ready", "status": "Unknown"}]})),
-        );
         let leader = |name| leader("demo", name).name(name).hash_identity().unready();
         cache.put(leader("demo-running"));
         cache.put(leader("foreign"));
-        cache.put(leader("demo-stuck").on_node("lost").terminating());
         assert_eq!(observe(lws.key(), &cache).unwrap().pods, []);
 
         cache.put(leader("demo-gated").gated());

@@ -226,6 +226,7 @@ fn desired_status(
     };
     let ignored_policy = budget::update_condition(snapshot.pdbs.as_ref(), conditions, now);
     let node_lost = snapshot.node_loss.report(lws, conditions, now);
+    let stuck = snapshot.stuck_pods.report(lws, conditions, now);
     let delayed = delayed_recreation::report(lws, &snapshot.leaders, conditions, now);
     let moving = moves::report(lws, summary, conditions, now);
     let unsupported = lws
@@ -236,6 +237,7 @@ fn desired_status(
     update.other_events.extend(unsupported);
     update.other_events.extend(ignored_policy);
     update.other_events.extend(node_lost);
+    update.other_events.extend(stuck);
     update.other_events.extend(delayed);
     update.other_events.extend(moving);
     let status = &mut update.status;

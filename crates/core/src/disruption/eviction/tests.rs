@@ -126,7 +126,7 @@ fn retried_eviction_never_evicts_the_replacement_pod() {
     for name in ["x-0", "x-0-1"] {
         assert_eq!(evict(&cache, name, None, 0), EvictionDecision::Wait);
         assert_eq!(
-            evict(&cache, name, None, 31),
+            evict(&cache, name, None, 60),
             EvictionDecision::Allow,
             "the leader is stuck"
         );
@@ -295,8 +295,8 @@ fn terminating_worker_does_not_evict_its_leader() {
     );
     for (uid, seconds, expected) in [
         (Some("a-worker"), 0, EvictionDecision::Allow),
-        (None, 30, EvictionDecision::Wait),
-        (None, 31, EvictionDecision::Allow),
+        (None, 59, EvictionDecision::Wait),
+        (None, 60, EvictionDecision::Allow),
     ] {
         assert_eq!(
             evict(&cache, "x-0-1", uid, seconds),

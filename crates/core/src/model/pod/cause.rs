@@ -21,6 +21,8 @@ pub enum Cause {
     Claim(AwaitedClaim),
     /// The scheduler has found no node, for [these reasons](crate::model::SchedulerReport::reasons).
     Unschedulable(Box<str>),
+    /// The pod has a node, but [no sandbox](Pod::lacks_sandbox).
+    NoSandbox,
     /// The kubelet fails to run the container with this name.
     Container(Box<str>, ContainerFault),
     /// The init container with this name is still running, for example to download a model.
@@ -43,6 +45,8 @@ impl Cause {
             Some(Self::Container(blocked.name.clone(), blocked.fault.clone()))
         } else if let Some(container) = &pod.running_init_container {
             Some(Self::Initializing(container.clone()))
+        } else if pod.lacks_sandbox() {
+            Some(Self::NoSandbox)
         } else if pod.awaits_workers() {
             Some(Self::WorkersNotReady)
         } else {
@@ -76,6 +80,11 @@ impl Cause {
             Self::Unschedulable(reasons) => {
                 format!("{SCHEDULER_REPORT}{name}: {reasons}")
             }
+            Self::NoSandbox => format!(
+                "Pod {name} has no sandbox on node {}, or is still pulling an image. Check its \
+                 events for a missing network device or volume",
+                pod.node
+            ),
             Self::Container(container, fault) => {
                 let blocked = pod.blocked_container.as_ref();
                 let (reason, message) = blocked.map_or(("", ""), |it| (&it.reason, &it.message));

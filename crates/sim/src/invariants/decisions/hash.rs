@@ -119,9 +119,7 @@ fn check_ungating(
     let gated = snapshot.pods.iter();
     let gated = gated.filter(|pod| is_live(pod) && pod.is_gated()).count();
     let terminating = match snapshot.lws.spec.group_replacement_policy() {
-        GroupReplacementPolicy::PostTermination => {
-            terminating_groups(&snapshot.pods, &snapshot.lws.status.unreplaced_groups)
-        }
+        GroupReplacementPolicy::PostTermination => terminating_groups(snapshot, now),
         GroupReplacementPolicy::Immediate => snapshot
             .pods
             .iter()
@@ -158,19 +156,20 @@ fn is_old_revision_shrinking(snapshot: &LwsSnapshot, desired: &str, now: Timesta
     (all - starting) as i64 > (i64::from(spec.replicas()) - max_unavailable).max(0)
 }
 
-/// Counts the groups that have pods but no live leader, unless they are `unreplaced`, or have
-/// stopped and only another program keeps them.
-fn terminating_groups(pods: &[Arc<Pod>], unreplaced: &[String]) -> usize {
+/// Counts the groups that have pods but no live leader, unless they are `unreplaced` or their pods
+/// are stuck.
+fn terminating_groups(snapshot: &LwsSnapshot, now: Timestamp) -> usize {
+    let (pods, unreplaced) = (&snapshot.pods, &snapshot.lws.status.unreplaced_groups);
+    let stuck = snapshot.stuck_pods.at(now);
     let index = |pod: &Arc<Pod>| pod.meta.label(label::GROUP_INDEX).to_owned();
-    let all: BTreeSet<String> = pods.iter().map(index).collect();
+    let all: BTreeSet<String> = pods
+        .iter()
+        .filter(|pod| !stuck.contains(pod.key()))
+        .map(index)
+        .collect();
     let live: BTreeSet<String> = pods.iter().filter(|pod| is_live(pod)).map(index).collect();
-    let is_only_lingering = |group: &String| {
-        let members = || pods.iter().filter(|pod| index(pod) == *group);
-        members().any(|pod| pod.is_lingering())
-            && members().all(|pod| pod.has_exited() && !pod.is_exhausted())
-    };
     all.difference(&live)
-        .filter(|group| !is_only_lingering(group) && !unreplaced.contains(group))
+        .filter(|group| !unreplaced.contains(group))
         .count()
 }
 

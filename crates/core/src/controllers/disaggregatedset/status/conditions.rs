@@ -15,9 +15,9 @@ use crate::controllers::disaggregatedset::timing;
 use crate::model::state;
 use crate::plan::batch::truncate_messages;
 use crate::status::conditions::{
-    AVAILABLE, ConditionDetail, MOVING, NODE_LOST, PAUSED, PODS_FAILING, PODS_WAITING, PROGRESSING,
-    RECONCILING, RECREATION_DELAYED, REPLICA_FAILURE, ROLLOUT_PAUSED, STALLED, UNSCHEDULABLE,
-    WORKERS_NOT_READY, find, find_true, has_been_available, put, waiting_for,
+    AVAILABLE, ConditionDetail, MOVING, NODE_LOST, PAUSED, PODS_FAILING, PODS_STUCK, PODS_WAITING,
+    PROGRESSING, RECONCILING, RECREATION_DELAYED, REPLICA_FAILURE, ROLLOUT_PAUSED, STALLED,
+    UNSCHEDULABLE, WORKERS_NOT_READY, find, find_true, has_been_available, put, waiting_for,
 };
 use crate::status::progress::exceeded;
 use crate::status::state::SetFacts;
@@ -137,6 +137,7 @@ pub(super) fn conditions(
     let generation = snapshot.ds.meta.generation;
     // The groups of old revisions may still be serving, so all children count.
     let node_lost = first_condition(snapshot.children.list.iter(), NODE_LOST);
+    let stuck = first_condition(snapshot.children.list.iter(), PODS_STUCK);
     let delayed = first_condition(snapshot.children.list.iter(), RECREATION_DELAYED);
     let moving = first_condition(snapshot.children.list.iter(), MOVING);
     // The failure of an old child must not be reported for the rollout that fixes it.
@@ -151,6 +152,7 @@ pub(super) fn conditions(
         (STALLED, while_true(health.stalled.as_ref())),
         (REPLICA_FAILURE, while_true(health.failure.as_ref())),
         (NODE_LOST, while_true(node_lost.as_ref())),
+        (PODS_STUCK, while_true(stuck.as_ref())),
         (PODS_FAILING, while_true(failing.as_ref())),
         (RECREATION_DELAYED, while_true(delayed.as_ref())),
         (MOVING, while_true(moving.as_ref())),

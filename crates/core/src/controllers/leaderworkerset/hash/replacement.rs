@@ -12,13 +12,15 @@ use lws_api::names::label;
 
 use crate::controllers::hash_leaders::{LeaderCounts, LeaderState, age, replica_set_key};
 use crate::controllers::leaderworkerset::start::{Start, Starts, WaitReason};
-use crate::model::{FOREGROUND_FINALIZER, GroupView, Pod, state};
+use crate::model::{FOREGROUND_FINALIZER, ObjectKey, Pod, state};
 
 /// The pods and limits of a LeaderWorkerSet.
 #[derive(Clone, Debug)]
 pub(super) struct ReplacementInput<'a> {
     /// All leaders and workers.
     pub pods: &'a [Arc<Pod>],
+    /// Those of them that are [stuck](crate::cache::Cache::stuck_at).
+    pub stuck: BTreeSet<&'a ObjectKey>,
     /// Revision of the Deployment; empty if the LeaderWorkerSet controls none.
     pub revision: &'a str,
     /// Desired number of groups, and the spares that may start.
@@ -189,7 +191,7 @@ fn blocking_groups(input: &ReplacementInput<'_>) -> usize {
             .filter(|leader| LeaderState::from_pod(leader) == LeaderState::Exhausted)
             .count(),
         GroupReplacementPolicy::PostTermination => {
-            let terminating = terminating_groups(input.pods, &input.yielded);
+            let terminating = terminating_groups(input);
             let replaced = terminating.keys().filter(|id| !id.is_in(input.unreplaced));
             replaced.count() + surplus_groups(input)
         }
@@ -207,7 +209,7 @@ pub(super) fn unreplaced_groups(input: &ReplacementInput<'_>, places: usize) -> 
     if input.policy == GroupReplacementPolicy::Immediate {
         return Vec::new();
     }
-    let (known, mut others): (Vec<_>, Vec<_>) = terminating_groups(input.pods, &input.yielded)
+    let (known, mut others): (Vec<_>, Vec<_>) = terminating_groups(input)
         .into_iter()
         .partition(|(id, _)| id.is_in(input.unreplaced));
     let admitted = leaders(input.pods).filter(|leader| {
@@ -292,13 +294,11 @@ impl GroupId<'_> {
     }
 }
 
-/// Returns the pods of each group that has no live leader, except for groups that have exited and
-/// are only [lingering](Pod::is_lingering). [`yielded_revisions`] lists the `yielded` ones.
-/// Test: `replacement_waits_for_containers_but_not_for_the_finalizers_of_other_programs`.
-fn terminating_groups<'a>(
-    pods: &'a [Arc<Pod>],
-    yielded: &BTreeMap<&'a str, &'a str>,
-) -> BTreeMap<GroupId<'a>, Vec<&'a Pod>> {
+/// Returns the pods of each group that has no live leader, except for stuck pods.
+/// [`yielded_revisions`] lists the groups that have yielded.
+/// Test: `replacement_waits_for_containers_but_not_for_stuck_pods`.
+fn terminating_groups<'a>(input: &ReplacementInput<'a>) -> BTreeMap<GroupId<'a>, Vec<&'a Pod>> {
+    let pods = input.pods;
     let by_name: BTreeMap<&str, &str> = leaders(pods)
         .map(|leader| (&*leader.key().name, leader.meta.label(label::GROUP_INDEX)))
         .collect();
@@ -317,13 +317,13 @@ fn terminating_groups<'a>(
         .map(group)
         .collect();
     let mut present: BTreeMap<_, Vec<&Pod>> = BTreeMap::new();
-    for pod in pods {
+    for pod in pods.iter().filter(|pod| !input.stuck.contains(pod.key())) {
         present.entry(group(pod)).or_default().push(pod);
     }
-    for &index in yielded.keys() {
+    for &index in input.yielded.keys() {
         present.remove(&GroupId::Index(index));
     }
-    present.retain(|id, members| !live.contains(id) && !GroupView::is_only_lingering(members));
+    present.retain(|id, _| !live.contains(id));
     present
 }
 

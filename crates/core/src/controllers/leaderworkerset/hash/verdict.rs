@@ -181,6 +181,7 @@ impl<'a> HashRollout<'a> {
         let with_spares = limits.desired_replicas.saturating_add(spares.replicas);
         ReplacementInput {
             pods: &context.snapshot.pods,
+            stuck: context.snapshot.stuck_pods.at(now),
             revision: deployment.map_or("", |found| found.meta.label(label::REVISION)),
             replicas: groups(limits.desired_replicas.saturating_add(spares.slots)),
             max_groups: groups(limits.max_replicas().max(with_spares)),

@@ -11,7 +11,7 @@ use crate::cache::Cache;
 use crate::controllers::stored_revisions::by_key;
 use crate::model::availability::until_next;
 use crate::model::numbers::count;
-use crate::model::{Lws, Pod, is_fix, recovery};
+use crate::model::{Cause, Lws, Pod, is_fix, recovery};
 use crate::room::{IdleGroup, Shortages, WantedRoom};
 
 /// The idle groups of a LeaderWorkerSet in which a pod is blocked or lacks room.
@@ -38,7 +38,11 @@ impl IdleGroups {
         cache: &Cache,
     ) -> Self {
         // Without a blocked pod or a shortage there is nothing to find, so no pod is visited.
-        if blocked_pods.is_empty() && *shortages == Shortages::default() {
+        // Every pod lacks a sandbox for a moment, so that does not count.
+        let only_lack_sandboxes = blocked_pods
+            .iter()
+            .all(|pod| Cause::of(pod) == Some(Cause::NoSandbox));
+        if only_lack_sandboxes && *shortages == Shortages::default() {
             return Self::default();
         }
         let workload = cache.leader_workload(lws);

@@ -1,12 +1,10 @@
-//! Reports the pods on lost nodes, and keeps them from blocking the replacement of groups with
-//! `groupIdentity: Hash`.
+//! Reports the pods on lost nodes.
 
 use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::leaderworkerset::GroupIdentity;
-use lws_api::names::label;
 
 use crate::cache::Cache;
 use crate::model::{Lws, NodeState, Pod};
@@ -22,8 +20,6 @@ const MAX_NAMED_NODES: usize = 3;
 pub struct NodeLoss {
     /// The lost nodes that have a pod of the LeaderWorkerSet.
     nodes: BTreeSet<Box<str>>,
-    /// The `group-index` labels of those pods.
-    groups: BTreeSet<Box<str>>,
     /// The group of such a pod has not been replaced. A Hash pod stays terminating until its node
     /// returns, but is not waited for.
     pub(crate) has_unreplaced_group: bool,
@@ -48,10 +44,6 @@ impl NodeLoss {
         let is_deleted = |pod: &Pod| cache.lost_node_of(pod) == Some(NodeState::Deleted);
         Self {
             nodes: pods.iter().map(|pod| pod.node.clone()).collect(),
-            groups: pods
-                .iter()
-                .map(|pod| pod.meta.label(label::GROUP_INDEX).into())
-                .collect(),
             has_unreplaced_group: pods
                 .iter()
                 .any(|pod| !pod.is_hash() || !pod.meta.is_terminating()),
@@ -69,16 +61,6 @@ impl NodeLoss {
     /// Returns whether `pod` is on a lost node, so that its status is out of date.
     pub(crate) fn affects(&self, pod: &Pod) -> bool {
         self.nodes.contains(&pod.node)
-    }
-
-    /// Returns whether only a lost node keeps a deleted pod from being removed. Such a pod holds no
-    /// capacity that a replacement could use.
-    pub(crate) fn is_stuck(&self, pod: &Pod) -> bool {
-        // Foreground deletion keeps a leader that has already exited until its last worker is gone.
-        // Test: `leader_on_a_healthy_node_is_stuck_only_if_exited_with_a_worker_on_a_lost_node`.
-        let waits_for_workers =
-            pod.awaits_only_finalizers && self.groups.contains(pod.meta.label(label::GROUP_INDEX));
-        pod.meta.is_terminating() && !pod.is_exhausted() && (self.affects(pod) || waits_for_workers)
     }
 
     /// Sets or removes the `NodeLost` condition. Returns an event if it is new or changed.
@@ -172,7 +154,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::testing::{demo_with, pod};
+    use crate::testing::demo_with;
 
     #[test]
     fn message_names_at_most_three_nodes() {
@@ -204,31 +186,6 @@ mod tests {
             let detail = loss.detail(&demo_with(json!({})));
             assert_eq!(detail.reason, reason);
             assert!(detail.message.contains(text), "{}", detail.message);
-        }
-    }
-
-    #[test]
-    fn leader_on_a_healthy_node_is_stuck_only_if_exited_with_a_worker_on_a_lost_node() {
-        let loss = NodeLoss {
-            nodes: ["lost".into()].into(),
-            groups: ["a".into()].into(),
-            ..NodeLoss::default()
-        };
-        for (group, awaits_only_finalizers, expected) in
-            [("a", true, true), ("a", false, false), ("b", true, false)]
-        {
-            let mut pod = pod("demo-0")
-                .labels(json!({label::GROUP_INDEX: group}))
-                .size(3)
-                .unready()
-                .build();
-            pod.meta.deletion_timestamp = Some(Timestamp::UNIX_EPOCH);
-            pod.awaits_only_finalizers = awaits_only_finalizers;
-            assert_eq!(
-                loss.is_stuck(&pod),
-                expected,
-                "{group} {awaits_only_finalizers}"
-            );
         }
     }
 }

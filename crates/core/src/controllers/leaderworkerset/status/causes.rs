@@ -11,6 +11,9 @@ use crate::model::{Cause, Lws, Pod};
 /// Every new pod waits briefly for its gates and claims, and a leader for its workers. These waits are
 /// reported only for an older pod, so that an ordinary start causes no additional write.
 const ORDINARY_WAIT: SignedDuration = SignedDuration::from_secs(10);
+/// The time on its node after which a pod without a sandbox is reported. The pull of a large image
+/// looks the same, and takes minutes.
+const SANDBOX_WAIT: SignedDuration = SignedDuration::from_mins(10);
 
 /// A pod that is not ready, and why.
 #[derive(Clone, Debug, PartialEq)]
@@ -31,7 +34,7 @@ pub(crate) struct Causes {
     pub claim: Option<PodCause>,
     /// A pod with a container that does not run.
     pub container: Option<PodCause>,
-    /// A pod that waits for the gate of another program, or for an init container.
+    /// A pod that waits for the gate of another program, its sandbox or an init container.
     pub wait: Option<PodCause>,
     /// A leader that waits for its workers.
     pub readiness: Option<PodCause>,
@@ -67,7 +70,7 @@ impl Causes {
             let stage = match cause {
                 Cause::Claim(_) | Cause::Unschedulable(_) => &mut causes.scheduling,
                 Cause::Container(..) => &mut causes.container,
-                Cause::Gate(_) | Cause::Initializing(_) => &mut causes.wait,
+                Cause::Gate(_) | Cause::NoSandbox | Cause::Initializing(_) => &mut causes.wait,
                 Cause::WorkersNotReady => &mut causes.readiness,
             };
             stage.get_or_insert_with(describe);
@@ -94,9 +97,15 @@ pub(crate) fn requeue_after(snapshot: &LwsSnapshot, now: Timestamp) -> Option<Du
 }
 
 fn time_left(pod: &Pod, now: Timestamp) -> Option<Duration> {
-    let age = now.duration_since(pod.meta.creation_timestamp?);
-    if pod.blocked_container.is_some() || age >= ORDINARY_WAIT {
+    let created = pod.meta.creation_timestamp;
+    let (start, wait) = match Cause::of(pod)? {
+        Cause::Container(..) => return None,
+        Cause::NoSandbox => (pod.conditions.scheduled_at().or(created)?, SANDBOX_WAIT),
+        _ => (created?, ORDINARY_WAIT),
+    };
+    let waited = now.duration_since(start);
+    if waited >= wait {
         return None;
     }
-    Some(ORDINARY_WAIT.saturating_sub(age).unsigned_abs())
+    Some(wait.saturating_sub(waited).unsigned_abs())
 }

@@ -14,7 +14,7 @@ use crate::disruption::moves::tests::{cluster, movable};
 use crate::model::Pod;
 use crate::plan::events::EventType;
 use crate::status::conditions::{PODS_FAILING, RECONCILING, find};
-use crate::testing::{Builder, CacheExt, at, default_lws, demo, key, worker};
+use crate::testing::{Builder, CacheExt, NOW, at, default_lws, demo, key, worker};
 
 fn waiting(list: &str, reason: &str) -> Builder<Pod> {
     let state = json!({"waiting": {"reason": reason, "message": "why"}});
@@ -255,4 +255,59 @@ fn group_that_stops_being_ready_is_named() {
     let conditions = reconcile(&unavailable(&[])).conditions();
     let message = &find(&conditions, RECONCILING).unwrap().message;
     assert!(message.ends_with("; not ready: demo-1"), "{message}");
+}
+
+fn seconds_ago(seconds: i64) -> jiff::Timestamp {
+    NOW - jiff::SignedDuration::from_secs(seconds)
+}
+
+#[test]
+fn stuck_pod_is_named_a_minute_after_its_deadline_and_warned_of_once() {
+    let running = worker("demo", 1, 2).on_node("n");
+    let lingering = running
+        .clone()
+        .phase("Failed")
+        .metadata(json!({"finalizers": ["a.io/job"]}));
+    for (pod, remedy) in [(running, "reboot the node"), (lingering, "a.io/job")] {
+        let mut cache = Cache::default();
+        cache.put(default_lws());
+        cache.put(pod.clone());
+        let mut overdue_by = |seconds| {
+            let triggers = cache.put(pod.clone().terminating_at(seconds_ago(seconds)));
+            assert!(triggers.lws.contains(&key("demo")));
+            observe(&key("demo"), &cache).unwrap().stuck_pods
+        };
+        let mut snapshot = unavailable(&[]);
+        snapshot.stuck_pods = overdue_by(59);
+        assert_eq!(snapshot.stuck_pods.requeue_after(NOW).unwrap().as_secs(), 1);
+        assert_eq!(reconcile(&snapshot).condition("PodsStuck"), None);
+
+        snapshot.stuck_pods = overdue_by(60);
+        let result = reconcile(&snapshot);
+        assert_eq!(result.status()["state"], "PodsStuck");
+        let warning = warnings(&result).concat();
+        assert!(warning.contains("Pod demo-1-2 is stuck terminating on node n"));
+        assert!(warning.contains(remedy), "{warning}");
+        store_status(&mut snapshot, &result);
+        assert_eq!(reconcile(&snapshot).status_plan.steps, []);
+    }
+}
+
+#[test]
+fn missing_sandbox_is_named_only_after_the_time_of_a_long_pull() {
+    for (seconds, is_named) in [(599, false), (600, true)] {
+        let conditions = json!([{"type": "PodReadyToStartContainers", "status": "False"}]);
+        let pod = waiting("containerStatuses", "ContainerCreating")
+            .on_node("n")
+            .created_at(seconds_ago(seconds));
+        let pod = pod.status(json!({"phase": "Pending", "conditions": conditions}));
+        let mut snapshot = unavailable(&[]);
+        snapshot.blocked_pods = vec![pod.shared()];
+        let result = reconcile(&snapshot);
+        assert_eq!(
+            result.status().to_string().contains("no sandbox on node n"),
+            is_named
+        );
+        assert!(warnings(&result).is_empty());
+    }
 }

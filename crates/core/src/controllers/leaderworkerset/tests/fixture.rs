@@ -49,6 +49,7 @@ pub(crate) fn without_children(lws: Lws) -> LwsSnapshot {
         replica_sets: Default::default(),
         pods: Vec::new(),
         node_loss: Default::default(),
+        stuck_pods: Default::default(),
         pending: Vec::new(),
         shortages: Default::default(),
         idle_groups: Default::default(),

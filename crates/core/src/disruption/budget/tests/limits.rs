@@ -334,7 +334,7 @@ fn budget_that_selects_only_leaders_is_widened_in_one_write() {
 fn change_of_a_worker_triggers_only_a_set_with_a_policy() {
     for (lws, expected) in [(protected(2, 1), true), (lws("x"), false)] {
         let mut cache = running(lws, &[2]);
-        let triggers = cache.put(group("x", 0, 2)[1].clone().version(2).terminating());
+        let triggers = cache.delete(group("x", 0, 2)[1].clone().version(2));
         assert_eq!(triggers.lws.contains(&key("x")), expected);
     }
 }

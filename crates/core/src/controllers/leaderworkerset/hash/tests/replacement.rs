@@ -14,6 +14,7 @@ use proptest::prelude::*;
 
 use super::reconcile::running;
 use super::*;
+use crate::cache::Cache;
 use crate::controllers::hash_leaders::LeaderState;
 use crate::controllers::leaderworkerset::hash::replacement::{
     ReplacementInput, places, unreplaced_groups,
@@ -23,6 +24,7 @@ use crate::controllers::leaderworkerset::start::WaitReason::{
     OldGroupTerminating, RestartBackoff, Surplus, Yielded,
 };
 use crate::controllers::leaderworkerset::tests::fixture;
+use crate::testing::{CacheExt, NOW};
 
 /// Returns the decisions by leader name, for `maxSurge: 1` and `maxUnavailable: 2`.
 fn decide_by_name(
@@ -31,12 +33,18 @@ fn decide_by_name(
     replicas: usize,
     policy: GroupReplacementPolicy,
 ) -> Vec<(String, Start)> {
+    let mut cache = Cache::default();
+    cache.relist(pods);
+    let stuck = pods
+        .iter()
+        .filter(|pod| cache.stuck_at(pod).is_some_and(|at| at <= NOW));
     let input = ReplacementInput {
         pods,
         revision,
         replicas,
         max_groups: replicas + 1,
         min_ready: replicas.saturating_sub(2),
+        stuck: stuck.map(|pod| pod.key()).collect(),
         policy,
         yielded: [].into(),
         unreplaced: &[],
@@ -110,6 +118,7 @@ fn one_replica<'a>(pods: &'a [Arc<Pod>], unreplaced: &'a [String]) -> Replacemen
         replicas: 1,
         max_groups: 1,
         min_ready: 0,
+        stuck: [].into(),
         policy: PostTermination,
         yielded: [].into(),
         unreplaced,
@@ -191,7 +200,7 @@ fn workers_count_with_the_group_of_their_leader() {
 }
 
 #[test]
-fn replacement_waits_for_containers_but_not_for_the_finalizers_of_other_programs() {
+fn replacement_waits_for_containers_but_not_for_stuck_pods() {
     let exited = |pod: Arc<Pod>, finalizer: &str| {
         let mut pod = Pod::clone(&pod);
         pod.awaits_only_finalizers = true;
@@ -201,9 +210,12 @@ fn replacement_waits_for_containers_but_not_for_the_finalizers_of_other_programs
     let (other, foreground) = ("example.com/job", "foregroundDeletion");
     let leader = |finalizer| exited(terminating("d"), finalizer);
     let worker = || hash_worker("d").terminating().shared();
+    let deadline = NOW - jiff::SignedDuration::from_secs(60);
+    let hung = hash_worker("d").terminating_at(deadline).shared();
     let exhausted = pods_from("1 exhausted").remove(0);
     for (mut pods, expected) in [
         (vec![leader(other)], "admit"),
+        (vec![leader(foreground), hung], "admit"),
         (vec![leader(foreground), exited(worker(), other)], "admit"),
         (vec![leader(other), worker()], "defer"),
         (vec![leader(foreground)], "defer"),
@@ -227,6 +239,7 @@ fn leader_removed_from_its_replica_set_is_replaced() {
             replicas: 3,
             max_groups: 3,
             min_ready: 2,
+            stuck: [].into(),
             policy: PostTermination,
             yielded: [].into(),
             unreplaced: &[],
@@ -262,6 +275,7 @@ fn each_yielded_group_blocks_one_leader() {
             replicas: 4,
             max_groups: 4,
             min_ready: 3,
+            stuck: [].into(),
             policy,
             yielded: [("yielded", REVISION)].into(),
             unreplaced: &[],
@@ -294,6 +308,7 @@ fn failed_old_group_is_replaced_while_the_rollout_is_stuck() {
             replicas: 4,
             max_groups: 4,
             min_ready: 3,
+            stuck: [].into(),
             policy: PostTermination,
             yielded: [].into(),
             unreplaced: &[],
@@ -316,6 +331,7 @@ fn yield_delays_only_a_leader_of_its_revision() {
         let input = ReplacementInput {
             max_groups: 2,
             min_ready: 1,
+            stuck: [].into(),
             yielded: [("yielded", revision)].into(),
             ..one_replica(&pods, &[])
         };

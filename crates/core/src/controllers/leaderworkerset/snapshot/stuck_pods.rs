@@ -1,0 +1,152 @@
+//! The pods that are or will become [stuck](Cache::stuck_at), and the condition that names them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use lws_api::names::label;
+
+use crate::cache::Cache;
+use crate::model::{Lws, ObjectKey, Pod};
+use crate::plan::events::{Action, Event};
+use crate::status::conditions::{
+    ConditionDetail, PODS_STUCK, REPLACEMENT_BLOCKED, announce, set_or_remove,
+};
+
+/// The terminating pods of a LeaderWorkerSet that are stuck unless they go in time, by name.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct StuckPods(Vec<Entry>);
+
+#[derive(Clone, Debug, PartialEq)]
+struct Entry {
+    pod: Arc<Pod>,
+    stuck_at: Timestamp,
+    /// The time from which the condition names the pod.
+    reported_at: Option<Timestamp>,
+}
+
+impl StuckPods {
+    pub(crate) fn observe(lws: &Lws, cache: &Cache) -> Self {
+        let pods = cache.terminating_pods(lws);
+        let mut group_ends: BTreeMap<&str, Option<Timestamp>> = BTreeMap::new();
+        for pod in &pods {
+            let end = group_ends
+                .entry(pod.meta.label(label::GROUP_INDEX))
+                .or_default();
+            *end = (*end).max(originally_overdue_at(pod));
+        }
+        let mut entries = Vec::new();
+        for pod in &pods {
+            let Some(stuck_at) = cache.stuck_at(pod) else {
+                continue;
+            };
+            let reported_at = if cache.lost_node_of(pod).is_some() || pod.awaits_only_dependents() {
+                // The cause is a node, which `NodeLost` names, or a worker.
+                None
+            } else if pod.is_lingering() {
+                // A queue keeps each pod until its whole group has ended, which is no fault.
+                group_ends
+                    .get(pod.meta.label(label::GROUP_INDEX))
+                    .copied()
+                    .flatten()
+            } else {
+                Some(stuck_at)
+            };
+            entries.push(Entry {
+                pod: pod.clone(),
+                stuck_at,
+                reported_at,
+            });
+        }
+        Self(entries)
+    }
+
+    /// Returns the pods that are stuck at `now`.
+    pub fn at(&self, now: Timestamp) -> BTreeSet<&ObjectKey> {
+        let stuck = self.0.iter().filter(|it| it.stuck_at <= now);
+        stuck.map(|it| it.pod.key()).collect()
+    }
+
+    /// Returns the time until the next pod is stuck or reported.
+    pub(crate) fn requeue_after(&self, now: Timestamp) -> Option<Duration> {
+        let times = self
+            .0
+            .iter()
+            .flat_map(|it| [Some(it.stuck_at), it.reported_at]);
+        let next = times.flatten().filter(|time| *time > now).min()?;
+        Some(next.duration_since(now).unsigned_abs())
+    }
+
+    /// Sets or removes the `PodsStuck` condition. Returns an event if it is new or changed.
+    pub(crate) fn report(
+        &self,
+        lws: &Lws,
+        conditions: &mut Vec<Condition>,
+        now: Timestamp,
+    ) -> Option<Event> {
+        let generation = lws.meta.generation;
+        let Some(detail) = self.detail(lws, now) else {
+            set_or_remove(conditions, PODS_STUCK, None, generation, now);
+            return None;
+        };
+        if !announce(conditions, PODS_STUCK, true, &detail, generation, now) {
+            return None;
+        }
+        Some(Event::warning(
+            lws,
+            "PodsStuck",
+            Action::Update,
+            detail.message,
+        ))
+    }
+
+    /// Describes one pod. A pod whose name is needed comes first.
+    fn detail(&self, lws: &Lws, now: Timestamp) -> Option<ConditionDetail> {
+        let pod = self
+            .0
+            .iter()
+            .filter(|it| it.reported_at.is_some_and(|time| time <= now))
+            .map(|it| &it.pod)
+            .min_by_key(|pod| !is_name_needed(lws, pod))?;
+        let message = describe(pod);
+        if is_name_needed(lws, pod) {
+            let message = format!("{message}. Its replacement needs its name");
+            return Some(ConditionDetail::new(REPLACEMENT_BLOCKED, message));
+        }
+        Some(ConditionDetail::new(PODS_STUCK, message))
+    }
+}
+
+/// Returns when the pod would be overdue with its whole grace period. The API server takes that
+/// period off the deadline once the kubelet has confirmed the exit.
+fn originally_overdue_at(pod: &Pod) -> Option<Timestamp> {
+    if pod.awaits_only_finalizers {
+        return pod.overdue_at()?.checked_add(pod.grace_period()).ok();
+    }
+    pod.overdue_at()
+}
+
+fn is_name_needed(lws: &Lws, pod: &Pod) -> bool {
+    match pod.meta.group_index() {
+        Some(index) if !pod.is_hash() => i64::from(index) < i64::from(lws.spec.replicas()),
+        Some(_) | None => false,
+    }
+}
+
+fn describe(pod: &Pod) -> String {
+    let mut problem = format!("Pod {} is stuck terminating", pod.key().name);
+    if pod.is_bound() {
+        problem = format!("{problem} on node {}", pod.node);
+    }
+    match pod.foreign_finalizer() {
+        Some(finalizer) if pod.has_exited() => {
+            format!("{problem}. Check the program that owns its finalizer {finalizer}")
+        }
+        Some(_) | None => format!(
+            "{problem}. Check the pod's events, and reboot the node if a process cannot be killed. \
+             Do not force-delete the pod, because it may still hold its GPUs"
+        ),
+    }
+}
