@@ -4,22 +4,29 @@
 //! `docs/design/testing.md` states the promises that [`promises`] checks.
 
 mod cell;
+mod examples;
 mod promises;
 
 use self::cell::{Annotation, Cell, Room, Shape, State};
 use super::prelude::*;
 
 pub fn scenarios() -> Vec<Scenario> {
-    let (usual, others): (Vec<_>, Vec<_>) = Cell::all().into_iter().partition(is_usual);
-    vec![
-        Scenario::seeded("usual", [usual.len() as u64; 2], move |seed| {
+    let (mut usual, others): (Vec<_>, Vec<_>) = Cell::all().into_iter().partition(is_usual);
+    // Apart from its fix, one kind of broken old image is enough for the standard level.
+    let is_repeated = |it: &Cell| it.state == State::OldCrashes && it.event != cell::Event::Fix;
+    usual.sort_by_key(is_repeated);
+    let seeds = [usual.partition_point(|it| !is_repeated(it)), usual.len()].map(|it| it as u64);
+    let mut scenarios = vec![
+        Scenario::seeded("usual", seeds, move |seed| {
             case(usual[seed as usize % usual.len()]).seed(seed)
         }),
         // The prime stride spreads the seeds over the cells, and repeats none.
         Scenario::seeded("drawn", [40, 1_000], move |seed| {
             case(others[seed as usize * 7919 % others.len()]).seed(seed)
         }),
-    ]
+    ];
+    scenarios.extend(examples::scenarios());
+    scenarios
 }
 
 /// Returns whether a cell has one group per role, and what the guide asks for. A rollout that waits

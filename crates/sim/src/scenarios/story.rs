@@ -35,8 +35,9 @@ const NODE_DELETION_SECONDS: u64 = 20;
 pub const DRAIN_LIMIT: u64 = 900;
 /// The time in which a provider adds a node.
 const BOOT_SECONDS: u64 = 300;
-/// The time for which a node stays cordoned after its drain, if it is not replaced.
-const MAINTENANCE_SECONDS: u64 = 5;
+/// The time for which a node stays cordoned after its drain, if it is not replaced. That is more
+/// than twice the wait of the guides, so every timer of a move runs out.
+const MAINTENANCE_SECONDS: u64 = 1_500;
 /// The name of the neighbor, which sorts before that of the set.
 pub const NEIGHBOR: &str = "another";
 /// The image of a template whose workers select nodes that do not exist.
@@ -307,13 +308,16 @@ impl Story {
     /// Returns the seconds from the last event to the end of the run. They cover the 300 after which
     /// Kubernetes evicts the pods of a lost node, any move, drains that take turns, and a rollout.
     pub fn rest(&self) -> u64 {
-        let drains_all = self.has(|it| matches!(it, Incident::Upgrade(..) | Incident::DrainAll));
-        let drains = if drains_all { self.pods() as u64 } else { 0 };
+        let per_node = self.incidents().map(|it| match it {
+            Incident::Upgrade(..) => DRAIN_LIMIT + BOOT_SECONDS,
+            Incident::DrainAll => DRAIN_LIMIT + MAINTENANCE_SECONDS,
+            _ => 0,
+        });
         let needed = 400
             + 2 * self.wait().unwrap_or(0)
             + 4 * self.load_seconds
             + self.seconds_of_consecutive_drains() as u64
-            + drains * (DRAIN_LIMIT + BOOT_SECONDS);
+            + self.pods() as u64 * per_node.sum::<u64>();
         needed.max(self.min_rest)
     }
 

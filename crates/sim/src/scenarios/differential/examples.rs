@@ -178,14 +178,14 @@ pub fn all() -> Vec<Example> {
             events: vec![(1, Drain(0, None)), (10, Crash(1, 1))],
             ..any_set(seed)
         }),
-        ("ordinal_spare_ends_if_the_node_never_returns", |seed| {
+        ("ordinal_spare_serves_if_the_node_never_returns", |seed| {
             Story {
                 spare_pods: 2,
                 events: vec![(1, Drain(0, None))],
                 ..ordinal_set(seed)
             }
         }),
-        ("ordinal_spare_ends_after_two_drains_at_once", |seed| {
+        ("ordinal_spare_serves_after_two_drains_at_once", |seed| {
             Story {
                 spare_pods: 2,
                 events: vec![(1, Drain(0, None)), (0, Drain(2, None))],

@@ -138,6 +138,14 @@ impl Outcome {
         let index_lacks_nodes =
             is_explained && own().any(|pod| is_unschedulable(pod) && is_desired_index(pod));
         let surge = allowed_surge(story, is_rolling, index_lacks_nodes);
+        // An Ordinal spare is no surplus while it serves in place of an index that does not.
+        let stand_ins = if story.is_hash || story.wait().is_none() {
+            0
+        } else {
+            count_serving(own(), &desired)
+                - count_serving(own().filter(|it| is_desired_index(it)), &desired)
+        };
+        let surge = surge.max(stand_ins * story.size);
         // A pending group closes the user's own budget, so a drain waits and keeps its spare.
         let spares = if story.has_own_budget && is_explained && own().any(is_unschedulable) {
             waiting_drains.len() as i64

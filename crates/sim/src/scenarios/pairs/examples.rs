@@ -1,0 +1,201 @@
+//! Stories beyond the cells: three events, other times, and inputs on which a simpler rule fails.
+
+use super::cell::{Annotation, Cell, Event, LOAD, Room, Shape, State};
+use super::promises::DELAYS;
+use crate::actors::kubelet::ImageFault::Unpullable;
+use crate::scenarios::prelude::{BROKEN, MISTYPED, Scenario, World, ensure};
+use crate::scenarios::story::Incident::{self, *};
+use crate::scenarios::story::{Loss, Outcome, Story};
+
+/// The wait and the progress deadline of the first annotation, in seconds.
+const WAIT: u64 = 720;
+const DEADLINE: u64 = 4_200;
+
+/// A story with the first annotation, at whose end all groups serve.
+#[derive(Clone)]
+struct Example {
+    shapes: &'static [Shape],
+    annotation: Annotation,
+    room: Room,
+    load: u64,
+    events: Vec<(u64, Incident)>,
+    /// The most seconds for which the model may be down.
+    down: u64,
+    /// The last image must replace all others.
+    finishes: bool,
+}
+
+pub fn scenarios() -> Vec<Scenario> {
+    let story = |events: &[(u64, Incident)]| Example {
+        shapes: &[Shape::OneGroup, Shape::OneAndOne],
+        annotation: Annotation::WithRoom,
+        room: Room::EachRole,
+        load: LOAD,
+        events: events.to_vec(),
+        down: 0,
+        finishes: true,
+    };
+    let gone = |image| Image(image, Some(Unpullable));
+    let examples = [
+        (
+            "slow_spare_stays_while_the_node_is_away",
+            Example {
+                load: WAIT * 3 / 2,
+                down: WAIT / 2 + DELAYS,
+                ..story(&[(10, Drain(0, None))])
+            },
+        ),
+        (
+            "bad_rollout_and_undo_while_a_node_is_away",
+            story(&[
+                (10, Drain(0, None)),
+                (3 * WAIT, Rollout(MISTYPED)),
+                (300, Rollout("v1")),
+            ]),
+        ),
+        (
+            "spare_crashes_in_a_bad_rollout_while_a_node_is_away",
+            Example {
+                down: LOAD + DELAYS,
+                ..story(&[
+                    (10, Drain(0, None)),
+                    (3 * WAIT, Rollout(MISTYPED)),
+                    (300, Crash(0, 0)),
+                ])
+            },
+        ),
+        (
+            "drain_after_the_progress_deadline",
+            story(&[(10, Rollout(BROKEN)), (DEADLINE + 60, Drain(0, None))]),
+        ),
+        (
+            "scaling_beside_a_mistyped_tag",
+            Example {
+                shapes: &[Shape::FourGroups],
+                ..story(&[
+                    (10, Rollout(MISTYPED)),
+                    (100, Scale(2)),
+                    (100, Scale(4)),
+                    (300, Scale(5)),
+                ])
+            },
+        ),
+        (
+            "rollout_goes_on_once_its_image_is_pushed",
+            story(&[
+                (0, gone("v2")),
+                (10, Rollout("v2")),
+                (100, Drain(0, Some(60))),
+                (600, Scale(2)),
+                (300, Scale(1)),
+                (100, Image("v2", None)),
+            ]),
+        ),
+        (
+            "fix_replaces_a_spare_that_cannot_start",
+            story(&[(0, gone("v1")), (10, Drain(0, None)), (100, Rollout("v2"))]),
+        ),
+        (
+            "old_group_outlasts_an_outage_of_its_registry",
+            Example {
+                room: Room::None,
+                down: 130 + LOAD + DELAYS,
+                ..story(&[
+                    (10, Rollout(MISTYPED)),
+                    (200, gone("v1")),
+                    (0, CrashOn(0)),
+                    (130, Image("v1", None)),
+                ])
+            },
+        ),
+        (
+            "fix_outlasts_an_outage_of_its_registry",
+            Example {
+                room: Room::None,
+                down: 300 + 2 * (LOAD + DELAYS),
+                ..story(&[
+                    (0, gone("v1")),
+                    (0, gone("v2")),
+                    (10, CrashOn(0)),
+                    (100, Rollout("v2")),
+                    (200, Image("v2", None)),
+                ])
+            },
+        ),
+        (
+            "bad_rollout_while_the_old_group_restarts",
+            Example {
+                room: Room::None,
+                down: 2 * (LOAD + DELAYS),
+                ..story(&[(10, CrashOn(0)), (30, Rollout(MISTYPED))])
+            },
+        ),
+        (
+            "slow_load_is_not_given_up_for_a_drain",
+            Example {
+                load: WAIT * 3 / 2,
+                finishes: false,
+                ..story(&[(10, Rollout("v2")), (WAIT + 60, Drain(0, None))])
+            },
+        ),
+        (
+            "one_failed_start_does_not_stop_a_rollout",
+            story(&[
+                (10, Rollout("v2")),
+                (30, FailedStart),
+                (10, Drain(0, Some(60))),
+            ]),
+        ),
+        (
+            "old_role_restarts_beside_a_hang_on_a_full_pool",
+            Example {
+                shapes: &[Shape::OneAndTwo],
+                annotation: Annotation::ForFullClusters,
+                room: Room::None,
+                down: LOAD + DELAYS,
+                ..story(&[
+                    (10, Rollout(BROKEN)),
+                    (300, CrashOn(0)),
+                    (900, Rollout("v1")),
+                ])
+            },
+        ),
+    ];
+    Vec::from(examples.map(|(name, example)| example.named(name)))
+}
+
+impl Example {
+    /// Any four successive seeds cover the shapes with both identities.
+    fn named(self, name: &str) -> Scenario {
+        Scenario::seeded(name, [4, 24], move |seed| {
+            let cell = Cell {
+                state: State::AtRest,
+                event: Event::Crash,
+                shape: self.shapes[seed as usize / 2 % self.shapes.len()],
+                is_hash: seed % 2 == 1,
+                annotation: self.annotation,
+                room: self.room,
+            };
+            let story = Story {
+                load_seconds: self.load,
+                warm_load_seconds: self.load,
+                events: self.events.clone(),
+                ..cell.set()
+            };
+            let (down, finishes) = (self.down, self.finishes);
+            story
+                .with_policies()
+                .seed(seed)
+                .check(move |world: &World| {
+                    let outcome = Outcome::of(world, &story);
+                    let holds = outcome.down_seconds <= down
+                        && outcome.loss(Loss::Groups) == 0.0
+                        && !(finishes && outcome.lacks_rollout);
+                    ensure(
+                        holds,
+                        format!("expected at most {down} s of downtime: {outcome:?}"),
+                    )
+                })
+        })
+    }
+}
