@@ -27,24 +27,24 @@ pub(super) fn retire_broken_roles(rollout: &SliceRollout, bounds: &Bounds) -> Op
     Some((old, bounds.target_replicas()))
 }
 
-/// Retires a group of the revision that has given up its broken roles, once their replacements are
-/// ready and another role of the target is unschedulable.
+/// Retires a group of the revision that has given up its broken roles, once a new group is ready on
+/// their nodes. The scheduler may have given those to any role.
 /// Test: `other_roles_follow_a_broken_one_once_its_replacement_is_ready`.
 pub(super) fn retire_from_lost_revision(
     rollout: &SliceRollout,
     bounds: &Bounds,
 ) -> Option<Proposal> {
-    let lost = || {
-        bounds
-            .rows
-            .iter()
-            .filter(|row| row.baseline > 0 && row.active.replicas == 0)
-    };
-    lost().next()?;
-    if bounds.active != rollout.giving_way || lost().any(|row| row.target.committed == 0) {
+    let rows = || bounds.rows.iter();
+    let is_lost = rows().any(|row| row.baseline > 0 && row.active.replicas == 0);
+    if bounds.active != rollout.giving_way
+        || !is_lost
+        || rows().all(|row| row.target.committed == 0)
+    {
         return None;
     }
-    let is_eligible = |row: &RoleBounds| row.active.replicas > 0 && row.role.is_unschedulable;
+    let is_eligible = |row: &RoleBounds| {
+        row.active.replicas > 0 && (row.role.is_unschedulable || row.target.committed > 0)
+    };
     retire_one(bounds, bounds.rows.iter().map(is_eligible))
 }
 

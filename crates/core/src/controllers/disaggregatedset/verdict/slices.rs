@@ -169,12 +169,22 @@ fn is_target_failing(snapshot: &DsSnapshot, targets: &[RoleTarget], now: Timesta
     // Without a group, the role could not show that it has recovered.
     let is_failing =
         |child: &DsChild| child.replicas() > 0 && has_lasted(child.lws.role_failing_since(), now);
+    // A stop would return groups to an old revision that is no better.
+    // Test: `fix_outlasts_an_outage_of_its_registry`.
+    let old = || {
+        snapshot
+            .children
+            .list
+            .iter()
+            .filter(|it| !snapshot.is_target(it) && it.lws.has_role_worked())
+    };
+    let is_fix = |new: &DsChild| old().any(|old| is_fix_of(&new.lws, &old.lws));
     let mut units = targets.iter().flat_map(|role| &role.units);
     snapshot.ds.status.rollout_progress.is_some()
         && units.all(|unit| unit.limits.max_unavailable == 0)
         && snapshot
             .target_children()
-            .any(|it| is_failing(it) && !has_worked(it.role()))
+            .any(|it| is_failing(it) && !has_worked(it.role()) && !is_fix(it))
 }
 
 /// Checks whether a state has lasted for long enough that a rollout acts on it.
