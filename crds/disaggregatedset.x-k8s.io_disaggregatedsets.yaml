@@ -9341,8 +9341,8 @@ spec:
                 description: >-
                   Conditions of type Available, Progressing, SubRolesAssigned,
                   MinimumReplicasAvailable (newer than upstream v1.0.0), Reconciling, Stalled, Paused,
-                  ReplicaFailure, DisruptionProtected, Moving, NodeLost, PodsFailing, RecreationDelayed and
-                  UnsupportedFields.
+                  ReplicaFailure, DisruptionProtected, Moving, NodeLost, PodsFailing, PodsStuck,
+                  RecreationDelayed and UnsupportedFields.
                 items:
                   properties:
                     lastTransitionTime:

@@ -9119,8 +9119,8 @@ spec:
                 description: >-
                   Conditions of type Available, Progressing, UpdateInProgress, Degraded,
                   Reconciling, Stalled, Paused, ReplicaFailure, QuotaExceeded, DisruptionProtected, Moving,
-                  NodeLost, PodsFailing, RecreationDelayed, WorkloadSchedulingCreated and
-                  UnsupportedFields.
+                  NodeLost, PodsFailing, PodsStuck, RecreationDelayed, WorkloadSchedulingCreated
+                  and UnsupportedFields.
                 items:
                   properties:
                     lastTransitionTime:
@@ -9182,6 +9182,33 @@ spec:
                     description: Revision of the template.
                     type: string
                 type: object
+              failingRevisions:
+                description: >-
+                  Revisions whose groups have had nodes and do not start. A new revision that is
+                  failing gives way to the old one, and an old one to its fix (alpha extension).
+                items:
+                  description: A revision whose groups have had nodes, and do not start.
+                  properties:
+                    message:
+                      default: ""
+                      description: The pod or group that showed the fault.
+                      type: string
+                    reason:
+                      default: ""
+                      description: The kind of fault, such as ImagePullError or CrashLoop.
+                      type: string
+                    revision:
+                      default: ""
+                      description: The revision, as in the label template-revision-hash.
+                      type: string
+                    time:
+                      description: Time since which the revision has been failing.
+                      format: date-time
+                      type: string
+                  type: object
+                maxItems: 10
+                type: array
+                x-kubernetes-list-type: atomic
               hpaPodSelector:
                 description: Label selector of the leader pods, for a HorizontalPodAutoscaler.
                 type: string
@@ -9259,6 +9286,11 @@ spec:
                       format: int32
                       maximum: 2147483647
                       type: integer
+                    failedStart:
+                      description: >-
+                        Whether the group had never been ready. Known only under a policy that records
+                        readiness.
+                      type: boolean
                     group:
                       description: Index of the group, or its key with groupIdentity Hash.
                       type: string
