@@ -7,24 +7,25 @@
 //! | Has this role room for none of its groups? | [`Starvation`] |
 //! | Which nodes could its pods use, and who else wants them? | [`Pool`] |
 //! | Which group has such nodes, and cannot serve? | [`IdleGroup`] |
-//! | Does a new revision give way to the old one? | [`Fallback`], [`is_set_aside`] |
+//! | Does a new revision give way to the old one? | [`StableRevision`], [`is_set_aside`] |
 //!
 //! This layer only answers these questions, and writes nothing. Rollouts, drains and the
 //! [capacity controller](crate::controllers::capacity) act on the answers. See
 //! `docs/design/capacity.md`.
 
-mod fallback;
 pub(crate) mod node_pool;
 mod pool;
 mod precedence;
 mod shortage;
+mod stable;
 
-pub use self::fallback::{
-    Fallback, is_fix_of, is_set_aside, is_stalled, old_group_lacks_room_at, protects_old_groups,
-};
 pub use self::pool::{Pool, competing_peers};
 pub use self::precedence::{IdleGroup, WantedRoom, cannot_serve};
 pub use self::shortage::{Lack, Shortage, Shortages, Starvation};
+pub use self::stable::{
+    StableRevision, is_fix_of, is_set_aside, is_stalled, old_group_lacks_room_at,
+    protects_old_groups,
+};
 
 #[cfg(test)]
 mod tests;

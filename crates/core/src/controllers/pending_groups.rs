@@ -12,7 +12,7 @@ use crate::model::state::yields;
 use crate::model::{Lws, Members, Pod, Revision, is_fix};
 use crate::resources::affinity::colocation_topology;
 use crate::resources::requests::devices;
-use crate::room::{IdleGroup, Lack, Shortage, Shortages, WantedRoom, is_stalled};
+use crate::room::{IdleGroup, Lack, Shortage, Shortages, WantedRoom, is_set_aside, is_stalled};
 
 /// A group that lacks nodes or quota.
 #[derive(Clone, Debug, PartialEq)]
@@ -132,9 +132,10 @@ pub fn giving_way(lws: &Lws, cache: &Cache) -> Vec<(Members, Arc<str>)> {
     if !cache.peers_of(lws).any(|peer| cache.may_lack_room(peer)) {
         return Vec::new();
     }
+    let is_set_aside = is_set_aside(lws, cache);
     let holders = cache
         .leaders_of(lws.key())
-        .filter_map(|leader| IdleGroup::giving_way(leader, lws, cache))
+        .filter_map(|leader| IdleGroup::giving_way(leader, lws, is_set_aside, cache))
         .filter(|group| group.members.may_be_recreated_for_room());
     let holders = Vec::from_iter(holders);
     if holders.is_empty() {

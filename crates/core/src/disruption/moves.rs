@@ -24,7 +24,7 @@ use crate::cache::{Cache, RoleScope};
 use crate::model::availability::until_next;
 use crate::model::numbers::{count, unsigned};
 use crate::model::{IgnoredContainers, Lws, Members, Meta, Pod, clock, state};
-use crate::room::{self, Fallback, Shortages, is_set_aside};
+use crate::room::{self, Shortages, StableRevision, is_set_aside};
 use crate::status::conditions::{STALLED, UPDATE_IN_PROGRESS, find_true};
 
 /// A mark outlasts the wait by at least this time, so that a retry finds the wait over. Clients
@@ -44,8 +44,8 @@ pub struct Moves {
     pub lacks_nodes: bool,
     /// A group is marked, and this [other role](overcommitted_role) would take its nodes.
     pub(crate) overcommitted_role: Option<Box<str>>,
-    /// The revision of the leader workload [is failing](Lws::is_failing), and so is any spare.
-    pub(crate) is_failing: bool,
+    /// The time since which the revision of the spares [is failing](Lws::is_failing).
+    pub(crate) failing_since: Option<Timestamp>,
     /// `spec.replicas`.
     pub(crate) desired: u32,
     /// The spare groups that the leader workload asks for.
@@ -172,11 +172,11 @@ impl Moves {
             });
         }
         groups.sort_by_key(|group| group.marked_at);
-        let fallback = Fallback::observe(lws, cache);
-        let is_rolling = is_rolling(lws, workload, fallback.as_ref(), cache);
+        let stable = StableRevision::observe(lws, cache);
+        let is_rolling = is_rolling(lws, workload, stable.as_ref(), cache);
         let is_marked = groups.iter().any(|group| group.marked_at.is_some());
         Self {
-            wait: if fallback.is_none() && needs_user(lws, is_rolling, cache) {
+            wait: if stable.is_none() && needs_user(lws, is_rolling, cache) {
                 SignedDuration::ZERO
             } else {
                 full_wait
@@ -192,7 +192,7 @@ impl Moves {
             } else {
                 None
             },
-            is_failing: workload.is_some_and(|it| lws.is_failing(it.label(label::REVISION))),
+            failing_since: workload.and_then(|it| lws.failing_since(it.label(label::REVISION))),
             desired,
             spares,
             groups,
@@ -409,7 +409,7 @@ fn last_progress(lws: &Lws, group: &Members) -> Option<Timestamp> {
 fn is_rolling(
     lws: &Lws,
     workload: Option<&Meta>,
-    fallback: Option<&Fallback>,
+    stable: Option<&StableRevision>,
     cache: &Cache,
 ) -> bool {
     let revision = lws.meta.label(ds_label::REVISION);
@@ -418,9 +418,9 @@ fn is_rolling(
             && peer.meta.label(ds_label::REVISION) != revision
             && !is_set_aside(peer, cache)
     };
-    // The condition refers to the template of the spec, also while the set runs its fallback.
+    // The condition refers to the template of the spec, also while the set runs its stable revision.
     let is_updating = find_true(&lws.status.conditions, UPDATE_IN_PROGRESS).is_some()
-        && !fallback.is_some_and(|it| it.is_in_use);
+        && !stable.is_some_and(|it| it.is_in_use);
     workload.and_then(state::rollout_baseline).is_some()
         || is_updating
         || cache.peers_of(lws).any(runs_other_revision)

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use lws_api::leaderworkerset::LeaderWorkerTemplate;
 use lws_api::names::label;
 
-use super::fallback::{is_set_aside, is_stalled, roles, took_nodes_of_old_role};
+use super::stable::{is_stalled, roles, took_nodes_of_old_role};
 use super::{Lack, Pool, Shortage, Starvation};
 use crate::cache::Cache;
 use crate::model::{BlockedContainer, ContainerFault, IgnoredContainers, Lws, Members, Pod};
@@ -80,9 +80,14 @@ impl IdleGroup {
     }
 
     /// Returns the group of `leader` if it cannot serve. A ready group cannot either while its
-    /// revision [is set aside](is_set_aside).
-    pub fn giving_way(leader: &Arc<Pod>, lws: &Lws, cache: &Cache) -> Option<Self> {
-        if leader.is_bound() && is_set_aside(lws, cache) {
+    /// revision [is set aside](super::is_set_aside).
+    pub fn giving_way(
+        leader: &Arc<Pod>,
+        lws: &Lws,
+        is_set_aside: bool,
+        cache: &Cache,
+    ) -> Option<Self> {
+        if leader.is_bound() && is_set_aside {
             return Some(Self {
                 members: cache.members(leader),
                 cannot_serve: true,

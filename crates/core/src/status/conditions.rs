@@ -136,6 +136,12 @@ pub(crate) fn has_been_available(conditions: &[Condition]) -> bool {
     availability(conditions).is_some()
 }
 
+/// The reason of [`PODS_FAILING`] for a revision whose groups run, but do not become ready.
+pub(crate) const NOT_READY_IN_TIME: &str = "NotReadyInTime";
+/// The remedy for an old revision that began to fail after the new template was applied.
+pub(crate) const RESTART_TO_REPLACE: &str = "The old revision began to fail after the new template \
+    was applied. If that template is its fix, run `kubectl lws rollout restart`";
+
 /// Sets the condition of type `kind` to true, or removes it if `detail` is `None`.
 pub fn set_or_remove(
     conditions: &mut Vec<Condition>,

@@ -8,8 +8,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use strum::{EnumString, IntoStaticStr};
 
 use super::conditions::{
-    AVAILABLE, ConditionDetail, MOVING, NODE_LOST, PAUSED, PODS_FAILING, PODS_STUCK, RECONCILING,
-    REPLACEMENT_BLOCKED, REPLICA_FAILURE, STALLED, availability, find_true, put,
+    AVAILABLE, ConditionDetail, MOVING, NODE_LOST, NOT_READY_IN_TIME, PAUSED, PODS_FAILING,
+    PODS_STUCK, RECONCILING, REPLACEMENT_BLOCKED, REPLICA_FAILURE, STALLED, availability,
+    find_true, put,
 };
 use super::progress::DEADLINE_EXCEEDED;
 use crate::model::{Cause, ContainerFault};
@@ -130,8 +131,9 @@ impl SetFacts<'_> {
         if find(AVAILABLE).is_some() && !blocks_move {
             None
         } else if let Some(failing) = find(PODS_FAILING)
-            && let Ok(state) = failing.reason.parse()
+            && failing.reason != NOT_READY_IN_TIME
         {
+            let state = failing.reason.parse().unwrap_or(SetState::ContainerError);
             Some((state, failing.message.clone()))
         } else if self.is_node_lost
             && let Some(lost) = find(NODE_LOST)

@@ -138,9 +138,6 @@ impl Row {
         };
         match seed % 3 {
             0 => {}
-            // If an Ordinal surge group lacks room, a group that is down restarts on the new
-            // revision. That revision has not run yet, so nothing shows that it is bad.
-            1 if matches!(self.events[..], [(_, Rollout(_)), (_, Crash(..))]) => {}
             1 => {
                 story.is_hash = false;
                 // An Ordinal replacement needs the name of the pod on the lost node.

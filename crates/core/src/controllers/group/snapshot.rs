@@ -20,8 +20,8 @@ use crate::plan::ownership::{
     has_foreign_workload, is_orphan, is_worker_sts, orphaned_service_group,
 };
 use crate::resources::worker_sts::worker_sts_name;
-use crate::room::IdleGroup;
 use crate::room::node_pool::NodePools;
+use crate::room::{IdleGroup, is_set_aside};
 
 /// The pods of one group and their related objects.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -174,7 +174,8 @@ fn observe_leader(leader: &Arc<Pod>, cache: &Cache, snapshot: &mut GroupSnapshot
             snapshot.pools = NodePools::observe(lws, cache);
         }
         if lws.status.yields.is_some() {
-            snapshot.cannot_serve = IdleGroup::giving_way(leader, lws, cache).is_some();
+            snapshot.cannot_serve =
+                IdleGroup::giving_way(leader, lws, is_set_aside(lws, cache), cache).is_some();
         }
         snapshot.pacing = PacingSnapshot::observe(lws, leader, &snapshot.workers, cache);
         // A manager that may not evict deletes the leader instead.

@@ -17,8 +17,8 @@ use super::snapshot::LwsSnapshot;
 use super::start::WaitReason;
 use super::status::causes;
 use super::steps::{LEFTOVER_REQUEUE_DELAY, lower_deletion_cost, write_restart_counts};
-use super::stop::fallback;
 use super::stop::parking::Parking;
+use super::stop::restore;
 use super::template::template_check::TemplateVerdict;
 use super::template::{revisions, template_check};
 use super::verdict::{LeaderRollout, LwsVerdict};
@@ -58,8 +58,8 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
     // Decide the next rollout step, and whether the template of the spec may be used.
     let rollout = LeaderRollout::decide(&context, now);
     let rejection = template_check::known_rejection(&context);
-    let fallback = fallback::decide(&context, now);
-    let move_wait = if context.revision.template_changed && fallback.is_none() {
+    let stable = restore::decide(&context, now);
+    let move_wait = if context.revision.template_changed && stable.is_none() {
         snapshot.moves.rollout_wait(&lws.status.conditions, now)
     } else {
         None
@@ -81,7 +81,7 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
     let parked = parking
         .as_ref()
         .and_then(Parking::context)
-        .or_else(|| fallback::context(fallback.as_ref()?));
+        .or_else(|| restore::context(stable.as_ref()?));
     let is_parked = parked.is_some();
     let template = match parked.or(moving) {
         Some(previous) => TemplateVerdict::KeepPrevious {
@@ -273,7 +273,7 @@ fn next_timer(snapshot: &LwsSnapshot, now: Timestamp) -> Option<Duration> {
         snapshot.availability.requeue_after(now),
         snapshot.moves.requeue_after(now),
         snapshot.starts.requeue_after(now),
-        until_next(snapshot.fallback.iter().map(|it| it.due_at), now),
+        until_next(snapshot.stable.iter().map(|it| it.due_at), now),
         snapshot.idle_groups.requeue_after(now),
         snapshot.stuck_pods.requeue_after(now),
         snapshot.pdbs.as_ref().and_then(|it| it.requeue_after(now)),

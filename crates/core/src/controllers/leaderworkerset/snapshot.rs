@@ -41,7 +41,7 @@ use crate::model::{
 use crate::plan::FailedWrite;
 use crate::plan::denial::{ApiDenial, lasting_reason, without_usage};
 use crate::resources::group_size;
-use crate::room::{Fallback, Shortages, protects_old_groups};
+use crate::room::{Shortages, StableRevision, protects_old_groups};
 
 /// A LeaderWorkerSet and its related objects at one point in time.
 #[derive(Clone, Debug, PartialEq)]
@@ -66,7 +66,7 @@ pub struct LwsSnapshot {
     /// The evidence on which revisions are failing.
     pub starts: StartEvidence,
     /// The old revision, while the new one is failing.
-    pub fallback: Option<Fallback>,
+    pub stable: Option<StableRevision>,
     /// The pods that [are blocked](Pod::is_blocked), by name.
     pub blocked_pods: Vec<Arc<Pod>>,
     /// The pods that are or will become stuck.
@@ -240,7 +240,7 @@ pub fn observe(key: &ObjectKey, cache: &Cache) -> Option<LwsSnapshot> {
         stuck_pods: StuckPods::observe(&lws, cache),
         pending: pending_groups(&lws, &shortages, cache),
         starts: StartEvidence::observe(&lws, &blocked_pods, cache),
-        fallback: Fallback::observe(&lws, cache),
+        stable: StableRevision::observe(&lws, cache),
         shortages,
         blocked_pods,
         idle_groups,

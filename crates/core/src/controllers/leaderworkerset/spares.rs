@@ -101,7 +101,7 @@ pub(super) fn for_ordinal(moves: &Moves, limits: RolloutLimits, now: Timestamp) 
     let for_lost = if moves.is_rolling {
         0
     } else {
-        moves.lost_indexes(now)
+        moves.lost_indexes(now).min(limits.max_surge.max(1))
     };
     requested.max(serving).max(loading).max(for_lost)
 }

@@ -1,8 +1,8 @@
 //! Decides whether the rollout of a LeaderWorkerSet (LWS) is stopped, whatever its `groupIdentity`.
 
 pub(super) mod cause;
-pub(super) mod fallback;
 pub(super) mod parking;
+pub(super) mod restore;
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;

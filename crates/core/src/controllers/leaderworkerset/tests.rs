@@ -4,6 +4,7 @@ mod blocked;
 mod causes;
 mod compute_domains;
 mod failing_pods;
+mod failing_revisions;
 pub(crate) mod fixture;
 mod full_cluster;
 mod history;

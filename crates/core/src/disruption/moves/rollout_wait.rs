@@ -11,6 +11,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use super::Moves;
 use crate::model::availability::until_next;
 use crate::model::numbers::count;
+use crate::model::recovery::ROLLOUT_TOLERANCE;
 use crate::status::conditions::{PROGRESSING, STALLED, find_true};
 
 impl Moves {
@@ -22,7 +23,15 @@ impl Moves {
         conditions: &[Condition],
         now: Timestamp,
     ) -> Option<Duration> {
-        if self.spares == 0 || self.wait.is_zero() || self.is_rolling || self.is_failing {
+        if self.spares == 0 || self.wait.is_zero() || self.is_rolling {
+            return None;
+        }
+        // A spare that keeps failing is not worth the wait.
+        // Test: `fix_replaces_a_spare_that_cannot_start`.
+        let given_up_at = self
+            .failing_since
+            .and_then(|it| it.checked_add(ROLLOUT_TOLERANCE).ok());
+        if given_up_at.is_some_and(|time| time <= now) {
             return None;
         }
         // The new template may be the repair, but one failed probe does not show a need for that.
@@ -44,7 +53,10 @@ impl Moves {
             .filter_map(|start| start.checked_add(lifetime).ok());
         let expiry = until_next(expiries, now)?;
         let recoveries = self.groups.iter().filter_map(|it| it.newly_unready_until);
-        Some(until_next(recoveries, now).map_or(expiry, |delay| delay.min(expiry)))
+        Some(
+            until_next(recoveries.chain(given_up_at), now)
+                .map_or(expiry, |delay| delay.min(expiry)),
+        )
     }
 
     /// Returns the start of the oldest move whose group still exists, if a spare has its nodes.

@@ -7,9 +7,10 @@ use crate::scenarios::prelude::{BROKEN, MISTYPED, Scenario, World, ensure};
 use crate::scenarios::story::Incident::{self, *};
 use crate::scenarios::story::{Loss, Outcome, Story};
 
-/// The wait and the progress deadline of the first annotation, in seconds.
+/// The wait and the deadlines of the first annotation, in seconds.
 const WAIT: u64 = 720;
 const DEADLINE: u64 = 4_200;
+const SCHEDULING_DEADLINE: u64 = 300;
 
 /// A story with the first annotation, at whose end all groups serve.
 #[derive(Clone)]
@@ -92,6 +93,23 @@ pub fn scenarios() -> Vec<Scenario> {
             ]),
         ),
         (
+            "old_revision_returns_from_0_replicas_beside_a_mistyped_tag",
+            Example {
+                down: 300 + LOAD + DELAYS,
+                ..story(&[(10, Rollout(MISTYPED)), (100, Scale(0)), (300, Scale(1))])
+            },
+        ),
+        (
+            "fix_that_fails_one_pull_replaces_a_spare_that_cannot_start",
+            story(&[
+                (0, gone("v1")),
+                (0, gone("v2")),
+                (10, Drain(0, Some(60))),
+                (100, Rollout("v2")),
+                (20, Image("v2", None)),
+            ]),
+        ),
+        (
             "fix_replaces_a_spare_that_cannot_start",
             story(&[(0, gone("v1")), (10, Drain(0, None)), (100, Rollout("v2"))]),
         ),
@@ -112,7 +130,7 @@ pub fn scenarios() -> Vec<Scenario> {
             "fix_outlasts_an_outage_of_its_registry",
             Example {
                 room: Room::None,
-                down: 300 + 2 * (LOAD + DELAYS),
+                down: 300 + SCHEDULING_DEADLINE + 2 * (LOAD + DELAYS),
                 ..story(&[
                     (0, gone("v1")),
                     (0, gone("v2")),

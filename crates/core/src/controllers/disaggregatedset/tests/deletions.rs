@@ -185,3 +185,48 @@ fn status_does_not_wait_for_scalers_while_scaling_is_paused() {
     ds.unsupported = unknown("scaling", "mode");
     assert!(!status_steps(&snapshot(ds, vec![])).is_empty());
 }
+
+/// The target is applied at second 100, and lacks the node of the old decode.
+#[test]
+fn failing_role_gives_way_only_to_a_template_that_came_after_the_fault() {
+    let mut cache = Cache::default();
+    cache.put(node("in-pool"));
+    let failing = |since: i64| {
+        serde_json::from_value(json!([{"revision": "r", "time": at(since).to_string()}])).unwrap()
+    };
+    for (since, now, is_target_failing, expected) in [
+        (90, 150, false, true),
+        (90, 149, false, false),
+        (101, 900, false, false),
+        (90, 150, true, false),
+    ] {
+        let mut observed = rolling(
+            &default_ds(),
+            [Ready { old: 1, new: 1 }, Ready { old: 2, new: 1 }],
+        );
+        for child in &mut observed.children.list {
+            let observation = observed.observations.get_mut(child.name()).unwrap();
+            let observation = observation.as_mut().unwrap();
+            let (is_new, is_decode) = (child.revision() == HASH, child.role() == "decode");
+            let lws = Arc::make_mut(&mut child.lws);
+            lws.meta.creation_timestamp = Some(at(if is_new { 100 } else { 0 }));
+            if is_new {
+                observation.unschedulable_since = Some(at(now));
+                observation.pool = Pool::of(lws, &cache);
+                if is_target_failing {
+                    lws.status.failing_revisions = failing(now);
+                }
+            } else if is_decode {
+                lws.status.failing_revisions = failing(since);
+                lws.status.working_revisions = vec!["r".to_owned()];
+                observation.nodes = vec!["in-pool".into()];
+            }
+            for group in &mut observation.groups {
+                group.is_ready = !is_new && !is_decode;
+            }
+        }
+        let events = plan(&observed, at(now)).plan.events;
+        let makes_room = events.iter().any(|event| event.reason == "MakingRoom");
+        assert_eq!(makes_room, expected, "{since} {now} {is_target_failing}");
+    }
+}

@@ -166,9 +166,6 @@ fn is_target_failing(snapshot: &DsSnapshot, targets: &[RoleTarget], now: Timesta
             .target_children()
             .any(|it| it.role() == role && it.lws.has_role_worked())
     };
-    // Without a group, the role could not show that it has recovered.
-    let is_failing =
-        |child: &DsChild| child.replicas() > 0 && has_lasted(child.lws.role_failing_since(), now);
     // A stop would return groups to an old revision that is no better.
     // Test: `fix_outlasts_an_outage_of_its_registry`.
     let old = || {
@@ -177,6 +174,13 @@ fn is_target_failing(snapshot: &DsSnapshot, targets: &[RoleTarget], now: Timesta
             .list
             .iter()
             .filter(|it| !snapshot.is_target(it) && it.lws.has_role_worked())
+    };
+    // A role without a group could not show that it has recovered. After a scale-down to 0, it gets
+    // one again as soon as the old revision is back.
+    let is_failing = |new: &DsChild| {
+        let mut old = old().filter(|it| it.slice == new.slice && it.role() == new.role());
+        has_lasted(new.lws.role_failing_since(), now)
+            && (new.replicas() > 0 || old.all(|it| it.lws.status.ready_replicas == 0))
     };
     let is_fix = |new: &DsChild| old().any(|old| is_fix_of(&new.lws, &old.lws));
     let mut units = targets.iter().flat_map(|role| &role.units);
@@ -312,12 +316,17 @@ fn is_restarting(snapshot: &DsSnapshot, old: &DsChild) -> bool {
 }
 
 /// Checks whether an old role keeps failing, and the target is its [fix](is_fix_of) and does not fail
-/// as well. Test: `failing_role_gives_way_only_to_a_template_that_came_after_the_fault`.
+/// as well. Once the role is retired, only the target can serve again.
+/// Test: `failing_role_gives_way_only_to_a_template_that_came_after_the_fault`.
 fn has_fix(snapshot: &DsSnapshot, old: &DsChild, now: Timestamp) -> bool {
-    has_lasted(old.lws.role_failing_since(), now)
-        && snapshot
-            .target_children()
-            .all(|new| is_fix_of(&new.lws, &old.lws) && new.lws.role_failing_since().is_none())
+    // If the role has never worked, a router may be serving from the other roles alone.
+    // Test: `one_broken_role`.
+    old.lws.has_role_worked()
+        && has_lasted(old.lws.role_failing_since(), now)
+        && snapshot.target_children().all(|new| {
+            is_fix_of(&new.lws, &old.lws)
+                && (old.replicas() == 0 || new.lws.role_failing_since().is_none())
+        })
 }
 
 /// Checks whether `child` is old and [cannot serve](Observation::cannot_serve) or has a fix, while the target

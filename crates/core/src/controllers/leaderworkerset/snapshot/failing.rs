@@ -18,10 +18,8 @@ use crate::model::availability::until_next;
 use crate::model::state::recent_failures::{STARTUP_DEADLINE_EXCEEDED, describe};
 use crate::model::{Cause, IgnoredContainers, Lws, Members, Phase, Pod};
 use crate::room::old_group_lacks_room_at;
+use crate::status::conditions::NOT_READY_IN_TIME;
 use crate::status::state::SetState;
-
-/// The reason for a revision whose groups run, but do not become ready.
-const HUNG: &str = "NotReadyInTime";
 
 /// The evidence about each revision that has a group, by its key. Empty while nothing is wrong.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -68,6 +66,9 @@ impl StartEvidence {
                 evidence.last_ready = evidence.last_ready.max(since);
             } else if view.is_active() {
                 evidence.add_unready(&group, lws, &ignored);
+            } else if !leader.is_hash() {
+                // An Ordinal group is not replaced until it is gone.
+                evidence.unready += 1;
             }
         }
         for (key, evidence) in &mut revisions {
@@ -147,7 +148,7 @@ impl Evidence {
         } else if self.hung_at? <= now {
             let message = "Its groups were not ready within waitForReplacementSeconds, and an old \
                            group needs room";
-            (HUNG, message.to_owned(), self.last_start?)
+            (NOT_READY_IN_TIME, message.to_owned(), self.last_start?)
         } else {
             return None;
         };
@@ -199,7 +200,9 @@ impl Evidence {
         if self.blocked.is_some() {
             return false;
         }
-        let is_whole = self.last_ready.is_some()
+        // A move would only start another spare, and fail in the same way.
+        let is_whole = !lws.is_moving()
+            && self.last_ready.is_some()
             && self.unready == 0
             && lws.status.ready_replicas >= lws.spec.replicas();
         if is_whole || self.last_ready > since {
@@ -208,7 +211,7 @@ impl Evidence {
         match stored.reason.parse() {
             Ok(SetState::CrashLoop) => false,
             // A new group gets another wait.
-            _ if stored.reason == HUNG => {
+            _ if stored.reason == NOT_READY_IN_TIME => {
                 self.last_start.map(|it| it.as_second()) > since.map(|it| it.as_second())
             }
             _ => self.last_start.is_some(),

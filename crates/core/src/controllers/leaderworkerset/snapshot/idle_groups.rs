@@ -11,7 +11,7 @@ use crate::cache::Cache;
 use crate::controllers::stored_revisions::by_key;
 use crate::model::availability::until_next;
 use crate::model::numbers::count;
-use crate::model::{Cause, Lws, Pod, is_fix, recovery};
+use crate::model::{Cause, Lws, Pod, is_fix, recovery, state};
 use crate::room::{IdleGroup, Shortages, WantedRoom};
 
 /// The idle groups of a LeaderWorkerSet in which a pod is blocked or lacks room.
@@ -58,11 +58,14 @@ impl IdleGroups {
         };
         let applied = by_key(cache.revisions_of(lws.key()), &lws.meta.uid, revision)
             .and_then(|it| it.meta.creation_timestamp);
+        // The fault may be that of another group, so one that has been ready is given time to recover.
         let has_fix = |leader: &Pod| {
-            is_fix(
-                applied,
-                lws.failing_since(leader.meta.label(label::REVISION)),
-            )
+            lws.records_readiness()
+                && !state::was_ready(&leader.meta)
+                && is_fix(
+                    applied,
+                    lws.failing_since(leader.meta.label(label::REVISION)),
+                )
         };
         let entries = idle.into_iter().map(|group| Entry {
             is_down_for_good: (group.cannot_serve || has_fix(&group.members.leader))

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use lws_api::failure::RecentFailure;
+use lws_api::failure::{FailingRevision, RecentFailure};
 use lws_api::leaderworkerset::LeaderWorkerSetStatus;
 use lws_api::names::label;
 
@@ -14,7 +14,8 @@ use crate::model::state::recent_failures::describe;
 use crate::model::{EVICTED, Lws, is_voluntary_disruption};
 use crate::plan::events::{Action, Event, GROUP_FAILED};
 use crate::status::conditions::{
-    ConditionDetail, MOVING, PODS_FAILING, announce, availability, find, set_or_remove,
+    ConditionDetail, MOVING, PODS_FAILING, RESTART_TO_REPLACE, announce, availability, find,
+    set_or_remove,
 };
 use crate::status::state::SetState;
 
@@ -40,17 +41,8 @@ pub(super) fn report(
             conditions,
         ),
     };
-    // The groups of a new revision may have given way, and taken their pods along.
-    let detail = detail.or_else(|| {
-        let mut failing = status.failing_revisions.iter();
-        let failing =
-            failing.find(|it| it.revision == revision_key && !lws.has_worked(revision_key))?;
-        let message = format!(
-            "Revision {revision_key} is failing; fix or undo it. {}",
-            failing.message
-        );
-        Some(ConditionDetail::new(&failing.reason, message))
-    });
+    let detail = detail
+        .or_else(|| failing_revision(snapshot, summary, revision_key, &status.failing_revisions));
     let generation = lws.meta.generation;
     let Some(detail) = detail else {
         set_or_remove(conditions, PODS_FAILING, None, generation, now);
@@ -65,6 +57,32 @@ pub(super) fn report(
         Action::Wait,
         detail.message,
     ))
+}
+
+/// Describes a new revision whose failing pods have given way, or an old one that is not replaced.
+fn failing_revision(
+    snapshot: &LwsSnapshot,
+    summary: &StatusSummary,
+    key: &str,
+    failing: &[FailingRevision],
+) -> Option<ConditionDetail> {
+    let lws = &snapshot.lws;
+    let may_give_way = lws.spec.scheduling_deadline().is_some() || snapshot.stable.is_some();
+    if let Some(new) = failing.iter().find(|it| it.revision == key)
+        && may_give_way
+        && !lws.has_worked(key)
+    {
+        let message = format!("Revision {key} is failing; fix or undo it. {}", new.message);
+        return Some(ConditionDetail::new(&new.reason, message));
+    }
+    let old = failing.iter().find(|it| it.revision != key)?;
+    let mut leaders = snapshot.leaders.iter();
+    let is_down = leaders.any(|it| !it.ready && it.meta.label(label::REVISION) == old.revision);
+    if !is_down || summary.unschedulable.is_none() || !snapshot.lets_old_groups_restart(key) {
+        return None;
+    }
+    let message = format!("{RESTART_TO_REPLACE}. {}", old.message);
+    Some(ConditionDetail::new(&old.reason, message))
 }
 
 /// Describes a *crash loop*: groups of the current revision have failed by themselves several times

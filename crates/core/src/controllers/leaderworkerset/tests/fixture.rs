@@ -54,7 +54,7 @@ pub(crate) fn without_children(lws: Lws) -> LwsSnapshot {
         shortages: Default::default(),
         idle_groups: Default::default(),
         starts: Default::default(),
-        fallback: None,
+        stable: None,
         blocked_pods: Vec::new(),
         gates: Default::default(),
         awaited_domains: Default::default(),

@@ -17,7 +17,7 @@ use crate::plan::Reason;
 use crate::resources::leader_deployment::{DeploymentParameters, leader_deployment};
 use crate::resources::leader_template::LeaderTemplate;
 use crate::status::conditions::{AVAILABLE, MOVING, UPDATE_IN_PROGRESS};
-use crate::testing::{Builder, CacheExt, NOW, lws, node, secs, step_reasons};
+use crate::testing::{Builder, CacheExt, NOW, at, leader, lws, node, secs, step_reasons};
 
 fn observed(set: Builder<Lws>, spares: u32, groups: &str) -> (Moves, RolloutLimits) {
     let set = set.build();
@@ -162,14 +162,19 @@ fn ordinal_spare_with_nodes_stays_until_the_evicted_index_is_available_or_overdu
         (1, 1, "gated ready", 1),
         (1, 1, "pending unready", 1),
         (1, 1, "just-unschedulable ready", 1),
-        (1, 1, "unschedulable ready", 0),
+        (1, 1, "unschedulable ready", 1),
+        (1, 1, "unschedulable busy", 1),
+        (1, 1, "just-unschedulable loading", 1),
+        (1, 1, "unschedulable loading", 0),
         (1, 1, "loading ready", 1),
         // A returning index that has its nodes gains nothing from those of the spare.
         (1, 1, "loading-long ready", 1),
         // A group that is older than the spare has only the wait, from the time that it got nodes.
         (1, 1, "placed-late ready", 1),
-        (1, 1, "unready ready", 0),
-        (1, 1, "exhausted ready", 0),
+        (1, 1, "unready ready", 1),
+        (1, 1, "unready loading", 0),
+        (1, 1, "exhausted ready", 1),
+        (1, 1, "exhausted loading", 0),
         (1, 1, "just-ready ready", 1),
         (1, 1, "evicted@-100 pending", 0),
         (1, 1, "ready ready", 0),
@@ -190,13 +195,47 @@ fn ordinal_spare_with_nodes_stays_until_the_evicted_index_is_available_or_overdu
 }
 
 #[test]
-fn ordinal_spare_stays_if_other_groups_could_take_its_nodes() {
-    for (groups, expected) in [
-        ("unschedulable ready ready", 0),
-        ("unschedulable unschedulable ready", 1),
+fn index_that_cannot_return_gets_a_spare() {
+    let pod = || leader("demo", 0).size(1).unready();
+    for (case, pod, lost_nodes, second, expected) in [
+        (
+            "terminating",
+            pod().on_node("c").terminating_at(NOW),
+            0,
+            59,
+            0,
+        ),
+        ("stuck", pod().on_node("c").terminating_at(NOW), 0, 60, 1),
+        (
+            "exhausted",
+            pod().on_node("c").terminating_at(NOW).exhausted(),
+            0,
+            60,
+            0,
+        ),
+        ("short outage", pod().on_node("a"), 1, 29, 0),
+        ("lost node", pod().on_node("a"), 1, 30, 1),
+        ("most nodes lost", pod().on_node("a"), 3, 600, 0),
     ] {
-        let (moves, limits) = observed(movable(2), 1, groups);
-        assert_eq!(for_ordinal(&moves, limits, NOW), expected, "{groups}");
+        let set = movable(1).build();
+        let mut cache = cluster(&set, 0, "");
+        for (index, name) in ["a", "b", "c"].into_iter().enumerate().rev() {
+            let status = if index < lost_nodes {
+                "Unknown"
+            } else {
+                "True"
+            };
+            let ready =
+                json!({"type": "Ready", "status": status, "lastTransitionTime": NOW.to_string()});
+            cache.put(node(name).status(json!({"conditions": [ready]})));
+        }
+        cache.put(pod);
+        let limits = RolloutLimits::from_spec(&set.spec).unwrap();
+        assert_eq!(
+            for_ordinal(&Moves::observe(&set, &cache), limits, at(second)),
+            expected,
+            "{case}"
+        );
     }
 }
 

@@ -163,3 +163,24 @@ fn rollout_whose_end_state_fits_finishes_within_its_limits() {
         }
     }
 }
+
+#[test]
+fn other_roles_follow_a_broken_one_once_its_replacement_is_ready() {
+    let slice = |new_ready, giving_way| {
+        let mut slice = SliceModel::desired([1, 1])
+            .surge_only(1)
+            .old(ready([0, 1]).baseline([1, 1]))
+            .target(replicas([1, 1]).ready([new_ready, 0]))
+            .unschedulable_role(1)
+            .at_standstill();
+        slice.giving_way = giving_way;
+        slice
+    };
+    assert_eq!(
+        slice(1, Some(0)).next_step(),
+        make_room().old([0, 0]).target([1, 1])
+    );
+    assert_eq!(slice(0, Some(0)).decision(), Blocked);
+    assert_eq!(slice(1, None).decision(), Blocked);
+    assert_eq!(slice(1, Some(0)).with_exiting_pod().decision(), Blocked);
+}

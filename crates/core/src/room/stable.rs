@@ -26,31 +26,32 @@ pub fn is_stalled(lws: &Lws, cache: &Cache) -> bool {
 /// `maxUnavailable: 0` and a progress deadline.
 pub fn protects_old_groups(lws: &Lws) -> bool {
     let spec = &lws.spec;
-    let resolve = |limit, round| IntOrPercent::resolve(&limit, unsigned(spec.replicas()), round);
+    let resolve =
+        |limit, round| IntOrPercent::resolve(&limit, unsigned(spec.replicas()).max(1), round);
     spec.progress_deadline_seconds.is_some()
         && resolve(spec.max_unavailable(), Round::Down) == Some(0)
         && resolve(spec.max_surge(), Round::Up) > Some(0)
 }
 
-/// The *fallback* of a LeaderWorkerSet whose new revision has never worked, and is failing or
-/// stalled: the revision that has served last.
+/// The *stable revision* of a LeaderWorkerSet whose new revision has never worked, and is failing or
+/// stalled: the revision that has served last, unless that is failing too.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Fallback {
+pub struct StableRevision {
     /// The key of that revision.
     pub revision: String,
     /// The key of the new revision.
     pub failing: String,
     /// The time from which the fault has lasted long enough to act on it.
     pub due_at: Timestamp,
-    /// The leader workload has the template of the fallback.
+    /// The leader workload has the template of the stable revision.
     pub is_in_use: bool,
     /// Fewer of its groups than desired have had their answer from the scheduler, or the new groups
     /// that it replaces have yet to go.
     pub lacks_groups: bool,
 }
 
-impl Fallback {
-    /// Returns `None` unless `lws` has a fallback.
+impl StableRevision {
+    /// Returns `None` unless `lws` has a stable revision.
     pub fn observe(lws: &Lws, cache: &Cache) -> Option<Self> {
         let failing = lws
             .status
@@ -61,7 +62,11 @@ impl Fallback {
             .next()?;
         let revision = lws.status.working_revisions.first()?;
         let is_held = state::is_lws_paused(&lws.meta) || lws.spec.partition() > 0;
-        if lws.has_worked(failing) || is_held || !protects_old_groups(lws) {
+        if lws.has_worked(failing)
+            || lws.is_failing(revision)
+            || is_held
+            || !protects_old_groups(lws)
+        {
             return None;
         }
         let is_stalled = is_stalled(lws, cache);
@@ -88,14 +93,17 @@ impl Fallback {
             }
         }
         // A stalled rollout is stopped, and so adds old groups by itself.
-        let may_grow = !is_stalled && !lws.is_failing(revision);
+        let may_grow = !is_stalled || is_in_use;
+        // Without any group, Kubernetes would regard the rollout as complete.
+        // Test: `old_revision_returns_from_0_replicas_beside_a_mistyped_tag`.
+        let needed = lws.spec.replicas();
         Some(Self {
             revision: revision.clone(),
             failing: failing.to_owned(),
             due_at,
             is_in_use,
             lacks_groups: may_grow
-                && (groups < lws.spec.replicas() || (is_in_use && has_new_group)),
+                && (needed == 0 || groups < needed || (is_in_use && has_new_group)),
         })
     }
 }
@@ -136,19 +144,19 @@ pub fn is_fix_of(new: &Lws, old: &Lws) -> bool {
 }
 
 /// Returns whether the revision of the DisaggregatedSet's `child` is *set aside*: it has a
-/// fallback, and a role without a ready group that is failing, refused or stalled.
-/// Its groups then give way to those of the fallback, even if they are ready.
+/// stable revision, and a role without a ready group that is failing, refused or stalled.
+/// Its groups then give way to those of the stable revision, even if they are ready.
 pub fn is_set_aside(child: &Lws, cache: &Cache) -> bool {
     let is_out = |role: &Lws| {
         role.status.ready_replicas == 0
             && (role.role_failing_since().is_some()
-                || is_stalled(role, cache)
+                || (!role.has_role_worked() && is_stalled(role, cache))
                 || Starvation::of(role, cache) == Some(Starvation::Refused))
     };
-    fallback_roles(child, cache).next().is_some() && roles(child, cache).any(is_out)
+    roles(child, cache).any(is_out) && stable_roles(child, cache).next().is_some()
 }
 
-/// Returns whether `group` was pending when a role of the fallback went down, and has got its nodes
+/// Returns whether `group` was pending when a role of the stable revision went down, and has got its nodes
 /// since, although no role of its own revision has worked.
 pub(super) fn took_nodes_of_old_role(group: &Members, child: &Lws, cache: &Cache) -> bool {
     let pending = group.leader.meta.creation_timestamp..=group.placed_at();
@@ -156,12 +164,12 @@ pub(super) fn took_nodes_of_old_role(group: &Members, child: &Lws, cache: &Cache
         let since = availability(&old.status.conditions).map(|it| it.last_transition_time.0);
         old.status.ready_replicas == 0 && pending.contains(&since)
     };
-    fallback_roles(child, cache).any(went_down) && !roles(child, cache).any(Lws::has_role_worked)
+    stable_roles(child, cache).any(went_down) && !roles(child, cache).any(Lws::has_role_worked)
 }
 
 /// Lists the roles of the earlier revisions in the slice of `child` that could serve again: every
 /// role has replicas and has worked, and `child` is the fix of none.
-fn fallback_roles<'a>(child: &'a Lws, cache: &'a Cache) -> impl Iterator<Item = &'a Lws> {
+fn stable_roles<'a>(child: &'a Lws, cache: &'a Cache) -> impl Iterator<Item = &'a Lws> {
     let is_intact = move |role: &Lws| {
         role.spec.replicas() > 0 && role.has_role_worked() && !is_fix_of(child, role)
     };

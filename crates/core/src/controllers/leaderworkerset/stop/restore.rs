@@ -11,18 +11,18 @@ use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::leaderworkerset::template::template_check::with_template_of;
 
-/// Returns the snapshot with the template of the [fallback](crate::room::Fallback), while that
+/// Returns the snapshot with the template of the [stable revision](crate::room::StableRevision), while that
 /// revision needs a group or a spare.
 pub(crate) fn decide(context: &LwsContext<'_>, now: Timestamp) -> Option<LwsSnapshot> {
     let snapshot = context.snapshot;
-    let fallback = snapshot.fallback.as_ref()?;
+    let stable = snapshot.stable.as_ref()?;
     // One failed pull must not undo a scale-up, whereas a drain has no time to lose.
     let is_needed =
-        (fallback.lacks_groups && fallback.due_at <= now) || snapshot.moves.needs_spare(now);
-    if fallback.failing != context.revision.key || !is_needed {
+        (stable.lacks_groups && stable.due_at <= now) || snapshot.moves.needs_spare(now);
+    if stable.failing != context.revision.key || !is_needed {
         return None;
     }
-    let mut reverted = with_template_of(snapshot, &fallback.revision)?;
+    let mut reverted = with_template_of(snapshot, &stable.revision)?;
     Arc::make_mut(&mut reverted.lws).spec.rollout_strategy =
         context.lws.spec.rollout_strategy.clone();
     Some(reverted)
@@ -30,7 +30,7 @@ pub(crate) fn decide(context: &LwsContext<'_>, now: Timestamp) -> Option<LwsSnap
 
 /// Returns the context for the result of [`decide`], or `None` if the revision cannot be reproduced.
 pub(crate) fn context(reverted: &LwsSnapshot) -> Option<LwsContext<'_>> {
-    let key = &reverted.fallback.as_ref()?.revision;
+    let key = &reverted.stable.as_ref()?.revision;
     LwsContext::new(reverted)
         .ok()
         .filter(|it| it.revision.key == *key)
