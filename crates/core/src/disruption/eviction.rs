@@ -22,7 +22,8 @@ use super::stranded;
 use crate::cache::{Cache, leader_name};
 use crate::model::identity::parse_ordinal;
 use crate::model::{
-    DRAIN_TAINTS, GroupView, Kind, Lws, MemberLabels, Members, Meta, ObjectKey, Pod, Uid, state,
+    DRAIN_TAINTS, GroupView, Health, Kind, Lws, MemberLabels, Members, Meta, ObjectKey, Pod, Uid,
+    state,
 };
 use crate::plan::events::{Action, Event, Reference};
 use crate::plan::ownership::has_foreign_workload;
@@ -435,7 +436,7 @@ fn has_unreserved_worker(lws: &Lws, cache: &Cache, now: Timestamp) -> bool {
         .peers_of(lws)
         .filter(|set| set.meta.label(ds_label::ROLE) == role)
         .flat_map(|set| cache.leaders_of(set.key()))
-        .filter(|leader| !leader.ready && !leader.meta.is_terminating())
+        .filter(|leader| Health::of_leader(leader) == Health::Down)
         .flat_map(|leader| cache.workers_of(cache.group_view(leader)))
         .filter(|worker| is_new(&worker.meta, now))
         .any(|worker| {

@@ -35,8 +35,8 @@ use crate::disruption::budget::DisruptionBudgets;
 use crate::disruption::moves::Moves;
 use crate::gang_scheduling::GangSnapshot;
 use crate::model::{
-    CompactMap, Deployment, GroupView, Kind, Lws, ObjectKey, Pod, ReplicaSet, Revision, Service,
-    StatefulSet, Uid, VolumeClaim, is_fix,
+    CompactMap, Deployment, GroupView, Health, Kind, Lws, ObjectKey, Pod, ReplicaSet, Revision,
+    Service, StatefulSet, Uid, VolumeClaim, is_fix,
 };
 use crate::plan::FailedWrite;
 use crate::plan::denial::{ApiDenial, lasting_reason, without_usage};
@@ -153,7 +153,7 @@ impl LwsSnapshot {
         let applied = revision.meta.creation_timestamp;
         self.leaders
             .iter()
-            .filter(|it| !it.ready && !it.meta.is_terminating())
+            .filter(|it| Health::of_leader(it) == Health::Down)
             .all(|leader| {
                 let old = leader.meta.label(label::REVISION);
                 let down_since = leader.ready_transition.or(leader.meta.creation_timestamp);

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use lws_api::names::{ds_label, label};
 
 use crate::cache::Cache;
-use crate::model::{Kind, Lws, MemberLabels, Members, Pdb, Pod, PodSelector};
+use crate::model::{Health, Kind, Lws, MemberLabels, Members, Pdb, Pod, PodSelector};
 use crate::resources::string_map;
 
 /// The way in which the eviction of a pod is counted.
@@ -100,9 +100,8 @@ impl<'a> Budgets<'a> {
         let keeps_leader = |(pdb, selector): &&(&Pdb, PodSelector)| {
             !pdb.is_managed() && pdb.is_closed() && selects(selector, &group.leader)
         };
-        if !group.leader.ready
+        if Health::of_leader(&group.leader) == Health::Down
             && !is_newly_unready
-            && !group.leader.meta.is_terminating()
             && others.iter().any(keeps_leader)
         {
             return Counting::Pod;

@@ -21,6 +21,11 @@ pub enum Health {
 }
 
 impl Health {
+    /// Returns the health as far as the `leader` alone shows it.
+    pub fn of_leader(leader: &Pod) -> Self {
+        GroupView::of_leader(leader).health(leader.ready)
+    }
+
     /// Returns whether the group is *serving*: it is ready, is not terminating and has not failed.
     pub fn is_serving(self) -> bool {
         self == Self::Serving

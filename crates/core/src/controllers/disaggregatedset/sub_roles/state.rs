@@ -213,7 +213,7 @@ impl SubRoleState {
         let remaining_ready = self
             .groups
             .iter()
-            .filter(|(_, group)| group.is_ready_and_remains() && !group.is_terminating)
+            .filter(|(_, group)| group.is_ready_and_remains())
             .map(|(key, _)| *key);
         let remaining_ready_positions = if self.is_hash {
             // A ReplicaSet removes its ready groups last.
@@ -272,7 +272,7 @@ impl SubRoleState {
         self.groups
             .iter()
             .filter(|(key, _)| !self.soaking.contains(key))
-            .map(|(_, group)| u64::from(group.serves(sub_role) && group.will_remain))
+            .map(|(_, group)| u64::from(group.is_ready_in(sub_role) && group.will_remain))
             .sum()
     }
 
@@ -280,7 +280,7 @@ impl SubRoleState {
     pub fn ready(&self, sub_role: &str) -> u64 {
         self.groups
             .values()
-            .map(|group| u64::from(group.serves(sub_role)))
+            .map(|group| u64::from(group.is_ready_in(sub_role)))
             .sum()
     }
 
@@ -288,7 +288,7 @@ impl SubRoleState {
     pub fn remaining_ready(&self, sub_role: &str) -> u64 {
         self.groups
             .values()
-            .map(|group| u64::from(group.serves(sub_role) && group.will_remain))
+            .map(|group| u64::from(group.is_ready_in(sub_role) && group.will_remain))
             .sum()
     }
 }
@@ -305,7 +305,7 @@ impl LabeledGroup {
         }
     }
 
-    fn serves(&self, sub_role: &str) -> bool {
+    fn is_ready_in(&self, sub_role: &str) -> bool {
         self.has_consistent_labels && self.is_ready && self.sub_role.as_deref() == Some(sub_role)
     }
 
