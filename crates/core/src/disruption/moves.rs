@@ -74,10 +74,10 @@ pub(crate) struct MovableGroup {
     pub is_placed: bool,
     /// It [is settled](is_settled).
     pub is_settled: bool,
-    /// The time from which it is *overdue*: it is not serving, and its start has made no progress
+    /// The time from which it is *late*: it is not serving, and its start has made no progress
     /// for `waitForReplacementSeconds`. `None` if it is serving, has yet to ask for room, or has
     /// returned after the start of a spare and is loading.
-    pub overdue_at: Option<Timestamp>,
+    pub late_at: Option<Timestamp>,
     /// The time from which this desired Ordinal index *cannot return*, because a pod
     /// [holds its name](Cache::holds_name_at).
     pub cannot_return_at: Option<Timestamp>,
@@ -88,8 +88,8 @@ impl MovableGroup {
         self.available_at.is_some_and(|time| time <= now)
     }
 
-    pub fn is_overdue(&self, now: Timestamp) -> bool {
-        self.overdue_at.is_some_and(|time| time <= now)
+    pub fn is_late(&self, now: Timestamp) -> bool {
+        self.late_at.is_some_and(|time| time <= now)
     }
 }
 
@@ -126,7 +126,7 @@ impl Moves {
             let index = index_of(lws, leader);
             // If a scale-down removes an index, its group is left out. It would otherwise be kept
             // as a spare. Test:
-            // `ordinal_spare_with_nodes_stays_until_the_evicted_index_is_available_or_overdue`.
+            // `ordinal_spare_with_nodes_stays_until_the_evicted_index_is_available_or_late`.
             if !cache.is_member(lws, leader) || index >= Some(desired.saturating_add(spares)) {
                 continue;
             }
@@ -141,12 +141,12 @@ impl Moves {
             // The load of an evicted group can take longer than the wait. A group that is older than
             // the spare was not evicted for it, and may hang for good.
             let has_returned = is_placed && leader.meta.creation_timestamp > first_spare;
-            let overdue_at = if available_at.is_some() || has_returned {
+            let late_at = if available_at.is_some() || has_returned {
                 None
             } else {
                 last_progress(lws, &members).and_then(|it| it.checked_add(full_wait).ok())
             };
-            let marked_at = if is_stuck(&members, cache) {
+            let marked_at = if is_leaving_lost_node(&members, cache) {
                 None
             } else {
                 state::eviction_requested_at(&leader.meta)
@@ -162,7 +162,7 @@ impl Moves {
                 newly_unready_until: newly_unready_until(lws, &members, cache),
                 is_placed,
                 is_settled: is_settled(lws, &members),
-                overdue_at,
+                late_at,
                 cannot_return_at: match index {
                     Some(index) if index < desired && available_at.is_none() => {
                         cannot_return_at(lws, leader, cache)
@@ -224,8 +224,8 @@ impl Moves {
     /// `eviction_of_a_worker_marks_the_leader_and_waits_unless_it_is_urgent_or_a_dry_run`.
     pub(crate) fn renewal(&self, leader: &Pod, now: Timestamp) -> Option<Timestamp> {
         let renewed = now.checked_sub(self.wait).ok()?;
-        let overdue = renewed.duration_since(state::eviction_requested_at(&leader.meta)?);
-        (overdue > self.expiry_delay() / 3).then_some(renewed)
+        let elapsed = renewed.duration_since(state::eviction_requested_at(&leader.meta)?);
+        (elapsed > self.expiry_delay() / 3).then_some(renewed)
     }
 
     /// Returns the groups with a valid mark, oldest first. That includes terminating ones.
@@ -294,27 +294,27 @@ impl Moves {
         ))
     }
 
-    /// Returns the delay until a wait ends, a mark expires or a group becomes overdue.
+    /// Returns the delay until a wait ends, a mark expires or a group becomes late.
     pub(crate) fn requeue_after(&self, now: Timestamp) -> Option<Duration> {
         let marks = self.marked(now).filter_map(|group| group.marked_at);
         let ages = [self.wait, self.wait + self.expiry_delay()];
         let ends = marks.flat_map(|time| ages.map(|age| time.checked_add(age).ok()));
         let ends = ends.chain(self.groups.iter().map(|group| group.cannot_return_at));
-        // An overdue group matters only for the decision to keep a spare.
+        // A late group matters only for the decision to keep a spare.
         if self.spares == 0 {
             return until_next(ends.flatten(), now);
         }
-        let overdue = self
+        let late = self
             .groups
             .iter()
-            .flat_map(|it| [it.overdue_at, it.newly_unready_until]);
-        until_next(ends.chain(overdue).flatten(), now)
+            .flat_map(|it| [it.late_at, it.newly_unready_until]);
+        until_next(ends.chain(late).flatten(), now)
     }
 }
 
 /// Returns whether an evicted group cannot finish terminating, because one of its nodes is lost. A
 /// move that waited until it is gone would not end. Test: `move_ends_if_the_drained_node_is_lost`.
-fn is_stuck(group: &Members, cache: &Cache) -> bool {
+fn is_leaving_lost_node(group: &Members, cache: &Cache) -> bool {
     group.leader.meta.is_terminating() && group.pods().any(|pod| cache.lost_node_of(pod).is_some())
 }
 
@@ -390,9 +390,9 @@ fn lacks_nodes(lws: &Lws, cache: &Cache) -> bool {
 /// Returns the last time at which a pod of a group was created, or got its answer from the
 /// scheduler. Returns `None` while the group is leaving, or the scheduler has yet to see its pods.
 fn last_progress(lws: &Lws, group: &Members) -> Option<Timestamp> {
-    // An exhausted group has ended too, but does not return by itself. It must become overdue, or
+    // An exhausted group has ended too, but does not return by itself. It must become late, or
     // its spare would stay until the user acts. Test:
-    // `ordinal_spare_with_nodes_stays_until_the_evicted_index_is_available_or_overdue`.
+    // `ordinal_spare_with_nodes_stays_until_the_evicted_index_is_available_or_late`.
     if group.placement(lws).is_in_transit() && !group.leader.is_exhausted() {
         return None;
     }

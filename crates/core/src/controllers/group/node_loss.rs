@@ -91,9 +91,9 @@ impl<'a> LostPod<'a> {
     /// Returns whether `delay` has passed since `start`, and otherwise requeues for that moment.
     ///
     /// The delay also runs from the loss of the node, and from the end of a cluster-wide outage:
-    /// nodes return one by one, and the last ones must not be overdue as soon as half are back.
+    /// nodes return one by one, and the last ones must not be due as soon as half are back.
     /// Test: `delay_restarts_after_a_cluster_wide_outage`.
-    fn is_overdue(
+    fn is_due(
         self,
         snapshot: &GroupSnapshot,
         start: Timestamp,
@@ -202,7 +202,7 @@ fn has_waited(
     // autoscaler replaces the node only for pending pods. Test:
     // `deleted_node_ends_the_wait_for_a_lost_pool`.
     if lost.node == NodeState::Deleted {
-        return lost.is_overdue(snapshot, start, delay, timers);
+        return lost.is_due(snapshot, start, delay, timers);
     }
     // The pods may still serve, so they stay while a replacement has nowhere to go. Tests:
     // `group_leaves_its_lost_nodes_only_if_it_has_somewhere_to_go`,
@@ -210,7 +210,7 @@ fn has_waited(
     let Some(usable_since) = snapshot.pools.of(lost.pod).usable_since() else {
         return false;
     };
-    lost.is_overdue(snapshot, start.max(usable_since), delay, timers)
+    lost.is_due(snapshot, start.max(usable_since), delay, timers)
 }
 
 /// A terminating pod whose kubelet cannot confirm that it has exited.
@@ -233,8 +233,7 @@ pub(super) fn stuck_pods<'a>(
     let mut stuck = Vec::new();
     if let Some(sts) = snapshot.worker_sts_awaiting_collection()
         && !snapshot.endangers_claims
-        && let Some(lost) =
-            overdue_leader(snapshot, timers).or_else(|| overdue_member(snapshot, timers))
+        && let Some(lost) = due_leader(snapshot, timers).or_else(|| due_member(snapshot, timers))
     {
         stuck.push(StuckPod::BlocksWorkers(lost, sts));
     }
@@ -253,7 +252,7 @@ pub(super) fn stuck_pods<'a>(
 /// `workers_of_a_leader_terminating_on_a_lost_node_are_deleted_without_a_policy`,
 /// `workers_do_not_wait_for_a_leader_that_was_deleted_while_unreachable`,
 /// `workers_are_left_to_kubernetes_if_it_is_about_to_delete_them`.
-fn overdue_leader<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> Option<LostPod<'a>> {
+fn due_leader<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> Option<LostPod<'a>> {
     let leader = LostPod::find(snapshot, snapshot.leader.as_ref()?)?;
     let deadline = leader.pod.meta.deletion_timestamp?;
     let deleted_at = leader.pod.deleted_at()?;
@@ -265,14 +264,14 @@ fn overdue_leader<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> Optio
         _ => deadline,
     };
     leader
-        .is_overdue(snapshot, due, SignedDuration::ZERO, timers)
+        .is_due(snapshot, due, SignedDuration::ZERO, timers)
         .then_some(leader)
 }
 
 /// Returns the pod for which `afterSeconds` would recreate the group, if its leader were not
 /// terminating already. An eviction must not make the recovery from a lost node slower. Test:
 /// `workers_of_an_evicted_leader_stop_when_a_lost_node_would_recreate_the_group`.
-fn overdue_member<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> Option<LostPod<'a>> {
+fn due_member<'a>(snapshot: &'a GroupSnapshot, timers: &mut Timers) -> Option<LostPod<'a>> {
     let (lws, leader) = (snapshot.owning_lws()?, snapshot.leader.as_ref()?);
     // A foreground deletion already stops the workers. Test:
     // `workers_are_left_to_kubernetes_if_it_is_about_to_delete_them`.
@@ -316,7 +315,7 @@ fn unreachable_pod<'a>(
         return None;
     }
     if let Some(delay) = policy.force_delete_after_seconds()
-        && lost.is_overdue(snapshot, deadline, seconds(delay), timers)
+        && lost.is_due(snapshot, deadline, seconds(delay), timers)
     {
         return Some(StuckPod::Unreachable(lost, lws));
     }
@@ -327,7 +326,7 @@ fn unreachable_pod<'a>(
     if lost.node == NodeState::Deleted
         && policy.node_lost.is_some()
         && let Some(delay) = policy.node_lost_after_seconds(&lws.spec.leader_worker_template)
-        && lost.is_overdue(snapshot, Timestamp::MIN, seconds(delay), timers)
+        && lost.is_due(snapshot, Timestamp::MIN, seconds(delay), timers)
     {
         return Some(StuckPod::Unreachable(lost, lws));
     }

@@ -105,7 +105,7 @@ impl PacingSnapshot {
         })
     }
 
-    /// Returns how long the overdue group of `leader` waits before it is checked again, or `None`
+    /// Returns how long the delayed group of `leader` waits before it is checked again, or `None`
     /// if it is recreated now.
     ///
     /// A quarter of the groups are recreated in each period. The period is the unready deadline
@@ -146,7 +146,7 @@ impl PacingSnapshot {
             return None;
         };
         // No watch event tells this group that another one has become ready. Test:
-        // `overdue_group_is_checked_again_within_the_unready_deadline`.
+        // `delayed_group_is_checked_again_within_the_unready_deadline`.
         Some(wait.min(self.unready_deadline).unsigned_abs())
     }
 }

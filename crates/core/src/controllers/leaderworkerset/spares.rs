@@ -66,13 +66,13 @@ pub(super) fn for_hash(moves: &Moves, limits: RolloutLimits, now: Timestamp) -> 
 /// Returns the indexes to add to a StatefulSet without a rollout.
 ///
 /// A spare that serves stays until the evicted index is available again, however long its node is
-/// away. Any other spare is removed if it has no nodes, or once that index is overdue. It may never
+/// away. Any other spare is removed if it has no nodes, or once that index is late. It may never
 /// start, as with a `ReadWriteOnce` volume, and occupy the nodes that the index lacks.
 pub(super) fn for_ordinal(moves: &Moves, limits: RolloutLimits, now: Timestamp) -> u32 {
     type Matches<'a> = &'a dyn Fn(&MovableGroup) -> bool;
     let requested = requested(moves, limits, now);
     // A StatefulSet removes its highest indexes, so keeping a spare keeps those below it.
-    // Test: `ordinal_spare_with_nodes_stays_until_the_evicted_index_is_available_or_overdue`.
+    // Test: `ordinal_spare_with_nodes_stays_until_the_evicted_index_is_available_or_late`.
     let keeping = |is_useful: Matches<'_>, needs_no_spare: Matches<'_>| {
         let desired = moves
             .groups
@@ -95,7 +95,7 @@ pub(super) fn for_ordinal(moves: &Moves, limits: RolloutLimits, now: Timestamp) 
         &|group| group.is_available(now),
     );
     let loading = keeping(&|spare| spare.is_placed, &|group| {
-        group.is_available(now) || group.is_overdue(now)
+        group.is_available(now) || group.is_late(now)
     });
     // Test: `index_that_cannot_return_gets_a_spare`.
     let for_lost = if moves.is_rolling {

@@ -30,7 +30,7 @@ impl StopCause {
         }
         let was_stalled = state::is_rollout_stalled(context.workload.owned()?.meta);
         let deadline = lws.spec.progress_deadline_seconds;
-        let is_overdue = match &lws.status.rollout_progress {
+        let is_past_deadline = match &lws.status.rollout_progress {
             Some(progress) => {
                 progress.target == progress_target(lws, &context.revision.key)
                     && exceeded(Some(progress), deadline, now).is_some()
@@ -41,18 +41,18 @@ impl StopCause {
                 was_stalled && context.reports_rejection() && !context.revision.template_changed
             }
         };
-        if !is_overdue {
+        if !is_past_deadline {
             return None;
         }
         // The deadline can also pass while the controller cannot write, with no group at fault. A
-        // stop ends when the new groups recover, so it begins only if one of them is failing. If a
+        // stop ends when the new groups recover, so it begins only if one is unavailable. If a
         // scale-down then removes that group, the stop continues.
-        // Test: `stop_needs_a_failing_group_to_begin_and_outlasts_it`.
-        let is_failing = match new.requested {
+        // Test: `stop_needs_an_unavailable_group_to_begin_and_outlasts_it`.
+        let is_at_fault = match new.requested {
             0 => was_stalled,
             requested => new.available < requested,
         };
-        if is_failing {
+        if is_at_fault {
             Some(Self::DeadlineExceeded)
         } else {
             None

@@ -28,10 +28,10 @@ impl Moves {
         }
         // A spare that keeps failing is not worth the wait.
         // Test: `fix_replaces_a_spare_that_cannot_start`.
-        let given_up_at = self
+        let wait_ends_at = self
             .failing_since
             .and_then(|it| it.checked_add(ROLLOUT_TOLERANCE).ok());
-        if given_up_at.is_some_and(|time| time <= now) {
+        if wait_ends_at.is_some_and(|time| time <= now) {
             return None;
         }
         // The new template may be the repair, but one failed probe does not show a need for that.
@@ -54,7 +54,7 @@ impl Moves {
         let expiry = until_next(expiries, now)?;
         let recoveries = self.groups.iter().filter_map(|it| it.newly_unready_until);
         Some(
-            until_next(recoveries.chain(given_up_at), now)
+            until_next(recoveries.chain(wait_ends_at), now)
                 .map_or(expiry, |delay| delay.min(expiry)),
         )
     }
@@ -76,7 +76,7 @@ impl Moves {
     /// gone with the old leader, so the creation of the spare takes its place.
     fn start_of_returning(&self, now: Timestamp) -> Option<Timestamp> {
         let not_awaited = self.groups.iter().filter(|group| {
-            group.index < Some(self.desired) && (group.is_available(now) || group.is_overdue(now))
+            group.index < Some(self.desired) && (group.is_available(now) || group.is_late(now))
         });
         if count(not_awaited) >= self.desired {
             return None;
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn rollout_waits_for_an_evicted_index_unless_it_is_overdue_or_the_move_has_expired() {
+    fn rollout_waits_for_an_evicted_index_unless_it_is_late_or_the_move_has_expired() {
         for (groups, expected) in [
             ("gated ready loading", Some(101)),
             ("just-unschedulable ready loading", Some(101)),

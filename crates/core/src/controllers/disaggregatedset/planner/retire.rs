@@ -126,8 +126,8 @@ fn unready_old_groups(rollout: &SliceRollout, bounds: &Bounds) -> UnreadyOldGrou
         return UnreadyOldGroups::Retire;
     }
     let target_serves = rollout.target_serves();
-    let is_given_up = bounds.is_given_up && !rollout.has_newly_unready_group;
-    if (target_serves || is_given_up) && rollout.is_unschedulable() {
+    let stays_down = bounds.is_given_up && !rollout.has_newly_unready_group;
+    if (target_serves || stays_down) && rollout.is_unschedulable() {
         // The target is known to work, and needs their capacity.
         // Test: `pending_rollback_waits_for_a_role_that_has_just_become_unready`.
         return UnreadyOldGroups::Retire;

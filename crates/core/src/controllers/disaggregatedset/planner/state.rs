@@ -29,8 +29,8 @@ pub struct SliceRollout {
     pub shared_children: Vec<SharedChild>,
     /// The number of old revisions that are [given up](crate::model::is_given_up), which come first.
     pub given_up: usize,
-    /// The position of an old revision that has room which the target lacks, and a role none of
-    /// whose groups can serve or [may be serving](DoubtfulGroups).
+    /// The position of an old revision that has room which the target lacks, and a role that
+    /// cannot serve or has a fix. No group of that role [may be serving](DoubtfulGroups).
     pub giving_way: Option<usize>,
     /// A group of the target has all the capacity that it needs, but is not committed yet.
     pub has_loading_group: bool,

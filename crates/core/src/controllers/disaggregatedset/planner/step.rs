@@ -27,7 +27,7 @@ pub(super) fn retire_broken_roles(rollout: &SliceRollout, bounds: &Bounds) -> Op
     Some((old, bounds.target_replicas()))
 }
 
-/// Retires a group of the revision that has given up its broken roles, once a new group is ready on
+/// Retires a group of the revision that has retired its broken roles, once a new group is ready on
 /// their nodes. The scheduler may have given those to any role.
 /// Test: `other_roles_follow_a_broken_one_once_its_replacement_is_ready`.
 pub(super) fn retire_from_lost_revision(

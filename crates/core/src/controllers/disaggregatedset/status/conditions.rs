@@ -34,7 +34,7 @@ type DsCondition = Option<(&'static str, ConditionDetail)>;
 ///
 /// For example, if a new child exceeds a quota, `pending` names the role that lacks groups and
 /// `failure` repeats the child's `ReplicaFailure`. `Progressing`, `Reconciling` and
-/// `ReplicaFailure` are then True. Once the progress deadline passes, `overdue` and `stalled` are
+/// `ReplicaFailure` are then True. Once the progress deadline passes, `expired` and `stalled` are
 /// set as well: `Progressing` becomes False, and `Stalled` replaces `Reconciling`.
 pub(super) struct DsHealth {
     /// The reason for which the rollout waits. `None` means that it is complete.
@@ -42,7 +42,7 @@ pub(super) struct DsHealth {
     /// A write of this controller, or of a target child's controller, failed.
     failure: Option<ConditionDetail>,
     /// The progress deadline has passed.
-    overdue: Option<ConditionDetail>,
+    expired: Option<ConditionDetail>,
     /// The rollout is not expected to finish without the user's help.
     stalled: Option<ConditionDetail>,
     /// The next `status.rolloutProgress`.
@@ -85,25 +85,25 @@ impl DsHealth {
         // A set without replicas waits for no group, but its missed deadline must stay in force.
         let is_stopped = snapshot.has_old_children() && timing::is_overdue(snapshot, now);
         let progress = timing::track(snapshot, pending.is_none() && !is_stopped, now);
-        let mut overdue = None;
+        let mut expired = None;
         if let Some(missed) = exceeded(progress.as_ref(), timing::deadline(snapshot), now)
             && let Some(detail) = failure.as_ref().or(pending.as_ref())
         {
             let message = format!("{}. {}", missed.message, detail.message);
-            overdue = Some(ConditionDetail::new(&missed.reason, message));
+            expired = Some(ConditionDetail::new(&missed.reason, message));
         }
         Self {
-            stalled: stalled.or_else(|| overdue.clone()),
+            stalled: stalled.or_else(|| expired.clone()),
             pending,
             failure,
-            overdue,
+            expired,
             progress,
         }
     }
 
     fn progressing(&self, stored: &[Condition]) -> DsCondition {
-        match (&self.overdue, &self.pending) {
-            (Some(overdue), _) => Some(("False", overdue.clone())),
+        match (&self.expired, &self.pending) {
+            (Some(expired), _) => Some(("False", expired.clone())),
             (None, Some(pending)) => Some(("True", pending.clone())),
             // As in upstream, the condition is added when it first becomes True.
             (None, None) => find(stored, PROGRESSING).map(|_| ("False", all_roles_ready())),

@@ -670,7 +670,7 @@ fn deleted_node_ends_the_wait_for_a_lost_pool() {
 }
 
 #[test]
-fn overdue_group_is_checked_again_within_the_unready_deadline() {
+fn delayed_group_is_checked_again_within_the_unready_deadline() {
     let policy = json!({"unreadyDeadlineSeconds": 10, "startupDeadlineSeconds": 100});
     let mut fixture = ready_groups(2, policy);
     fixture.now_seconds = 100;

@@ -114,12 +114,12 @@ impl IdleGroups {
         given_up: &BTreeSet<&str>,
         now: Timestamp,
     ) -> impl Iterator<Item = &Pod> {
-        let is_given_up = move |it: &Entry| {
+        let stays_down = move |it: &Entry| {
             given_up.contains(it.leader.meta.label(label::REVISION))
                 && it.newly_unready_until <= Some(now)
         };
         self.old(revision)
-            .filter(move |it| it.is_in_the_way && (it.is_down_for_good || is_given_up(it)))
+            .filter(move |it| it.is_in_the_way && (it.is_down_for_good || stays_down(it)))
             .map(|group| &*group.leader)
     }
 

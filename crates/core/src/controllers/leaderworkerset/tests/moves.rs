@@ -156,7 +156,7 @@ fn group_on_a_cordoned_node_goes_instead_of_its_available_spare() {
 }
 
 #[test]
-fn ordinal_spare_with_nodes_stays_until_the_evicted_index_is_available_or_overdue() {
+fn ordinal_spare_with_nodes_stays_until_the_evicted_index_is_available_or_late() {
     for (desired, spares, groups, expected) in [
         (1, 1, "evicted@0 ready", 1),
         (1, 1, "gated ready", 1),
@@ -255,7 +255,7 @@ fn workload_records_its_spare_and_is_reconciled_when_the_wait_ends() {
 }
 
 #[test]
-fn set_is_reconciled_when_a_mark_expires_or_an_index_becomes_overdue() {
+fn set_is_reconciled_when_a_mark_expires_or_an_index_becomes_late() {
     for groups in ["ready@-199 ready", "just-unschedulable ready"] {
         let result = reconciled(movable(1), 1, groups);
         assert_eq!(result.plan.plan.requeue_after, Some(secs(1)), "{groups}");

@@ -156,7 +156,7 @@ fn scale_up_uses_the_old_revision_once_the_deadline_has_passed() {
 }
 
 #[test]
-fn stop_needs_a_failing_group_to_begin_and_outlasts_it() {
+fn stop_needs_an_unavailable_group_to_begin_and_outlasts_it() {
     let mut snapshot = with_deadline(2, "OO");
     let written = |snapshot: &LwsSnapshot| reconcile_at(snapshot, 60, |_| None).written_sts();
     assert_eq!(written(&snapshot), Replicas(2).partition(1));

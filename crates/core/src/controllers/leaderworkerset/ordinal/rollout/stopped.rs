@@ -81,13 +81,13 @@ impl StoppedRollout<'_> {
         if current.desired_replicas == desired {
             return rollout.replicas.max(desired);
         }
-        // A failing surge group must not take the place of a desired one, so `maxSurge` is used to
-        // make up for failing groups. Test: `stalled_rollout_replaces_nothing_and_adds_old_groups`.
+        // An unready surge group must not take the place of a desired one, so `maxSurge` is used to
+        // make up for unready groups. Test: `stalled_rollout_replaces_nothing_and_adds_old_groups`.
         let needed = if adds_new {
             desired
         } else {
             first_accepted(desired..rollout.limits.max_replicas(), |replicas| {
-                replicas.saturating_sub(self.failing_below(replicas)) >= desired
+                replicas.saturating_sub(self.unready_below(replicas)) >= desired
             })
         };
         if desired > current.desired_replicas {
@@ -98,7 +98,7 @@ impl StoppedRollout<'_> {
     }
 
     /// Counts the updated groups below the index `end` that are unready or missing.
-    fn failing_below(self, end: u32) -> u32 {
+    fn unready_below(self, end: u32) -> u32 {
         let (groups, end) = (self.rollout.groups, end.min(self.rollout.replicas));
         let missing = count_except(groups, self.current.partition..end, |_| true);
         count(groups, 0..end, |group| group.is_updated && !group.is_ready).saturating_add(missing)
