@@ -6,6 +6,7 @@ use lws_api::names::{annotation, ds_label};
 use serde_json::json;
 
 use crate::cache::Cache;
+use crate::controllers::capacity;
 use crate::controllers::disaggregatedset::readiness;
 use crate::controllers::disaggregatedset::slice::planner_input;
 use crate::controllers::leaderworkerset::tests::fixture::{reconcile, revision, without_children};
@@ -91,7 +92,8 @@ fn role_is_starved_only_while_no_group_has_its_nodes_and_a_queue_makes_no_group_
             "llm",
             "llm-uid",
         );
-        set.spec(json!({"startupPolicy": "LeaderReady"})).build()
+        set.spec(json!({"startupPolicy": "LeaderReady", "capacityPolicy": {}}))
+            .build()
     };
     let decode = |index| leader("decode", index).size(2).phase("Pending");
     let refused = decode(0).condition(json!({
@@ -115,10 +117,16 @@ fn role_is_starved_only_while_no_group_has_its_nodes_and_a_queue_makes_no_group_
         assert_eq!(planned.is_starved, is_starved);
         let loading = cache.members(cache.pod(&key("prefill-0")).unwrap());
         assert_eq!(cannot_serve(&loading, &role("prefill"), &cache), yields);
+        // The capacity controller does not look at a set that is only queued.
+        let competing = capacity::observe(&key("decode").namespace, &cache).unwrap_or_default();
+        let has_precedence = competing.pending_sets.iter().any(|it| it.is_starved_role);
+        assert_eq!(has_precedence, yields);
     }
 }
 
 /// Revisions 1, 2 and 3 each have a doubtful group, and the user returns to revision 2.
+/// For the order of slices, see
+/// `return_to_an_earlier_bad_revision_is_no_rollback_for_slices_that_never_left_the_good_one`.
 #[test]
 fn only_a_revision_that_is_newer_than_the_target_is_given_up() {
     let mut set = without_children(default_lws());
@@ -134,6 +142,10 @@ fn only_a_revision_that_is_newer_than_the_target_is_given_up() {
         [1, 3].map(|index| groups[&index].may_be_serving),
         [true, false]
     );
+    // A Hash rollout reads this directly.
+    let rollback = set.rollback("2");
+    assert!(!rollback.is_rollback);
+    assert_eq!(Vec::from_iter(rollback.given_up), ["3"]);
 
     let mut roles = SliceModel::desired([3])
         .old(ready([1]))
