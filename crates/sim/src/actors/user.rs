@@ -137,6 +137,8 @@ pub enum UserAction {
     DeleteNode(&'static str),
     /// Drains these nodes, this many at once. Each is replaced within this many seconds.
     UpgradeNodes(Vec<&'static str>, usize, u64),
+    /// Applies an action to the first of these nodes that has a pod, if any does.
+    OnUsedNode(Vec<&'static str>, fn(&'static str) -> UserAction),
     /// Makes every later start of an image fail, or with `None` succeed again.
     SetImageFault(&'static str, Option<super::kubelet::ImageFault>),
     /// Makes the pods that now run on a node ignore SIGKILL. The node stays Ready.

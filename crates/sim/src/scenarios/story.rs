@@ -121,10 +121,13 @@ pub enum Incident {
     NeighborCrash,
     /// A crash in a group that serves, by age, of the pod with this worker index.
     Crash(usize, usize),
-    /// A crash of the pod on this node.
+    /// A crash of the pod on this node. If it has none, the next node that has one is hit, so that
+    /// a rollout which has moved the pods does not spare one of two compared runs.
     CrashOn(usize),
-    /// The pod on this node can no longer be killed.
+    /// The pod on this node, or likewise on the next, can no longer be killed.
     Unkillable(usize),
+    /// This node, or likewise the next, is unreachable for good.
+    LostNode(usize),
     /// An image stops working, or with `None` works again.
     Image(&'static str, Option<ImageFault>),
     /// The youngest group crashes while it loads. No node causes that, and a retry cures it.
@@ -139,7 +142,7 @@ pub enum Incident {
     Deletion(usize),
     /// A new image, or with `v1` an undo.
     Rollout(&'static str),
-    /// The replicas of the first role change.
+    /// The replicas of the first role change. The API lets roles go to 0 only together.
     Scale(i64),
     /// The set gets its policies only now.
     AddPolicies,
@@ -375,11 +378,16 @@ impl Story {
             if let Incident::Scale(new) = incident
                 && time <= seconds
             {
-                replicas[0] = *new;
+                replicas = self.scaled_to(*new);
             }
         }
         let groups = replicas.into_iter().map(|replicas| replicas * self.slices);
         self.role_names().iter().copied().zip(groups).collect()
+    }
+
+    fn scaled_to(&self, first: i64) -> Vec<i64> {
+        let others = self.replicas[1..].iter().map(|it| it * first.min(1));
+        std::iter::once(first).chain(others).collect()
     }
 
     pub fn has(&self, matches: impl Fn(&Incident) -> bool) -> bool {
@@ -484,11 +492,15 @@ impl Story {
                     vec![Pod(leader, Event::Restart)]
                 }
                 Incident::Crash(group, worker) => vec![CrashServingGroup(group, worker)],
-                Incident::CrashOn(node) => vec![DisruptPodOn(
-                    NODES[node],
-                    PodFault::IfRunning(Event::Restart),
-                )],
-                Incident::Unkillable(node) => vec![HangInDriver(NODES[node])],
+                Incident::CrashOn(node) => vec![OnUsedNode(NODES[node..].to_vec(), |node| {
+                    DisruptPodOn(node, PodFault::IfRunning(Event::Restart))
+                })],
+                Incident::Unkillable(node) => {
+                    vec![OnUsedNode(NODES[node..].to_vec(), HangInDriver)]
+                }
+                Incident::LostNode(node) => vec![OnUsedNode(NODES[node..].to_vec(), |node| {
+                    LoseNode(node, FOREVER)
+                })],
                 Incident::Image(image, fault) => vec![SetImageFault(image, fault)],
                 Incident::FailedStart => vec![CrashLoadingLeader],
                 Incident::Hang(node) => vec![DisruptPodOn(NODES[node], PodFault::StayUnready)],
@@ -504,7 +516,7 @@ impl Story {
                     vec![self.update(&set)]
                 }
                 Incident::Scale(replicas) => {
-                    set.replicas[0] = replicas;
+                    set.replicas = self.scaled_to(replicas);
                     vec![self.update(&set)]
                 }
                 Incident::AddPolicies => {

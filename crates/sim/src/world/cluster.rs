@@ -238,6 +238,12 @@ impl World {
                 // Invalidate the cached actions, which changed without a write.
                 self.cached_actions.0 = 0;
             }
+            UserAction::OnUsedNode(nodes, action) => {
+                let is_used = |node: &&str| pods_on(&self.store, node).next().is_some();
+                if let Some(node) = nodes.into_iter().find(is_used) {
+                    self.user_action(action(node));
+                }
+            }
             UserAction::SetImageFault(image, fault) => {
                 self.image_faults.insert(image, fault);
                 self.cached_actions.0 = 0;

@@ -6,7 +6,7 @@ use strum::{EnumIter, IntoEnumIterator as _};
 use crate::actors::kubelet::{BROKEN, CRASHING, ImageFault, MISTYPED};
 use crate::scenarios::published::{DEFAULT, SURGE, recommended_overrides, set};
 use crate::scenarios::story::Incident::{self, *};
-use crate::scenarios::story::{FOREVER, Story};
+use crate::scenarios::story::Story;
 
 /// The seconds to load the model, on any node.
 pub const LOAD: u64 = 120;
@@ -211,7 +211,7 @@ impl Cell {
         story.events.extend(match self.event {
             Event::Drain => vec![(delay, Drain(drained, Some(REPAIR)))],
             Event::DrainForGood => vec![(delay, Drain(drained, None))],
-            Event::LostNode => vec![(delay, Outage(node, FOREVER))],
+            Event::LostNode => vec![(delay, LostNode(node))],
             Event::Crash => vec![(delay, CrashOn(node))],
             Event::CrashWithStuckPod => vec![(delay, Unkillable(node)), (0, CrashOn(0))],
             Event::ScaleUp => vec![(delay, Scale(story.replicas[0] + 1))],

@@ -96,7 +96,7 @@ pub fn scenarios() -> Vec<Scenario> {
             "old_revision_returns_from_0_replicas_beside_a_mistyped_tag",
             Example {
                 down: 300 + LOAD + DELAYS,
-                ..story(&[(10, Rollout(MISTYPED)), (100, Scale(0)), (300, Scale(1))])
+                ..story(&[(10, Rollout(MISTYPED)), (30, Scale(0)), (300, Scale(1))])
             },
         ),
         (
@@ -146,6 +146,55 @@ pub fn scenarios() -> Vec<Scenario> {
                 room: Room::None,
                 down: 2 * (LOAD + DELAYS),
                 ..story(&[(10, CrashOn(0)), (30, Rollout(MISTYPED))])
+            },
+        ),
+        (
+            "hang_while_the_old_group_restarts",
+            Example {
+                room: Room::None,
+                // The new template may be the fix, and a hang looks like a slow load.
+                down: DEADLINE + 2 * (LOAD + DELAYS),
+                ..story(&[
+                    (10, CrashOn(0)),
+                    (30, Rollout(BROKEN)),
+                    (DEADLINE, Scale(1)),
+                ])
+            },
+        ),
+        (
+            "spare_fails_one_pull_beside_a_mistyped_tag",
+            story(&[
+                (10, Rollout(MISTYPED)),
+                (100, gone("v1")),
+                (0, Drain(0, None)),
+                (30, Image("v1", None)),
+            ]),
+        ),
+        (
+            "tag_is_corrected_while_the_spare_loads",
+            Example {
+                load: WAIT - DELAYS,
+                finishes: false,
+                ..story(&[
+                    (10, Rollout(MISTYPED)),
+                    (100, Drain(0, None)),
+                    (400, Rollout("v3")),
+                ])
+            },
+        ),
+        (
+            "old_role_crashes_twice_beside_a_hang_on_a_full_pool",
+            Example {
+                shapes: &[Shape::OneAndTwo],
+                annotation: Annotation::ForFullClusters,
+                room: Room::None,
+                down: 2 * (LOAD + DELAYS),
+                ..story(&[
+                    (10, Rollout(BROKEN)),
+                    (300, CrashOn(0)),
+                    (60, CrashOn(0)),
+                    (900, Rollout("v1")),
+                ])
             },
         ),
         (

@@ -37,7 +37,7 @@ pub fn check(cell: Cell, story: &Story, world: &World) -> Result<(), String> {
             ));
         }
     }
-    if cell.annotation == Annotation::None || std::env::var_os("NOCONTROL").is_some() {
+    if cell.annotation == Annotation::None {
         return Ok(());
     }
     check_model_seconds(story, outcome, world.setup().seed)
