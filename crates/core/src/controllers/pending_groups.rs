@@ -135,6 +135,7 @@ pub fn giving_way(lws: &Lws, cache: &Cache) -> Vec<(Members, Arc<str>)> {
     let is_set_aside = is_set_aside(lws, cache);
     let holders = cache
         .leaders_of(lws.key())
+        .filter(|leader| cache.is_member(lws, leader))
         .filter_map(|leader| IdleGroup::giving_way(leader, lws, is_set_aside, cache))
         .filter(|group| group.members.may_be_recreated_for_room());
     let holders = Vec::from_iter(holders);

@@ -46,6 +46,8 @@ pub struct Moves {
     pub(crate) overcommitted_role: Option<Box<str>>,
     /// The time since which the revision of the spares [is failing](Lws::is_failing).
     pub(crate) failing_since: Option<Timestamp>,
+    /// A new revision gives way to the spares.
+    pub(crate) is_beside_failed_rollout: bool,
     /// `spec.replicas`.
     pub(crate) desired: u32,
     /// The spare groups that the leader workload asks for.
@@ -193,6 +195,8 @@ impl Moves {
                 None
             },
             failing_since: workload.and_then(|it| lws.failing_since(it.label(label::REVISION))),
+            is_beside_failed_rollout: spares > 0
+                && (stable.is_some() || cache.peers_of(lws).any(|it| is_set_aside(it, cache))),
             desired,
             spares,
             groups,

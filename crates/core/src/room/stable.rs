@@ -7,9 +7,9 @@ use lws_api::names::{ds_label, label};
 
 use super::shortage::Starvation;
 use crate::cache::{Cache, RoleScope};
-use crate::model::numbers::unsigned;
+use crate::model::numbers::{count, unsigned};
 use crate::model::recovery::ROLLOUT_TOLERANCE;
-use crate::model::{IntOrPercent, Lws, Members, Round, is_fix, is_given_up, state};
+use crate::model::{IntOrPercent, Lws, Members, Pod, Round, is_fix, is_given_up, state};
 use crate::status::conditions::{STALLED, availability, find_true};
 use crate::status::progress::DEADLINE_EXCEEDED;
 
@@ -35,14 +35,19 @@ pub fn protects_old_groups(lws: &Lws) -> bool {
 
 /// The *stable revision* of a LeaderWorkerSet whose new revision has never worked, and is failing or
 /// stalled: the revision that has served last, unless that is failing too.
+///
+/// Once its template is in use again, it gets a minute to recover, so that one failed pull of a
+/// spare ends no move. Test: `spare_fails_one_pull_beside_a_mistyped_tag`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct StableRevision {
     /// The key of that revision.
     pub revision: String,
     /// The key of the new revision.
-    pub failing: String,
+    pub target: String,
     /// The time from which the fault has lasted long enough to act on it.
     pub due_at: Timestamp,
+    /// The time at which it has itself been failing for too long.
+    pub ends_at: Option<Timestamp>,
     /// The leader workload has the template of the stable revision.
     pub is_in_use: bool,
     /// Fewer of its groups than desired have had their answer from the scheduler, or the new groups
@@ -53,31 +58,18 @@ pub struct StableRevision {
 impl StableRevision {
     /// Returns `None` unless `lws` has a stable revision.
     pub fn observe(lws: &Lws, cache: &Cache) -> Option<Self> {
-        let failing = lws
-            .status
-            .rollout_progress
-            .as_ref()?
-            .target
-            .split('/')
-            .next()?;
+        let progress = lws.status.rollout_progress.as_ref()?;
+        let target = progress.target.split('/').next()?;
         let revision = lws.status.working_revisions.first()?;
         let is_held = state::is_lws_paused(&lws.meta) || lws.spec.partition() > 0;
-        if lws.has_worked(failing)
-            || lws.is_failing(revision)
-            || is_held
-            || !protects_old_groups(lws)
-        {
+        if lws.has_worked(target) || is_held || !protects_old_groups(lws) {
             return None;
         }
-        let is_stalled = is_stalled(lws, cache);
-        let due_at = if is_stalled {
-            Timestamp::MIN
-        } else {
-            lws.failing_since(failing)?
-                .checked_add(ROLLOUT_TOLERANCE)
-                .ok()?
-        };
         let is_in_use = cache.leader_workload(lws)?.label(label::REVISION) == revision;
+        let is_stalled = is_stalled(lws, cache);
+        if !(is_stalled || lws.is_failing(target)) || (lws.is_failing(revision) && !is_in_use) {
+            return None;
+        }
         let (mut groups, mut has_new_group) = (0, false);
         for leader in cache.leaders_of(lws.key()) {
             let key = leader.meta.label(label::REVISION);
@@ -92,24 +84,39 @@ impl StableRevision {
                 has_new_group |= !leader.meta.is_terminating();
             }
         }
-        // A stalled rollout is stopped, and so adds old groups by itself.
-        let may_grow = !is_stalled || is_in_use;
-        // Without any group, Kubernetes would regard the rollout as complete.
-        // Test: `old_revision_returns_from_0_replicas_beside_a_mistyped_tag`.
         let needed = lws.spec.replicas();
+        let lacks_groups = if is_stalled && !is_in_use {
+            // A stalled rollout is stopped, and so adds old groups by itself. It does not bring back
+            // one that it has replaced. Test: `hang_while_the_old_group_restarts`.
+            needed > 0 && has_new_group && !has_working_group(lws, cache)
+        } else {
+            // Without any group, Kubernetes would regard the rollout as complete.
+            // Test: `old_revision_returns_from_0_replicas_beside_a_mistyped_tag`.
+            needed == 0 || groups < needed || (is_in_use && has_new_group)
+        };
+        let after_a_minute = |key| lws.failing_since(key)?.checked_add(ROLLOUT_TOLERANCE).ok();
         Some(Self {
             revision: revision.clone(),
-            failing: failing.to_owned(),
-            due_at,
+            target: target.to_owned(),
+            due_at: if is_stalled || needed == 0 {
+                Timestamp::MIN
+            } else {
+                after_a_minute(target)?
+            },
+            ends_at: after_a_minute(revision),
             is_in_use,
-            lacks_groups: may_grow
-                && (needed == 0 || groups < needed || (is_in_use && has_new_group)),
+            lacks_groups,
         })
     }
 }
 
-/// Returns the time from which a group of a revision that has worked lacks nodes, in `lws` or in
-/// another child of its DisaggregatedSet. An Ordinal index that cannot return needs them for a spare.
+fn has_working_group(lws: &Lws, cache: &Cache) -> bool {
+    let mut leaders = cache.leaders_of(lws.key());
+    leaders.any(|it| lws.has_worked(it.meta.label(label::REVISION)))
+}
+
+/// Returns the time from which a group of a revision that has worked lacks room, in `lws` or in
+/// another child of its DisaggregatedSet. An Ordinal index that cannot return needs it for a spare.
 pub fn old_group_lacks_room_at(lws: &Lws, cache: &Cache) -> Option<Timestamp> {
     if cache
         .leaders_of(lws.key())
@@ -119,18 +126,25 @@ pub fn old_group_lacks_room_at(lws: &Lws, cache: &Cache) -> Option<Timestamp> {
     }
     let mut times = Vec::new();
     for set in cache.peers_of(lws).filter(|set| set.has_role_worked()) {
-        let is_old = |key| set.has_worked(key) && !set.is_failing(key);
-        if set.exceeds_quota()
-            || cache
-                .unschedulable_groups(set)
-                .any(|it| is_old(it.meta.label(label::REVISION)))
+        let is_old = |pod: &Pod| {
+            let key = pod.meta.label(label::REVISION);
+            set.has_worked(key) && !set.is_failing(key)
+        };
+        // In the set itself, the quota may only reject a further new group.
+        // Test: `slow_load_is_not_failing_while_a_quota_rejects_only_new_groups`.
+        let lacks_quota = || {
+            let old = cache.leaders_of(set.key()).filter(|it| is_old(it));
+            let placed = old.filter(|it| cache.members(it).placement(set).has_nodes());
+            set.key() != lws.key()
+                || (protects_old_groups(set) && count(placed) < unsigned(set.spec.replicas()))
+        };
+        if (set.exceeds_quota() && lacks_quota())
+            || cache.unschedulable_groups(set).any(|it| is_old(it))
         {
             return Some(Timestamp::MIN);
         }
         if set.spec.group_identity() == GroupIdentity::Ordinal {
-            let pods = cache
-                .pods_of(set.key())
-                .filter(|it| is_old(it.meta.label(label::REVISION)));
+            let pods = cache.pods_of(set.key()).filter(|it| is_old(it));
             times.extend(pods.filter_map(|pod| cache.holds_name_at(set, pod)));
         }
     }
@@ -156,15 +170,17 @@ pub fn is_set_aside(child: &Lws, cache: &Cache) -> bool {
     roles(child, cache).any(is_out) && stable_roles(child, cache).next().is_some()
 }
 
-/// Returns whether `group` was pending when a role of the stable revision went down, and has got its nodes
-/// since, although no role of its own revision has worked.
+/// Returns whether a role of the stable revision went down during the rollout, and `group` has got
+/// its nodes since. If every other new role has worked, the group is about to end that outage.
+/// Test: `old_role_crashes_twice_beside_a_hang_on_a_full_pool`.
 pub(super) fn took_nodes_of_old_role(group: &Members, child: &Lws, cache: &Cache) -> bool {
-    let pending = group.leader.meta.creation_timestamp..=group.placed_at();
+    let pending = child.meta.creation_timestamp..=group.placed_at();
     let went_down = |old: &Lws| {
         let since = availability(&old.status.conditions).map(|it| it.last_transition_time.0);
         old.status.ready_replicas == 0 && pending.contains(&since)
     };
-    stable_roles(child, cache).any(went_down) && !roles(child, cache).any(Lws::has_role_worked)
+    stable_roles(child, cache).any(went_down)
+        && roles(child, cache).any(|role| role.key() != child.key() && !role.has_role_worked())
 }
 
 /// Lists the roles of the earlier revisions in the slice of `child` that could serve again: every

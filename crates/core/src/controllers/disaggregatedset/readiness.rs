@@ -43,7 +43,7 @@ pub struct Observation {
     /// The child has never worked, and has groups, each of which [cannot serve](cannot_serve). One
     /// failed pull of a role that has worked must not cost the ready groups of all others.
     pub cannot_serve: bool,
-    /// The latest end of a grace period among the terminating pods.
+    /// The time at which the last terminating pod is [stuck](Cache::stuck_at).
     pub terminating_until: Option<Timestamp>,
 }
 
@@ -178,8 +178,9 @@ pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
             && !groups.is_empty()
             && groups.iter().all(is_broken),
         terminating_until: cache
-            .pods_of(child.key())
-            .filter_map(|pod| pod.meta.deletion_timestamp)
+            .terminating_pods(child)
+            .iter()
+            .filter_map(|pod| cache.stuck_at(pod))
             .max(),
         groups,
         replicas,

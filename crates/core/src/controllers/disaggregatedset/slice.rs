@@ -65,7 +65,7 @@ pub fn remedy(slice: &Slice) -> Option<String> {
         return None;
     }
     truncate_messages(&mut changes);
-    if slice.stop == Some(SliceStop::Failing) {
+    if slice.stop == Some(SliceStop::AwaitingTarget) {
         changes.push("progressDeadlineSeconds".to_owned());
     }
     Some(format!(

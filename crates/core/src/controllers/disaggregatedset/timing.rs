@@ -128,7 +128,7 @@ fn desired_groups(snapshot: &DsSnapshot) -> u32 {
 
 /// Checks whether an unfinished rollout has missed its deadline. Progress that the status does not
 /// record yet counts, such as that made while no manager was running.
-pub(super) fn is_overdue(snapshot: &DsSnapshot, now: Timestamp) -> bool {
+pub(super) fn is_past_deadline(snapshot: &DsSnapshot, now: Timestamp) -> bool {
     let progress = track(snapshot, false, now);
     exceeded(progress.as_ref(), deadline(snapshot), now).is_some()
 }

@@ -273,7 +273,13 @@ fn next_timer(snapshot: &LwsSnapshot, now: Timestamp) -> Option<Duration> {
         snapshot.availability.requeue_after(now),
         snapshot.moves.requeue_after(now),
         snapshot.starts.requeue_after(now),
-        until_next(snapshot.stable.iter().map(|it| it.due_at), now),
+        until_next(
+            snapshot
+                .stable
+                .iter()
+                .flat_map(|it| it.ends_at.into_iter().chain([it.due_at])),
+            now,
+        ),
         snapshot.idle_groups.requeue_after(now),
         snapshot.stuck_pods.requeue_after(now),
         snapshot.pdbs.as_ref().and_then(|it| it.requeue_after(now)),

@@ -144,7 +144,9 @@ impl LwsSnapshot {
     /// Test: `old_group_that_goes_down_during_a_rollout_keeps_its_revision`.
     pub(crate) fn lets_old_groups_restart(&self, key: &str) -> bool {
         let lws = &*self.lws;
-        if !protects_old_groups(lws) || lws.has_worked(key) {
+        // Without yields, an old and a new group could each keep half of the nodes for good.
+        let can_yield = lws.spec.scheduling_deadline().is_some();
+        if !protects_old_groups(lws) || !can_yield || lws.has_worked(key) {
             return false;
         }
         let Some(revision) = by_key(&self.revisions, &lws.meta.uid, key) else {

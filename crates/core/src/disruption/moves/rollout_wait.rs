@@ -12,7 +12,7 @@ use super::Moves;
 use crate::model::availability::until_next;
 use crate::model::numbers::count;
 use crate::model::recovery::ROLLOUT_TOLERANCE;
-use crate::status::conditions::{PROGRESSING, STALLED, find_true};
+use crate::status::conditions::{PROGRESSING, STALLED, UPDATE_IN_PROGRESS, find, find_true};
 
 impl Moves {
     /// Returns the delay until the wait of a new template for a move can end, or `None`
@@ -38,13 +38,13 @@ impl Moves {
         let mut groups = self.groups.iter();
         let is_serving =
             groups.any(|it| it.available_at.is_some() || it.newly_unready_until > Some(now));
-        if !is_serving || find_true(conditions, STALLED).is_some() {
+        let is_stalled = find_true(conditions, STALLED).is_some() && !self.is_beside_failed_rollout;
+        if !is_serving || is_stalled {
             return None;
         }
-        // A move leaves `Progressing` false, and a new template makes it true. Moves that start
-        // after that do not count, or a pool upgrade could delay the rollout for hours.
-        // Test: `later_move_does_not_extend_the_wait_of_a_rollout`.
-        let since = find_true(conditions, PROGRESSING).map_or(now, |it| it.last_transition_time.0);
+        // Moves that start after the edit do not count, or a pool upgrade could delay the rollout
+        // for hours. Test: `later_move_does_not_extend_the_wait_of_a_rollout`.
+        let since = self.edited_at(conditions).unwrap_or(now);
         let lifetime = self.wait + self.expiry_delay();
         let expiries = [self.start_of_leaving(now), self.start_of_returning(now)]
             .into_iter()
@@ -57,6 +57,22 @@ impl Moves {
             until_next(recoveries.chain(wait_ends_at), now)
                 .map_or(expiry, |delay| delay.min(expiry)),
         )
+    }
+
+    /// Returns when the new template was applied, as far as the `conditions` show that yet.
+    ///
+    /// A move leaves `Progressing` false, and a new template makes it true. After a failed rollout
+    /// it is true already, and the wait ends `UpdateInProgress` instead.
+    /// Test: `tag_is_corrected_while_the_spare_loads`.
+    fn edited_at(&self, conditions: &[Condition]) -> Option<Timestamp> {
+        if self.is_beside_failed_rollout {
+            return None;
+        }
+        let progressing = find_true(conditions, PROGRESSING)?;
+        let changes = find(conditions, UPDATE_IN_PROGRESS)
+            .into_iter()
+            .chain([progressing]);
+        changes.map(|it| it.last_transition_time.0).max()
     }
 
     /// Returns the start of the oldest move whose group still exists, if a spare has its nodes.
@@ -96,7 +112,6 @@ mod tests {
     use super::*;
     use crate::disruption::moves::tests::{cluster, movable, reporting};
     use crate::model::Lws;
-    use crate::status::conditions::UPDATE_IN_PROGRESS;
     use crate::testing::{Builder, NOW, at, parse_conditions, secs};
 
     fn with_spare(set: Builder<Lws>, groups: &str) -> Moves {

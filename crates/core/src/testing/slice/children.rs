@@ -44,7 +44,7 @@ impl SliceModel {
                     has_unschedulable_pod: role.is_unschedulable,
                     is_unscheduled: role.is_unscheduled,
                     has_loading_group: self.has_loading_group,
-                    has_partial_group: role.has_partial_group,
+                    holds_unused_room: role.holds_unused_room,
                     has_exiting_pod: self.has_exiting_pod,
                     ..child(target, name, role.target)
                 });

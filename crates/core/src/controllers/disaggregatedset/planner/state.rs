@@ -130,7 +130,7 @@ pub struct RoleState {
     /// startup progress.
     pub is_unscheduled: bool,
     /// A group of the target occupies capacity although it lacks pods or nodes.
-    pub has_partial_group: bool,
+    pub holds_unused_room: bool,
     /// Groups of the target. Its full size is `desired`, whatever `initial` records.
     pub target: ReplicaCounts,
 }

@@ -27,25 +27,28 @@ pub(super) fn retire_broken_roles(rollout: &SliceRollout, bounds: &Bounds) -> Op
     Some((old, bounds.target_replicas()))
 }
 
-/// Retires a group of the revision that has retired its broken roles, once a new group is ready on
-/// their nodes. The scheduler may have given those to any role.
+/// Retires a group of the revision that has retired its broken roles, once the target has used
+/// their nodes. The scheduler may have given those to any role, or split them between two.
 /// Test: `other_roles_follow_a_broken_one_once_its_replacement_is_ready`.
 pub(super) fn retire_from_lost_revision(
     rollout: &SliceRollout,
     bounds: &Bounds,
 ) -> Option<Proposal> {
     let rows = || bounds.rows.iter();
-    let is_lost = rows().any(|row| row.baseline > 0 && row.active.replicas == 0);
+    let lost = || rows().filter(|row| row.baseline > 0 && row.active.replicas == 0);
+    let is_settled = |row: &RoleBounds| row.role.is_unschedulable || row.target.committed > 0;
     if bounds.active != rollout.giving_way
-        || !is_lost
-        || rows().all(|row| row.target.committed == 0)
+        || lost().next().is_none()
+        || !lost().all(|row| row.role.desired == 0 || is_settled(row))
+        || !rows().any(|row| row.target.committed > 0 || row.role.holds_unused_room)
     {
         return None;
     }
+    // A router may serve from the remaining roles, so each loses one group at a time.
     let is_eligible = |row: &RoleBounds| {
-        row.active.replicas > 0 && (row.role.is_unschedulable || row.target.committed > 0)
+        row.active.replicas > 0 && is_settled(row) && row.freed() <= row.target.committed
     };
-    retire_one(bounds, bounds.rows.iter().map(is_eligible))
+    retire_one(bounds, rows().map(is_eligible))
 }
 
 /// Grows the target to its full size.

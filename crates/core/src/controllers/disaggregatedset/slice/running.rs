@@ -84,7 +84,7 @@ pub(super) fn count(
         limits: units.iter().map(limit).collect(),
         desired: units.iter().map(desired).collect(),
         revisions: running,
-        is_stalled: slice.stop == Some(SliceStop::Failing),
+        awaits_target: slice.stop == Some(SliceStop::AwaitingTarget),
     })
 }
 

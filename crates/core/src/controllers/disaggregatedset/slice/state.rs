@@ -45,8 +45,8 @@ pub enum SliceStop {
     Paused,
     /// Other slices must finish or recover, or a move must end, before this one begins.
     AwaitingTurn,
-    /// The target is failing, or may be because the progress deadline has passed.
-    Failing,
+    /// The target is past its progress deadline, or gives way to the old revision.
+    AwaitingTarget,
 }
 
 /// The names and counts of one [`DsChild`].
@@ -77,16 +77,17 @@ pub struct ChildSummary {
     /// A group has all the capacity that it needs for now, but is not committed yet.
     pub has_loading_group: bool,
     /// A group occupies capacity although it lacks pods or nodes.
-    pub has_partial_group: bool,
+    pub holds_unused_room: bool,
     /// A pod is terminating, and is not stuck in that state.
     pub has_exiting_pod: bool,
     /// A group has waited in a queue for at least 60 seconds.
     pub has_queued_group: bool,
     /// It has replicas, but no group has nodes or has waited 60 seconds for them.
     pub is_untried: bool,
-    /// It or a sub-role has no ready group, but a [newly unready](crate::model::recovery) one.
+    /// It or a sub-role has no ready group, but a [newly unready](crate::model::recovery) one, or
+    /// its groups are restarting.
     pub has_newly_unready_group: bool,
-    /// It is old, none of its groups can serve, and the target lacks room that its revision has.
+    /// It is old, cannot serve or has a fix, and the target lacks room that its revision has.
     pub gives_way: bool,
     /// Sub-role state; `None` if the child neither has nor needs sub-roles.
     pub sub_role_state: Option<Result<SubRoleState, SubRoleCountsError>>,

@@ -14,8 +14,8 @@ use crate::controllers::disaggregatedset::sub_roles::{SubRoleCounts, SyncRequest
 use crate::controllers::disaggregatedset::targets::RoleTarget;
 
 /// The message for a rollout that is stopped by its target.
-const AWAITS_RECOVERY: &str = "the new revision is failing or past its progress deadline, so no \
-                               group is replaced until it recovers";
+const AWAITS_RECOVERY: &str = "the new revision is failing, lacks room or is past its progress \
+                               deadline, so no group is replaced until it recovers";
 
 /// The next change of one child.
 enum StoppedChange<'a> {
@@ -62,7 +62,7 @@ pub(super) fn plan(
             events.push(SliceEvent::Started);
         }
         SliceVerdict::CreatingTarget
-    } else if stop == SliceStop::Failing {
+    } else if stop == SliceStop::AwaitingTarget {
         let reason = AWAITS_RECOVERY.to_owned();
         events.push(SliceEvent::Blocked { reason });
         SliceVerdict::Blocked

@@ -23,8 +23,8 @@ use crate::model::{IntOrPercent, Round, is_rollback};
 pub struct SlicePacing {
     /// The user has paused the rollout.
     pub is_paused: bool,
-    /// The target is failing, or the progress deadline has passed.
-    pub is_failing: bool,
+    /// See [`SliceStop::AwaitingTarget`].
+    pub awaits_target: bool,
     /// No slice has begun, and none may until a move has ended.
     pub awaits_move: bool,
     /// `maxConcurrentSliceUpdates`, in slices; `None` if there is no limit.
@@ -86,11 +86,11 @@ impl SliceTurns {
                 SliceStop::Paused
             } else if pacing.awaits_move
                 || queue.contains(&index)
-                || (pacing.is_failing && slice.is_empty())
+                || (pacing.awaits_target && slice.is_empty())
             {
                 SliceStop::AwaitingTurn
-            } else if pacing.is_failing && slice.may_be_broken(serves_anywhere) {
-                SliceStop::Failing
+            } else if pacing.awaits_target && slice.may_be_broken(serves_anywhere) {
+                SliceStop::AwaitingTarget
             } else {
                 continue;
             };
@@ -290,7 +290,7 @@ fn queue(slices: &[SliceProgress], pacing: SlicePacing) -> Vec<usize> {
         // After a missed deadline the target may be broken, so no slice begins while groups of the
         // target are starting.
         // Test: `missed_deadline_stops_a_slice_until_its_new_groups_are_ready`.
-        let may_begin = if pacing.is_failing && starts_anywhere {
+        let may_begin = if pacing.awaits_target && starts_anywhere {
             false
         } else if let Direction::Rollback { may_go_down } = slice.direction
             && (serves_anywhere || slice.is_down() || !may_go_down || intact > 1)

@@ -154,8 +154,8 @@ impl RolloutUnit<'_> {
             is_unschedulable: is_starting
                 && self.target.is_some_and(|child| child.has_unschedulable_pod),
             is_unscheduled: self.target.is_some_and(|child| child.is_unscheduled),
-            has_partial_group: is_starting
-                && self.target.is_some_and(|child| child.has_partial_group),
+            holds_unused_room: is_starting
+                && self.target.is_some_and(|child| child.holds_unused_room),
             target,
         })
     }

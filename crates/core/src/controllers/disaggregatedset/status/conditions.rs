@@ -83,7 +83,7 @@ impl DsHealth {
         let failure = failure.or(child_failure.map(|detail| with_remedy(detail, remedy)));
 
         // A set without replicas waits for no group, but its missed deadline must stay in force.
-        let is_stopped = snapshot.has_old_children() && timing::is_overdue(snapshot, now);
+        let is_stopped = snapshot.has_old_children() && timing::is_past_deadline(snapshot, now);
         let progress = timing::track(snapshot, pending.is_none() && !is_stopped, now);
         let mut expired = None;
         if let Some(missed) = exceeded(progress.as_ref(), timing::deadline(snapshot), now)

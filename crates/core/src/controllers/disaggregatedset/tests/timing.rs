@@ -115,18 +115,18 @@ fn retirement_exceeds_max_unavailable_once_pods_are_unschedulable_for_a_minute()
             }
         }
     }
-    for (second, grace_end, expected) in [
+    for (second, stuck_at, expected) in [
         (59, None, false),
         (60, None, true),
-        // A terminating pod delays the retirement until a minute after its grace period.
-        (60, Some(1), false),
-        (61, Some(1), true),
+        // A terminating pod delays the retirement until it is stuck.
+        (60, Some(61), false),
+        (61, Some(61), true),
     ] {
         for observation in observed.observations.values_mut().flatten() {
-            observation.terminating_until = grace_end.map(at);
+            observation.terminating_until = stuck_at.map(at);
         }
         let retires = retires_at(&observed, second);
-        assert_eq!(retires, expected, "after {second}s, {grace_end:?}");
+        assert_eq!(retires, expected, "after {second}s, {stuck_at:?}");
     }
 }
 

@@ -22,7 +22,9 @@ use crate::controllers::disaggregatedset::slice::{
 use crate::controllers::disaggregatedset::snapshot::DsSnapshot;
 use crate::controllers::disaggregatedset::sub_roles::{SubRoleCountsError, SubRoleState};
 use crate::controllers::disaggregatedset::targets::RoleTarget;
-use crate::controllers::disaggregatedset::timing::{is_overdue, is_slice_soaking, is_soaking};
+use crate::controllers::disaggregatedset::timing::{
+    is_past_deadline, is_slice_soaking, is_soaking,
+};
 use crate::model::Placement;
 use crate::model::recovery::ROLLOUT_TOLERANCE;
 use crate::plan::batch::CreateBatch;
@@ -94,16 +96,16 @@ pub(super) fn decide<'a>(
     let pacing = pacing(snapshot, targets, now);
     let turns = SliceTurns::decide(&observed, pacing);
 
-    let is_overdue = pacing.is_failing && is_overdue(snapshot, now);
+    let is_past_deadline = pacing.awaits_target && is_past_deadline(snapshot, now);
     let mut batch = CreateBatch::default();
     let mut slices = Vec::new();
     for (position, (&index, mut slice)) in zip(&indexes, observed).enumerate() {
         slice.stop = turns.stops.get(&position).copied();
         let is_waiting = matches!(
             slice.stop,
-            Some(SliceStop::AwaitingTurn | SliceStop::Failing)
+            Some(SliceStop::AwaitingTurn | SliceStop::AwaitingTarget)
         );
-        if pacing.awaits_move || (is_waiting && !is_overdue) {
+        if pacing.awaits_move || (is_waiting && !is_past_deadline) {
             // A role that is left out of the desired roles keeps its current replicas.
             slice
                 .roles
@@ -152,43 +154,81 @@ fn pacing(snapshot: &DsSnapshot, targets: &[RoleTarget], now: Timestamp) -> Slic
     }
     SlicePacing {
         is_paused: snapshot.is_paused(),
-        is_failing: is_overdue(snapshot, now) || is_target_failing(snapshot, targets, now),
+        awaits_target: is_past_deadline(snapshot, now) || target_gives_way(snapshot, targets, now),
         awaits_move: snapshot.awaits_move(now),
         ..SlicePacing::from_spec(&snapshot.ds.spec)
     }
 }
 
-/// Checks whether a role of the target is failing and has never worked, and the user has asked that
-/// a bad revision cost no old group.
-fn is_target_failing(snapshot: &DsSnapshot, targets: &[RoleTarget], now: Timestamp) -> bool {
-    let has_worked = |role| {
-        snapshot
-            .target_children()
-            .any(|it| it.role() == role && it.lws.has_role_worked())
-    };
-    // A stop would return groups to an old revision that is no better.
-    // Test: `fix_outlasts_an_outage_of_its_registry`.
-    let old = || {
-        snapshot
-            .children
-            .list
-            .iter()
-            .filter(|it| !snapshot.is_target(it) && it.lws.has_role_worked())
-    };
-    // A role without a group could not show that it has recovered. After a scale-down to 0, it gets
-    // one again as soon as the old revision is back.
-    let is_failing = |new: &DsChild| {
-        let mut old = old().filter(|it| it.slice == new.slice && it.role() == new.role());
-        has_lasted(new.lws.role_failing_since(), now)
-            && (new.replicas() > 0 || old.all(|it| it.lws.status.ready_replicas == 0))
-    };
-    let is_fix = |new: &DsChild| old().any(|old| is_fix_of(&new.lws, &old.lws));
+/// Checks whether the rollout stops, so that scaling goes to the old revision. That needs limits
+/// with which a bad revision costs no old group, and a role that has never worked in the target.
+fn target_gives_way(snapshot: &DsSnapshot, targets: &[RoleTarget], now: Timestamp) -> bool {
     let mut units = targets.iter().flat_map(|role| &role.units);
-    snapshot.ds.status.rollout_progress.is_some()
-        && units.all(|unit| unit.limits.max_unavailable == 0)
-        && snapshot
-            .target_children()
-            .any(|it| is_failing(it) && !has_worked(it.role()) && !is_fix(it))
+    if snapshot.ds.status.rollout_progress.is_none()
+        || units.any(|unit| unit.limits.max_unavailable > 0)
+    {
+        return false;
+    }
+    snapshot.target_children().any(|new| {
+        // A stop would return groups to an old revision that is no better.
+        // Test: `fix_outlasts_an_outage_of_its_registry`.
+        let is_fix = working_old_children(snapshot).any(|old| is_fix_of(&new.lws, &old.lws));
+        !is_fix
+            && !has_worked_in_target(snapshot, new.role())
+            && (shows_failure(snapshot, targets, new)
+                || holds_back_scale_up(snapshot, targets, new, now))
+    })
+}
+
+/// Checks whether a child of the target is failing, and could show that it has recovered. Without
+/// a group it could not, so after a scale-down to 0 it gets one as soon as the old role is back.
+/// Test: `old_revision_returns_from_0_replicas_beside_a_mistyped_tag`.
+fn shows_failure(snapshot: &DsSnapshot, targets: &[RoleTarget], new: &DsChild) -> bool {
+    let is_old_back = desired_replicas(targets, new) > 0
+        && working_old_children(snapshot).any(|old| {
+            (old.slice, old.role()) == (new.slice, new.role()) && old.lws.status.ready_replicas > 0
+        });
+    new.lws.role_failing_since().is_some() && (new.replicas() > 0 || !is_old_back)
+}
+
+/// Checks whether a child of the target is starved, so that the ready groups of its other roles
+/// serve nothing, while the old revision has fewer groups than desired.
+fn holds_back_scale_up(
+    snapshot: &DsSnapshot,
+    targets: &[RoleTarget],
+    new: &DsChild,
+    now: Timestamp,
+) -> bool {
+    let in_slice = |child: &&DsChild| child.slice == new.slice;
+    let mut roles = snapshot.target_children().filter(in_slice);
+    let mut old = working_old_children(snapshot).filter(in_slice);
+    let lacks_groups = |old: &DsChild| {
+        (1..desired_replicas(targets, old)).contains(&old.replicas().into())
+            && !targets
+                .iter()
+                .any(|role| changes_group_size(snapshot, new.slice, role))
+    };
+    snapshot
+        .observation(new)
+        .is_some_and(|it| it.is_starved && has_lasted(it.unschedulable_since, now))
+        && roles.any(|role| role.lws.status.ready_replicas > 0)
+        && old.any(lacks_groups)
+}
+
+fn working_old_children(snapshot: &DsSnapshot) -> impl Iterator<Item = &DsChild> {
+    let children = snapshot.children.list.iter();
+    children.filter(|it| !snapshot.is_target(it) && it.lws.has_role_worked())
+}
+
+/// Checks whether `role` has worked with the target's template, in any slice.
+fn has_worked_in_target(snapshot: &DsSnapshot, role: &str) -> bool {
+    let mut children = snapshot.target_children();
+    children.any(|it| it.role() == role && it.lws.has_role_worked())
+}
+
+fn desired_replicas(targets: &[RoleTarget], child: &DsChild) -> u64 {
+    let role = targets.iter().find(|it| *it.role == *child.role());
+    role.map_or(0, |it| it.replicas)
 }
 
 /// Checks whether a state has lasted for long enough that a rollout acts on it.
@@ -271,15 +311,14 @@ fn summarize(snapshot: &DsSnapshot, child: &DsChild, now: Timestamp) -> ChildSum
             group.is_newly_unready(now) && !ready_sub_roles.contains(&group.sub_role())
         }) || is_restarting(snapshot, child),
         has_loading_group: groups().any(is_loading) && !may_wait_for_starved_role(snapshot, child),
-        has_partial_group: groups().any(|group| {
+        holds_unused_room: groups().any(|group| {
             group.is_partial || (group.placement == Placement::Queued && group.leader.is_bound())
         }),
-        // A pod that outlasts its grace period by this long is stuck, for example on a lost node. A
-        // rollout that waited for its room might never continue.
+        // A rollout that waited for the room of a stuck pod might never continue.
         // Test: `retirement_exceeds_max_unavailable_once_pods_are_unschedulable_for_a_minute`.
         has_exiting_pod: observation
             .and_then(|observed| observed.terminating_until)
-            .is_some_and(|until| now.duration_since(until) < ROLLOUT_TOLERANCE),
+            .is_some_and(|until| now < until),
         gives_way: gives_way(snapshot, child, now),
         sub_role_state: sub_role_state(snapshot, child, now),
         ..ChildSummary::new(child)
@@ -315,23 +354,28 @@ fn is_restarting(snapshot: &DsSnapshot, old: &DsChild) -> bool {
         && own.groups.iter().all(is_recreated)
 }
 
-/// Checks whether an old role keeps failing, and the target is its [fix](is_fix_of) and does not fail
-/// as well. Once the role is retired, only the target can serve again.
+/// Checks whether an old role keeps failing, and the target is its [fix](is_fix_of) or has worked in
+/// another slice, and does not fail as well. Once the role is retired, only the target can serve.
 /// Test: `failing_role_gives_way_only_to_a_template_that_came_after_the_fault`.
 fn has_fix(snapshot: &DsSnapshot, old: &DsChild, now: Timestamp) -> bool {
+    let is_proven = || {
+        let mut roles = snapshot.target_children().filter(|it| it.replicas() > 0);
+        roles.all(|it| has_worked_in_target(snapshot, it.role()))
+            && has_worked_in_target(snapshot, old.role())
+    };
     // If the role has never worked, a router may be serving from the other roles alone.
     // Test: `one_broken_role`.
     old.lws.has_role_worked()
         && has_lasted(old.lws.role_failing_since(), now)
         && snapshot.target_children().all(|new| {
-            is_fix_of(&new.lws, &old.lws)
+            (is_fix_of(&new.lws, &old.lws) || is_proven())
                 && (old.replicas() == 0 || new.lws.role_failing_since().is_none())
         })
 }
 
-/// Checks whether `child` is old and [cannot serve](Observation::cannot_serve) or has a fix, while the target
-/// lacks room in a pool in which some role of its revision has a node. Retiring a revision on other
-/// nodes would free nothing for the target.
+/// Checks whether `child` is old and [cannot serve](Observation::cannot_serve) or has a fix, while
+/// the target lacks room in a pool in which some role of its revision has a node. Retiring a
+/// revision on other nodes would free nothing for the target.
 /// Test: `broken_revision_is_retired_for_room_only_if_the_target_can_use_its_nodes`.
 fn gives_way(snapshot: &DsSnapshot, child: &DsChild, now: Timestamp) -> bool {
     let target = snapshot.target.revision.as_str();

@@ -33,9 +33,11 @@ struct Evidence {
     unready: usize,
     /// The state and the message of a pod that [cannot start](Pod::cannot_start).
     blocked: Option<(SetState, String)>,
-    /// The last time at which a group got its nodes, among the unready ones whose containers run.
+    /// The containers of an unready group run.
+    is_running: bool,
+    /// The last time at which an unready group without such a pod got its nodes.
     last_start: Option<Timestamp>,
-    /// The time from which such a group counts as hung.
+    /// The time from which that group counts as hung.
     hung_at: Option<Timestamp>,
 }
 
@@ -71,9 +73,14 @@ impl StartEvidence {
                 evidence.unready += 1;
             }
         }
-        for (key, evidence) in &mut revisions {
+        for (_, evidence) in revisions.iter_mut().filter(|(key, _)| !lws.has_worked(key)) {
+            // Another group runs the same template, so only one pull or node is at fault.
+            if evidence.is_running || evidence.last_ready.is_some() {
+                evidence
+                    .blocked
+                    .take_if(|(state, _)| *state != SetState::CrashLoop);
+            }
             if let (Some((wait, needed_at)), Some(start)) = (patience, evidence.last_start)
-                && !lws.has_worked(key)
                 && evidence.last_ready.is_none()
             {
                 evidence.hung_at = start.checked_add(wait).ok().map(|it| it.max(needed_at));
@@ -123,11 +130,10 @@ impl Evidence {
         {
             self.blocked
                 .get_or_insert_with(|| ((&cause).into(), cause.describe(pod)));
-        } else if group.placement(lws).has_nodes()
-            && group
-                .pods()
-                .all(|pod| pod.phase == Phase::Running || pod.running_init_container.is_some())
-        {
+        } else if group.placement(lws).has_nodes() {
+            let runs =
+                |pod: &Pod| pod.phase == Phase::Running || pod.running_init_container.is_some();
+            self.is_running |= group.pods().all(runs);
             self.last_start = self
                 .last_start
                 .max(group.pods().filter_map(Pod::bound_at).max());
@@ -214,7 +220,7 @@ impl Evidence {
             _ if stored.reason == NOT_READY_IN_TIME => {
                 self.last_start.map(|it| it.as_second()) > since.map(|it| it.as_second())
             }
-            _ => self.last_start.is_some(),
+            _ => self.is_running,
         }
     }
 }

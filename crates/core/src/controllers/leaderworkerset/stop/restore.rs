@@ -11,15 +11,16 @@ use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::leaderworkerset::template::template_check::with_template_of;
 
-/// Returns the snapshot with the template of the [stable revision](crate::room::StableRevision), while that
-/// revision needs a group or a spare.
+/// Returns the snapshot with the template of the [stable revision](crate::room::StableRevision),
+/// while that revision needs a group or a spare.
 pub(crate) fn decide(context: &LwsContext<'_>, now: Timestamp) -> Option<LwsSnapshot> {
     let snapshot = context.snapshot;
     let stable = snapshot.stable.as_ref()?;
     // One failed pull must not undo a scale-up, whereas a drain has no time to lose.
     let is_needed =
         (stable.lacks_groups && stable.due_at <= now) || snapshot.moves.needs_spare(now);
-    if stable.failing != context.revision.key || !is_needed {
+    let has_ended = stable.ends_at.is_some_and(|time| time <= now);
+    if stable.target != context.revision.key || !is_needed || has_ended {
         return None;
     }
     let mut reverted = with_template_of(snapshot, &stable.revision)?;

@@ -16,7 +16,7 @@ fn set(failing: Value) -> Builder<Lws> {
     movable(1)
         .max_surge(1)
         .max_unavailable(0)
-        .spec(json!({"progressDeadlineSeconds": 900}))
+        .spec(json!({"progressDeadlineSeconds": 900, "capacityPolicy": {}}))
         .status(json!({
             "workingRevisions": ["old"], "failingRevisions": failing,
             "rolloutProgress": {"target": "new/0/0/1"},

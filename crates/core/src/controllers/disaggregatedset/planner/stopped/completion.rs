@@ -94,7 +94,7 @@ impl<'a> Completion<'a> {
     /// Returns the groups of an empty role that stay in the target.
     fn kept(&self, role: usize) -> u64 {
         let needed = self.needed_by_broken_target(role);
-        if self.slice.is_stalled {
+        if self.slice.awaits_target {
             return needed;
         }
         // The target may only be restarting a group, so it makes room for no more than one.

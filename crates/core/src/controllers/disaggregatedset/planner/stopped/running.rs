@@ -12,8 +12,8 @@ pub struct RunningSlice {
     pub limits: Vec<RunningLimits>,
     /// The revisions that have children, longest-running first.
     pub revisions: Vec<RunningRevision>,
-    /// The progress deadline has passed, so the target counts as broken.
-    pub is_stalled: bool,
+    /// The rollout is stopped by its target, which then counts as broken.
+    pub awaits_target: bool,
 }
 
 /// The rollout limits of one role of a [`RunningSlice`].

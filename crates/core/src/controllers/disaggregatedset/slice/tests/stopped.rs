@@ -39,7 +39,7 @@ fn only_a_missed_deadline_lets_the_first_new_child_be_created() {
     for (stop, expected) in [
         (SliceStop::Paused, vec![]),
         (SliceStop::AwaitingTurn, vec![]),
-        (SliceStop::Failing, vec![create("a", 0, 4)]),
+        (SliceStop::AwaitingTarget, vec![create("a", 0, 4)]),
     ] {
         let slice = stopped(SliceModel::template_change([4]), stop);
         assert_eq!(plan(&slice).actions, expected, "{stop:?}");
@@ -54,7 +54,7 @@ fn stopped_slice_with_too_many_revisions_is_only_reported() {
         model = model.old(ready([1]));
     }
     let error = SliceError::TooLarge { revisions, roles };
-    let slice_plan = plan(&stopped(model, SliceStop::Failing));
+    let slice_plan = plan(&stopped(model, SliceStop::AwaitingTarget));
     assert_eq!(slice_plan.errors, [error]);
     assert_eq!(slice_plan.actions, []);
     assert!(!slice_plan.verdict.needs_requeue());
@@ -287,7 +287,7 @@ fn paused_slice_returns_from_0_replicas_on_the_old_revision() {
 
 /// Returns the replicas of a stalled slice once it has been scaled, the target's last.
 fn stalled(model: SliceModel) -> Vec<u64> {
-    let mut slice = stopped(model, SliceStop::Failing);
+    let mut slice = stopped(model, SliceStop::AwaitingTarget);
     let before = slice.children.clone();
     let mut history = Vec::new();
     for _ in 0..5 {

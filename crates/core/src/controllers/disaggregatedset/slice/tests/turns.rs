@@ -126,12 +126,12 @@ fn pause_stops_every_slice_that_has_something_to_replace() {
 #[test]
 fn missed_deadline_stops_a_slice_until_its_new_groups_are_ready() {
     let pacing = SlicePacing {
-        is_failing: true,
+        awaits_target: true,
         ..SlicePacing::default()
     };
     let turns = SliceTurns::decide(&slices("trial ready old empty"), pacing);
     let expected = [
-        (0, SliceStop::Failing),
+        (0, SliceStop::AwaitingTarget),
         (2, SliceStop::AwaitingTurn),
         (3, SliceStop::AwaitingTurn),
     ];
@@ -141,7 +141,7 @@ fn missed_deadline_stops_a_slice_until_its_new_groups_are_ready() {
 #[test]
 fn missed_deadline_does_not_stop_a_revision_that_serves_and_only_lacks_room() {
     let pacing = SlicePacing {
-        is_failing: true,
+        awaits_target: true,
         ..SlicePacing::default()
     };
     for (states, is_stopped) in [
@@ -172,7 +172,7 @@ fn limit_rounds_down_but_is_at_least_one() {
 #[test]
 fn rollout_that_missed_its_deadline_returns_from_0_replicas_on_the_old_revision() {
     let pacing = SlicePacing {
-        is_failing: true,
+        awaits_target: true,
         ..SlicePacing::default()
     };
     let mut slice = SliceModel::desired([4])
@@ -184,7 +184,7 @@ fn rollout_that_missed_its_deadline_returns_from_0_replicas_on_the_old_revision(
         slice.roles[0].units[0].replicas = desired;
         let turns = SliceTurns::decide(std::slice::from_ref(&slice), pacing);
         slice.stop = turns.stops.get(&0).copied();
-        assert_eq!(slice.stop, Some(SliceStop::Failing));
+        assert_eq!(slice.stop, Some(SliceStop::AwaitingTarget));
         slice.reconcile();
         assert_eq!(
             ["1-a", "2-a"].map(|name| slice.child(name).replicas),
