@@ -1,3 +1,5 @@
+mod set_aside;
+
 use std::sync::Arc;
 
 use serde_json::{Value, json};

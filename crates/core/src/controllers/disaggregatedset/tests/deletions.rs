@@ -194,11 +194,15 @@ fn failing_role_gives_way_only_to_a_template_that_came_after_the_fault() {
     let failing = |since: i64| {
         serde_json::from_value(json!([{"revision": "r", "time": at(since).to_string()}])).unwrap()
     };
-    for (since, now, is_target_failing, expected) in [
-        (90, 150, false, true),
-        (90, 149, false, false),
-        (101, 900, false, false),
-        (90, 150, true, false),
+    // `proven` lists the roles that have worked with the target's template in another slice.
+    for (since, now, is_target_failing, proven, expected) in [
+        (90, 150, false, "", true),
+        (90, 149, false, "", false),
+        (101, 900, false, "", false),
+        (101, 900, false, "prefill decode", true),
+        (101, 900, false, "prefill", false),
+        (101, 900, false, "decode", false),
+        (90, 150, true, "", false),
     ] {
         let mut observed = rolling(
             &default_ds(),
@@ -225,8 +229,21 @@ fn failing_role_gives_way_only_to_a_template_that_came_after_the_fault() {
                 group.is_ready = !is_new && !is_decode;
             }
         }
+        if !proven.is_empty() {
+            Arc::make_mut(&mut observed.ds).spec.slices = Some(2);
+            for role in ["prefill", "decode"] {
+                let mut child = built_child(&default_ds(), 1, HASH, role);
+                if proven.contains(role) {
+                    Arc::make_mut(&mut child.lws).status.working_revisions = vec!["r".to_owned()];
+                }
+                observed.children.list.push(child);
+            }
+        }
         let events = plan(&observed, at(now)).plan.events;
         let makes_room = events.iter().any(|event| event.reason == "MakingRoom");
-        assert_eq!(makes_room, expected, "{since} {now} {is_target_failing}");
+        assert_eq!(
+            makes_room, expected,
+            "{since} {now} {is_target_failing} {proven}"
+        );
     }
 }

@@ -3,13 +3,16 @@
 
 use std::sync::Arc;
 
+use lws_api::names::annotation;
 use serde_json::{Value, json};
 
 use super::fixture::revision;
 use crate::cache::Cache;
+use crate::controllers::leaderworkerset::context::LwsContext;
+use crate::controllers::leaderworkerset::stop::restore;
 use crate::controllers::leaderworkerset::{LwsSnapshot, observe};
 use crate::disruption::moves::tests::movable;
-use crate::model::{Lws, Pod};
+use crate::model::{Lws, Pod, StatefulSet};
 use crate::testing::*;
 
 fn set(failing: Value) -> Builder<Lws> {
@@ -21,6 +24,13 @@ fn set(failing: Value) -> Builder<Lws> {
             "workingRevisions": ["old"], "failingRevisions": failing,
             "rolloutProgress": {"target": "new/0/0/1"},
         }))
+}
+
+fn stalled() -> Builder<Lws> {
+    set(json!([])).status(json!({"conditions": [{
+        "type": "Stalled", "status": "True", "reason": "ProgressDeadlineExceeded",
+        "message": "", "lastTransitionTime": NOW.to_string(),
+    }]}))
 }
 
 fn entry(revision: &str, reason: &str, since: i64) -> Value {
@@ -36,16 +46,25 @@ fn group(index: usize, word: &str) -> Builder<Pod> {
         .revision(revision)
         .created_at(time)
         .phase("Pending");
-    let waiting =
-        json!({"name": "c", "restartCount": 0, "state": {"waiting": {"reason": "ErrImagePull"}}});
+    let waiting = |reason: &str| {
+        let state = json!({"waiting": {"reason": reason}});
+        json!({"name": "c", "restartCount": 0, "state": state})
+    };
+    let main = json!({"name": "main", "restartCount": 0, "ready": true});
+    let with = |containers: Value| {
+        pod.clone()
+            .on_node("n")
+            .status(json!({"containerStatuses": containers}))
+    };
     match state {
         "refused" => pod.condition(
             json!({"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}),
         ),
         "pulling" => pod.on_node("n"),
-        "unpullable" => pod
-            .on_node("n")
-            .status(json!({"containerStatuses": [waiting]})),
+        "unpullable" => with(json!([waiting("ErrImagePull")])),
+        "half-pulled" => with(json!([main, waiting("ErrImagePull")])),
+        "crashing" => with(json!([waiting("CrashLoopBackOff")])),
+        "busy" => pod.on_node("n").newly_unready(),
         "loading" => pod.on_node("n").phase("Running"),
         "ready" => pod.on_node("n").ready_since(time),
         "leaving" => pod.on_node("n").terminating(),
@@ -54,17 +73,21 @@ fn group(index: usize, word: &str) -> Builder<Pod> {
 }
 
 fn observed(set: Builder<Lws>, groups: &str) -> LwsSnapshot {
+    observed_with(set, leader_sts("demo").revision("new"), groups)
+}
+
+fn observed_with(set: Builder<Lws>, workload: Builder<StatefulSet>, groups: &str) -> LwsSnapshot {
+    let old = revision(&set.clone().size(2).build(), "old", 1);
+    let mut new = revision(&set.clone().build(), "new", 2);
+    Arc::make_mut(&mut new).meta.creation_timestamp = Some(NOW);
     let mut cache = Cache::default();
     cache.put(set);
-    cache.put(leader_sts("demo").revision("new"));
+    cache.put(workload);
+    cache.relist([&old, &new]);
     for (index, word) in groups.split_whitespace().enumerate() {
         cache.put(group(index, word));
     }
-    let mut snapshot = observe(&key("demo"), &cache).unwrap();
-    let mut new = revision(&snapshot.lws, "new", 2);
-    Arc::make_mut(&mut new).meta.creation_timestamp = Some(NOW);
-    snapshot.revisions.push(new);
-    snapshot
+    observe(&key("demo"), &cache).unwrap()
 }
 
 fn is_new_failing(snapshot: &LwsSnapshot, second: i64) -> bool {
@@ -81,6 +104,8 @@ fn slow_load_is_failing_only_while_an_old_group_needs_its_room() {
         ("old:ready new:loading", 800, false),
         ("old:refused new:loading", 99, false),
         ("old:refused new:loading", 100, true),
+        ("old:refused new:pulling", 99, false),
+        ("old:refused new:pulling", 100, true),
         ("old:refused new:refused", 100, false),
         ("old:refused new:loading new:ready", 100, false),
         ("old:ready new:unpullable", 0, true),
@@ -90,6 +115,41 @@ fn slow_load_is_failing_only_while_an_old_group_needs_its_room() {
             expected,
             "{groups} {second}"
         );
+    }
+}
+
+#[test]
+fn slow_load_is_not_failing_while_a_quota_rejects_only_new_groups() {
+    let quota = json!({"conditions": parse_conditions("QuotaExceeded=True")});
+    let full = |replicas: i32| set(json!([])).replicas(replicas).status(quota.clone());
+    for (case, set, expected) in [
+        ("lacks an old group", full(2), true),
+        ("has its old groups", full(1), false),
+        ("replaces them in place", full(2).max_unavailable(1), false),
+        ("within the quota", set(json!([])).replicas(2), false),
+    ] {
+        let snapshot = observed(set, "old:ready new:loading");
+        assert_eq!(is_new_failing(&snapshot, 100), expected, "{case}");
+    }
+}
+
+#[test]
+fn blocked_container_is_no_evidence_if_it_is_ignored_or_another_group_has_pulled_it() {
+    let untried = || set(json!([]));
+    let worked = untried().status(json!({"workingRevisions": ["new"]}));
+    let rule = json!({"action": "Ignore", "containerNames": ["c"]});
+    let ignoring = untried().spec(json!({"failurePolicy": {"rules": [rule]}}));
+    for (set, groups, expected) in [
+        (untried(), "new:unpullable new:pulling", true),
+        (untried(), "new:unpullable new:loading", false),
+        (untried(), "new:unpullable new:ready", false),
+        (untried(), "new:crashing new:loading", true),
+        (worked, "new:unpullable new:loading", true),
+        (untried(), "new:half-pulled", true),
+        (ignoring, "new:half-pulled", false),
+    ] {
+        let is_failing = is_new_failing(&observed(set, groups), 0);
+        assert_eq!(is_failing, expected, "{groups}");
     }
 }
 
@@ -137,10 +197,43 @@ fn revision_stays_failing_until_a_group_gets_further() {
 }
 
 #[test]
+fn groups_that_were_ready_before_the_fault_end_it_only_if_the_set_is_whole() {
+    for (ready, conditions, groups, expected) in [
+        (1, "", "new:ready@5", false),
+        (0, "", "new:ready@5", true),
+        (1, "Moving=True", "new:ready@5", true),
+        (1, "", "new:ready@5 new:loading", true),
+        (1, "", "", true),
+    ] {
+        let status = json!({"readyReplicas": ready, "conditions": parse_conditions(conditions)});
+        let set = set(json!([entry("new", "CrashLoop", 10)])).status(status);
+        let is_failing = is_new_failing(&observed(set, groups), 30);
+        assert_eq!(is_failing, expected, "{ready} {conditions} {groups}");
+    }
+}
+
+#[test]
+fn old_group_gives_way_to_a_fix_only_if_it_is_known_to_have_never_been_ready() {
+    let failing = |since| set(json!([entry("old", "CrashLoop", since)]));
+    let unrecorded = failing(-1).spec(json!({"disruptionPolicy": null, "capacityPolicy": null}));
+    for (case, set, group, expected) in [
+        ("never ready", failing(-1), "old:loading", true),
+        ("has been ready", failing(-1), "old:busy", false),
+        ("no record", unrecorded, "old:loading", false),
+        ("fails later", failing(1), "old:loading", false),
+    ] {
+        let idle = observed(set, &format!("{group} new:refused")).idle_groups;
+        assert_eq!(idle.are_all_broken("new", 1), expected, "{case}");
+    }
+}
+
+#[test]
 fn old_group_that_goes_down_during_a_rollout_keeps_its_revision() {
     let failing = |revision, since| set(json!([entry(revision, "CrashLoop", since)]));
+    let no_policy = set(json!([])).spec(json!({"capacityPolicy": null}));
     for (case, set, group, expected) in [
         ("restarts", set(json!([])), "old:loading@1", true),
+        ("nothing yields", no_policy, "old:loading@1", false),
         ("was down before", set(json!([])), "old:loading@-1", false),
         ("its fix fails", failing("new", 5), "old:loading@-1", true),
         ("fails later", failing("old", 1), "old:loading@9", true),
@@ -166,7 +259,7 @@ fn old_template_is_restored_only_for_a_sound_revision_that_lacks_groups() {
     let [old, new] = ["old", "new"].map(|it| entry(it, "CrashLoop", 0));
     let failing = || set(json!([new]));
     let worked = |revisions: [&str; 2]| failing().status(json!({"workingRevisions": revisions}));
-    let paused = failing().annotation(lws_api::names::annotation::PAUSED, "true");
+    let paused = failing().annotation(annotation::PAUSED, "true");
     for (case, set, groups, expected) in [
         ("whole", failing(), "old:ready", Some(false)),
         ("refused", failing(), "old:refused", Some(false)),
@@ -201,5 +294,56 @@ fn old_template_is_restored_only_for_a_sound_revision_that_lacks_groups() {
             expected,
             "{case}"
         );
+    }
+}
+
+#[test]
+fn stable_revision_lacks_groups_until_it_has_replaced_the_new_ones() {
+    let failing = || set(json!([entry("new", "CrashLoop", 0)]));
+    // The second column is the revision of the leader workload.
+    for (set, template, groups, expected) in [
+        (failing(), "old", "old:ready new:loading", true),
+        (failing(), "old", "old:ready new:leaving", false),
+        (failing(), "new", "old:ready new:loading", false),
+        (failing().replicas(0), "new", "", true),
+        // A stalled rollout adds old groups by itself, for as long as it has one.
+        (stalled(), "new", "new:loading", true),
+        (stalled(), "new", "old:leaving new:loading", false),
+        (stalled(), "old", "old:leaving new:loading", true),
+        (stalled(), "new", "new:leaving", false),
+        (stalled().replicas(0), "new", "new:loading", false),
+    ] {
+        let snapshot = observed_with(set, leader_sts("demo").revision(template), groups);
+        let lacks_groups = snapshot.stable.map(|it| it.lacks_groups);
+        assert_eq!(lacks_groups, Some(expected), "{template}: {groups}");
+    }
+}
+
+#[test]
+fn old_template_is_restored_for_a_spare_or_a_lasting_fault_until_it_fails_too() {
+    let failing = || set(json!([entry("new", "CrashLoop", 0)]));
+    let both = set(json!([
+        entry("new", "CrashLoop", 0),
+        entry("old", "CrashLoop", 10)
+    ]));
+    let progress = json!({"rolloutProgress": {"target": "other/0/0/1"}});
+    let other_target = set(json!([entry("other", "CrashLoop", 0)])).status(progress);
+    for (set, template, spares, groups, second, expected) in [
+        (failing(), "new", 0, "new:loading", 60, true),
+        (failing(), "new", 0, "new:loading", 59, false),
+        (other_target, "new", 0, "new:loading", 60, false),
+        (failing(), "new", 0, "old:ready", 60, false),
+        (failing(), "new", 1, "old:ready", 0, true),
+        (stalled(), "new", 0, "new:loading", 0, true),
+        (failing().replicas(0), "new", 0, "", 0, true),
+        (both.clone(), "old", 0, "new:loading", 69, true),
+        (both, "old", 0, "new:loading", 70, false),
+    ] {
+        let workload = leader_sts("demo").revision(template);
+        let workload = workload.annotation(annotation::SPARE_REPLICAS, spares);
+        let snapshot = observed_with(set, workload, groups);
+        let context = LwsContext::new(&snapshot).unwrap();
+        let is_restored = restore::decide(&context, at(second)).is_some();
+        assert_eq!(is_restored, expected, "{spares} {groups} {second}");
     }
 }

@@ -5,6 +5,8 @@ use std::iter::zip;
 use fastrand::Rng;
 
 use crate::controllers::disaggregatedset::planner::RolloutDecision::{self, Blocked};
+use crate::controllers::disaggregatedset::planner::bounds::{Bounds, Relax};
+use crate::controllers::disaggregatedset::planner::step::retire_from_lost_revision;
 use crate::controllers::disaggregatedset::planner::{DoubtfulGroups, StepKind};
 use crate::testing::slice::{SliceModel, make_room, ready, replicas};
 
@@ -183,4 +185,33 @@ fn other_roles_follow_a_broken_one_once_its_replacement_is_ready() {
     assert_eq!(slice(0, Some(0)).decision(), Blocked);
     assert_eq!(slice(1, None).decision(), Blocked);
     assert_eq!(slice(1, Some(0)).with_exiting_pod().decision(), Blocked);
+
+    for (old, new_ready, states, expected) in [
+        ([0, 4], [1, 0], ["placed", "refused"], Some(vec![0, 3])),
+        // Each further group waits for a ready replacement.
+        ([0, 3], [1, 0], ["placed", "refused"], None),
+        ([0, 3], [1, 1], ["placed", "refused"], Some(vec![0, 2])),
+        // The freed nodes are split between the roles, or nothing has used them.
+        ([0, 4], [0, 0], ["partial", "partial"], Some(vec![0, 3])),
+        ([0, 4], [0, 0], ["refused", "refused"], None),
+        // A replacement still loads.
+        ([0, 4], [0, 1], ["placed", "refused"], None),
+        ([0, 4], [1, 0], ["placed", "placed"], None),
+        // No role is lost.
+        ([1, 4], [1, 0], ["placed", "refused"], None),
+    ] {
+        let mut slice = SliceModel::desired([1, 4])
+            .surge_only(1)
+            .old(ready(old))
+            .target(replicas([1, 2]).ready(new_ready));
+        slice.giving_way = Some(0);
+        for (role, state) in zip(&mut slice.roles, states) {
+            role.is_unschedulable = state != "placed";
+            role.holds_unused_room = state == "partial";
+        }
+        let rollout = slice.rollout();
+        let bounds = Bounds::relaxed(&rollout, Some(0), &[Relax::LostRevision]);
+        let left = retire_from_lost_revision(&rollout, &bounds).map(|(old, _)| old);
+        assert_eq!(left, expected, "{old:?} {new_ready:?} {states:?}");
+    }
 }
