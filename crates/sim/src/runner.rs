@@ -3,7 +3,7 @@
 //! | Variable | Effect |
 //! |---|---|
 //! | `LWS_SIM_CASE` | runs only `suite/scenario` or `suite/scenario:seed` |
-//! | `LWS_SIM_TRACE` | prints every step |
+//! | `LWS_SIM_TRACE` | prints every step, and then every write with its reason |
 //! | `LWS_SIM_FIRST`, `LWS_SIM_SEEDS` | set the first seed and the number of seeds |
 //! | `LWS_SIM_MINUTES` | runs new seeds of each selected scenario for this long |
 
@@ -115,6 +115,9 @@ pub fn run_case(mut case: Case) -> (World, Result<(), String>) {
         && !case.setup.trace
     {
         (world, result) = simulate(&shrink(case.setup.clone(), violation.invariant));
+    }
+    if case.setup.trace {
+        print!("{}", world.last_commits(usize::MAX));
     }
     let result = result
         .map_err(|violation| format!("{:?}: {}", violation.invariant, violation.message))

@@ -137,7 +137,7 @@ pub enum UserAction {
     DeleteNode(&'static str),
     /// Drains these nodes, this many at once. Each is replaced within this many seconds.
     UpgradeNodes(Vec<&'static str>, usize, u64),
-    /// Applies an action to the first of these nodes that has a pod, if any does.
+    /// Applies an action to the first of these nodes that has a pod of the first role, if any does.
     OnUsedNode(Vec<&'static str>, fn(&'static str) -> UserAction),
     /// Makes every later start of an image fail, or with `None` succeed again.
     SetImageFault(&'static str, Option<super::kubelet::ImageFault>),

@@ -121,8 +121,8 @@ pub enum Incident {
     NeighborCrash,
     /// A crash in a group that serves, by age, of the pod with this worker index.
     Crash(usize, usize),
-    /// A crash of the pod on this node. If it has none, the next node that has one is hit, so that
-    /// a rollout which has moved the pods does not spare one of two compared runs.
+    /// A crash of the first role's pod on this node, or else on the next node that has one. So two
+    /// compared runs lose the same role, even if a rollout has moved the pods in one of them.
     CrashOn(usize),
     /// The pod on this node, or likewise on the next, can no longer be killed.
     Unkillable(usize),

@@ -239,7 +239,8 @@ impl World {
                 self.cached_actions.0 = 0;
             }
             UserAction::OnUsedNode(nodes, action) => {
-                let is_used = |node: &&str| pods_on(&self.store, node).next().is_some();
+                let is_first = |pod: &Value| matches!(label(pod, ds_label::ROLE), "" | "a");
+                let is_used = |node: &&str| pods_on(&self.store, node).any(|it| is_first(it.1));
                 if let Some(node) = nodes.into_iter().find(is_used) {
                     self.user_action(action(node));
                 }

@@ -93,11 +93,18 @@ impl DsSnapshot {
                 || role.lws.status.ready_replicas > 0
                 || groups.any(|group| group.is_newly_unready(now))
         };
-        let serves = |slice: u32| self.children.in_slice(slice).all(may_serve);
+        let serves = |child: &DsChild| {
+            let roles = self.children.in_slice(child.slice);
+            roles
+                .filter(|it| it.revision() == child.revision())
+                .all(may_serve)
+        };
         let children = &self.children.list;
         self.moves.iter().any(is_awaited)
             && !children.iter().any(|child| self.is_target(child))
-            && children.iter().any(|child| serves(child.slice))
+            && children
+                .iter()
+                .any(|child| child.replicas() > 0 && serves(child))
     }
 
     /// Lists the children of the target revision, except those of removed slices.
