@@ -16,7 +16,8 @@ use crate::schema::is_zero;
 pub struct CapacityPolicy {
     /// Seconds that a group may hold nodes or quota while one of its pods gets none
     /// (alpha extension). It can then be recreated, so that another such group in the namespace
-    /// gets the room. Set it above the time to provision a node. Defaults to 300. 0 disables it.
+    /// gets the room. Set it above the time to provision a node. Defaults to 300. 0 disables it,
+    /// and the yields of a new revision that cannot serve.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[validate(range(min = 0))]
     pub scheduling_deadline_seconds: Option<i32>,

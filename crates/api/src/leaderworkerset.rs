@@ -202,7 +202,8 @@ pub struct LeaderWorkerSetSpec {
     pub min_ready_seconds: Option<i32>,
     /// Seconds without progress after which a rollout is reported by the Stalled condition
     /// (alpha extension). It is not rolled back, but replaces no further group until its new groups
-    /// are available. Unlimited if unset.
+    /// are available. With maxUnavailable 0, a failing revision gives way to the old one before the
+    /// deadline. Unlimited if unset.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub progress_deadline_seconds: Option<i32>,
@@ -602,7 +603,7 @@ pub struct DisruptionPolicy {
     /// Maximum seconds for which the eviction of a ready group is refused while a spare group
     /// starts in its place (alpha extension). Set it above the time to provision nodes and load the
     /// model, and below the timeout of the drain. By default, a group is replaced only after its
-    /// eviction.
+    /// eviction. An Ordinal group also gets a spare while a stuck pod or a lost node holds its name.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[validate(range(min = 1))]
     pub wait_for_replacement_seconds: Option<i32>,

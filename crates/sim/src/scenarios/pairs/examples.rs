@@ -1,9 +1,13 @@
 //! Stories beyond the cells: three events, other times, and inputs on which a simpler rule fails.
 
+use std::collections::BTreeSet;
+
 use super::cell::{Annotation, Cell, Event, LOAD, Room, Shape, State};
 use super::promises::DELAYS;
 use crate::actors::kubelet::ImageFault::Unpullable;
-use crate::scenarios::prelude::{BROKEN, MISTYPED, Scenario, World, ensure};
+use crate::actors::scheduler::node_name;
+use crate::actors::{is_leader, uid};
+use crate::scenarios::prelude::{BROKEN, Kind, MISTYPED, Scenario, World, commits, ensure};
 use crate::scenarios::story::Incident::{self, *};
 use crate::scenarios::story::{Loss, Outcome, Story};
 
@@ -18,12 +22,16 @@ struct Example {
     shapes: &'static [Shape],
     annotation: Annotation,
     room: Room,
+    /// The groups that fit beyond that room.
+    added_groups: i64,
     load: u64,
     events: Vec<(u64, Incident)>,
     /// The most seconds for which the model may be down.
     down: u64,
     /// The last image must replace all others.
     finishes: bool,
+    /// The most groups that may load the model, including the first ones.
+    loads: usize,
 }
 
 pub fn scenarios() -> Vec<Scenario> {
@@ -31,10 +39,12 @@ pub fn scenarios() -> Vec<Scenario> {
         shapes: &[Shape::OneGroup, Shape::OneAndOne],
         annotation: Annotation::WithRoom,
         room: Room::EachRole,
+        added_groups: 0,
         load: LOAD,
         events: events.to_vec(),
         down: 0,
         finishes: true,
+        loads: usize::MAX,
     };
     let gone = |image| Image(image, Some(Unpullable));
     let examples = [
@@ -206,6 +216,23 @@ pub fn scenarios() -> Vec<Scenario> {
             },
         ),
         (
+            "good_rollout_is_scaled_during_its_first_load",
+            Example {
+                shapes: &[Shape::FourGroups],
+                added_groups: 2,
+                loads: 4 + 7,
+                ..story(&[(10, Rollout("v2")), (30, Scale(6))])
+            },
+        ),
+        (
+            "spare_and_index_do_not_split_a_full_pool",
+            Example {
+                room: Room::None,
+                down: 600 + LOAD + DELAYS,
+                ..story(&[(10, Outage(1, 600))])
+            },
+        ),
+        (
             "one_failed_start_does_not_stop_a_rollout",
             story(&[
                 (10, Rollout("v2")),
@@ -243,18 +270,24 @@ impl Example {
                 annotation: self.annotation,
                 room: self.room,
             };
+            let set = cell.set();
             let story = Story {
+                spare_pods: set.spare_pods + self.added_groups * set.size,
                 load_seconds: self.load,
                 warm_load_seconds: self.load,
                 events: self.events.clone(),
-                ..cell.set()
+                ..set
             };
-            let (down, finishes) = (self.down, self.finishes);
+            let (down, finishes, loads) = (self.down, self.finishes, self.loads);
             story
                 .with_policies()
                 .seed(seed)
                 .check(move |world: &World| {
                     let outcome = Outcome::of(world, &story);
+                    let pods = commits(world, Kind::Pod).map(|it| &*it.object);
+                    let started = pods.filter(|pod| is_leader(pod) && node_name(pod).is_some());
+                    let started = BTreeSet::from_iter(started.map(uid)).len();
+                    ensure(started <= loads, format!("{started} groups have loaded"))?;
                     let holds = outcome.down_seconds <= down
                         && outcome.loss(Loss::Groups) == 0.0
                         && !(finishes && outcome.lacks_rollout);

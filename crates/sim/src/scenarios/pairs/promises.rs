@@ -19,6 +19,17 @@ pub fn check(cell: Cell, story: &Story, world: &World) -> Result<(), String> {
         .last_image_serves_from
         .saturating_sub(story.seconds() - story.rest());
     println!("{cell:?}: down {down} s, lost {lost} s, last image after {until_served} s");
+    if outcome.ends_down {
+        let status = world
+            .store
+            .get(&story.key())
+            .map(|set| &set["status"]["state"]);
+        println!("{cell:?}: ends down in the state {status:?}");
+        // Where no promise applies, the status must still name what the set waits for.
+        if cell.annotation == Annotation::WithRoom && !outcome.is_explained {
+            return Err(format!("the model stays down in the state {status:?}"));
+        }
+    }
     for (promise, seconds, limit) in [
         ("no downtime", down, planned_downtime(cell)),
         ("the model comes back", down, recovery(cell, story)),

@@ -15,11 +15,12 @@ use crate::invariants::updated::IMAGE;
 use crate::scenarios::prelude::*;
 
 /// The states that name something for the user to do, with the remedy in their conditions.
-const WAITING_STATES: [&str; 8] = [
+const WAITING_STATES: [&str; 9] = [
     "Unschedulable",
     "ReplicaFailure",
     "Stalled",
     "NodeLost",
+    "PodsStuck",
     "ImagePullError",
     "CrashLoop",
     "NotServing",
@@ -70,12 +71,14 @@ pub struct Outcome {
     pub down_seconds: u64,
     /// Like [`Loss::ServingSeconds`], but a group counts only if its revision has every role.
     pub lost_model_seconds: u64,
+    /// The model is down at the end of the run.
+    pub ends_down: bool,
     /// The second from which the last image serves until the end of the run.
     pub last_image_serves_from: u64,
     /// Those of the `waiting_drains` that have no pod of a group that serves.
     idle_drains: usize,
     /// The status names something for the user to do.
-    is_explained: bool,
+    pub is_explained: bool,
     missing_groups: i64,
     /// The last image is good, but a pod has another.
     pub lacks_rollout: bool,
@@ -162,6 +165,7 @@ impl Outcome {
             lost_first_seconds: timeline.lost_first_seconds as u64,
             down_seconds: timeline.down_seconds,
             lost_model_seconds: timeline.lost_model_seconds as u64,
+            ends_down: timeline.ends_down,
             last_image_serves_from: timeline.last_image_serves_from,
             idle_drains: idle_drains.len(),
             is_explained,
@@ -217,6 +221,7 @@ struct Timeline {
     lost_neighbor_seconds: i64,
     down_seconds: u64,
     lost_model_seconds: i64,
+    ends_down: bool,
     last_image_serves_from: u64,
     /// The first [`wasted_room`] that has lasted for more than [`HANDOVER_SECONDS`].
     wasted_room: Option<String>,
@@ -266,6 +271,7 @@ impl Timeline {
             timeline.lost_neighbor_seconds += missing[1];
             timeline.lost_first_seconds += missing[2];
             timeline.down_seconds += u64::from(model.is_empty());
+            timeline.ends_down = model.is_empty();
             timeline.lost_model_seconds += missing_in_model;
             if !model.iter().any(|pod| image(pod) == story.final_image()) {
                 timeline.last_image_serves_from = second + 1;

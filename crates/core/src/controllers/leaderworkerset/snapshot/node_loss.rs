@@ -140,6 +140,9 @@ impl NodeLoss {
             }
             Some(policy) if policy.force_delete_after_seconds().is_some() => "",
             _ if lws.spec.group_identity() == GroupIdentity::Hash => "",
+            Some(_) | None if lws.replacement_wait().is_some() => {
+                ". Until then, an Ordinal group gets a spare if there is room for it"
+            }
             Some(_) | None => {
                 ". An Ordinal group cannot be replaced until then, unless you set \
                  failurePolicy.nodeLost.forceDeleteAfterSeconds"

@@ -41,8 +41,20 @@ pub(super) fn report(
             conditions,
         ),
     };
-    let detail = detail
-        .or_else(|| failing_revision(snapshot, summary, revision_key, &status.failing_revisions));
+    let failing = failing_revision(snapshot, summary, revision_key, &status.failing_revisions);
+    let detail = match (detail, failing) {
+        // A first revision has none to return to.
+        (Some(cause), Some((_, remedy))) if lws.has_role_worked() => {
+            let message = format!("{}. {remedy}", cause.message.trim_end_matches('.'));
+            Some(ConditionDetail::new(&cause.reason, message))
+        }
+        // The pods that showed the fault have given way.
+        (None, Some((stored, remedy))) => {
+            let message = format!("{remedy}. {}", stored.message);
+            Some(ConditionDetail::new(&stored.reason, message))
+        }
+        (cause, _) => cause,
+    };
     let generation = lws.meta.generation;
     let Some(detail) = detail else {
         set_or_remove(conditions, PODS_FAILING, None, generation, now);
@@ -59,21 +71,24 @@ pub(super) fn report(
     ))
 }
 
-/// Describes a new revision whose failing pods have given way, or an old one that is not replaced.
-fn failing_revision(
+/// Returns a new revision that gives way, or an old one that is not replaced, with the remedy.
+fn failing_revision<'a>(
     snapshot: &LwsSnapshot,
     summary: &StatusSummary,
     key: &str,
-    failing: &[FailingRevision],
-) -> Option<ConditionDetail> {
+    failing: &'a [FailingRevision],
+) -> Option<(&'a FailingRevision, String)> {
     let lws = &snapshot.lws;
     let may_give_way = lws.spec.scheduling_deadline().is_some() || snapshot.stable.is_some();
     if let Some(new) = failing.iter().find(|it| it.revision == key)
         && may_give_way
         && !lws.has_worked(key)
     {
-        let message = format!("Revision {key} is failing; fix or undo it. {}", new.message);
-        return Some(ConditionDetail::new(&new.reason, message));
+        let mut remedy = format!("Revision {key} is failing; fix or undo it");
+        if snapshot.moves.is_beside_failed_rollout {
+            remedy.push_str(", or end the evictions so that it is tried again");
+        }
+        return Some((new, remedy));
     }
     let old = failing.iter().find(|it| it.revision != key)?;
     let mut leaders = snapshot.leaders.iter();
@@ -81,8 +96,7 @@ fn failing_revision(
     if !is_down || summary.unschedulable.is_none() || !snapshot.lets_old_groups_restart(key) {
         return None;
     }
-    let message = format!("{RESTART_TO_REPLACE}. {}", old.message);
-    Some(ConditionDetail::new(&old.reason, message))
+    Some((old, RESTART_TO_REPLACE.to_owned()))
 }
 
 /// Describes a *crash loop*: groups of the current revision have failed by themselves several times

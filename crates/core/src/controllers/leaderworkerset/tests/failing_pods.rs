@@ -311,3 +311,21 @@ fn missing_sandbox_is_named_only_after_the_time_of_a_long_pull() {
         assert!(warnings(&result).is_empty());
     }
 }
+
+#[test]
+fn failing_revision_is_named_with_its_remedy_if_an_older_one_has_worked() {
+    let key = key_of(&default_lws());
+    for (working, expected) in [(json!(["old"]), true), (json!([]), false)] {
+        let failing = json!([{"revision": key, "reason": "ImagePullError", "time": at(0)}]);
+        let lws = demo()
+            .spec(json!({"capacityPolicy": {}}))
+            .status(json!({"workingRevisions": working, "failingRevisions": failing}));
+        let mut snapshot = running(lws.build(), Replicas(2).partition(0), "nn");
+        snapshot.blocked_pods = vec![waiting("containerStatuses", "ImagePullBackOff").shared()];
+
+        let warnings = warnings(&reconcile(&snapshot)).concat();
+        assert!(warnings.contains("ImagePullBackOff"), "{warnings}");
+        let remedy = format!("Revision {key} is failing; fix or undo it");
+        assert_eq!(warnings.contains(&remedy), expected, "{warnings}");
+    }
+}
