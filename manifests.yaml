@@ -358,7 +358,8 @@ spec:
                                 quota while one of its pods gets none (alpha extension).
                                 It can then be recreated, so that another such group
                                 in the namespace gets the room. Set it above the time
-                                to provision a node. Defaults to 300. 0 disables it.
+                                to provision a node. Defaults to 300. 0 disables it,
+                                and the yields of a new revision that cannot serve.
                               format: int32
                               maximum: 2147483647
                               minimum: 0
@@ -396,7 +397,9 @@ spec:
                                 in its place (alpha extension). Set it above the time
                                 to provision nodes and load the model, and below the
                                 timeout of the drain. By default, a group is replaced
-                                only after its eviction.
+                                only after its eviction. An Ordinal group also gets
+                                a spare while a stuck pod or a lost node holds its
+                                name.
                               format: int32
                               maximum: 2147483647
                               minimum: 1
@@ -9021,7 +9024,9 @@ spec:
                           description: Seconds without progress after which a rollout
                             is reported by the Stalled condition (alpha extension).
                             It is not rolled back, but replaces no further group until
-                            its new groups are available. Unlimited if unset.
+                            its new groups are available. With maxUnavailable 0, a
+                            failing revision gives way to the old one before the deadline.
+                            Unlimited if unset.
                           format: int32
                           maximum: 2147483647
                           minimum: 1
@@ -9964,7 +9969,8 @@ spec:
                       one of its pods gets none (alpha extension). It can then be
                       recreated, so that another such group in the namespace gets
                       the room. Set it above the time to provision a node. Defaults
-                      to 300. 0 disables it.
+                      to 300. 0 disables it, and the yields of a new revision that
+                      cannot serve.
                     format: int32
                     maximum: 2147483647
                     minimum: 0
@@ -10000,7 +10006,9 @@ spec:
                       group is refused while a spare group starts in its place (alpha
                       extension). Set it above the time to provision nodes and load
                       the model, and below the timeout of the drain. By default, a
-                      group is replaced only after its eviction.
+                      group is replaced only after its eviction. An Ordinal group
+                      also gets a spare while a stuck pod or a lost node holds its
+                      name.
                     format: int32
                     maximum: 2147483647
                     minimum: 1
@@ -18604,7 +18612,8 @@ spec:
                 description: Seconds without progress after which a rollout is reported
                   by the Stalled condition (alpha extension). It is not rolled back,
                   but replaces no further group until its new groups are available.
-                  Unlimited if unset.
+                  With maxUnavailable 0, a failing revision gives way to the old one
+                  before the deadline. Unlimited if unset.
                 format: int32
                 maximum: 2147483647
                 minimum: 1

@@ -211,7 +211,7 @@ spec:
                                 Seconds that a group may hold nodes or quota while one of its pods gets none
                                 (alpha extension). It can then be recreated, so that another such group in the
                                 namespace gets the room. Set it above the time to provision a node. Defaults to 300.
-                                0 disables it.
+                                0 disables it, and the yields of a new revision that cannot serve.
                               format: int32
                               maximum: 2147483647
                               minimum: 0
@@ -241,7 +241,8 @@ spec:
                                 Maximum seconds for which the eviction of a ready group is refused while a
                                 spare group starts in its place (alpha extension). Set it above the time to provision
                                 nodes and load the model, and below the timeout of the drain. By default, a
-                                group is replaced only after its eviction.
+                                group is replaced only after its eviction. An Ordinal group also gets a spare while a
+                                stuck pod or a lost node holds its name.
                               format: int32
                               maximum: 2147483647
                               minimum: 1
@@ -8871,7 +8872,8 @@ spec:
                           description: >-
                             Seconds without progress after which a rollout is reported by the Stalled
                             condition (alpha extension). It is not rolled back, but replaces no further group
-                            until its new groups are available. Unlimited if unset.
+                            until its new groups are available. With maxUnavailable 0, a failing revision gives
+                            way to the old one before the deadline. Unlimited if unset.
                           format: int32
                           maximum: 2147483647
                           minimum: 1
