@@ -147,15 +147,14 @@ pub fn giving_way(lws: &Lws, cache: &Cache) -> Vec<(Members, Arc<str>)> {
     let is_stalled = is_stalled(lws, cache);
     let mut giving_way = Vec::new();
     for holder in holders {
-        let own = RevisionOf::new(
-            lws,
-            holder.members.leader.meta.label(label::REVISION),
-            cache,
-        );
+        let key = holder.members.leader.meta.label(label::REVISION);
+        let own = RevisionOf::new(lws, key, cache);
+        // A fix keeps its room from the revision that it replaces, until it fails as well.
+        let may_be_fix = !is_stalled && !lws.is_failing(key);
         let comes_first = |other: &&WaitingRevision<'_>| {
             let revision = RevisionOf::new(other.set, &other.key, cache);
             let is_sound = other.set.has_worked(&other.key)
-                && (is_stalled || !is_fix(own.applied, other.set.failing_since(&other.key)));
+                && !(may_be_fix && is_fix(own.applied, other.set.failing_since(&other.key)));
             // The roles of one revision need each other, so none gives way to another.
             revision.key != own.key && (is_sound || (is_stalled && revision.order > own.order))
         };
