@@ -118,8 +118,14 @@ fn check_leader_stops_first(
                 .iter()
                 .any(|name| *name != "foregroundDeletion")
     };
+    // A leader that is a minute past its grace period serves no request any more.
+    let is_overdue = |leader: &Value| {
+        let deadline = leader["metadata"]["deletionTimestamp"].as_str();
+        let deadline = deadline.and_then(|text| text.parse::<jiff::Timestamp>().ok());
+        deadline.is_some_and(|time| commit.at.duration_since(time).as_secs() >= 60)
+    };
     match owner(pod, Kind::StatefulSet).and_then(|(_, workers)| owner(workers, Kind::Pod)) {
-        Some((_, leader)) if is_lingering(leader) => Ok(()),
+        Some((_, leader)) if is_lingering(leader) || is_overdue(leader) => Ok(()),
         Some((_, leader)) if history.displaced.contains(uid(leader)) => Ok(()),
         Some((leader, _)) => {
             Invariant::LeaderStopsFirst.fail(format!("{} stops while {leader} exists", commit.key))
