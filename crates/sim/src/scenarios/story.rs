@@ -35,9 +35,11 @@ const NODE_DELETION_SECONDS: u64 = 20;
 pub const DRAIN_LIMIT: u64 = 900;
 /// The time in which a provider adds a node.
 const BOOT_SECONDS: u64 = 300;
-/// The time for which a node stays cordoned after its drain, if it is not replaced. That is more
-/// than twice the wait of the guides, so every timer of a move runs out.
-const MAINTENANCE_SECONDS: u64 = 1_500;
+/// The time for which a node stays cordoned after its drain, if it is not replaced.
+const MAINTENANCE_SECONDS: u64 = 5;
+/// The same for a node that needs a repair. That is more than twice the wait of the guides, so
+/// every timer of a move runs out.
+const REPAIR_SECONDS: u64 = 1_500;
 /// The name of the neighbor, which sorts before that of the set.
 pub const NEIGHBOR: &str = "another";
 /// The image of a template whose workers select nodes that do not exist.
@@ -112,7 +114,8 @@ pub enum Incident {
     Drain(usize, Option<u64>),
     /// A drain that is interrupted after 3 seconds, and whose node is uncordoned.
     CancelledDrain(usize),
-    /// `kubectl drain` of every node of the set in turn. Each returns before the next drain.
+    /// `kubectl drain` of every node of the set in turn. Each returns before the next drain, and
+    /// the last one only after a repair.
     DrainAll,
     /// A provider replaces every node of the set, this many at once. With `true`, it first cordons
     /// them all, as EKS does.
@@ -311,16 +314,16 @@ impl Story {
     /// Returns the seconds from the last event to the end of the run. They cover the 300 after which
     /// Kubernetes evicts the pods of a lost node, any move, drains that take turns, and a rollout.
     pub fn rest(&self) -> u64 {
-        let per_node = self.incidents().map(|it| match it {
-            Incident::Upgrade(..) => DRAIN_LIMIT + BOOT_SECONDS,
-            Incident::DrainAll => DRAIN_LIMIT + MAINTENANCE_SECONDS,
+        let drains = self.incidents().map(|it| match it {
+            Incident::Upgrade(..) => self.pods() as u64 * (DRAIN_LIMIT + BOOT_SECONDS),
+            Incident::DrainAll => self.pods() as u64 * DRAIN_LIMIT + REPAIR_SECONDS,
             _ => 0,
         });
         let needed = 400
             + 2 * self.wait().unwrap_or(0)
             + 4 * self.load_seconds
             + self.seconds_of_consecutive_drains() as u64
-            + self.pods() as u64 * per_node.sum::<u64>();
+            + drains.sum::<u64>();
         needed.max(self.min_rest)
     }
 
@@ -478,8 +481,11 @@ impl Story {
                 }
                 Incident::DrainAll => {
                     let used = self.nodes().into_iter().filter(|it| !it.is_spare);
-                    let names = used.map(|it| it.name).collect();
-                    vec![UpgradeNodes(names, 1, MAINTENANCE_SECONDS)]
+                    let names = Vec::from_iter(used.map(|it| it.name));
+                    vec![
+                        UncordonAfterDrain(names[names.len() - 1], REPAIR_SECONDS),
+                        UpgradeNodes(names, 1, MAINTENANCE_SECONDS),
+                    ]
                 }
                 Incident::Upgrade(at_once, cordons_all) => {
                     let old = Vec::from_iter(self.nodes().into_iter().filter(|it| !it.is_spare));

@@ -61,10 +61,11 @@ impl Drains {
     }
 
     /// Drains the `nodes` in turn. Each returns `boot` after its drain has ended, as a new node
-    /// would, and only then does the next drain begin.
+    /// would, unless its return is planned already. Only then does the next drain begin.
     pub fn plan_upgrade(&mut self, nodes: &[&'static str], at_once: usize, boot: Duration) {
-        self.return_delays
-            .extend(nodes.iter().map(|node| (*node, boot)));
+        for node in nodes {
+            self.return_delays.entry(node).or_insert(boot);
+        }
         self.queue = nodes.iter().rev().copied().collect();
         self.at_once = at_once;
     }
