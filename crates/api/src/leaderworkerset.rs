@@ -603,7 +603,8 @@ pub struct DisruptionPolicy {
     /// Maximum seconds for which the eviction of a ready group is refused while a spare group
     /// starts in its place (alpha extension). Set it above the time to provision nodes and load the
     /// model, and below the timeout of the drain. By default, a group is replaced only after its
-    /// eviction. An Ordinal group also gets a spare while a stuck pod or a lost node holds its name.
+    /// eviction. An Ordinal group also gets a spare while a stuck pod or a lost node holds its
+    /// name.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[validate(range(min = 1))]
     pub wait_for_replacement_seconds: Option<i32>,

@@ -422,7 +422,8 @@ fn is_rolling(
             && peer.meta.label(ds_label::REVISION) != revision
             && !is_set_aside(peer, cache)
     };
-    // The condition refers to the template of the spec, also while the set runs its stable revision.
+    // The condition refers to the template of the spec, also while the set runs its stable
+    // revision.
     let is_updating = find_true(&lws.status.conditions, UPDATE_IN_PROGRESS).is_some()
         && !stable.is_some_and(|it| it.is_in_use);
     workload.and_then(state::rollout_baseline).is_some()

@@ -84,7 +84,8 @@ impl Lws {
         self.failing_since(&self.status.failing_revisions.first()?.revision)
     }
 
-    /// Returns whether the one revision of a DisaggregatedSet's child [has worked](Self::has_worked).
+    /// Returns whether the one revision of a DisaggregatedSet's child [has
+    /// worked](Self::has_worked).
     pub fn has_role_worked(&self) -> bool {
         !self.status.working_revisions.is_empty()
     }
@@ -97,7 +98,8 @@ impl Lws {
     }
 
     /// Returns whether the leaders record that their group [was ready](state::was_ready). The
-    /// deadlines, `avoidNodes` and evictions need that, to tell a failed start from a later failure.
+    /// deadlines, `avoidNodes` and evictions need that, to tell a failed start from a later
+    /// failure.
     pub fn records_readiness(&self) -> bool {
         let spec = &self.spec;
         let has_deadline = spec

@@ -297,8 +297,8 @@ impl Pod {
         has_cause && !self.meta.is_terminating() && !self.is_terminal()
     }
 
-    /// Returns whether a container cannot be pulled or started, or a leader keeps crashing. A worker
-    /// can keep crashing only because it waits for a leader that loads.
+    /// Returns whether a container cannot be pulled or started, or a leader keeps crashing. A
+    /// worker can keep crashing only because it waits for a leader that loads.
     pub fn cannot_start(&self) -> bool {
         let fault = self.blocked_container.as_ref().map(|it| &it.fault);
         fault.is_some_and(|it| self.is_leader() || !matches!(it, ContainerFault::Crash(_)))

@@ -33,8 +33,8 @@ pub fn protects_old_groups(lws: &Lws) -> bool {
         && resolve(spec.max_surge(), Round::Up) > Some(0)
 }
 
-/// The *stable revision* of a LeaderWorkerSet whose new revision has never worked, and is failing or
-/// stalled: the revision that has served last, unless that is failing too.
+/// The *stable revision* of a LeaderWorkerSet whose new revision has never worked, and is failing
+/// or stalled: the revision that has served last, unless that is failing too.
 ///
 /// Once its template is in use again, it gets a minute to recover, so that one failed pull of a
 /// spare ends no move. Test: `spare_fails_one_pull_beside_a_mistyped_tag`.
@@ -86,8 +86,8 @@ impl StableRevision {
         }
         let needed = lws.spec.replicas();
         let lacks_groups = if is_stalled && !is_in_use {
-            // A stalled rollout is stopped, and so adds old groups by itself. It does not bring back
-            // one that it has replaced. Test: `hang_while_the_old_group_restarts`.
+            // A stalled rollout is stopped, and so adds old groups by itself. It does not bring
+            // back one that it has replaced. Test: `hang_while_the_old_group_restarts`.
             needed > 0 && has_new_group && !has_working_group(lws, cache)
         } else {
             // Without any group, Kubernetes would regard the rollout as complete.

@@ -52,7 +52,8 @@ pub enum GpuFault {
     HangsOnceReady,
 }
 
-/// The way in which an image that has worked fails every later start. Running pods are not affected.
+/// The way in which an image that has worked fails every later start. Running pods are not
+/// affected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ImageFault {
     /// Its tag is gone, or the registry is away.

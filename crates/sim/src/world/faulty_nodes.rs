@@ -1,4 +1,5 @@
-//! Nodes with a broken GPU that stays advertised, images that fail, and the images that nodes report.
+//! Nodes with a broken GPU that stays advertised, images that fail, and the images that nodes
+//! report.
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};

@@ -139,8 +139,8 @@ impl LwsSnapshot {
         leaders.filter(|leader| GroupView::of_leader(leader).is_ready_in_deployment())
     }
 
-    /// Returns whether the old groups that are down get to restart, instead of being replaced by the
-    /// untried revision `key`. They do unless that revision may be their fix.
+    /// Returns whether the old groups that are down get to restart, instead of being replaced by
+    /// the untried revision `key`. They do unless that revision may be their fix.
     /// Test: `old_group_that_goes_down_during_a_rollout_keeps_its_revision`.
     pub(crate) fn lets_old_groups_restart(&self, key: &str) -> bool {
         let lws = &*self.lws;

@@ -37,7 +37,8 @@ pub fn encode_recreate_pending(now: Timestamp) -> Annotation {
     (annotation::GROUP_RECREATE_PENDING, format!("{now:.0}"))
 }
 
-/// Returns whether a failure is recorded for this leader. `plan::RecordedFailure` reads the details.
+/// Returns whether a failure is recorded for this leader. `plan::RecordedFailure` reads the
+/// details.
 pub fn has_failure(leader: &Meta) -> bool {
     let text = leader.annotations.get(annotation::GROUP_FAILURE);
     let record = text.and_then(|text| serde_json::from_str::<serde_json::Value>(text).ok());

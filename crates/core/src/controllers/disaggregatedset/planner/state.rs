@@ -27,7 +27,8 @@ pub struct SliceRollout {
     pub old: Vec<Vec<ReplicaCounts>>,
     /// The children of old revisions that have sub-roles.
     pub shared_children: Vec<SharedChild>,
-    /// The number of old revisions that are [given up](crate::model::is_given_up), which come first.
+    /// The number of old revisions that are [given up](crate::model::is_given_up), which come
+    /// first.
     pub given_up: usize,
     /// The position of an old revision that has room which the target lacks, and a role that
     /// cannot serve or has a fix. No group of that role [may be serving](DoubtfulGroups).

@@ -354,8 +354,9 @@ fn is_restarting(snapshot: &DsSnapshot, old: &DsChild) -> bool {
         && own.groups.iter().all(is_recreated)
 }
 
-/// Checks whether an old role keeps failing, and the target is its [fix](is_fix_of) or has worked in
-/// another slice, and does not fail as well. Once the role is retired, only the target can serve.
+/// Checks whether an old role keeps failing, and the target is its [fix](is_fix_of) or has worked
+/// in another slice, and does not fail as well. Once the role is retired, only the target can
+/// serve.
 /// Test: `failing_role_gives_way_only_to_a_template_that_came_after_the_fault`.
 fn has_fix(snapshot: &DsSnapshot, old: &DsChild, now: Timestamp) -> bool {
     let is_proven = || {

@@ -21,8 +21,8 @@ pub struct IdleGroups(Vec<Entry>);
 #[derive(Clone, Debug, PartialEq)]
 struct Entry {
     leader: Arc<Pod>,
-    /// The group [cannot serve](crate::room::cannot_serve) or has a [fix](is_fix), and its leader is
-    /// not Ready either.
+    /// The group [cannot serve](crate::room::cannot_serve) or has a [fix](is_fix), and its leader
+    /// is not Ready either.
     is_down_for_good: bool,
     /// A group with the revision of the leader workload waits for room that this one has.
     is_in_the_way: bool,
@@ -58,7 +58,8 @@ impl IdleGroups {
         };
         let applied = by_key(cache.revisions_of(lws.key()), &lws.meta.uid, revision)
             .and_then(|it| it.meta.creation_timestamp);
-        // The fault may be that of another group, so one that has been ready is given time to recover.
+        // The fault may be that of another group, so one that has been ready is given time to
+        // recover.
         let has_fix = |leader: &Pod| {
             lws.records_readiness()
                 && !state::was_ready(&leader.meta)

@@ -29,7 +29,8 @@ pub(crate) fn decide(context: &LwsContext<'_>, now: Timestamp) -> Option<LwsSnap
     Some(reverted)
 }
 
-/// Returns the context for the result of [`decide`], or `None` if the revision cannot be reproduced.
+/// Returns the context for the result of [`decide`], or `None` if the revision cannot be
+/// reproduced.
 pub(crate) fn context(reverted: &LwsSnapshot) -> Option<LwsContext<'_>> {
     let key = &reverted.stable.as_ref()?.revision;
     LwsContext::new(reverted)

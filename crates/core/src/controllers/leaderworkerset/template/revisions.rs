@@ -231,7 +231,8 @@ impl DesiredData {
 }
 
 /// Returns which revisions of the `leaders` a rollout to `revision_key` gives up, and whether it is
-/// a [rollback](model::is_rollback). A restored revision keeps its creation time, unlike its number.
+/// a [rollback](model::is_rollback). A restored revision keeps its creation time, unlike its
+/// number.
 ///
 /// A rollout waits for unready updated groups before it replaces further old ones, because the new
 /// revision may be broken. After a failed rollout is undone, the old groups are the broken ones.
