@@ -26,6 +26,7 @@ use super::{
 };
 
 const DEFAULT_GRACE_PERIOD_SECONDS: u32 = 30;
+const OVERDUE_AFTER: jiff::SignedDuration = jiff::SignedDuration::from_mins(1);
 /// The message of a failed pod, which starts with the cause, is truncated to this many characters
 /// to bound the cache's memory.
 const MAX_FAILURE_MESSAGE_CHARS: usize = 256;
@@ -393,9 +394,7 @@ impl Pod {
     /// Returns when a terminating pod is *overdue*: a minute past its deletion deadline.
     pub fn overdue_at(&self) -> Option<jiff::Timestamp> {
         let deadline = self.meta.deletion_timestamp?;
-        deadline
-            .checked_add(super::recovery::ROLLOUT_TOLERANCE)
-            .ok()
+        deadline.checked_add(OVERDUE_AFTER).ok()
     }
 
     /// Returns whether the kubelet has yet to report the sandbox of a pod that it starts. It may

@@ -12,8 +12,6 @@ use crate::model::{Lws, Members, Pod, state};
 
 /// The time for which a pod must be unready or unschedulable before a rollout gives up old groups
 /// because of it. Test: `retirement_exceeds_max_unavailable_once_pods_are_unschedulable_for_a_minute`.
-///
-/// A terminating pod gets the same time before it is [overdue](Pod::overdue_at).
 pub const ROLLOUT_TOLERANCE: SignedDuration = SignedDuration::from_secs(60);
 
 /// Returns the time until which an eviction treats a group as newly unready. That lasts for
