@@ -151,4 +151,5 @@ jobs:
     - name: Publish the artifacts
       env:
         GH_TOKEN: ${{ github.token }}
-      run: gh release create "$TAG" dist/* --verify-tag --notes-file dist/notes.md
+        IS_PRERELEASE: ${{ contains(github.ref_name, '-') }}
+      run: gh release create "$TAG" dist/* --verify-tag --notes-file dist/notes.md --prerelease="$IS_PRERELEASE"
