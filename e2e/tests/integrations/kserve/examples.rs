@@ -553,21 +553,25 @@ impl<'a> Service<'a> {
     /// Waits until `kubectl get` shows `READY False` with this reason, and the message of that
     /// condition contains `text`. Returns the message.
     async fn shows(&self, reason: &str, text: &str) -> Result<String> {
-        let mut ready = Value::Null;
+        let get = ["get", "llminferenceservice", self.name()];
+        let (mut ready, mut table) = (Value::Null, String::new());
+        // After a conflict on the set, KServe briefly shows an error of its own. So both reads are
+        // repeated until they agree.
         wait_for(
             &format!("the reason is {reason}, with {text:?}"),
             async || {
                 ready = json!(self.get().await?.condition_entry("Ready"));
                 let message = ready["message"].as_str().unwrap_or_default();
-                Ok(ready["reason"] == reason && message.contains(text))
+                if ready["reason"] != reason || !message.contains(text) {
+                    return Ok(false);
+                }
+                table = self.ctx.kubectl(&get).await?;
+                let row = Vec::from_iter(table.split_whitespace().rev().skip(1).take(2));
+                Ok(row == [reason, "False"])
             },
         )
         .await
-        .with_context(|| format!("Ready is {ready}"))?;
-        let get = ["get", "llminferenceservice", self.name()];
-        let table = self.ctx.kubectl(&get).await?;
-        let row = Vec::from_iter(table.split_whitespace().rev().skip(1).take(2));
-        ensure!(row == [reason, "False"], "{table}");
+        .with_context(|| format!("Ready is {ready}\n{table}"))?;
         println!("{table}{}", ready["message"]);
         Ok(ready["message"].as_str().unwrap_or_default().to_owned())
     }
