@@ -65,8 +65,9 @@ pub(crate) struct SetFacts<'a> {
     pub is_first_start: bool,
     /// A rollout has begun and has not ended.
     pub is_rolling_out: bool,
-    /// The set is available only because a spare serves in place of a group that has to return.
-    pub relies_on_spare: bool,
+    /// The set is available only because a spare serves in place of a group, and that group holds
+    /// something up: it is failing, so the move cannot end, or another eviction waits for it.
+    pub awaits_returning_group: bool,
     /// A group that has no replacement yet has a pod on a lost node.
     pub is_node_lost: bool,
     /// The message about groups that cannot be scheduled, unless the rollout replaces them all.
@@ -127,9 +128,7 @@ impl SetFacts<'_> {
     fn cause(self, conditions: &[Condition]) -> Option<(SetState, String)> {
         let find = |kind| find_true(conditions, kind);
         // A problem of a pod that the set no longer needs, or of a spare group, costs nothing.
-        // But a move does not end while the group that has to return is failing.
-        let blocks_move = self.relies_on_spare && find(PODS_FAILING).is_some();
-        if find(AVAILABLE).is_some() && !blocks_move {
+        if find(AVAILABLE).is_some() && !self.awaits_returning_group {
             None
         } else if let Some(failing) = find(PODS_FAILING)
             && failing.reason != NOT_READY_IN_TIME
@@ -193,7 +192,7 @@ mod tests {
             is_serving: facts.contains("serving"),
             is_first_start: facts.contains("first"),
             is_rolling_out: facts.contains("rolling"),
-            relies_on_spare: facts.contains("spare"),
+            awaits_returning_group: facts.contains("returning"),
             is_node_lost: facts.contains("lost"),
             unschedulable: facts.contains("pending").then_some("no room"),
         };
@@ -241,9 +240,14 @@ mod tests {
             ("serving lost", "Available=True", "Available"),
             ("serving pending", "Available=True Moving=True", "Moving"),
             ("serving", "Available=True PodsFailing=True", "Available"),
-            ("serving spare", "Available=True Moving=True", "Moving"),
+            ("serving returning", "Available=True Moving=True", "Moving"),
             (
-                "serving spare",
+                "serving returning pending",
+                "Available=True Moving=True",
+                "Unschedulable",
+            ),
+            (
+                "serving returning",
                 "Available=True Moving=True PodsFailing=True",
                 "ContainerError",
             ),

@@ -166,6 +166,15 @@ pub fn all() -> Vec<Example> {
             events: vec![(1, Drain(0, Some(0)))],
             ..any_set(seed)
         }),
+        ("drain_that_a_pending_index_holds_up_is_reported", |seed| {
+            Story {
+                has_own_budget: true,
+                pods_per_node: 2,
+                spare_pods: 2,
+                events: vec![(1, Drain(0, Some(290))), (10, Deletion(1))],
+                ..ordinal_set(seed)
+            }
+        }),
         ("spare_leaves_the_quota_to_evicted_groups", |seed| Story {
             has_quota: true,
             pods_per_node: 4,

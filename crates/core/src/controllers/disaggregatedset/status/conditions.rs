@@ -23,7 +23,7 @@ use crate::status::conditions::{
 };
 use crate::status::message::{MAX_SENTENCES, sentences, with_detail, with_effect};
 use crate::status::progress::exceeded;
-use crate::status::state::SetFacts;
+use crate::status::state::{SetFacts, SetState};
 
 /// The number of children whose reports fit into a message.
 const MAX_CHILD_REPORTS: usize = 3;
@@ -183,26 +183,37 @@ pub(super) fn report_state(
     // An old child that lacks room is no cause while the rollout replaces it.
     let children = snapshot.children.list.iter();
     let needed = children.filter(|child| snapshot.is_paused() || snapshot.is_target(child));
-    let unschedulable =
-        child_report(needed, PROGRESSING, UNSCHEDULABLE).map(|it| with_remedy(it, remedy));
+    // An available child has a cause as its state only if a returning group holds something up.
+    let moving = || {
+        let children = snapshot.target_children();
+        children.filter(|child| is_true(child, AVAILABLE) && is_true(child, MOVING))
+    };
+    let state_of = |child: &DsChild| child.lws.status.state.parse::<SetState>().ok();
+    let moving_in = |state| moving().find(|child| state_of(child) == Some(state));
+    let unschedulable = match child_report(needed, PROGRESSING, UNSCHEDULABLE) {
+        Some(report) => Some(with_remedy(report, remedy)),
+        None => moving_in(SetState::Unschedulable).and_then(|it| quote_condition(it, MOVING)),
+    };
+    let mut children = snapshot.children.list.iter();
+    let is_node_lost = children.any(|it| is_true(it, NODE_LOST) && !is_true(it, AVAILABLE))
+        || moving_in(SetState::NodeLost).is_some();
     let facts = SetFacts {
         is_scaled_to_zero: entries.iter().all(|it| it.desired_replicas == Some(0)),
         // A group is available only if its revision has a ready group of every role.
         is_serving: entries.iter().any(|it| it.available_replicas > 0),
         is_first_start: false,
         is_rolling_out: snapshot.has_old_children(),
-        // The state of an available child names its failing pods only if it relies on a spare.
-        relies_on_spare: snapshot.target_children().any(|child| {
-            let status = &child.lws.status;
-            find_true(&status.conditions, PODS_FAILING).is_some_and(|it| it.reason == status.state)
-        }),
-        is_node_lost: snapshot.children.list.iter().any(|child| {
-            let is = |kind| find_true(&child.lws.status.conditions, kind).is_some();
-            is(NODE_LOST) && !is(AVAILABLE)
-        }),
+        awaits_returning_group: moving()
+            .filter_map(state_of)
+            .any(|it| it != SetState::Moving),
+        is_node_lost,
         unschedulable: unschedulable.as_ref().map(|it| it.message.as_str()),
     };
     facts.report(conditions, snapshot.ds.meta.generation, now)
+}
+
+fn is_true(child: &DsChild, kind: &str) -> bool {
+    find_true(&child.lws.status.conditions, kind).is_some()
 }
 
 fn paused(snapshot: &DsSnapshot) -> DsCondition {

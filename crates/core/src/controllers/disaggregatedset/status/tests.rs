@@ -559,12 +559,21 @@ fn available_has_the_state_and_the_cause_of_a_child() {
 }
 
 #[test]
-fn available_set_shows_the_failing_pods_of_a_move_if_its_child_does() {
-    let conditions = [
-        condition("Moving", "True", "FinishingMove", 1),
-        condition("PodsFailing", "True", "ImagePullError", 1),
-    ];
-    for state in ["Moving", "ImagePullError"] {
+fn available_set_shows_what_holds_up_a_move_if_its_child_does() {
+    let failing = Some(condition("PodsFailing", "True", "ImagePullError", 1));
+    let lost = Some(condition("NodeLost", "True", "NodeNotReady", 1));
+    for (cause, state) in [
+        (failing.clone(), "Moving"),
+        (failing, "ImagePullError"),
+        (lost.clone(), "Moving"),
+        (lost, "NodeLost"),
+        (None, "Unschedulable"),
+    ] {
+        let mut conditions = vec![
+            condition("Available", "True", "AllGroupsReady", 1),
+            condition("Moving", "True", "ReplacementTimedOut", 1),
+        ];
+        conditions.extend(cause);
         let reported = json!({"observedGeneration": 1, "state": state, "conditions": conditions, "availableReplicas": 2});
         let child = patched(&ready("new", "a", 2), json!({"status": reported}));
         let spec = json!({"roles": [role("a", json!({}))]});

@@ -24,9 +24,9 @@ use crate::plan::ownership::is_final_service;
 use crate::plan::{FailedWrite, Purpose};
 use crate::resources::affinity::leader_topology;
 use crate::status::conditions::{
-    ConditionDetail, FAILED_CREATE, PAUSED, PODS_WAITING, QUOTA_EXCEEDED, RECONCILING,
-    REPLICA_FAILURE, ROLLOUT_PAUSED, STALLED, WORKERS_NOT_READY, availability, find, find_true,
-    has_been_available, set_or_remove, waiting_for,
+    ConditionDetail, FAILED_CREATE, PAUSED, PODS_FAILING, PODS_WAITING, QUOTA_EXCEEDED,
+    RECONCILING, REPLICA_FAILURE, ROLLOUT_PAUSED, STALLED, WORKERS_NOT_READY, availability, find,
+    find_true, has_been_available, set_or_remove, waiting_for,
 };
 use crate::status::state::SetFacts;
 
@@ -131,12 +131,14 @@ pub(super) fn facts<'a>(
         Some(_) => summary.unschedulable.as_deref(),
         None => None,
     };
+    let is_failing = find_true(conditions, PODS_FAILING).is_some();
     SetFacts {
         is_scaled_to_zero: summary.desired == 0,
         is_serving: summary.ready > 0,
         is_first_start: is_new_child(snapshot, status),
         is_rolling_out: summary.conditions.contains(&UPDATING) || awaits_last_group,
-        relies_on_spare: summary.relies_on_spare,
+        awaits_returning_group: summary.relies_on_spare
+            && (is_failing || summary.has_waiting_eviction),
         is_node_lost: snapshot.node_loss.has_unreplaced_group,
         unschedulable,
     }

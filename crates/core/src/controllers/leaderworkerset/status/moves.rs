@@ -41,8 +41,16 @@ pub(super) fn summarize(
     let is_finishing =
         moves.spares > 0 || (snapshot.lws.is_moving() && has_enough_available && !is_settled);
     let oldest = moves.marked(now).find_map(|it| describe(moves, it, now));
+    let has_waiting_eviction = moves
+        .marked(now)
+        .any(|it| it.is_available(now) && !it.has_drain_ended);
     let (reason, mut message) = match oldest {
-        Some(described) => described,
+        // The missing group uses up a user's own budget, so the eviction can wait for good. Test:
+        // `drain_that_a_pending_index_holds_up_is_reported`.
+        Some((reason, message)) => match describe_stand_in(moves, now) {
+            Some(stand_in) if has_waiting_eviction => (reason, with_detail(&message, &stand_in)),
+            Some(_) | None => (reason, message),
+        },
         None if is_finishing => ("FinishingMove", describe_end(moves, now)),
         None => return summary,
     };
@@ -59,6 +67,7 @@ pub(super) fn summarize(
         .filter(|group| group.index < Some(moves.desired));
     StatusSummary {
         relies_on_spare: count(staying) < moves.desired,
+        has_waiting_eviction,
         replicas: desired,
         ready: desired,
         available: desired,
@@ -136,22 +145,30 @@ fn is_down(moves: &Moves) -> bool {
 
 /// Describes a move for which no eviction waits. Test: `end_of_a_move_says_what_serves_and_why`.
 fn describe_end(moves: &Moves, now: Timestamp) -> String {
-    let is_spare = |group: &MovableGroup| group.index >= Some(moves.desired);
-    let mut down = moves.groups.iter().filter(|it| it.available_at.is_none());
     if is_down(moves) {
         // A group that can load is the first to serve again.
-        let next = down.min_by_key(|it| (it.cannot_return_at.is_some(), !it.is_placed));
+        let next = moves
+            .groups
+            .iter()
+            .min_by_key(|it| (it.cannot_return_at.is_some(), !it.is_placed));
         return match next {
             Some(group) => format!("No group is serving, because {}", why_down(group, now)),
             None => "No group is serving, because none has been created yet".to_owned(),
         };
     }
-    if moves.available(now).any(is_spare)
-        && let Some(group) = down.find(|it| !is_spare(it))
-    {
-        return format!("A spare serves, because {}", why_down(group, now));
+    describe_stand_in(moves, now)
+        .unwrap_or_else(|| "The set is returning to its desired replicas after a move".to_owned())
+}
+
+/// Says why an Ordinal spare serves in place of a desired group, or returns `None` if none does.
+fn describe_stand_in(moves: &Moves, now: Timestamp) -> Option<String> {
+    let is_spare = |group: &MovableGroup| group.index >= Some(moves.desired);
+    if !moves.available(now).any(is_spare) {
+        return None;
     }
-    "The set is returning to its desired replicas after a move".to_owned()
+    let mut down = moves.groups.iter().filter(|it| it.available_at.is_none());
+    let group = down.find(|it| !is_spare(it))?;
+    Some(format!("A spare serves, because {}", why_down(group, now)))
 }
 
 /// Says why a group is not serving, with the remedy if it needs one.

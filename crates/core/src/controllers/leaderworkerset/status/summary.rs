@@ -49,6 +49,8 @@ pub(crate) struct StatusSummary {
     pub moving: Option<(&'static str, String)>,
     /// The set is available only because an Ordinal spare serves in place of a desired group.
     pub relies_on_spare: bool,
+    /// The eviction of an available group has been refused, and may be retried.
+    pub has_waiting_eviction: bool,
     /// The next `status.dryRunFailure`.
     pub dry_run_failure: Option<DryRunFailure>,
     /// The reason that the desired state cannot be reached without user action.

@@ -6,9 +6,9 @@ use lws_api::names::{annotation, ds_label, label};
 use serde_json::json;
 
 use super::fixture::{Reconciled, as_stored, key_of, reconcile, running};
-use crate::controllers::leaderworkerset::LwsSnapshot;
 use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::controllers::leaderworkerset::spares::{for_hash, for_ordinal};
+use crate::controllers::leaderworkerset::{LwsSnapshot, observe};
 use crate::disruption::moves::Moves;
 use crate::disruption::moves::tests::{cluster, movable, reporting};
 use crate::model::Lws;
@@ -331,6 +331,35 @@ fn drain_without_room_is_reported_with_its_cost() {
             let message = message_of_move(set, groups);
             assert!(message.contains(expected), "{groups}: {message}");
         }
+    }
+}
+
+#[test]
+fn eviction_that_waits_beside_a_serving_spare_names_the_missing_group() {
+    let remedy = "A spare serves, because group demo-1 has no nodes. Add nodes";
+    for (replicas, groups, state, has_remedy) in [
+        (2, "ready@0 unschedulable ready", "Unschedulable", true),
+        (2, "ready@-100 unschedulable ready", "Unschedulable", true),
+        // The spare itself is drained.
+        (2, "ready unschedulable ready@0", "Unschedulable", true),
+        // No eviction waits, or the group is about to return.
+        (2, "ready unschedulable ready", "Moving", true),
+        (2, "ready@0 loading ready", "Moving", false),
+        // The evicted group has lost a pod, and its leader has yet to follow.
+        (1, "unschedulable@0 ready", "Moving", false),
+        // Only the spare lacks nodes.
+        (2, "ready@0 ready unschedulable", "Moving", false),
+    ] {
+        let set = movable(replicas).build();
+        let mut snapshot = moving(movable(replicas), 1, groups);
+        let observed = observe(set.key(), &cluster(&set, 1, groups)).unwrap();
+        (snapshot.pending, snapshot.blocked_pods) = (observed.pending, observed.blocked_pods);
+        let result = reconcile(&snapshot);
+        assert_eq!(result.status()["state"], state, "{groups}");
+        assert!(result.condition(AVAILABLE).unwrap().starts_with("True"));
+        let conditions = result.conditions();
+        let message = &find_true(&conditions, MOVING).unwrap().message;
+        assert_eq!(message.contains(remedy), has_remedy, "{groups}: {message}");
     }
 }
 
