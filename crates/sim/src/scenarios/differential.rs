@@ -60,7 +60,12 @@ fn compared_with_trade_offs(story: Story) -> Case {
         for trade_off in TradeOff::iter() {
             let variants = trade_off.variants(&story);
             let is_allowed = |&(loss, amount): &_| amount <= trade_off.limit(loss, &story);
-            if !variants.is_empty() && losses.iter().all(is_allowed) && all_pass(&variants, seed)? {
+            if !variants.is_empty()
+                && losses.iter().all(is_allowed)
+                && all_pass(&variants, seed)?
+                && (trade_off.may_cost_model_seconds()
+                    || added_model_seconds(&story, Vec::new(), seed)?.is_none())
+            {
                 let (load, events) = (story.load_seconds, &story.events);
                 println!(
                     "story {seed} loses {losses:.1?} to the trade-off {trade_off:?}, \
@@ -85,7 +90,8 @@ pub(super) fn check_model_seconds(story: &Story, own: Outcome, seed: u64) -> Res
     let passes = |variant: &Story| added_model_seconds(variant, Vec::new(), seed) == Ok(None);
     let explains = |trade_off: TradeOff| {
         let variants = trade_off.variants(story);
-        seconds <= trade_off.limit(Loss::ServingSeconds, story)
+        trade_off.may_cost_model_seconds()
+            && seconds <= trade_off.limit(Loss::ServingSeconds, story)
             && !variants.is_empty()
             && variants.iter().all(passes)
     };

@@ -29,9 +29,19 @@ pub enum TradeOff {
     RolloutBesideFault,
     /// A pending group takes the nodes of the neighbor, and gains nothing because it never loads.
     BrokenGroupBesideNeighbor,
+    /// A faulty GPU keeps one role down. That looks like a broken revision, so the next template
+    /// counts as its fix, and each other role gives up a healthy group for it. A real fix then
+    /// serves one load earlier: see `fix_loads_beside_the_last_group_of_a_larger_role`.
+    PresumedFix,
 }
 
 impl TradeOff {
+    /// Returns whether it may cost the serving time of whole revisions. If not, it costs only
+    /// groups whose revision lacks a role.
+    pub fn may_cost_model_seconds(self) -> bool {
+        !matches!(self, Self::PresumedFix)
+    }
+
     /// Returns the most that it may add to `loss`, in that loss's unit.
     pub fn limit(self, loss: Loss, story: &Story) -> f64 {
         match (self, loss) {
@@ -40,6 +50,10 @@ impl TradeOff {
             }
             (Self::DrainDuringFirstLoad, Loss::ServingSeconds) => {
                 (story.load_seconds as i64 * story.most_groups()) as f64
+            }
+            (Self::PresumedFix, Loss::ServingSeconds) => {
+                let other_roles = story.replicas.len() as i64 - 1;
+                (story.seconds() as i64 * other_roles * story.slices) as f64
             }
             // These last until something outside lws changes, which may be after the story.
             (Self::LateReturn | Self::RolloutDuringMove, Loss::ServingSeconds)
@@ -67,7 +81,10 @@ impl TradeOff {
             Self::RolloutBesideFault if recreates_hanging_group(&story) => {
                 apart_from_fault(&story, |it| matches!(it, Rollout(_)))
             }
-            Self::DrainBesideFault | Self::RolloutBesideFault => Vec::new(),
+            Self::PresumedFix if rolls_out_roles_after_fault(&story) => {
+                apart_from_fault(&story, |it| matches!(it, Rollout(_)))
+            }
+            Self::DrainBesideFault | Self::RolloutBesideFault | Self::PresumedFix => Vec::new(),
             Self::BrokenGroupBesideNeighbor => Vec::from_iter(with_good_image(story)),
         }
     }
@@ -82,6 +99,11 @@ fn moved_groups(story: &Story) -> i64 {
 fn recreates_hanging_group(story: &Story) -> bool {
     story.policies.get("failurePolicy").is_some()
         && story.has(|it| matches!(it, Fault(_, HangsOnceReady)))
+}
+
+fn rolls_out_roles_after_fault(story: &Story) -> bool {
+    let mut from_fault = story.incidents().skip_while(|it| !matches!(it, Fault(..)));
+    story.replicas.len() > 1 && from_fault.any(|it| matches!(it, Rollout(_)))
 }
 
 fn delays_evictions(story: &Story) -> bool {
