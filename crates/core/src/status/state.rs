@@ -68,6 +68,8 @@ pub(crate) struct SetFacts<'a> {
     /// The set is available only because a spare serves in place of a group, and that group holds
     /// something up: it is failing, so the move cannot end, or another eviction waits for it.
     pub awaits_returning_group: bool,
+    /// The state and the message of a DisaggregatedSet's child that awaits such a group.
+    pub cause_of_child: Option<(SetState, &'a str)>,
     /// A group that has no replacement yet has a pod on a lost node.
     pub is_node_lost: bool,
     /// The message about groups that cannot be scheduled, unless the rollout replaces them all.
@@ -126,6 +128,13 @@ impl SetFacts<'_> {
 
     /// Returns the most urgent reason for which groups are not ready, and its message.
     fn cause(self, conditions: &[Condition]) -> Option<(SetState, String)> {
+        self.own_cause(conditions).or_else(|| {
+            let (state, message) = self.cause_of_child?;
+            Some((state, message.to_owned()))
+        })
+    }
+
+    fn own_cause(self, conditions: &[Condition]) -> Option<(SetState, String)> {
         let find = |kind| find_true(conditions, kind);
         // A problem of a pod that the set no longer needs, or of a spare group, costs nothing.
         if find(AVAILABLE).is_some() && !self.awaits_returning_group {
@@ -193,6 +202,7 @@ mod tests {
             is_first_start: facts.contains("first"),
             is_rolling_out: facts.contains("rolling"),
             awaits_returning_group: facts.contains("returning"),
+            cause_of_child: None,
             is_node_lost: facts.contains("lost"),
             unschedulable: facts.contains("pending").then_some("no room"),
         };

@@ -143,7 +143,10 @@ pub(super) fn conditions(
     let node_lost = first_condition(snapshot.children.list.iter(), NODE_LOST);
     let stuck = first_condition(snapshot.children.list.iter(), PODS_STUCK);
     let delayed = first_condition(snapshot.children.list.iter(), RECREATION_DELAYED);
-    let moving = first_condition(snapshot.children.list.iter(), MOVING);
+    let moving = match held_up_move(snapshot) {
+        Some((_, held_up)) => Some(held_up),
+        None => first_condition(snapshot.children.list.iter(), MOVING),
+    };
     // The failure of an old child must not be reported for the rollout that fixes it.
     let failing = first_condition(snapshot.target_children(), PODS_FAILING);
     let mut conditions = stored.clone();
@@ -183,37 +186,38 @@ pub(super) fn report_state(
     // An old child that lacks room is no cause while the rollout replaces it.
     let children = snapshot.children.list.iter();
     let needed = children.filter(|child| snapshot.is_paused() || snapshot.is_target(child));
-    // An available child has a cause as its state only if a returning group holds something up.
-    let moving = || {
-        let children = snapshot.target_children();
-        children.filter(|child| is_true(child, AVAILABLE) && is_true(child, MOVING))
-    };
-    let state_of = |child: &DsChild| child.lws.status.state.parse::<SetState>().ok();
-    let moving_in = |state| moving().find(|child| state_of(child) == Some(state));
-    let unschedulable = match child_report(needed, PROGRESSING, UNSCHEDULABLE) {
-        Some(report) => Some(with_remedy(report, remedy)),
-        None => moving_in(SetState::Unschedulable).and_then(|it| quote_condition(it, MOVING)),
-    };
-    let mut children = snapshot.children.list.iter();
-    let is_node_lost = children.any(|it| is_true(it, NODE_LOST) && !is_true(it, AVAILABLE))
-        || moving_in(SetState::NodeLost).is_some();
+    let unschedulable =
+        child_report(needed, PROGRESSING, UNSCHEDULABLE).map(|it| with_remedy(it, remedy));
+    let held_up = held_up_move(snapshot);
     let facts = SetFacts {
         is_scaled_to_zero: entries.iter().all(|it| it.desired_replicas == Some(0)),
         // A group is available only if its revision has a ready group of every role.
         is_serving: entries.iter().any(|it| it.available_replicas > 0),
         is_first_start: false,
         is_rolling_out: snapshot.has_old_children(),
-        awaits_returning_group: moving()
-            .filter_map(state_of)
-            .any(|it| it != SetState::Moving),
-        is_node_lost,
+        awaits_returning_group: false,
+        cause_of_child: held_up
+            .as_ref()
+            .map(|(state, it)| (*state, it.message.as_str())),
+        is_node_lost: snapshot.children.list.iter().any(|child| {
+            let is = |kind| find_true(&child.lws.status.conditions, kind).is_some();
+            is(NODE_LOST) && !is(AVAILABLE)
+        }),
         unschedulable: unschedulable.as_ref().map(|it| it.message.as_str()),
     };
     facts.report(conditions, snapshot.ds.meta.generation, now)
 }
 
-fn is_true(child: &DsChild, kind: &str) -> bool {
-    find_true(&child.lws.status.conditions, kind).is_some()
+/// Returns the state and the condition `Moving` of a child that
+/// [awaits a returning group](SetFacts::awaits_returning_group) which has a problem.
+fn held_up_move(snapshot: &DsSnapshot) -> Option<(SetState, ConditionDetail)> {
+    snapshot.target_children().find_map(|child| {
+        find_true(&child.lws.status.conditions, AVAILABLE)?;
+        match child.lws.status.state.parse().ok()? {
+            SetState::Moving | SetState::Stalled => None,
+            state => Some((state, quote_condition(child, MOVING)?)),
+        }
+    })
 }
 
 fn paused(snapshot: &DsSnapshot) -> DsCondition {

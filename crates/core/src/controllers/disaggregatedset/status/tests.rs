@@ -560,26 +560,32 @@ fn available_has_the_state_and_the_cause_of_a_child() {
 
 #[test]
 fn available_set_shows_what_holds_up_a_move_if_its_child_does() {
-    let failing = Some(condition("PodsFailing", "True", "ImagePullError", 1));
-    let lost = Some(condition("NodeLost", "True", "NodeNotReady", 1));
-    for (cause, state) in [
-        (failing.clone(), "Moving"),
-        (failing, "ImagePullError"),
-        (lost.clone(), "Moving"),
-        (lost, "NodeLost"),
-        (None, "Unschedulable"),
-    ] {
-        let mut conditions = vec![
+    let moving = |role, state, reason| {
+        let conditions = [
             condition("Available", "True", "AllGroupsReady", 1),
-            condition("Moving", "True", "ReplacementTimedOut", 1),
+            condition("Moving", "True", reason, 1),
+            condition("PodsFailing", "True", "ImagePullError", 1),
         ];
-        conditions.extend(cause);
         let reported = json!({"observedGeneration": 1, "state": state, "conditions": conditions, "availableReplicas": 2});
-        let child = patched(&ready("new", "a", 2), json!({"status": reported}));
-        let spec = json!({"roles": [role("a", json!({}))]});
-        let status = status(spec, json!({}), vec![child]);
+        patched(&ready("new", role, 2), json!({"status": reported}))
+    };
+    for (of_child, state, reason) in [
+        ("Moving", "Moving", "FinishingMove"),
+        ("Stalled", "Moving", "FinishingMove"),
+        ("ImagePullError", "ImagePullError", "ReplacementTimedOut"),
+        ("Unschedulable", "Unschedulable", "ReplacementTimedOut"),
+        ("ReplicaFailure", "ReplicaFailure", "ReplacementTimedOut"),
+    ] {
+        let children = vec![
+            moving("a", "Moving", "FinishingMove"),
+            moving("b", of_child, "ReplacementTimedOut"),
+        ];
+        let spec = json!({"roles": [role("a", json!({})), role("b", json!({}))]});
+        let status = status(spec, json!({}), children);
         assert!(find_true(&status.conditions, "Available").is_some());
         assert_eq!(status.state, state);
+        let quoted = find_true(&status.conditions, "Moving").unwrap();
+        assert_eq!(quoted.reason, reason, "{of_child}");
     }
 }
 

@@ -139,6 +139,7 @@ pub(super) fn facts<'a>(
         is_rolling_out: summary.conditions.contains(&UPDATING) || awaits_last_group,
         awaits_returning_group: summary.relies_on_spare
             && (is_failing || summary.has_waiting_eviction),
+        cause_of_child: None,
         is_node_lost: snapshot.node_loss.has_unreplaced_group,
         unschedulable,
     }

@@ -7,8 +7,8 @@ use lws_api::names::label;
 use super::summary::{AVAILABLE, NOT_DEGRADED, StatusSummary, UPDATING};
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::disruption::moves::{MovableGroup, MoveStage, Moves};
-use crate::model::Lws;
 use crate::model::numbers::count;
+use crate::model::{Cause, Lws};
 use crate::plan::events::{Action, Event};
 use crate::resources::int32;
 use crate::status::conditions::{ConditionDetail, MOVING, announce, set_or_remove};
@@ -44,17 +44,22 @@ pub(super) fn summarize(
     let has_waiting_eviction = moves
         .marked(now)
         .any(|it| it.is_available(now) && !it.has_drain_ended);
+    // More nodes are no remedy for a missing claim, which the message names below.
+    let scheduling = summary.causes.scheduling.as_ref();
+    let lacks_claim = scheduling.is_some_and(|pod| matches!(pod.cause, Cause::Claim(_)));
     let (reason, mut message) = match oldest {
         // The missing group uses up a user's own budget, so the eviction can wait for good. Test:
         // `drain_that_a_pending_index_holds_up_is_reported`.
         Some((reason, message)) => match describe_stand_in(moves, now) {
-            Some(stand_in) if has_waiting_eviction => (reason, with_detail(&message, &stand_in)),
+            Some(stand_in) if has_waiting_eviction && !lacks_claim => {
+                (reason, with_detail(&message, &stand_in))
+            }
             Some(_) | None => (reason, message),
         },
         None if is_finishing => ("FinishingMove", describe_end(moves, now)),
         None => return summary,
     };
-    if let Some(pod) = &summary.causes.scheduling {
+    if let Some(pod) = scheduling {
         message = with_detail(&message, &pod.message);
     }
     let moving = Some((reason, message));
