@@ -4,8 +4,11 @@
 //! of nodes, and `room` estimates whether the nodes and the `quota` have that to spare. `outcome`
 //! derives the predictions from the limits, the policies and that room, `requests` looks at the
 //! hooks, and `remedy` chooses the advice, most of which goes into one `annotation`.
+//!
+//! `max_unavailable` has the remedy for a rollout that is already waiting for capacity.
 
 mod annotation;
+mod max_unavailable;
 mod needs;
 mod outcome;
 mod quota;
@@ -18,6 +21,7 @@ mod verdict;
 use serde::Serialize;
 
 pub use self::annotation::{Change, OVERRIDES_WITH_ROOM, OVERRIDES_WITHOUT_ROOM, WAIT_SECONDS};
+pub use self::max_unavailable::raise_max_unavailable;
 pub use self::needs::Cluster;
 pub use self::outcome::{Outcome, Outcomes};
 pub use self::remedy::{Remedy, RoomCondition};

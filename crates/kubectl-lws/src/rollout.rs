@@ -1,6 +1,7 @@
 //! `kubectl lws rollout`: follow, restart, pause, resume and undo.
 
 mod history;
+pub mod max_unavailable;
 pub mod pause;
 pub(crate) mod verify;
 
@@ -116,7 +117,8 @@ pub async fn run(connection: &Connection, command: &Command, colors: Colors) -> 
             timeout,
         } => {
             let names = selection.resolve(cluster).await?;
-            follow(cluster, &names, *watch, *timeout).await?;
+            let flags = connection.cluster_flags();
+            follow(cluster, &flags, &names, *watch, *timeout).await?;
         }
         Command::History(arguments) => history::run(cluster, arguments, colors).await?,
         Command::Undo {
@@ -424,9 +426,11 @@ fn restart_ds(stored: Lenient<DynamicObject>, now: Timestamp) -> Result<Value> {
     Ok(restart_roles(object, time))
 }
 
-/// Follows the rollouts in sequence. The timeout applies to all of them together.
+/// Follows the rollouts in sequence. The timeout applies to all of them together. Printed
+/// commands repeat the `cluster_flags`.
 async fn follow(
     cluster: &Cluster,
+    cluster_flags: &str,
     names: &[ObjectName],
     watch: bool,
     timeout: Option<Duration>,
@@ -434,9 +438,9 @@ async fn follow(
     let (start, timeout) = (Instant::now(), timeout.unwrap_or(Duration::MAX));
     for name in names {
         let remaining = timeout.saturating_sub(start.elapsed());
-        let Ok(result) =
-            tokio::time::timeout(remaining, follow_and_verify(cluster, name, watch)).await
-        else {
+        let target = name.to_args(&cluster.namespace) + cluster_flags;
+        let rollout = follow_and_verify(cluster, name, &target, watch);
+        let Ok(result) = tokio::time::timeout(remaining, rollout).await else {
             bail!(
                 "timed out after {timeout:?} waiting for the rollout of {name}; run `kubectl lws status {}` for details",
                 name.to_args(&cluster.namespace)
@@ -448,13 +452,22 @@ async fn follow(
 }
 
 /// Waits until the status reports a complete rollout, then checks that the pods are really ready.
-async fn follow_and_verify(cluster: &Cluster, name: &ObjectName, watch: bool) -> Result<()> {
+async fn follow_and_verify(
+    cluster: &Cluster,
+    name: &ObjectName,
+    target: &str,
+    watch: bool,
+) -> Result<()> {
     let mut stale_for = Duration::ZERO;
     loop {
         let done = match name.kind {
-            Kind::LeaderWorkerSet => follow_status(cluster.api(), name, watch, progress).await?,
+            Kind::LeaderWorkerSet => {
+                let observe = |set: &LeaderWorkerSet| Observation::of_lws(set, target);
+                follow_status(cluster.api(), name, watch, observe).await?
+            }
             Kind::DisaggregatedSet => {
-                follow_status(cluster.api(), name, watch, ds_progress).await?
+                let observe = |set: &DisaggregatedSet| Observation::of_ds(set, target);
+                follow_status(cluster.api(), name, watch, observe).await?
             }
         };
         let Some(done) = done else {
@@ -480,15 +493,57 @@ async fn follow_and_verify(cluster: &Cluster, name: &ObjectName, watch: bool) ->
     }
 }
 
-/// Prints a rollout that is in progress, fails on a stalled one, and returns the summary of a
-/// complete one.
-fn show(progress: &Progress) -> Result<Option<String>> {
-    match progress {
-        Progress::Done(summary) => return Ok(Some(summary.clone())),
-        Progress::Waiting(text) => output::print_line(text)?,
-        Progress::Stalled(cause) => bail!("the rollout is stalled: {cause}"),
+/// What `rollout status` prints for one version of a set.
+#[derive(PartialEq, Eq)]
+struct Observation {
+    progress: Progress,
+    /// The lines that give the command to raise `maxUnavailable`, if the status advises that.
+    command: String,
+}
+
+impl Observation {
+    fn of_lws(set: &LeaderWorkerSet, target: &str) -> Self {
+        let patch = max_unavailable::patch(Kind::LeaderWorkerSet, set, Timestamp::now());
+        Self {
+            progress: progress(set),
+            command: max_unavailable::command(patch.as_ref(), target),
+        }
     }
-    Ok(None)
+
+    fn of_ds(set: &DisaggregatedSet, target: &str) -> Self {
+        // The status also gives the advice while new groups are only loading. If the set serves and
+        // reports no problem, the command would cause a needless outage.
+        let is_healthy = set
+            .status
+            .as_ref()
+            .is_some_and(|it| it.state == "RollingOut");
+        let patch = if is_healthy {
+            None
+        } else {
+            max_unavailable::patch(Kind::DisaggregatedSet, set, Timestamp::now())
+        };
+        Self {
+            progress: ds_progress(set),
+            command: max_unavailable::command(patch.as_ref(), target),
+        }
+    }
+
+    /// Prints a rollout that is in progress, fails on a stalled one, and returns the summary of a
+    /// complete one.
+    fn show(&self) -> Result<Option<String>> {
+        match &self.progress {
+            Progress::Done(summary) => Ok(Some(summary.clone())),
+            Progress::Waiting(text) => {
+                output::print_line(text)?;
+                output::print(&self.command)?;
+                Ok(None)
+            }
+            Progress::Stalled(cause) => {
+                output::print(&self.command)?;
+                bail!("the rollout is stalled: {cause}")
+            }
+        }
+    }
 }
 
 /// Prints every change of the progress, and returns the summary if the rollout completes.
@@ -496,7 +551,7 @@ async fn follow_status<K>(
     api: Api<Lenient<K>>,
     name: &ObjectName,
     watch: bool,
-    progress: fn(&K) -> Progress,
+    observe: impl Fn(&K) -> Observation,
 ) -> Result<Option<String>>
 where
     K: kube::Resource<DynamicType = ()>
@@ -510,15 +565,15 @@ where
         .get(&name.name)
         .await
         .with_context(|| format!("cannot read {name}"))?;
-    let first = progress(&objects::with_complete_spec(first)?);
-    let done = show(&first)?;
+    let first = observe(&objects::with_complete_spec(first)?);
+    let done = first.show()?;
     if done.is_some() || !watch {
         return Ok(done);
     }
     let changes = watch_object(api, &name.name)
         .default_backoff()
         .map_ok(|found| found.map(|found| found.object));
-    follow_changes(changes, name, first, progress)
+    follow_changes(changes, name, first, observe)
         .await
         .map(Some)
 }
@@ -527,8 +582,8 @@ where
 async fn follow_changes<K>(
     changes: impl Stream<Item = watcher::Result<Option<K>>>,
     name: &ObjectName,
-    mut last: Progress,
-    progress: fn(&K) -> Progress,
+    mut last: Observation,
+    observe: impl Fn(&K) -> Observation,
 ) -> Result<String> {
     pin_mut!(changes);
     loop {
@@ -539,9 +594,9 @@ async fn follow_changes<K>(
                 continue;
             }
         };
-        let next = progress(&object);
+        let next = observe(&object);
         if next != last
-            && let Some(done) = show(&next)?
+            && let Some(done) = next.show()?
         {
             return Ok(done);
         }

@@ -32,6 +32,7 @@ use crate::cluster::{Cluster, Connection, Kind};
 use crate::forecast::{Section, WithForecast};
 use crate::names::{NameArg, ObjectName, parse_selector, qualify};
 use crate::output::{self, Colors, Format};
+use crate::rollout::max_unavailable;
 use crate::watch;
 
 const EXAMPLES: &str = "Examples:
@@ -168,6 +169,7 @@ async fn describe(
         is_terminal: std::io::stdout().is_terminal(),
         colors,
     };
+    let target = name.to_args(&cluster.namespace) + &connection.cluster_flags();
     match name.kind {
         Kind::LeaderWorkerSet => {
             let report = report::report(&fetch::lws(cluster, name).await?);
@@ -176,7 +178,10 @@ async fn describe(
                 forecast,
             };
             output::format(&full, format, || {
-                full.render(render::trees(from_ref(&report), view), view.width, colors)
+                let command =
+                    max_unavailable::command(report.max_unavailable_patch.as_ref(), &target);
+                let text = render::trees(from_ref(&report), view) + &command;
+                full.render(text, view.width, colors)
             })
         }
         Kind::DisaggregatedSet => {
@@ -186,7 +191,9 @@ async fn describe(
                 forecast,
             };
             output::format(&full, format, || {
-                full.render(roles.render(view), view.width, colors)
+                let command =
+                    max_unavailable::command(roles.max_unavailable_patch.as_ref(), &target);
+                full.render(roles.render(view) + &command, view.width, colors)
             })
         }
     }

@@ -101,8 +101,7 @@ impl Change {
     }
 }
 
-/// Returns the set's annotation with the `changes`, and with the deadlines that those need. It is
-/// YAML with one key per line, and without a single quote.
+/// Returns the set's annotation with the `changes`, and with the deadlines that those need.
 pub(super) fn with_changes(set: &Set<'_>, changes: &[Change]) -> String {
     let mut fields = set.overrides.clone().unwrap_or_else(|| json!({}));
     for change in changes {
@@ -116,6 +115,11 @@ pub(super) fn with_changes(set: &Set<'_>, changes: &[Change]) -> String {
     if let Some(seconds) = progress_deadline(set, changes, startup) {
         json_patch::merge(&mut fields, &json!({"progressDeadlineSeconds": seconds}));
     }
+    to_yaml(&fields)
+}
+
+/// Formats the keys of the annotation as YAML with one key per line, and without a single quote.
+pub(super) fn to_yaml(fields: &Value) -> String {
     let mut entries = Vec::from_iter(fields.as_object().into_iter().flatten());
     entries.sort_by_key(|(key, _)| OVERRIDES_WITH_ROOM.find(key.as_str()).unwrap_or(usize::MAX));
     let lines = entries.into_iter().map(|entry| flow_entry(entry) + "\n");

@@ -13,6 +13,7 @@ use crate::model::Kind;
 use crate::testing::{at, merged};
 
 mod annotations;
+mod max_unavailable;
 
 const GPU: &str = "nvidia.com/gpu";
 /// The seconds that every pod has needed to become ready.

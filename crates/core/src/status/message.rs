@@ -19,6 +19,24 @@ pub fn conditional_remedy(message: &str) -> Option<&str> {
     last.starts_with("If ").then_some(last)
 }
 
+/// Formats the advice to raise `maxUnavailable` of a role or sub-role.
+pub(crate) fn max_unavailable_advice(unit: &str, value: u64) -> String {
+    format!("maxUnavailable of {unit} to {value}")
+}
+
+/// Returns the value of the [`max_unavailable_advice`] for `unit`, if `message` contains one.
+pub(crate) fn advised_max_unavailable(message: &str, unit: &str) -> Option<u64> {
+    let (_, rest) = message.split_once(&format!("maxUnavailable of {unit} to "))?;
+    rest.split([' ', ',', '.']).next()?.parse().ok()
+}
+
+/// Returns whether the `message` of a LeaderWorkerSet advises a `maxUnavailable` above 0.
+// Test: `remedies_for_a_surge_are_recognized_as_advice`.
+pub(crate) fn advises_rollout_in_place(message: &str) -> bool {
+    message.contains("maxUnavailable to at least 1")
+        || message.contains("maxUnavailable of at least 1")
+}
+
 /// Appends a `detail` that is also reported elsewhere, unless the message would get too long.
 pub(crate) fn with_detail(message: &str, detail: &str) -> String {
     if sentences(message) + sentences(detail) > MAX_SENTENCES {

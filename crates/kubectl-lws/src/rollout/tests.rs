@@ -166,7 +166,9 @@ fn status_retries_only_transient_watch_errors() {
     let follow = |first: watcher::Result<Option<LeaderWorkerSet>>| {
         let changes = stream::iter([first, Ok(Some(lws(json!({}))))]);
         let name = ObjectName::new(Kind::LeaderWorkerSet, "llm");
-        let result = follow_changes(changes, &name, waiting(""), progress).now_or_never();
+        let observe = |set: &LeaderWorkerSet| Observation::of_lws(set, "lws/llm");
+        let last = observe(&lws(json!({"status": {"readyReplicas": 0}})));
+        let result = follow_changes(changes, &name, last, observe).now_or_never();
         result.unwrap().map(drop).map_err(|error| error.to_string())
     };
     assert_eq!(follow(Err(watcher::Error::NoResourceVersion)), Ok(()));
@@ -231,5 +233,49 @@ fn status_fails_only_if_the_current_generation_is_stalled() {
         stalled["observedGeneration"] = generation.into();
         let progress = progress(&lws(json!({"status": {"conditions": [stalled]}})));
         assert_eq!(matches!(progress, Progress::Stalled(_)), fails);
+    }
+}
+
+#[test]
+fn rollout_that_waits_for_capacity_prints_the_command_that_raises_max_unavailable() {
+    let limits = json!({"maxSurge": 1, "maxUnavailable": 0});
+    let spec = json!({"rolloutStrategy": {"rollingUpdateConfiguration": limits}});
+    let status = |state: &str, message: &str| {
+        let advice = merged(
+            condition("Progressing", "True"),
+            json!({"message": message}),
+        );
+        json!({"observedGeneration": 2, "state": state, "conditions": [advice]})
+    };
+    let advice = "Add capacity, or set maxSurge to 0 and maxUnavailable to at least 1";
+    let set = lws(json!({"spec": spec, "status": status("Unschedulable", advice)}));
+    let command = Observation::of_lws(&set, "lws/llm -n demo").command;
+    assert!(
+        command.contains("\n  kubectl patch lws/llm -n demo --type=json -p '[{"),
+        "{command}"
+    );
+
+    let expected = r#"  kubectl patch dset/pd --type=json -p '[{"op":"replace","path":"/spec/roles/0/spec/rolloutStrategy/rollingUpdateConfiguration/maxUnavailable","value":1}]'"#;
+    for (state, has_command) in [
+        ("Unschedulable", true),
+        ("NotServing", true),
+        ("RollingOut", false),
+    ] {
+        let set = from_json(json!({
+            "metadata": {"name": "pd", "generation": 2},
+            "spec": {"roles": [{"name": "decode", "spec": spec}]},
+            "status": status(state, "Raise maxUnavailable of decode to 1, which"),
+        }));
+        let command = Observation::of_ds(&set, "dset/pd").command;
+        assert_eq!(
+            command.lines().nth(1),
+            has_command.then_some(expected),
+            "{state}"
+        );
+        let patch = max_unavailable::patch(Kind::DisaggregatedSet, &set, Timestamp::now());
+        assert!(
+            patch.is_some(),
+            "`status` prints the command in every state"
+        );
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use json_patch::Patch;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{Resource, ResourceExt};
@@ -21,6 +22,7 @@ use super::snapshot::{Snapshot, is_leader, is_ready, node_name};
 use crate::cluster::Kind;
 use crate::objects::label_value;
 use crate::output::shortened;
+use crate::rollout::max_unavailable;
 
 /// The maximum number of groups without pods that a report lists.
 const MAX_EMPTY_GROUPS: usize = 10;
@@ -64,6 +66,9 @@ pub struct Report {
     /// Problems that affect the whole LeaderWorkerSet.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub reasons: Vec<Reason>,
+    /// The JSON patch that raises `maxUnavailable`, if the rollout waits for capacity.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_unavailable_patch: Option<Patch>,
     pub groups: Vec<Group>,
     /// The number of further desired groups, which have no pods and are not listed.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -224,6 +229,11 @@ pub fn report(snapshot: &Snapshot) -> Report {
             format!("{}: {message}", condition.reason)
         }),
         reasons: reasons::lws(snapshot),
+        max_unavailable_patch: max_unavailable::patch(
+            Kind::LeaderWorkerSet,
+            &snapshot.lws,
+            snapshot.now,
+        ),
         groups,
         omitted_groups: if omitted > 0 { Some(omitted) } else { None },
         recent_failures: match &snapshot.lws.status {

@@ -1,6 +1,7 @@
 //! Builds and formats the status report of a DisaggregatedSet.
 
 use jiff::Timestamp;
+use json_patch::Patch;
 use k8s_openapi::api::core::v1::Event;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::disaggregatedset::{DisaggregatedSet, ReplicaStatus};
@@ -18,7 +19,9 @@ use super::reasons::{ignored_disruption_policy, refused_eviction, without_schedu
 use super::render::{self, View};
 use super::report::{Report, ds_summary};
 use super::snapshot::events_for;
+use crate::cluster::Kind;
 use crate::output::Style;
+use crate::rollout::max_unavailable;
 use crate::rollout::pause::describe_wait;
 
 /// The reason of the event for an old revision that cannot be scaled down yet. It is the only
@@ -53,6 +56,9 @@ pub struct DsReport {
     /// The pause or the limit on slices that blocks a rollout.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wait: Option<String>,
+    /// The JSON patch that raises `maxUnavailable`, if the rollout waits for capacity.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_unavailable_patch: Option<Patch>,
     /// Why there are nodes that the pods of all roles avoid.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub avoided_nodes: Vec<String>,
@@ -79,6 +85,7 @@ impl DsReport {
             reason: reason(object, &status.conditions, events, &sets)
                 .or_else(|| refused_eviction(events, &object.metadata, now)),
             wait: describe_wait(object),
+            max_unavailable_patch: max_unavailable::patch(Kind::DisaggregatedSet, object, now),
             avoided_nodes: explain_suspects(&status.avoided_nodes, &status.node_failures),
             sets,
         }

@@ -25,6 +25,7 @@ pub use self::turns::{SlicePacing, SliceTurns};
 use super::planner::{SliceRollout, needed_max_unavailable};
 use super::targets::ScalingUnit;
 use crate::plan::batch::truncate_messages;
+use crate::status::message::max_unavailable_advice;
 
 /// Lists the children of the target revision that the slice lacks, in spec order.
 pub fn missing_children(slice: &Slice) -> Vec<MissingChild> {
@@ -78,7 +79,7 @@ pub fn remedy(slice: &Slice, is_room_split: bool) -> Option<String> {
     let mut changes: Vec<String> = needed_max_unavailable(&rollout?)
         .into_iter()
         .filter_map(|(role, value)| {
-            Some(format!("maxUnavailable of {} to {value}", units.get(role)?))
+            Some(max_unavailable_advice(&units.get(role)?.to_string(), value))
         })
         .collect();
     if changes.is_empty() {

@@ -104,3 +104,19 @@ fn partial_remedy(lws: &Lws) -> &'static str {
          each other or a group is tied to too small a domain"
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use lws_api::leaderworkerset::LeaderWorkerSet;
+
+    use super::*;
+    use crate::status::message::advises_rollout_in_place;
+
+    #[test]
+    fn remedies_for_a_surge_are_recognized_as_advice() {
+        let lws = Lws::from(LeaderWorkerSet::new("llm", Default::default()));
+        assert!(advises_rollout_in_place(surge_remedy(&lws)));
+        assert!(advises_rollout_in_place(ROLLOUT_WITHOUT_QUOTA));
+        assert!(!advises_rollout_in_place(partial_remedy(&lws)));
+    }
+}
