@@ -61,7 +61,7 @@ pub use kueue::{Kueue, QUEUE, TOPOLOGY_QUEUE, URGENT, is_admitted};
 pub use lws_testenv::{Request, TestEnv};
 pub use object::{Kind, Object};
 pub use scrape::{Scraper, documented_metrics, scrape};
-pub use state::{Change, GroupStep, NamespaceState, RoleCounts, Verb};
+pub use state::{Change, NamespaceState, RoleCounts, Verb};
 pub use tls::{connect_insecure, served_certificate};
 pub use volcano::{Volcano, VolcanoPool};
 pub use xtask::build_xtask;

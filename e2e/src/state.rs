@@ -15,7 +15,6 @@ use kube::api::ListParams;
 use lws_api::names::label::{GROUP_INDEX, NAME, REVISION};
 
 pub use self::ds::RoleCounts;
-pub use self::rollout::GroupStep;
 use crate::object::{Kind, Object};
 
 /// The type of a change.

@@ -6,6 +6,7 @@
 //! hooks, and `remedy` chooses the advice, most of which goes into one `annotation`.
 //!
 //! `max_unavailable` has the remedy for a rollout that is already waiting for capacity.
+//! [`restart`] decides whether a manifest starts a rollout.
 
 mod annotation;
 mod max_unavailable;
@@ -14,6 +15,7 @@ mod outcome;
 mod quota;
 mod remedy;
 mod requests;
+pub mod restart;
 mod room;
 mod set;
 mod verdict;

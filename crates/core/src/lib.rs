@@ -15,9 +15,8 @@
 //! 6. [`disruption`], [`gang_scheduling`]: node drains, and the objects for a gang scheduler
 //! 7. [`admission`]: defaulting, validation and pod mutation
 //! 8. [`controllers`]: from a snapshot to a plan and a status. They do not use `admission`
-//! 9. [`preview`]: rollout predictions
-//! 10. [`forecast`]: what a drain, a rollout or a failure would cost
-//! 11. [`runtime`]: work queues, the reconcile driver and leader election
+//! 9. [`forecast`]: what a drain, a rollout or a failure would cost
+//! 10. [`runtime`]: work queues, the reconcile driver and leader election
 
 #![deny(missing_docs)]
 
@@ -30,7 +29,6 @@ pub mod forecast;
 pub mod gang_scheduling;
 pub mod model;
 pub mod plan;
-pub mod preview;
 pub mod resources;
 mod revision;
 pub mod room;

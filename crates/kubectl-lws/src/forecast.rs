@@ -65,26 +65,22 @@ impl Section {
         if str_at(&object, "/status/state") != "Available" {
             return None;
         }
-        Self::in_cluster(connection, cluster, name.kind, &object, true).await
-    }
-
-    /// Makes the forecast for the `object` that the dry run of a manifest has returned.
-    pub async fn for_dry_run(
-        connection: &Connection,
-        cluster: &Cluster,
-        kind: Kind,
-        object: &Value,
-    ) -> Option<Self> {
-        Self::in_cluster(connection, cluster, kind, object, false).await
+        Self::in_cluster(connection, cluster, name.kind, &object, true, None).await
     }
 
     /// Makes the forecast for a manifest without a cluster. `object` is its defaulted form.
-    pub fn offline(kind: Kind, object: &Value, namespace: Option<&str>) -> Option<Self> {
+    pub fn offline(
+        kind: Kind,
+        object: &Value,
+        rolls_from: Option<&Value>,
+        namespace: Option<&str>,
+    ) -> Option<Self> {
         let subject = Subject {
             kind: kind.into(),
             object,
             pods: &[],
             is_applied: false,
+            rolls_from,
         };
         Some(Self {
             forecast: forecast(subject, None)?,
@@ -93,12 +89,15 @@ impl Section {
         })
     }
 
-    async fn in_cluster(
+    /// Makes the forecast for a stored `object`, or for one that a dry run has returned. See
+    /// [`Subject`] for `is_applied` and `rolls_from`.
+    pub async fn in_cluster(
         connection: &Connection,
         cluster: &Cluster,
         kind: Kind,
         object: &Value,
         is_applied: bool,
+        rolls_from: Option<&Value>,
     ) -> Option<Self> {
         let namespace = str_at(object, "/metadata/namespace");
         let selector = format!("{}={}", kind.name_label(), str_at(object, "/metadata/name"));
@@ -108,6 +107,7 @@ impl Section {
             object,
             pods: &pods,
             is_applied,
+            rolls_from,
         };
         Some(Self {
             forecast: forecast(subject, room.as_ref())?,

@@ -1,24 +1,30 @@
 //! `kubectl lws preview`: shows what applying a manifest would do.
 //!
-//! [`fetch`] reads the live state, [`report`] runs the controller's planners on it, and [`render`]
-//! formats the result.
+//! [`fetch`] makes the dry run, [`templates`] checks the pods, [`report`] compares the old and the
+//! new set, and [`render`] formats the result. A valid manifest also gets a
+//! [forecast](crate::forecast).
 
 mod decode;
 mod fetch;
 mod render;
 mod report;
-mod slice_warnings;
 mod templates;
+
+#[cfg(test)]
+mod tests;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::slice::from_ref;
 
 use anyhow::Result;
+use lws_core::forecast::restart;
 
-use crate::cluster::Connection;
+use self::fetch::DryRun;
+use self::report::{Against, Report};
+use crate::cluster::{Cluster, Connection, Kind};
 use crate::forecast::{Section, WithForecast};
-use crate::manifest;
+use crate::manifest::{self, Manifest};
 use crate::output::{self, Colors, Format};
 use crate::validate::{self, AssumedConfig};
 
@@ -28,8 +34,7 @@ const EXAMPLES: &str = "Examples:
   kubectl lws preview -f new.yaml --from old.yaml     Compare two files, without a cluster
   kubectl lws preview -f llm.yaml -o json
 
-As with kubectl apply, an omitted field keeps its value unless the previous apply set it.
-The preview assumes that new groups become ready one at a time, highest index first.";
+As with kubectl apply, an omitted field keeps its value unless the previous apply set it.";
 
 /// Arguments of `kubectl lws preview`.
 #[derive(clap::Args)]
@@ -41,7 +46,7 @@ pub struct Arguments {
     /// Treat the objects as new, without contacting a cluster.
     #[arg(long, conflicts_with = "from")]
     offline: bool,
-    /// Compare with this file instead of a cluster, assuming that all groups are ready.
+    /// Compare with this file instead of a cluster.
     #[arg(long, value_name = "FILE")]
     from: Option<PathBuf>,
     #[command(flatten)]
@@ -65,51 +70,21 @@ pub async fn run(
             None => Vec::new(),
         };
         for new in &manifests {
-            let is_same =
-                |old: &&manifest::Manifest| old.kind == new.kind && old.name() == new.name();
-            let old = old.iter().find(is_same);
-            let report = report::offline(new, old, arguments.assumed)?;
-            let forecast = if report.denial.is_none() {
-                let before = old.map(|old| validate::mutated(old, None));
-                let object = validate::mutated(new, before.as_ref());
-                let namespace = new.namespace().or(connection.namespace.as_deref());
-                Section::offline(new.kind, &object, namespace)
-            } else {
-                None
-            };
-            reports.push(WithForecast { report, forecast });
+            let old = old
+                .iter()
+                .find(|old| old.kind == new.kind && old.name() == new.name());
+            let namespace = new.namespace().or(connection.namespace.as_deref());
+            reports.push(offline(new, old, arguments.assumed, namespace)?);
         }
     } else {
         let cluster = connection.connect().await?;
         for new in &manifests {
-            let state = fetch::fetch(&cluster, new).await?;
-            let mut report = report::live(new, &state)?;
-            let admitted = state.new.clone();
-            if let Ok(object) = &admitted
-                && let Some(rejection) =
-                    templates::check(&cluster, new.kind, object, &mut report.warnings).await?
-            {
-                // The controller does not roll out a rejected template, so there are no steps.
-                report = report::live(
-                    new,
-                    &fetch::LiveState {
-                        new: Err(rejection),
-                        ..state
-                    },
-                )?;
-            }
-            let forecast = match &admitted {
-                Ok(object) if report.denial.is_none() => {
-                    Section::for_dry_run(connection, &cluster, new.kind, object).await
-                }
-                Ok(_) | Err(_) => None,
-            };
-            reports.push(WithForecast { report, forecast });
+            reports.push(live(connection, &cluster, new).await?);
         }
     }
     let text = output::format(&reports, arguments.output, || {
         let texts = reports.iter().map(|full| {
-            let text = render::render(from_ref(&full.report), colors);
+            let text = render::render(&full.report, colors);
             full.render(text, output::width(), colors)
         });
         Vec::from_iter(texts).join("\n")
@@ -117,4 +92,71 @@ pub async fn run(
     output::print(&text)?;
     let is_denied = reports.iter().any(|full| full.report.denial.is_some());
     Ok(output::exit_code(is_denied))
+}
+
+/// Previews an update from `old`, or a creation, without a cluster.
+fn offline(
+    manifest: &Manifest,
+    old: Option<&Manifest>,
+    assumed: AssumedConfig,
+    namespace: Option<&str>,
+) -> Result<WithForecast<Report>> {
+    let old = old.map(|old| validate::mutated(old, None));
+    let result = validate::validate(manifest, old.as_ref(), assumed)?;
+    let mut report = Report::new(manifest, result.warnings);
+    if old.is_some() {
+        report.against = Against::OtherFile;
+    }
+    if let Some(denial) = result.denial {
+        return Ok(report.denied(denial));
+    }
+    let new = validate::mutated(manifest, old.as_ref());
+    if let Some(old) = &old {
+        let restarts_pods = match manifest.kind {
+            Kind::LeaderWorkerSet => {
+                restart::lws_differs(&decode::lws(old.clone())?, &decode::lws(new.clone())?)
+            }
+            Kind::DisaggregatedSet => {
+                restart::ds_differs(&decode::ds(old.clone())?, &decode::ds(new.clone())?)
+            }
+        };
+        report.add_update(old, &new, restarts_pods)?;
+    }
+    let rolls_from = old.as_ref().filter(|_| report.restarts_pods == Some(true));
+    let forecast = Section::offline(manifest.kind, &new, rolls_from, namespace);
+    Ok(WithForecast { report, forecast })
+}
+
+/// Previews an update of the live object, or a creation.
+async fn live(
+    connection: &Connection,
+    cluster: &Cluster,
+    manifest: &Manifest,
+) -> Result<WithForecast<Report>> {
+    let kind = manifest.kind;
+    let cluster = &Cluster {
+        client: cluster.client.clone(),
+        namespace: manifest
+            .namespace()
+            .unwrap_or(&cluster.namespace)
+            .to_owned(),
+    };
+    let DryRun { old, new, warnings } = fetch::dry_run(cluster, manifest).await?;
+    let mut report = Report::new(manifest, warnings);
+    if old.is_some() {
+        report.against = Against::LiveObject;
+    }
+    let new = match new {
+        Ok(new) => new,
+        Err(denial) => return Ok(report.denied(denial)),
+    };
+    if let Some(rejection) = templates::check(cluster, kind, &new, &mut report.warnings).await? {
+        return Ok(report.denied(rejection));
+    }
+    if let Some(old) = &old {
+        report.add_update(old, &new, fetch::restarts_pods(cluster, kind, &new).await?)?;
+    }
+    let rolls_from = old.as_ref().filter(|_| report.restarts_pods == Some(true));
+    let forecast = Section::in_cluster(connection, cluster, kind, &new, false, rolls_from).await;
+    Ok(WithForecast { report, forecast })
 }

@@ -15,6 +15,7 @@
 //! | [`scenarios`], [`runner`] | define and run the tests |
 //! | [`exhaustive`] | explores every interleaving up to a depth |
 //! | [`direct`] | runs single reconciles for fuzz targets and benchmarks |
+//! | [`stepping`] | runs a rollout planner step by step, without a cluster |
 //! | [`conformance`] | compares the simulator with a real control plane |
 //!
 //! The *manager* is the `lws-manager` process, and a *plan* is the list of writes that one
@@ -36,6 +37,7 @@ pub mod random;
 pub mod replica;
 pub mod runner;
 pub mod scenarios;
+pub mod stepping;
 pub mod world;
 
 pub use apiserver::Kind;

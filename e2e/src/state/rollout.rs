@@ -12,13 +12,7 @@ use crate::object::{Kind, Object};
 impl NamespaceState {
     /// Returns each new `(replicas, partition)` of the leader StatefulSet after `since`.
     pub fn replicas_and_partitions(&self, lws: &str, since: usize) -> Vec<(i64, i64)> {
-        let writes = self.writes(lws, since).into_iter();
-        writes.map(|(_, pair)| pair).collect()
-    }
-
-    /// Returns the pairs of [`Self::replicas_and_partitions`] with their indexes in the history.
-    fn writes(&self, lws: &str, since: usize) -> Vec<(usize, (i64, i64))> {
-        let mut pairs: Vec<(usize, (i64, i64))> = Vec::new();
+        let mut pairs = Vec::new();
         let mut first = 0;
         for (index, change) in self.history().iter().enumerate() {
             if change.kind != Kind::StatefulSet || change.object.name() != lws {
@@ -34,8 +28,8 @@ impl NamespaceState {
                     .object
                     .int_at("/spec/updateStrategy/rollingUpdate/partition"),
             );
-            if pairs.last().is_none_or(|(_, last)| *last != pair) {
-                pairs.push((index, pair));
+            if pairs.last().is_none_or(|last| *last != pair) {
+                pairs.push(pair);
                 if index < since {
                     first = pairs.len();
                 }
@@ -44,62 +38,19 @@ impl NamespaceState {
         pairs.split_off(first)
     }
 
-    /// Returns the rollout steps after `since`. Writes between two `checkpoints`, which are indexes
-    /// into the history, form one step.
-    pub fn group_steps(&self, lws: &str, since: usize, checkpoints: &[usize]) -> Vec<GroupStep> {
-        let writes = self.writes(lws, since);
-        let step_of = |index: &usize| checkpoints.partition_point(|checkpoint| checkpoint <= index);
-        let steps: Vec<&[(usize, (i64, i64))]> = writes
-            .chunk_by(|(one, _), (other, _)| step_of(one) == step_of(other))
-            .collect();
-        let starts = steps.iter().map(|step| step[0].0);
-        let ends = starts.clone().skip(1).chain([self.history().len()]);
-        let steps = steps.iter().zip(starts.zip(ends));
-        steps
-            .map(|(writes, (start, end))| GroupStep {
-                pairs: writes.iter().map(|(_, pair)| *pair).collect(),
-                min_ready: i64::try_from(self.min_ready_between(lws, start, end))
-                    .unwrap_or(i64::MAX),
-                ..GroupStep::between(&self.leaders_at(lws, start), &self.leaders_at(lws, end))
-            })
-            .collect()
-    }
-
-    /// Returns the leaders' UIDs by group, as they were before the change at `index`.
-    fn leaders_at(&self, lws: &str, index: usize) -> BTreeMap<i64, &str> {
-        let mut leaders = BTreeMap::new();
-        let changes = self.history().iter().take(index);
-        for change in changes.filter(|change| change.kind == Kind::Pod) {
-            let pod = &change.object;
-            let is_leader = pod.label(label::NAME) == Some(lws) && pod.is_leader();
-            let Some(group) = group_index(pod).filter(|_| is_leader) else {
-                continue;
-            };
-            match change.verb {
-                Verb::Added | Verb::Modified => leaders.insert(group, pod.uid()),
-                Verb::Deleted => leaders.remove(&group),
-            };
-        }
-        leaders
-    }
-
     /// Returns the minimum number of ready groups after `since`.
     pub fn min_ready_groups(&self, lws: &str, since: usize) -> usize {
-        self.min_ready_between(lws, since, self.history().len())
-    }
-
-    fn min_ready_between(&self, lws: &str, start: usize, end: usize) -> usize {
         let mut groups = Groups::default();
         let mut min = usize::MAX;
-        for (index, change) in self.history().iter().take(end).enumerate() {
-            if index == start {
+        for (index, change) in self.history().iter().enumerate() {
+            if index == since {
                 min = groups.ready.len();
             }
             if change.kind != Kind::Pod || change.object.label(label::NAME) != Some(lws) {
                 continue;
             }
             groups.apply(change.verb, &change.object);
-            if index >= start {
+            if index >= since {
                 min = min.min(groups.ready.len());
             }
         }
@@ -147,52 +98,6 @@ impl NamespaceState {
         self.pods_of(lws)
             .filter(|pod| !pod.is_ready() && !pod.is_terminating())
             .filter_map(group_index)
-    }
-}
-
-/// Consecutive writes to a leader StatefulSet and their effect on the groups.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct GroupStep {
-    /// The written `(replicas, partition)` pairs, in order.
-    pub pairs: Vec<(i64, i64)>,
-    /// The groups whose leader was replaced.
-    pub replaced: BTreeSet<i64>,
-    /// The groups that were added.
-    pub created: BTreeSet<i64>,
-    /// The groups that were removed.
-    pub removed: BTreeSet<i64>,
-    /// The minimum number of ready groups during the step.
-    pub min_ready: i64,
-}
-
-impl GroupStep {
-    /// Compares the leaders' UIDs by group index.
-    fn between(before: &BTreeMap<i64, &str>, after: &BTreeMap<i64, &str>) -> Self {
-        let [old, new] = [before, after].map(|uids| BTreeSet::from_iter(uids.keys().copied()));
-        let mut replaced = &old & &new;
-        replaced.retain(|group| before[group] != after[group]);
-        Self {
-            replaced,
-            created: &new - &old,
-            removed: &old - &new,
-            ..Self::default()
-        }
-    }
-
-    /// Merges the next step into this one. A group that is added and then removed is omitted.
-    #[must_use]
-    pub fn merge(mut self, next: Self) -> Self {
-        self.pairs.extend(next.pairs);
-        let created = &self.created;
-        let old =
-            |groups: BTreeSet<i64>| groups.into_iter().filter(|group| !created.contains(group));
-        self.replaced.extend(old(next.replaced));
-        let removed = old(next.removed.clone());
-        self.removed.extend(removed);
-        self.created.retain(|group| !next.removed.contains(group));
-        self.created.extend(next.created);
-        self.min_ready = self.min_ready.min(next.min_ready);
-        self
     }
 }
 

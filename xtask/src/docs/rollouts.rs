@@ -1,9 +1,5 @@
-//! Draws rollouts from the output of `kubectl lws preview`, which runs the controllers' own rollout
-//! logic.
-
-use std::fs;
-use std::path::Path;
-use std::process::Command;
+//! Draws rollouts from the output of the simulator's example `rollout_steps`, which runs the
+//! controllers' own rollout planners.
 
 use anyhow::{Context, Result};
 use serde_json::Value;
@@ -22,12 +18,13 @@ const TIMELINE_LEFT: u32 = 140;
 
 /// Renders a LeaderWorkerSet rollout for three settings of `maxSurge` and `maxUnavailable`.
 pub fn rollout() -> Result<String> {
-    let plugin = repository::build_plugin()?;
     let mut panels = Vec::new();
-    for (surge, unavailable) in [(1, 0), (0, 1), (1, 1)] {
-        let limits = format!("{{maxSurge: {surge}, maxUnavailable: {unavailable}}}");
-        let report = preview(&plugin, &|image| lws_manifest(&limits, image))?;
-        panels.push((surge, unavailable, Timeline::from_preview(&report)?));
+    for rollout in steps()?["lws"].as_array().context("no rollouts")? {
+        let (surge, unavailable) = (
+            number(&rollout["maxSurge"]),
+            number(&rollout["maxUnavailable"]),
+        );
+        panels.push((surge, unavailable, Timeline::from_steps(rollout)?));
     }
     let width = panels.iter().map(|(.., timeline)| timeline.width()).max();
     let height: u32 = panels.iter().map(|(.., timeline)| timeline.height()).sum();
@@ -52,8 +49,7 @@ pub fn rollout() -> Result<String> {
 
 /// Renders the group counts of each role during a DisaggregatedSet rollout.
 pub fn roles() -> Result<String> {
-    let plugin = repository::build_plugin()?;
-    let bars = Bars::from_preview(&preview(&plugin, &ds_manifest)?)?;
+    let bars = Bars::from_steps(&steps()?["ds"])?;
     let title =
         "A rollout of prefill 3 and decode 7: in every step both roles advance by the same share";
     let mut svg = Svg::new(title, bars.right() + 16, bars.height());
@@ -76,8 +72,7 @@ impl Bars {
     const WIDTH: u32 = 22;
     const GAP: u32 = 10;
 
-    fn from_preview(report: &Value) -> Result<Self> {
-        let slice = report.pointer("/0/slices/0").context("no slice")?;
+    fn from_steps(slice: &Value) -> Result<Self> {
         let steps = slice["steps"].as_array().context("no steps")?;
         let roles = slice["roles"].as_array().context("no roles")?;
         let start = numbers(&slice["from"]).into_iter().map(|old| (old, 0));
@@ -147,49 +142,11 @@ fn numbers(list: &Value) -> Vec<u32> {
     list.map(number).collect()
 }
 
-/// Returns the plugin's JSON preview of an image update.
-fn preview(plugin: &Path, manifest: &dyn Fn(&str) -> String) -> Result<Value> {
-    let dir = repository::target_dir()?.join("docs");
-    fs::create_dir_all(&dir)?;
-    let (old, new) = (dir.join("old.yaml"), dir.join("new.yaml"));
-    fs::write(&old, manifest("engine:1"))?;
-    fs::write(&new, manifest("engine:2"))?;
-    let mut command = Command::new(plugin);
-    command
-        .arg("preview")
-        .arg("-f")
-        .arg(&new)
-        .arg("--from")
-        .arg(&old);
-    let report = repository::output(command.args(["-o", "json"]))?;
-    serde_json::from_str(&report).context("the preview is not JSON")
-}
-
-fn template(image: &str) -> String {
-    format!(
-        "{{size: 2, workerTemplate: {{spec: {{containers: [{{name: engine, image: '{image}'}}]}}}}}}"
-    )
-}
-
-fn lws_manifest(limits: &str, image: &str) -> String {
-    let template = template(image);
-    format!(
-        "{{apiVersion: leaderworkerset.x-k8s.io/v1, kind: LeaderWorkerSet, metadata: {{name: llm}}, spec: {{replicas: 4, rolloutStrategy: {{rollingUpdateConfiguration: {limits}}}, leaderWorkerTemplate: {template}}}}}"
-    )
-}
-
-fn ds_manifest(image: &str) -> String {
-    let role = |name: &str, replicas: u32| {
-        let template = template(image);
-        format!(
-            "{{name: {name}, spec: {{replicas: {replicas}, leaderWorkerTemplate: {template}}}}}"
-        )
-    };
-    format!(
-        "{{apiVersion: disaggregatedset.x-k8s.io/v1, kind: DisaggregatedSet, metadata: {{name: llm}}, spec: {{roles: [{}, {}]}}}}",
-        role("prefill", 3),
-        role("decode", 7)
-    )
+/// Returns the steps of all rollouts that are drawn.
+fn steps() -> Result<Value> {
+    let arguments = ["run", "--quiet", "--locked", "--example", "rollout_steps"];
+    let output = repository::output(&mut repository::cargo(&arguments))?;
+    serde_json::from_str(&output).context("the steps are not JSON")
 }
 
 /// A grid with one row per group and one column per rollout step.
@@ -206,17 +163,16 @@ struct Column {
 }
 
 impl Timeline {
-    fn from_preview(report: &Value) -> Result<Self> {
-        let groups = report.pointer("/0/groups").context("no groups")?;
-        let steps = groups["steps"].as_array().context("no steps")?;
+    fn from_steps(rollout: &Value) -> Result<Self> {
+        let desired = number(&rollout["replicas"]);
+        let steps = rollout["steps"].as_array().context("no steps")?;
         let peak = steps.iter().map(|step| number(&step["replicas"])).max();
-        let peak = peak.unwrap_or_default().max(number(&groups["desired"]));
-        let start = number(&groups["ready"]);
+        let peak = peak.unwrap_or_default().max(desired);
         let mut updated: Vec<u32> = Vec::new();
-        let cells = (0..peak).map(|group| (group < start).then_some(CellState::Old));
+        let cells = (0..peak).map(|group| (group < desired).then_some(CellState::Old));
         let mut columns = vec![Column {
             label: "start".to_owned(),
-            ready: start,
+            ready: desired,
             cells: cells.collect(),
         }];
         for step in steps {
@@ -237,7 +193,6 @@ impl Timeline {
                 cells: (0..peak).map(cell).collect(),
             });
         }
-        let desired = number(&groups["desired"]);
         let cells = (0..peak).map(|group| (group < desired).then_some(CellState::New));
         columns.push(Column {
             label: "end".to_owned(),

@@ -12,7 +12,9 @@ use super::set::{Set, Unit};
 use crate::controllers::disaggregatedset::planner::{
     Outage, ReplicaCounts, RoleState, SliceRollout,
 };
+use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::disruption::budget_spec::min_available;
+use crate::model::Kind;
 
 /// The seconds after which Kubernetes evicts the pods of a lost node by default.
 const EVICTION_SECONDS: i64 = 300;
@@ -34,7 +36,7 @@ pub enum Outcome {
     },
     /// The model serves with fewer groups.
     Degraded,
-    /// A pause or a partition holds the rollout.
+    /// A partition holds the rollout.
     Paused,
     /// The old groups serve, and the drain or rollout does not end until there is room.
     WaitsForRoom,
@@ -148,13 +150,15 @@ fn worst(outcomes: impl Iterator<Item = Outcome>) -> Outcome {
 }
 
 fn rollout(set: &Set<'_>, rooms: &Rooms, assumed: bool) -> Outcome {
-    if set.is_paused {
+    if set.has_partition {
         return Outcome::Paused;
     }
     if set.stalls_under_kueue() {
         return Outcome::Blocked;
     }
-    let stopped = if set.updating_slices < set.slices {
+    let previous = set.previous();
+    let old = previous.as_ref().unwrap_or(set);
+    let stopped = if set.updating_slices < set.slices.min(old.slices) {
         Outcome::Degraded
     } else {
         Outcome::Down {
@@ -163,32 +167,45 @@ fn rollout(set: &Set<'_>, rooms: &Rooms, assumed: bool) -> Outcome {
     };
     let keeps_its_groups = |unit: &Unit<'_>| unit.limits.max_unavailable == 0 || unit.replicas == 1;
     let has_room = rooms.rollout_at_once.fits(assumed);
-    match outage(set) {
+    match outage(old, set) {
         Outage::AtOnce => stopped,
+        Outage::WithoutRoom if !has_room => stopped,
         _ if !set.units.iter().any(Unit::needs_added_group) => Outcome::Degraded,
         _ if has_room && set.units.iter().all(keeps_its_groups) => Outcome::Serves,
         _ if has_room => Outcome::Degraded,
-        Outage::WithoutRoom => stopped,
-        Outage::Never if rooms.rollout.fits(assumed) => Outcome::MayStall,
-        Outage::Never => Outcome::WaitsForRoom,
+        _ if rooms.rollout.fits(assumed) => Outcome::MayStall,
+        _ => Outcome::WaitsForRoom,
     }
 }
 
-/// Returns when the limits let a slice stop serving in a rollout that starts now.
-fn outage(set: &Set<'_>) -> Outage {
-    let roles = set.units.iter().map(|unit| RoleState {
-        desired: unit.replicas,
+/// Returns when the limits let a slice stop serving in a rollout from `old` to `new`.
+fn outage(old: &Set<'_>, new: &Set<'_>) -> Outage {
+    if new.subject.kind == Kind::LeaderWorkerSet {
+        let old_groups = u32::try_from(old.replicas_of("")).ok();
+        let limits = new
+            .units
+            .first()
+            .and_then(|unit| RolloutLimits::from_spec(&unit.spec).ok());
+        return match limits {
+            Some(limits) if limits.floor(old_groups) == 0 => Outage::AtOnce,
+            Some(_) | None => Outage::Never,
+        };
+    }
+    let removed = old
+        .units
+        .iter()
+        .filter(|unit| new.replicas_of(&unit.name) == 0);
+    let units = new.units.iter().chain(removed);
+    let roles = units.clone().map(|unit| RoleState {
+        desired: new.replicas_of(&unit.name),
         max_surge: unit.limits.max_surge,
         max_unavailable: unit.limits.max_unavailable,
         ..RoleState::default()
     });
-    let old = set
-        .units
-        .iter()
-        .map(|unit| ReplicaCounts::all_ready(unit.replicas));
+    let old_counts = units.map(|unit| ReplicaCounts::all_ready(old.replicas_of(&unit.name)));
     Outage::of_slice(&SliceRollout {
         roles: roles.collect(),
-        old: vec![old.collect()],
+        old: vec![old_counts.collect()],
         ..SliceRollout::default()
     })
 }

@@ -15,7 +15,7 @@ use crate::controllers::disaggregatedset::slice::SlicePacing;
 use crate::controllers::disaggregatedset::targets::{self, RoleLimits, ScalingUnit};
 use crate::model::json::{list_at, raw, str_at};
 use crate::model::numbers::{count, unsigned};
-use crate::model::{Ds, Kind, Lws, state};
+use crate::model::{Ds, Kind, Lws};
 use crate::resources::group_size;
 
 /// The most groups of a set that gets a forecast, which takes time for each of them.
@@ -33,6 +33,9 @@ pub struct Subject<'a> {
     /// The `pods` were created from the templates of `object`, so they show what admission adds.
     /// That is not so for a manifest that has yet to be applied.
     pub is_applied: bool,
+    /// The set that `object` replaces, if that update starts a rollout. The forecast is then about
+    /// this rollout, which can also add, remove and scale roles.
+    pub rolls_from: Option<&'a Value>,
 }
 
 /// A set of either kind. A LeaderWorkerSet has one slice and one unit.
@@ -47,8 +50,8 @@ pub(super) struct Set<'a> {
     pub updating_slices: u64,
     /// The node label of the domain to which each slice is confined.
     pub slice_topology: Option<String>,
-    /// A pause or a partition would hold a rollout.
-    pub is_paused: bool,
+    /// A partition would hold a rollout.
+    pub has_partition: bool,
     /// The keys in the annotation `overrides`, if the set has it.
     pub overrides: Option<Value>,
 }
@@ -105,7 +108,7 @@ impl<'a> Set<'a> {
         if lws.meta.ds_key().is_some() {
             return None;
         }
-        let is_paused = state::is_lws_paused(&lws.meta) || lws.spec.partition() > 0;
+        let has_partition = lws.spec.partition() > 0;
         let mut unit = Unit::new(lws.spec, groups(subject.pods), subject.is_applied);
         unit.is_queued |= !label_of(subject.object, KUEUE_QUEUE).is_empty();
         Some(Self {
@@ -115,7 +118,7 @@ impl<'a> Set<'a> {
             slices: 1,
             updating_slices: 1,
             slice_topology: None,
-            is_paused,
+            has_partition,
             overrides: overrides::keys(subject.kind, subject.object),
         })
     }
@@ -174,9 +177,23 @@ impl<'a> Set<'a> {
             slices,
             updating_slices: limit.unwrap_or(slices).min(slices),
             slice_topology: is_confined.then(|| topology.to_owned()),
-            is_paused: state::is_ds_paused(&ds.meta),
+            has_partition: false,
             overrides: overrides::keys(subject.kind, subject.object),
         })
+    }
+
+    /// Returns the set that the rollout [starts from](Subject::rolls_from), if it has groups.
+    pub fn previous(&self) -> Option<Self> {
+        Self::read(Subject {
+            object: self.subject.rolls_from?,
+            ..self.subject
+        })
+    }
+
+    /// Returns the desired groups per slice of the unit with this name, or 0 if there is none.
+    pub fn replicas_of(&self, name: &str) -> u64 {
+        let unit = self.units.iter().find(|unit| unit.name == name);
+        unit.map_or(0, |unit| unit.replicas)
     }
 
     /// Iterates over the units, including those that are scaled to 0.

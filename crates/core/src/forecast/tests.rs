@@ -141,6 +141,7 @@ impl Fixture {
             object: &self.object,
             pods: &pods,
             is_applied: true,
+            rolls_from: None,
         };
         forecast(subject, Some(&self.cluster)).unwrap()
     }

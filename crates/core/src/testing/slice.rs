@@ -1,4 +1,4 @@
-//! A model of one DisaggregatedSet slice, for the tests of the planner, of slices and of previews.
+//! A model of one DisaggregatedSet slice, for the tests of the planner and of slices.
 //!
 //! Every list has one count per role:
 //!

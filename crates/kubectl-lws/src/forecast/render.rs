@@ -107,7 +107,7 @@ fn describe(outcome: &Outcome) -> String {
             age(*wait_seconds)
         ),
         Outcome::Degraded => "Keeps serving, with fewer groups.".into(),
-        Outcome::Paused => "Held by the pause or the partition.".into(),
+        Outcome::Paused => "Held by the partition.".into(),
         Outcome::WaitsForRoom => "Waits for room; the old groups keep serving.".into(),
         Outcome::MayStall => {
             "May never end, because the slices can split the room; the old groups keep serving."

@@ -14,7 +14,7 @@ const PROBED: &str = "leaderWorkerTemplate: {workerTemplate: {spec: {containers:
 fn offline(manifest: &Manifest) -> WithForecast<Value> {
     WithForecast {
         report: json!({"name": "llm"}),
-        forecast: Section::offline(manifest.kind, &mutated(manifest, None), Some("demo")),
+        forecast: Section::offline(manifest.kind, &mutated(manifest, None), None, Some("demo")),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Converts JSON objects into the input of the planners.
+//! Converts JSON objects into the controllers' model.
 
 use anyhow::{Context, Result};
 use lws_api::disaggregatedset::DisaggregatedSet;

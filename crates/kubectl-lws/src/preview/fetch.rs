@@ -1,7 +1,6 @@
 //! Reads the live state for a preview. The new object comes from a server-side dry run, so the
 //! cluster's own defaulting and validation apply.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
@@ -11,17 +10,15 @@ use kube::api::{Api, DynamicObject, Patch, PatchParams};
 use kube::core::Request;
 use lws_api::leaderworkerset::LeaderWorkerSet;
 use lws_api::names::{ds_label, label};
-use lws_api::rolescaler::DisaggregatedSetRoleScaler;
 use lws_core::cache::{Cache, Change};
 use lws_core::controllers::disaggregatedset::children::DsChildren;
-use lws_core::controllers::disaggregatedset::scalers::scaling_unit;
-use lws_core::controllers::disaggregatedset::targets::ScalingUnit;
 use lws_core::controllers::leaderworkerset::{LwsSnapshot, observe};
+use lws_core::forecast::restart;
 use lws_core::model::decode::Lenient;
-use lws_core::model::{Lws, RoleScaler, Uid, wire};
+use lws_core::model::{Ds, Lws, wire};
 use serde_json::{Value, json};
 
-use super::decode::lws;
+use super::decode::{ds, lws};
 use crate::cluster::{Cluster, DRY_RUN, Kind};
 use crate::manifest::Manifest;
 use crate::warnings;
@@ -31,39 +28,18 @@ const KUBECTL: &str = "kubectl";
 /// The annotation in which client-side apply stores the manifest.
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
-/// The live state and the dry-run result for one manifest.
-pub struct LiveState {
-    /// The stored object, or `None` if it does not exist or there is no cluster.
+/// The result of applying one manifest in a dry run.
+pub struct DryRun {
+    /// The stored object, or `None` if it does not exist.
     pub old: Option<Value>,
     /// The object as it would be stored, or the rejection message.
     pub new: Result<Value, String>,
     /// The warnings of admission for the dry run.
     pub warnings: Vec<String>,
-    /// The dependents of the live object.
-    pub running: Running,
 }
 
-/// The dependents of a live object.
-pub enum Running {
-    /// The object is new, the change was rejected, or there is no cluster.
-    Nothing,
-    /// The observed groups of a LeaderWorkerSet, combined with its new spec.
-    Groups(Box<LwsSnapshot>),
-    /// The LeaderWorkerSets in all slices of a DisaggregatedSet.
-    Slices {
-        children: DsChildren,
-        /// The replicas in each DisaggregatedSetRoleScaler, by the role or sub-role that it scales.
-        scalers: BTreeMap<ScalingUnit, i32>,
-    },
-}
-
-/// Dry-runs `manifest` and reads the objects that it would affect.
-pub async fn fetch(cluster: &Cluster, manifest: &Manifest) -> Result<LiveState> {
-    let namespace = manifest.namespace().unwrap_or(&cluster.namespace);
-    let cluster = &Cluster {
-        client: cluster.client.clone(),
-        namespace: namespace.to_owned(),
-    };
+/// Reads the live object, and applies `manifest` in a dry run.
+pub async fn dry_run(cluster: &Cluster, manifest: &Manifest) -> Result<DryRun> {
     let api = cluster.dynamic_api(manifest.kind);
     let live = api
         .get_opt(manifest.name())
@@ -74,17 +50,23 @@ pub async fn fetch(cluster: &Cluster, manifest: &Manifest) -> Result<LiveState> 
     let (recording, received) = warnings::record(cluster);
     let api = recording.dynamic_api(manifest.kind);
     let new = apply(&recording, &api, manifest, metadata).await?;
-    let running = match (metadata, &new, manifest.kind) {
-        (None, _, _) | (_, Err(_), _) => Running::Nothing,
-        (Some(_), Ok(new), Kind::LeaderWorkerSet) => groups(cluster, lws(new.clone())?).await?,
-        (Some(old), Ok(_), Kind::DisaggregatedSet) => slices(cluster, old).await?,
-    };
-    let old = live.map(serde_json::to_value).transpose()?;
-    Ok(LiveState {
-        old,
+    Ok(DryRun {
+        old: live.map(serde_json::to_value).transpose()?,
         new,
         warnings: received.try_iter().collect(),
-        running,
+    })
+}
+
+/// Returns whether the controller would replace the running groups of the set `new`.
+pub async fn restarts_pods(cluster: &Cluster, kind: Kind, new: &Value) -> Result<bool> {
+    Ok(match kind {
+        Kind::LeaderWorkerSet => {
+            restart::differs_from_workload(&snapshot(cluster, lws(new.clone())?).await?)
+        }
+        Kind::DisaggregatedSet => {
+            let set = ds(new.clone())?;
+            restart::differs_from_children(&set, &children(cluster, &set).await?)
+        }
     })
 }
 
@@ -171,7 +153,7 @@ fn null_removed_fields(new: &Value, last: &Value) -> Value {
 }
 
 /// Reads the dependents of a LeaderWorkerSet into the snapshot that its controller plans from.
-async fn groups(cluster: &Cluster, object: Lws) -> Result<Running> {
+async fn snapshot(cluster: &Cluster, object: Lws) -> Result<LwsSnapshot> {
     let selector = format!("{}={}", label::NAME, object.key().name);
     let mut cache = Cache::default();
     let key = object.key().clone();
@@ -184,8 +166,7 @@ async fn groups(cluster: &Cluster, object: Lws) -> Result<Running> {
     cache.apply_deployments(relisted(deployments));
     let revisions = cluster.list::<ControllerRevision>(&selector).await?;
     cache.apply_revisions(relisted(revisions));
-    let snapshot = observe(&key, &cache).context("the LeaderWorkerSet was deleted")?;
-    Ok(Running::Groups(Box::new(snapshot)))
+    observe(&key, &cache).context("the LeaderWorkerSet was deleted")
 }
 
 /// Converts a list response to an update of the controller's cache.
@@ -193,27 +174,16 @@ fn relisted<K, T: From<K>>(found: Vec<K>) -> Change<T> {
     Change::relisted(found.into_iter().map(Into::into).collect())
 }
 
-/// Reads the LeaderWorkerSets and DisaggregatedSetRoleScalers of a DisaggregatedSet.
-async fn slices(cluster: &Cluster, ds: &ObjectMeta) -> Result<Running> {
-    let name = ds.name.as_deref().unwrap_or_default();
-    let uid = ds.uid.as_deref().unwrap_or_default();
-    let selector = format!("{}={name}", ds_label::NAME);
+/// Reads the LeaderWorkerSets of a DisaggregatedSet.
+async fn children(cluster: &Cluster, ds: &Ds) -> Result<DsChildren> {
+    let selector = format!("{}={}", ds_label::NAME, ds.meta.key.name);
     let labeled: Vec<Arc<Lws>> = cluster
         .list::<LeaderWorkerSet>(&selector)
         .await?
         .into_iter()
         .map(|object| Arc::new(object.into()))
         .collect();
-    let children = DsChildren::owned_by(&Uid::from(uid), labeled.iter());
-    let mut scalers = BTreeMap::new();
-    for scaler in cluster
-        .list::<DisaggregatedSetRoleScaler>(&selector)
-        .await?
-    {
-        let scaler = RoleScaler::from(scaler);
-        scalers.insert(scaling_unit(&scaler), scaler.replicas);
-    }
-    Ok(Running::Slices { children, scalers })
+    Ok(DsChildren::owned_by(&ds.meta.uid, labeled.iter()))
 }
 
 #[cfg(test)]

@@ -6,10 +6,10 @@
 //! See the [notation](super#notation) for the fixtures, their arguments and the script actions.
 
 use lws_core::controllers::disaggregatedset::planner;
-use lws_core::preview::slice::simulate;
 
 use super::ds::{first_child, steps};
 use super::prelude::*;
+use crate::stepping::slice::simulate;
 
 #[rustfmt::skip]
 pub fn scenarios() -> Vec<Scenario> {
@@ -60,7 +60,7 @@ pub fn scenarios() -> Vec<Scenario> {
             "2/2 3/3, 1/1 3/3, 1/1 4/3, 0/0 4/3, 0/0 4/1"),
         two_role_steps("immediate_scale_down", interrupted("Immediate", 7, Replicas(1, 1)),
             "2/2 3/3, 1/1 3/3, 1/1 4/1, 0/0 4/1"),
-        Scenario::random("matches_preview", [100, 1_500], matches_preview),
+        Scenario::random("matches_the_planner", [100, 1_500], matches_the_planner),
     ]
 }
 
@@ -122,9 +122,9 @@ fn interrupted(policy: &'static str, step: usize, edit: DsEdit) -> Case {
     lockstep(&spec).then([images("v2"), UntilRolloutStep(step), EditDs(edit)])
 }
 
-/// Compares a random rollout with the prediction of `kubectl lws preview`. Sometimes a user first
-/// scales an old role to zero.
-fn matches_preview(rng: &mut Rng) -> Case {
+/// Compares a random rollout with the steps of the planner alone. Sometimes a user first scales
+/// an old role to zero.
+fn matches_the_planner(rng: &mut Rng) -> Case {
     let names: &[&str] = &["a", "b", "d"][..rng.choose(&[1, 2, 3])];
     let (mut roles, mut planned, mut sizes) = (Vec::new(), Vec::new(), Vec::new());
     for name in names {
@@ -167,7 +167,6 @@ fn matches_preview(rng: &mut Rng) -> Case {
     let mut expected = vec![format(&sizes, &vec![0; sizes.len()])];
     expected.extend(
         simulate(rollout)
-            .steps
             .iter()
             .map(|step| format(&step.old[0], &step.target)),
     );

@@ -5,6 +5,7 @@ mod exhaustive;
 mod models;
 mod mutants;
 mod runner;
+mod stepping;
 
 use lws_sim::actors::ds_user::DsSpec;
 use lws_sim::actors::is_ready;

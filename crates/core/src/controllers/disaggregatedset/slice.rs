@@ -1,7 +1,7 @@
 //! Decides which children of one [`Slice`] to create, scale and delete.
 //!
-//! This module works on names and counts, so the kubectl plugin can use it to preview a rollout.
-//! The `writes` module turns each [`SliceAction`] into an API write.
+//! This module works on names and counts. The `writes` module turns each [`SliceAction`] into an
+//! API write.
 
 mod actions;
 mod creation;

@@ -152,6 +152,7 @@ fn forecast_before_event(world: &World, story: &Story) -> Option<Forecast> {
         object: &object,
         pods: &pods,
         is_applied: true,
+        rolls_from: None,
     };
     let cluster = Cluster {
         nodes,

@@ -42,7 +42,9 @@ async fn roll_on_full_node(
 
     let arguments = ["preview", "-f", "-", "-o", "json"];
     let report = ctx.plugin_json(&arguments, &set(IMAGE).into()).await?;
-    let warns = report[0]["warnings"].to_string().contains("gap in serving");
+    let warns = report[0]["forecast"]["rollout"]
+        .to_string()
+        .contains("\"down\"");
 
     let since = ctx.history_position();
     ctx.replace_ds_spec(set(IMAGE)).await?;
@@ -50,34 +52,9 @@ async fn roll_on_full_node(
     wait_for_rollout(ctx, "llm", 150).await?;
 
     let state = ctx.state();
-    let slice = &report[0]["slices"][0];
     let serving = state.min_serving("llm", since);
     assert_eq!(ROLES.map(|role| serving[role]), min_serving);
     assert_eq!(warns, min_serving == [0, 0], "{report}");
-    if warns {
-        // The predicted steps assume room for one more group, with which the set keeps serving.
-        let with_room = sizes.map(|size| (size - 1).max(1));
-        assert_eq!(slice["lowestServing"], json!(with_room));
-        return Ok(());
-    }
-    assert_eq!(slice["lowestServing"], json!(min_serving));
-    // Children are patched one at a time, so compare the steps of each role separately.
-    let observed = state.role_counts("llm", since);
-    for (index, role) in ROLES.into_iter().enumerate() {
-        let steps = slice["steps"].as_array().expect("steps").iter();
-        let steps = steps.map(|step| json!([step["old"][index], step["new"][index]]));
-        let mut predicted: Vec<Value> = [json!([sizes[index], 0])]
-            .into_iter()
-            .chain(steps)
-            .collect();
-        let mut actual: Vec<Value> = observed
-            .iter()
-            .map(|counts: &RoleCounts| json!(counts[role]))
-            .collect();
-        predicted.dedup();
-        actual.dedup();
-        assert_eq!(actual, predicted, "{role}");
-    }
     Ok(())
 }
 

@@ -240,8 +240,8 @@ async fn splits_one_group_into_two_on_a_full_node() -> Result<()> {
 
             let arguments = ["preview", "-f", "-", "-o", "json"];
             let preview = ctx.plugin_json(&arguments, &set(2, "2").json()).await?;
-            let warnings = preview[0]["warnings"].to_string();
-            assert!(warnings.contains("gap in serving"), "{preview}");
+            let rollout = &preview[0]["forecast"]["rollout"];
+            assert_eq!(rollout["outcome"], "down", "{preview}");
 
             ctx.apply(set(2, "2")).await?;
             ctx.wait_for("two groups with 2 GPUs per pod are ready", |state| {

@@ -65,7 +65,8 @@ fn warn_of_split_or_merge(
     if removed > 0 && added > 0 && removed != added && templates(spec) != templates(old) {
         errors.warn(format!(
             "spec.roles: removing {removed} and adding {added} roles or sub-roles in one rollout \
-             can cost capacity, even with maxUnavailable 0; check the steps with kubectl lws preview"
+             can cost capacity, even with maxUnavailable 0; \
+             check for an outage with kubectl lws preview"
         ));
     }
 }

@@ -320,14 +320,12 @@ pub struct ReplicaStep {
     pub target: Vec<u64>,
 }
 
-/// The kind of a step, as events and previews name it. `attempts.rs` has its exact limits.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
-#[strum(serialize_all = "camelCase")]
+/// The kind of a step. `attempts.rs` has its exact limits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StepKind {
     /// Stays within `maxSurge` and `maxUnavailable`, and keeps the roles in proportion.
     Ordinary,
     /// Retires one group ahead of the other roles, which avoids a [`Self::Bootstrap`] step.
-    #[strum(serialize = "release")]
     Unblock,
     /// Adds one group above `maxSurge`, because no old group can be retired safely.
     Bootstrap,
