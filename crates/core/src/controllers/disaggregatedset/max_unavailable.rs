@@ -19,7 +19,7 @@ impl MaxUnavailable {
     }
 
     /// Collects the values of the current roles.
-    pub fn from_roles(roles: &[RoleTarget]) -> Self {
+    fn from_roles(roles: &[RoleTarget]) -> Self {
         Self(
             roles
                 .iter()

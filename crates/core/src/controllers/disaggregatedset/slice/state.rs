@@ -12,7 +12,7 @@ use crate::controllers::disaggregatedset::planner::ReplicaCounts;
 use crate::controllers::disaggregatedset::sub_roles::{
     SubRoleCounts, SubRoleCountsError, SubRoleState,
 };
-use crate::controllers::disaggregatedset::targets::{RoleTarget, ScalingUnit};
+use crate::controllers::disaggregatedset::targets::RoleTarget;
 use crate::model::state;
 
 /// The desired and observed state of a *slice*: an independent copy of all roles.
@@ -140,21 +140,6 @@ impl ChildSummary {
     /// Returns the recorded replicas of each sub-role.
     pub(super) fn sub_role_replicas(&self) -> Option<&SubRoleCounts> {
         self.valid_sub_role_state()?.current_counts.as_ref()
-    }
-
-    /// Returns the replicas of each sub-role, or of the role if it has none.
-    pub(crate) fn replicas_by_unit(&self) -> Vec<(ScalingUnit, u64)> {
-        let key = |sub_role| ScalingUnit {
-            role: self.role.clone(),
-            sub_role,
-        };
-        match self.sub_role_replicas() {
-            Some(counts) => counts
-                .iter()
-                .map(|(name, replicas)| (key(Some(name.clone())), replicas))
-                .collect(),
-            None => vec![(key(None), self.replicas)],
-        }
     }
 
     /// Returns the replicas of a sub-role, or for `None` those that belong to no sub-role.

@@ -103,6 +103,7 @@ impl SubRoleState {
     }
 
     /// Builds the state of a child whose groups are all ready and labeled.
+    #[cfg(test)]
     pub fn all_ready(counts: SubRoleCounts, baseline: SubRoleCounts) -> Self {
         let names = counts.iter().flat_map(|(name, count)| {
             let groups = usize::try_from(count).unwrap_or(usize::MAX);
@@ -295,6 +296,7 @@ impl SubRoleState {
 
 impl LabeledGroup {
     /// Builds a ready group whose pods all have the label `sub_role`.
+    #[cfg(test)]
     pub(crate) fn ready(sub_role: Option<Arc<str>>) -> Self {
         Self {
             sub_role,

@@ -159,7 +159,8 @@ fn old_revision_retires_with_its_recorded_sub_roles() {
     let xy = whole.clone().with_sub_roles(TWO_EACH);
     let xz = whole.clone().with_sub_roles(&[("x", 2), ("z", 2)]);
     let units = |child: &ChildSummary| {
-        Vec::from_iter(child.replicas_by_unit().into_iter().map(|(key, _)| key))
+        let counts = child.sub_role_replicas();
+        counts.map(|it| Vec::from_iter(it.iter().map(|(name, _)| name.clone())))
     };
     for (before, after) in [(&xy, &xz), (&xy, &whole), (&whole, &xy)] {
         let mut slice = before.clone();
