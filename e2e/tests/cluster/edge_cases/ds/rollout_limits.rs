@@ -5,11 +5,9 @@
 use anyhow::Result;
 use lws_api::names::{ds_annotation, ds_label};
 use lws_e2e::fixtures::ds_rollout::wait_for_rollout;
-use lws_e2e::{
-    DsBuilder, Kind, NamespaceState, RESERVED_TAINT, RoleCounts, TestContext, on_shared_cluster,
-};
+use lws_e2e::{DsBuilder, Kind, NamespaceState, RESERVED_TAINT, TestContext, on_shared_cluster};
 use lws_testenv::START_AFTER;
-use serde_json::{Value, json};
+use serde_json::json;
 
 const ROLES: [&str; 2] = ["prefill", "decode"];
 const IMAGE: &str = "nginx:1.28";
