@@ -2,24 +2,30 @@
 //!
 //! Each object reports only its direct cause. For example, a group reports that its workers wait
 //! for the leader, and the leader pod reports why it is unschedulable.
+//!
+//! The causes come from the conditions of the set, and from the model that the controllers use.
+//! This module adds only what the manager does not report for each group or pod, or cannot report
+//! while it is down.
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Event, Pod, PodStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 use kube::ResourceExt;
-use lws_api::leaderworkerset::{GroupIdentity, StartupPolicy, SubdomainPolicy};
-use lws_api::names::{EXHAUSTED_FINALIZER, GROUP_READY, REPLACEMENT_GATE, annotation, label};
+use lws_api::leaderworkerset::{GroupIdentity, SubdomainPolicy};
+use lws_api::names::{EXHAUSTED_FINALIZER, annotation, label};
 use lws_core::controllers::awaited_domain::BLOCKED_REASONS;
 use lws_core::disruption::budget::{BUDGET_MANAGED, DISRUPTION_PROTECTED};
 use lws_core::disruption::eviction::EVICTION_REFUSED;
 use lws_core::faulty_nodes::explain_suspects;
 use lws_core::model;
 use lws_core::model::state::{compute_domain, yields};
-use lws_core::model::{Cause, Lws, Meta, SCHEDULER_REPORT, state, wire};
+use lws_core::model::{Cause, GroupView, Kind, Lws, Meta, Phase, SCHEDULER_REPORT, state, wire};
 use lws_core::plan::denial::{ApiDenial, WebhookFailure};
+use lws_core::plan::ownership::{ExpectedController, Ownership, classify};
 use lws_core::plan::scheduling_gate::{DEFERRED, WAITING};
 use lws_core::resources::service::explain_unusable;
+use lws_core::resources::worker_sts::worker_sts_name;
 use lws_core::status::conditions::{
     NODE_LOST, PODS_STUCK, PROGRESSING, RECREATION_DELAYED, REPLICA_FAILURE, STALLED,
     UNSCHEDULABLE, find, find_true,
@@ -28,13 +34,11 @@ use lws_core::status::progress::DEADLINE_EXCEEDED;
 use lws_core::status::template_check::TEMPLATE_REJECTED;
 
 use super::reason::Reason;
-use super::snapshot::{Snapshot, condition, events_for, is_leader, is_ready, node_name, warnings};
+use super::snapshot::{Snapshot, condition, events_for, is_leader, node_name, warnings};
 use crate::objects::{is_controlled_by, label_value, last_observed};
 use crate::output::shortened;
 use crate::rollout::pause::describe_stop;
 
-/// Prefix of Kueue's scheduling gates.
-const KUEUE_GATES: &str = "kueue.x-k8s.io/";
 /// The condition that reports whether the gang scheduling objects exist.
 const WORKLOAD_SCHEDULING: &str = "WorkloadSchedulingCreated";
 /// The age up to which a refused eviction is shown. The manager updates a repeated event every 5
@@ -92,7 +96,7 @@ pub fn lws(snapshot: &Snapshot) -> Vec<Reason> {
         reasons.push(Reason::of_condition(condition));
     }
     // A missing claim is reported with its pods.
-    let lacks_claim = |pod| matches!(cause(pod), Some((Cause::Claim(_), _)));
+    let lacks_claim = |pod| as_cached(pod).is_some_and(|it| it.awaited_claim.is_some());
     if let Some(condition) = find_true(snapshot.conditions(), PROGRESSING)
         && condition.reason == UNSCHEDULABLE
         && !snapshot.pods.iter().any(lacks_claim)
@@ -241,12 +245,16 @@ fn has_missing_leaders(snapshot: &Snapshot) -> bool {
 pub fn group(snapshot: &Snapshot, index: &str, pods: &[&Pod], size: usize) -> Vec<Reason> {
     let mut reasons = Vec::new();
     reasons.extend(lingering_worker_sts(snapshot, index));
-    let Some(leader) = pods.iter().find(|pod| is_leader(pod)) else {
+    let Some(leader) = pods
+        .iter()
+        .find(|pod| is_leader(pod))
+        .and_then(|pod| as_cached(pod))
+    else {
         reasons.push("no leader pod".into());
         return reasons;
     };
-    let meta = Meta::filtered(&leader.metadata);
-    if state::is_exhausted(&meta) {
+    let meta = &leader.meta;
+    if leader.is_exhausted() {
         let name = snapshot.lws.name_any();
         let namespace = snapshot.lws.namespace().unwrap_or_default();
         // The command is short and has a line of its own, so that it can be copied.
@@ -256,13 +264,13 @@ pub fn group(snapshot: &Snapshot, index: &str, pods: &[&Pod], size: usize) -> Ve
             format!("to recreate it: kubectl lws recover {name} {index} -n {namespace}").into(),
         ];
     }
-    if state::is_recreate_pending(&meta) {
+    if leader.is_recreate_pending() {
         reasons.push("failed; will be recreated after the restart backoff".into());
     }
-    if state::UnreadyRecord::read(&meta).is_some_and(|record| record.is_delayed)
+    if state::UnreadyRecord::read(meta).is_some_and(|record| record.is_delayed)
         && !meta.is_terminating()
     {
-        let field = if state::was_ready(&meta) {
+        let field = if state::was_ready(meta) {
             "unreadyDeadlineSeconds"
         } else {
             "startupDeadlineSeconds"
@@ -270,7 +278,7 @@ pub fn group(snapshot: &Snapshot, index: &str, pods: &[&Pod], size: usize) -> Ve
         reasons.push(format!("exceeded {field}; waits in a queue to be recreated").into());
     }
     if pods.len() < size {
-        reasons.push(missing_workers(snapshot, leader));
+        reasons.push(missing_workers(snapshot, &leader));
     }
     reasons
 }
@@ -297,70 +305,48 @@ fn kept_by_finalizer(kind: &str, meta: &ObjectMeta) -> Option<Reason> {
     Some(format!("{kind} {name} is terminating, and kept by the finalizer {finalizers}").into())
 }
 
-/// Returns whether another group will take this leader's index. A Hash key is never reused.
-fn will_be_recreated(snapshot: &Snapshot, leader: &Pod) -> bool {
-    let lws = &snapshot.lws;
-    let index = label_value(&leader.metadata, label::GROUP_INDEX).parse::<i32>();
-    lws.metadata.deletion_timestamp.is_none()
-        && lws.spec.group_identity() == GroupIdentity::Ordinal
-        && index.is_ok_and(|index| index < lws.spec.replicas())
-}
-
 /// Explains why a group has fewer pods than its size.
-fn missing_workers(snapshot: &Snapshot, leader: &Pod) -> Reason {
-    let name = leader.name_any();
-    if leader.metadata.deletion_timestamp.is_some() {
-        let outcome = if will_be_recreated(snapshot, leader) {
+fn missing_workers(snapshot: &Snapshot, leader: &model::Pod) -> Reason {
+    let lws = &snapshot.lws;
+    if leader.meta.is_terminating() {
+        // A Hash key is never reused, so no group takes the place of a Hash leader.
+        let is_desired = |index| i64::from(index) < i64::from(lws.spec.replicas());
+        let is_recreated = lws.metadata.deletion_timestamp.is_none()
+            && lws.spec.group_identity() == GroupIdentity::Ordinal
+            && leader.meta.group_index().is_some_and(is_desired);
+        let outcome = if is_recreated {
             "will be recreated"
         } else {
             "is being removed"
         };
         return format!("the leader is terminating; the group {outcome}").into();
     }
-    match worker_sts(snapshot, leader) {
-        Some(workers) if is_controlled_by(&workers.metadata, &leader.metadata) => {
-            create_failure(snapshot, &workers.metadata)
-                .unwrap_or_else(|| "workers are being created".into())
-        }
-        Some(workers) if belongs_to_previous_leader(&workers.metadata, &name) => {
-            "the previous group's workers are still terminating".into()
-        }
-        Some(workers) => name_conflict("StatefulSet", &workers.metadata).into(),
-        None => no_worker_sts(snapshot, leader),
+    let owner = ExpectedController::of(Kind::Pod, &leader.meta);
+    let ownership = |sts: &StatefulSet| classify(&Meta::filtered(&sts.metadata), &owner);
+    // Pre-releases of kubernetes-sigs/lws named the StatefulSet after the pod.
+    let named_after_pod = snapshot.stateful_set(&leader.key().name);
+    let workers = named_after_pod
+        .filter(|sts| ownership(sts) == Ownership::Owned)
+        .or_else(|| snapshot.stateful_set(worker_sts_name(leader)));
+    let Some(workers) = workers else {
+        return no_worker_sts(snapshot, leader);
+    };
+    match ownership(workers) {
+        Ownership::Owned => create_failure(snapshot, &workers.metadata)
+            .unwrap_or_else(|| "workers are being created".into()),
+        Ownership::Leftover => "the previous group's workers are still terminating".into(),
+        Ownership::Foreign => name_conflict("StatefulSet", &workers.metadata).into(),
     }
 }
 
-/// Finds the worker StatefulSet, which is named after the leader's hostname. Pre-releases of
-/// kubernetes-sigs/lws used the pod name, so that name takes precedence if this leader controls it.
-fn worker_sts<'a>(snapshot: &'a Snapshot, leader: &Pod) -> Option<&'a StatefulSet> {
-    let name = leader.name_any();
-    let hostname = leader
-        .spec
-        .as_ref()
-        .and_then(|spec| spec.hostname.as_ref())
-        .filter(|hostname| !hostname.is_empty());
-    let named_after_pod = snapshot
-        .stateful_set(&name)
-        .filter(|object| is_controlled_by(&object.metadata, &leader.metadata));
-    named_after_pod.or_else(|| snapshot.stateful_set(hostname.unwrap_or(&name)))
-}
-
-fn belongs_to_previous_leader(meta: &ObjectMeta, leader: &str) -> bool {
-    meta.deletion_timestamp.is_some()
-        || meta
-            .owner_references
-            .iter()
-            .flatten()
-            .any(|owner| owner.kind == "Pod" && owner.name == leader)
-}
-
 /// Explains why the controller has not created the worker StatefulSet.
-fn no_worker_sts(snapshot: &Snapshot, leader: &Pod) -> Reason {
-    if let Some(topology) = state::exclusive_topology(leader.annotations()) {
-        let Some(node) = node_name(leader) else {
+fn no_worker_sts(snapshot: &Snapshot, leader: &model::Pod) -> Reason {
+    if let Some(topology) = state::exclusive_topology(&leader.meta.annotations) {
+        let node = &leader.node;
+        if !leader.is_bound() {
             return "workers are waiting for the leader to be scheduled (exclusive placement)"
                 .into();
-        };
+        }
         let found = snapshot.node(node);
         if found.is_some_and(|found| !found.labels().contains_key(topology)) {
             return format!(
@@ -369,59 +355,36 @@ fn no_worker_sts(snapshot: &Snapshot, leader: &Pod) -> Reason {
             .into();
         }
     }
-    if waits_for_leader(snapshot, leader) {
+    if GroupView::of_leader(leader).waits_for_leader(snapshot.lws.spec.startup_policy()) {
         return "workers are waiting for the leader to be ready (startupPolicy LeaderReady)".into();
     }
     let messages = warnings(&snapshot.events, &snapshot.lws.metadata);
-    let failure = messages.get("FailedCreate").copied();
-    match failure.or_else(|| pod_group_failure(snapshot)) {
+    let failures = ["FailedCreate", "PodGroupCreateFailed", "APINotAvailable"];
+    match failures.iter().find_map(|reason| messages.get(reason)) {
         Some(message) => Reason::of_denial("workers cannot be created", message),
         None => "workers are not created yet".into(),
     }
 }
 
-/// Returns whether `startupPolicy: LeaderReady` is blocking the workers.
-///
-/// Unlike [`model::GroupView::waits_for_leader`], this reads the statuses of the containers, as the
-/// reasons of the leader pod do, and counts a terminating leader without the gate as unready.
-fn waits_for_leader(snapshot: &Snapshot, leader: &Pod) -> bool {
-    let spec = &snapshot.lws.spec;
-    if spec.startup_policy() != StartupPolicy::LeaderReady {
-        return false;
-    }
-    // A readiness gate can keep the leader unready until its workers are ready. The controller
-    // then waits only for the leader's containers.
-    if has_group_ready_gate(leader) || spec.group_identity() == GroupIdentity::Hash {
-        return !leader.status.as_ref().is_some_and(are_containers_ready);
-    }
-    !is_ready(leader)
-}
-
-/// Returns whether a readiness gate keeps the pod unready until its whole group is ready.
-fn has_group_ready_gate(pod: &Pod) -> bool {
-    let gates = pod
-        .spec
-        .as_ref()
-        .and_then(|spec| spec.readiness_gates.as_deref());
-    gates
-        .unwrap_or_default()
-        .iter()
-        .any(|gate| gate.condition_type == GROUP_READY)
-}
-
 /// Explains why a pod is not ready. The checks follow the stages of its startup, so that the
 /// earliest stage that failed is reported, and not its consequences.
 pub fn pod(snapshot: &Snapshot, pod: &Pod) -> Option<Reason> {
+    let cached = as_cached(pod)?;
     let status = pod.status.clone().unwrap_or_default();
-    if pod.metadata.deletion_timestamp.is_some() {
-        return Some(terminating(snapshot, pod).into());
+    if cached.meta.is_terminating() {
+        return Some(terminating(snapshot, pod, &cached).into());
+    }
+    if cached.is_gated() {
+        let reason =
+            wait_reason(snapshot, pod).unwrap_or("the controller has reported no reason yet");
+        return Some(format!("gated: {reason}").into());
     }
     // The status of a pod on a lost node is out of date.
-    if let Some(text) = gated(snapshot, pod).or_else(|| node_problem(snapshot, pod)) {
+    if let Some(text) = node_problem(snapshot, pod) {
         return Some(text.into());
     }
     // Only the pod's events tell a missing sandbox from an image pull.
-    if let Some((cause, description)) = cause(pod)
+    if let Some(cause) = Cause::of(&cached)
         && cause != Cause::NoSandbox
     {
         // The scheduler's own message also has the counts, and the nodes that the pod cannot use.
@@ -432,23 +395,15 @@ pub fn pod(snapshot: &Snapshot, pod: &Pod) -> Option<Reason> {
                     found.message.as_deref().unwrap_or_default()
                 )
             }
-            _ => description,
+            _ => cause.describe(&cached),
         };
         return Some(Reason::of_pod(cause, text));
     }
-    let text = unscheduled(pod, &status)
+    let text = unscheduled(pod, &cached)
         .or_else(|| exited_container(&status))
-        .or_else(|| unready(pod, &status))
+        .or_else(|| unready(&cached, &status))
         .unwrap_or_else(|| not_started(snapshot, pod));
     Some(text.into())
-}
-
-/// Returns the cause that the manager would find for `pod`, with its description.
-fn cause(pod: &Pod) -> Option<(Cause, String)> {
-    let pod = as_cached(pod)?;
-    let cause = Cause::of(&pod)?;
-    let description = cause.describe(&pod);
-    Some((cause, description))
 }
 
 /// Converts a pod to the form in which the manager caches it.
@@ -470,16 +425,12 @@ fn unhealthy_device(pod: &Pod) -> Option<String> {
     ))
 }
 
-fn terminating(snapshot: &Snapshot, pod: &Pod) -> String {
-    if pod
-        .finalizers()
-        .iter()
-        .any(|finalizer| finalizer == EXHAUSTED_FINALIZER)
-    {
+fn terminating(snapshot: &Snapshot, pod: &Pod, cached: &model::Pod) -> String {
+    if pod.finalizers().iter().any(|it| it == EXHAUSTED_FINALIZER) {
         // The finalizer keeps the pods of a group that exceeded `maxGroupRestarts`.
         return "kept for inspection".to_owned();
     }
-    if pod.metadata.deletion_grace_period_seconds == Some(0) && !pod.finalizers().is_empty() {
+    if cached.awaits_only_finalizers && !pod.finalizers().is_empty() {
         return format!(
             "terminating, and kept by the finalizer {}",
             pod.finalizers().join(", ")
@@ -491,22 +442,6 @@ fn terminating(snapshot: &Snapshot, pod: &Pod) -> String {
         }
         None => "terminating".to_owned(),
     }
-}
-
-fn gated(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
-    let gates = pod.spec.as_ref()?.scheduling_gates.as_ref()?;
-    let names: Vec<&str> = gates.iter().map(|gate| gate.name.as_str()).collect();
-    let first = *names.first()?;
-    Some(match first {
-        _ if names.contains(&REPLACEMENT_GATE) => match wait_reason(snapshot, pod) {
-            Some(reason) => format!("gated: {reason}"),
-            None => "gated: the controller has reported no reason yet".to_owned(),
-        },
-        gate if gate.starts_with(KUEUE_GATES) => {
-            format!("gated: waiting for Kueue to admit its group ({gate})")
-        }
-        _ => format!("gated by {}", names.join(", ")),
-    })
 }
 
 /// Returns the latest reason that the controller has reported for the gate of a leader.
@@ -522,8 +457,8 @@ fn wait_reason<'a>(snapshot: &'a Snapshot, leader: &Pod) -> Option<&'a str> {
 }
 
 /// Explains why no scheduler has reported on a pod that has no node and no scheduling gate.
-fn unscheduled(pod: &Pod, status: &PodStatus) -> Option<String> {
-    if node_name(pod).is_some() || status.phase.as_deref() == Some("Failed") {
+fn unscheduled(pod: &Pod, cached: &model::Pod) -> Option<String> {
+    if cached.is_bound() || cached.phase == Phase::Failed {
         return None;
     }
     let spec = pod.spec.as_ref()?;
@@ -538,18 +473,6 @@ fn unscheduled(pod: &Pod, status: &PodStatus) -> Option<String> {
     Some(format!(
         "not scheduled: the scheduler {scheduler} has not considered the pod; check that {advice}"
     ))
-}
-
-/// Returns the message of an event that reports why a PodGroup cannot be created.
-fn pod_group_failure(snapshot: &Snapshot) -> Option<&str> {
-    let messages = warnings(&snapshot.events, &snapshot.lws.metadata);
-    ["PodGroupCreateFailed", "APINotAvailable"]
-        .into_iter()
-        .find_map(|reason| messages.get(reason).copied())
-}
-
-fn are_containers_ready(status: &PodStatus) -> bool {
-    condition(status, "ContainersReady").is_some_and(|found| found.status == "True")
 }
 
 /// Describes the first container that has failed.
@@ -586,37 +509,21 @@ fn node_problem(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
     Some(format!("node {name} is not ready"))
 }
 
-fn unready(pod: &Pod, status: &PodStatus) -> Option<String> {
-    if status.phase.as_deref() == Some("Failed") {
-        let details: Vec<&str> = [status.reason.as_deref(), status.message.as_deref()]
-            .into_iter()
-            .flatten()
-            .collect();
+fn unready(pod: &model::Pod, status: &PodStatus) -> Option<String> {
+    if pod.phase == Phase::Failed {
+        let details = [&status.reason, &status.message].map(Option::as_deref);
+        let details = Vec::from_iter(details.into_iter().flatten());
         return Some(format!("failed: {}", details.join(": ")));
     }
-    let is_group_unready = match condition(status, GROUP_READY) {
-        Some(group_ready) => group_ready.status != "True",
-        // A readiness gate without its condition counts as false.
-        None => has_group_ready_gate(pod),
-    };
-    if is_group_unready && are_containers_ready(status) {
+    if pod.containers_ready && pod.has_group_gate && pod.group_ready != Some(true) {
         return Some("waiting for the rest of the group to be ready".to_owned());
     }
-    if are_containers_ready(status) {
+    if pod.containers_ready {
         return Some("containers are ready, but the pod's Ready condition is not True".to_owned());
     }
-    let unready = status
-        .container_statuses
-        .iter()
-        .flatten()
-        .find(|container| !container.ready)?;
-    let is_running = unready
-        .state
-        .as_ref()
-        .is_some_and(|state| state.running.is_some());
-    if !is_running {
-        return None;
-    }
+    let mut containers = status.container_statuses.iter().flatten();
+    let unready = containers.find(|container| !container.ready)?;
+    unready.state.as_ref()?.running.as_ref()?;
     Some(format!(
         "container {} is running but not ready",
         unready.name

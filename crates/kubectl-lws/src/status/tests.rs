@@ -307,9 +307,9 @@ fn explains_why_a_pod_is_not_ready() {
         ),
         (
             gate("kueue.x-k8s.io/admission"),
-            "gated: waiting for Kueue to admit its group",
+            "remove the scheduling gate kueue.x-k8s.io/admission. If that is a queue, check its quota",
         ),
-        (gate("example.com/a"), "gated by example.com/a"),
+        (gate("example.com/a"), "the scheduling gate example.com/a"),
         (
             json!({
                 "metadata": {"annotations": {annotation::VOLCANO_GROUP_NAME: "llm-0-r1"}},
@@ -424,7 +424,9 @@ fn finds_the_worker_stateful_set_with_hash_identity() {
             condition("Ready", "False"),
             condition("ContainersReady", containers),
         ];
-        let patch = json!({"spec": {"hostname": "llm-key"}, "status": {"conditions": conditions}});
+        let gates = json!([{"conditionType": lws_api::names::GROUP_READY}]);
+        let spec = json!({"hostname": "llm-key", "readinessGates": gates});
+        let patch = json!({"spec": spec, "status": {"conditions": conditions}});
         pod("llm-pod", "key", "0", patch)
     };
     // Takes the leader's ContainersReady status, and the name and owner of each StatefulSet.

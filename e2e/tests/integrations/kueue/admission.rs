@@ -288,9 +288,7 @@ async fn quota_for_two_of_three_groups(ctx: &TestContext, kueue: &Kueue<'_>) -> 
     assert!(!was_ungated(&ctx.state(), "demo", waiting, 0));
     ctx.wait_for_ready_groups("demo", 2).await?;
     let output = ctx.plugin(&["status", "demo", "-o", "wide"]).await?;
-    let reasons = output
-        .stdout
-        .matches("waiting for Kueue to admit its group");
+    let reasons = output.stdout.matches("is waiting for another program");
     assert_eq!(reasons.count(), 3, "{}", output.stdout);
 
     kueue.set_quota(12)?;
