@@ -127,7 +127,7 @@ fn patch_raises_the_limit_of_a_sub_role_although_the_annotation_cannot_set_it() 
     fixture.object["spec"]["roles"][0]["subRoles"] =
         json!([{"name": "x", "maxUnavailable": 0}, {"name": "y"}]);
     let advice = ds_advice(&[("a/x", 1), ("a/y", 2), ("b", 1)]);
-    let old = stored(&fixture, Some(OVERRIDES_WITH_ROOM), "Test", &advice);
+    let old = stored(&fixture, Some(SURGE), "Test", &advice);
     let spec = admitted_spec(Kind::DisaggregatedSet, &old);
     let sub_roles = &spec["roles"][0]["subRoles"];
     assert_eq!(
