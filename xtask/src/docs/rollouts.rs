@@ -144,7 +144,7 @@ fn numbers(list: &Value) -> Vec<u32> {
 
 /// Returns the steps of all rollouts that are drawn.
 fn steps() -> Result<Value> {
-    let arguments = ["run", "--quiet", "--locked", "--example", "rollout_steps"];
+    let arguments = ["run", "--quiet", "--example", "rollout_steps"];
     let output = repository::output(&mut repository::cargo(&arguments))?;
     serde_json::from_str(&output).context("the steps are not JSON")
 }

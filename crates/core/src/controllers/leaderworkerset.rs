@@ -47,6 +47,7 @@ pub use output::LwsPlan;
 pub use reconcile::plan;
 pub use snapshot::{CreateFailure, LwsSnapshot, ReportedWrite, observe};
 pub use start::order::quota::LeaderDenial;
+pub(crate) use status::causes::is_outdated;
 pub use status::health::incomplete_owners;
 pub use status::{StatusPlan, plan_status};
 

@@ -1,17 +1,21 @@
 //! Decides whether applying a manifest restarts pods, with the controllers' own comparisons.
 
-use lws_api::leaderworkerset::GroupIdentity;
+use std::sync::Arc;
+
+use lws_api::leaderworkerset::{GroupIdentity, LeaderWorkerSet};
 use serde_json::Value;
 
-use crate::controllers::disaggregatedset::children::DsChildren;
+use crate::controllers::disaggregatedset::children::{DsChild, DsChildren};
 use crate::controllers::disaggregatedset::revision::{TargetRevision, without_ineffective_request};
 use crate::controllers::leaderworkerset::LwsSnapshot;
 use crate::controllers::leaderworkerset::context::current_revision;
+use crate::controllers::leaderworkerset::is_outdated;
 use crate::controllers::leaderworkerset::leader_workload::LeaderWorkload;
 use crate::model::state::compute_domain::is_per_group;
 use crate::model::{Ds, Kind, Lws};
+use crate::resources::child_lws::{ChildLimits, ChildLws, child_lws};
 use crate::resources::revision::revision_data;
-use crate::revision::{ds_hash, normalize};
+use crate::revision::normalize;
 
 /// Returns the spec of either kind of set in a form in which equivalent templates are equal. The
 /// controllers compare templates in this form before they start a rollout.
@@ -27,11 +31,40 @@ pub fn lws_differs(old: &Lws, new: &Lws) -> bool {
 
 /// Returns whether changing a DisaggregatedSet from `old` to `new` starts a rollout.
 pub fn ds_differs(old: &Ds, new: &Ds) -> bool {
-    !ds_hash::are_equivalent(&old.spec.roles, &new.spec.roles)
+    let children = first_slice(old).into_iter().map(Arc::new);
+    let children = DsChildren {
+        list: children.filter_map(|lws| DsChild::from_lws(&lws)).collect(),
+        without_slice: Vec::new(),
+    };
+    differs_from_children(new, &children)
 }
 
-/// Returns whether the spec of `snapshot.lws` has another template than the leader workload runs.
-/// Unlike [`lws_differs`], this also checks a workload that upstream has created.
+/// Builds the LeaderWorkerSets that the controller creates for slice 0, with one group each.
+pub fn first_slice(ds: &Ds) -> Vec<Lws> {
+    let target = TargetRevision::resolve(ds, &DsChildren::default());
+    let child = |role| {
+        let body = child_lws(&ChildLws {
+            ds,
+            role,
+            slice: 0,
+            revision: &target.revision,
+            content_hash: Some(&target.hash),
+            replicas: 1,
+            initial_replicas: 1,
+            limits: ChildLimits::DEFAULT,
+        });
+        serde_json::from_value::<LeaderWorkerSet>(body).ok()
+    };
+    ds.spec
+        .roles
+        .iter()
+        .filter_map(child)
+        .map(Lws::from)
+        .collect()
+}
+
+/// Returns whether the spec of `snapshot.lws` starts a rollout, or lets one continue. Unlike
+/// [`lws_differs`], this also checks a workload that upstream has created.
 pub fn differs_from_workload(snapshot: &LwsSnapshot) -> bool {
     let (kind, workload) = if snapshot.lws.spec.group_identity() == GroupIdentity::Hash {
         (
@@ -45,7 +78,15 @@ pub fn differs_from_workload(snapshot: &LwsSnapshot) -> bool {
         )
     };
     let workload = workload.filter(|it| it.meta.is_controlled_by(&snapshot.lws.meta.uid));
-    workload.is_some() && current_revision(snapshot, kind, workload).template_changed
+    if workload.is_none() {
+        return false;
+    }
+    let revision = current_revision(snapshot, kind, workload);
+    let mut leaders = snapshot
+        .leaders
+        .iter()
+        .filter(|it| !it.meta.is_terminating());
+    revision.template_changed || leaders.any(|it| is_outdated(&snapshot.lws, it, &revision.key))
 }
 
 /// Returns whether any of the `children` has another revision than the roles of `ds`. Unlike
@@ -55,4 +96,37 @@ pub fn differs_from_children(ds: &Ds, children: &DsChildren) -> bool {
     let target = TargetRevision::resolve(effective.as_ref().unwrap_or(ds), children);
     let mut live = children.list.iter().filter(|child| !child.is_terminating());
     live.any(|child| child.revision() != target.revision)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::controllers::leaderworkerset::tests::fixture::{
+        Replicas, running, without_children,
+    };
+    use crate::testing::demo_with;
+
+    #[test]
+    fn pods_restart_if_the_manifest_starts_a_rollout_or_lets_one_continue() {
+        let canary = json!({"rolloutStrategy": {"rollingUpdateConfiguration": {"partition": 1}}});
+        // `O` is a ready group of the old revision, and `N` one of the new revision.
+        for (groups, fields, expected) in [
+            ("NN", json!({}), false),
+            ("NN", json!({"leaderWorkerTemplate": {"size": 9}}), true),
+            ("ON", json!({}), true),
+            ("ON", canary, false),
+        ] {
+            let object = demo_with(json!({"spec": {"replicas": 2}}));
+            assert!(!differs_from_workload(&without_children(object.clone())));
+            let mut snapshot = running(object, Replicas(2).partition(0), groups);
+            snapshot.lws = Arc::new(demo_with(json!({"spec": fields})));
+            assert_eq!(
+                differs_from_workload(&snapshot),
+                expected,
+                "{groups} {fields}"
+            );
+        }
+    }
 }

@@ -3,9 +3,8 @@
 use anyhow::Result;
 use k8s_openapi::api::core::v1::ResourceQuota;
 use kube::api::{Api, ApiResource, GroupVersionKind, ListParams};
-use lws_core::model::Lws;
+use lws_core::forecast::restart::first_slice;
 use lws_core::plan::denial::ApiDenial;
-use lws_core::resources::child_lws::{ChildLimits, ChildLws, child_lws};
 use lws_core::status::template_check;
 use serde_json::{Value, json};
 
@@ -13,7 +12,7 @@ use super::decode::{ds, lws};
 use super::fetch::create;
 use crate::cluster::{Cluster, Kind};
 
-/// A placeholder that is as long as the revision in the name of a role's LeaderWorkerSet.
+/// A placeholder for the revision label of the workloads and pods.
 const REVISION: &str = "00000000";
 
 /// Dry-runs the workloads and pods of `object`, and returns the first rejection.
@@ -24,7 +23,11 @@ pub async fn check(
     warnings: &mut Vec<String>,
 ) -> Result<Option<String>> {
     let rejection = |message: &str| format!("the cluster rejects a pod template: {message}");
-    for lws in leader_worker_sets(kind, object)? {
+    let sets = match kind {
+        Kind::LeaderWorkerSet => vec![lws(object.clone())?],
+        Kind::DisaggregatedSet => first_slice(&ds(object.clone())?),
+    };
+    for lws in sets {
         for (target, body) in template_check::objects(&lws, REVISION) {
             let version = target.kind.api_version();
             let (group, version) = version.split_once('/').unwrap_or(("", version));
@@ -65,25 +68,4 @@ fn is_caused_by_template(code: u16, denial: ApiDenial) -> bool {
         return false;
     }
     matches!(code, 400 | 403 | 422) && denial.is_template_error()
-}
-
-/// Returns a LeaderWorkerSet itself, or the one that a DisaggregatedSet creates for each role.
-fn leader_worker_sets(kind: Kind, object: &Value) -> Result<Vec<Lws>> {
-    if kind == Kind::LeaderWorkerSet {
-        return Ok(vec![lws(object.clone())?]);
-    }
-    let parent = ds(object.clone())?;
-    let child = |role| {
-        lws(child_lws(&ChildLws {
-            ds: &parent,
-            role,
-            slice: 0,
-            revision: REVISION,
-            content_hash: Some(REVISION),
-            replicas: 1,
-            initial_replicas: 1,
-            limits: ChildLimits::DEFAULT,
-        }))
-    };
-    parent.spec.roles.iter().map(child).collect()
 }

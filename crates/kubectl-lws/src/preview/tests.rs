@@ -119,12 +119,11 @@ fn only_fields_of_the_revision_restart_the_pods_of_roles() {
         let new = ds_manifest("v1", of_set, "", of_role);
         assert_eq!(restarts_pods(&old, &new), expected, "{of_set}{of_role}");
     }
-    let with_domains = annotated(
-        ds_manifest("v1", "", "", ""),
-        AUTO_COMPUTE_DOMAIN,
-        "enabled",
-    );
-    assert!(restarts_pods(&old, &with_domains));
+    let gpus = "leaderWorkerTemplate: {workerTemplate: {spec: {containers: \
+        [{name: c, image: v1, resources: {limits: {nvidia.com/gpu: 4}}}]}}}";
+    let plain = || ds_manifest("v1", "", gpus, gpus);
+    let key = lws_api::names::ds_annotation::AUTO_COMPUTE_DOMAIN;
+    assert!(restarts_pods(&plain(), &annotated(plain(), key, "enabled")));
 }
 
 #[test]

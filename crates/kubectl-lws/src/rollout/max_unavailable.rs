@@ -21,6 +21,7 @@ pub fn command(patch: Option<&Patch>, target: &str) -> String {
     };
     let command = one_line(&format!("kubectl patch {target} --type=json -p '{patch}'"));
     format!(
-        "To stop old groups before new ones start, which can interrupt serving, run:\n  {command}\n"
+        "To stop old groups before new ones start, which can interrupt serving, run:\n  \
+         {command}\n"
     )
 }

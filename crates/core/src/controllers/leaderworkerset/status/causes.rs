@@ -81,7 +81,7 @@ impl Causes {
 
 /// Returns whether a rollout replaces the group of `pod`: it has an old revision, and the partition
 /// does not protect it.
-pub(super) fn is_outdated(lws: &Lws, pod: &Pod, revision_key: &str) -> bool {
+pub(crate) fn is_outdated(lws: &Lws, pod: &Pod, revision_key: &str) -> bool {
     let partition = u32::try_from(lws.spec.partition()).unwrap_or_default();
     let is_protected = pod
         .meta
