@@ -54,7 +54,53 @@ pub fn scenarios() -> Vec<Scenario> {
         Scenario::random("restart_without_webhook", SEEDS, |rng| {
             restart(start(random_spec(rng), rng), Patch)
         }),
+        reverted_checksum("ordinal", LwsSpec::new(2, 2), false),
+        reverted_checksum("hash", LwsSpec::new(2, 2).hash(), false),
+        reverted_checksum("ds", LwsSpec::new(2, 2), true),
     ]
+}
+
+/// Rolls back a release that has changed only a checksum and the time of the restart. Its groups
+/// never become ready, because the cluster has no capacity for them.
+fn reverted_checksum(name: &str, spec: LwsSpec, is_role: bool) -> Scenario {
+    let release = |checksum: &str, time: &str| {
+        let annotations = json!({"checksum/config": checksum, RESTARTED_AT: time});
+        let template = json!({"workerTemplate": {"metadata": {"annotations": annotations}}});
+        spec.clone().limits(1, 0).template(template)
+    };
+    let good = release("good", "2026-01-01T11:00:00Z");
+    let bad = release("bad", "2026-01-01T12:00:00Z");
+    // The simulator runs the whole mutating webhook only for a set with the annotation `overrides`.
+    let metadata = json!({"annotations": {annotations::OVERRIDES: r#"{"failurePolicy": {}}"#}});
+    let patch = |release: &LwsSpec| {
+        let mut spec = release.0.clone();
+        if is_role {
+            spec = json!({"roles": [{"name": "a", "spec": spec}]});
+        }
+        json!({"metadata": metadata, "spec": spec})
+    };
+    let (case, set) = if is_role {
+        let mut manifest = DsSpec::uniform(&[2], (1, 0)).manifest();
+        json_patch::merge(&mut manifest, &patch(&good));
+        (Case::ds_with_real_children(manifest), ds_user::key())
+    } else {
+        (Case::lws(good.clone()), demo())
+    };
+    let apply = |release| AdmittedPatch(set.clone(), patch(release));
+    case.then([Settle, apply(&bad), Wait(30), apply(&good)])
+        .with(|setup| setup.capacity = Capacity::Nodes(4))
+        .check(|world| {
+            let is_bad = |pod: &Value| annotation(pod, "checksum/config") == "bad";
+            let (bad, good): (Vec<_>, Vec<_>) = commits(world, Kind::Pod)
+                .filter(|commit| commit.change == Change::Added)
+                .partition(|commit| is_bad(&commit.object));
+            ensure(!bad.is_empty(), "the bad release has not started")?;
+            equal("created pods with the good checksum", good.len(), 4)
+        })
+        .check(count(Kind::Pod, 4))
+        .named(&format!(
+            "{name}_checksum_is_reverted_with_its_restart_time"
+        ))
 }
 
 pub(super) fn random_spec(rng: &mut Rng) -> LwsSpec {

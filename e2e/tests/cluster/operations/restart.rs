@@ -3,6 +3,7 @@
 //! Fixtures and terms are defined in [`lws_e2e`].
 
 use anyhow::{Result, ensure};
+use lws_api::names::annotation::RESTARTED_AT;
 use lws_e2e::fixtures::overrides::{KINDS, NAME, group_spec};
 use lws_e2e::{DsBuilder, Kind, LwsBuilder, Object, TestContext, on_shared_cluster};
 use serde_json::{Value, json};
@@ -17,16 +18,19 @@ fn manifests(kind: Kind) -> [Value; 2] {
     let good = lws.clone().default_leader_template().json();
     let bad = lws.image(BAD_IMAGE).manual_readiness().json();
     [good, bad].map(|lws| {
-        let mut set = match kind {
-            Kind::Lws => lws,
-            _ => {
-                let role = json!({"spec": lws["spec"]});
-                Value::from(DsBuilder::new(NAME, &[("a", 1)]).each_role(role))
-            }
-        };
+        let mut set = as_set(kind, lws);
         set["spec"]["revisionHistoryLimit"] = json!(5);
         set
     })
+}
+
+/// Returns the LeaderWorkerSet, or a DisaggregatedSet whose only role has its spec.
+fn as_set(kind: Kind, lws: Value) -> Value {
+    if kind == Kind::Lws {
+        return lws;
+    }
+    let role = json!({"spec": lws["spec"]});
+    Value::from(DsBuilder::new(NAME, &[("a", 1)]).each_role(role))
 }
 
 fn templates(set: &Object) -> Value {
@@ -118,5 +122,48 @@ async fn restart_happens_once(ctx: &TestContext, (kind, client): (Kind, Writer))
         templates(&unchanged) == templates(&restarted),
         "{unchanged:?}"
     );
+    Ok(())
+}
+
+#[tokio::test]
+async fn rollback_of_a_checksum_with_its_own_restart_time_keeps_the_old_groups() -> Result<()> {
+    let cases = [
+        (Kind::Lws, "Ordinal"),
+        (Kind::Lws, "Hash"),
+        (Kind::DisaggregatedSet, "Ordinal"),
+    ];
+    on_shared_cluster(async |ctx| ctx.for_every_case(3, cases, roll_back_a_checksum).await).await
+}
+
+async fn roll_back_a_checksum(ctx: &TestContext, (kind, identity): (Kind, &str)) -> Result<()> {
+    const CHECKSUM: &str = "checksum/config";
+    let release = |checksum: &str, time: &str| {
+        let annotations = json!({CHECKSUM: checksum, RESTARTED_AT: time});
+        LwsBuilder::new(NAME, 1, 2)
+            .identity(identity)
+            .surge_one_at_a_time()
+            .pod(json!({"metadata": {"annotations": annotations}}))
+    };
+    let write = async |lws: LwsBuilder| {
+        let set = Writer::ClientSideApply
+            .write(ctx, kind, as_set(kind, lws.json()))
+            .await?;
+        anyhow::Ok(set.int_at("/metadata/generation"))
+    };
+    let good = release("good", "2026-01-01T11:00:00Z");
+    let pods = rolled_out(ctx, kind, write(good.clone()).await?).await?;
+
+    // The pods of this release differ only in annotations, and never become ready.
+    write(release("bad", "2026-01-01T12:00:00Z").manual_readiness()).await?;
+    ctx.wait_for("a pod has the bad checksum", |state| {
+        state
+            .all(Kind::Pod)
+            .any(|pod| pod.annotation(CHECKSUM) == Some("bad"))
+    })
+    .await?;
+    let generation = write(good).await?;
+    rolled_out(ctx, kind, generation).await?;
+    ctx.wait_for_steady_state().await?;
+    ensure!(rolled_out(ctx, kind, generation).await? == pods);
     Ok(())
 }

@@ -6,7 +6,6 @@
 //! An omitted time also stays when the update changes the templates. The revert of a bad image then
 //! returns to the revision that the old groups run. Only an undo can remove the time.
 
-use std::collections::HashSet;
 use std::iter;
 
 use jiff::{SignedDuration, Timestamp};
@@ -19,6 +18,7 @@ use crate::admission::object::stored_role;
 use crate::admission::workload::template_edit::LWS_TEMPLATES;
 use crate::model::json::{list_at, list_at_mut, raw};
 use crate::model::state::Annotated as _;
+use crate::revision::ds_hash;
 
 /// Returns the time for a restart of either kind of set. It is `now`, unless admission would ignore
 /// that because the last restart had a clock that was ahead.
@@ -34,22 +34,22 @@ pub fn next(set: &Value, now: Timestamp) -> Timestamp {
 enum EarlierTime {
     /// It would be the only reason for a rollout.
     Ignore,
-    /// The update changes a pod spec, and may revert a manifest that also had a new time.
-    /// Test: `revert_of_a_change_with_its_own_time_returns_to_the_earlier_revision`.
+    /// The update starts a rollout anyway, and may revert a manifest that also had a new time.
+    // Test: `revert_of_a_change_with_its_own_time_returns_to_the_earlier_revision`.
     Accept,
 }
 
 /// Puts the stored time into each template of either kind of set that has none. It also replaces an
-/// earlier time, and returns a warning, unless the update changes a pod spec.
+/// earlier time, and returns a warning, unless another change in the update starts a rollout.
 pub(super) fn keep(set: &mut Value, old: &Value) -> Option<String> {
     if is_undo(set, old) {
         return None;
     }
     let common = common_template(old);
-    let earlier = if pod_specs(set) == pod_specs(old) {
-        EarlierTime::Ignore
-    } else {
+    let earlier = if starts_rollout_anyway(set, old) {
         EarlierTime::Accept
+    } else {
+        EarlierTime::Ignore
     };
     let mut ignores_time = keep_in_templates(set, old, common, earlier);
     // Further roles are denied later. Each would get a copy of the stored value until then.
@@ -134,9 +134,36 @@ fn templates(set: &Value) -> impl Iterator<Item = &Value> {
         .flatten()
 }
 
-/// Returns the pod specs of either kind of set, whatever the order of its roles.
-fn pod_specs(set: &Value) -> HashSet<&Value> {
-    templates(set).map(|it| raw(it, "/spec")).collect()
+/// Returns whether the update of either kind of set starts a rollout even without a changed time.
+fn starts_rollout_anyway(set: &Value, old: &Value) -> bool {
+    let is_changed = |role: &Value| {
+        let stored = stored_role(old, role);
+        rollout_fields(role) != rollout_fields(stored) || metadata(role) != metadata(stored)
+    };
+    let roles = list_at(set, "/spec/roles");
+    rollout_fields(set) != rollout_fields(old)
+        || roles.len() != list_at(old, "/spec/roles").len()
+        || roles.iter().any(is_changed)
+}
+
+/// Returns the spec fields of a LeaderWorkerSet or role whose change starts a rollout, without the
+/// time and without default values.
+fn rollout_fields(owner: &Value) -> Value {
+    let mut spec = json!({
+        "leaderWorkerTemplate": raw(owner, "/spec/leaderWorkerTemplate"),
+        "networkConfig": raw(owner, "/spec/networkConfig"),
+        "placementPolicy": raw(owner, "/spec/placementPolicy"),
+    });
+    for template in ds_hash::templates(&mut spec) {
+        keep_stored(template, &Value::Null, RESTARTED_AT);
+    }
+    ds_hash::canonical_json(spec)
+}
+
+/// Returns the labels and the annotations of a role. An empty map counts as absent.
+fn metadata(role: &Value) -> [Option<&Value>; 2] {
+    ["/metadata/labels", "/metadata/annotations"]
+        .map(|pointer| role.pointer(pointer).filter(|map| **map != json!({})))
 }
 
 /// Returns the text of the annotation, which is empty without a restart.

@@ -144,6 +144,63 @@ fn revert_of_a_change_with_its_own_time_returns_to_the_earlier_revision() {
 }
 
 #[test]
+fn earlier_time_is_accepted_only_with_another_change_that_starts_a_rollout() {
+    let group_patch = |patch: Value| json!({"spec": {"leaderWorkerTemplate": patch}});
+    let metadata =
+        |template: &str, metadata: Value| group_patch(json!({template: {"metadata": metadata}}));
+    let checksum = json!({"annotations": {"checksum/config": "2"}});
+    let subdomains = |policy: &str| json!({"spec": {"networkConfig": {"subdomainPolicy": policy}}});
+    let exclusive = json!({"type": "ExclusiveTopology", "topology": "rack"});
+    // The columns are the other change, to a LeaderWorkerSet or one role, and the resulting time.
+    for (change, expected) in [
+        (metadata("workerTemplate", checksum.clone()), EARLIER),
+        (metadata("leaderTemplate", checksum), EARLIER),
+        (
+            metadata("workerTemplate", json!({"labels": {"version": "2"}})),
+            EARLIER,
+        ),
+        (group_patch(json!({"size": 4})), EARLIER),
+        (group_patch(json!({"leaderTemplate": null})), EARLIER),
+        (subdomains("UniquePerReplica"), EARLIER),
+        (json!({"spec": {"placementPolicy": exclusive}}), EARLIER),
+        (json!({"spec": {"replicas": 4}}), NOON),
+        (json!({"spec": {"failurePolicy": {}}}), NOON),
+        (group_patch(json!({"maxGroupRestarts": 1})), NOON),
+        (
+            group_patch(json!({"restartPolicy": "RecreateGroupOnPodRestart"})),
+            NOON,
+        ),
+        (metadata("workerTemplate", json!({"labels": {}})), NOON),
+        (subdomains("Shared"), NOON),
+    ] {
+        for (kind, owner) in KINDS.into_iter().zip(["", "/spec/roles/1"]) {
+            let mut stored = manifest(kind, &group("v1", NOON));
+            json_patch::merge(stored.pointer_mut(owner).unwrap(), &change);
+            let mutated = update(kind, &manifest(kind, &group("v1", EARLIER)), &stored);
+            let expected = manifest(kind, &group("v1", expected));
+            let [actual, expected] =
+                [&mutated.object, &expected].map(|set| Vec::from_iter(templates(set).map(time)));
+            assert_eq!(actual, expected, "{kind:?} {change}");
+        }
+    }
+}
+
+#[test]
+fn earlier_time_is_accepted_with_a_change_to_the_metadata_of_a_role() {
+    let kind = Kind::DisaggregatedSet;
+    for (metadata, expected) in [
+        (json!({"annotations": {"checksum/config": "2"}}), EARLIER),
+        (json!({"labels": {"version": "2"}}), EARLIER),
+        (json!({"labels": {}}), NOON),
+    ] {
+        let mut stored = manifest(kind, &group("v1", NOON));
+        stored["spec"]["roles"][0]["metadata"] = metadata;
+        let mutated = update(kind, &manifest(kind, &group("v1", EARLIER)), &stored);
+        assert_same_templates(&mutated.object, &manifest(kind, &group("v1", expected)));
+    }
+}
+
+#[test]
 fn each_role_keeps_its_own_time() {
     let [none, noon, later] = [None, NOON, LATER].map(|time| group("v1", time));
     let stored = with_roles(&[("a", &noon), ("b", &none), ("c", &later)]);
