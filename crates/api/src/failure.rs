@@ -15,9 +15,10 @@ pub const MAX_RECENT_FAILURES: usize = 10;
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct FailurePolicy {
-    /// Termination grace period for all pods of a group that fails because a container restarted,
-    /// if shorter than their own (alpha extension). Rollouts, scale-downs and evictions keep the
-    /// full period. Defaults to 2. 0 disables it, so that the pods keep their own period.
+    /// Termination grace period for the pods of a group that fails because a container restarted, a
+    /// deadline passed or a node was lost, if shorter than their own (alpha extension). Pods on a
+    /// lost node keep their own period, as do all pods in rollouts, scale-downs, deletions and
+    /// evictions. Defaults to 2. 0 disables it.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub crash_grace_period_seconds: Option<i32>,

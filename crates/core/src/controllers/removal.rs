@@ -250,22 +250,26 @@ impl Removal<'_> {
     /// A failed step aborts the reconcile. A caller that chooses another error policy must still
     /// skip the deletions after a failed guard.
     pub fn steps(&self, lws: &Lws, leaders: &[&Pod]) -> Vec<Step> {
-        self.steps_with_grace_period(lws, leaders, None)
+        let mut steps = self.guards(lws);
+        steps.extend(self.deletions(lws, leaders, None));
+        steps
     }
 
-    /// Like [`Self::steps`], with a grace period in `seconds` that replaces that of the pod spec.
-    pub fn steps_with_grace_period(
-        &self,
-        lws: &Lws,
-        leaders: &[&Pod],
-        seconds: Option<u32>,
-    ) -> Vec<Step> {
+    /// Builds the checks that must precede the deletion of any pod.
+    pub fn guards(&self, lws: &Lws) -> Vec<Step> {
         let rule = self.rule();
         let reason = match &rule.record {
             Record::Counted(intervention) => intervention.reason(),
             Record::Logged(reason) => *reason,
         };
-        let mut steps: Vec<Step> = rule.guards.iter().map(|it| it.step(lws, reason)).collect();
+        rule.guards.iter().map(|it| it.step(lws, reason)).collect()
+    }
+
+    /// Builds the deletions that follow the [guards](Self::guards). A grace period in `seconds`
+    /// replaces that of the pod spec.
+    pub fn deletions(&self, lws: &Lws, leaders: &[&Pod], seconds: Option<u32>) -> Vec<Step> {
+        let rule = self.rule();
+        let mut steps = Vec::new();
         for leader in leaders {
             let intent = rule.deletion.intent(leader, seconds);
             let step = match &rule.record {

@@ -390,19 +390,13 @@ fn check_pod(
     ) {
         return check_recreation(store, history, pod, commit, context);
     }
+    if context.reason == Some(Reason::GroupCrashed) {
+        return check_worker_deletion(store, history, commit);
+    }
     // The manager never scales down by deleting pods. Kubernetes selects those.
     match context.reason {
         Some(Reason::LeaderTerminated) if !is_live(pod) => Ok(()),
         Some(Reason::OrphanObsolete) if controller(pod).is_none() && !is_leader(pod) => Ok(()),
-        Some(Reason::GroupCrashed)
-            if policy(store, commit).is_object()
-                && policy(store, commit)["crashGracePeriodSeconds"] != 0
-                && history
-                    .leader_of(pod)
-                    .is_some_and(|leader| history.failures.contains_key(&leader)) =>
-        {
-            Ok(())
-        }
         Some(Reason::QuotaNeeded) if has_replacement_gate(pod) => Ok(()),
         Some(Reason::GroupScaledDown) if is_above_replicas(store, pod) => Ok(()),
         Some(Reason::GroupSplit) => Ok(()),
@@ -413,14 +407,7 @@ fn check_pod(
         }
         // `capacity::check_commit` has verified the reason.
         Some(Reason::GroupYields) => Ok(()),
-        Some(Reason::NodeLost)
-            if has_lost_node(store, |member| {
-                history.former_leader_of(member).as_deref() == Some(uid(pod))
-                    || uid(member) == uid(pod)
-            }) =>
-        {
-            Ok(())
-        }
+        Some(Reason::NodeLost) if has_group_lost_node(store, history, uid(pod)) => Ok(()),
         Some(Reason::PodUnreachable)
             if commit.before.as_deref().is_some_and(is_terminating)
                 && has_lost_node(store, |other| uid(other) == uid(pod)) =>
@@ -449,6 +436,43 @@ fn is_above_replicas(store: &Store, leader: &Value) -> bool {
             && index
                 .as_ref()
                 .is_ok_and(|index| *index >= number(sts, "/spec/replicas"))
+    })
+}
+
+/// Checks a worker that is deleted with `crashGracePeriodSeconds`, ahead of its leader.
+fn check_worker_deletion(
+    store: &Store,
+    history: &mut History,
+    commit: &Commit,
+) -> Result<(), Violation> {
+    let policy = policy(store, commit);
+    let is_enabled = policy.is_object() && policy["crashGracePeriodSeconds"] != 0;
+    let leader = history.leader_of(&commit.object).unwrap_or_default();
+    // A manager whose clock is ahead of the kubelet's ends a deadline early.
+    let seems_overdue = history.clock_jumped
+        && store
+            .list(Kind::Pod)
+            .any(|(_, pod)| uid(pod) == leader && failed_unready_deadline(pod));
+    let has_failed = history.failures.contains_key(&leader)
+        || is_overdue(store, commit)
+        || seems_overdue
+        || has_group_lost_node(store, history, &leader);
+    if !is_enabled || !has_failed {
+        let message = format!(
+            "{} was deleted with the grace period of a crash",
+            commit.key
+        );
+        return Invariant::RecreateOnlyAfterFailure.fail(message);
+    }
+    // The deletion may remove the only unready pod, and the leader's deletion is still justified.
+    history.failures.entry(leader).or_default();
+    Ok(())
+}
+
+/// Returns whether a pod of the group whose leader has this UID was on a lost node.
+fn has_group_lost_node(store: &Store, history: &History, leader: &str) -> bool {
+    has_lost_node(store, |member| {
+        uid(member) == leader || history.former_leader_of(member).as_deref() == Some(leader)
     })
 }
 
@@ -551,6 +575,13 @@ fn check_recreation(
         }
         return Invariant::RecreateOnlyAfterFailure
             .fail(format!("{} was deleted twice", commit.key));
+    }
+    // An interrupted recreation after a lost node is resumed, and counts as no restart.
+    if annotation(leader, annotations::GROUP_FAILURE).contains("NodeLost")
+        && context.reason == Some(Reason::GroupFailed)
+        && has_group_lost_node(store, history, &id)
+    {
+        return Ok(());
     }
     // Such a leader has waited out the backoff of its predecessor, which counts as no restart.
     if is_gated(leader) && follows_failed_pod(store, commit, REJECTION) {

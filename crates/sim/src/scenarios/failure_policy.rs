@@ -30,6 +30,7 @@ fn unready_slices() -> Scenario {
         .then([Settle])
         .then((0..3).map(|group| DisruptPod(group, 0, PodFault::StayUnready)))
         .check(|world| equal("group deletions", world.deleted_leaders().len(), 3))
+        .check(grace_periods(2))
         .named("slices_share_one_queue")
 }
 
@@ -111,6 +112,7 @@ fn for_identity(identity: &str, spec: &LwsSpec) -> Vec<Scenario> {
         Case::lws(with(deadlines.clone()).image(BROKEN).max_restarts(1))
             .then([Wait(500), CrashManager])
             .check(failures(&["StartupDeadlineExceeded"; 2]))
+            .check(grace_periods(2))
             .named(&name("startup_deadline")),
         Case::running(spec.clone())
             .then([Edit(json!({"failurePolicy": deadlines})), Settle])
@@ -120,6 +122,7 @@ fn for_identity(identity: &str, spec: &LwsSpec) -> Vec<Scenario> {
                 CrashManager,
             ])
             .check(failures(&["UnreadyDeadlineExceeded"]))
+            .check(grace_periods(2))
             .named(&name("unready_deadline")),
         Case::running(with(deadlines))
             .then([DisruptPod(0, 1, PodFault::Event(Event::Flap)), Settle])

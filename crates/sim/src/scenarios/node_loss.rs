@@ -7,6 +7,8 @@ use lws_api::names::GROUP_READY;
 use super::prelude::*;
 use super::{crashes, generators};
 use crate::actors::kubelet::is_condition_true;
+use crate::invariants::objects::starts_deletion;
+use crate::world::Setup;
 
 /// The duration of a node outage that is long enough for the pods to be evicted, in seconds.
 const LONG_OUTAGE: u64 = 1200;
@@ -19,6 +21,10 @@ fn with_readiness_gate(spec: LwsSpec) -> LwsSpec {
 fn with_policy(spec: LwsSpec) -> LwsSpec {
     let policy = json!({"afterSeconds": 30, "forceDeleteAfterSeconds": 30});
     with_readiness_gate(spec).with(json!({"failurePolicy": {"nodeLost": policy}}))
+}
+
+fn one_pod_per_node(setup: &mut Setup) {
+    setup.node_capacity = Some([1; 3]);
 }
 
 fn outage(pod_index: usize, seconds: u64) -> UserAction {
@@ -72,6 +78,11 @@ pub fn scenarios() -> Vec<Scenario> {
                     .check(serving_after(120, 2))
                     .check(|world| equal("deletions", world.group_deletions(), 1))
                     .named(&name("is_replaced")),
+                Case::running(protected.clone())
+                    .with(one_pod_per_node)
+                    .then([outage(pod_index, LONG_OUTAGE)])
+                    .check(only_the_lost_pod_keeps_its_grace_period)
+                    .named(&name("keeps_its_grace_period")),
                 Case::running(after_10_seconds.clone())
                     .then([DisruptPod(
                         0,
@@ -120,6 +131,14 @@ pub fn scenarios() -> Vec<Scenario> {
             ]);
         }
         all.extend([
+            // The worker is deleted before its leader, which must not count as a restart.
+            crashes::case_at_every_request(
+                &format!("{identity}_crashes_and_node_returns"),
+                Case::running(protected.clone())
+                    .with(one_pod_per_node)
+                    .then([outage(0, 31)])
+                    .check(serving_pods(2)),
+            ),
             crashes::at_every_request(
                 &format!("{identity}_crashes"),
                 protected,
@@ -143,7 +162,35 @@ pub fn scenarios() -> Vec<Scenario> {
             ),
         ]);
     }
+    all.push(role_loses_a_node());
     all
+}
+
+fn role_loses_a_node() -> Scenario {
+    let mut manifest = DsSpec::uniform(&[1], (1, 0)).manifest();
+    manifest["spec"]["roles"][0]["spec"] = with_policy(LwsSpec::new(1, 2)).0;
+    Case::ds_with_real_children(manifest)
+        .with(one_pod_per_node)
+        .then([Settle, outage(1, LONG_OUTAGE)])
+        .check(only_the_lost_pod_keeps_its_grace_period)
+        .named("ds_worker_keeps_its_grace_period")
+}
+
+/// Checks the first deletion of each bound pod. The failure policy allows 2 seconds instead of 30.
+fn only_the_lost_pod_keeps_its_grace_period(world: &World) -> Result<(), String> {
+    let loss = commits(world, Kind::Node)
+        .find(|commit| commit.object["status"]["conditions"][0]["status"] == "Unknown");
+    let lost_node = &*loss.ok_or("no node was lost")?.key.name;
+    let deletions = commits(world, Kind::Pod)
+        .filter(|commit| starts_deletion(commit) && commit.object["spec"]["nodeName"].is_string());
+    let mut shortened = 0;
+    for commit in deletions {
+        let is_lost = commit.object["spec"]["nodeName"] == lost_node;
+        let seconds = number(&commit.object, "/metadata/deletionGracePeriodSeconds");
+        equal(&commit.key.name, seconds, if is_lost { 30 } else { 2 })?;
+        shortened += usize::from(!is_lost);
+    }
+    ensure(shortened > 0, "no pod on another node was deleted")
 }
 
 /// Returns the pods as they were `seconds` after the first node was lost.

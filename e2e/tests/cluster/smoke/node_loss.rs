@@ -11,7 +11,7 @@ use lws_e2e::fixtures::node_loss::{
     FAST_DETECTION, LOST, SETS, SPARE, create_sets, live_pods, lws, wait_for_endpoints,
     wait_for_reason,
 };
-use lws_e2e::{DsBuilder, Kind, TestContext, on_own_cluster_with};
+use lws_e2e::{DsBuilder, Kind, LwsBuilder, TestContext, on_own_cluster_with};
 use serde_json::json;
 
 /// Creates a set whose worker mounts a bound claim with this access mode.
@@ -44,9 +44,13 @@ async fn groups_on_a_lost_node_are_replaced() -> Result<()> {
         // replaced.
         let no_force = json!({"failurePolicy": {"nodeLost": {"forceDeleteAfterSeconds": null}}});
         ctx.create(lws("hash-unforced", 2).spec(no_force)).await?;
-        let role = |name| json!({"spec": lws(name, 2).json()["spec"]});
-        let ds = DsBuilder::new("llm", &[]).role("prefill", role("ordinal-worker"));
-        ctx.create(ds.role("decode", role("hash-leader"))).await?;
+        // The pod on the healthy node has a long grace period, which the failure policy shortens.
+        let slow = json!({"spec": {"terminationGracePeriodSeconds": 3600}});
+        let slow_leader = lws("ordinal-worker", 2).group(json!({"leaderTemplate": slow}));
+        let slow_worker = lws("hash-leader", 2).pod(slow);
+        let role = |lws: LwsBuilder| json!({"spec": lws.json()["spec"]});
+        let ds = DsBuilder::new("llm", &[]).role("prefill", role(slow_leader));
+        ctx.create(ds.role("decode", role(slow_worker))).await?;
         wait_for_endpoints(ctx, "leaders", 9).await?;
         ctx.kubectl(&["uncordon", SPARE]).await?;
         let old = live_pods(ctx);
@@ -77,6 +81,11 @@ async fn groups_on_a_lost_node_are_replaced() -> Result<()> {
             assert_eq!(failure["reason"], "NodeLost");
             assert_eq!(failure["node"], LOST);
         }
+        let slow_pods = state.versions(Kind::Pod).filter(|pod| {
+            pod.int_at("/spec/terminationGracePeriodSeconds") == 3600 && pod.is_terminating()
+        });
+        let periods = slow_pods.map(|pod| pod.int_at("/metadata/deletionGracePeriodSeconds"));
+        assert_eq!(periods.max(), Some(2));
         let mut versions = state.versions(Kind::DisaggregatedSet);
         assert!(versions.any(|ds| ds.is("NodeLost")));
         Ok(())

@@ -1,5 +1,6 @@
 //! Terminates, retains and finalizes the groups that may not be recreated any more.
 
+use jiff::Timestamp;
 use lws_api::leaderworkerset::GroupIdentity;
 use lws_api::names::{EXHAUSTED_FINALIZER, annotation, label};
 use serde_json::json;
@@ -71,7 +72,11 @@ fn cleared_counts(group: &GroupContext<'_>) -> Result<Option<RestartCounts>, Pla
 /// Annotates the leader as exhausted, adds the finalizer to all pods and deletes the leader. The
 /// annotation comes first so that an interrupted sequence is resumed. Test:
 /// `interrupted_exhaustion_is_resumed`.
-pub(super) fn terminate(group: &GroupContext<'_>, cause: Option<PodFailureCause>) -> Vec<Step> {
+pub(super) fn terminate(
+    group: &GroupContext<'_>,
+    cause: Option<PodFailureCause>,
+    now: Timestamp,
+) -> Vec<Step> {
     let leader = group.leader;
     let mut steps = Vec::from_iter(mark_exhausted(leader));
     for pod in members(group.snapshot, leader) {
@@ -80,7 +85,11 @@ pub(super) fn terminate(group: &GroupContext<'_>, cause: Option<PodFailureCause>
             steps.push(steps::patch_pod(pod, body, Reason::LimitReached));
         }
     }
-    steps.extend(recreate::after_failure(group, &Removal::Exhausted(cause)));
+    steps.extend(recreate::after_failure(
+        group,
+        &Removal::Exhausted(cause),
+        now,
+    ));
     steps
 }
 

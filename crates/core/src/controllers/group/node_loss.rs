@@ -22,6 +22,9 @@ use crate::model::{FOREGROUND_FINALIZER, Lws, NodeState, Phase, Pod, StatefulSet
 use crate::plan::{OnError, PodFailureCause, PodFailureKind, Reason, Requirement, Step};
 use crate::room::node_pool::has_explicit_delay;
 
+/// The reason of a failure whose cause is a lost node.
+pub(super) const NODE_LOST: &str = "NodeLost";
+
 /// A pod on a *lost* node: one that is not Ready or was deleted.
 #[derive(Clone, Copy)]
 pub(super) struct LostPod<'a> {
@@ -41,7 +44,7 @@ impl<'a> LostPod<'a> {
         let cause = PodFailureCause {
             pod: self.pod.key().name.clone(),
             node: self.pod.node.clone(),
-            kind: PodFailureKind::Disrupted("NodeLost".into()),
+            kind: PodFailureKind::Disrupted(NODE_LOST.into()),
             container: None,
             message: Box::default(),
         };

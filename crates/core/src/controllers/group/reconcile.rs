@@ -121,7 +121,7 @@ fn emit(snapshot: &GroupSnapshot, verdict: GroupVerdict<'_>, now: Timestamp, pla
             plan.steps.extend(exhausted::finalize(&retained));
         }
         GroupVerdict::Exhausted(group, Exhausted::FinishTerminating) => {
-            plan.steps.extend(exhausted::terminate(&group, None));
+            plan.steps.extend(exhausted::terminate(&group, None, now));
         }
         GroupVerdict::Exhausted(group, Exhausted::Finalize { counts, retained }) => {
             // The count is cleared first, so that the new group starts at 0. Test:
@@ -142,10 +142,15 @@ fn emit(snapshot: &GroupSnapshot, verdict: GroupVerdict<'_>, now: Timestamp, pla
             plan.steps.push(respond::store_counts(&group, &counts));
         }
         GroupVerdict::Respond(group, response) => emit_response(&group, response, now, plan),
-        // A leader can exit during the backoff after a crash, so the crash grace period may apply.
+        // The crash grace period applies after a lost node, and if a leader exits during the
+        // backoff after a crash.
         // Test: `grace_period_after_a_crash_applies_if_the_leader_exits_later`.
-        GroupVerdict::Recreate(group, removal @ Removal::LeaderExited(_)) => {
-            plan.steps.extend(recreate::after_failure(&group, &removal));
+        GroupVerdict::Recreate(
+            group,
+            removal @ (Removal::LeaderExited(_) | Removal::NodeLost(..)),
+        ) => {
+            plan.steps
+                .extend(recreate::after_failure(&group, &removal, now));
         }
         GroupVerdict::Recreate(group, removal) => {
             plan.steps.extend(removal.steps(group.lws, &[group.leader]));
@@ -164,8 +169,9 @@ fn emit_response(group: &GroupContext<'_>, response: Response, now: Timestamp, p
                 plan.steps.push(respond::store_counts(group, &counts));
             }
             plan.steps.extend(blame::record(group, None, now));
+            let removal = Removal::PodFailed(cause);
             plan.steps
-                .extend(recreate::after_failure(group, &Removal::PodFailed(cause)));
+                .extend(recreate::after_failure(group, &removal, now));
         }
         Response::StartBackoff {
             cause,
@@ -178,7 +184,8 @@ fn emit_response(group: &GroupContext<'_>, response: Response, now: Timestamp, p
         }
         Response::ContinueBackoff => emit_gates(readiness_gate::assess(group, false), now, plan),
         Response::ExhaustedByRule(cause) => {
-            plan.steps.extend(exhausted::terminate(group, Some(cause)));
+            plan.steps
+                .extend(exhausted::terminate(group, Some(cause), now));
         }
         Response::ExhaustedByMaxRestarts(cause) => {
             // Only a user can recover an exhausted group, so the limit and count must be current.
@@ -186,7 +193,8 @@ fn emit_response(group: &GroupContext<'_>, response: Response, now: Timestamp, p
             plan.steps
                 .push(check_owner(Kind::LeaderWorkerSet, &group.lws.meta));
             plan.steps.extend(blame::record(group, None, now));
-            plan.steps.extend(exhausted::terminate(group, Some(cause)));
+            plan.steps
+                .extend(exhausted::terminate(group, Some(cause), now));
         }
         Response::InvalidCounts(error) => {
             plan.errors.push(error);

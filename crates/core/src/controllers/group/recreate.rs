@@ -1,53 +1,76 @@
-//! Takes a failed group down, with the shorter grace period of a crash.
+//! Takes a failed group down, with a shorter grace period if its requests can no longer finish.
 
+use jiff::Timestamp;
+use lws_api::failure::FailureAction;
 use serde_json::json;
 
 use super::context::GroupContext;
-use super::steps;
+use super::node_loss::NODE_LOST;
+use super::{respond, steps};
 use crate::controllers::removal::Removal;
 use crate::model::{Kind, Pod};
 use crate::plan::{Intent, OnError, PodFailureKind, Propagation, Reason, RecordedFailure, Step};
 
 /// Builds the `removal` of a group in which a pod failed.
 ///
-/// After a crash, `failurePolicy.crashGracePeriodSeconds` shortens the grace period of the pods. A
-/// second deletion does not shorten a termination that the kubelet has started, so the workers are
-/// then deleted before their leader, whose deletion starts the garbage collector. Test:
-/// `crash_deletes_workers_first_and_never_extends_a_grace_period`.
-pub(super) fn after_failure(group: &GroupContext<'_>, removal: &Removal<'_>) -> Vec<Step> {
-    let mut steps = Vec::new();
+/// If `failurePolicy.crashGracePeriodSeconds` applies, the workers are deleted before their leader,
+/// whose deletion starts the garbage collector. The reason is that a second deletion does not
+/// shorten a termination that the kubelet has started.
+// Test: `crash_deletes_workers_first_and_never_extends_a_grace_period`.
+pub(super) fn after_failure(
+    group: &GroupContext<'_>,
+    removal: &Removal<'_>,
+    now: Timestamp,
+) -> Vec<Step> {
+    let mut steps = removal.guards(group.lws);
     let mut leader_grace_period = None;
-    if let Some(seconds) = crash_grace_period(group) {
-        let is_longer =
-            |pod: &Pod| pod.grace_period_seconds > seconds && !pod.meta.is_terminating();
+    if let Some(seconds) = crash_grace_period(group, removal) {
+        // A pod on a lost node keeps its own period, because a force deletion counts from its end.
+        // Test: `lost_node_shortens_the_grace_period_of_the_pods_on_other_nodes`.
+        let is_shortened = |pod: &Pod| {
+            pod.grace_period_seconds > seconds
+                && !pod.meta.is_terminating()
+                && group.snapshot.lost_nodes.get(pod).is_none()
+        };
         let workers: Vec<_> = group
             .members()
-            .filter(|pod| !pod.is_leader() && is_longer(pod))
+            .filter(|pod| !pod.is_leader() && is_shortened(pod))
             .collect();
         if !workers.is_empty() {
+            // If the manager stops here and the node returns, the deleted workers must not count as
+            // a restart. Test: `interrupted_recreation_is_not_counted_if_the_node_returns`.
+            if let Removal::NodeLost(cause, _) = removal {
+                let action = FailureAction::RecreateGroupAndIgnoreMaxRestarts;
+                steps.push(respond::store_failure(group, action, cause.clone(), now));
+            }
             steps.extend(shorten_replacements(group, seconds));
         }
         for pod in workers {
             let delete = Intent::delete_pod(pod, Propagation::Background, Some(seconds));
             steps.push(Step::new(Reason::GroupCrashed, delete));
         }
-        if is_longer(group.leader) {
+        if is_shortened(group.leader) {
             leader_grace_period = Some(seconds);
         }
     }
-    steps.extend(removal.steps_with_grace_period(group.lws, &[group.leader], leader_grace_period));
+    steps.extend(removal.deletions(group.lws, &[group.leader], leader_grace_period));
     steps
 }
 
-/// Returns the grace period of the failure policy, in seconds, if a container has crashed. Test:
-/// `crash_during_the_backoff_of_an_eviction_changes_neither_count_nor_grace_period`.
-fn crash_grace_period(group: &GroupContext<'_>) -> Option<u32> {
-    let policy = group.lws.spec.failure_policy.as_ref()?;
-    let seconds = policy.crash_grace_period_seconds()?;
-    if RecordedFailure::read(group.leader)?.cause.kind != PodFailureKind::Restarted {
-        return None;
+/// Returns the grace period of the failure policy, in seconds, after a crash, a missed deadline or
+/// a lost node. After a deletion or an eviction, the running requests can still finish.
+// Tests: `grace_period_is_shortened_unless_a_pod_was_deleted_or_evicted`,
+// `crash_during_the_backoff_of_an_eviction_changes_neither_count_nor_grace_period`.
+fn crash_grace_period(group: &GroupContext<'_>, removal: &Removal<'_>) -> Option<u32> {
+    let seconds = group.failure_policy()?.crash_grace_period_seconds()?;
+    let recorded = RecordedFailure::read(group.leader).map(|recorded| recorded.cause);
+    match &recorded.as_ref().or(removal.cause())?.kind {
+        PodFailureKind::Restarted
+        | PodFailureKind::StartupDeadline
+        | PodFailureKind::UnreadyDeadline => Some(seconds.unsigned_abs()),
+        PodFailureKind::Disrupted(reason) if &**reason == NODE_LOST => Some(seconds.unsigned_abs()),
+        _ => None,
     }
-    Some(seconds.unsigned_abs())
 }
 
 /// Shortens the grace period in the worker StatefulSet's template, because it may replace deleted

@@ -188,14 +188,20 @@ pub(super) fn record_failure(
         FailureKind::Terminal => failed.time().unwrap_or(now),
         _ => now,
     };
-    let record = RecordedFailure::encode(group.leader, failed.action, failed.cause(), time);
-    let body = MetadataPatch::annotations([record]).body();
-    steps.push(steps::patch_pod(
-        group.leader,
-        body,
-        Reason::FailureRecorded,
-    ));
+    steps.push(store_failure(group, failed.action, failed.cause(), time));
     steps
+}
+
+/// Builds the patch that writes a [`RecordedFailure`], without the checks that precede it.
+pub(super) fn store_failure(
+    group: &GroupContext<'_>,
+    action: FailureAction,
+    cause: PodFailureCause,
+    time: Timestamp,
+) -> Step {
+    let record = RecordedFailure::encode(group.leader, action, cause, time);
+    let body = MetadataPatch::annotations([record]).body();
+    steps::patch_pod(group.leader, body, Reason::FailureRecorded)
 }
 
 /// Stores the restart counts, unless another reconcile has changed them since they were read.

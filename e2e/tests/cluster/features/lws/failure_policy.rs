@@ -94,6 +94,21 @@ async fn crash_shortens_the_grace_period_and_eviction_is_not_counted_as_a_restar
 }
 
 #[tokio::test]
+async fn missed_deadline_shortens_the_grace_period() -> Result<()> {
+    on_shared_cluster(async |ctx| {
+        for (name, identity) in [("ordinal", "Ordinal"), ("hash", "Hash")] {
+            let lws = with_policy(name, json!({"unreadyDeadlineSeconds": 1}));
+            ctx.create_and_wait(lws.identity(identity)).await?;
+            ctx.wait_for_steady_state().await?;
+            let hang = async |pod: &str| ctx.hang(pod).await;
+            assert_eq!(recreate(ctx, name, hang).await?, [2; 3]);
+        }
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
 async fn ignored_sidecar_replaces_no_pod_even_after_its_rule_is_removed() -> Result<()> {
     on_shared_cluster(async |ctx| {
         let policy = json!({"rules": [{"action": "Ignore", "containerNames": ["log"]}]});

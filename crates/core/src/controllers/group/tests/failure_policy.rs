@@ -12,7 +12,7 @@ use super::fixture::{
     COUNT_AND_DELETE, Fixture, Reconciled, assert_no_op, assert_waits, restarted, time,
     unknown_restart_policy,
 };
-use super::hash::{LEADER, serving};
+use super::hash::{HOST, LEADER, serving};
 use super::node_loss::{one_pod_per_node, set_node};
 use crate::controllers::group::failure::{FailureKind, PodFailure};
 use crate::model::{EVICTED, Kind};
@@ -233,7 +233,8 @@ fn assert_deadline(mut fixture: Fixture, second: i64, reason: &str) {
     fixture.now_seconds = second;
     assert_eq!(decide(&mut fixture), Some(RecreateGroup));
     let result = fixture.reconcile("x-0");
-    assert_eq!(result.writes(), COUNT_AND_DELETE);
+    assert_eq!(result.writes()[0], COUNT_AND_DELETE[0]);
+    assert_eq!(deletions(&result).last(), Some(&("x-0", Some(2))));
     assert_eq!(result.plan.failure.unwrap().reason, reason);
 }
 
@@ -545,5 +546,107 @@ fn grace_period_after_a_crash_applies_if_the_leader_exits_later() {
     set_node(&mut fixture, "n", "False", 0);
     fixture.set_phase(LEADER, "Failed");
     let result = fixture.reconcile(LEADER);
-    assert_eq!(deletions(&result).last(), Some(&(LEADER, Some(2))));
+    let [first, second] = [1, 2].map(|ordinal| format!("{HOST}-{ordinal}"));
+    assert_eq!(
+        deletions(&result),
+        [(&*first, Some(2)), (&*second, Some(2)), (LEADER, None)]
+    );
+}
+
+#[test]
+fn grace_period_is_shortened_unless_a_pod_was_deleted_or_evicted() {
+    type Failure = fn(&mut Fixture);
+    let never_starts: Failure =
+        |fixture| set_condition(fixture, "x-0-1", "ContainersReady", "False", 0);
+    let hangs: Failure = |fixture| {
+        for pod in PODS {
+            set_condition(fixture, pod, "ContainersReady", "True", 5);
+        }
+        fixture.reconcile("x-0");
+        set_condition(fixture, "x-0-1", "ContainersReady", "False", 500);
+    };
+    let shortened = vec![("x-0-1", Some(2)), ("x-0-2", Some(2)), ("x-0", Some(2))];
+    let cases: [(&str, Failure, _); 5] = [
+        ("crash", |it| it.restart("x-0-1"), shortened.clone()),
+        ("startup deadline", never_starts, shortened.clone()),
+        ("unready deadline", hangs, shortened),
+        (
+            "deletion",
+            |it| it.terminate(Kind::Pod, "x-0-1"),
+            vec![("x-0", None)],
+        ),
+        ("eviction", |it| evict(it, "x-0-1"), vec![("x-0", None)]),
+    ];
+    for (name, fail, expected) in cases {
+        let mut fixture = with_deadlines();
+        fail(&mut fixture);
+        fixture.now_seconds = 1000;
+        assert_eq!(decide(&mut fixture), Some(RecreateGroup), "{name}");
+        assert_eq!(deletions(&fixture.reconcile("x-0")), expected, "{name}");
+    }
+}
+
+#[test]
+fn lost_node_shortens_the_grace_period_of_the_pods_on_other_nodes() {
+    let disabled = json!({"failurePolicy": {"crashGracePeriodSeconds": 0}});
+    let independent_pods = json!({"leaderWorkerTemplate": {"restartPolicy": "None"}});
+    // The columns are a patch of the spec, the pod whose node is lost, and the deletions.
+    for (patch, lost, expected) in [
+        (
+            json!({}),
+            "x-0-1",
+            vec![("x-0-2", Some(2)), ("x-0", Some(2))],
+        ),
+        (
+            json!({}),
+            "x-0",
+            vec![("x-0-1", Some(2)), ("x-0-2", Some(2)), ("x-0", None)],
+        ),
+        (disabled, "x-0-1", vec![("x-0", None)]),
+        (independent_pods, "x-0-1", vec![("x-0", None)]),
+    ] {
+        let mut spec = json!({"failurePolicy": {"nodeLost": {"afterSeconds": 30}}});
+        json_patch::merge(&mut spec, &patch);
+        let mut fixture = one_pod_per_node(spec);
+        set_node(&mut fixture, lost, "Unknown", 0);
+        fixture.now_seconds = 30;
+        let result = fixture.reconcile("x-0");
+        assert_eq!(deletions(&result), expected, "{patch} {lost}");
+        let checks = [
+            "verify LeaderWorkerSet x".to_owned(),
+            format!("verify Node {lost}"),
+        ];
+        assert_eq!(result.writes()[..2], checks);
+    }
+}
+
+#[test]
+fn interrupted_recreation_is_not_counted_if_the_node_returns() {
+    let group = || {
+        one_pod_per_node(json!({
+            "failurePolicy": {"nodeLost": {"afterSeconds": 30}},
+            "leaderWorkerTemplate": {"maxGroupRestarts": 0},
+        }))
+    };
+    let mut lost = group();
+    set_node(&mut lost, "x-0-1", "Unknown", 0);
+    lost.now_seconds = 30;
+    assert_eq!(
+        lost.reconcile("x-0").writes()[2..],
+        [
+            "patch Pod x-0",
+            "patch StatefulSet x-0",
+            "delete Pod x-0-2",
+            "delete Pod x-0"
+        ]
+    );
+
+    let mut returned = group();
+    let annotations = &lost.pod("x-0")["metadata"]["annotations"];
+    returned.edit_pod("x-0", json!({"metadata": {"annotations": annotations}}));
+    returned.terminate(Kind::Pod, "x-0-2");
+    let result = returned.reconcile("x-0");
+    assert_eq!(deletions(&result), [("x-0-1", Some(2)), ("x-0", Some(2))]);
+    assert!(!returned.is_retained("x-0"));
+    assert_eq!(returned.restart_counts(), Value::Null);
 }

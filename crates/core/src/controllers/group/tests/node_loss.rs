@@ -37,8 +37,8 @@ fn bind_pods(fixture: &mut Fixture) {
     }
 }
 
-/// Starts the group of leader `x-0` and makes a worker's node unreachable. Asserts that only the
-/// leader is deleted, and then removes the group as the garbage collector would.
+/// Starts the group of leader `x-0` and makes a worker's node unreachable. Asserts that the
+/// group is recreated, and then removes the group as the garbage collector would.
 pub(super) fn start_and_lose_node(fixture: &mut Fixture) {
     fixture.edit_spec(json!({"failurePolicy": {"nodeLost": {"afterSeconds": 30}}}));
     fixture.reconcile("x-0");
@@ -71,13 +71,18 @@ pub(super) fn due_at(fixture: &mut Fixture, second: i64) -> Vec<String> {
     fixture.reconcile("x-0").writes()
 }
 
-/// Returns the steps that recreate group 0 after the loss of `node`.
+/// Returns the steps that recreate group 0 after the loss of `node`. The workers on other nodes are
+/// deleted first, with a shorter grace period.
 pub(super) fn recreation(node: &str) -> Vec<String> {
-    vec![
+    let mut steps = vec![
         "verify LeaderWorkerSet x".to_owned(),
         format!("verify Node {node}"),
-        "delete Pod x-0".to_owned(),
-    ]
+        "patch Pod x-0".to_owned(),
+        "patch StatefulSet x-0".to_owned(),
+    ];
+    let pods = ["x-0-1", "x-0-2"].into_iter().filter(|pod| *pod != node);
+    steps.extend(pods.chain(["x-0"]).map(|pod| format!("delete Pod {pod}")));
+    steps
 }
 
 #[test]

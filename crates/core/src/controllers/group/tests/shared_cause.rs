@@ -15,6 +15,13 @@ use crate::model::state::UnreadyRecord;
 use crate::plan::RecordedFailure;
 use crate::testing::{CacheExt, disaggregated_set, key, leader, lws, node, owner, worker};
 
+/// The steps that recreate group 0 if the nodes of both workers are lost.
+const RECREATION_WITHOUT_WORKERS: [&str; 3] = [
+    "verify LeaderWorkerSet x",
+    "verify Node x-0-1",
+    "delete Pod x-0",
+];
+
 /// Reports which of the containers `c` and `log` are unready. As the kubelet does, this changes the
 /// time of a condition only with its status.
 fn set_unready(fixture: &mut Fixture, pod: &str, unready: &[&str]) {
@@ -524,14 +531,17 @@ fn delay_restarts_when_the_pool_returns() {
     set_gpu_node(&mut fixture, "a", "True", 90);
     let triggers = set_gpu_node(&mut fixture, "b", "True", 100);
     assert!(triggers.groups.contains(&key("x-0")));
-    assert_eq!(due_at(&mut fixture, 130), recreation("x-0-1"));
+    assert_eq!(due_at(&mut fixture, 130), RECREATION_WITHOUT_WORKERS);
 }
 
 #[test]
 fn eviction_by_kubernetes_ends_the_wait_for_a_lost_pool() {
     let mut fixture = with_lost_pool();
     fixture.terminate(Kind::Pod, "x-0-1");
-    assert_eq!(fixture.reconcile("x-0").writes(), recreation("x-0-1"));
+    assert_eq!(
+        fixture.reconcile("x-0").writes(),
+        RECREATION_WITHOUT_WORKERS
+    );
 }
 
 #[test]
@@ -551,7 +561,7 @@ fn group_on_a_deleted_node_is_replaced_without_waiting_for_kubernetes() {
     fixture.cache.delete(node("x-0-1"));
     fixture.cache.delete(node("x-0-2"));
     assert_waits(&fixture.reconcile("x-0"), 30);
-    assert_eq!(due_at(&mut fixture, 130), recreation("x-0-1"));
+    assert_eq!(due_at(&mut fixture, 130), RECREATION_WITHOUT_WORKERS);
     fixture.terminate(Kind::StatefulSet, "x-0");
     fixture.terminate(Kind::Pod, "x-0-1");
     fixture.assert_writes(
@@ -666,7 +676,10 @@ fn crash_within_the_grace_period_before_a_kubelet_reports_a_disruption_is_its_co
 fn deleted_node_ends_the_wait_for_a_lost_pool() {
     let mut fixture = with_lost_pool();
     fixture.cache.delete(node("x-0-1"));
-    assert_eq!(fixture.reconcile("x-0").writes(), recreation("x-0-1"));
+    assert_eq!(
+        fixture.reconcile("x-0").writes(),
+        RECREATION_WITHOUT_WORKERS
+    );
 }
 
 #[test]
