@@ -368,7 +368,8 @@ pub struct LeaderWorkerTemplate {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
     pub volume_claim_templates: Option<Vec<ClaimTemplate>>,
-    /// Lifecycle of the claims created from volumeClaimTemplates.
+    /// Lifecycle of the claims created from volumeClaimTemplates. If both rules are Delete in a
+    /// role of a DisaggregatedSet, a finished rollout also deletes the claims of the old revision.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub persistent_volume_claim_retention_policy: Option<ClaimRetentionPolicy>,
 }

@@ -30,6 +30,9 @@ pub enum Reason {
     ClaimDiffers,
     /// The group of a PersistentVolumeClaim was scaled down under `whenScaled: Delete`.
     ClaimScaledDown,
+    /// A finished rollout has replaced the revision of a PersistentVolumeClaim, and both retention
+    /// rules are `Delete`.
+    ClaimReplaced,
     /// A new template is checked with a dry-run pod creation before it is rolled out.
     TemplateChanged,
     /// A headless Service does not exist.
@@ -60,7 +63,7 @@ pub enum Reason {
     RestartIgnored,
     /// The cause of a failure and the action of the failure policy are annotated on the leader.
     FailureRecorded,
-    /// The workers of a crashed group get the grace period of the failure policy.
+    /// The workers of a failed group get the grace period of the failure policy.
     GroupCrashed,
     /// A pod of the group failed.
     GroupFailed,

@@ -1,14 +1,16 @@
 //! Checks that a PersistentVolumeClaim is deleted only as its retention policy specifies.
 //!
-//! The check reads only the history of the resource that the user created. For the claims of a
-//! DisaggregatedSet role, that is the DisaggregatedSet and not its child LeaderWorkerSets.
+//! The check reads the policy from the history of the resource that the user created. For the
+//! claims of a DisaggregatedSet role, that is the DisaggregatedSet. A deletion after a rollout also
+//! needs the policy of the old child.
 
 use lws_api::names::{ds_label, label as labels};
 use serde_json::Value;
 
-use super::objects::{elements, is_by_manager, starts_deletion};
+use super::objects::{elements, is_by_manager, is_serving, starts_deletion};
+use super::updated::IMAGE;
 use super::{Invariant, Violation};
-use crate::actors::{label, number, uid};
+use crate::actors::{is_leader, label, number, uid};
 use crate::apiserver::{Change, Commit, Kind, Store, is_terminating};
 
 pub(super) fn check_deletion(store: &Store, commit: &Commit) -> Result<(), Violation> {
@@ -54,7 +56,8 @@ pub(super) fn check_deletion(store: &Store, commit: &Commit) -> Result<(), Viola
         // may still have been in flight.
         is_allowed = (is_allowed && exists)
             || (is_deleted && policy["whenDeleted"] == "Delete")
-            || (is_scaled_down && policy["whenScaled"] == "Delete");
+            || (is_scaled_down && policy["whenScaled"] == "Delete")
+            || child.is_some_and(|child| is_replaced(store, child, spec));
     }
     if is_allowed {
         return Ok(());
@@ -63,6 +66,27 @@ pub(super) fn check_deletion(store: &Store, commit: &Commit) -> Result<(), Viola
         "{} was deleted in violation of its retention policy",
         commit.key
     ))
+}
+
+/// Returns whether both rules are `Delete` in `child` and in the `spec` of its role, and another
+/// revision in the child's slice has all the ready groups that the spec asks for, with its image.
+fn is_replaced(store: &Store, child: &Value, spec: &Value) -> bool {
+    let always_deletes = |spec: &Value| {
+        let policy = &spec["leaderWorkerTemplate"]["persistentVolumeClaimRetentionPolicy"];
+        policy["whenDeleted"] == "Delete" && policy["whenScaled"] == "Delete"
+    };
+    let ready_leaders = store.list(Kind::Pod).filter(|(_, pod)| {
+        let is_same = |key| label(pod, key) == label(child, key);
+        is_leader(pod)
+            && is_serving(pod)
+            && pod.pointer(IMAGE) == spec["leaderWorkerTemplate"]["workerTemplate"].pointer(IMAGE)
+            && is_same(ds_label::ROLE)
+            && is_same(ds_label::SLICE)
+            && !is_same(ds_label::REVISION)
+    });
+    always_deletes(&child["spec"])
+        && always_deletes(spec)
+        && ready_leaders.count() as i64 >= number(spec, "/replicas")
 }
 
 fn role_spec<'a>(ds: &'a Value, name: &str) -> &'a Value {

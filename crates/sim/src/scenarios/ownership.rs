@@ -5,8 +5,10 @@
 
 use std::collections::BTreeSet;
 
+use super::crashes;
 use super::prelude::*;
 use crate::actors::batch_scheduler::JOB_FINALIZER;
+use crate::invariants::objects::starts_deletion;
 use crate::world::Setup;
 
 const SEEDS: [u64; 2] = [12, 100];
@@ -26,6 +28,7 @@ pub fn scenarios() -> Vec<Scenario> {
         }
     }
     all.extend(ds_retention_edits());
+    all.extend(ds_claims_after_a_rollout());
     for (name, case) in variants() {
         all.extend([reapplied(name, case.clone()), restored(name, case)]);
     }
@@ -155,7 +158,7 @@ fn ds_retention(when_deleted: &str, when_scaled: &str) -> Scenario {
 }
 
 fn ds_retention_edits() -> [Scenario; 4] {
-    let updated = || updated_ds(ds_with_claims("Delete", "Delete", 1));
+    let updated = || updated_ds(ds_with_claims("Delete", "Retain", 1));
     let claims = |expected| count(Kind::PersistentVolumeClaim, expected);
     let retain = json!({"spec": ds_with_claims("Retain", "Retain", 1)["spec"]});
     [
@@ -175,7 +178,7 @@ fn ds_retention_edits() -> [Scenario; 4] {
             .then([Delete(ds_user::key(), Cascade::Orphan, None), Wait(60)])
             .then([Create(
                 ds_user::key(),
-                ds_with_claims("Delete", "Delete", 1),
+                ds_with_claims("Delete", "Retain", 1),
             )])
             .check(claims(8))
             .named("ds_claims_survive_adoption_with_a_rollout"),
@@ -184,6 +187,103 @@ fn ds_retention_edits() -> [Scenario; 4] {
             .check(claims(12))
             .named("ds_claims_survive_a_role_rename"),
     ]
+}
+
+/// Rolls out roles whose rules are both `Delete`. An invariant checks the time of each deletion.
+fn ds_claims_after_a_rollout() -> Vec<Scenario> {
+    let deleting = |slices| ds_with_claims("Delete", "Delete", slices);
+    let running = |manifest| {
+        Case::ds_with_real_children(manifest)
+            .with(|setup| setup.claims = true)
+            .termination_seconds(5)
+            .then([Settle])
+    };
+    let apply = |manifest: Value| Patch(ds_user::key(), json!({"spec": manifest["spec"]}));
+    let claims = |expected| count(Kind::PersistentVolumeClaim, expected);
+    let failed_rollout = || running(deleting(1)).then([images(BROKEN), Wait(120)]);
+    let one_revision = |case: Case| case.check(claims(4)).check(running_pods_keep_their_claims);
+    let mut one_group = deleting(1);
+    one_group["spec"]["roles"][0]["spec"]["replicas"] = json!(1);
+    vec![
+        one_revision(running(deleting(1)).then([images("v2"), Settle, images("v3")]))
+            .named("ds_claims_are_deleted_after_each_rollout"),
+        running(deleting(2))
+            .then([images("v2")])
+            .check(claims(8))
+            .check(running_pods_keep_their_claims)
+            .named("ds_claims_are_deleted_in_each_slice"),
+        failed_rollout()
+            .then([Stop])
+            .check(|world| equal("deletions", deleted_claims(world).count(), 0))
+            .named("ds_claims_are_kept_during_a_rollout"),
+        one_revision(failed_rollout().then([images("v1")]))
+            .named("ds_claims_of_a_rolled_back_revision_are_deleted"),
+        one_revision(failed_rollout().then([images("v2")]))
+            .named("ds_claims_of_a_failed_revision_are_deleted_after_its_fix"),
+        Scenario::random("ds_claims_with_a_rollback_at_any_time", SEEDS, move |rng| {
+            running(deleting(1))
+                .then([images("v2"), Wait(rng.u64(..30)), images("v1")])
+                .check(running_pods_keep_their_claims)
+        }),
+        crashes::case_at_every_request(
+            "ds_claims_with_crashes",
+            running(one_group)
+                .then([images("v2")])
+                .check(claims(2))
+                .check(running_pods_keep_their_claims),
+        ),
+        // The claims of the first revision stay for good, and those of the second one are deleted.
+        running(ds_with_claims("Delete", "Retain", 1))
+            .then([apply(deleting(1)), Settle, images("v2")])
+            .check(claims(8))
+            .named("ds_claims_that_a_rollout_has_kept_stay"),
+        running(deleting(1))
+            .then([apply(ds_with_claims("Delete", "Retain", 1))])
+            .check(claims(8))
+            .named("ds_claims_are_kept_by_a_change_to_retain"),
+        running(deleting(1))
+            .then([EditDs(DsEdit::Rename(0, "c"))])
+            .check(claims(8))
+            .named("ds_claims_of_a_removed_role_are_kept"),
+        failed_rollout()
+            .then([
+                Delete(ds_user::key(), Cascade::Orphan, None),
+                Wait(120),
+                Stop,
+            ])
+            .check(|world| equal("deletions", deleted_claims(world).count(), 0))
+            .named("ds_claims_survive_an_orphaning_deletion_during_a_rollout"),
+    ]
+}
+
+fn deleted_claims(world: &World) -> impl Iterator<Item = &Value> {
+    commits(world, Kind::PersistentVolumeClaim)
+        .filter(|commit| starts_deletion(commit))
+        .map(|commit| &*commit.object)
+}
+
+/// Checks that each pod has its claim, and that no such claim was deleted since its child exists.
+fn running_pods_keep_their_claims(world: &World) -> Result<(), String> {
+    for (pod, _) in world.store.list(Kind::Pod) {
+        let claim = key(Kind::PersistentVolumeClaim, &format!("data-{}", pod.name));
+        let exists = world
+            .store
+            .get(&claim)
+            .is_some_and(|it| !is_terminating(it));
+        ensure(exists, format!("{pod} has no claim"))?;
+    }
+    for child in objects(world, Kind::LeaderWorkerSet) {
+        let log = world.store.log();
+        let is_deleted = log
+            .iter()
+            .skip_while(|commit| uid(&commit.object) != uid(child))
+            .filter(|commit| {
+                commit.key.kind == Kind::PersistentVolumeClaim && starts_deletion(commit)
+            })
+            .any(|commit| child["metadata"]["name"] == label(&commit.object, labels::NAME));
+        ensure(!is_deleted, "a claim of the target was deleted")?;
+    }
+    Ok(())
 }
 
 /// Checks that exactly the first `count` claims remain, in the order of groups and workers.

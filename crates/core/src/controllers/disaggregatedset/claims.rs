@@ -4,8 +4,10 @@
 //! includes the removal of a slice. The LeaderWorkerSet controller therefore makes the
 //! DisaggregatedSet the owner of a child's claims, and labels them so that they can be found here
 //! after a rollout or the removal of a slice has deleted the child.
+//!
+//! A rollout keeps the claims of an old revision for a rollback, unless both rules are `Delete`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use lws_api::names::{annotation, ds_label};
@@ -24,6 +26,8 @@ pub struct DsClaims {
     retained: Vec<Arc<VolumeClaim>>,
     /// Children that still own a claim, directly or through a StatefulSet.
     owners: BTreeSet<Arc<str>>,
+    /// By child, the claims that are deleted once a finished rollout has replaced that child.
+    deleted_after_rollout: BTreeMap<Arc<str>, Vec<Arc<VolumeClaim>>>,
 }
 
 impl DsClaims {
@@ -46,7 +50,18 @@ impl DsClaims {
         Self {
             retained: retained.cloned().collect(),
             owners: owners.map(|child| child.name().clone()).collect(),
+            deleted_after_rollout: children
+                .list
+                .iter()
+                .map(|child| (child.name().clone(), deletable_claims(ds, child, cache)))
+                .collect(),
         }
+    }
+
+    /// Returns the claims to delete if a finished rollout has replaced `child`.
+    pub(super) fn deleted_after_rollout(&self, child: &DsChild) -> &[Arc<VolumeClaim>] {
+        let claims = self.deleted_after_rollout.get(child.name());
+        claims.map_or(&[], Vec::as_slice)
     }
 
     /// Returns whether the garbage collector would delete a claim with `child`. This is the case
@@ -63,6 +78,25 @@ impl DsClaims {
             .filter_map(|claim| assess(ds, claim))
             .collect()
     }
+}
+
+/// Returns the claims of `child` that the DisaggregatedSet controls, if both rules are `Delete` in
+/// the child and also in the current spec of its role.
+// Test: `finished_rollout_deletes_only_claims_that_every_rule_gives_up`.
+fn deletable_claims(ds: &Ds, child: &DsChild, cache: &Cache) -> Vec<Arc<VolumeClaim>> {
+    let always_deletes = |policy: RetentionPolicy| policy.when_deleted && policy.when_scaled;
+    if !always_deletes(RetentionPolicy::new(&child.lws.spec))
+        || !RetentionPolicy::for_role(ds, child.role()).is_some_and(always_deletes)
+        || cache.capabilities().disabled.claim_deletion
+    {
+        return Vec::new();
+    }
+    let claims = cache.claims_of(child.lws.key()).filter(|claim| {
+        claim.meta.is_controlled_by(&ds.meta.uid)
+            && claim.origin().is_some()
+            && !claim.meta.is_terminating()
+    });
+    claims.cloned().collect()
 }
 
 /// A change to a claim whose child no longer exists.

@@ -1,5 +1,6 @@
 //! Tests of the controller as a whole, and the objects that tests of its parts share.
 
+mod claims;
 mod compute_domains;
 mod deletions;
 pub(crate) mod fixture;

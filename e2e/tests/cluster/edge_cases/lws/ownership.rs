@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use anyhow::{Result, ensure};
 use kube::error::Error;
+use lws_api::names::ds_label;
 use lws_e2e::{
     DsBuilder, Kind, LwsBuilder, NamespaceState, TestContext, on_shared_cluster,
     unrelated_workload, wait_for,
@@ -122,6 +123,70 @@ async fn claims_follow_the_retention_policy_of_the_set() -> Result<()> {
         );
         ctx.delete(Kind::Lws, "demo").await?;
         owned_claims(ctx, 0).await.map(drop)
+    })
+    .await
+}
+
+#[tokio::test]
+async fn finished_rollout_deletes_the_old_claims_of_a_role_whose_rules_are_both_delete()
+-> Result<()> {
+    on_shared_cluster(async |ctx| {
+        // Setting `nodeName` bypasses the scheduler, which would wait for the claims to be bound.
+        let node = format!("{}-node", ctx.namespace());
+        ctx.add_node(&node, json!({"type": "kwok"})).await?;
+        let role = |when_scaled: &str| {
+            let claim = json!({"metadata": {"name": "data"}, "spec": {
+                "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}},
+            }});
+            let policy = json!({"whenDeleted": "Delete", "whenScaled": when_scaled});
+            json!({"spec": {"leaderWorkerTemplate": {
+                "size": 2,
+                "volumeClaimTemplates": [claim],
+                "persistentVolumeClaimRetentionPolicy": policy,
+            }}})
+        };
+        let ds = DsBuilder::new("pd", &[])
+            .role("deletes", role("Delete"))
+            .role("keeps", role("Retain"))
+            .pods(json!({"spec": {"nodeName": node, "tolerations": [{"operator": "Exists"}]}}))
+            .surge_one_at_a_time();
+        // Waits until the set owns this many claims of a role, and returns their UIDs.
+        let claims = async |role: &str, count: usize| {
+            let mut uids = Vec::new();
+            wait_for(&format!("{role} has {count} claims"), async || {
+                let all = list(ctx, "pvc").await?;
+                let metadata = all.iter().map(|claim| &claim["metadata"]);
+                uids = metadata
+                    .filter(|meta| meta["labels"][ds_label::ROLE] == role)
+                    .filter(|meta| meta["ownerReferences"][0]["kind"] == "DisaggregatedSet")
+                    .map(|meta| meta["uid"].clone())
+                    .collect();
+                Ok(uids.len() == count)
+            })
+            .await?;
+            anyhow::Ok(uids)
+        };
+        ctx.create_ds_and_wait(ds.clone()).await?;
+        let first = claims("deletes", 2).await?;
+
+        // A rollback deletes the claims of the revision that never became ready.
+        ctx.replace_ds_spec(ds.clone().manual_readiness()).await?;
+        claims("deletes", 4).await?;
+        claims("keeps", 4).await?;
+        ctx.replace_ds_spec(ds.clone()).await?;
+        assert_eq!(claims("deletes", 2).await?, first);
+
+        ctx.replace_ds_spec(ds.image("nginx:1.28")).await?;
+        claims("keeps", 6).await?;
+        ctx.wait_for("the rollout has finished", |state| {
+            state.is_ds_available("pd") && state.children("pd").len() == 2
+        })
+        .await?;
+        let second = claims("deletes", 2).await?;
+        assert!(second.iter().all(|uid| !first.contains(uid)));
+        claims("keeps", 6).await?;
+        ctx.wait_for_event("Normal", "ClaimDeleted", "a finished rollout")
+            .await
     })
     .await
 }

@@ -370,7 +370,16 @@ impl<'a> RolloutWrites<'a> {
             [_newest, older @ ..] if keeps_newest => older,
             all => all,
         };
+        let is_in_progress = !matches!(
+            self.verdict,
+            SliceVerdict::Complete | SliceVerdict::TooLarge
+        );
         for revision in deletable.iter().filter(|old| old.is_retired()) {
+            // Claims are deleted only with their child and after the rollout, so the child waits.
+            // Test: `retired_revision_with_deletable_claims_remains_until_completion`.
+            if is_in_progress && revision.children.iter().any(|it| it.has_deletable_claims) {
+                continue;
+            }
             for child in &revision.children {
                 // A volume claim that the child still owns would be deleted with it.
                 // Test: `retired_child_is_not_deleted_while_it_owns_a_claim`.

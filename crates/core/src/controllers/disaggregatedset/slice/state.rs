@@ -64,6 +64,8 @@ pub struct ChildSummary {
     pub is_terminating: bool,
     /// Deleting the child now would delete volume claims that must be retained.
     pub awaits_claims: bool,
+    /// The child has volume claims that are deleted with it after a finished rollout.
+    pub has_deletable_claims: bool,
     /// `spec.replicas`.
     pub replicas: u64,
     /// Annotation `initial-replicas`; `None` when missing or invalid.

@@ -14,7 +14,7 @@ use super::in_place;
 use super::patches::PendingPatches;
 use crate::controllers::disaggregatedset::children::DsChild;
 use crate::controllers::disaggregatedset::events;
-use crate::controllers::disaggregatedset::slice::{Scale, SliceAction, SliceEvent};
+use crate::controllers::disaggregatedset::slice::{Scale, SliceAction, SliceEvent, SliceVerdict};
 use crate::controllers::disaggregatedset::sub_roles::{self, SyncStep};
 use crate::controllers::disaggregatedset::targets::RoleTarget;
 use crate::controllers::disaggregatedset::verdict::{
@@ -23,6 +23,7 @@ use crate::controllers::disaggregatedset::verdict::{
 use crate::model::{Kind, Lws, Target, state};
 use crate::plan::events::Event;
 use crate::plan::metadata_patch::MetadataPatch;
+use crate::plan::ownership::check_owner;
 use crate::plan::{Intent, OnError, PlanError, Precondition, Propagation, Purpose, Reason, Step};
 use crate::resources::child_lws::limits_patch;
 use crate::resources::{int32, spec_patch};
@@ -82,7 +83,12 @@ impl<'a> DsWrites<'a> {
                         step,
                         emits_event,
                     } => self.sync_sub_roles(child, step, *emits_event, &mut slice),
-                    SliceAction::Delete { child } => self.remove_retired(child, &mut slice),
+                    SliceAction::Delete { child } => {
+                        if decision.plan.verdict == SliceVerdict::Complete {
+                            self.delete_replaced_claims(child, &mut slice);
+                        }
+                        self.remove_retired(child, &mut slice);
+                    }
                 }
             }
             for copy in &decision.copies {
@@ -206,6 +212,25 @@ impl<'a> DsWrites<'a> {
                 emits_event,
             };
             self.scale(child, scale, slice);
+        }
+    }
+
+    /// Deletes the claims of an old child after a finished rollout. This precedes the deletion of
+    /// the child, because claims without a child are kept, so no later reconcile would retry.
+    // Test: `claims_are_deleted_after_checks_of_the_cache_and_before_their_child`.
+    fn delete_replaced_claims(&self, name: &str, slice: &mut SliceWrites<'a, '_>) {
+        let Some(child) = slice.by_name.get(name).copied() else {
+            return;
+        };
+        let claims = self.snapshot.claims.deleted_after_rollout(child);
+        if !claims.is_empty() {
+            // A stale cache may hide that the child was orphaned or scaled up again.
+            slice.push(check_owner(Kind::LeaderWorkerSet, &child.lws.meta));
+        }
+        for claim in claims {
+            let intent = Intent::delete_unchanged(Kind::PersistentVolumeClaim, &claim.meta);
+            let event = events::claim_replaced(self.ds(), child, &claim.meta.key.name);
+            slice.push(Step::new(Reason::ClaimReplaced, intent).event_on_success(event));
         }
     }
 

@@ -348,3 +348,21 @@ fn retired_child_stays_while_its_deletion_is_blocked() {
     slice.child("1-a").awaits_claims = true;
     assert_eq!(plan(&slice).actions, [delete("1-b")]);
 }
+
+#[test]
+fn retired_revision_with_deletable_claims_remains_until_completion() {
+    let rollout = || {
+        surging([4, 4])
+            .old(ready([2, 2]))
+            .old(ready([3, 3]))
+            .with_children()
+    };
+    let actions =
+        |plans: Vec<SlicePlan>| Vec::from_iter(plans.into_iter().flat_map(|it| it.actions));
+    let mut with_claims = rollout();
+    with_claims.child("2-a").has_deletable_claims = true;
+    // The steps are the same as without claims, but all deletions come last.
+    let mut expected = actions(rollout().converge());
+    expected.sort_by_key(|action| matches!(action, SliceAction::Delete { .. }));
+    assert_eq!(actions(with_claims.converge()), expected);
+}
