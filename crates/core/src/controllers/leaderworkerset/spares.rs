@@ -97,12 +97,9 @@ pub(super) fn for_ordinal(moves: &Moves, limits: RolloutLimits, now: Timestamp) 
     let loading = keeping(&|spare| spare.is_placed, &|group| {
         group.is_available(now) || group.is_late(now)
     });
-    // Test: `index_that_cannot_return_gets_a_spare`.
-    let for_lost = if moves.is_rolling {
-        0
-    } else {
-        moves.lost_indexes(now).min(limits.max_surge.max(1))
-    };
+    // This also applies during the rollout of a DisaggregatedSet, because the spare only takes the
+    // place of the lost group. Test: `index_that_cannot_return_gets_a_spare`.
+    let for_lost = moves.lost_indexes(now).min(limits.max_surge.max(1));
     requested.max(serving).max(loading).max(for_lost)
 }
 

@@ -27,8 +27,6 @@ pub(super) enum Relax {
     Outage,
     /// The active revision may lose its [broken](RoleBounds::is_broken) roles and their sub-roles.
     BrokenRoles,
-    /// No floor protects the active revision, which has already lost a role.
-    LostRevision,
 }
 
 /// The bounds of all roles.
@@ -73,12 +71,6 @@ impl Bounds {
                 }
                 Relax::AllFloorsByOne => bounds.lower_floors(|_| true),
                 Relax::Outage => bounds.allows_outage = outage::without_room(rollout, &bounds.rows),
-                Relax::LostRevision => {
-                    bounds.allows_outage = true;
-                    for row in &mut bounds.rows {
-                        row.floor = 0;
-                    }
-                }
                 Relax::BrokenRoles => {
                     bounds.allows_outage = true;
                     for row in bounds

@@ -78,15 +78,11 @@ impl RoleBounds {
     }
 
     /// Checks whether other roles must leave room for this one. That is the case if its new pods
-    /// are unschedulable, and it has either freed the room for them or has no new group yet,
+    /// are unschedulable, and it has either freed the room for them or has no ready new group,
     /// without which the target cannot serve.
-    ///
-    /// A role with `maxUnavailable: 0` relies on added capacity for that first group. It may be
-    /// waiting for a node of its own pool, which no other role could give it.
-    /// Test: `surge_group_is_not_withdrawn_for_a_role_that_has_freed_nothing`.
+    // Test: `surge_group_is_withdrawn_for_a_role_without_a_ready_new_group`.
     pub fn is_owed_room(&self) -> bool {
-        let first = self.role.max_unavailable.min(1);
-        self.role.is_unschedulable && self.target.committed < self.freed().max(first)
+        self.role.is_unschedulable && self.target.committed < self.freed().max(1)
     }
 
     /// Returns how many groups of the target take the place of retired ones.

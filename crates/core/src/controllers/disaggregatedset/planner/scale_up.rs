@@ -76,9 +76,10 @@ pub(super) fn growth_limit(bounds: &Bounds, row: &RoleBounds) -> Option<u64> {
     if bounds.owed_roles <= usize::from(row.is_owed_room()) || row.role.desired == 0 {
         return None;
     }
-    // A role that may lose no group cannot advance without one surge group.
-    // Test: `role_keeps_one_surge_group_if_it_may_lose_none`.
-    let needed_surge = u64::from(row.role.max_unavailable == 0);
+    // A role that may lose no group needs one surge group to advance. While the target does not
+    // serve, that group could replace no old one.
+    // Test: `role_that_may_lose_no_group_keeps_one_surge_group_while_the_target_serves`.
+    let needed_surge = u64::from(row.role.max_unavailable == 0 && row.target_serving > 0);
     Some((row.freed() + needed_surge).max(1))
 }
 

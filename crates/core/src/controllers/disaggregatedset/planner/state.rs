@@ -30,8 +30,8 @@ pub struct SliceRollout {
     /// The number of old revisions that are [given up](crate::model::is_given_up), which come
     /// first.
     pub given_up: usize,
-    /// The position of an old revision that has room which the target lacks, and a role that
-    /// cannot serve or has a fix. No group of that role [may be serving](DoubtfulGroups).
+    /// The position of an old revision that has room which the target lacks, and a role that has
+    /// never worked and cannot serve. No group of that role [may be serving](DoubtfulGroups).
     pub giving_way: Option<usize>,
     /// A group of the target has all the capacity that it needs, but is not committed yet.
     pub has_loading_group: bool,
@@ -68,14 +68,11 @@ impl SliceRollout {
     /// Tests: `only_old_group_makes_room_for_several_smaller_ones_if_the_limits_let_it_go`,
     /// `surge_group_gives_back_the_room_that_another_role_freed`.
     pub(super) fn is_at_standstill(&self) -> bool {
-        !self.has_loading_group && self.is_settled()
-    }
-
-    /// Checks whether the last step has had its effect: it has been observed, and no pod exits.
-    pub(super) fn is_settled(&self) -> bool {
         let targets = self.roles.iter().map(|role| &role.target);
         let mut counts = self.old.iter().flatten().chain(targets);
-        !self.has_exiting_pod && !counts.any(|counts| counts.has_unobserved_write())
+        !self.has_loading_group
+            && !self.has_exiting_pod
+            && !counts.any(|counts| counts.has_unobserved_write())
     }
 
     /// Returns the committed groups of the target that [serve](ReplicaCounts::serving).

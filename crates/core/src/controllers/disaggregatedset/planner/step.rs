@@ -27,34 +27,6 @@ pub(super) fn retire_broken_roles(rollout: &SliceRollout, bounds: &Bounds) -> Op
     Some((old, bounds.target_replicas()))
 }
 
-/// Retires a group of the revision that has retired its broken roles.
-///
-/// A router may serve from the remaining roles. So each loses one group at a time, and keeps its
-/// last until the target has used the nodes of the broken roles. The scheduler may have given those
-/// to any role, or split them between two.
-/// Test: `other_roles_follow_a_broken_one_once_its_replacement_is_ready`.
-pub(super) fn retire_from_lost_revision(
-    rollout: &SliceRollout,
-    bounds: &Bounds,
-) -> Option<Proposal> {
-    let rows = || bounds.rows.iter();
-    let lost = || rows().filter(|row| row.baseline > 0 && row.active.replicas == 0);
-    if bounds.active != rollout.giving_way || lost().next().is_none() {
-        return None;
-    }
-    let has_result = |row: &RoleBounds| row.role.is_unschedulable || row.target.committed > 0;
-    let has_used_nodes = rollout.is_at_standstill()
-        && lost().all(|row| row.role.desired == 0 || has_result(row))
-        && rows().any(|row| row.target.committed > 0 || row.role.holds_unused_room);
-    let is_eligible = |row: &RoleBounds| match row.active.replicas {
-        0 => false,
-        _ if row.freed() > row.target.committed => false,
-        1 => has_used_nodes && has_result(row),
-        _ => true,
-    };
-    retire_one(bounds, rows().map(is_eligible))
-}
-
 /// Grows the target to its full size.
 pub(super) fn grow_to_full_size(_: &SliceRollout, bounds: &Bounds) -> Option<Proposal> {
     let full_size = |row: &RoleBounds| row.role.desired.max(row.target.replicas);
@@ -254,13 +226,14 @@ mod tests {
     }
 
     #[test]
-    fn role_keeps_one_surge_group_if_it_may_lose_none() {
-        for (max_unavailable, expected) in [(1, 1), (0, 2)] {
+    fn role_that_may_lose_no_group_keeps_one_surge_group_while_the_target_serves() {
+        // The second role has retired two groups, and `other_ready` of their replacements are ready.
+        for (max_unavailable, other_ready, expected) in [(1, 1, 1), (0, 1, 2), (0, 0, 1)] {
             let slice = SliceModel::desired([3, 3])
                 .max_surge(1)
-                .max_unavailables([max_unavailable, 1])
-                .old(ready([2, 2]))
-                .target(replicas([2, 2]).ready([2, 0]))
+                .max_unavailables([max_unavailable, 2])
+                .old(ready([2, 1]).baseline([3, 3]))
+                .target(replicas([2, 2]).ready([2, other_ready]))
                 .unschedulable_role(1);
             let bounds = Bounds::new(&slice.rollout(), Some(0));
             assert_eq!(

@@ -14,12 +14,10 @@ use crate::controllers::disaggregatedset::targets::{DesiredRole, unresolved};
 use crate::controllers::disaggregatedset::timing;
 use crate::model::state;
 use crate::plan::batch::truncate_messages;
-use crate::room::is_fix_of;
 use crate::status::conditions::{
     AVAILABLE, ConditionDetail, MOVING, NODE_LOST, PAUSED, PODS_FAILING, PODS_STUCK, PODS_WAITING,
-    PROGRESSING, RECONCILING, RECREATION_DELAYED, REPLICA_FAILURE, RESTART_TO_REPLACE,
-    ROLLOUT_PAUSED, STALLED, UNSCHEDULABLE, WORKERS_NOT_READY, find, find_true, has_been_available,
-    put, waiting_for,
+    PROGRESSING, RECONCILING, RECREATION_DELAYED, REPLICA_FAILURE, ROLLOUT_PAUSED, STALLED,
+    UNSCHEDULABLE, WORKERS_NOT_READY, find, find_true, has_been_available, put, waiting_for,
 };
 use crate::status::message::{MAX_SENTENCES, sentences, with_detail, with_effect};
 use crate::status::progress::exceeded;
@@ -65,11 +63,7 @@ impl DsHealth {
         let stalled = stalled.or_else(|| child_condition(snapshot, STALLED));
         let child_failure = child_condition(snapshot, REPLICA_FAILURE);
         // Pods that fail would not start in place either, so the remedy would only cause an outage.
-        let remedy = match child_condition(snapshot, PODS_FAILING) {
-            _ if remedy.is_some() && has_late_failure(snapshot) => Some(RESTART_TO_REPLACE),
-            Some(_) => None,
-            None => remedy,
-        };
+        let remedy = remedy.filter(|_| child_condition(snapshot, PODS_FAILING).is_none());
         // Matching counts do not complete a rollout while it is stalled or a child fails.
         let pending = pending(snapshot, entries, desired)
             .map(|detail| with_child_reports(detail, snapshot, remedy))
@@ -292,23 +286,6 @@ fn awaited_groups(snapshot: &DsSnapshot) -> Vec<Arc<str>> {
         .filter(|group| group.view().is_active() && !group.is_ready)
         .map(|group| group.leader.key().name.clone())
         .collect()
-}
-
-/// Checks whether an old role is failing, and the target is neither failing nor known as its fix.
-fn has_late_failure(snapshot: &DsSnapshot) -> bool {
-    let mut failing = snapshot
-        .children
-        .list
-        .iter()
-        .filter(|it| it.lws.role_failing_since().is_some())
-        .peekable();
-    failing.peek().is_some()
-        && failing.all(|old| {
-            !snapshot.is_target(old)
-                && !snapshot
-                    .target_children()
-                    .any(|new| is_fix_of(&new.lws, &old.lws))
-        })
 }
 
 /// Names the roles whose groups have not all been ready for `minReadySeconds`.

@@ -186,24 +186,13 @@ fn status_does_not_wait_for_scalers_while_scaling_is_paused() {
     assert!(!status_steps(&snapshot(ds, vec![])).is_empty());
 }
 
-/// The target is applied at second 100, and lacks the node of the old decode.
+/// The target is applied at second 100, and lacks the node of the old decode. Nothing shows whether
+/// the target works, whenever the old decode began to fail.
 #[test]
-fn failing_role_gives_way_only_to_a_template_that_came_after_the_fault() {
+fn failing_old_role_is_not_retired_beyond_the_limits() {
     let mut cache = Cache::default();
     cache.put(node("in-pool"));
-    let failing = |since: i64| {
-        serde_json::from_value(json!([{"revision": "r", "time": at(since).to_string()}])).unwrap()
-    };
-    // `proven` lists the roles that have worked with the target's template in another slice.
-    for (since, now, is_target_failing, proven, expected) in [
-        (90, 150, false, "", true),
-        (90, 149, false, "", false),
-        (101, 900, false, "", false),
-        (101, 900, false, "prefill decode", true),
-        (101, 900, false, "prefill", false),
-        (101, 900, false, "decode", false),
-        (90, 150, true, "", false),
-    ] {
+    for failing_since in [90, 101] {
         let mut observed = rolling(
             &default_ds(),
             [Ready { old: 1, new: 1 }, Ready { old: 2, new: 1 }],
@@ -215,13 +204,11 @@ fn failing_role_gives_way_only_to_a_template_that_came_after_the_fault() {
             let lws = Arc::make_mut(&mut child.lws);
             lws.meta.creation_timestamp = Some(at(if is_new { 100 } else { 0 }));
             if is_new {
-                observation.unschedulable_since = Some(at(now));
+                observation.unschedulable_since = Some(at(900));
                 observation.pool = Pool::of(lws, &cache);
-                if is_target_failing {
-                    lws.status.failing_revisions = failing(now);
-                }
             } else if is_decode {
-                lws.status.failing_revisions = failing(since);
+                let failing = json!([{"revision": "r", "time": at(failing_since).to_string()}]);
+                lws.status.failing_revisions = serde_json::from_value(failing).unwrap();
                 lws.status.working_revisions = vec!["r".to_owned()];
                 observation.nodes = vec!["in-pool".into()];
             }
@@ -229,21 +216,8 @@ fn failing_role_gives_way_only_to_a_template_that_came_after_the_fault() {
                 group.is_ready = !is_new && !is_decode;
             }
         }
-        if !proven.is_empty() {
-            Arc::make_mut(&mut observed.ds).spec.slices = Some(2);
-            for role in ["prefill", "decode"] {
-                let mut child = built_child(&default_ds(), 1, HASH, role);
-                if proven.contains(role) {
-                    Arc::make_mut(&mut child.lws).status.working_revisions = vec!["r".to_owned()];
-                }
-                observed.children.list.push(child);
-            }
-        }
-        let events = plan(&observed, at(now)).plan.events;
+        let events = plan(&observed, at(900)).plan.events;
         let makes_room = events.iter().any(|event| event.reason == "MakingRoom");
-        assert_eq!(
-            makes_room, expected,
-            "{since} {now} {is_target_failing} {proven}"
-        );
+        assert!(!makes_room, "failing since second {failing_since}");
     }
 }

@@ -5,8 +5,6 @@ use std::iter::zip;
 use fastrand::Rng;
 
 use crate::controllers::disaggregatedset::planner::RolloutDecision::{self, Blocked};
-use crate::controllers::disaggregatedset::planner::bounds::{Bounds, Relax};
-use crate::controllers::disaggregatedset::planner::step::retire_from_lost_revision;
 use crate::controllers::disaggregatedset::planner::{DoubtfulGroups, StepKind};
 use crate::testing::slice::{SliceModel, make_room, ready, replicas};
 
@@ -91,14 +89,22 @@ fn surge_group_gives_back_the_room_that_another_role_freed() {
 }
 
 #[test]
-fn surge_group_is_not_withdrawn_for_a_role_that_has_freed_nothing() {
-    let slice = SliceModel::desired([3, 3])
-        .surge_only(2)
-        .old(ready([3, 3]))
-        .target(replicas([2, 2]).ready([2, 0]))
-        .unschedulable_role(1)
-        .at_standstill();
-    assert_eq!(slice.decision(), Blocked);
+fn surge_group_is_withdrawn_for_a_role_without_a_ready_new_group() {
+    // Two old groups of the second role are retired, and then the first role loses its new group.
+    let with_target = |target| {
+        SliceModel::desired([1, 3])
+            .surge_only(1)
+            .old(ready([1, 1]).baseline([1, 3]))
+            .target(target)
+            .unschedulable_role(0)
+            .at_standstill()
+    };
+    assert_eq!(
+        with_target(replicas([1, 3]).ready([0, 3])).next_step(),
+        make_room().old([1, 1]).target([1, 2])
+    );
+    let withdrawn = with_target(replicas([1, 2]).ready([0, 2]));
+    assert_eq!(withdrawn.decision(), Blocked, "the floor needs the others");
 }
 
 /// All roles change their number of groups and the size of each group by the same factors.
@@ -163,56 +169,5 @@ fn rollout_whose_end_state_fits_finishes_within_its_limits() {
                 }
             }
         }
-    }
-}
-
-#[test]
-fn other_roles_follow_a_broken_one_once_its_replacement_is_ready() {
-    let slice = |new_ready, giving_way| {
-        let mut slice = SliceModel::desired([1, 1])
-            .surge_only(1)
-            .old(ready([0, 1]).baseline([1, 1]))
-            .target(replicas([1, 1]).ready([new_ready, 0]))
-            .unschedulable_role(1)
-            .at_standstill();
-        slice.giving_way = giving_way;
-        slice
-    };
-    assert_eq!(
-        slice(1, Some(0)).next_step(),
-        make_room().old([0, 0]).target([1, 1])
-    );
-    assert_eq!(slice(0, Some(0)).decision(), Blocked);
-    assert_eq!(slice(1, None).decision(), Blocked);
-    assert_eq!(slice(1, Some(0)).with_exiting_pod().decision(), Blocked);
-
-    for (old, new_ready, states, expected) in [
-        ([0, 4], [1, 0], ["placed", "refused"], Some(vec![0, 3])),
-        // Each further group waits for a ready replacement.
-        ([0, 3], [1, 0], ["placed", "refused"], None),
-        ([0, 3], [1, 1], ["placed", "refused"], Some(vec![0, 2])),
-        // Only the last group of a role waits for the replacement of the lost one.
-        ([0, 4], [0, 0], ["placed", "refused"], Some(vec![0, 3])),
-        ([0, 1], [0, 3], ["placed", "refused"], None),
-        ([0, 1], [1, 3], ["placed", "refused"], Some(vec![0, 0])),
-        // The freed nodes are split between the roles.
-        ([0, 1], [0, 3], ["partial", "partial"], Some(vec![0, 0])),
-        // No role is lost.
-        ([1, 4], [1, 0], ["placed", "refused"], None),
-    ] {
-        let mut slice = SliceModel::desired([1, 4])
-            .surge_only(1)
-            .old(ready(old))
-            .target(replicas([1, 4]).ready(new_ready))
-            .at_standstill();
-        slice.giving_way = Some(0);
-        for (role, state) in zip(&mut slice.roles, states) {
-            role.is_unschedulable = state != "placed";
-            role.holds_unused_room = state == "partial";
-        }
-        let rollout = slice.rollout();
-        let bounds = Bounds::relaxed(&rollout, Some(0), &[Relax::LostRevision]);
-        let left = retire_from_lost_revision(&rollout, &bounds).map(|(old, _)| old);
-        assert_eq!(left, expected, "{old:?} {new_ready:?} {states:?}");
     }
 }
