@@ -727,7 +727,7 @@ pub struct LeaderWorkerSetStatus {
     #[schemars(length(max = MAX_WORKING_REVISIONS), extend("x-kubernetes-list-type" = "atomic"))]
     pub working_revisions: Vec<String>,
     /// Revisions whose groups have had nodes and do not start. A new revision that is failing gives
-    /// way to the old one, and an old one to its fix (alpha extension).
+    /// way to the old one (alpha extension).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = MAX_WORKING_REVISIONS), extend("x-kubernetes-list-type" = "atomic"))]
     pub failing_revisions: Vec<FailingRevision>,

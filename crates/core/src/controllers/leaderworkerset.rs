@@ -11,7 +11,7 @@
 //!
 //! 1. `verdict` makes every decision of a reconcile, and `reconcile` turns them into writes.
 //! 2. `snapshot` is the input. `context` adds what all decisions derive from it: the [`limits`],
-//!    and the current revision, which [`template`] selects.
+//!    and the current revision. [`template`] selects that revision, or an earlier one to run instead.
 //! 3. [`ordinal`] and `hash` decide how far a rollout advances, one for each `groupIdentity`.
 //!    `stop` tells both whether it is paused or has missed its deadline, and `spares` how many
 //!    groups to add for evictions.

@@ -34,8 +34,11 @@ const MIN_EXPIRY_DELAY: SignedDuration = SignedDuration::from_secs(15);
 /// The state of the moves of one LeaderWorkerSet. It has no groups unless the set uses moves.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Moves {
-    /// `waitForReplacementSeconds`, or zero if no eviction waits.
+    /// `waitForReplacementSeconds`, or zero without that field.
     pub(crate) wait: SignedDuration,
+    /// The set [needs its user](needs_user), so no eviction begins to wait. A wait that has begun
+    /// continues. Test: `pause_does_not_end_a_wait_that_has_begun`.
+    pub(crate) needs_user: bool,
     /// The set or its DisaggregatedSet has a rollout, whose limits leave no room for a spare.
     pub(crate) is_rolling: bool,
     /// A group is marked, and the policy lets none go without a spare.
@@ -122,7 +125,7 @@ impl Moves {
             return Self::default();
         }
         let desired = unsigned(lws.spec.replicas());
-        let full_wait = lws.replacement_wait().unwrap_or_default();
+        let wait = lws.replacement_wait().unwrap_or_default();
         let ignored = IgnoredContainers::of(lws.spec.failure_policy.as_ref());
         let first_spare = cache
             .leaders_of(lws.key())
@@ -153,7 +156,7 @@ impl Moves {
             let late_at = if available_at.is_some() || has_returned {
                 None
             } else {
-                last_progress(lws, &members).and_then(|it| it.checked_add(full_wait).ok())
+                last_progress(lws, &members).and_then(|it| it.checked_add(wait).ok())
             };
             let marked_at = if is_leaving_lost_node(&members, cache) {
                 None
@@ -186,11 +189,8 @@ impl Moves {
         let is_rolling = is_rolling(lws, workload, stable.as_ref(), cache);
         let is_marked = groups.iter().any(|group| group.marked_at.is_some());
         Self {
-            wait: if stable.is_none() && needs_user(lws, is_rolling, cache) {
-                SignedDuration::ZERO
-            } else {
-                full_wait
-            },
+            wait,
+            needs_user: stable.is_none() && needs_user(lws, is_rolling, cache),
             is_rolling,
             depends_on_spare: is_marked && max_unavailable(lws, cache) == 0,
             lacks_nodes: is_marked
@@ -250,7 +250,7 @@ impl Moves {
 
     /// Counts the indexes that [cannot return](MovableGroup::cannot_return_at), and get a spare.
     pub(crate) fn lost_indexes(&self, now: Timestamp) -> u32 {
-        if self.wait.is_zero() {
+        if self.wait.is_zero() || self.needs_user {
             return 0;
         }
         let times = self.groups.iter().filter_map(|it| it.cannot_return_at);
@@ -280,7 +280,7 @@ impl Moves {
             return None;
         }
         let Some(left) = self.time_left(group, now) else {
-            return Some(MoveStage::Unmarked);
+            return (!self.needs_user).then_some(MoveStage::Unmarked);
         };
         // Any other group above the replicas belongs to a rollout, or is being scaled down.
         let available = count(self.available(now)).saturating_add(is_newly_unready.into());

@@ -74,6 +74,9 @@ pub fn is_rollback(
 /// Returns whether a template may be the *fix* of a [failing](super::Lws::is_failing) revision: it
 /// was `applied` after that began to fail. An earlier template may be as broken, and the old
 /// revision may recover, for example when its registry returns.
+///
+/// The two times say nothing about whether the template works. They only decide which revision has
+/// priority for nodes, and never justify the deletion of a ready old group.
 pub fn is_fix(applied: Option<Timestamp>, failing_since: Option<Timestamp>) -> bool {
     failing_since.is_some() && failing_since <= applied
 }

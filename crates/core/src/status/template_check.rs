@@ -52,6 +52,16 @@ pub(crate) struct Rejection {
     pub is_permanent: bool,
 }
 
+#[cfg(test)]
+impl Rejection {
+    pub(crate) fn permanent() -> Self {
+        Self {
+            message: String::new(),
+            is_permanent: true,
+        }
+    }
+}
+
 /// The status fields that report the dry runs of a revision.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Report {

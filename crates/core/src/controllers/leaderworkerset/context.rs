@@ -31,8 +31,10 @@ pub(crate) struct LwsContext<'a> {
     /// The template has changed, but is not rolled out because the spec has unsupported values.
     /// `revision` is then that of the leader workload.
     pub defers_template: bool,
-    /// Set if `lws` holds an old revision because its rollout is [parked](super::stop::parking).
-    pub parked_by: Option<StopCause>,
+    /// The rollout towards `revision` is paused.
+    pub is_paused: bool,
+    /// The stop that the leader workload keeps recording, although `revision` is the old one.
+    pub kept_stop: Option<StopCause>,
     /// The name prefix of the ComputeDomains of `revision`, if its groups get any.
     domain_prefix: Option<String>,
 }
@@ -70,7 +72,8 @@ impl<'a> LwsContext<'a> {
             limits,
             revision,
             defers_template,
-            parked_by: None,
+            is_paused: state::is_lws_paused(&lws.meta),
+            kept_stop: None,
         })
     }
 

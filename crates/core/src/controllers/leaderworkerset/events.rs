@@ -1,7 +1,10 @@
 //! Events about a LeaderWorkerSet. Those that upstream (kubernetes-sigs/lws) also emits keep its
 //! exact wording.
 
+use super::context::LwsContext;
+use super::stop::cause::StopCause;
 use super::template::revisions::RevisionReason;
+use super::template::selection::TemplateSource;
 use crate::model::{Kind, Lws};
 use crate::plan::events::{Action, Event, Reference};
 
@@ -32,6 +35,38 @@ pub(super) fn creating_revision(
         RevisionReason::Changed => format!("Creating revision with key {key} for updated LWS"),
     };
     Event::normal(lws, "CreatingRevision", Action::Create, message).related(revision)
+}
+
+/// Reports that the leader workload gets the old template of `effective` instead of that of `spec`.
+/// Returns `None` for the other sources of a template, which have the event of their condition.
+pub(super) fn template_restored(
+    spec: &LwsContext<'_>,
+    effective: &LwsContext<'_>,
+    source: TemplateSource,
+) -> Option<Event> {
+    let (old, new) = (&effective.revision.key, &spec.revision.key);
+    let cause = match source {
+        TemplateSource::OldAtZeroReplicas(StopCause::Paused) => {
+            "is paused, and a scale-up from 0 replicas must not continue it".to_owned()
+        }
+        TemplateSource::OldAtZeroReplicas(StopCause::DeadlineExceeded) => {
+            "has stalled, and a scale-up from 0 replicas must not continue it".to_owned()
+        }
+        TemplateSource::Stable if effective.revision.template_changed => {
+            let state = match spec.lws.failure_of(new) {
+                Some(failure) => format!("is failing ({})", failure.reason),
+                None => "has stalled".to_owned(),
+            };
+            format!(
+                "{state}, and the old revision needs a group. The new groups are removed, and the \
+                 rollout begins again afterwards"
+            )
+        }
+        _ => return None,
+    };
+    let message = format!("Running revision {old}, because the rollout of revision {new} {cause}");
+    let event = Event::warning(spec.lws, "TemplateRestored", Action::Update, message);
+    Some(event.related(effective.revision_reference()))
 }
 
 /// Reports that the leader workload was created.

@@ -3,6 +3,7 @@
 use super::hash::status::HashStatusInput;
 use super::leader_workload::verdict::WorkloadWrite;
 use super::ordinal::status::OrdinalStatusInput;
+use super::template::selection::TemplateSource;
 use crate::gang_scheduling::condition::SchedulingStatus;
 use crate::model::Uid;
 use crate::plan::Plan;
@@ -38,17 +39,30 @@ pub(crate) struct LwsStatusInput {
     pub revision_key: String,
     /// The groups, compared with that revision.
     pub group_input: GroupStatusInput,
-    /// The rollout is [parked](super::stop::parking), and so is incomplete although no old group
-    /// exists.
-    pub is_parked: bool,
-    /// The rollout has not begun, because it waits for a move.
-    pub awaits_move: bool,
+    /// The template that the reconcile has applied.
+    pub template: TemplateSource,
     /// The write of the leader workload, if there is one.
     pub workload: Option<WorkloadWrite>,
     /// The input of the scheduling condition, if `spec.scheduling` is set.
     pub scheduling: Option<SchedulingStatus>,
     /// The next `status.unreplacedGroups`.
     pub unreplaced_groups: Vec<String>,
+}
+
+impl LwsStatusInput {
+    /// Returns whether an old template was restored. The rollout is then incomplete, even if the
+    /// leader workload reports that all its groups are updated.
+    pub fn has_old_template(&self) -> bool {
+        matches!(
+            self.template,
+            TemplateSource::OldAtZeroReplicas(_) | TemplateSource::Stable
+        )
+    }
+
+    /// Returns whether the rollout has not begun, because it waits for a move.
+    pub fn awaits_move(&self) -> bool {
+        matches!(self.template, TemplateSource::PreviousDuringEviction { .. })
+    }
 }
 
 /// The part of the status input that depends on the group identity.

@@ -17,15 +17,14 @@ use super::snapshot::LwsSnapshot;
 use super::start::WaitReason;
 use super::status::causes;
 use super::steps::{LEFTOVER_REQUEUE_DELAY, lower_deletion_cost, write_restart_counts};
-use super::stop::parking::Parking;
-use super::stop::restore;
-use super::template::template_check::TemplateVerdict;
+use super::template::selection::{self, TemplateSource};
 use super::template::{revisions, template_check};
 use super::verdict::{LeaderRollout, LwsVerdict};
-use super::{children, ordinal, ownership, start};
+use super::{children, events, ordinal, ownership, start};
 use crate::model::availability::until_next;
 use crate::model::{Kind, Lws, Target};
 use crate::plan::batch::truncate_messages;
+use crate::plan::events::Event;
 use crate::plan::ownership::check_owner;
 use crate::plan::{Intent, OnError, Plan, PlanError, Precondition, Purpose, Reason, Step};
 use crate::status::patch::lws_status_patch;
@@ -55,50 +54,15 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
         Err(blocked) => return LwsPlan::without_status(wait(snapshot, blocked, now)),
     };
 
-    // Decide the next rollout step, and whether the template of the spec may be used.
-    let rollout = LeaderRollout::decide(&context, now);
+    // Select the template, and decide what it requires.
     let rejection = template_check::known_rejection(&context);
-    let stable = restore::decide(&context, now);
-    let move_wait = if context.revision.template_changed && stable.is_none() {
-        snapshot.moves.rollout_wait(&lws.status.conditions, now)
-    } else {
-        None
-    };
-    let reverted = if rejection.is_some() || move_wait.is_some() {
-        template_check::with_previous_template(snapshot)
-    } else {
-        None
-    };
-    let moving = match (move_wait, &reverted) {
-        // A revision that cannot be reproduced would itself start a rollout.
-        (Some(_), Some(reverted)) => LwsContext::new(reverted)
-            .ok()
-            .filter(|previous| !previous.revision.template_changed),
-        _ => None,
-    };
-    let awaits_move = moving.is_some();
-    let parking = Parking::decide(&context, now);
-    let parked = parking
-        .as_ref()
-        .and_then(Parking::context)
-        .or_else(|| restore::context(stable.as_ref()?));
-    let is_parked = parked.is_some();
-    let template = match parked.or(moving) {
-        Some(previous) => TemplateVerdict::KeepPrevious {
-            previous: Box::new(previous),
-            retries: false,
-        },
-        None => template_check::assess(rejection.as_ref(), reverted.as_ref()),
-    };
-
-    let (effective, verdict) = match &template {
-        TemplateVerdict::FollowSpec | TemplateVerdict::Retry => {
-            (&context, LwsVerdict::decide(&context, &rollout, now))
-        }
-        TemplateVerdict::KeepPrevious { previous, .. } => {
-            let rollout = LeaderRollout::decide(previous, now);
-            (&**previous, LwsVerdict::decide(previous, &rollout, now))
-        }
+    let template = selection::select(&context, rejection.as_ref(), now);
+    let reverted = template.reverted_context();
+    let effective = reverted.as_ref().unwrap_or(&context);
+    let rollout = LeaderRollout::decide(&context, now);
+    let verdict = match &reverted {
+        Some(reverted) => LwsVerdict::decide(reverted, &LeaderRollout::decide(reverted, now), now),
+        None => LwsVerdict::decide(&context, &rollout, now),
     };
 
     // The status refers to the spec, whichever template is reconciled.
@@ -117,13 +81,16 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
     let status_input = LwsStatusInput {
         revision_key: context.revision.key.clone(),
         group_input,
-        is_parked,
-        awaits_move,
+        template: template.source,
         workload: verdict.workload.as_ref().and_then(|it| it.write.clone()),
         scheduling,
         unreplaced_groups,
     };
 
+    let move_wait = match template.source {
+        TemplateSource::PreviousDuringEviction { recheck_after } => Some(recheck_after),
+        _ => None,
+    };
     let delays = [
         next_timer(snapshot, now),
         move_wait,
@@ -134,9 +101,13 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
         warnings: warnings(snapshot, &verdict),
         ..Plan::default()
     };
-    emit(effective, verdict, &mut plan, now);
+    let restored = events::template_restored(&context, effective, template.source);
+    emit(effective, verdict, restored, &mut plan, now);
     // The dry runs of a rejected template come last, because a failed one skips all later steps.
-    if let TemplateVerdict::KeepPrevious { retries: true, .. } = template {
+    if let TemplateSource::PreviousBecauseRejected {
+        is_permanent: false,
+    } = template.source
+    {
         template_check::dry_run(&context, &mut plan);
     }
     LwsPlan {
@@ -148,7 +119,14 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
 }
 
 /// Appends the writes that carry out `verdict`, in the order in which they are executed.
-fn emit(context: &LwsContext<'_>, verdict: LwsVerdict<'_>, plan: &mut Plan, now: Timestamp) {
+/// `restored` is the event for a write that gives the leader workload an old template.
+fn emit(
+    context: &LwsContext<'_>,
+    verdict: LwsVerdict<'_>,
+    restored: Option<Event>,
+    plan: &mut Plan,
+    now: Timestamp,
+) {
     if context.defers_template {
         children::report_deferred_template(context, plan);
     }
@@ -182,7 +160,8 @@ fn emit(context: &LwsContext<'_>, verdict: LwsVerdict<'_>, plan: &mut Plan, now:
         }
     }
     let mut workarounds = Vec::new();
-    if let Some(workload) = verdict.workload {
+    if let Some(mut workload) = verdict.workload {
+        workload.on_update.extend(restored);
         for workaround in &workload.workarounds {
             workarounds.extend(children::workaround_steps(context.lws, workaround));
         }

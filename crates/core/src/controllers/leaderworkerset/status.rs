@@ -74,11 +74,11 @@ pub fn plan_status(
     counted.causes = Causes::find(snapshot, key, now);
     counted.unschedulable = unschedulable::describe(snapshot, &counted.causes);
     let mut summary = moves::summarize(counted, snapshot, key, now);
-    if status_input.awaits_move {
+    if status_input.awaits_move() {
         summary.await_move();
     }
     summary.is_paused = is_lws_paused(&lws.meta);
-    summary.is_update_done &= plan.rejection.is_none() && !status_input.is_parked;
+    summary.is_update_done &= plan.rejection.is_none() && !status_input.has_old_template();
     let stored_failure = lws.status.dry_run_failure.as_ref();
     let dry_run = results
         .dry_run
@@ -176,7 +176,7 @@ fn track_progress(
     let (lws, key) = (&snapshot.lws, &status_input.revision_key);
     let deadline = lws.spec.progress_deadline_seconds?;
     // The deadline starts with the rollout. The previous one stays complete, in case of an undo.
-    if status_input.awaits_move {
+    if status_input.awaits_move() {
         let previous = lws.status.rollout_progress.clone();
         return previous.filter(|it| it.last_progress_time.is_none());
     }
@@ -184,7 +184,7 @@ fn track_progress(
         GroupStatusInput::Ordinal(input) => ordinal::status::observed_rollout(snapshot, input, key),
         GroupStatusInput::Hash(_) => hash::status::observed_rollout(snapshot, summary, key, now),
     };
-    rollout.is_complete &= !status_input.is_parked;
+    rollout.is_complete &= !status_input.has_old_template();
     let stored = stop::stored_progress(lws, key);
     let progress = rollout.track(stored.as_ref(), Some(deadline), now)?;
     if summary.is_paused && progress.last_progress_time.is_some() {
@@ -204,7 +204,8 @@ fn desired_status(
 ) -> StatusUpdate {
     let lws = &*snapshot.lws;
     let mut update = build_status(lws, summary, is_observed, now);
-    update.status.working_revisions = working_revisions::list(snapshot, now);
+    update.status.working_revisions =
+        working_revisions::list(snapshot, &status_input.revision_key, now);
     update.status.recent_failures =
         recent_failures::merge(&update.status.recent_failures, &snapshot.failures);
     update.status.failing_revisions = snapshot.starts.failing_revisions(

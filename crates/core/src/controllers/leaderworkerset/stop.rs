@@ -2,7 +2,6 @@
 
 pub(super) mod cause;
 pub(super) mod parking;
-pub(super) mod restore;
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
@@ -25,7 +24,7 @@ impl StopCause {
     /// Returns why a rollout that is in progress must stop, or `None` if it may continue.
     pub(super) fn assess(context: &LwsContext<'_>, new: NewGroups, now: Timestamp) -> Option<Self> {
         let lws = context.lws;
-        if state::is_lws_paused(&lws.meta) {
+        if context.is_paused {
             return Some(Self::Paused);
         }
         let was_stalled = state::is_rollout_stalled(context.workload.owned()?.meta);

@@ -1,6 +1,7 @@
 //! Selects the revision that a LeaderWorkerSet runs, and checks its pod templates.
 //!
-//! [`revisions`] selects the revision, and `template_check` tries a new one with a dry run.
+//! [`revisions`] finds the revision of the spec, and `template_check` tries a new one with a dry run.
+//! `selection` decides whether a reconcile applies that template or an earlier one.
 //! `stored_template` deals with what other clients and webhooks do to the leaders' template.
 //! [`history`] serves `kubectl lws rollout history` and `undo`, and takes no part in a reconcile.
 
@@ -9,5 +10,6 @@ mod derived_fields;
 pub mod history;
 mod list_items;
 pub mod revisions;
+pub(crate) mod selection;
 pub(super) mod stored_template;
 pub(super) mod template_check;

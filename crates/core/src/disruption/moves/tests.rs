@@ -153,6 +153,22 @@ fn no_group_waits_without_the_field_or_in_a_set_that_needs_its_user() {
 }
 
 #[test]
+fn pause_does_not_end_a_wait_that_has_begun() {
+    let rolling = || movable(2).patch(reporting(UPDATE_IN_PROGRESS));
+    let waiting = Some(Waiting(SignedDuration::from_secs(70)));
+    for set in [
+        rolling().annotation(annotation::PAUSED, true),
+        rolling().partition(1),
+    ] {
+        let set = set.build();
+        for (groups, expected) in [("ready@-30 ready", waiting), ("ready ready@-30", None)] {
+            let stage = stage_of_first(&set, &cluster(&set, 0, groups));
+            assert_eq!(stage, expected, "{groups}");
+        }
+    }
+}
+
+#[test]
 fn no_group_waits_in_a_stopped_rollout_of_its_disaggregated_set() {
     let child = |set: Builder<Lws>, revision: &str| {
         set.labels(json!({ds_label::NAME: "ds", ds_label::REVISION: revision}))

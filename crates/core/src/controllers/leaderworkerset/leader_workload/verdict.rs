@@ -95,7 +95,7 @@ pub(crate) fn assess_workload<'a>(
         *template = crate::revision::without_nulls(&stored.unpack());
     }
     template.annotate(context, &mut desired);
-    if let Some(cause) = context.parked_by {
+    if let Some(cause) = context.kept_stop {
         cause.record(&mut desired);
     }
     let desired_hash = hash(Some(&desired));

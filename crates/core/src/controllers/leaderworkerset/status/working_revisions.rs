@@ -13,7 +13,9 @@ use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::model::Pod;
 
 /// Returns the keys of the revisions that have an available group, and then of those that had one.
-pub(super) fn list(snapshot: &LwsSnapshot, now: Timestamp) -> Vec<String> {
+/// `current` is the revision of the spec, which is left out if it
+/// [has to become available again](must_become_available_again).
+pub(super) fn list(snapshot: &LwsSnapshot, current: &str, now: Timestamp) -> Vec<String> {
     let lws = &snapshot.lws;
     let available: BTreeSet<&str> = snapshot
         .leaders
@@ -26,7 +28,8 @@ pub(super) fn list(snapshot: &LwsSnapshot, now: Timestamp) -> Vec<String> {
         .working_revisions
         .iter()
         .map(String::as_str)
-        .filter(|key| !available.contains(*key));
+        .filter(|key| !available.contains(*key))
+        .filter(|key| *key != current || !must_become_available_again(snapshot, key, &available));
     available
         .iter()
         .copied()
@@ -36,6 +39,31 @@ pub(super) fn list(snapshot: &LwsSnapshot, now: Timestamp) -> Vec<String> {
         .collect()
 }
 
+/// Returns whether the revision of the spec, which has no available group, counts as a new one.
+///
+/// The image of an earlier revision may have been deleted since its groups were available. So that
+/// revision loses its priority if it is failing, or if a rollback to it replaces a sound revision.
+// Test: `earlier_revision_counts_as_new_if_it_fails_or_replaces_one_that_serves`.
+fn must_become_available_again(
+    snapshot: &LwsSnapshot,
+    current: &str,
+    available: &BTreeSet<&str>,
+) -> bool {
+    let lws = &snapshot.lws;
+    // No other revision has been available since, so none deserves the priority.
+    if lws
+        .status
+        .working_revisions
+        .first()
+        .is_some_and(|last| last == current)
+    {
+        return false;
+    }
+    let replaces_sound_revision = snapshot.rollback(current).is_rollback
+        && available.iter().any(|other| !lws.is_failing(other));
+    lws.is_failing(current) || replaces_sound_revision
+}
+
 fn is_working(snapshot: &LwsSnapshot, leader: &Pod, now: Timestamp) -> bool {
     let group = snapshot.group(leader);
     group.health(group.is_ready()).is_serving() && !snapshot.availability.is_waiting(leader, now)
@@ -43,11 +71,13 @@ fn is_working(snapshot: &LwsSnapshot, leader: &Pod, now: Timestamp) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use serde_json::json;
 
     use super::*;
     use crate::controllers::leaderworkerset::tests::fixture::{
-        add_group, converged, reconcile, two_ready_groups, without_children,
+        add_group, converged, reconcile, revision, two_ready_groups, without_children,
     };
     use crate::testing::{NOW, at, default_lws, demo};
 
@@ -63,14 +93,14 @@ mod tests {
         let mut snapshot = avoiding(&["a"]);
         add_group(&mut snapshot, 0, "b", true);
         add_group(&mut snapshot, 1, "c", false);
-        assert_eq!(list(&snapshot, NOW), ["b", "a"]);
+        assert_eq!(list(&snapshot, "b", NOW), ["b", "a"]);
     }
 
     #[test]
     fn new_revision_displaces_the_last_of_a_full_list() {
         let mut snapshot = avoiding(&["9", "8", "7", "6", "5", "4", "3", "2", "1", "0"]);
         add_group(&mut snapshot, 0, "b", true);
-        assert_eq!(list(&snapshot, NOW).concat(), "b987654321");
+        assert_eq!(list(&snapshot, "b", NOW).concat(), "b987654321");
     }
 
     #[test]
@@ -79,8 +109,47 @@ mod tests {
         add_group(&mut snapshot, 0, "c", true);
         let uid = snapshot.leaders[0].meta.uid.clone();
         snapshot.availability.0.insert(uid, Some(at(30)));
-        assert!(list(&snapshot, at(29)).is_empty());
-        assert_eq!(list(&snapshot, at(30)), ["c"]);
+        assert!(list(&snapshot, "c", at(29)).is_empty());
+        assert_eq!(list(&snapshot, "c", at(30)), ["c"]);
+    }
+
+    /// The spec has the revision `a`, which has no available group. `b` has one if `is_b_ready`.
+    #[test]
+    fn earlier_revision_counts_as_new_if_it_fails_or_replaces_one_that_serves() {
+        for (case, stored, failing, is_rollback, is_b_ready, expected) in [
+            ("rollback", ["b", "a"], "", true, true, "b"),
+            (
+                "rollback from a failing revision",
+                ["b", "a"],
+                "b",
+                true,
+                true,
+                "ba",
+            ),
+            (
+                "rollback during an outage",
+                ["b", "a"],
+                "",
+                true,
+                false,
+                "ba",
+            ),
+            ("failing rollback", ["b", "a"], "a", true, false, "b"),
+            ("new group restarts", ["b", "a"], "", false, true, "ba"),
+            ("new group keeps failing", ["b", "a"], "a", false, true, "b"),
+            ("last to be available", ["a", "b"], "a", false, false, "ab"),
+        ] {
+            let mut snapshot = avoiding(&stored);
+            let failing = serde_json::from_value(json!([{"revision": failing}])).unwrap();
+            Arc::make_mut(&mut snapshot.lws).status.failing_revisions = failing;
+            for (key, created) in [("a", if is_rollback { 0 } else { 2 }), ("b", 1)] {
+                let mut stored = revision(&snapshot.lws, key, created);
+                Arc::make_mut(&mut stored).meta.creation_timestamp = Some(at(created));
+                snapshot.revisions.push(stored);
+            }
+            add_group(&mut snapshot, 0, "b", is_b_ready);
+            assert_eq!(list(&snapshot, "a", NOW).concat(), expected, "{case}");
+        }
     }
 
     #[test]

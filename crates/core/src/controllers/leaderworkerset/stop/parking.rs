@@ -12,43 +12,17 @@ use lws_api::names::label;
 use super::NewGroups;
 use super::cause::StopCause;
 use crate::controllers::leaderworkerset::context::LwsContext;
-use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
-use crate::controllers::leaderworkerset::template::template_check::with_template_of;
 use crate::model::Kind;
 
-/// A parked rollout.
-pub(crate) struct Parking {
-    cause: StopCause,
-    /// The key of the revision to keep.
-    key: String,
-    /// The snapshot with the spec reverted to that revision.
-    reverted: LwsSnapshot,
-}
-
-impl Parking {
-    /// Returns `None` unless the rollout is stopped and has no groups, or is about to have none.
-    pub fn decide(context: &LwsContext<'_>, now: Timestamp) -> Option<Self> {
-        let key = revision_to_keep(context).filter(|key| *key != context.revision.key)?;
-        let no_groups = NewGroups {
-            requested: 0,
-            available: 0,
-        };
-        Some(Self {
-            cause: StopCause::assess(context, no_groups, now)?,
-            key: key.to_owned(),
-            reverted: with_template_of(context.snapshot, key)?,
-        })
-    }
-
-    /// Returns the context to reconcile, or `None` if the revision cannot be reproduced.
-    pub fn context(&self) -> Option<LwsContext<'_>> {
-        let mut context = LwsContext::new(&self.reverted).ok()?;
-        if context.revision.key != self.key {
-            return None;
-        }
-        context.parked_by = Some(self.cause);
-        Some(context)
-    }
+/// Returns the key of the old revision to keep, and the cause of the stop. Returns `None` unless the
+/// rollout is stopped and has no groups, or is about to have none.
+pub(crate) fn decide<'a>(context: &LwsContext<'a>, now: Timestamp) -> Option<(&'a str, StopCause)> {
+    let key = revision_to_keep(context).filter(|key| *key != context.revision.key)?;
+    let no_groups = NewGroups {
+        requested: 0,
+        available: 0,
+    };
+    Some((key, StopCause::assess(context, no_groups, now)?))
 }
 
 /// Returns the key of the revision that the next scale-up uses, or `None` while the set has and

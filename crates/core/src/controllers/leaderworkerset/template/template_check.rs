@@ -1,5 +1,4 @@
-//! Checks a new template with a server-side dry run, and keeps the LeaderWorkerSet (LWS) on its
-//! previous revision while the API server rejects it.
+//! Checks a new template with a server-side dry run, and reverts a snapshot to an earlier template.
 
 use std::sync::Arc;
 
@@ -19,47 +18,9 @@ use crate::model::{Deployment, Lws};
 use crate::plan::Plan;
 use crate::status::template_check::{self, Rejection};
 
-/// The template that a reconcile works towards.
-pub(crate) enum TemplateVerdict<'a> {
-    /// The template of the spec is not known to be rejected.
-    FollowSpec,
-    /// The API server rejects the template, or the rollout is parked (see `stop::parking`) or waits
-    /// for a move. An earlier revision is reconciled instead, so that scaling and repairs continue.
-    KeepPrevious {
-        /// The context for the spec as it is in that revision.
-        previous: Box<LwsContext<'a>>,
-        /// Whether the dry runs are repeated, because the rejection can end without an edit.
-        retries: bool,
-    },
-    /// The API server rejects the template, and there is no revision to fall back on. The dry runs
-    /// are repeated, and block the writes that follow them.
-    Retry,
-}
-
-/// Decides which template to reconcile. `reverted` is the result of [`with_previous_template`].
-pub(crate) fn assess<'a>(
-    rejection: Option<&Rejection>,
-    reverted: Option<&'a LwsSnapshot>,
-) -> TemplateVerdict<'a> {
-    let Some(rejection) = rejection else {
-        return TemplateVerdict::FollowSpec;
-    };
-    let Some(Ok(previous)) = reverted.map(LwsContext::new) else {
-        return TemplateVerdict::Retry;
-    };
-    // A fallback that needs a dry run would itself start a rollout.
-    if is_needed(&previous) {
-        return TemplateVerdict::Retry;
-    }
-    TemplateVerdict::KeepPrevious {
-        previous: Box::new(previous),
-        retries: !rejection.is_permanent,
-    }
-}
-
 /// Returns whether the template would replace groups, and so must be checked first.
 pub(crate) fn is_needed(context: &LwsContext<'_>) -> bool {
-    if template_check::is_skipped(&context.lws.meta) || context.parked_by.is_some() {
+    if template_check::is_skipped(&context.lws.meta) || context.kept_stop.is_some() {
         return false;
     }
     if context.revision.template_changed {

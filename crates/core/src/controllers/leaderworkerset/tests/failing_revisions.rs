@@ -6,13 +6,17 @@ use std::sync::Arc;
 use lws_api::names::annotation;
 use serde_json::{Value, json};
 
-use super::fixture::revision;
+use super::fixture::{reconcile, revision};
 use crate::cache::Cache;
 use crate::controllers::leaderworkerset::context::LwsContext;
-use crate::controllers::leaderworkerset::stop::restore;
+use crate::controllers::leaderworkerset::stop::cause::StopCause;
+use crate::controllers::leaderworkerset::template::selection::{TemplateSource, select};
 use crate::controllers::leaderworkerset::{LwsSnapshot, observe};
-use crate::disruption::moves::tests::movable;
+use crate::disruption::moves::Moves;
+use crate::disruption::moves::tests::{cluster, movable};
+use crate::model::unsupported::Unsupported;
 use crate::model::{Lws, Pod, StatefulSet};
+use crate::status::template_check::Rejection;
 use crate::testing::*;
 
 fn set(failing: Value) -> Builder<Lws> {
@@ -22,7 +26,6 @@ fn set(failing: Value) -> Builder<Lws> {
         .spec(json!({"progressDeadlineSeconds": 900, "capacityPolicy": {}}))
         .status(json!({
             "workingRevisions": ["old"], "failingRevisions": failing,
-            "rolloutProgress": {"target": "new/0/0/1"},
         }))
 }
 
@@ -197,7 +200,7 @@ fn revision_stays_failing_until_a_group_gets_further() {
 }
 
 #[test]
-fn groups_that_were_ready_before_the_fault_end_it_only_if_the_set_is_whole() {
+fn groups_that_were_ready_before_the_fault_end_it_once_no_other_group_can_start() {
     for (ready, conditions, groups, expected) in [
         (1, "", "new:ready@5", false),
         (0, "", "new:ready@5", true),
@@ -210,21 +213,62 @@ fn groups_that_were_ready_before_the_fault_end_it_only_if_the_set_is_whole() {
         let is_failing = is_new_failing(&observed(set, groups), 30);
         assert_eq!(is_failing, expected, "{ready} {conditions} {groups}");
     }
+    // The set has two replicas, of which one is ready.
+    for (groups, expected) in [
+        ("new:ready@5 new:refused", false),
+        ("new:ready@5 new:leaving", true),
+        ("new:ready@5", true),
+        // A rollout may have taken the nodes of the group that failed.
+        ("new:ready@5 new:refused other:loading", true),
+    ] {
+        let set = set(json!([entry("new", "CrashLoop", 10)])).replicas(2);
+        let snapshot = observed(set.status(json!({"readyReplicas": 1})), groups);
+        assert_eq!(is_new_failing(&snapshot, 30), expected, "{groups}");
+    }
 }
 
 #[test]
-fn old_group_gives_way_to_a_fix_only_if_it_is_known_to_have_never_been_ready() {
-    let failing = |since| set(json!([entry("old", "CrashLoop", since)]));
-    let unrecorded = failing(-1).spec(json!({"disruptionPolicy": null, "capacityPolicy": null}));
-    for (case, set, group, expected) in [
-        ("never ready", failing(-1), "old:loading", true),
-        ("has been ready", failing(-1), "old:busy", false),
-        ("no record", unrecorded, "old:loading", false),
-        ("fails later", failing(1), "old:loading", false),
-    ] {
-        let idle = observed(set, &format!("{group} new:refused")).idle_groups;
-        assert_eq!(idle.are_all_broken("new", 1), expected, "{case}");
+fn failed_start_from_before_the_set_was_available_is_not_in_the_row() {
+    // Starts have failed at the seconds 40 and 50.
+    for (unavailable_since, expected) in [(40, true), (41, false)] {
+        let mut conditions = parse_conditions("Available=False");
+        conditions[0].last_transition_time.0 = at(unavailable_since);
+        let status = json!({"workingRevisions": ["new"], "conditions": conditions});
+        let set = set(json!([entry("other", "CrashLoop", 0)])).status(status);
+        let mut snapshot = observed(set, "new:loading");
+        for second in [50, 40] {
+            let failed_start = json!({"container": "c", "failedStart": true});
+            let failure = merged(entry("new", "Error", second), failed_start);
+            snapshot
+                .failures
+                .push(serde_json::from_value(failure).unwrap());
+        }
+        assert_eq!(
+            is_new_failing(&snapshot, 50),
+            expected,
+            "{unavailable_since}"
+        );
     }
+}
+
+#[test]
+fn hung_group_releases_its_nodes_unless_the_old_revision_failed_first() {
+    for (old_failing_since, expected) in [(1, true), (0, false)] {
+        let set = set(json!([entry("old", "CrashLoop", old_failing_since)]));
+        let snapshot = observed(set, "old:refused new:loading");
+        assert_eq!(
+            is_new_failing(&snapshot, 100),
+            expected,
+            "{old_failing_since}"
+        );
+    }
+}
+
+#[test]
+fn loading_old_group_is_not_broken_because_a_later_template_follows_its_failure() {
+    let set = set(json!([entry("old", "CrashLoop", -1)]));
+    let idle = observed(set, "old:loading new:refused").idle_groups;
+    assert!(!idle.are_all_broken("new", 1));
 }
 
 #[test]
@@ -274,7 +318,13 @@ fn old_template_is_restored_only_for_a_sound_revision_that_lacks_groups() {
             "old:leaving other:ready",
             None,
         ),
-        ("paused", paused, "old:leaving", None),
+        ("paused", paused.clone(), "old:leaving", Some(false)),
+        (
+            "paused without an old group",
+            paused,
+            "new:loading",
+            Some(true),
+        ),
         ("canary", failing().partition(1), "old:leaving", None),
         (
             "in place",
@@ -306,6 +356,11 @@ fn stable_revision_lacks_groups_until_it_has_replaced_the_new_ones() {
         (failing(), "old", "old:ready new:leaving", false),
         (failing(), "new", "old:ready new:loading", false),
         (failing().replicas(0), "new", "", true),
+        // An old group that is recreated discards only a new group that is not loading.
+        (failing(), "new", "old:leaving new:loading", false),
+        (failing(), "new", "old:leaving new:crashing", true),
+        (failing(), "new", "old:leaving new:refused", true),
+        (failing().replicas(2), "new", "old:ready new:loading", true),
         // A stalled rollout adds old groups by itself, for as long as it has one.
         (stalled(), "new", "new:loading", true),
         (stalled(), "new", "old:leaving new:loading", false),
@@ -313,7 +368,9 @@ fn stable_revision_lacks_groups_until_it_has_replaced_the_new_ones() {
         (stalled(), "new", "new:leaving", false),
         (stalled().replicas(0), "new", "new:loading", false),
     ] {
-        let snapshot = observed_with(set, leader_sts("demo").revision(template), groups);
+        let partition = json!({"updateStrategy": {"rollingUpdate": {"partition": 1}}});
+        let workload = leader_sts("demo").revision(template).spec(partition);
+        let snapshot = observed_with(set, workload, groups);
         let lacks_groups = snapshot.stable.map(|it| it.lacks_groups);
         assert_eq!(lacks_groups, Some(expected), "{template}: {groups}");
     }
@@ -326,8 +383,7 @@ fn old_template_is_restored_for_a_spare_or_a_lasting_fault_until_it_fails_too() 
         entry("new", "CrashLoop", 0),
         entry("old", "CrashLoop", 10)
     ]));
-    let progress = json!({"rolloutProgress": {"target": "other/0/0/1"}});
-    let other_target = set(json!([entry("other", "CrashLoop", 0)])).status(progress);
+    let other_target = set(json!([entry("other", "CrashLoop", 0)]));
     for (set, template, spares, groups, second, expected) in [
         (failing(), "new", 0, "new:loading", 60, true),
         (failing(), "new", 0, "new:loading", 59, false),
@@ -343,7 +399,89 @@ fn old_template_is_restored_for_a_spare_or_a_lasting_fault_until_it_fails_too() 
         let workload = workload.annotation(annotation::SPARE_REPLICAS, spares);
         let snapshot = observed_with(set, workload, groups);
         let context = LwsContext::new(&snapshot).unwrap();
-        let is_restored = restore::decide(&context, at(second)).is_some();
+        let is_restored = select(&context, None, at(second)).source == TemplateSource::Stable;
         assert_eq!(is_restored, expected, "{spares} {groups} {second}");
+    }
+}
+
+/// The spec has the revision `new`, and the leader workload still has `old`.
+#[test]
+fn first_reason_that_applies_selects_the_template() {
+    use TemplateSource::*;
+
+    #[derive(Clone, Copy, Debug, PartialEq)]
+    enum Reason {
+        Unsupported,
+        PausedAtZero,
+        FailingBesideSpare,
+        EvictionWaits,
+        Rejected,
+    }
+    let precedence = [
+        (Reason::Unsupported, PreviousBecauseUnsupported),
+        (Reason::PausedAtZero, OldAtZeroReplicas(StopCause::Paused)),
+        (Reason::FailingBesideSpare, Stable),
+        (
+            Reason::EvictionWaits,
+            PreviousDuringEviction {
+                recheck_after: secs(200),
+            },
+        ),
+        (
+            Reason::Rejected,
+            PreviousBecauseRejected { is_permanent: true },
+        ),
+    ];
+    let source = |reasons: &[Reason]| {
+        let has = |reason| reasons.contains(&reason);
+        let mut set = set(json!([]));
+        let mut workload = leader_sts("demo").revision("old");
+        if has(Reason::FailingBesideSpare) {
+            set = set.status(json!({"failingRevisions": [entry("new", "CrashLoop", 0)]}));
+        }
+        if has(Reason::PausedAtZero) {
+            set = set.annotation(annotation::PAUSED, "true");
+            workload = workload.annotation(annotation::REPLICAS, 0);
+        }
+        let mut snapshot = observed_with(set, workload, "old:ready");
+        if has(Reason::EvictionWaits) {
+            let set = movable(1).build();
+            snapshot.moves = Moves::observe(&set, &cluster(&set, 1, "ready@0 loading"));
+        }
+        if has(Reason::Unsupported) {
+            let stored = json!({"leaderWorkerTemplate": {"restartPolicy": "Future"}});
+            let decoded = json!({"leaderWorkerTemplate": {}});
+            Arc::make_mut(&mut snapshot.lws).unsupported = Unsupported::find(&stored, &decoded);
+        }
+        let rejection = has(Reason::Rejected).then(Rejection::permanent);
+        select(
+            &LwsContext::new(&snapshot).unwrap(),
+            rejection.as_ref(),
+            NOW,
+        )
+        .source
+    };
+    for (position, (_, expected)) in precedence.iter().enumerate() {
+        let reasons = Vec::from_iter(precedence[position..].iter().map(|(reason, _)| *reason));
+        assert_eq!(source(&reasons), *expected, "{reasons:?}");
+    }
+    assert_eq!(source(&[]), Spec);
+}
+
+#[test]
+fn restored_template_is_reported_with_its_cause() {
+    let failing = set(json!([entry("new", "ImagePullError", -60)]));
+    let paused = set(json!([]))
+        .replicas(0)
+        .annotation(annotation::PAUSED, "true");
+    for (set, groups, cause) in [
+        (failing, "new:unpullable", "is failing (ImagePullError)"),
+        (stalled(), "new:loading", "has stalled"),
+        (paused, "old:ready", "is paused"),
+    ] {
+        let events = reconcile(&observed(set, groups)).events();
+        let expected = format!("Running revision old, because the rollout of revision new {cause}");
+        let is_reported = |it: &String| it.contains("TemplateRestored") && it.contains(&expected);
+        assert!(events.iter().any(is_reported), "{cause}: {events:?}");
     }
 }

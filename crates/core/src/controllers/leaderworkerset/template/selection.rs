@@ -1,0 +1,158 @@
+//! Selects the template that a reconcile of a LeaderWorkerSet applies to the leader workload.
+//!
+//! That is normally the template of the spec. For each other [`TemplateSource`], the reconcile uses
+//! a copy of the snapshot whose spec has an earlier template. Scaling and repairs then continue as
+//! usual, and the rollout planners do not need to know the reason. The stored spec never changes.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use super::template_check::{self, with_previous_template, with_template_of};
+use crate::controllers::leaderworkerset::context::LwsContext;
+use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
+use crate::controllers::leaderworkerset::stop::cause::StopCause;
+use crate::controllers::leaderworkerset::stop::parking;
+use crate::status::template_check::Rejection;
+
+/// The template that a reconcile applies, and the reason. If several variants apply, the first wins.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum TemplateSource {
+    /// The previous template, because the spec has a value that this version does not support.
+    PreviousBecauseUnsupported,
+    /// The old template of a stopped rollout, so that a scale-up from 0 replicas starts old groups.
+    OldAtZeroReplicas(StopCause),
+    /// The template of the [stable revision](crate::room::StableRevision), which needs a group
+    /// while the revision of the spec is failing.
+    Stable,
+    /// The previous template, because the rollout waits until an eviction has its replacement.
+    PreviousDuringEviction {
+        /// The delay after which the wait can end without a change of any object.
+        recheck_after: Duration,
+    },
+    /// The previous template, because the API server rejects that of the spec.
+    PreviousBecauseRejected {
+        /// The rejection cannot end without an edit, so the dry run is not repeated.
+        is_permanent: bool,
+    },
+    /// The template of the spec. If it is new, a dry run precedes the writes that depend on it.
+    Spec,
+}
+
+/// The result of [`select`].
+pub(crate) struct SelectedTemplate {
+    pub source: TemplateSource,
+    /// The snapshot with the earlier template in its spec, or `None` if the spec is used as it is.
+    reverted: Option<LwsSnapshot>,
+}
+
+/// Selects the template for the spec in `context`. `rejection` is the stored result of its dry run.
+///
+/// An earlier template is skipped if its revision cannot be reproduced, because applying it would
+/// start a rollout of its own.
+// Test: `first_reason_that_applies_selects_the_template`.
+pub(crate) fn select(
+    context: &LwsContext<'_>,
+    rejection: Option<&Rejection>,
+    now: Timestamp,
+) -> SelectedTemplate {
+    let unchanged = |source| SelectedTemplate {
+        source,
+        reverted: None,
+    };
+    if context.defers_template {
+        // The context already has the revision of the leader workload.
+        return unchanged(TemplateSource::PreviousBecauseUnsupported);
+    }
+    old_at_zero_replicas(context, now)
+        .or_else(|| stable(context, now))
+        .or_else(|| previous_during_eviction(context, now))
+        .or_else(|| previous_because_rejected(context, rejection?))
+        .unwrap_or(unchanged(TemplateSource::Spec))
+}
+
+impl SelectedTemplate {
+    /// Returns the context with the earlier template, or `None` if the spec is used as it is.
+    pub fn reverted_context(&self) -> Option<LwsContext<'_>> {
+        let mut context = LwsContext::new(self.reverted.as_ref()?).ok()?;
+        match self.source {
+            TemplateSource::OldAtZeroReplicas(cause) => context.kept_stop = Some(cause),
+            // A pause holds back the new template. It must not keep the failing groups in place.
+            TemplateSource::Stable => context.is_paused = false,
+            _ => {}
+        }
+        Some(context)
+    }
+
+    /// Returns the selection of `reverted`, unless its context fails the check `is_usable`.
+    fn reverted_if(
+        source: TemplateSource,
+        reverted: LwsSnapshot,
+        is_usable: impl FnOnce(&LwsContext<'_>) -> bool,
+    ) -> Option<Self> {
+        if !is_usable(&LwsContext::new(&reverted).ok()?) {
+            return None;
+        }
+        Some(Self {
+            source,
+            reverted: Some(reverted),
+        })
+    }
+}
+
+fn old_at_zero_replicas(context: &LwsContext<'_>, now: Timestamp) -> Option<SelectedTemplate> {
+    let (key, cause) = parking::decide(context, now)?;
+    SelectedTemplate::reverted_if(
+        TemplateSource::OldAtZeroReplicas(cause),
+        with_template_of(context.snapshot, key)?,
+        |old| old.revision.key == key,
+    )
+}
+
+/// Selects the stable template while its revision needs a group or a spare. That removes the
+/// failing groups, and frees their nodes and indexes. Afterwards the rollout begins again, which
+/// shows whether the fault has ended.
+fn stable(context: &LwsContext<'_>, now: Timestamp) -> Option<SelectedTemplate> {
+    let snapshot = context.snapshot;
+    let stable = snapshot.stable.as_ref()?;
+    // One failed pull must not undo a scale-up, whereas a drain has no time to lose.
+    let is_needed =
+        (stable.lacks_groups && stable.due_at <= now) || snapshot.moves.needs_spare(now);
+    let has_ended = stable.ends_at.is_some_and(|time| time <= now);
+    if stable.target != context.revision.key || !is_needed || has_ended {
+        return None;
+    }
+    let mut reverted = with_template_of(snapshot, &stable.revision)?;
+    Arc::make_mut(&mut reverted.lws).spec.rollout_strategy =
+        context.lws.spec.rollout_strategy.clone();
+    SelectedTemplate::reverted_if(TemplateSource::Stable, reverted, |old| {
+        old.revision.key == stable.revision
+    })
+}
+
+fn previous_during_eviction(context: &LwsContext<'_>, now: Timestamp) -> Option<SelectedTemplate> {
+    if !context.revision.template_changed {
+        return None;
+    }
+    let snapshot = context.snapshot;
+    let conditions = &context.lws.status.conditions;
+    let recheck_after = snapshot.moves.rollout_wait(conditions, now)?;
+    SelectedTemplate::reverted_if(
+        TemplateSource::PreviousDuringEviction { recheck_after },
+        with_previous_template(snapshot)?,
+        |previous| !previous.revision.template_changed,
+    )
+}
+
+fn previous_because_rejected(
+    context: &LwsContext<'_>,
+    rejection: &Rejection,
+) -> Option<SelectedTemplate> {
+    let is_permanent = rejection.is_permanent;
+    SelectedTemplate::reverted_if(
+        TemplateSource::PreviousBecauseRejected { is_permanent },
+        with_previous_template(context.snapshot)?,
+        |previous| !template_check::is_needed(previous),
+    )
+}
