@@ -365,8 +365,9 @@ impl Removal<'_> {
                 normal("GroupYielded", note)
             }
             Self::BlocksRollout(_) => {
+                let state = if leader.ready { "" } else { "unready, " };
                 let note = format!(
-                    "Deleted the outdated leader of replica {index} to continue the rollout"
+                    "Deleted the {state}outdated leader of replica {index} to continue the rollout"
                 );
                 normal("GroupsUpdating", note)
             }
@@ -385,8 +386,12 @@ impl Removal<'_> {
                 let note = format!("Force-deleted pod {name} on {state} node {}", pod.node);
                 warning("PodForceDeleted", note)
             }
-            // These deletions get no event, because an earlier event has reported their cause.
-            Self::ScaledDown(_) | Self::WorkerStsLingers => None,
+            Self::ScaledDown(_) => {
+                let note = format!("Deleted leader pod {name}, because its group was scaled down");
+                normal("GroupsProgressing", note)
+            }
+            // The leader is already terminating, and an earlier event has reported the cause.
+            Self::WorkerStsLingers => None,
         }
     }
 }

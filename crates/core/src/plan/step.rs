@@ -86,6 +86,19 @@ impl Step {
         self
     }
 
+    /// Adds an event about `owner` that names the deleted target and the `cause` of its deletion.
+    #[must_use]
+    pub fn report_deletion(
+        self,
+        owner: impl Into<Reference>,
+        reason: &'static str,
+        cause: &str,
+    ) -> Self {
+        let Target { kind, key } = self.intent.target();
+        let note = format!("Deleted {} {}, because {cause}", kind.name(), key.name);
+        self.event_on_success(Event::normal(owner, reason, Action::Delete, note))
+    }
+
     /// Sets the event to record if the write fails.
     #[must_use]
     pub fn event_on_failure(mut self, event: Event) -> Self {

@@ -133,17 +133,22 @@ fn assess<'a>(ds: &Ds, claim: &'a VolumeClaim) -> Option<RetainedClaimWrite<'a>>
 
 impl RetainedClaimWrite<'_> {
     /// Builds the write. Its failure does not block the groups.
-    pub fn step(self) -> Step {
+    pub fn step(self, ds: &Ds) -> Step {
         let kind = Kind::PersistentVolumeClaim;
         let patch = |claim: &VolumeClaim, patch: MetadataPatch| {
             let intent = Intent::patch_unchanged(kind, &claim.meta, patch.body());
             Step::new(Reason::ClaimDiffers, intent).purpose(Purpose::DsUpdate)
         };
         let step = match self {
-            Self::Delete(claim) => Step::new(
-                Reason::ClaimScaledDown,
-                Intent::delete_unchanged(kind, &claim.meta),
-            ),
+            Self::Delete(claim) => {
+                let intent = Intent::delete_unchanged(kind, &claim.meta);
+                let cause = "its slice was removed and whenScaled is Delete";
+                Step::new(Reason::ClaimScaledDown, intent).report_deletion(
+                    ds,
+                    "ClaimDeleted",
+                    cause,
+                )
+            }
             Self::RemoveOwner(claim) => patch(
                 claim,
                 MetadataPatch::OwnerReferences(claim.other_owners.unpack()),
@@ -282,7 +287,7 @@ mod tests {
             cache.put(claim.metadata(patch.clone()));
             let claims = DsClaims::observe(&ds, &DsChildren::default(), &cache);
             assert_eq!(
-                claims.writes(&ds).pop().map(|write| write.step().reason),
+                claims.writes(&ds).pop().map(|write| write.step(&ds).reason),
                 expected,
                 "{policy} {slice} {patch}"
             );

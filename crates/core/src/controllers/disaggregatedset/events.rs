@@ -49,6 +49,13 @@ pub(super) fn scaling(ds: &Ds, child: &DsChild, replicas: u64) -> Event {
     Event::normal(ds, reason, Action::Update, message)
 }
 
+/// Reports that the child `name` of an old revision is scaled or created outside a rollout step.
+pub(super) fn scaled_while_stopped(ds: &Ds, name: &str, is_paused: bool) -> Event {
+    let state = if is_paused { "paused" } else { "waiting" };
+    let message = format!("Scaling the old LeaderWorkerSet {name}, because its rollout is {state}");
+    Event::normal(ds, "StoppedRolloutScaled", Action::Update, message)
+}
+
 /// Reports a step that exceeds `maxSurge` to break a deadlock.
 pub(super) fn bootstrap_surge(ds: &Ds, slice: u32, roles: &[String]) -> Event {
     let message = format!(
@@ -71,14 +78,25 @@ pub(super) fn availability_fallback(
     Event::warning(ds, "AvailabilityFallback", Action::ReleaseCapacity, message)
 }
 
-pub(super) fn making_room(ds: &Ds, slice: u32, retired: &[String], withdrawn: &[String]) -> Event {
+pub(super) fn making_room(
+    ds: &Ds,
+    slice: u32,
+    retired: &[String],
+    withdrawn: &[String],
+    cannot_serve: bool,
+) -> Event {
+    let other_cause = if cannot_serve {
+        " and an old role cannot serve"
+    } else {
+        ""
+    };
     let (groups, roles) = if withdrawn.is_empty() {
         ("old", retired)
     } else {
         ("additional new", withdrawn)
     };
     let message = format!(
-        "Slice {slice}: new pods find no room, so {groups} groups are removed for: {}",
+        "Slice {slice}: new pods find no room{other_cause}, so {groups} groups are removed for: {}",
         roles.join(", ")
     );
     Event::warning(ds, "MakingRoom", Action::ReleaseCapacity, message)

@@ -99,7 +99,7 @@ impl DsWrites<'_> {
         // Test: `claim_of_an_added_slice_is_not_deleted`.
         self.push_guarded(check_owner(Kind::DisaggregatedSet, &ds.meta));
         for write in writes {
-            self.push_guarded(write.step());
+            self.push_guarded(write.step(ds));
         }
     }
 

@@ -58,9 +58,11 @@ pub(super) fn stalled_deletions<'a>(
 impl StalledDeletion<'_> {
     /// Builds the deletion. The object must be unchanged, because it may be orphaning its
     /// dependents by now.
-    pub(super) fn steps(&self) -> impl Iterator<Item = Step> {
+    pub(super) fn steps(&self, lws: Option<&Lws>) -> impl Iterator<Item = Step> + use<> {
         let steps = match self {
-            Self::Workers(sts) => vec![steps::delete_stateful_set(sts, Reason::OwnerLingering)],
+            Self::Workers(sts) => {
+                vec![steps::delete_stateful_set(lws, sts, Reason::OwnerLingering)]
+            }
             Self::Leader(lws, leader) => Removal::WorkerStsLingers.steps(lws, &[leader]),
         };
         steps

@@ -338,13 +338,13 @@ fn unreachable_pod<'a>(
 
 /// Builds the deletions for stuck pods. Each has its own batch of steps, so that a failed check
 /// skips only that deletion. Test: `each_force_deletion_depends_only_on_its_own_checks`.
-pub(super) fn remove(stuck_pods: &[StuckPod<'_>]) -> Vec<Step> {
+pub(super) fn remove(lws: Option<&Lws>, stuck_pods: &[StuckPod<'_>]) -> Vec<Step> {
     let mut all = Vec::new();
     for (batch, stuck) in (1..).zip(stuck_pods) {
         let steps = match *stuck {
             StuckPod::BlocksWorkers(lost, sts) => vec![
                 lost.verify_node(),
-                steps::delete_stateful_set(sts, Reason::LeaderStuck),
+                steps::delete_stateful_set(lws, sts, Reason::LeaderStuck),
             ],
             StuckPod::Unreachable(lost, lws) => {
                 Removal::Unreachable(lost.pod, lost.node).steps(lws, &[lost.pod])

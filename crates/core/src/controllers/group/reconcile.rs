@@ -9,7 +9,6 @@ use lws_api::names::label;
 use super::context::{GroupContext, Timers};
 use super::exhausted::Exhausted;
 use super::failure::{FailureKind, PodFailure, status_entry};
-use super::lingering::StalledDeletion;
 use super::readiness_gate::GateUpdate;
 use super::respond::Response;
 use super::snapshot::GroupSnapshot;
@@ -90,9 +89,10 @@ pub fn plan(snapshot: &GroupSnapshot, now: Timestamp) -> GroupPlan {
         ..Plan::default()
     };
     emit(snapshot, verdict, now, &mut plan);
+    let lws = snapshot.lws.as_deref();
     plan.steps
-        .extend(stalled.iter().flat_map(StalledDeletion::steps));
-    plan.steps.extend(node_loss::remove(&stuck_pods));
+        .extend(stalled.iter().flat_map(|it| it.steps(lws)));
+    plan.steps.extend(node_loss::remove(lws, &stuck_pods));
     GroupPlan {
         plan,
         handled_tombstones,
@@ -116,7 +116,9 @@ fn emit(snapshot: &GroupSnapshot, verdict: GroupVerdict<'_>, now: Timestamp, pla
         }
         GroupVerdict::TearDown { workers, retained } => {
             if let Some((sts, reason)) = workers {
-                plan.steps.push(steps::delete_stateful_set(sts, reason));
+                let lws = snapshot.lws.as_deref();
+                plan.steps
+                    .push(steps::delete_stateful_set(lws, sts, reason));
             }
             plan.steps.extend(exhausted::finalize(&retained));
         }

@@ -5,15 +5,26 @@ use serde_json::Value;
 use crate::model::{Kind, Lws, Meta, Pod, StatefulSet, Target};
 use crate::plan::{Intent, Precondition, Propagation, Reason, Step, Subresource};
 
-/// Deletes a StatefulSet with foreground propagation, unless it has changed. It may have been
-/// orphaned, or be orphaning its pods, which a second deletion would override.
-pub(super) fn delete_stateful_set(sts: &StatefulSet, reason: Reason) -> Step {
+/// Deletes a worker StatefulSet with foreground propagation, unless it has changed. It may have
+/// been orphaned, or be orphaning its pods, which a second deletion would override. The deletion is
+/// reported on `lws`, unless that set is gone.
+pub(super) fn delete_stateful_set(lws: Option<&Lws>, sts: &StatefulSet, reason: Reason) -> Step {
     let intent = Intent::delete(
         Target::of(Kind::StatefulSet, &sts.meta),
         Precondition::unchanged(&sts.meta),
         Propagation::Foreground,
     );
-    Step::new(reason, intent)
+    let step = Step::new(reason, intent);
+    let Some(lws) = lws else {
+        return step;
+    };
+    let cause = match reason {
+        Reason::ParallelTermination => "its leader terminates and podTerminationPolicy is Parallel",
+        Reason::LeaderStuck => "its leader is stuck terminating, or its group has lost a node",
+        Reason::PodRejected => "a kubelet has rejected a pod of its group",
+        _ => "its leader has exited",
+    };
+    step.report_deletion(lws, "WorkersDeleted", cause)
 }
 
 /// Patches a pod unless it has changed. A merge patch replaces whole lists, so a stale one could

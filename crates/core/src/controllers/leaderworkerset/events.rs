@@ -95,6 +95,17 @@ fn lowercase_kind(kind: Kind) -> String {
     kind.name().to_lowercase()
 }
 
+/// Reports that the set is scaled while its rollout is stopped.
+pub(super) fn scaled_while_stopped(lws: &Lws, cause: StopCause) -> Event {
+    let state = match cause {
+        StopCause::Paused => "paused",
+        StopCause::DeadlineExceeded => "past its progress deadline",
+    };
+    let message =
+        format!("Scaling favors the revision that serves, because the rollout is {state}");
+    Event::normal(lws, "StoppedRolloutScaled", Action::Update, message)
+}
+
 /// Reports that the Service could not be written. The error is appended.
 pub(super) fn service_not_created(lws: &Lws) -> Event {
     let message = "Failed to create headless service for error";

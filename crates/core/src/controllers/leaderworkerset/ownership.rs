@@ -9,7 +9,6 @@ use std::collections::BTreeMap;
 use lws_api::names::label;
 use serde_json::{Map, Value, json};
 
-use self::duplicates::Duplicate;
 use super::context::LwsContext;
 use super::leader_workload::{WorkloadOwnership, workload_kind};
 use super::snapshot::LwsSnapshot;
@@ -57,7 +56,11 @@ impl Corrections {
             .filter_map(|sts| repair_worker_sts(lws, sts))
             .chain(claims::plan(snapshot))
             .chain(resolve_orphans(snapshot))
-            .chain(duplicates::find(snapshot).into_iter().map(Duplicate::step))
+            .chain(
+                duplicates::find(snapshot)
+                    .into_iter()
+                    .map(|it| it.step(lws)),
+            )
             .map(|step| step.purpose(Purpose::LwsChild).warn_on_failure(lws))
             .collect();
         Self {
@@ -164,10 +167,17 @@ fn resolve_orphans(snapshot: &LwsSnapshot) -> Vec<Step> {
         .pods
         .iter()
         .filter_map(|pod| delete_unadoptable_worker(snapshot, &leaders, pod));
+    let report = |step: Step| match step.reason {
+        Reason::OrphanObsolete => step.report_deletion(
+            lws,
+            "OrphanDeleted",
+            "it has no owner and matches no leader",
+        ),
+        _ => step,
+    };
     revisions
         .chain(services)
-        .chain(stateful_sets)
-        .chain(workers)
+        .chain(stateful_sets.chain(workers).map(report))
         .chain(snapshot.gangs.resolve_orphans(lws, &leaders))
         .map(|step| step.on_error(OnError::Continue))
         .collect()

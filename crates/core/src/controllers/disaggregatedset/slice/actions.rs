@@ -152,6 +152,8 @@ pub enum SliceEvent {
         retired: Vec<String>,
         /// The roles of the target that shrink.
         withdrawn: Vec<String>,
+        /// A role of that old revision cannot serve.
+        cannot_serve: bool,
     },
     /// The step exceeds `maxUnavailable` to free capacity for unschedulable pods.
     AvailabilityFallback {

@@ -214,13 +214,13 @@ impl<'a> RolloutWrites<'a> {
             Ok(RolloutDecision::Blocked) => {
                 self.report_blocked(&blocked_message(self.units, rollout))
             }
-            Ok(RolloutDecision::Step(step)) => self.take_step(&step),
+            Ok(RolloutDecision::Step(step)) => self.take_step(rollout, &step),
             Err(violation) => self.errors.push(violation.into()),
         }
     }
 
     /// Retires the active revision and resizes the target.
-    fn take_step(&mut self, step: &ReplicaStep) {
+    fn take_step(&mut self, rollout: &SliceRollout, step: &ReplicaStep) {
         let revisions = self.revisions;
         let active = step.active.and_then(|index| revisions.old.get(index));
         let growth = self.resize(&revisions.target, &step.target);
@@ -245,6 +245,7 @@ impl<'a> RolloutWrites<'a> {
             (StepKind::MakeRoom, _) => self.events.push(SliceEvent::MakingRoom {
                 retired: retirement.units,
                 withdrawn: growth.units,
+                cannot_serve: active.is_some() && step.active == rollout.giving_way,
             }),
             (StepKind::Fallback, Some(old)) => self.events.push(SliceEvent::AvailabilityFallback {
                 revision: old.revision.clone(),

@@ -95,6 +95,8 @@ fn broken_revision_is_retired_for_room_only_if_the_target_can_use_its_nodes() {
         let events = plan(&observed, at(0)).plan.events;
         let makes_room = events.iter().any(|event| event.reason == "MakingRoom");
         assert_eq!(makes_room, expected, "{cannot_serve} {old_node}");
+        let names_cause = events.iter().any(|it| it.note.contains("cannot serve"));
+        assert_eq!(names_cause, expected, "{events:?}");
     }
 }
 

@@ -117,9 +117,13 @@ fn waiting_slice_is_scaled_only_if_its_groups_keep_their_size() {
                 .observations
                 .insert(child.name().clone(), Ok(observation));
         }
-        let steps = format_steps(&planned(&observed).plan.steps);
+        let plan = planned(&observed).plan;
+        let steps = format_steps(&plan.steps);
         let patches = steps.iter().any(|step| step.contains("-1-old-decode"));
         assert_eq!(patches, is_scaled, "{template}");
+        let mut events = plan.steps.iter().flat_map(|step| &step.on_success);
+        let note = "-1-old-decode, because its rollout is waiting";
+        assert_eq!(events.any(|it| it.note.ends_with(note)), is_scaled);
     }
 }
 

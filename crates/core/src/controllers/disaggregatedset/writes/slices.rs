@@ -92,7 +92,9 @@ impl<'a> DsWrites<'a> {
                 }
             }
             for copy in &decision.copies {
-                slice.push_creation(self.create_child(&copy.name, &copy.body), &copy.body);
+                let step = self.create_child(&copy.name, &copy.body);
+                let event = self.scaled_while_stopped(&copy.name);
+                slice.push_creation(step.event_on_success(event), &copy.body);
             }
             self.sync_in_place_fields(&mut slice);
             if slice.is_destructive || slice.patches.changes_a_child() {
@@ -149,9 +151,11 @@ impl<'a> DsWrites<'a> {
                 events::initial_replicas_missing(ds, child, value, *replicas)
             }
             SliceEvent::BootstrapSurge { roles } => events::bootstrap_surge(ds, slice, roles),
-            SliceEvent::MakingRoom { retired, withdrawn } => {
-                events::making_room(ds, slice, retired, withdrawn)
-            }
+            SliceEvent::MakingRoom {
+                retired,
+                withdrawn,
+                cannot_serve,
+            } => events::making_room(ds, slice, retired, withdrawn, *cannot_serve),
             SliceEvent::AvailabilityFallback { revision, roles } => {
                 events::availability_fallback(ds, slice, revision, roles)
             }
@@ -284,7 +288,8 @@ impl<'a> DsWrites<'a> {
             .push(PlanError::with_retry_after(message, CONFLICT_RETRY));
     }
 
-    /// Patches the replicas of `child`, with an event if the change is a rollout step.
+    /// Patches the replicas of `child`, with an event if the change is a rollout step or the child
+    /// is of an old revision.
     fn scale(&self, child: &'a DsChild, scale: Scale, slice: &mut SliceWrites<'a, '_>) {
         let reason = patch_reason(Some(scale));
         let scaled = LeaderWorkerSetSpec {
@@ -296,6 +301,9 @@ impl<'a> DsWrites<'a> {
             slice
                 .patches
                 .add_event(child, events::scaling(self.ds(), child, scale.to));
+        } else if !self.snapshot.is_target(child) {
+            let event = self.scaled_while_stopped(child.name());
+            slice.patches.add_event(child, event);
         }
         // A percentage can round to 0 at the new size, and admission rejects two limits of 0.
         // Test: `scaling_replaces_percentages_with_integers`.
@@ -307,6 +315,10 @@ impl<'a> DsWrites<'a> {
             )));
             slice.patches.merge(child, &body, reason);
         }
+    }
+
+    fn scaled_while_stopped(&self, child: &str) -> Event {
+        events::scaled_while_stopped(self.ds(), child, self.snapshot.is_paused())
     }
 
     /// Copies the fields that need no rollout from each role to its children.

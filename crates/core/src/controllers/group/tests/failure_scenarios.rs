@@ -58,7 +58,8 @@ fn deleting_the_leader_is_not_a_failure() {
         let mut fixture = Fixture::running(json!({"podTerminationPolicy": policy}));
         fixture.terminate(Kind::Pod, "x-0");
         let result = fixture.reconcile("x-0");
-        assert!(result.events().is_empty());
+        // The only write and the only event are those of the deletion of the workers.
+        assert_eq!(result.events().len(), usize::from(policy == "Parallel"));
         assert_eq!(result.writes().len(), usize::from(policy == "Parallel"));
         // The leader is replaced before its workers are garbage collected.
         fixture.remove(Kind::Pod, "x-0");

@@ -104,6 +104,22 @@ fn gated_leader_gets_only_its_service() {
 }
 
 #[test]
+fn early_deletion_of_workers_is_reported_with_its_cause() {
+    for (policy, phase, cause) in [
+        ("Parallel", "Running", "podTerminationPolicy is Parallel"),
+        ("Sequential", "Failed", "its leader has exited"),
+    ] {
+        let mut fixture = group(policy);
+        fixture.terminate(Kind::Pod, "x-0");
+        fixture.edit_pod("x-0", json!({"status": {"phase": phase}}));
+        let events = fixture.reconcile("x-0").events();
+        assert_eq!(events.len(), 1, "{events:?}");
+        assert!(events[0].starts_with("WorkersDeleted: Deleted StatefulSet x-0, because"));
+        assert!(events[0].ends_with(cause), "{events:?}");
+    }
+}
+
+#[test]
 fn sequential_policy_waits_for_the_containers_of_the_leader_but_not_for_its_object() {
     let other = "example.com/job";
     for (finalizers, grace, phase, deletions) in [

@@ -37,7 +37,7 @@ use crate::plan::metadata_patch::MetadataPatch;
 
 /// The writes that keep a rollout stopped.
 pub(super) struct HashStop<'a> {
-    cause: StopCause,
+    pub cause: StopCause,
     scaling: Scaling,
     /// The ReplicaSets that have replicas, oldest first.
     replica_sets: Vec<(&'a ReplicaSet, ReplicaSetShare)>,

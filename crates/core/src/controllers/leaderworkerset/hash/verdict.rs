@@ -9,6 +9,7 @@ use super::replacement::{ReplacementInput, places, unreplaced_groups};
 use super::status::HashStatusInput;
 use super::stopped::{HashStop, has_old_replicas};
 use crate::controllers::leaderworkerset::context::LwsContext;
+use crate::controllers::leaderworkerset::events::scaled_while_stopped;
 use crate::controllers::leaderworkerset::leader_workload::create_retry::CreateRetry;
 use crate::controllers::leaderworkerset::leader_workload::verdict::{
     WorkloadVerdict, assess_workload,
@@ -17,8 +18,10 @@ use crate::controllers::leaderworkerset::leader_workload::{record_baseline, reco
 use crate::controllers::leaderworkerset::spares::{self, HashSpares};
 use crate::controllers::leaderworkerset::start::Starts;
 use crate::controllers::leaderworkerset::template::stored_template::TemplateWrite;
+use crate::model::numbers::unsigned;
 use crate::model::state::yields;
 use crate::model::{Pod, PodGroupRef};
+use crate::plan::events::{Action, Event};
 use crate::resources::leader_deployment::{self, DeploymentParameters, leader_deployment};
 
 /// The number of groups that the Deployment must keep, with the observations that it follows from.
@@ -153,9 +156,26 @@ impl<'a> HashRollout<'a> {
             // During a rollout, the limits decide how many old groups the Deployment removes.
             // Test: `stale_spec_removes_no_group`.
             removes_groups: scales_down || was_paused || self.baseline.is_some(),
+            on_update: Vec::from_iter(self.update_event(context)),
             unneeded_spares: self.spares.unneeded.clone(),
             workarounds: Vec::from_iter(self.stop.as_ref().and_then(HashStop::shrink)),
             ..assess_workload(context, desired, template, now)
+        }
+    }
+
+    /// Returns the event to emit once the Deployment has been updated.
+    fn update_event(&self, context: &LwsContext<'_>) -> Option<Event> {
+        let (lws, stored) = (context.lws, context.snapshot.deployment.as_ref()?);
+        match &self.stop {
+            Some(stop) if stop.replicas() != unsigned(stored.replicas) => {
+                Some(scaled_while_stopped(lws, stop.cause))
+            }
+            None if self.floor < context.limits.floor(Some(self.baseline?)) => {
+                let note = "Replacing unready old groups beyond maxUnavailable, because they \
+                            cannot serve or their rollout was undone";
+                Some(Event::normal(lws, "GroupsUpdating", Action::Update, note))
+            }
+            Some(_) | None => None,
         }
     }
 

@@ -9,6 +9,7 @@ use super::groups::{self, OrdinalGroup};
 use super::rollout::{self, GroupStates, RolloutStep, StsState, stopped};
 use super::status::OrdinalStatusInput;
 use crate::controllers::leaderworkerset::context::LwsContext;
+use crate::controllers::leaderworkerset::events::scaled_while_stopped;
 use crate::controllers::leaderworkerset::leader_workload::create_retry::CreateRetry;
 use crate::controllers::leaderworkerset::leader_workload::mutated_write::{self, UPDATE_STRATEGY};
 use crate::controllers::leaderworkerset::leader_workload::verdict::{
@@ -234,6 +235,11 @@ impl<'a> OrdinalRollout<'a> {
             return Vec::new();
         };
         let mut on_update = Vec::from_iter(events::scaling_down(lws, current, next));
+        if let Some(cause) = self.stop
+            && current.desired_replicas != context.limits.desired_replicas
+        {
+            on_update.push(scaled_while_stopped(lws, cause));
+        }
         // Only a lower partition under `RollingUpdate` makes Kubernetes update groups.
         if !context.revision.template_changed && !current.on_delete && self.stop.is_none() {
             on_update.extend(events::updating(

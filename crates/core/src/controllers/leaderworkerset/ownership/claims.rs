@@ -71,7 +71,7 @@ pub(crate) fn plan(snapshot: &LwsSnapshot) -> Vec<Step> {
     }
     for (claim, change) in changes {
         steps.push(match change {
-            ClaimChange::Delete => delete(claim),
+            ClaimChange::Delete => delete(&snapshot.lws, claim),
             ClaimChange::Update { should_annotate } => {
                 update(&snapshot.lws, retention, claim, should_annotate)
             }
@@ -147,9 +147,12 @@ fn pending_labels(lws: &Lws, claim: &VolumeClaim) -> BTreeMap<String, String> {
         .collect()
 }
 
-fn delete(claim: &VolumeClaim) -> Step {
+fn delete(lws: &Lws, claim: &VolumeClaim) -> Step {
     let intent = Intent::delete_unchanged(Kind::PersistentVolumeClaim, &claim.meta);
-    Step::new(Reason::ClaimScaledDown, intent).on_error(OnError::Continue)
+    let cause = "its group was scaled down and whenScaled is Delete";
+    Step::new(Reason::ClaimScaledDown, intent)
+        .report_deletion(lws, "ClaimDeleted", cause)
+        .on_error(OnError::Continue)
 }
 
 fn update(lws: &Lws, retention: &Retention, claim: &VolumeClaim, should_annotate: bool) -> Step {

@@ -9,7 +9,7 @@ use lws_api::names::label;
 
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::model::numbers::{count, unsigned};
-use crate::model::{GroupView, Kind, Meta, Pod, StatefulSet};
+use crate::model::{GroupView, Kind, Lws, Meta, Pod, StatefulSet};
 use crate::plan::{Intent, OnError, Reason, Step};
 
 /// A workload that the set controls and no longer needs.
@@ -23,12 +23,15 @@ pub(super) enum Duplicate<'a> {
 
 impl Duplicate<'_> {
     /// Builds the deletion. It fails if the owner or the status has changed since it was read.
-    pub(super) fn step(self) -> Step {
+    pub(super) fn step(self, lws: &Lws) -> Step {
         let intent = match self {
             Self::Leaders(kind, meta) => Intent::delete_unchanged(kind, meta),
             Self::Workers(meta) => Intent::delete_unchanged(Kind::StatefulSet, meta),
         };
-        Step::new(Reason::WorkloadDuplicated, intent).on_error(OnError::Continue)
+        let cause = "it runs pods of the set a second time";
+        Step::new(Reason::WorkloadDuplicated, intent)
+            .report_deletion(lws, "DuplicateDeleted", cause)
+            .on_error(OnError::Continue)
     }
 }
 
@@ -186,6 +189,9 @@ mod tests {
         let mut steps = plan(snapshot, NOW).plan.steps;
         steps.retain(|step| step.reason == Reason::WorkloadDuplicated);
         assert!(steps.iter().all(deletes_only_if_unchanged));
+        for step in &steps {
+            assert_eq!(step.on_success[0].reason, "DuplicateDeleted");
+        }
         format_steps(&steps)
     }
 

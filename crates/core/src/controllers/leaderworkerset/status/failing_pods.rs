@@ -165,16 +165,23 @@ fn is_disruption(failure: &RecentFailure) -> bool {
         && (is_removal.contains(&true) || is_voluntary_disruption(reason) || reason == "NodeLost")
 }
 
-/// Returns a warning for each of `failures` that the stored status does not have yet.
+/// Returns an event for each of `failures` that the stored status does not have yet.
 pub(super) fn new_failure_events(lws: &Lws, failures: &[RecentFailure]) -> Vec<Event> {
     let mut events = Vec::new();
     for failure in failures.iter().rev() {
-        // An eviction is someone's decision, and no fault.
-        if lws.status.recent_failures.contains(failure) || failure.reason == EVICTED {
+        if lws.status.recent_failures.contains(failure) {
             continue;
         }
-        let note = describe(failure);
-        events.extend(Event::warnings_with_parent(lws, GROUP_FAILED, &note));
+        // An eviction is someone's decision, and no fault, so it gets no warning.
+        if failure.reason == EVICTED {
+            let (group, pod) = (&failure.group, &failure.pod);
+            let note =
+                format!("An eviction was requested for group {group}, and removed pod {pod}");
+            events.push(Event::normal(lws, "GroupEvicted", Action::Delete, note));
+        } else {
+            let note = describe(failure);
+            events.extend(Event::warnings_with_parent(lws, GROUP_FAILED, &note));
+        }
     }
     events
 }

@@ -161,8 +161,14 @@ fn describe_end(moves: &Moves, now: Timestamp) -> String {
             None => "No group is serving, because none has been created yet".to_owned(),
         };
     }
-    describe_stand_in(moves, now)
-        .unwrap_or_else(|| "The set is returning to its desired replicas after a move".to_owned())
+    if let Some(message) = describe_stand_in(moves, now) {
+        return message;
+    }
+    let is_lost = |group: &&MovableGroup| group.cannot_return_at.is_some_and(|time| time <= now);
+    match moves.groups.iter().find(is_lost) {
+        Some(group) => format!("The set needs a spare, because {}", why_down(group, now)),
+        None => "The set is returning to its desired replicas after a move".to_owned(),
+    }
 }
 
 /// Says why an Ordinal spare serves in place of a desired group, or returns `None` if none does.

@@ -200,7 +200,8 @@ fn ordinal_spare_does_not_hide_the_crashes_of_a_desired_group() {
 
 #[test]
 fn each_failure_except_an_eviction_leaves_one_warning_on_the_set_and_its_parent() {
-    let eviction = json!({"pod": "demo-0", "reason": "EvictionByEvictionAPI", "time": at(21)});
+    let eviction =
+        json!({"group": "0", "pod": "demo-0", "reason": "EvictionByEvictionAPI", "time": at(21)});
     let mut snapshot = unavailable(&[crash("r", 20), eviction]);
     let child = demo().controlled_by("DisaggregatedSet", "pd", "pd-uid");
     Arc::make_mut(&mut snapshot.lws).meta.controller_ref = child.build().meta.controller_ref;
@@ -209,6 +210,15 @@ fn each_failure_except_an_eviction_leaves_one_warning_on_the_set_and_its_parent(
     assert_eq!(
         warnings(&result),
         ["LeaderWorkerSet", "DisaggregatedSet"].map(|kind| format!("{kind} GroupFailed: {note}"))
+    );
+    let events = &result.status_plan.steps[0].on_success;
+    let evicted = events
+        .iter()
+        .find(|it| it.reason == "GroupEvicted")
+        .unwrap();
+    assert_eq!(
+        evicted.note,
+        "An eviction was requested for group 0, and removed pod demo-0"
     );
     store_status(&mut snapshot, &result);
     snapshot.leaders.clear();

@@ -391,6 +391,20 @@ fn end_of_a_move_says_what_serves_and_why() {
 }
 
 #[test]
+fn spare_for_an_index_that_cannot_return_is_reported_with_its_cause() {
+    let mut snapshot = moving(movable(2), 1, "unready ready loading");
+    snapshot.moves.groups[0].cannot_return_at = Some(NOW);
+    let result = reconcile(&snapshot);
+    let events = &result.status_plan.steps[0].on_success;
+    let event = events
+        .iter()
+        .find(|it| it.reason == "FinishingMove")
+        .unwrap();
+    let start = "The set needs a spare, because group demo-0 has a pod";
+    assert!(event.note.starts_with(start), "{event:?}");
+}
+
+#[test]
 fn new_template_waits_for_a_move_without_a_deadline() {
     for (set, kind) in [
         (movable(1), "StatefulSet"),

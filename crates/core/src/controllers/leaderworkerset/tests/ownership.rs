@@ -226,6 +226,9 @@ fn deletes_only_orphaned_workers_that_cannot_join_a_leader() {
         let pod = merged(labeled(name, index), worker);
         let pod = merged(pod, json!({"metadata": {"labels": labels}}));
         let step = step_for(Kind::Pod, &pod);
+        if let Some(step) = &step {
+            assert_eq!(step.on_success[0].reason, "OrphanDeleted");
+        }
         assert_eq!(step.map(|step| step.reason), expected, "{pod}");
     }
 }
@@ -597,6 +600,15 @@ const THIS_LWS: Option<(&str, &str)> = Some(("LeaderWorkerSet", "demo-uid"));
 fn retention(when_deleted: &str, when_scaled: &str) -> Value {
     let policy = json!({"whenDeleted": when_deleted, "whenScaled": when_scaled});
     json!({"spec": {"leaderWorkerTemplate": {"persistentVolumeClaimRetentionPolicy": policy}}})
+}
+
+#[test]
+fn deleted_claim_is_reported_with_its_cause() {
+    let cache = cache_with(patched_lws_with_claim("1Gi", json!({})));
+    let claim = claim("2", THIS_LWS, Some("demo-uid"));
+    let step = step_in(cache, Kind::PersistentVolumeClaim, &claim).unwrap();
+    assert_eq!(step.on_success[0].reason, "ClaimDeleted");
+    assert!(step.on_success[0].note.ends_with("whenScaled is Delete"));
 }
 
 #[test]

@@ -198,6 +198,21 @@ fn paused_rollout_replaces_no_group_and_has_no_deadline() {
 }
 
 #[test]
+fn scaling_of_a_stopped_rollout_is_reported_with_its_cause() {
+    for (replicas, is_reported) in [(2, false), (3, true)] {
+        let mut snapshot = with_deadline(1, "On");
+        Arc::make_mut(&mut snapshot.lws).spec.replicas = Some(replicas);
+        let events = reconcile_at(&snapshot, 60, |_| None).events();
+        let end = "that serves, because the rollout is past its progress deadline";
+        assert_eq!(
+            events.iter().any(|it| it.ends_with(end)),
+            is_reported,
+            "{events:?}"
+        );
+    }
+}
+
+#[test]
 fn stopped_rollout_keeps_the_old_template_through_0_replicas() {
     let old = demo_with(json!({"spec": {"replicas": 0, "leaderWorkerTemplate": {"size": 4}}}));
     for (is_paused, is_stalled) in [(true, false), (false, true), (false, false)] {

@@ -224,6 +224,7 @@ fn making_room_emits_an_event() {
     let event = SliceEvent::MakingRoom {
         retired: Vec::new(),
         withdrawn: vec!["a".to_owned()],
+        cannot_serve: false,
     };
     assert_eq!(slice_plan.actions, [scale("2-a", 2, 1)]);
     assert_eq!(slice_plan.events, [event]);

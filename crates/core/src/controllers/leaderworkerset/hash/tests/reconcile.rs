@@ -90,6 +90,22 @@ fn paused_halfway() -> LwsSnapshot {
 }
 
 #[test]
+fn scaling_of_a_paused_rollout_is_reported_with_its_cause() {
+    for (replicas, is_reported) in [(4, false), (5, true)] {
+        let mut snapshot = paused_halfway();
+        Arc::make_mut(&mut snapshot.lws).spec.replicas = Some(replicas);
+        Arc::make_mut(snapshot.deployment.as_mut().unwrap()).is_paused = true;
+        let events = reconcile(&snapshot).events();
+        let end = "that serves, because the rollout is paused";
+        assert_eq!(
+            events.iter().any(|it| it.ends_with(end)),
+            is_reported,
+            "{events:?}"
+        );
+    }
+}
+
+#[test]
 fn deployment_keeps_only_the_delegation_annotations_that_it_has() {
     let key = annotation::GROUP_TEMPLATE_NAME;
     let annotated = |value: Option<&str>| match value {

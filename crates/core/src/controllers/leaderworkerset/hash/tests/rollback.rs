@@ -40,6 +40,20 @@ fn max_unavailable(snapshot: &LwsSnapshot) -> Value {
 }
 
 #[test]
+fn lowered_floor_is_reported_with_its_cause() {
+    for (outdated_created, is_reported) in [(0, false), (2, true)] {
+        let snapshot = with_two_revisions("1 ready, 3 unready-outdated", outdated_created);
+        let events = reconcile(&snapshot).events();
+        let end = "their rollout was undone";
+        assert_eq!(
+            events.iter().any(|it| it.ends_with(end)),
+            is_reported,
+            "{events:?}"
+        );
+    }
+}
+
+#[test]
 fn return_to_an_earlier_revision_is_a_rollback() {
     for (outdated_created, expected) in [(0, json!("25%")), (1, json!("25%")), (2, json!(3))] {
         let actual = max_unavailable_with("1 ready, 3 unready-outdated", outdated_created);
