@@ -3,6 +3,7 @@
 //!
 //! The fixture is [`demo_with`]: LeaderWorkerSet `ns/demo`, with 2 groups of 3 pods by default.
 
+mod automatic_actions;
 mod vocabulary;
 
 use jiff::Timestamp;
