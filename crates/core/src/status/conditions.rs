@@ -11,6 +11,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
 use crate::plan::events::correlator::truncate;
+use crate::plan::events::{Action, Event, Reference};
 
 /// The desired groups are ready.
 pub const AVAILABLE: &str = "Available";
@@ -141,6 +142,22 @@ pub(crate) const NOT_READY_IN_TIME: &str = "NotReadyInTime";
 /// The remedy for an old revision that began to fail after the new template was applied.
 pub(crate) const RESTART_TO_REPLACE: &str = "The old revision began to fail after the new template \
     was applied; if that template is its fix, run `kubectl lws rollout restart`";
+
+/// Returns the event for a set whose rollout begins to wait for a move. `stored` are its conditions
+/// before the status update, and `conditions` those after it.
+pub(crate) fn move_wait_event(
+    set: impl Into<Reference>,
+    stored: &[Condition],
+    conditions: &[Condition],
+) -> Option<Event> {
+    let wait =
+        |conditions| find(conditions, RECONCILING).filter(|it| it.reason == WAITING_FOR_MOVE);
+    if wait(stored).is_some() {
+        return None;
+    }
+    let message = &wait(conditions)?.message;
+    Some(Event::normal(set, WAITING_FOR_MOVE, Action::Wait, message))
+}
 
 /// Sets the condition of type `kind` to true, or removes it if `detail` is `None`.
 pub fn set_or_remove(

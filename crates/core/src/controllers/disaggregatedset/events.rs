@@ -136,15 +136,6 @@ pub(super) fn deleted_retired(ds: &Ds, child: &DsChild) -> Event {
     Event::normal(ds, "LWSDeleted", Action::Delete, message)
 }
 
-pub(super) fn claim_replaced(ds: &Ds, child: &DsChild, claim: &str) -> Event {
-    let message = format!(
-        "Deleted PersistentVolumeClaim {claim}, because a finished rollout has replaced \
-         LeaderWorkerSet {}, and both whenDeleted and whenScaled are Delete",
-        child.name()
-    );
-    Event::normal(ds, "ClaimDeleted", Action::Delete, message)
-}
-
 pub(super) fn scaler_created(ds: &Ds, name: &str, unit: &ScalingUnit) -> Event {
     let message = format!("Created DisaggregatedSetRoleScaler {name} for role {unit}");
     Event::normal(ds, "ScalerCreated", Action::Create, message)

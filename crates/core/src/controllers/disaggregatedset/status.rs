@@ -19,7 +19,7 @@ use crate::disruption::budget;
 use crate::model::{Kind, Target};
 use crate::plan::outcome::Outcome;
 use crate::plan::{Intent, Precondition, Purpose, Reason, Step};
-use crate::status::conditions::ConditionDetail;
+use crate::status::conditions::{ConditionDetail, move_wait_event};
 use crate::status::patch::ds_status_patch;
 use crate::status::template_check;
 
@@ -145,6 +145,11 @@ fn ds_status_step(
         .events_on_success(ignored_policy)
         .events_on_success(event)
         .events_on_success(rejection)
+        .events_on_success(move_wait_event(
+            ds,
+            &ds.status.conditions,
+            &status.conditions,
+        ))
         .events_on_success(events::problems(ds, &status))
         .events_on_success(events::deadline_exceeded(ds, &status));
     Some(step)

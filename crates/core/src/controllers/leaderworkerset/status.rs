@@ -39,6 +39,7 @@ use crate::plan::events::{Action, Event};
 use crate::plan::outcome::Outcome;
 use crate::plan::ownership::check_owner;
 use crate::plan::{FailedWrite, Intent, Precondition, Purpose, Reason, Step, WriteId};
+use crate::status::conditions::move_wait_event;
 use crate::status::patch::lws_status_patch;
 use crate::status::{history, template_check};
 
@@ -234,6 +235,9 @@ fn desired_status(
         .unsupported
         .report(lws, lws.meta.generation, conditions, now);
     update.other_events.extend(rejection);
+    update
+        .other_events
+        .extend(move_wait_event(lws, &lws.status.conditions, conditions));
     update.other_events.extend(scheduling_event);
     update.other_events.extend(unsupported);
     update.other_events.extend(ignored_policy);

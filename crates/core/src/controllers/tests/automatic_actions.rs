@@ -53,27 +53,7 @@ const CAUSES: &[Causes] = &[
             ("LeaderWorkloadDiffers", "Removes a spare"),
             (
                 "LeaderWorkloadDiffers",
-                "Keeps the previous template for an unknown value",
-            ),
-            (
-                "LeaderWorkloadDiffers",
                 "Keeps the leaders' claim templates",
-            ),
-            (
-                "LeaderWorkloadDiffers",
-                "Keeps the previous template after a rejection",
-            ),
-            (
-                "LeaderWorkloadDiffers",
-                "Keeps the previous template for a spare",
-            ),
-            (
-                "LeaderWorkloadDiffers",
-                "Restores the old template at 0 replicas",
-            ),
-            (
-                "LeaderWorkloadDiffers",
-                "Restores the stable template, and removes the new groups",
             ),
             ("OrphanObsolete", "Deletes workers without an owner"),
             ("WorkloadDuplicated", "Deletes duplicate groups or workers"),
@@ -82,7 +62,7 @@ const CAUSES: &[Causes] = &[
                 "ClaimScaledDown",
                 "Deletes the claims of a scaled-down group",
             ),
-            ("ClaimScaledDown", "Deletes the claims of an old child"),
+            ("ClaimReplaced", "Deletes the claims of an old child"),
             ("SpareUnneeded", "Removes a spare"),
             ("SpareUnneeded", "Removes a group in place of its spare"),
             (
@@ -217,6 +197,33 @@ const CAUSES: &[Causes] = &[
             Delay",
     },
     Causes {
+        file: "controllers/leaderworkerset/template/selection.rs",
+        name: "TemplateSource",
+        rows: &[
+            (
+                "PreviousBecauseUnsupported",
+                "Keeps the previous template for an unknown value",
+            ),
+            (
+                "OldAtZeroReplicas",
+                "Restores the old template at 0 replicas",
+            ),
+            (
+                "Stable",
+                "Restores the stable template, and removes the new groups",
+            ),
+            (
+                "PreviousDuringEviction",
+                "Keeps the previous template for a spare",
+            ),
+            (
+                "PreviousBecauseRejected",
+                "Keeps the previous template after a rejection",
+            ),
+        ],
+        without_row: "Spec",
+    },
+    Causes {
         file: "controllers/leaderworkerset/stop/cause.rs",
         name: "StopCause",
         rows: &[
@@ -278,10 +285,6 @@ const CAUSES: &[Causes] = &[
             ("Outage", "Removes the last old group of a role"),
             (
                 "BrokenRoles",
-                "Removes an old role that cannot serve, beyond `maxUnavailable`",
-            ),
-            (
-                "LostRevision",
                 "Removes an old role that cannot serve, beyond `maxUnavailable`",
             ),
         ],

@@ -233,8 +233,10 @@ impl<'a> DsWrites<'a> {
         }
         for claim in claims {
             let intent = Intent::delete_unchanged(Kind::PersistentVolumeClaim, &claim.meta);
-            let event = events::claim_replaced(self.ds(), child, &claim.meta.key.name);
-            slice.push(Step::new(Reason::ClaimReplaced, intent).event_on_success(event));
+            let cause = "a finished rollout has replaced its revision, and both whenDeleted and \
+                         whenScaled are Delete";
+            let step = Step::new(Reason::ClaimReplaced, intent);
+            slice.push(step.report_deletion(self.ds(), "ClaimDeleted", cause));
         }
     }
 

@@ -426,6 +426,11 @@ fn new_template_waits_for_a_move_without_a_deadline() {
             waiting.condition("Reconciling").unwrap(),
             "True WaitingForMove"
         );
+        let events = waiting.events();
+        assert!(
+            events.iter().any(|it| it.contains("WaitingForMove")),
+            "{events:?}"
+        );
         assert!(!waiting.condition(AVAILABLE).unwrap().starts_with("True"));
         assert_eq!(waiting.condition(UPDATE_IN_PROGRESS), None, "{kind}");
         assert!(waiting.status()["rolloutProgress"].is_null(), "{kind}");
