@@ -21,6 +21,7 @@ pub(crate) mod failure_policy;
 pub mod gang;
 pub(crate) mod objects;
 pub(crate) mod ready_leaders;
+pub(crate) mod repeated_deletions;
 pub(crate) mod starts;
 mod status;
 pub(crate) mod updated;
@@ -99,6 +100,9 @@ pub enum Invariant {
     RolloutCompletes,
     /// With `schedulingDeadlineSeconds`, as many groups serve as the nodes can hold.
     GroupsThatFitServe,
+    /// Without a new failure, eviction or change of the spec, the replacements of a group are
+    /// deleted again and again only after the backoff of yields.
+    NoRepeatedDeletion,
     /// A rollout with surge lets at most `maxUnavailable` new groups wait for nodes.
     StartLimit,
     /// The replacement of a group that served is not gated or denied in favor of a new group.

@@ -87,6 +87,8 @@ pub enum Mutant {
     NeverYields,
     /// Trusts the cache that a group that yields is still partial.
     YieldsWithoutChecks,
+    /// Does not count the rounds of yields that completed no group, and so never backs off.
+    SkipsYieldBackoff,
     /// Starts all new groups of a rollout at once.
     IgnoresStartOrder,
     /// Denies every leader while a pod waits for a node.
@@ -381,6 +383,11 @@ fn mutate_step(mutant: Mutant, step: &mut Step) {
         }
         (InflatesUpdatedReplicas, Reason::StatusDiffers, Intent::Patch { body, .. }) => {
             body["status"]["updatedReplicas"] = json!(99);
+        }
+        (SkipsYieldBackoff, Reason::YieldsDiffer, Intent::Patch { body, .. }) => {
+            if let Some(rounds) = body.pointer_mut("/status/yields/unsuccessfulRounds") {
+                *rounds = Value::Null;
+            }
         }
         (AlwaysGroupReady, _, Intent::SetCondition { condition, .. }) => {
             condition["status"] = json!("True");

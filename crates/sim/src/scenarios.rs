@@ -61,7 +61,7 @@ mod rejections;
 mod requests;
 mod rollouts;
 mod stopped;
-mod story;
+pub mod story;
 mod write_back;
 mod yields;
 

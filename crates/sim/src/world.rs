@@ -36,7 +36,7 @@ use crate::actors::preemption::Preemption;
 use crate::actors::user::UserAction;
 use crate::actors::{Write, child_lws, scheduler};
 use crate::apiserver::{Key, Kind, Store};
-use crate::invariants::{History, Invariant, Violation, ds, gang, starts};
+use crate::invariants::{History, Invariant, Violation, ds, gang, repeated_deletions, starts};
 use crate::random::Rng;
 use crate::replica::{Controller, ManagerState};
 
@@ -144,6 +144,7 @@ pub struct World {
     /// True once the crash that [`Setup::crash`] specifies has happened.
     pub reached_crash_point: bool,
     start_history: starts::History,
+    deletion_history: repeated_deletions::History,
     setup: Setup,
     user_actions: VecDeque<UserAction>,
     rng: Rng,
@@ -221,6 +222,7 @@ impl World {
             ds_history: ds::History::default(),
             gang_history: gang::History::default(),
             start_history: starts::History::default(),
+            deletion_history: repeated_deletions::History::default(),
             steps: 0,
             requests: 0,
             requests_by_reason: BTreeMap::new(),

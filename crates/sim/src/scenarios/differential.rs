@@ -81,7 +81,7 @@ fn compared_with_trade_offs(story: Story) -> Case {
     })
 }
 
-/// Checks only the [serving time of whole revisions](Outcome::lost_model_seconds) against the
+/// Checks only the [serving time of whole revisions](Outcome::missing_in_model) against the
 /// control, with the same margins and trade-offs. `own` is the outcome of `story` with this `seed`.
 pub(super) fn check_model_seconds(story: &Story, own: Outcome, seed: u64) -> Result<(), String> {
     let Some(seconds) = added_model_seconds(story, vec![own], seed)? else {
@@ -110,7 +110,8 @@ fn added_model_seconds(
 ) -> Result<Option<f64>, String> {
     let margin =
         timing_margin(Loss::ServingSeconds, story) + exemption(Loss::ServingSeconds, story);
-    let lost = |runs: &[Outcome]| mean_and_variance(runs, |it| it.lost_model_seconds as f64);
+    let lost =
+        |runs: &[Outcome]| mean_and_variance(runs, |it| it.missing_in_model.seconds() as f64);
     let mut controls = Vec::new();
     for (index, seed) in (seed..seed + SCHEDULES[SCHEDULES.len() - 1]).enumerate() {
         let play = |case: Case| run(&case.seed(seed).setup).map(|it| Outcome::of(&it, story));

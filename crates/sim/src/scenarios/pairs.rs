@@ -6,6 +6,7 @@
 mod cell;
 mod examples;
 mod promises;
+mod repeated_deletions;
 
 use self::cell::{Annotation, Cell, Room, Shape, State};
 use super::prelude::*;
@@ -26,6 +27,7 @@ pub fn scenarios() -> Vec<Scenario> {
         }),
     ];
     scenarios.extend(examples::scenarios());
+    scenarios.push(repeated_deletions::scenario());
     scenarios
 }
 

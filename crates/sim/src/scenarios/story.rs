@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use lws_api::extensions::EXTENSIONS;
 
-pub use self::outcome::{HANDOVER_SECONDS, Loss, Outcome};
+pub use self::outcome::{HANDOVER_SECONDS, Loss, MissingGroups, Outcome};
 use crate::actors::kubelet::{GpuFault, ImageFault};
 use crate::mutants::{Mutant, Mutation};
 use crate::scenarios::prelude::*;

@@ -33,6 +33,10 @@ impl World {
             if self.setup.checks_ready_leaders {
                 ready_leaders::check_commit(&self.store, &commit, context)?;
             }
+            if !self.history.clock_jumped {
+                self.deletion_history
+                    .check_commit(&self.store, &commit, context)?;
+            }
             if self.setup.standalone {
                 continue;
             }

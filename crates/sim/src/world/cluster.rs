@@ -272,7 +272,11 @@ impl World {
             UserAction::FailRequests(seconds) => self.active_faults.requests_fail = after(seconds),
             UserAction::SetLoad(groups) => self.set_load(groups),
             UserAction::SetCapacity(pods) => super::gangs::set_capacity(&mut self.store, &pods),
-            UserAction::SetQuota(pods) => self.setup.capacity = Capacity::Quota(pods),
+            UserAction::SetQuota(pods) => {
+                self.setup.capacity = Capacity::Quota(pods);
+                // The quota changes without a write.
+                self.deletion_history.reset();
+            }
             UserAction::EditDs(edit) => {
                 if let Some((key, patch)) = edit.patch(&self.store) {
                     self.user_patch(&key, &patch);

@@ -70,7 +70,8 @@ pub struct Setup {
     /// Checks that a rollout keeps enough Ready leaders. This is valid only if no leader becomes
     /// unready meanwhile, `replicas` stays as it is, and no rollout is undone.
     pub checks_ready_leaders: bool,
-    /// Runs all controllers and checks no other invariants, as [`crate::Cluster`] does.
+    /// Runs all controllers, as [`crate::Cluster`] does. Of the other invariants, only
+    /// `NoRepeatedDeletion` is checked.
     pub standalone: bool,
 }
 

@@ -52,6 +52,8 @@ const DETECTIONS: &[(Mutant, Invariant, &str)] = &[
     (SkipsLastGroup, RolloutCompletes, "ordinal/rollout"),
     (NeverYields, GroupsThatFitServe, "yields/ordinal_leader_ready"),
     (YieldsWithoutChecks, JustifiedPodDeletion, "yields/ordinal_room_appears_while_the_pod_watch_stalls"),
+    (SkipsYieldBackoff, NoRepeatedDeletion, "yields/ordinal_no_rack_fits"),
+    (SkipsYieldBackoff, NoRepeatedDeletion, "yields/hash_no_rack_fits"),
     (IgnoresStartOrder, StartLimit, "combined/random"),
     (DeniesAllLeaders, RecoveryFirst, "combined/random"),
     (SkipsDisruptionBudgets, DisruptionBudget, "drains/two_drains_at_once"),

@@ -14,7 +14,7 @@ const NOTICE: u64 = 30 + 60;
 /// Checks a finished run of a cell, and prints its losses for a comparison between versions.
 pub fn check(cell: Cell, story: &Story, world: &World) -> Result<(), String> {
     let outcome = Outcome::of(world, story);
-    let (down, lost) = (outcome.down_seconds, outcome.lost_model_seconds);
+    let (down, lost) = (outcome.down_seconds, outcome.missing_in_model.seconds());
     let until_served = outcome
         .last_image_serves_from
         .saturating_sub(story.seconds() - story.rest());

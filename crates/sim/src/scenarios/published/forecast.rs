@@ -99,7 +99,7 @@ fn case(cell: usize, load_seconds: u64) -> Case {
 
 fn comes_true(predicted: &Predicted, actual: &Outcome, margin: u64) -> bool {
     let stays_up = actual.down_seconds == 0;
-    let has_lost_a_group = actual.lost_model_seconds > MARGIN_SECONDS;
+    let has_lost_a_group = actual.missing_in_model.seconds() > MARGIN_SECONDS;
     match *predicted {
         Predicted::Serves => stays_up && !has_lost_a_group && !actual.lacks_rollout,
         Predicted::Degraded | Predicted::Unprotected => {

@@ -1,6 +1,7 @@
 //! The outcome of a story for the user.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 use jiff::SignedDuration;
 use lws_api::names::ds_label;
@@ -53,6 +54,27 @@ pub enum Loss {
     FalseStall,
 }
 
+/// The number of desired groups that do not serve, for each second of a story.
+#[derive(Clone, Default)]
+pub struct MissingGroups(pub Vec<i64>);
+
+impl MissingGroups {
+    /// Returns the lost serving time, summed over the groups.
+    pub fn seconds(&self) -> u64 {
+        self.0.iter().sum::<i64>() as u64
+    }
+}
+
+impl fmt::Debug for MissingGroups {
+    /// Prints the sum, and each second at which the number changes.
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{} s ", self.seconds())?;
+        let mut changes = Vec::from_iter(self.0.iter().enumerate());
+        changes.dedup_by_key(|(_, groups)| *groups);
+        formatter.debug_map().entries(changes).finish()
+    }
+}
+
 /// The history and the end of a run. No count of groups includes those above the desired number.
 #[derive(Debug)]
 pub struct Outcome {
@@ -69,8 +91,12 @@ pub struct Outcome {
     pub lost_first_seconds: u64,
     /// The seconds for which no slice has had a revision with a serving group of every role.
     pub down_seconds: u64,
-    /// Like [`Loss::ServingSeconds`], but a group counts only if its revision has every role.
-    pub lost_model_seconds: u64,
+    /// The groups of the set that do not serve.
+    pub missing: MissingGroups,
+    /// The same for the neighbor.
+    pub missing_in_neighbor: MissingGroups,
+    /// Like `missing`, but a group serves only if its revision has every role.
+    pub missing_in_model: MissingGroups,
     /// The model is down at the end of the run.
     pub ends_down: bool,
     /// The second from which the last image serves until the end of the run.
@@ -84,15 +110,13 @@ pub struct Outcome {
     pub lacks_rollout: bool,
     extra_pods: i64,
     has_stalled_early: bool,
-    lost_seconds: f64,
-    lost_neighbor_seconds: f64,
 }
 
 impl Outcome {
     pub fn loss(&self, loss: Loss) -> f64 {
         match loss {
-            Loss::ServingSeconds => self.lost_seconds,
-            Loss::NeighborSeconds => self.lost_neighbor_seconds,
+            Loss::ServingSeconds => self.missing.seconds() as f64,
+            Loss::NeighborSeconds => self.missing_in_neighbor.seconds() as f64,
             Loss::Groups => self.missing_groups as f64,
             Loss::Drains if self.is_explained || self.missing_groups > 0 => self.idle_drains as f64,
             Loss::Drains => self.waiting_drains.len() as f64,
@@ -164,7 +188,9 @@ impl Outcome {
             neighbor_serves: serving.values().any(|pods| is_neighbor(pods[0])),
             lost_first_seconds: timeline.lost_first_seconds as u64,
             down_seconds: timeline.down_seconds,
-            lost_model_seconds: timeline.lost_model_seconds as u64,
+            missing: timeline.missing,
+            missing_in_neighbor: timeline.missing_in_neighbor,
+            missing_in_model: timeline.missing_in_model,
             ends_down: timeline.ends_down,
             last_image_serves_from: timeline.last_image_serves_from,
             idle_drains: idle_drains.len(),
@@ -173,8 +199,6 @@ impl Outcome {
             lacks_rollout: is_good(story.final_image()) && is_rolling,
             extra_pods: (counted.count() as i64 - allowed_pods).max(0),
             has_stalled_early: has_stalled_early(world, story),
-            lost_seconds: timeline.lost_seconds as f64,
-            lost_neighbor_seconds: timeline.lost_neighbor_seconds as f64,
         }
     }
 }
@@ -217,11 +241,11 @@ fn has_stalled_early(world: &World, story: &Story) -> bool {
 /// The cost of a run since its first event.
 #[derive(Default)]
 struct Timeline {
-    lost_seconds: i64,
+    missing: MissingGroups,
+    missing_in_neighbor: MissingGroups,
+    missing_in_model: MissingGroups,
     lost_first_seconds: i64,
-    lost_neighbor_seconds: i64,
     down_seconds: u64,
-    lost_model_seconds: i64,
     ends_down: bool,
     last_image_serves_from: u64,
     /// The first [`wasted_room`] that has lasted for more than [`HANDOVER_SECONDS`].
@@ -268,12 +292,12 @@ impl Timeline {
                 is_pending = needs_pending_group(&objects, missing[0]);
                 timeline.is_contested |= missing[1] > 0 && (was_pending || is_pending);
             }
-            timeline.lost_seconds += missing[0];
-            timeline.lost_neighbor_seconds += missing[1];
+            timeline.missing.0.push(missing[0]);
+            timeline.missing_in_neighbor.0.push(missing[1]);
             timeline.lost_first_seconds += missing[2];
             timeline.down_seconds += u64::from(model.is_empty());
             timeline.ends_down = model.is_empty();
-            timeline.lost_model_seconds += missing_in_model;
+            timeline.missing_in_model.0.push(missing_in_model);
             if !model.iter().any(|pod| image(pod) == story.final_image()) {
                 timeline.last_image_serves_from = second + 1;
             }

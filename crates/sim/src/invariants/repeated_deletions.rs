@@ -1,0 +1,162 @@
+//! Checks that lws does not delete the replacements of a group again and again.
+//!
+//! The check counts deleted leaders, and does not ask which rule of lws wanted the deletion. It
+//! therefore covers a yield, a deletion by a rollout, a scale-down of a child and a restored
+//! template alike, although a Kubernetes controller sends the request in the last two cases.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use jiff::Timestamp;
+use lws_api::names::label as labels;
+use lws_core::plan::Reason;
+use serde_json::Value;
+
+use super::objects::{is_by_manager, lws_of, starts_deletion};
+use super::{Invariant, Violation, WriteContext};
+use crate::actors::kubelet::{CONTAINERS_READY, is_condition_true};
+use crate::actors::{controller, is_leader, label, restarts, uid};
+use crate::apiserver::{Change, Commit, Kind, Store, is_terminating};
+
+/// The number of successive deletions that need no backoff. The first deletion can complete another
+/// group, which resets the backoff. A group that cannot serve then yields twice before it backs off.
+const DELETIONS_WITHOUT_BACKOFF: usize = 3;
+/// The default `schedulingDeadlineSeconds`, from which the backoff doubles.
+const DEFAULT_DEADLINE_SECONDS: i64 = 300;
+const MAX_BACKOFF_SECONDS: i64 = 3600;
+/// The Kubernetes controllers that delete pods because lws has changed or deleted a workload.
+const WORKLOAD_CONTROLLERS: [&str; 4] = [
+    "statefulset-controller",
+    "replicaset-controller",
+    "child-controller",
+    "garbage-collector",
+];
+
+/// The deletions since the last failure, eviction or change of a spec or node.
+#[derive(Clone, Debug, Default)]
+pub struct History {
+    /// The times at which the predecessors of each leader were deleted, by the leader's UID.
+    predecessors: BTreeMap<String, Vec<Timestamp>>,
+    /// The same times for each deleted leader that has no replacement yet, including its own.
+    unreplaced: BTreeMap<Position, VecDeque<Vec<Timestamp>>>,
+}
+
+/// The values that a leader shares with its replacement.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Position {
+    set: String,
+    revision: String,
+    /// `None` with Hash identity, where the next new leader of the revision is the replacement.
+    index: Option<String>,
+}
+
+impl Position {
+    fn of(leader: &Value) -> Self {
+        let is_hash = controller(leader).is_some_and(|owner| owner["kind"] == "ReplicaSet");
+        Self {
+            set: label(leader, labels::NAME).to_owned(),
+            revision: label(leader, labels::REVISION).to_owned(),
+            index: (!is_hash).then(|| label(leader, labels::GROUP_INDEX).to_owned()),
+        }
+    }
+}
+
+impl History {
+    /// Forgets all deletions, because an outside event can justify new ones.
+    pub fn reset(&mut self) {
+        *self = Self::default();
+    }
+
+    /// Records a write. Fails if the write deletes a replacement before the backoff has passed.
+    pub fn check_commit(
+        &mut self,
+        store: &Store,
+        commit: &Commit,
+        context: &WriteContext,
+    ) -> Result<(), Violation> {
+        if is_outside_event(commit, context) {
+            self.reset();
+            return Ok(());
+        }
+        let pod = &*commit.object;
+        if commit.key.kind != Kind::Pod || !is_leader(pod) {
+            return Ok(());
+        }
+        if commit.change == Change::Added {
+            let unreplaced = self.unreplaced.get_mut(&Position::of(pod));
+            if let Some(times) = unreplaced.and_then(VecDeque::pop_front) {
+                self.predecessors.insert(uid(pod).to_owned(), times);
+            }
+        } else if starts_deletion(commit) {
+            let mut times = self.predecessors.remove(uid(pod)).unwrap_or_default();
+            times.push(commit.at);
+            check_backoff(store, commit, &times)?;
+            let unreplaced = self.unreplaced.entry(Position::of(pod)).or_default();
+            unreplaced.push_back(times);
+        }
+        Ok(())
+    }
+}
+
+/// Checks the last of the `times` at which a group and its replacements were deleted.
+fn check_backoff(store: &Store, commit: &Commit, times: &[Timestamp]) -> Result<(), Violation> {
+    if times.len() <= DELETIONS_WITHOUT_BACKOFF {
+        return Ok(());
+    }
+    let policy = lws_of(store, commit).map(|lws| &lws["spec"]["capacityPolicy"]);
+    let deadline = policy
+        .and_then(|policy| policy["schedulingDeadlineSeconds"].as_i64())
+        .filter(|seconds| *seconds > 0)
+        .unwrap_or(DEFAULT_DEADLINE_SECONDS);
+    let doublings = (times.len() - DELETIONS_WITHOUT_BACKOFF).min(12);
+    let backoff = (deadline << doublings).min(MAX_BACKOFF_SECONDS.max(deadline));
+    let intervals = times.windows(2).map(|it| it[1].duration_since(it[0]));
+    let intervals = Vec::from_iter(intervals.map(|it| it.as_secs()));
+    // The backoff starts at a stored time, which has whole seconds.
+    if intervals[intervals.len() - 1] >= backoff - 1 {
+        return Ok(());
+    }
+    Invariant::NoRepeatedDeletion.fail(format!(
+        "{} deleted {}, which is deletion {} of a group and its replacements without a new \
+         failure, eviction or change of the spec. The intervals were {intervals:?} s, but the \
+         backoff is {backoff} s",
+        commit.by,
+        commit.key,
+        times.len(),
+    ))
+}
+
+/// Returns whether a write shows a new failure, an eviction, or a change of a spec or a node.
+fn is_outside_event(commit: &Commit, context: &WriteContext) -> bool {
+    let before = commit.before.as_deref().unwrap_or(&Value::Null);
+    let changes = |path: &str| {
+        commit.change == Change::Deleted || before.pointer(path) != commit.object.pointer(path)
+    };
+    match commit.key.kind {
+        Kind::Node => ["/spec", "/status/conditions", "/status/allocatable"]
+            .into_iter()
+            .any(changes),
+        Kind::Pod if starts_deletion(commit) && is_by_manager(commit) => {
+            context.reason.is_some_and(is_recovery)
+        }
+        Kind::Pod if starts_deletion(commit) => !WORKLOAD_CONTROLLERS.contains(&commit.by),
+        Kind::Pod => has_just_failed(before, &commit.object),
+        // The user or an autoscaler has edited, scaled or paused a set, or has changed a child.
+        _ => ["user", "autoscaler", "chaos"].contains(&commit.by),
+    }
+}
+
+/// Returns whether lws deletes a pod because its group has failed. A missed deadline shows in no
+/// earlier write.
+fn is_recovery(reason: Reason) -> bool {
+    matches!(reason, Reason::GroupFailed | Reason::NodeLost)
+}
+
+/// A failed image pull is no new failure, because every replacement repeats it within moments.
+fn has_just_failed(before: &Value, pod: &Value) -> bool {
+    let is_failed = |pod: &Value| pod["status"]["phase"] == "Failed";
+    let is_ready = |pod: &Value| is_condition_true(pod, CONTAINERS_READY);
+    !is_terminating(pod)
+        && (restarts(pod) > restarts(before)
+            || (is_failed(pod) && !is_failed(before))
+            || (is_ready(before) && !is_ready(pod)))
+}

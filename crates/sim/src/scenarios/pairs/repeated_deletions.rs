@@ -1,0 +1,55 @@
+//! A story in which two rules of lws could delete each other's group again and again.
+
+use super::cell::{Annotation, Cell, Event, Room, Shape, State};
+use super::promises::DELAYS;
+use crate::actors::kubelet::{GPU_FAULT_SECONDS, GpuFault};
+use crate::scenarios::prelude::{MISTYPED, Scenario, World, ensure};
+use crate::scenarios::story::Incident::{Crash, Deletion, Fault, Rollout};
+use crate::scenarios::story::{LOAD_SECONDS, Outcome, Story};
+
+/// Three groups fill a pool. One group fails to start twice on a node, which is then removed. Later
+/// a mistyped tag is applied, and a healthy group crashes. That group must be back after one load.
+///
+/// Any 8 successive seeds cover both identities, a set with and without a second role, and groups of
+/// one and of two pods.
+pub fn scenario() -> Scenario {
+    let name = "crashed_group_returns_beside_a_mistyped_tag_after_old_failures";
+    Scenario::seeded(name, [8, 24], |seed| {
+        let cell = Cell {
+            state: State::AtRest,
+            event: Event::Crash,
+            shape: Shape::OneGroup,
+            is_hash: seed % 2 == 1,
+            annotation: Annotation::WithRoom,
+            room: Room::None,
+        };
+        let story = Story {
+            replicas: if seed % 4 < 2 { vec![3] } else { vec![3, 1] },
+            size: if seed % 8 < 4 { 2 } else { 1 },
+            per_role: Vec::new(),
+            load_seconds: LOAD_SECONDS,
+            warm_load_seconds: LOAD_SECONDS,
+            events: vec![
+                (10, Fault(0, GpuFault::PodExits)),
+                (GPU_FAULT_SECONDS * 5 / 2, Deletion(0)),
+                (600, Rollout(MISTYPED)),
+                (200, Crash(0, 0)),
+            ],
+            ..cell.set()
+        };
+        let case = story.with_policies().seed(seed);
+        case.check(move |world: &World| {
+            let missing = Outcome::of(world, &story).missing;
+            let crash = story.seconds() - story.rest();
+            let mut later = missing
+                .0
+                .iter()
+                .skip((crash + LOAD_SECONDS + DELAYS) as usize);
+            // The group of the removed node no longer fits.
+            ensure(
+                later.all(|groups| *groups <= 1),
+                format!("the group that crashed at second {crash} is not back: {missing:?}"),
+            )
+        })
+    })
+}
