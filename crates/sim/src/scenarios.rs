@@ -32,7 +32,7 @@ mod combined;
 mod compute_domains;
 mod corrections;
 mod crashes;
-mod differential;
+pub mod differential;
 mod disruption;
 mod drains;
 mod ds;

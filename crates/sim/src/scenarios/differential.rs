@@ -6,13 +6,15 @@
 //! finish. The suite `incidents` has the absolute limits.
 
 mod examples;
+mod limit;
 mod trade_offs;
 
 use strum::IntoEnumIterator as _;
 
-use self::trade_offs::TradeOff;
+pub use self::limit::{AddedLoss, Limit};
+pub use self::trade_offs::TradeOff;
 use super::prelude::*;
-use super::story::{Loss, Outcome, Story};
+use super::story::{Loss, MissingGroups, Outcome, Story};
 use crate::world::{Setup, simulate};
 
 /// The numbers of schedules after which both sides are compared. Chance decides who gets scarce
@@ -53,52 +55,75 @@ pub(super) fn compared(story: Story) -> Case {
 /// price.
 fn compared_with_trade_offs(story: Story) -> Case {
     story.with_policies().check(move |world: &World| {
-        let Some(Regression { losses, .. }) = find_regression(&story, world, &SCHEDULES)? else {
-            return Ok(());
-        };
         let seed = world.setup().seed;
-        for trade_off in TradeOff::iter() {
-            let variants = trade_off.variants(&story);
-            let is_allowed = |&(loss, amount): &_| amount <= trade_off.limit(loss, &story);
-            if !variants.is_empty()
-                && losses.iter().all(is_allowed)
-                && all_pass(&variants, seed)?
-                && (trade_off.may_cost_model_seconds()
-                    || added_model_seconds(&story, Vec::new(), seed)?.is_none())
-            {
-                let (load, events) = (story.load_seconds, &story.events);
-                println!(
-                    "story {seed} loses {losses:.1?} to the trade-off {trade_off:?}, \
-                     with a load of {load} s and {events:?}"
-                );
+        let mut result = Ok(());
+        for schedules in [&SCHEDULES[..], &[CONFIRMING_SCHEDULES]] {
+            let Some(Regression { losses, report }) = find_regression(&story, world, schedules)?
+            else {
                 return Ok(());
+            };
+            match find_trade_off(&story, &losses, |variant| passes(variant, seed))? {
+                Ok(trade_off) => {
+                    let (load, events) = (story.load_seconds, &story.events);
+                    println!(
+                        "story {seed} loses {losses:?} to the trade-off {trade_off:?}, \
+                         with a load of {load} s and {events:?}"
+                    );
+                    return Ok(());
+                }
+                Err(reasons) => result = Err(format!("{report}\n{reasons}")),
             }
         }
-        match find_regression(&story, world, &[CONFIRMING_SCHEDULES])? {
-            Some(regression) => Err(regression.report),
-            None => Ok(()),
-        }
+        result
     })
 }
 
 /// Checks only the [serving time of whole revisions](Outcome::missing_in_model) against the
 /// control, with the same margins and trade-offs. `own` is the outcome of `story` with this `seed`.
 pub(super) fn check_model_seconds(story: &Story, own: Outcome, seed: u64) -> Result<(), String> {
-    let Some(seconds) = added_model_seconds(story, vec![own], seed)? else {
+    let Some(added) = added_model_seconds(story, vec![own], seed)? else {
         return Ok(());
     };
-    let passes = |variant: &Story| added_model_seconds(variant, Vec::new(), seed) == Ok(None);
-    let explains = |trade_off: TradeOff| {
+    let seconds = added.amount;
+    let passes = |variant: &Story| Ok(added_model_seconds(variant, Vec::new(), seed)?.is_none());
+    match find_trade_off(story, &[added], passes)? {
+        Ok(_) => Ok(()),
+        Err(reasons) => Err(format!(
+            "the policies cost {seconds:.0} s of serving\n{reasons}"
+        )),
+    }
+}
+
+/// Returns the first trade-off whose circumstance `story` has, whose limits cover all `losses`, and
+/// whose variants pass. The inner error says why each trade-off with that circumstance does not apply.
+///
+/// The outer error is that of a variant that breaks an invariant or another absolute rule.
+fn find_trade_off(
+    story: &Story,
+    losses: &[AddedLoss],
+    passes: impl Fn(&Story) -> Result<bool, String>,
+) -> Result<Result<TradeOff, String>, String> {
+    let mut reasons = "no trade-off explains that".to_owned();
+    for trade_off in TradeOff::iter() {
         let variants = trade_off.variants(story);
-        trade_off.may_cost_model_seconds()
-            && seconds <= trade_off.limit(Loss::ServingSeconds, story)
-            && !variants.is_empty()
-            && variants.iter().all(passes)
-    };
-    ensure(
-        TradeOff::iter().any(explains),
-        format!("the policies cost {seconds:.0} s of serving"),
-    )
+        if variants.is_empty() {
+            continue;
+        }
+        let mut verdict = losses.iter().try_for_each(|added| {
+            let limit = trade_off.limit(added.loss, story);
+            limit.check(added, story.load_seconds)
+        });
+        for variant in &variants {
+            if verdict.is_ok() && !passes(variant)? {
+                verdict = Err("the story also loses without the circumstance".to_owned());
+            }
+        }
+        match verdict {
+            Ok(()) => return Ok(Ok(trade_off)),
+            Err(reason) => reasons += &format!("\n{trade_off:?}: {reason}"),
+        }
+    }
+    Ok(Err(reasons))
 }
 
 /// Returns the mean loss against the control, if it is beyond the margins. `outcomes` has the first
@@ -107,7 +132,7 @@ fn added_model_seconds(
     story: &Story,
     mut outcomes: Vec<Outcome>,
     seed: u64,
-) -> Result<Option<f64>, String> {
+) -> Result<Option<AddedLoss>, String> {
     let margin =
         timing_margin(Loss::ServingSeconds, story) + exemption(Loss::ServingSeconds, story);
     let lost =
@@ -128,23 +153,23 @@ fn added_model_seconds(
     }
     let ((own, own_variance), (control, control_variance)) = (lost(&outcomes), lost(&controls));
     let noise = ((own_variance + control_variance) / controls.len() as f64).sqrt();
-    Ok((own - control > margin + STANDARD_ERRORS * noise).then_some(own - control))
+    if own - control <= margin + STANDARD_ERRORS * noise {
+        return Ok(None);
+    }
+    let runs = Runs { outcomes, controls };
+    Ok(Some(runs.added_serving_time(Loss::ServingSeconds, |run| {
+        &run.missing_in_model
+    })))
 }
 
-fn all_pass(stories: &[Story], seed: u64) -> Result<bool, String> {
-    for story in stories {
-        let world = run(&story.with_policies().seed(seed).setup)?;
-        if find_regression(story, &world, &SCHEDULES)?.is_some() {
-            return Ok(false);
-        }
-    }
-    Ok(true)
+fn passes(story: &Story, seed: u64) -> Result<bool, String> {
+    let world = run(&story.with_policies().seed(seed).setup)?;
+    Ok(find_regression(story, &world, &SCHEDULES)?.is_none())
 }
 
 /// The losses that are higher with the policies.
 struct Regression {
-    /// Each loss, and by how much its mean exceeds that of the control.
-    losses: Vec<(Loss, f64)>,
+    losses: Vec<AddedLoss>,
     report: String,
 }
 
@@ -176,7 +201,7 @@ fn find_regression(
         return Ok(None);
     }
     let report = format!(
-        "the policies add {losses:.1?} in {story:?}\nwith policies: {:?}\ncontrol: {:?}",
+        "the policies add {losses:?} in {story:?}\nwith policies: {:?}\ncontrol: {:?}",
         runs.outcomes[0], runs.controls[0]
     );
     Ok(Some(Regression { losses, report }))
@@ -227,7 +252,7 @@ impl Runs {
 
     /// Returns each loss whose mean exceeds that of the control by more than its margin and this
     /// many standard errors, with the difference of the means.
-    fn regressions(&self, story: &Story, standard_errors: f64) -> Vec<(Loss, f64)> {
+    fn regressions(&self, story: &Story, standard_errors: f64) -> Vec<AddedLoss> {
         let mut found = Vec::new();
         for loss in Loss::iter() {
             let [(own, own_variance), (control, control_variance)] =
@@ -237,10 +262,26 @@ impl Runs {
             let margin =
                 timing_margin(loss, story) + exemption(loss, story) + self.transfer(loss, story);
             if own - control > margin + standard_errors * noise {
-                found.push((loss, own - control));
+                found.push(match loss {
+                    Loss::ServingSeconds => self.added_serving_time(loss, |run| &run.missing),
+                    Loss::NeighborSeconds => {
+                        self.added_serving_time(loss, |run| &run.missing_in_neighbor)
+                    }
+                    _ => AddedLoss {
+                        loss,
+                        amount: own - control,
+                        groups_by_second: Vec::new(),
+                    },
+                });
             }
         }
         found
+    }
+
+    fn added_serving_time(&self, loss: Loss, missing: fn(&Outcome) -> &MissingGroups) -> AddedLoss {
+        let [runs, controls] =
+            [&self.outcomes, &self.controls].map(|runs| Vec::from_iter(runs.iter().map(missing)));
+        AddedLoss::of_serving_time(loss, &runs, &controls)
     }
 
     /// Returns what one team may lose because the other gains it. A pending group takes the next

@@ -14,3 +14,4 @@ mod namespace;
 mod placement;
 mod random;
 mod scheduler;
+mod trade_off_limits;

@@ -1,8 +1,10 @@
 //! The circumstances in which a policy has a known price. `docs/design/testing.md` lists the same.
 //!
 //! That price depends on where and when pods start, so a margin for it would be wide enough to hide
-//! a restart. So the story must also pass without the circumstance.
+//! a restart. So the price must stay within a [`Limit`], and the story must also pass without the
+//! circumstance.
 
+use super::Limit;
 use crate::actors::kubelet::GpuFault::HangsOnceReady;
 use crate::scenarios::prelude::BROKEN;
 use crate::scenarios::story::Incident::*;
@@ -29,40 +31,44 @@ pub enum TradeOff {
     RolloutBesideFault,
     /// A pending group takes the nodes of the neighbor, and gains nothing because it never loads.
     BrokenGroupBesideNeighbor,
-    /// A faulty GPU keeps one role down. That looks like a broken revision, so the next template
-    /// counts as its fix, and each other role gives up a healthy group for it. A real fix then
-    /// serves one load earlier: see `fix_loads_beside_the_last_group_of_a_larger_role`.
-    PresumedFix,
 }
 
 impl TradeOff {
-    /// Returns whether it may cost the serving time of whole revisions. If not, it costs only
-    /// groups whose revision lacks a role.
-    pub fn may_cost_model_seconds(self) -> bool {
-        !matches!(self, Self::PresumedFix)
-    }
-
-    /// Returns the most that it may add to `loss`, in that loss's unit.
-    pub fn limit(self, loss: Loss, story: &Story) -> f64 {
+    /// Returns the most that the trade-off may add to `loss`.
+    pub fn limit(self, loss: Loss, story: &Story) -> Limit {
+        let passing = |loads| Limit { groups: 0, loads };
         match (self, loss) {
+            // A moved group loads on cold nodes, whereas that of the control finds warm ones.
             (Self::ColdNodes, Loss::ServingSeconds | Loss::NeighborSeconds) => {
-                (story.load_seconds as i64 * moved_groups(story)) as f64
+                passing(drained_groups(story) + story.groups_leaving_too_early())
             }
-            (Self::DrainDuringFirstLoad, Loss::ServingSeconds) => {
-                (story.load_seconds as i64 * story.most_groups()) as f64
+            // Each group that the node can hold lacks that node for as long as the drain waits.
+            (Self::LateReturn, Loss::ServingSeconds) => {
+                passing(drained_groups(story) * wait_in_loads(story))
             }
-            (Self::PresumedFix, Loss::ServingSeconds) => {
-                let other_roles = story.replicas.len() as i64 - 1;
-                (story.seconds() as i64 * other_roles * story.slices) as f64
+            // The drain has waited in vain, and the drained group must still load.
+            (Self::RolloutDuringMove, Loss::ServingSeconds) => {
+                passing(drained_groups(story) * (wait_in_loads(story) + 1))
             }
-            // These last until something outside lws changes, which may be after the story.
-            (Self::LateReturn | Self::RolloutDuringMove, Loss::ServingSeconds)
-            | (
-                Self::DrainBesideFault | Self::RolloutBesideFault,
-                Loss::ServingSeconds | Loss::Groups,
-            )
-            | (Self::BrokenGroupBesideNeighbor, Loss::NeighborSeconds) => f64::INFINITY,
-            _ => 0.0,
+            // Each new group can have loaded in vain once.
+            (Self::DrainDuringFirstLoad, Loss::ServingSeconds) => passing(story.most_groups()),
+            // The fault keeps one group down, and each drained group restarts at another time.
+            (Self::DrainBesideFault, Loss::ServingSeconds | Loss::Groups) => Limit {
+                groups: count(story, is_fault),
+                loads: drained_groups(story),
+            },
+            // The fault keeps one group down, and the rollout restarts the groups that the control
+            // keeps.
+            (Self::RolloutBesideFault, Loss::ServingSeconds | Loss::Groups) => Limit {
+                groups: count(story, is_fault),
+                loads: story.most_groups(),
+            },
+            // The crashed group of the neighbor stays pending.
+            (Self::BrokenGroupBesideNeighbor, Loss::NeighborSeconds) => Limit {
+                groups: count(story, |it| *it == NeighborCrash),
+                loads: 0,
+            },
+            _ => Limit::default(),
         }
     }
 
@@ -81,29 +87,33 @@ impl TradeOff {
             Self::RolloutBesideFault if recreates_hanging_group(&story) => {
                 apart_from_fault(&story, |it| matches!(it, Rollout(_)))
             }
-            Self::PresumedFix if rolls_out_roles_after_fault(&story) => {
-                apart_from_fault(&story, |it| matches!(it, Rollout(_)))
-            }
-            Self::DrainBesideFault | Self::RolloutBesideFault | Self::PresumedFix => Vec::new(),
+            Self::DrainBesideFault | Self::RolloutBesideFault => Vec::new(),
             Self::BrokenGroupBesideNeighbor => Vec::from_iter(with_good_image(story)),
         }
     }
 }
 
-/// Returns the most groups that leave a drained node, or a lost one that returns.
-fn moved_groups(story: &Story) -> i64 {
-    let drains = story.incidents().filter(|it| it.is_drain()).count() as i64;
-    drains * story.pods_per_node.min(story.most_groups()) + story.groups_leaving_too_early()
+fn count(story: &Story, matches: fn(&Incident) -> bool) -> i64 {
+    story.incidents().filter(|it| matches(it)).count() as i64
+}
+
+fn is_fault(incident: &Incident) -> bool {
+    matches!(incident, Fault(..) | Hang(_))
+}
+
+/// Returns the most groups that the drains evict.
+fn drained_groups(story: &Story) -> i64 {
+    count(story, Incident::is_drain) * story.pods_per_node.min(story.most_groups())
+}
+
+/// Returns `waitForReplacementSeconds` in model loads, rounded up.
+fn wait_in_loads(story: &Story) -> i64 {
+    story.wait().unwrap_or(0).div_ceil(story.load_seconds) as i64
 }
 
 fn recreates_hanging_group(story: &Story) -> bool {
     story.policies.get("failurePolicy").is_some()
         && story.has(|it| matches!(it, Fault(_, HangsOnceReady)))
-}
-
-fn rolls_out_roles_after_fault(story: &Story) -> bool {
-    let mut from_fault = story.incidents().skip_while(|it| !matches!(it, Fault(..)));
-    story.replicas.len() > 1 && from_fault.any(|it| matches!(it, Rollout(_)))
 }
 
 fn delays_evictions(story: &Story) -> bool {
@@ -181,7 +191,6 @@ fn with_drain_after_rollout(mut story: Story) -> Option<Story> {
 
 /// Returns the story without its hang or faulty GPU, and the story without the other incidents.
 fn apart_from_fault(story: &Story, is_other: fn(&Incident) -> bool) -> Vec<Story> {
-    let is_fault: fn(&Incident) -> bool = |it| matches!(it, Fault(..) | Hang(_));
     if !story.has(is_fault) || !story.has(is_other) {
         return Vec::new();
     }
