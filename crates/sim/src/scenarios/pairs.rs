@@ -6,6 +6,7 @@
 mod cell;
 mod examples;
 mod promises;
+mod remedy;
 mod repeated_deletions;
 
 use self::cell::{Annotation, Cell, Room, Shape, State};
@@ -32,12 +33,13 @@ pub fn scenarios() -> Vec<Scenario> {
 }
 
 /// Returns whether a cell has one group per role, and what the guide asks for. A rollout that waits
-/// has room for one group less.
+/// has room for one group less, and one that is half done needs more groups.
 fn is_usual(cell: &Cell) -> bool {
     let room = match (cell.shape, cell.state) {
         (Shape::OneGroup, State::Waiting) => Room::None,
         (Shape::OneAndOne, State::Waiting) => Room::OneGroup,
-        (Shape::OneGroup | Shape::OneAndOne, _) => Room::EachRole,
+        (Shape::OneGroup | Shape::OneAndOne | Shape::OneAndThree, _) => Room::EachRole,
+        (Shape::FourGroups, state) if state.is_half_done() => Room::EachRole,
         _ => return false,
     };
     cell.annotation == Annotation::WithRoom && cell.room == room

@@ -149,6 +149,8 @@ pub enum Incident {
     Scale(i64),
     /// The set gets its policies only now.
     AddPolicies,
+    /// The user applies this merge patch to the set. A later rollout or scaling restores the spec.
+    MergePatch(Value),
 }
 
 impl Incident {
@@ -498,15 +500,15 @@ impl Story {
                     vec![Pod(leader, Event::Restart)]
                 }
                 Incident::Crash(group, worker) => vec![CrashServingGroup(group, worker)],
-                Incident::CrashOn(node) => vec![OnUsedNode(NODES[node..].to_vec(), |node| {
+                Incident::CrashOn(node) => vec![OnUsedNode(nodes_from(node), |node| {
                     DisruptPodOn(node, PodFault::IfRunning(Event::Restart))
                 })],
                 Incident::Unkillable(node) => {
-                    vec![OnUsedNode(NODES[node..].to_vec(), HangInDriver)]
+                    vec![OnUsedNode(nodes_from(node), HangInDriver)]
                 }
-                Incident::LostNode(node) => vec![OnUsedNode(NODES[node..].to_vec(), |node| {
-                    LoseNode(node, FOREVER)
-                })],
+                Incident::LostNode(node) => {
+                    vec![OnUsedNode(nodes_from(node), |node| LoseNode(node, FOREVER))]
+                }
                 Incident::Image(image, fault) => vec![SetImageFault(image, fault)],
                 Incident::FailedStart => vec![CrashLoadingLeader],
                 Incident::Hang(node) => vec![DisruptPodOn(NODES[node], PodFault::StayUnready)],
@@ -525,6 +527,7 @@ impl Story {
                     set.replicas = self.scaled_to(replicas);
                     vec![self.update(&set)]
                 }
+                Incident::MergePatch(ref patch) => vec![AdmittedPatch(self.key(), patch.clone())],
                 Incident::AddPolicies => {
                     set.policies = policies;
                     vec![self.update(&set)]
@@ -653,6 +656,11 @@ impl Story {
         }
         pod
     }
+}
+
+/// Lists all nodes, starting with the one that has this number.
+fn nodes_from(node: usize) -> Vec<&'static str> {
+    [&NODES[node..], &NODES[..node]].concat()
 }
 
 /// The part of the set's spec that events change.

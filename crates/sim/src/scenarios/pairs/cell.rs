@@ -34,6 +34,10 @@ pub enum State {
     Loading,
     /// A good rollout lacks room for its first groups.
     Waiting,
+    /// Some new groups of a good rollout serve, and some old groups remain.
+    HalfDone,
+    /// The same, but the event hits a new group instead of the first node of an old one.
+    HalfDoneAtNewGroup,
     NewHangs,
     NewCrashes,
     NewUnpullable,
@@ -64,6 +68,8 @@ pub enum Shape {
     FourGroups,
     OneAndOne,
     OneAndTwo,
+    /// Only for a rollout that is half done, in which two new groups depend on one of another role.
+    OneAndThree,
     LlmD,
 }
 
@@ -88,19 +94,36 @@ impl State {
         matches!(self, Self::OldCrashes | Self::OldUnpullable)
     }
 
+    pub fn is_half_done(self) -> bool {
+        matches!(self, Self::HalfDone | Self::HalfDoneAtNewGroup)
+    }
+
     /// Returns the incident that causes the state, and the seconds from it to the event.
-    fn cause(self) -> Option<(Incident, u64)> {
+    fn cause(self, shape: Shape) -> Option<(Incident, u64)> {
         Some(match self {
             Self::AtRest => return None,
             Self::Moving => (Drain(0, Some(REPAIR)), LOAD / 4),
             Self::Loading => (Rollout("v2"), LOAD / 4),
             Self::Waiting => (Rollout("v2"), 2 * LOAD),
+            Self::HalfDone | Self::HalfDoneAtNewGroup => {
+                let loads = if shape == Shape::OneAndTwo { 1 } else { 2 };
+                (Rollout("v2"), loads * LOAD + LOAD / 2)
+            }
             Self::NewHangs => (Rollout(BROKEN), 2 * LOAD),
             Self::NewCrashes => (Rollout(CRASHING), 2 * LOAD),
             Self::NewUnpullable => (Rollout(MISTYPED), 2 * LOAD),
             Self::OldCrashes => (Image("v1", Some(ImageFault::Crashes)), 1),
             Self::OldUnpullable => (Image("v1", Some(ImageFault::Unpullable)), 1),
         })
+    }
+}
+
+impl Event {
+    fn hits_a_node(self) -> bool {
+        !matches!(
+            self,
+            Self::ScaleUp | Self::ScaleDown | Self::Fix | Self::Undo
+        )
     }
 }
 
@@ -112,6 +135,7 @@ impl Shape {
             Self::FourGroups => set(&[(4, 2, DEFAULT)]),
             Self::OneAndOne => set(&[(1, 2, DEFAULT); 2]),
             Self::OneAndTwo => set(&[(1, 2, DEFAULT), (2, 2, DEFAULT)]),
+            Self::OneAndThree => set(&[(1, 2, DEFAULT), (3, 2, DEFAULT)]),
             Self::LlmD => Story {
                 size: 1,
                 ..set(&[(1, 1, DEFAULT), (1, 1, SURGE)])
@@ -145,9 +169,10 @@ impl Cell {
     }
 
     fn has_meaning(self) -> bool {
-        let is_rolling = matches!(self.state.cause(), Some((Rollout(_), _)));
+        let is_rolling = matches!(self.state.cause(self.shape), Some((Rollout(_), _)));
         if (self.event == Event::Undo && !is_rolling)
             || (self.room == Room::OneGroup && self.roles() == 1)
+            || (self.shape == Shape::OneAndThree && !self.state.is_half_done())
         {
             return false;
         }
@@ -155,14 +180,30 @@ impl Cell {
             State::Moving => self.annotation == Annotation::WithRoom,
             State::Loading => self.rollout_fits(),
             State::Waiting => !self.rollout_fits(),
+            State::HalfDone => self.rollout_fits() && self.has_several_steps(),
+            // Only a surge is certain to put a new group on the free nodes.
+            State::HalfDoneAtNewGroup => {
+                self.annotation == Annotation::WithRoom
+                    && self.rollout_fits()
+                    && self.has_several_steps()
+                    && self.event.hits_a_node()
+            }
             _ => true,
         }
+    }
+
+    /// Returns whether a role has several groups, which a rollout replaces one after the other.
+    fn has_several_steps(self) -> bool {
+        matches!(
+            self.shape,
+            Shape::FourGroups | Shape::OneAndTwo | Shape::OneAndThree
+        )
     }
 
     pub fn roles(self) -> u64 {
         match self.shape {
             Shape::OneGroup | Shape::FourGroups => 1,
-            Shape::OneAndOne | Shape::OneAndTwo | Shape::LlmD => 2,
+            Shape::OneAndOne | Shape::OneAndTwo | Shape::OneAndThree | Shape::LlmD => 2,
         }
     }
 
@@ -197,12 +238,17 @@ impl Cell {
     pub fn story(self) -> Story {
         let mut story = self.set();
         let mut delay = 10;
-        if let Some((cause, seconds)) = self.state.cause() {
+        if let Some((cause, seconds)) = self.state.cause(self.shape) {
             story.events.push((delay, cause));
             delay = seconds;
         }
+        let (leader_node, node) = if self.state == State::HalfDoneAtNewGroup {
+            // The first new groups have started on the nodes that were free.
+            (story.pods() as usize, story.pods() as usize)
+        } else {
+            (0, story.size as usize - 1)
+        };
         // A second drain needs another node than the first.
-        let node = story.size as usize - 1;
         let drained = if self.state == State::Moving {
             story.pods() as usize - 1
         } else {
@@ -213,7 +259,7 @@ impl Cell {
             Event::DrainForGood => vec![(delay, Drain(drained, None))],
             Event::LostNode => vec![(delay, LostNode(node))],
             Event::Crash => vec![(delay, CrashOn(node))],
-            Event::CrashWithStuckPod => vec![(delay, Unkillable(node)), (0, CrashOn(0))],
+            Event::CrashWithStuckPod => vec![(delay, Unkillable(node)), (0, CrashOn(leader_node))],
             Event::ScaleUp => vec![(delay, Scale(story.replicas[0] + 1))],
             Event::ScaleDown => {
                 story.replicas[0] = story.replicas[0].max(2);

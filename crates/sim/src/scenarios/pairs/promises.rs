@@ -1,7 +1,14 @@
 //! The limits that each promise sets for a cell, or `None` where it does not apply.
 
+use std::collections::{BTreeMap, BTreeSet};
+
+use jiff::SignedDuration;
+
 use super::cell::{Annotation, Cell, Event, LOAD, REPAIR, Room, State};
+use super::remedy;
+use crate::invariants::updated::IMAGE;
 use crate::scenarios::differential::check_model_seconds;
+use crate::scenarios::prelude::{Change, Kind, commits, is_serving, str_at};
 use crate::scenarios::published::MARGIN_SECONDS;
 use crate::scenarios::story::{HANDOVER_SECONDS, Outcome, Story};
 use crate::world::World;
@@ -30,6 +37,13 @@ pub fn check(cell: Cell, story: &Story, world: &World) -> Result<(), String> {
             return Err(format!("the model stays down in the state {status:?}"));
         }
     }
+    if cell.state.is_half_done() {
+        check_half_done(cell, story, world, &outcome)?;
+    }
+    if may_wait_for_user(cell) && until_served > correction_seconds(cell, story) {
+        // The other promises limit times, which now depend on when the user acts.
+        return remedy::check(story, world);
+    }
     for (promise, seconds, limit) in [
         ("no downtime", down, planned_downtime(cell)),
         ("the model comes back", down, recovery(cell, story)),
@@ -52,6 +66,35 @@ pub fn check(cell: Cell, story: &Story, world: &World) -> Result<(), String> {
         return Ok(());
     }
     check_model_seconds(story, outcome, world.setup().seed)
+}
+
+/// Checks that the rollout was half done at the event, and that all groups that fit serve in the end.
+fn check_half_done(
+    cell: Cell,
+    story: &Story,
+    world: &World,
+    outcome: &Outcome,
+) -> Result<(), String> {
+    let before_event = world.store.now() - SignedDuration::from_secs(story.rest() as i64 + 1);
+    let mut pods = BTreeMap::new();
+    for commit in commits(world, Kind::Pod).take_while(|it| it.at <= before_event) {
+        match commit.change {
+            Change::Deleted => pods.remove(&commit.key),
+            _ => pods.insert(&commit.key, &*commit.object),
+        };
+    }
+    let serving = pods.into_values().filter(|pod| is_serving(pod));
+    let images = BTreeSet::from_iter(serving.filter_map(|pod| str_at(pod, IMAGE)));
+    if images.len() != 2 {
+        return Err(format!("the rollout was not half done: {images:?} served"));
+    }
+    let missing = &outcome.missing_in_model;
+    if is_protected(cell) && missing.0.last() != Some(&0) {
+        return Err(format!(
+            "broken promise: all groups serve in the end, {missing:?}"
+        ));
+    }
+    Ok(())
 }
 
 fn is_protected(cell: Cell) -> bool {
@@ -94,12 +137,25 @@ fn correction(cell: Cell, story: &Story) -> Option<u64> {
     let fits = match (cell.event, cell.state) {
         (Event::Undo, _) | (Event::Fix, State::OldUnpullable) => true,
         (Event::Fix, State::OldCrashes) => {
-            cell.annotation != Annotation::None || cell.rollout_fits()
+            cell.rollout_fits() || (cell.roles() == 1 && cell.annotation != Annotation::None)
         }
         (Event::Fix, _) => cell.rollout_fits(),
         _ => false,
     };
-    fits.then_some(cell.roles() * (LOAD + DELAYS) + story.scheduling_deadline().unwrap_or(0))
+    fits.then_some(correction_seconds(cell, story))
+}
+
+fn correction_seconds(cell: Cell, story: &Story) -> u64 {
+    cell.roles() * (LOAD + DELAYS) + story.scheduling_deadline().unwrap_or(0)
+}
+
+/// Returns whether a fix for a role that crashes has neither free nodes nor a `maxUnavailable` that
+/// lets it replace the old groups.
+fn may_wait_for_user(cell: Cell) -> bool {
+    (cell.event, cell.state) == (Event::Fix, State::OldCrashes)
+        && cell.roles() > 1
+        && cell.annotation != Annotation::None
+        && !cell.rollout_fits()
 }
 
 fn scale_up(cell: Cell) -> Option<u64> {

@@ -1,0 +1,50 @@
+//! A fix that waits for the user must serve once the user runs the command that the plugin prints.
+
+use lws_core::forecast::raise_max_unavailable;
+use lws_core::model;
+
+use crate::invariants::objects::elements;
+use crate::scenarios::prelude::{World, ensure, json};
+use crate::scenarios::published::MARGIN_SECONDS;
+use crate::scenarios::story::{Incident, Outcome, Story};
+use crate::world::simulate;
+
+/// Checks a finished run of `story`, at whose end a DisaggregatedSet waits for a higher
+/// `maxUnavailable`. The status must say so. After the command of `kubectl lws status`, the last
+/// image must serve within one load per role.
+pub fn check(story: &Story, world: &World) -> Result<(), String> {
+    let set = world.store.get(&story.key()).ok_or("the set is gone")?;
+    let status = &set["status"];
+    let mut messages = elements(&status["conditions"]).filter_map(|it| it["message"].as_str());
+    ensure(
+        messages.any(|message| message.contains("maxUnavailable")),
+        format!("the fix waits, but the status names no remedy: {status}"),
+    )?;
+    let command = raise_max_unavailable(model::Kind::DisaggregatedSet, set, world.store.now())
+        .ok_or_else(|| format!("the fix waits, but the plugin prints no command: {status}"))?;
+    let mut patched = (**set).clone();
+    json_patch::patch(&mut patched, &command).map_err(|error| error.to_string())?;
+    let patch = json!({
+        "metadata": {"annotations": patched["metadata"]["annotations"]},
+        "spec": patched["spec"],
+    });
+
+    // With the same seed, the longer story repeats the run, and then applies the command.
+    let mut longer = story.clone();
+    longer
+        .events
+        .push((story.rest(), Incident::MergePatch(patch)));
+    let (world, result) = simulate(&longer.with_policies().seed(world.setup().seed).setup);
+    result.map_err(|violation| format!("after the command {command}: {violation:?}"))?;
+    let outcome = Outcome::of(&world, &longer);
+    let seconds = outcome
+        .last_image_serves_from
+        .saturating_sub(story.seconds());
+    println!("the fix serves {seconds} s after the command");
+    // The margin is the time for old pods to exit and for new ones to start.
+    let limit = story.replicas.len() as u64 * story.load_seconds + MARGIN_SECONDS;
+    ensure(
+        seconds <= limit,
+        format!("the fix serves {seconds} s after the command {command}, instead of {limit} s"),
+    )
+}
