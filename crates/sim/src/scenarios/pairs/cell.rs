@@ -180,7 +180,12 @@ impl Cell {
             State::Moving => self.annotation == Annotation::WithRoom,
             State::Loading => self.rollout_fits(),
             State::Waiting => !self.rollout_fits(),
-            State::HalfDone => self.rollout_fits() && self.has_several_steps(),
+            // Without a surge, a role of one group takes its whole old revision down at once.
+            State::HalfDone => {
+                (self.roles() == 1 || self.annotation == Annotation::WithRoom)
+                    && self.rollout_fits()
+                    && self.has_several_steps()
+            }
             // Only a surge is certain to put a new group on the free nodes.
             State::HalfDoneAtNewGroup => {
                 self.annotation == Annotation::WithRoom

@@ -135,7 +135,8 @@ fn recovery(cell: Cell, story: &Story) -> Option<u64> {
 
 fn correction(cell: Cell, story: &Story) -> Option<u64> {
     let fits = match (cell.event, cell.state) {
-        (Event::Undo, _) | (Event::Fix, State::OldUnpullable) => true,
+        (Event::Undo, _) => true,
+        (Event::Fix, State::OldUnpullable) => cell.rollout_fits() || cell.roles() == 1,
         (Event::Fix, State::OldCrashes) => {
             cell.rollout_fits() || (cell.roles() == 1 && cell.annotation != Annotation::None)
         }
@@ -149,12 +150,12 @@ fn correction_seconds(cell: Cell, story: &Story) -> u64 {
     cell.roles() * (LOAD + DELAYS) + story.scheduling_deadline().unwrap_or(0)
 }
 
-/// Returns whether a fix for a role that crashes has neither free nodes nor a `maxUnavailable` that
+/// Returns whether a fix for a role that is down has neither free nodes nor a `maxUnavailable` that
 /// lets it replace the old groups.
 fn may_wait_for_user(cell: Cell) -> bool {
-    (cell.event, cell.state) == (Event::Fix, State::OldCrashes)
+    cell.event == Event::Fix
+        && cell.state.is_old_broken()
         && cell.roles() > 1
-        && cell.annotation != Annotation::None
         && !cell.rollout_fits()
 }
 
