@@ -60,6 +60,8 @@ pub enum ImageFault {
     Unpullable,
     /// Its leaders crash while they load, as with an expired token.
     Crashes,
+    /// Only this many leaders of the first role crash, and later ones load.
+    CrashesTimes(u32),
 }
 
 /// A transition in a pod's lifecycle.

@@ -302,15 +302,28 @@ fn check_max_unavailable(snapshot: &LwsSnapshot, body: &Value) -> Result<(), Vio
     Ok(())
 }
 
+/// Returns whether a pause forbids replacing groups with those of `revision`. It does not forbid a
+/// return to a revision that has been available, if no other running revision has ever been.
+fn is_paused_for(snapshot: &LwsSnapshot, revision: &str) -> bool {
+    let lws = &snapshot.lws;
+    let mut keys = snapshot
+        .leaders
+        .iter()
+        .map(|it| it.meta.label(label::REVISION));
+    let removes_only_failed_groups =
+        snapshot.stable.is_some() && keys.all(|key| lws.has_worked(key) == (key == revision));
+    lws.meta.annotation(annotation::PAUSED) == "true" && !removes_only_failed_groups
+}
+
 /// Checks that the partition of a paused set is above every old group that its replicas keep.
 fn check_paused(snapshot: &LwsSnapshot, body: &Value) -> Result<(), Violation> {
     let Some(current) = &snapshot.leader_sts else {
         return Ok(());
     };
-    if snapshot.lws.meta.annotation(annotation::PAUSED) != "true" {
+    let revision = crate::actors::label(body, label::REVISION);
+    if !is_paused_for(snapshot, revision) {
         return Ok(());
     }
-    let revision = crate::actors::label(body, label::REVISION);
     let partition = number(body, "/spec/updateStrategy/rollingUpdate/partition");
     let end = number(body, "/spec/replicas").min(current.replicas.into());
     let exposed = snapshot.leaders.iter().find(|leader| {

@@ -28,7 +28,7 @@ pub fn scenarios() -> Vec<Scenario> {
         }),
     ];
     scenarios.extend(examples::scenarios());
-    scenarios.push(repeated_deletions::scenario());
+    scenarios.extend(repeated_deletions::scenarios());
     scenarios
 }
 

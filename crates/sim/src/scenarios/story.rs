@@ -131,6 +131,8 @@ pub enum Incident {
     Unkillable(usize),
     /// This node, or likewise the next, is unreachable for good.
     LostNode(usize),
+    /// This node, or likewise the next, is deleted at once.
+    DeletedNode(usize),
     /// An image stops working, or with `None` works again.
     Image(&'static str, Option<ImageFault>),
     /// The youngest group crashes while it loads. No node causes that, and a retry cures it.
@@ -147,6 +149,8 @@ pub enum Incident {
     Rollout(&'static str),
     /// The replicas of the first role change. The API lets roles go to 0 only together.
     Scale(i64),
+    /// `kubectl lws rollout pause`.
+    Pause,
     /// The set gets its policies only now.
     AddPolicies,
     /// The user applies this merge patch to the set. A later rollout or scaling restores the spec.
@@ -509,6 +513,7 @@ impl Story {
                 Incident::LostNode(node) => {
                     vec![OnUsedNode(nodes_from(node), |node| LoseNode(node, FOREVER))]
                 }
+                Incident::DeletedNode(node) => vec![OnUsedNode(nodes_from(node), DeleteNode)],
                 Incident::Image(image, fault) => vec![SetImageFault(image, fault)],
                 Incident::FailedStart => vec![CrashLoadingLeader],
                 Incident::Hang(node) => vec![DisruptPodOn(NODES[node], PodFault::StayUnready)],
@@ -528,6 +533,15 @@ impl Story {
                     vec![self.update(&set)]
                 }
                 Incident::MergePatch(ref patch) => vec![AdmittedPatch(self.key(), patch.clone())],
+                Incident::Pause => {
+                    let key = if self.is_disaggregated() {
+                        lws_api::names::ds_annotation::PAUSED
+                    } else {
+                        annotations::PAUSED
+                    };
+                    let patch = json!({"metadata": {"annotations": {key: "true"}}});
+                    vec![AdmittedPatch(self.key(), patch)]
+                }
                 Incident::AddPolicies => {
                     set.policies = policies;
                     vec![self.update(&set)]

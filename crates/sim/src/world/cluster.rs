@@ -168,6 +168,11 @@ impl World {
     pub(super) fn kubelet(&mut self, key: &Key, event: Event) {
         let node = self.rng.choose(&NODES);
         let node = self.select_node(key, node).unwrap_or(node);
+        if event == Event::Restart
+            && let Some(pod) = self.store.get(key).cloned()
+        {
+            self.count_crash(&pod);
+        }
         let pod = self.store.get(key);
         if event == Event::Ready && self.setup.warm_load_seconds.is_some() {
             self.loaded.extend(pod.map(|pod| model_and_node(pod)));

@@ -2,6 +2,7 @@
 //! report.
 
 use jiff::{SignedDuration, Timestamp};
+use lws_api::names::ds_label;
 use serde_json::{Value, json};
 
 use super::World;
@@ -9,7 +10,7 @@ use crate::actors::kubelet::{
     self, CONTAINERS_READY, Event, GPU_FAULT_SECONDS, GpuFault, ImageFault,
 };
 use crate::actors::scheduler::{node_name, pods_on};
-use crate::actors::{Write, is_leader, placement, restarts, uid};
+use crate::actors::{Write, is_leader, label, placement, restarts, uid};
 use crate::apiserver::{Key, Kind, is_terminating};
 use crate::invariants::objects::group_of;
 
@@ -46,6 +47,18 @@ impl World {
         self.gpu_effect(pod).or_else(|| self.image_effect(pod))
     }
 
+    /// Counts the crash of a pod against [`ImageFault::CrashesTimes`].
+    pub(super) fn count_crash(&mut self, pod: &Value) {
+        let image = pod["spec"]["containers"][0]["image"].as_str();
+        if kubelet::next(pod) == Some(Event::Ready)
+            && let Some(Some(fault)) = image.and_then(|image| self.image_faults.get_mut(image))
+            && crashes(pod, *fault)
+            && let ImageFault::CrashesTimes(times) = fault
+        {
+            *times -= 1;
+        }
+    }
+
     fn image_effect(&self, pod: &Value) -> Option<Effect> {
         let fault = match pod["spec"]["containers"][0]["image"].as_str()? {
             kubelet::CRASHING => ImageFault::Crashes,
@@ -59,8 +72,10 @@ impl World {
                 Some(Effect::Stuck)
             }
             (ImageFault::Unpullable, Event::Start) => Some(Effect::Due(Event::FailPull, bound)),
-            (ImageFault::Crashes, Event::Ready) if restarts(pod) > 0 => Some(Effect::Stuck),
-            (ImageFault::Crashes, Event::Ready) if is_leader(pod) => {
+            (_, Event::Ready) if restarts(pod) > 0 && fault != ImageFault::Unpullable => {
+                Some(Effect::Stuck)
+            }
+            (_, Event::Ready) if crashes(pod, fault) => {
                 let delay = SignedDuration::from_secs(self.setup.load_seconds / 2);
                 Some(Effect::Due(Event::Restart, bound + delay))
             }
@@ -130,6 +145,17 @@ impl World {
                 "kubelet",
                 Write::Status(key, json!({"status": {"images": images}})),
             );
+        }
+    }
+}
+
+/// Returns whether `fault` makes `pod` crash while it loads.
+fn crashes(pod: &Value, fault: ImageFault) -> bool {
+    match fault {
+        ImageFault::Unpullable => false,
+        ImageFault::Crashes => is_leader(pod),
+        ImageFault::CrashesTimes(times) => {
+            times > 0 && is_leader(pod) && matches!(label(pod, ds_label::ROLE), "" | "a")
         }
     }
 }

@@ -39,8 +39,7 @@ pub(super) fn check_lws_plan(
             .replica_sets
             .values()
             .any(|rs| rs.replicas > 0 && rs.meta.label(label::REVISION) != revision);
-        let must_pause = snapshot.lws.meta.annotation(annotation::PAUSED) == "true";
-        if must_pause && has_old_groups && !is_paused {
+        if super::is_paused_for(snapshot, revision) && has_old_groups && !is_paused {
             return Invariant::MaxUnavailable.fail("the Deployment of a paused set keeps rolling");
         }
     }

@@ -2,14 +2,20 @@
 
 use std::collections::BTreeSet;
 
-use super::cell::{Annotation, Cell, Event, LOAD, Room, Shape, State};
+use lws_api::names::annotation::OVERRIDES;
+use lws_api::names::ds_label;
+use lws_core::forecast::OVERRIDES_WITH_ROOM;
+use serde_json::{Value, json};
+
+use super::cell::{Annotation, Cell, Event, LOAD, REPAIR, Room, Shape, State};
 use super::promises::DELAYS;
-use crate::actors::kubelet::ImageFault::Unpullable;
+use crate::actors::kubelet::ImageFault::{Crashes, CrashesTimes, Unpullable};
 use crate::actors::scheduler::node_name;
-use crate::actors::{is_leader, uid};
-use crate::scenarios::prelude::{BROKEN, Kind, MISTYPED, Scenario, World, commits, ensure};
+use crate::actors::{is_leader, label, uid};
+use crate::invariants::updated::IMAGE;
+use crate::scenarios::prelude::{BROKEN, Kind, MISTYPED, Scenario, World, commits, ensure, str_at};
 use crate::scenarios::story::Incident::{self, *};
-use crate::scenarios::story::{Loss, Outcome, Story};
+use crate::scenarios::story::{Outcome, Story};
 
 /// The wait and the deadlines of the first annotation, in seconds.
 const WAIT: u64 = 720;
@@ -32,10 +38,12 @@ struct Example {
     finishes: bool,
     /// The most groups that may load the model, including the first ones.
     loads: usize,
+    /// The most groups of the first role that may load the last image.
+    loads_of_last_image: usize,
 }
 
-pub fn scenarios() -> Vec<Scenario> {
-    let story = |events: &[(u64, Incident)]| Example {
+fn story(events: &[(u64, Incident)]) -> Example {
+    Example {
         shapes: &[Shape::OneGroup, Shape::OneAndOne],
         annotation: Annotation::WithRoom,
         room: Room::EachRole,
@@ -45,8 +53,26 @@ pub fn scenarios() -> Vec<Scenario> {
         down: 0,
         finishes: true,
         loads: usize::MAX,
-    };
-    let gone = |image| Image(image, Some(Unpullable));
+        loads_of_last_image: usize::MAX,
+    }
+}
+
+fn gone(image: &'static str) -> Incident {
+    Image(image, Some(Unpullable))
+}
+
+fn next_starts_fail(image: &'static str, times: u32) -> Incident {
+    Image(image, Some(CrashesTimes(times)))
+}
+
+/// Changes the limits in the first annotation.
+fn limits(max_surge: u32, max_unavailable: u32) -> Incident {
+    let limits = format!("maxSurge: {max_surge}, maxUnavailable: {max_unavailable}");
+    let text = OVERRIDES_WITH_ROOM.replace("maxSurge: 1, maxUnavailable: 0", &limits);
+    MergePatch(json!({"metadata": {"annotations": {OVERRIDES: text}}}))
+}
+
+pub fn scenarios() -> Vec<Scenario> {
     let examples = [
         (
             "slow_spare_stays_while_the_node_is_away",
@@ -208,15 +234,6 @@ pub fn scenarios() -> Vec<Scenario> {
             },
         ),
         (
-            "fix_loads_beside_the_last_group_of_a_larger_role",
-            Example {
-                shapes: &[Shape::OneAndTwo],
-                room: Room::None,
-                down: 200 + LOAD + DELAYS,
-                ..story(&[(0, gone("v1")), (10, CrashOn(0)), (200, Rollout("v2"))])
-            },
-        ),
-        (
             "slow_load_is_not_given_up_for_a_drain",
             Example {
                 load: WAIT * 3 / 2,
@@ -264,7 +281,166 @@ pub fn scenarios() -> Vec<Scenario> {
             },
         ),
     ];
-    Vec::from(examples.map(|(name, example)| example.named(name)))
+    let all = examples
+        .into_iter()
+        .chain(failing_old_revision())
+        .chain(failing_earlier_revision())
+        .chain(unfinished_rollout());
+    all.map(|(name, example)| example.named(name)).collect()
+}
+
+/// The old revision fails some starts, or all of them.
+fn failing_old_revision() -> Vec<(&'static str, Example)> {
+    let failed_start = LOAD / 2 + DELAYS;
+    let beside_a_hang = |failures_before: u32, failures_after: u32, room| {
+        let first_outage = u64::from(failures_before) * (failed_start + LOAD + DELAYS);
+        // A group that hangs looks as if it were loading, and keeps its nodes for one wait.
+        let waits = if room == Room::None { 2 * WAIT } else { 0 };
+        let second_outage = REPAIR + u64::from(failures_after) * failed_start + LOAD + DELAYS;
+        let mut events = vec![(0, next_starts_fail("v1", failures_before))];
+        if failures_before > 0 {
+            events.push((10, CrashOn(0)));
+        }
+        events.extend([
+            (900, Rollout(BROKEN)),
+            (200, next_starts_fail("v1", failures_after)),
+            (0, Drain(0, Some(REPAIR))),
+            // The run lasts longer, but ends before the progress deadline.
+            (1_000, Scale(1)),
+        ]);
+        Example {
+            room,
+            down: first_outage + waits + second_outage,
+            ..story(&events)
+        }
+    };
+    vec![
+        (
+            "old_group_fails_a_start_before_and_during_a_hang",
+            beside_a_hang(1, 1, Room::EachRole),
+        ),
+        (
+            "old_group_fails_a_start_before_and_during_a_hang_on_a_full_pool",
+            beside_a_hang(1, 1, Room::None),
+        ),
+        (
+            "old_group_fails_two_starts_during_a_hang",
+            beside_a_hang(0, 2, Room::EachRole),
+        ),
+        (
+            "old_group_fails_two_starts_during_a_hang_on_a_full_pool",
+            beside_a_hang(0, 2, Room::None),
+        ),
+        (
+            "crashing_old_role_does_not_take_the_nodes_of_its_fix",
+            Example {
+                room: Room::None,
+                down: 2 * LOAD + 1_500 + 2 * (LOAD + DELAYS),
+                loads_of_last_image: 2,
+                ..story(&[
+                    (0, Image("v1", Some(Crashes))),
+                    (10, CrashOn(0)),
+                    (2 * LOAD, Rollout("v2")),
+                    (1_500, limits(0, 1)),
+                ])
+            },
+        ),
+    ]
+}
+
+/// After a finished rollout, the user returns to a revision that no longer starts.
+fn failing_earlier_revision() -> Vec<(&'static str, Example)> {
+    let reverted = |fault, room, drained_nodes: usize| {
+        let mut events = vec![
+            (0, limits(0, 1)),
+            (10, Rollout("v2")),
+            (4 * LOAD, limits(1, 0)),
+            (0, Image("v1", Some(fault))),
+            (10, Rollout("v1")),
+        ];
+        events.extend((0..drained_nodes).map(|node| (4 * LOAD, Drain(node, Some(REPAIR)))));
+        Example {
+            room,
+            // The first rollout replaces the groups in place.
+            down: LOAD + DELAYS,
+            finishes: false,
+            ..story(&events)
+        }
+    };
+    let on_a_full_pool = |fault| Example {
+        down: 2 * (LOAD + DELAYS) + REPAIR + SCHEDULING_DEADLINE,
+        ..reverted(fault, Room::None, 1)
+    };
+    vec![
+        (
+            "drains_after_a_revert_to_a_deleted_tag",
+            Example {
+                shapes: &[Shape::OneGroup],
+                ..reverted(Unpullable, Room::EachRole, 4)
+            },
+        ),
+        (
+            "drain_after_a_revert_to_a_deleted_tag_on_a_full_pool",
+            on_a_full_pool(Unpullable),
+        ),
+        (
+            "drain_after_a_revert_to_a_crashing_image_on_a_full_pool",
+            on_a_full_pool(Crashes),
+        ),
+    ]
+}
+
+/// A pause or a fault meets a rollout that has begun.
+fn unfinished_rollout() -> Vec<(&'static str, Example)> {
+    // The old groups of roles of 1 and 3 started on the first 8 nodes.
+    let half_done = |fault| Example {
+        shapes: &[Shape::OneAndThree],
+        finishes: false,
+        ..story(&[(10, Rollout("v2")), (2 * LOAD + LOAD / 2, fault)])
+    };
+    vec![
+        (
+            "node_of_the_only_new_prefill_is_deleted",
+            half_done(DeletedNode(8)),
+        ),
+        (
+            "node_of_the_only_new_prefill_is_lost",
+            half_done(LostNode(8)),
+        ),
+        (
+            "pause_while_a_drain_waits_beside_a_mistyped_tag",
+            story(&[(10, Rollout(MISTYPED)), (100, Drain(0, None)), (30, Pause)]),
+        ),
+        (
+            "pause_right_after_a_drain_begins_beside_a_mistyped_tag",
+            story(&[(10, Rollout(MISTYPED)), (100, Drain(0, None)), (1, Pause)]),
+        ),
+        (
+            "pause_while_a_drain_waits_beside_a_stalled_rollout",
+            story(&[
+                (10, Rollout(BROKEN)),
+                (DEADLINE + 60, Drain(0, None)),
+                (60, Pause),
+            ]),
+        ),
+        (
+            "drain_beside_a_paused_rollout_of_a_mistyped_tag",
+            story(&[(10, Rollout(MISTYPED)), (100, Pause), (30, Drain(0, None))]),
+        ),
+        (
+            "new_group_finishes_its_third_start_while_the_old_group_restarts",
+            Example {
+                added_groups: 1,
+                // Each failed start takes half a load, so the third ends soon after the crash.
+                down: LOAD / 2,
+                ..story(&[
+                    (0, next_starts_fail("v2", 2)),
+                    (10, Rollout("v2")),
+                    (2 * LOAD - 10, Crash(0, 0)),
+                ])
+            },
+        ),
+    ]
 }
 
 impl Example {
@@ -288,17 +464,24 @@ impl Example {
                 ..set
             };
             let (down, finishes, loads) = (self.down, self.finishes, self.loads);
+            let loads_of_last_image = self.loads_of_last_image;
             story
                 .with_policies()
                 .seed(seed)
                 .check(move |world: &World| {
                     let outcome = Outcome::of(world, &story);
-                    let pods = commits(world, Kind::Pod).map(|it| &*it.object);
-                    let started = pods.filter(|pod| is_leader(pod) && node_name(pod).is_some());
-                    let started = BTreeSet::from_iter(started.map(uid)).len();
+                    let started = count_started(world, |_| true);
                     ensure(started <= loads, format!("{started} groups have loaded"))?;
+                    let started = count_started(world, |leader| {
+                        str_at(leader, IMAGE) == Some(story.final_image())
+                            && matches!(label(leader, ds_label::ROLE), "" | "a")
+                    });
+                    ensure(
+                        started <= loads_of_last_image,
+                        format!("{started} groups have loaded the last image"),
+                    )?;
                     let holds = outcome.down_seconds <= down
-                        && outcome.loss(Loss::Groups) == 0.0
+                        && outcome.missing_in_model.0.last() == Some(&0)
                         && !(finishes && outcome.lacks_rollout);
                     ensure(
                         holds,
@@ -307,4 +490,11 @@ impl Example {
                 })
         })
     }
+}
+
+/// Counts the leaders that `matches` selects, and that have had a node.
+fn count_started(world: &World, matches: impl Fn(&Value) -> bool) -> usize {
+    let pods = commits(world, Kind::Pod).map(|it| &*it.object);
+    let started = pods.filter(|pod| is_leader(pod) && node_name(pod).is_some() && matches(pod));
+    BTreeSet::from_iter(started.map(uid)).len()
 }

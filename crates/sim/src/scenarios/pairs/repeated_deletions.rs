@@ -3,18 +3,30 @@
 use super::cell::{Annotation, Cell, Event, Room, Shape, State};
 use super::promises::DELAYS;
 use crate::actors::kubelet::{GPU_FAULT_SECONDS, GpuFault};
-use crate::scenarios::prelude::{MISTYPED, Scenario, World, ensure};
+use crate::scenarios::prelude::{BROKEN, MISTYPED, Scenario, World, ensure};
 use crate::scenarios::story::Incident::{Crash, Deletion, Fault, Rollout};
 use crate::scenarios::story::{LOAD_SECONDS, Outcome, Story};
 
 /// Three groups fill a pool. One group fails to start twice on a node, which is then removed. Later
-/// a mistyped tag is applied, and a healthy group crashes. That group must be back after one load.
-///
+/// a bad image is applied, and a healthy group crashes. That group must be back after one load. An
+/// image that hangs first gets `waitForReplacementSeconds`, because it looks like a slow load.
+pub fn scenarios() -> [Scenario; 2] {
+    [
+        scenario(
+            "crashed_group_returns_beside_a_mistyped_tag_after_old_failures",
+            MISTYPED,
+        ),
+        scenario(
+            "crashed_group_returns_beside_a_hang_after_old_failures",
+            BROKEN,
+        ),
+    ]
+}
+
 /// Any 8 successive seeds cover both identities, a set with and without a second role, and groups of
 /// one and of two pods.
-pub fn scenario() -> Scenario {
-    let name = "crashed_group_returns_beside_a_mistyped_tag_after_old_failures";
-    Scenario::seeded(name, [8, 24], |seed| {
+fn scenario(name: &str, image: &'static str) -> Scenario {
+    Scenario::seeded(name, [8, 24], move |seed| {
         let cell = Cell {
             state: State::AtRest,
             event: Event::Crash,
@@ -32,7 +44,7 @@ pub fn scenario() -> Scenario {
             events: vec![
                 (10, Fault(0, GpuFault::PodExits)),
                 (GPU_FAULT_SECONDS * 5 / 2, Deletion(0)),
-                (600, Rollout(MISTYPED)),
+                (600, Rollout(image)),
                 (200, Crash(0, 0)),
             ],
             ..cell.set()
@@ -41,10 +53,11 @@ pub fn scenario() -> Scenario {
         case.check(move |world: &World| {
             let missing = Outcome::of(world, &story).missing;
             let crash = story.seconds() - story.rest();
+            let wait = story.wait().filter(|_| image == BROKEN).unwrap_or(0);
             let mut later = missing
                 .0
                 .iter()
-                .skip((crash + LOAD_SECONDS + DELAYS) as usize);
+                .skip((crash + wait + LOAD_SECONDS + DELAYS) as usize);
             // The group of the removed node no longer fits.
             ensure(
                 later.all(|groups| *groups <= 1),
