@@ -59,6 +59,25 @@ impl TestContext {
         })
     }
 
+    /// Waits until `kubectl lws status SET` prints the command that raises `maxUnavailable`, and
+    /// runs that command. A rollout gives the advice once its pods have lacked nodes for a minute.
+    pub async fn raise_max_unavailable_as_printed(&self, set: &str) -> Result<()> {
+        let mut output = String::new();
+        for _ in 0..60 {
+            output = self.plugin(&["status", set]).await?.stdout;
+            let mut lines = output.lines();
+            let command = lines.find_map(|line| line.trim().strip_prefix("kubectl patch "));
+            if let Some((words, patch)) = command.and_then(|it| it.split_once(" -p '")) {
+                let mut arguments = vec!["patch"];
+                arguments.extend(words.split(' '));
+                arguments.extend(["-p", patch.trim_end_matches('\'')]);
+                return self.kubectl(&arguments).await.map(drop);
+            }
+            tokio::time::sleep(std::time::Duration::from_secs(2)).await;
+        }
+        anyhow::bail!("the plugin prints no command:\n{output}")
+    }
+
     /// Returns kubectl's shell completions for the last of the `words` after `kubectl lws`.
     pub async fn completions(&self, words: &[&str]) -> Result<String> {
         let (dir, plugin) = (tempfile::tempdir()?, spawn_blocking(build_plugin).await??);

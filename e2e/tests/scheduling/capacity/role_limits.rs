@@ -82,7 +82,9 @@ async fn rollout_stops_a_model_only_without_room_and_if_no_role_forbids_it() -> 
             Case::ScaleUpOnFullNode => serves_until_there_is_room(run, 5, 2).await,
             Case::HungPrefillInFullRack => hung_prefill_makes_room_for_its_replacement(run).await,
             Case::HungPrefillOnSharedNode => decode_gets_the_free_room_first(run).await,
-            Case::DeadPrefill(gpus) => dead_prefill_gives_way_to_its_fix(run, gpus).await,
+            Case::DeadPrefill(gpus) => {
+                fix_of_a_dead_prefill_waits_for_the_printed_command(run, gpus).await
+            }
             Case::FullQueue => finishes_in_a_full_queue(run).await,
             Case::UnreadyInstall | Case::MistypedInstall => {
                 corrected_install_starts_at_once(run, case).await
@@ -275,8 +277,11 @@ async fn decode_gets_the_free_room_first(run: Run<'_>) -> Result<()> {
 }
 
 /// The old image is gone when prefill restarts. The new decode fits only in place of the old one,
-/// whose `maxUnavailable: 0` protects nothing while the model is down.
-async fn dead_prefill_gives_way_to_its_fix(run: Run<'_>, gpus: u32) -> Result<()> {
+/// which has `maxUnavailable: 0`.
+async fn fix_of_a_dead_prefill_waits_for_the_printed_command(
+    run: Run<'_>,
+    gpus: u32,
+) -> Result<()> {
     let (ctx, old) = (run.ctx, Cell::new(Start::Loads));
     let scenario = async {
         ctx.add_gpu_nodes("a", 1, gpus).await?;
@@ -292,7 +297,11 @@ async fn dead_prefill_gives_way_to_its_fix(run: Run<'_>, gpus: u32) -> Result<()
         })
         .await?;
         ctx.wait_for_steady_state().await?;
-        run.roll_out(NEW).await.map(drop)
+        ctx.apply(run.set(NEW)).await?;
+        sleep(OVER_A_MINUTE).await;
+        old_pod(ctx, "decode")?;
+        ctx.raise_max_unavailable_as_printed("dset/llm").await?;
+        wait_for_only(ctx, NEW, run.groups()).await
     };
     run_kubelets(ctx, |_| old.get(), scenario).await
 }

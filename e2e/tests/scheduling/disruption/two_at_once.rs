@@ -5,6 +5,7 @@
 //! Fixtures and terms are defined in [`lws_e2e`].
 
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::time::Duration;
 
@@ -39,6 +40,7 @@ enum Fault {
     Drain,
     DrainAndReturn,
     LostNode,
+    DeletedNode,
 }
 
 struct Model<'a> {
@@ -187,6 +189,40 @@ impl Model<'_> {
                 self.uncordon_node_of(pod).await
             }
             Fault::LostNode => self.ctx.lose_node_of(pod).await,
+            Fault::DeletedNode => {
+                let node = pod.str_at("/spec/nodeName");
+                self.ctx.kubectl(&["delete", "node", node]).await.map(drop)
+            }
+        }
+    }
+
+    /// Counts the leaders of the first role that have crashed, and that lws has deleted.
+    fn crashed_leaders(&self, state: &NamespaceState) -> usize {
+        let crashed = state.versions(Kind::Pod).filter(|pod| {
+            let is_first_role = role_of(pod) == self.roles[0].0;
+            pod.is_leader() && is_first_role && has_failed(pod) && pod.is_terminating()
+        });
+        BTreeSet::from_iter(crashed.map(Object::uid)).len()
+    }
+
+    /// Causes `fault` at an old `leader`, and lets the next `starts` of its role fail. Later starts
+    /// load.
+    async fn fail_starts_after(&self, fault: Fault, leader: &Object, starts: usize) -> Result<()> {
+        let before = self.crashed_leaders(&self.ctx.state());
+        let expected = before + starts + usize::from(matches!(fault, Fault::Crash));
+        self.old.set(Start::Crashes);
+        self.inject(fault, leader).await?;
+        let have_failed = |state: &NamespaceState| self.crashed_leaders(state) >= expected;
+        self.wait_for("the starts have failed", have_failed).await?;
+        self.old.set(Start::Loads);
+        Ok(())
+    }
+
+    /// The name of the set for the plugin.
+    fn name(&self) -> &'static str {
+        match self.roles.len() {
+            1 => "lws/llm",
+            _ => "dset/llm",
         }
     }
 
@@ -347,8 +383,9 @@ async fn old_revision_scales_beside_a_mistyped_tag() -> Result<()> {
     .await
 }
 
+/// A LeaderWorkerSet takes its fix by itself. Roles keep their limits until the user raises them.
 #[tokio::test]
-async fn failing_old_role_gives_way_to_a_later_fix_on_a_full_pool() -> Result<()> {
+async fn fix_of_a_failing_revision_serves_on_a_full_pool() -> Result<()> {
     let starts = [Start::LacksImage, Start::Crashes];
     play(BOTH, &starts, async |model, start| {
         let leader = model.start(0).await?;
@@ -357,7 +394,193 @@ async fn failing_old_role_gives_way_to_a_later_fix_on_a_full_pool() -> Result<()
         let fails_again = |pod: &Object| pod.uid() != leader.uid() && has_failed(pod);
         model.wait_for_pod("a start fails", fails_again).await?;
         model.apply(NEW).await?;
+        if model.kind() == Kind::DisaggregatedSet {
+            sleep(Duration::from_secs(80)).await;
+            model.old_leader("decode")?;
+            let started = {
+                let state = model.ctx.state();
+                let pods = state.versions(Kind::Pod);
+                let leaders =
+                    pods.filter(|it| is_new(it) && it.is_leader() && it.is("PodScheduled"));
+                BTreeSet::from_iter(leaders.map(Object::uid)).len()
+            };
+            ensure!(started <= 4, "{started} groups of the fix have had a node");
+            model
+                .ctx
+                .raise_max_unavailable_as_printed(model.name())
+                .await?;
+        }
         wait_for_only(model.ctx, NEW, model.pods()).await
+    })
+    .await
+}
+
+/// The variant has the numbers of failed starts before the rollout, and after the drain.
+#[tokio::test]
+async fn old_group_returns_beside_a_hang_although_some_of_its_starts_fail() -> Result<()> {
+    play(BOTH, &[(1, 1), (0, 2)], async |model, (before, after)| {
+        let mut leader = model.start(0).await?;
+        if before > 0 {
+            model
+                .fail_starts_after(Fault::Crash, &leader, before)
+                .await?;
+            model.ensure_recovery(&leader).await?;
+            leader = model.old_leader(model.roles[0].0)?;
+        }
+        model.roll_out(Start::Hangs, is_unschedulable).await?;
+        model
+            .fail_starts_after(Fault::DrainAndReturn, &leader, after)
+            .await?;
+        model.ensure_recovery(&leader).await
+    })
+    .await
+}
+
+/// One of three groups has failed on a node that is gone, so two groups fit.
+#[tokio::test]
+async fn crashed_group_returns_beside_a_bad_rollout_after_old_failures() -> Result<()> {
+    let sets: [Roles; 2] = [&[("", 3)], &[("decode", 3), ("prefill", 1)]];
+    play(
+        &sets,
+        &[Start::LacksImage, Start::Hangs],
+        async |model, start| {
+            let (ctx, role) = (model.ctx, model.roles[0].0);
+            let first = model.start(0).await?;
+            model.fail_starts_after(Fault::Crash, &first, 2).await?;
+            model.inject(Fault::DeletedNode, &first).await?;
+            model
+                .wait_for_pod("the group no longer fits", is_unschedulable)
+                .await?;
+            model.roll_out(start, is_unschedulable).await?;
+
+            let (since, crashed) = (ctx.history_position(), model.old_leader(role)?);
+            model.inject(Fault::Crash, &crashed).await?;
+            model
+                .wait_for("two groups serve again", |state| {
+                    ready(state, role, OLD).len() == 2
+                        && !state.serving_uids().contains(crashed.uid())
+                })
+                .await?;
+            sleep(Duration::from_secs(15)).await;
+            let state = ctx.state();
+            ensure!(
+                ready(&state, role, OLD).len() == 2,
+                "a group was lost again"
+            );
+            let changes = state.history().iter().skip(since).map(|it| &it.object);
+            let deleted = changes.filter(|it| it.is_leader() && it.is_terminating());
+            let deleted = BTreeSet::from_iter(deleted.map(Object::uid)).len();
+            ensure!(deleted <= 8, "{deleted} groups were deleted");
+            Ok(())
+        },
+    )
+    .await
+}
+
+/// The image `NEW` runs first, and is gone when the user returns to it. The variant is the room.
+#[tokio::test]
+async fn drained_group_returns_after_a_revert_to_a_deleted_tag() -> Result<()> {
+    play(BOTH, &[0, 1], async |mut model, room| {
+        let ctx = model.ctx;
+        let nodes = model.pods() + 2 * room * model.roles.len();
+        ctx.add_gpu_nodes("a", nodes, 1).await?;
+        let recommended = model.overrides.clone();
+        let in_place = json!({"maxSurge": 0, "maxUnavailable": 1});
+        model.overrides["rolloutStrategy"]["rollingUpdateConfiguration"] = in_place;
+        model.overrides["revisionHistoryLimit"] = json!(3);
+        for image in [NEW, OLD] {
+            model.apply(image).await?;
+            wait_for_only(ctx, image, model.pods()).await?;
+            ctx.wait_for_steady_state().await?;
+        }
+        model.overrides["rolloutStrategy"] = recommended["rolloutStrategy"].clone();
+        let leader = model.old_leader(model.roles[0].0)?;
+        let is_stuck = |pod: &Object| has_failed(pod) || is_unschedulable(pod);
+        model.roll_out(Start::LacksImage, is_stuck).await?;
+        sleep(Duration::from_secs(5)).await;
+        model.inject(Fault::DrainAndReturn, &leader).await?;
+        model.ensure_recovery(&leader).await
+    })
+    .await
+}
+
+/// Two new decode groups have replaced old ones, and depend on the only new prefill.
+#[tokio::test]
+async fn all_groups_serve_again_after_a_rollout_loses_its_only_new_prefill() -> Result<()> {
+    let roles: Roles = &[("prefill", 1), ("decode", 3)];
+    let faults = [Fault::DeletedNode, Fault::LostNode];
+    play(&[roles], &faults, async |mut model, fault| {
+        // The load outlasts the time that Kubernetes needs to notice the fault.
+        model.load = 20;
+        model.start(2).await?;
+        let since = model.ctx.history_position();
+        model.apply(NEW).await?;
+        let is_half_done = |state: &NamespaceState| ready(state, "decode", NEW).len() == 2;
+        model
+            .wait_for("two new decodes serve", is_half_done)
+            .await?;
+        let prefill = ready(&model.ctx.state(), "prefill", NEW).pop();
+        let prefill = prefill.context("the new prefill is not ready")?;
+        model.inject(fault, &prefill).await?;
+
+        let all_serve = |state: &NamespaceState| {
+            let images = [OLD, NEW].into_iter().filter(|it| model.serves(state, it));
+            let decodes: usize = images.map(|it| ready(state, "decode", it).len()).sum();
+            decodes >= 3 && !state.serving_uids().contains(prefill.uid())
+        };
+        let text = "three decodes serve with another new prefill";
+        model
+            .ctx
+            .wait_for_within(2 * RECOVERY, text, all_serve)
+            .await?;
+        if ready(&model.ctx.state(), "prefill", OLD).is_empty() {
+            return Ok(()); // The rollout has finished.
+        }
+        model.ensure_no_gap(since)
+    })
+    .await
+}
+
+#[tokio::test]
+async fn pause_does_not_end_the_wait_of_a_drain_beside_a_mistyped_tag() -> Result<()> {
+    play(BOTH, &[()], async |mut model, ()| {
+        model.load = 10;
+        let leader = model.start(model.roles.len()).await?;
+        let since = model.ctx.history_position();
+        model.roll_out(Start::LacksImage, has_failed).await?;
+        let pause = async {
+            sleep(Duration::from_secs(3)).await;
+            model.ctx.plugin(&["rollout", "pause", model.name()]).await
+        };
+        let ((), paused) = tokio::try_join!(model.inject(Fault::Drain, &leader), pause)?;
+        ensure!(paused.success, "{}", paused.stderr);
+        model.ensure_recovery(&leader).await?;
+        model.ensure_no_gap(since)
+    })
+    .await
+}
+
+#[tokio::test]
+async fn new_group_finishes_after_failed_starts_although_the_old_group_crashes() -> Result<()> {
+    play(BOTH, &[()], async |mut model, ()| {
+        model.load = 20;
+        let (ctx, role) = (model.ctx, model.roles[0].0);
+        let leader = model.start(model.roles.len() + 1).await?;
+        model.roll_out(Start::Crashes, has_failed).await?;
+        // lws acts on a failing revision only after a minute.
+        sleep(Duration::from_secs(60)).await;
+        let crashed = model.crashed_leaders(&ctx.state());
+        let has_crashed = |state: &NamespaceState| model.crashed_leaders(state) > crashed;
+        model.wait_for("another start fails", has_crashed).await?;
+        model.new.set(Start::Loads);
+        sleep(Duration::from_secs(12)).await;
+
+        let is_loading = |pod: &&Object| is_new(pod) && pod.is_leader() && role_of(pod) == role;
+        let loading = ctx.state().all(Kind::Pod).find(is_loading).cloned();
+        let loading = loading.context("no new group is loading")?;
+        model.inject(Fault::Crash, &leader).await?;
+        let serves = |state: &NamespaceState| state.serving_uids().contains(loading.uid());
+        model.wait_for("the same new group serves", serves).await
     })
     .await
 }
