@@ -17,8 +17,8 @@ use crate::actors::kubelet::{CONTAINERS_READY, is_condition_true};
 use crate::actors::{controller, is_leader, label, restarts, uid};
 use crate::apiserver::{Change, Commit, Kind, Store, is_terminating};
 
-/// The number of successive deletions that need no backoff. The first deletion can complete another
-/// group, which resets the backoff. A group that cannot serve then yields twice before it backs off.
+/// The number of deletions that need no backoff. The first deletion can complete another group,
+/// which resets the backoff. A group that cannot serve then yields twice before it backs off.
 const DELETIONS_WITHOUT_BACKOFF: usize = 3;
 /// The default `schedulingDeadlineSeconds`, from which the backoff doubles.
 const DEFAULT_DEADLINE_SECONDS: i64 = 300;
@@ -97,22 +97,27 @@ impl History {
     }
 }
 
-/// Checks the last of the `times` at which a group and its replacements were deleted.
+/// Checks the `times` at which a group and its replacements were deleted. A deletion without a
+/// backoff can come at any point, for example if a move ends and removes a spare that has yielded.
 fn check_backoff(store: &Store, commit: &Commit, times: &[Timestamp]) -> Result<(), Violation> {
-    if times.len() <= DELETIONS_WITHOUT_BACKOFF {
-        return Ok(());
-    }
     let policy = lws_of(store, commit).map(|lws| &lws["spec"]["capacityPolicy"]);
     let deadline = policy
         .and_then(|policy| policy["schedulingDeadlineSeconds"].as_i64())
         .filter(|seconds| *seconds > 0)
         .unwrap_or(DEFAULT_DEADLINE_SECONDS);
-    let doublings = (times.len() - DELETIONS_WITHOUT_BACKOFF).min(12);
-    let backoff = (deadline << doublings).min(MAX_BACKOFF_SECONDS.max(deadline));
+    let doubled = |seconds: i64| (2 * seconds).min(MAX_BACKOFF_SECONDS.max(deadline));
     let intervals = times.windows(2).map(|it| it[1].duration_since(it[0]));
     let intervals = Vec::from_iter(intervals.map(|it| it.as_secs()));
-    // The backoff starts at a stored time, which has whole seconds.
-    if intervals[intervals.len() - 1] >= backoff - 1 {
+    let (mut backoff, mut without_backoff) = (doubled(deadline), 1);
+    for interval in &intervals {
+        // The backoff starts at a stored time, which has whole seconds.
+        if *interval >= backoff - 1 {
+            backoff = doubled(backoff);
+        } else {
+            without_backoff += 1;
+        }
+    }
+    if without_backoff <= DELETIONS_WITHOUT_BACKOFF {
         return Ok(());
     }
     Invariant::NoRepeatedDeletion.fail(format!(

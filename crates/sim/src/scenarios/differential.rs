@@ -95,7 +95,7 @@ pub(super) fn check_model_seconds(story: &Story, own: Outcome, seed: u64) -> Res
 }
 
 /// Returns the first trade-off whose circumstance `story` has, whose limits cover all `losses`, and
-/// whose variants pass. The inner error says why each trade-off with that circumstance does not apply.
+/// whose variants pass. The inner error says why the trade-offs do not apply.
 ///
 /// The outer error is that of a variant that breaks an invariant or another absolute rule.
 fn find_trade_off(

@@ -68,7 +68,7 @@ pub fn check(cell: Cell, story: &Story, world: &World) -> Result<(), String> {
     check_model_seconds(story, outcome, world.setup().seed)
 }
 
-/// Checks that the rollout was half done at the event, and that all groups that fit serve in the end.
+/// Checks that the rollout was half done at the event, and that all groups serve in the end.
 fn check_half_done(
     cell: Cell,
     story: &Story,
