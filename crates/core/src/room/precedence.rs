@@ -87,9 +87,12 @@ impl IdleGroup {
         is_set_aside: bool,
         cache: &Cache,
     ) -> Option<Self> {
-        if leader.is_bound() && is_set_aside {
+        let members = cache.members(leader);
+        // The only pod with a node can be a worker.
+        // Test: `spare_keeps_the_nodes_that_a_new_revision_has_yielded`.
+        if is_set_aside && members.pods().any(Pod::is_bound) {
             return Some(Self {
-                members: cache.members(leader),
+                members,
                 cannot_serve: true,
             });
         }

@@ -171,14 +171,13 @@ impl Starvation {
                 Placement::Preempting | Placement::OverQuota | Placement::Unschedulable => {
                     is_refused = true
                 }
-                Placement::Ended | Placement::Gated | Placement::Scheduling => {
-                    is_refused |= role.status.yields.is_some()
-                }
+                Placement::Ended | Placement::Gated | Placement::Scheduling => {}
             }
         }
         match (is_refused, is_queued) {
             (true, _) => Some(Self::Refused),
             (false, true) => Some(Self::Queued),
+            (false, false) if role.status.yields.is_some() => Some(Self::Refused),
             (false, false) => None,
         }
     }

@@ -44,8 +44,10 @@ pub(super) fn next_status(
         let has_helped = snapshot.last_completion >= start.map(|time| time.0);
         end_round(&mut status, has_helped, now);
     }
-    let has_history = status.unsuccessful_rounds != 0 || !status.avoided_domains.is_empty();
-    let is_needed = !status.groups.is_empty() || (has_history && !own.is_placed);
+    // The status outlasts the round until all groups have nodes. Until then, a replacement that the
+    // scheduler has yet to try must still count as lacking capacity, or its revision would take the
+    // nodes back. Test: `spare_keeps_the_nodes_that_a_new_revision_has_yielded`.
+    let is_needed = !status.groups.is_empty() || (status.release_time.is_some() && !own.is_placed);
     is_needed.then_some(status)
 }
 

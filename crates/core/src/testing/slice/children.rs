@@ -45,6 +45,7 @@ impl SliceModel {
                     is_unscheduled: role.is_unscheduled,
                     has_loading_group: self.has_loading_group,
                     holds_unused_room: role.holds_unused_room,
+                    is_in_other_pool: role.is_in_other_pool,
                     has_exiting_pod: self.has_exiting_pod,
                     ..child(target, name, role.target)
                 });

@@ -163,20 +163,6 @@ pub fn scenarios() -> Vec<Scenario> {
             },
         ),
         (
-            "fix_outlasts_an_outage_of_its_registry",
-            Example {
-                room: Room::None,
-                down: 300 + SCHEDULING_DEADLINE + 2 * (LOAD + DELAYS),
-                ..story(&[
-                    (0, gone("v1")),
-                    (0, gone("v2")),
-                    (10, CrashOn(0)),
-                    (100, Rollout("v2")),
-                    (200, Image("v2", None)),
-                ])
-            },
-        ),
-        (
             "bad_rollout_while_the_old_group_restarts",
             Example {
                 room: Room::None,
@@ -314,7 +300,30 @@ fn failing_old_revision() -> Vec<(&'static str, Example)> {
             ..story(&events)
         }
     };
+    let fix_without_its_image = |shapes, last_events: &[(u64, Incident)]| {
+        let events = [
+            (0, gone("v1")),
+            (0, gone("v2")),
+            (10, CrashOn(0)),
+            (100, Rollout("v2")),
+            (200, Image("v2", None)),
+        ];
+        Example {
+            shapes,
+            room: Room::None,
+            down: 300 + SCHEDULING_DEADLINE + 2 * (LOAD + DELAYS),
+            ..story(&[&events, last_events].concat())
+        }
+    };
     vec![
+        (
+            "fix_outlasts_an_outage_of_its_registry",
+            fix_without_its_image(&[Shape::OneGroup], &[]),
+        ),
+        (
+            "fix_of_a_role_outlasts_an_outage_of_its_registry_and_waits_for_higher_limits",
+            fix_without_its_image(&[Shape::OneAndOne], &[(SCHEDULING_DEADLINE, limits(1, 1))]),
+        ),
         (
             "old_group_fails_a_start_before_and_during_a_hang",
             beside_a_hang(1, 1, Room::EachRole),
@@ -406,6 +415,15 @@ fn unfinished_rollout() -> Vec<(&'static str, Example)> {
         (
             "node_of_the_only_new_prefill_is_lost",
             half_done(LostNode(8)),
+        ),
+        (
+            "spare_keeps_the_nodes_that_a_new_revision_has_yielded",
+            Example {
+                shapes: &[Shape::OneAndOne],
+                room: Room::OneGroup,
+                finishes: false,
+                ..story(&[(10, Rollout("v2")), (2 * LOAD, Drain(1, Some(REPAIR)))])
+            },
         ),
         (
             "pause_while_a_drain_waits_beside_a_mistyped_tag",

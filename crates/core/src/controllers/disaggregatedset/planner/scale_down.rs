@@ -66,6 +66,7 @@ pub(super) fn scaled_down(policy: ScaleDownPolicy, row: &RoleBounds) -> u64 {
 /// Test: `surge_group_gives_back_the_room_that_another_role_freed`.
 pub(super) fn withdrawn(bounds: &Bounds, row: &RoleBounds) -> u64 {
     match scale_up::growth_limit(bounds, row) {
+        Some(_) if row.role.is_in_other_pool => row.target.replicas,
         Some(limit) if row.target.committed > limit || row.role.holds_unused_room => {
             limit.min(row.target.replicas)
         }

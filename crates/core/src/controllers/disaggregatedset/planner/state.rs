@@ -30,8 +30,8 @@ pub struct SliceRollout {
     /// The number of old revisions that are [given up](crate::model::is_given_up), which come
     /// first.
     pub given_up: usize,
-    /// The position of an old revision that has room which the target lacks, and a role that has
-    /// never worked and cannot serve. No group of that role [may be serving](DoubtfulGroups).
+    /// The position of an old revision that has room which the target lacks, and a role that
+    /// cannot serve. No group of that role [may be serving](DoubtfulGroups).
     pub giving_way: Option<usize>,
     /// A group of the target has all the capacity that it needs, but is not committed yet.
     pub has_loading_group: bool,
@@ -132,6 +132,8 @@ pub struct RoleState {
     pub is_unscheduled: bool,
     /// A group of the target occupies capacity although it lacks pods or nodes.
     pub holds_unused_room: bool,
+    /// No role of the target that lacks room could use the nodes or the quota of this one.
+    pub is_in_other_pool: bool,
     /// Groups of the target. Its full size is `desired`, whatever `initial` records.
     pub target: ReplicaCounts,
 }

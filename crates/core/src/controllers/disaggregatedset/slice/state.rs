@@ -80,6 +80,8 @@ pub struct ChildSummary {
     pub has_loading_group: bool,
     /// A group occupies capacity although it lacks pods or nodes.
     pub holds_unused_room: bool,
+    /// No child of the target that lacks room could use the nodes or the quota of this one.
+    pub is_in_other_pool: bool,
     /// A pod is terminating, and is not stuck in that state.
     pub has_exiting_pod: bool,
     /// A group has waited in a queue for at least 60 seconds.

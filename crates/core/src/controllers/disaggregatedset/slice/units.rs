@@ -156,6 +156,7 @@ impl RolloutUnit<'_> {
             is_unscheduled: self.target.is_some_and(|child| child.is_unscheduled),
             holds_unused_room: is_starting
                 && self.target.is_some_and(|child| child.holds_unused_room),
+            is_in_other_pool: self.target.is_some_and(|child| child.is_in_other_pool),
             target,
         })
     }

@@ -188,13 +188,19 @@ fn status_does_not_wait_for_scalers_while_scaling_is_paused() {
     assert!(!status_steps(&snapshot(ds, vec![])).is_empty());
 }
 
-/// The target is applied at second 100, and lacks the node of the old decode. Nothing shows whether
-/// the target works, whenever the old decode began to fail.
+/// The target is applied at second 100, and lacks the node of the old decode.
 #[test]
-fn failing_old_role_is_not_retired_beyond_the_limits() {
+fn failing_old_role_is_retired_only_once_the_target_serves() {
     let mut cache = Cache::default();
     cache.put(node("in-pool"));
-    for failing_since in [90, 101] {
+    // `available` lists the roles of the target that have an available group.
+    for (failing_since, available, expected) in [
+        (90, "", false),
+        (101, "", false),
+        (90, "prefill", false),
+        (90, "prefill decode", true),
+        (841, "prefill decode", false),
+    ] {
         let mut observed = rolling(
             &default_ds(),
             [Ready { old: 1, new: 1 }, Ready { old: 2, new: 1 }],
@@ -203,9 +209,11 @@ fn failing_old_role_is_not_retired_beyond_the_limits() {
             let observation = observed.observations.get_mut(child.name()).unwrap();
             let observation = observation.as_mut().unwrap();
             let (is_new, is_decode) = (child.revision() == HASH, child.role() == "decode");
+            let is_available = available.contains(child.role());
             let lws = Arc::make_mut(&mut child.lws);
             lws.meta.creation_timestamp = Some(at(if is_new { 100 } else { 0 }));
             if is_new {
+                lws.status.available_replicas = is_available.into();
                 observation.unschedulable_since = Some(at(900));
                 observation.pool = Pool::of(lws, &cache);
             } else if is_decode {
@@ -220,6 +228,6 @@ fn failing_old_role_is_not_retired_beyond_the_limits() {
         }
         let events = plan(&observed, at(900)).plan.events;
         let makes_room = events.iter().any(|event| event.reason == "MakingRoom");
-        assert!(!makes_room, "failing since second {failing_since}");
+        assert_eq!(makes_room, expected, "{failing_since} {available}");
     }
 }

@@ -42,7 +42,8 @@ pub(super) fn list(snapshot: &LwsSnapshot, current: &str, now: Timestamp) -> Vec
 /// Returns whether the revision of the spec, which has no available group, counts as a new one.
 ///
 /// The image of an earlier revision may have been deleted since its groups were available. So that
-/// revision loses its priority if it is failing, or if a rollback to it replaces a sound revision.
+/// revision loses its priority if it is failing, or if a rollback to it begins while all groups
+/// serve.
 // Test: `earlier_revision_counts_as_new_if_it_fails_or_replaces_one_that_serves`.
 fn must_become_available_again(
     snapshot: &LwsSnapshot,
@@ -60,6 +61,7 @@ fn must_become_available_again(
         return false;
     }
     let replaces_sound_revision = snapshot.rollback(current).is_rollback
+        && lws.status.ready_replicas >= lws.spec.replicas()
         && available.iter().any(|other| !lws.is_failing(other));
     lws.is_failing(current) || replaces_sound_revision
 }
@@ -113,41 +115,31 @@ mod tests {
         assert_eq!(list(&snapshot, "c", at(30)), ["c"]);
     }
 
-    /// The spec has the revision `a`, which has no available group. `b` has one if `is_b_ready`.
+    /// The spec has the revision `a`, which has no available group. Of two groups, `ready` are.
     #[test]
     fn earlier_revision_counts_as_new_if_it_fails_or_replaces_one_that_serves() {
-        for (case, stored, failing, is_rollback, is_b_ready, expected) in [
-            ("rollback", ["b", "a"], "", true, true, "b"),
-            (
-                "rollback from a failing revision",
-                ["b", "a"],
-                "b",
-                true,
-                true,
-                "ba",
-            ),
-            (
-                "rollback during an outage",
-                ["b", "a"],
-                "",
-                true,
-                false,
-                "ba",
-            ),
-            ("failing rollback", ["b", "a"], "a", true, false, "b"),
-            ("new group restarts", ["b", "a"], "", false, true, "ba"),
-            ("new group keeps failing", ["b", "a"], "a", false, true, "b"),
-            ("last to be available", ["a", "b"], "a", false, false, "ab"),
+        for (case, stored, failing, is_rollback, ready, expected) in [
+            ("rollback", ["b", "a"], "", true, 2, "b"),
+            ("b is failing", ["b", "a"], "b", true, 2, "ba"),
+            ("a group of b is down", ["b", "a"], "", true, 1, "ba"),
+            ("rollback in an outage", ["b", "a"], "", true, 0, "ba"),
+            ("failing rollback", ["b", "a"], "a", true, 0, "b"),
+            ("new group restarts", ["b", "a"], "", false, 2, "ba"),
+            ("new group keeps failing", ["b", "a"], "a", false, 2, "b"),
+            ("last to be available", ["a", "b"], "a", false, 0, "ab"),
         ] {
             let mut snapshot = avoiding(&stored);
             let failing = serde_json::from_value(json!([{"revision": failing}])).unwrap();
-            Arc::make_mut(&mut snapshot.lws).status.failing_revisions = failing;
+            let lws = Arc::make_mut(&mut snapshot.lws);
+            lws.status.failing_revisions = failing;
+            lws.status.ready_replicas = ready;
+            lws.spec.replicas = Some(2);
             for (key, created) in [("a", if is_rollback { 0 } else { 2 }), ("b", 1)] {
                 let mut stored = revision(&snapshot.lws, key, created);
                 Arc::make_mut(&mut stored).meta.creation_timestamp = Some(at(created));
                 snapshot.revisions.push(stored);
             }
-            add_group(&mut snapshot, 0, "b", is_b_ready);
+            add_group(&mut snapshot, 0, "b", ready > 0);
             assert_eq!(list(&snapshot, "a", NOW).concat(), expected, "{case}");
         }
     }

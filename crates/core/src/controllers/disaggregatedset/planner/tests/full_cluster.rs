@@ -103,6 +103,9 @@ fn surge_group_is_withdrawn_for_a_role_without_a_ready_new_group() {
         with_target(replicas([1, 3]).ready([0, 3])).next_step(),
         make_room().old([1, 1]).target([1, 2])
     );
+    let mut in_other_pool = with_target(replicas([1, 3]).ready([0, 3]));
+    in_other_pool.roles[1].is_in_other_pool = true;
+    assert_eq!(in_other_pool.decision(), Blocked, "that would free nothing");
     let withdrawn = with_target(replicas([1, 2]).ready([0, 2]));
     assert_eq!(withdrawn.decision(), Blocked, "the floor needs the others");
 }
