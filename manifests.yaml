@@ -418,12 +418,13 @@ spec:
                             defaults of its fields.
                           properties:
                             crashGracePeriodSeconds:
-                              description: Termination grace period for all pods of
+                              description: Termination grace period for the pods of
                                 a group that fails because a container restarted,
-                                if shorter than their own (alpha extension). Rollouts,
-                                scale-downs and evictions keep the full period. Defaults
-                                to 2. 0 disables it, so that the pods keep their own
-                                period.
+                                a deadline passed or a node was lost, if shorter than
+                                their own (alpha extension). Pods on a lost node keep
+                                their own period, as do all pods in rollouts, scale-downs,
+                                deletions and evictions. Defaults to 2. 0 disables
+                                it.
                               format: int32
                               maximum: 2147483647
                               minimum: 0
@@ -4631,6 +4632,9 @@ spec:
                               type: integer
                             persistentVolumeClaimRetentionPolicy:
                               description: Lifecycle of the claims created from volumeClaimTemplates.
+                                If both rules are Delete in a role of a DisaggregatedSet,
+                                a finished rollout also deletes the claims of the
+                                old revision.
                               properties:
                                 whenDeleted:
                                   description: Retain (default) or Delete the claims
@@ -10029,11 +10033,12 @@ spec:
                   An empty object enables the defaults of its fields.
                 properties:
                   crashGracePeriodSeconds:
-                    description: Termination grace period for all pods of a group
-                      that fails because a container restarted, if shorter than their
-                      own (alpha extension). Rollouts, scale-downs and evictions keep
-                      the full period. Defaults to 2. 0 disables it, so that the pods
-                      keep their own period.
+                    description: Termination grace period for the pods of a group
+                      that fails because a container restarted, a deadline passed
+                      or a node was lost, if shorter than their own (alpha extension).
+                      Pods on a lost node keep their own period, as do all pods in
+                      rollouts, scale-downs, deletions and evictions. Defaults to
+                      2. 0 disables it.
                     format: int32
                     maximum: 2147483647
                     minimum: 0
@@ -14230,6 +14235,8 @@ spec:
                     type: integer
                   persistentVolumeClaimRetentionPolicy:
                     description: Lifecycle of the claims created from volumeClaimTemplates.
+                      If both rules are Delete in a role of a DisaggregatedSet, a
+                      finished rollout also deletes the claims of the old revision.
                     properties:
                       whenDeleted:
                         description: Retain (default) or Delete the claims when the
@@ -19075,8 +19082,7 @@ spec:
                 type: object
               failingRevisions:
                 description: Revisions whose groups have had nodes and do not start.
-                  A new revision that is failing gives way to the old one, and an
-                  old one to its fix (alpha extension).
+                  A new revision that is failing gives way to the old one (alpha extension).
                 items:
                   description: A revision whose groups have had nodes, and do not
                     start.

@@ -259,10 +259,10 @@ spec:
                           properties:
                             crashGracePeriodSeconds:
                               description: >-
-                                Termination grace period for all pods of a group that fails because a container
-                                restarted, if shorter than their own (alpha extension). Rollouts, scale-downs
-                                and evictions keep the full period. Defaults to 2. 0 disables it, so that the pods
-                                keep their own period.
+                                Termination grace period for the pods of a group that fails because a container
+                                restarted, a deadline passed or a node was lost, if shorter than their own
+                                (alpha extension). Pods on a lost node keep their own period, as do all pods in
+                                rollouts, scale-downs, deletions and evictions. Defaults to 2. 0 disables it.
                               format: int32
                               maximum: 2147483647
                               minimum: 0
@@ -4463,7 +4463,10 @@ spec:
                               minimum: 0
                               type: integer
                             persistentVolumeClaimRetentionPolicy:
-                              description: Lifecycle of the claims created from volumeClaimTemplates.
+                              description: >-
+                                Lifecycle of the claims created from volumeClaimTemplates. If both rules are
+                                Delete in a role of a DisaggregatedSet, a finished rollout also deletes the claims
+                                of the old revision.
                               properties:
                                 whenDeleted:
                                   description: Retain (default) or Delete the claims when the LeaderWorkerSet is deleted.
