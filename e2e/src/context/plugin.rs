@@ -67,11 +67,16 @@ impl TestContext {
             output = self.plugin(&["status", set]).await?.stdout;
             let mut lines = output.lines();
             let command = lines.find_map(|line| line.trim().strip_prefix("kubectl patch "));
-            if let Some((words, patch)) = command.and_then(|it| it.split_once(" -p '")) {
-                let mut arguments = vec!["patch"];
-                arguments.extend(words.split(' '));
-                arguments.extend(["-p", patch.trim_end_matches('\'')]);
-                return self.kubectl(&arguments).await.map(drop);
+            if let Some(arguments) = command {
+                // A shell runs the command, because users paste it into one.
+                let result = Command::new("sh")
+                    .args(["-c", &format!("\"$0\" patch {arguments}")])
+                    .arg(self.env().target().kubectl_path())
+                    .output()
+                    .await?;
+                let error = String::from_utf8_lossy(&result.stderr);
+                ensure!(result.status.success(), "the command failed: {error}");
+                return Ok(());
             }
             tokio::time::sleep(std::time::Duration::from_secs(2)).await;
         }
