@@ -176,7 +176,7 @@ fn upgrade_can_reuse_the_values_of_the_last_release_and_of_upstream() {
         fs::write(chart.join("values.yaml"), read(file)).unwrap();
         try_template(&chart, "lws", arguments).unwrap_or_else(|message| panic!("{message}"))
     };
-    assert!(reuse("e2e/testdata/values-0.8.0.yaml", &[]).0 == default_chart().0);
+    assert!(reuse("e2e/testdata/values-0.9.0.yaml", &[]).0 == default_chart().0);
 
     let upstream = "e2e/testdata/upstream-chart/values.yaml";
     let prometheus = "--set=enablePrometheus=true";

@@ -1,4 +1,4 @@
-# The defaults of the chart in release 0.8.0.
+# The defaults of the chart in release 0.9.0.
 nameOverride: ""
 fullnameOverride: ""
 commonLabels: {}
@@ -35,6 +35,7 @@ image:
     tag: ""
     digest: ""
     pullPolicy: IfNotPresent
+    architectures: [amd64]
 podLabels: {}
 podAnnotations: {}
 podSecurityContext:
