@@ -29,6 +29,7 @@ pub fn scenarios() -> Vec<Scenario> {
     ];
     scenarios.extend(examples::scenarios());
     scenarios.extend(repeated_deletions::scenarios());
+    scenarios.push(remedy::in_two_slices());
     scenarios
 }
 

@@ -76,7 +76,8 @@ pub fn have_split_room(slices: &[Slice]) -> bool {
 /// If the slices [have split the room](have_split_room), it may suffice for one at a time.
 pub fn remedy(slice: &Slice, is_room_split: bool) -> Option<String> {
     let (units, rollout) = planner_input(slice);
-    let mut changes: Vec<String> = needed_max_unavailable(&rollout?)
+    let rollout = rollout?;
+    let mut changes: Vec<String> = needed_max_unavailable(&rollout)
         .into_iter()
         .filter_map(|(role, value)| {
             Some(max_unavailable_advice(&units.get(role)?.to_string(), value))
@@ -85,7 +86,9 @@ pub fn remedy(slice: &Slice, is_room_split: bool) -> Option<String> {
     if changes.is_empty() {
         return None;
     }
-    if is_room_split {
+    // If no old revision serves, an undo does not help, and higher limits interrupt nothing.
+    // Test: `fix_of_a_dead_role_in_two_slices`.
+    if is_room_split && rollout.old_revision_serves() {
         // A lower limit does not stop the slices that have begun.
         let remedy = "If the slices wait for each other because they have split the free room, add \
                       capacity, or undo the rollout and repeat it with maxConcurrentSliceUpdates: 1";

@@ -3,11 +3,52 @@
 use lws_core::forecast::raise_max_unavailable;
 use lws_core::model;
 
+use super::cell::{Annotation, Cell, Event, LOAD, Room, Shape, State};
+use crate::actors::kubelet::ImageFault;
 use crate::invariants::objects::elements;
-use crate::scenarios::prelude::{World, ensure, json};
+use crate::scenarios::prelude::{Scenario, World, ensure, json};
 use crate::scenarios::published::MARGIN_SECONDS;
 use crate::scenarios::story::{Incident, Outcome, Story};
 use crate::world::simulate;
+
+/// The first role is down in both slices, and up to two more groups fit. The fix must either finish,
+/// or wait for the command.
+pub fn in_two_slices() -> Scenario {
+    Scenario::seeded("fix_of_a_dead_role_in_two_slices", [12, 36], |seed| {
+        let (shape, annotation) = match seed / 2 % 2 {
+            0 => (Shape::LlmD, Annotation::None),
+            _ => (Shape::OneAndOne, Annotation::WithRoom),
+        };
+        let cell = Cell {
+            state: State::OldUnpullable,
+            event: Event::Fix,
+            shape,
+            is_hash: seed % 2 == 1,
+            annotation,
+            room: Room::None,
+        };
+        let one_slice = cell.set();
+        let story = Story {
+            slices: 2,
+            spare_pods: (seed / 4 % 3) as i64 * one_slice.size,
+            events: vec![
+                (10, Incident::Image("v1", Some(ImageFault::Unpullable))),
+                (1, Incident::CrashOn(0)),
+                (1, Incident::CrashOn(one_slice.pods() as usize)),
+                (2 * LOAD, Incident::Rollout("v2")),
+            ],
+            ..one_slice
+        };
+        let case = story.with_policies().seed(seed);
+        case.check(move |world: &World| {
+            if Outcome::of(world, &story).lacks_rollout {
+                check(&story, world)
+            } else {
+                Ok(())
+            }
+        })
+    })
+}
 
 /// Checks a finished run of `story`, at whose end a DisaggregatedSet waits for a higher
 /// `maxUnavailable`. The status must say so. After the command of `kubectl lws status`, the last

@@ -62,6 +62,14 @@ impl SliceRollout {
         self.target_serving().iter().any(|groups| *groups > 0)
     }
 
+    /// Checks whether an old revision has a committed group of every role.
+    pub(crate) fn old_revision_serves(&self) -> bool {
+        self.old
+            .iter()
+            .flat_map(|revision| ReplicaCounts::serving(revision, |counts| counts.committed))
+            .any(|groups| groups > 0)
+    }
+
     /// Checks whether the rollout cannot advance by waiting, unless the cluster grows: no group is
     /// loading, no pod is exiting, and every write has been observed. Before a write is observed, a
     /// role may seem to have fewer groups than it has.
