@@ -19283,7 +19283,7 @@ spec:
                 format: int32
                 maximum: 2147483647
                 type: integer
-              workingRevisions:
+              everAvailableRevisions:
                 description: Revisions that have or recently had an available group.
                   Only their failures steer other revisions away from nodes, and their
                   groups come first when room is scarce (alpha extension).
@@ -19341,13 +19341,13 @@ spec:
                     maxItems: 100
                     type: array
                     x-kubernetes-list-type: atomic
-                  releaseTime:
+                  roundEndTime:
                     description: Time at which the last round ended.
                     format: date-time
                     type: string
                   unsuccessfulRounds:
                     description: Number of consecutive rounds during which no group
-                      was completed. Each doubles the time from releaseTime to the
+                      was completed. Each doubles the time from roundEndTime to the
                       next yield.
                     format: int32
                     maximum: 2147483647

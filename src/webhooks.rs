@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use kube::Client;
 use lws_core::controllers::leaderworkerset::LeaderDenial;
-use lws_core::disruption::eviction;
-use lws_core::faulty_nodes::AvoidedNodes;
 use lws_core::model::{Capabilities, Kind, ObjectKey, Target};
+use lws_core::policies::disruption::eviction;
+use lws_core::policies::faulty_nodes::AvoidedNodes;
 use lws_webhook::certs::{
     CertObserver, CertSource, CertStore, CertificateError, Lifetimes, RotatorConfig,
 };

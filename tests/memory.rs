@@ -20,7 +20,7 @@ use lws::events::EventRecorder;
 use lws::metrics::Metrics;
 use lws::runtime::SharedRuntime;
 use lws::watches;
-use lws_api::capacity::{MAX_AVOIDED_DOMAINS, MAX_YIELDED_GROUPS};
+use lws_api::capacity::{MAX_AVOIDED_DOMAINS, MAX_RECLAIMED_GROUPS};
 use lws_api::json_size::JsonSize;
 use lws_api::names::label;
 use lws_core::model::SchedulerProvider;
@@ -180,11 +180,17 @@ async fn record_of_yields_adds_a_bounded_amount() {
     let (uid, time) = ("u".repeat(36), "2026-01-01T00:00:00Z");
     let entry =
         format!(r##"{{"group":"#","leaderUID":"{uid}","competitor":"a-0","time":"{time}"}}"##);
-    let empty = object(0, ("status.yields.groups", &entry), 0);
+    let empty = object(0, ("status.reclaims.groups", &entry), 0);
     let without = measure(LWS, vec![empty]).await.kept;
     for (shape, count) in [
-        (("status.yields.groups", entry.as_str()), MAX_YIELDED_GROUPS),
-        (("status.yields.avoidedDomains", NAME), MAX_AVOIDED_DOMAINS),
+        (
+            ("status.reclaims.groups", entry.as_str()),
+            MAX_RECLAIMED_GROUPS,
+        ),
+        (
+            ("status.reclaims.avoidedDomains", NAME),
+            MAX_AVOIDED_DOMAINS,
+        ),
     ] {
         let kept = measure(LWS, vec![object(0, shape, count)]).await.kept;
         let kib = kept.saturating_sub(without) >> 10;

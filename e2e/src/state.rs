@@ -326,7 +326,7 @@ fn summary(kind: Kind, object: &Object) -> String {
         "/spec/schedulingGates",
         "/spec/nodeName",
         "/status/nominatedNodeName",
-        "/status/yields",
+        "/status/reclaims",
         "/spec/containers/0/image",
         "/spec/schedulingPolicy/gang/minCount",
     ] {

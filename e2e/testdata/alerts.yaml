@@ -156,7 +156,7 @@ tests:
     values: 0x20 1+1x19 20x19
   - series: 'lws_group_recreations_total{namespace="n", name="healthy", reason="PodRestart", cause="container_restarted", pod="a"}'
     values: 7x20 0x39
-  - series: 'lws_group_recreations_total{namespace="n", name="healthy", reason="Yield", cause="competitor", pod="b"}'
+  - series: 'lws_group_recreations_total{namespace="n", name="healthy", reason="Reclaim", cause="competitor", pod="b"}'
     values: 0x20 1+1x39
   - series: 'lws_group_restart_budget_exhausted{namespace="n", name="failing", pod="a"}'
     values: 0x40 2x20
@@ -545,18 +545,18 @@ tests:
 - name: a group is partial until a node is added, and later for good
   interval: 1m
   input_series:
-  - series: 'lws_role_partial_groups{kind="DisaggregatedSet", namespace="ns", name="llm", role="decode"}'
+  - series: 'lws_role_partially_scheduled_groups{kind="DisaggregatedSet", namespace="ns", name="llm", role="decode"}'
     values: 1x9 0x9 1x20
   alert_rule_test:
-  - {eval_time: 16m, alertname: LwsPartialGroups, exp_alerts: []}
+  - {eval_time: 16m, alertname: LwsPartiallyScheduledGroups, exp_alerts: []}
   - eval_time: 40m
-    alertname: LwsPartialGroups
+    alertname: LwsPartiallyScheduledGroups
     exp_alerts:
     - exp_labels: {severity: warning, kind: DisaggregatedSet, namespace: ns, name: llm, role: decode}
       exp_annotations:
         summary: DisaggregatedSet ns/llm, role decode, has had partly scheduled groups for 15 minutes.
         description: They occupy nodes but cannot serve. Run `kubectl lws status llm -n ns` for the scheduler's reason.
-        runbook_url: docs/troubleshooting/alerts.md#lwspartialgroups
+        runbook_url: docs/troubleshooting/alerts.md#lwspartiallyscheduledgroups
 
 - name: a set lacks its budget briefly, and later for good
   interval: 1m

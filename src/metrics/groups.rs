@@ -403,7 +403,7 @@ impl State {
         group.has_failed = true;
         let replicas = lws.spec.replicas();
         // During a surge, a move or a scale-down, the group may never get a replacement.
-        if lws.status.replicas > replicas || lws.is_moving() {
+        if lws.status.replicas > replicas || lws.has_surge_eviction() {
             return;
         }
         let outage = Outage {

@@ -31,8 +31,8 @@ pub(super) const RECREATION_LABELS: [(&str, &str); 11] = [
     ("PodRestart", "startup_deadline"),
     ("PodRestart", "unready_deadline"),
     ("UpgradeSplit", "gang_split"),
-    ("Yield", "competitor"),
-    ("Yield", "domain_too_small"),
+    ("Reclaim", "competitor"),
+    ("Reclaim", "domain_too_small"),
 ];
 
 /// A counter of the actions taken on the failed groups of one LeaderWorkerSet.
@@ -56,8 +56,8 @@ impl Counter {
             Intervention::Backoff => return Self::Backoffs,
             Intervention::Exhaustion => return Self::Exhaustions,
             Intervention::RecreationOfSplitGang => ("UpgradeSplit", "gang_split"),
-            Intervention::YieldToCompetitor => ("Yield", "competitor"),
-            Intervention::YieldOfDomain => ("Yield", "domain_too_small"),
+            Intervention::ReclaimForCompetitor => ("Reclaim", "competitor"),
+            Intervention::ReclaimForOtherDomain => ("Reclaim", "domain_too_small"),
             Intervention::RecreationAfterNodeLoss => ("NodeLost", "node_lost"),
             Intervention::RecreationAfterFailure(kind)
             | Intervention::RecreationAfterLeaderExit(kind) => {
@@ -314,8 +314,8 @@ mod tests {
             .chain(&[
                 Intervention::RecreationAfterNodeLoss,
                 Intervention::RecreationOfSplitGang,
-                Intervention::YieldToCompetitor,
-                Intervention::YieldOfDomain,
+                Intervention::ReclaimForCompetitor,
+                Intervention::ReclaimForOtherDomain,
             ])
             .map(Counter::new)
             .collect();

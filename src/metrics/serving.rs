@@ -6,10 +6,10 @@ use std::sync::Arc;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::names::ds_label;
 use lws_core::cache::{Cache, Triggers};
-use lws_core::disruption::budget::DISRUPTION_PROTECTED;
 use lws_core::model::serving::scarcest_role;
 use lws_core::model::{Ds, GroupView, Kind, Lws, Members, Meta, ObjectKey, Pod};
-use lws_core::status::conditions::{MOVING, NODE_LOST, find_true};
+use lws_core::policies::disruption::budget::DISRUPTION_PROTECTED;
+use lws_core::status::conditions::{NODE_LOST, SURGE_EVICTION, find_true};
 use lws_webhook::Registrar;
 use prometheus::{IntGaugeVec, Result};
 
@@ -109,8 +109,8 @@ type Usage = BTreeMap<Role, Unused>;
 /// The resources of the groups that do not serve.
 #[derive(Default)]
 struct Unused {
-    /// The groups that are [partial](Members::is_partial).
-    partial_groups: i64,
+    /// The groups that are [partial](Members::is_partially_scheduled).
+    partially_scheduled_groups: i64,
     accelerators: i64,
 }
 
@@ -140,7 +140,7 @@ impl Unused {
                     leader: leader.clone(),
                     workers: workers.to_vec(),
                 };
-                self.partial_groups += i64::from(group.is_partial(lws));
+                self.partially_scheduled_groups += i64::from(group.is_partially_scheduled(lws));
             }
         }
     }
@@ -160,7 +160,7 @@ struct Gauges {
     partial: IntGaugeVec,
     idle_accelerators: IntGaugeVec,
     replacement_wait: IntGaugeVec,
-    moving: IntGaugeVec,
+    surge_eviction: IntGaugeVec,
     node_lost: IntGaugeVec,
     unprotected: IntGaugeVec,
 }
@@ -182,7 +182,7 @@ impl Gauges {
                 &with_uid,
             )?,
             partial: register.gauges(
-                "lws_role_partial_groups",
+                "lws_role_partially_scheduled_groups",
                 "Groups that hold some of their nodes or quota, and are refused the rest",
                 &Role::LABELS,
             )?,
@@ -196,8 +196,8 @@ impl Gauges {
                 "The value of disruptionPolicy.waitForReplacementSeconds, or 0 without it",
                 &Role::LABELS,
             )?,
-            moving: register.gauges(
-                "lws_set_moving",
+            surge_eviction: register.gauges(
+                "lws_set_surge_eviction",
                 "Whether the condition Moving is True",
                 &set_labels,
             )?,
@@ -227,7 +227,7 @@ impl Gauges {
         let labels = role.labels();
         self.partial
             .with_label_values(&labels)
-            .set(unused.partial_groups);
+            .set(unused.partially_scheduled_groups);
         self.idle_accelerators
             .with_label_values(&labels)
             .set(unused.accelerators);
@@ -242,8 +242,10 @@ impl Gauges {
 
     fn set_conditions(&self, kind: Kind, set: &ObjectKey, conditions: &[Condition]) {
         let labels = [kind.name(), &*set.namespace, &*set.name];
-        let is_moving = find_true(conditions, MOVING).is_some();
-        self.moving.with_label_values(&labels).set(is_moving.into());
+        let has_surge_eviction = find_true(conditions, SURGE_EVICTION).is_some();
+        self.surge_eviction
+            .with_label_values(&labels)
+            .set(has_surge_eviction.into());
         let has_lost_node = find_true(conditions, NODE_LOST).is_some();
         self.node_lost
             .with_label_values(&labels)

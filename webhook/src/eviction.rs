@@ -1,4 +1,4 @@
-//! The webhook for `pods/eviction`. It executes the decisions of [`lws_core::disruption::eviction`].
+//! The webhook for `pods/eviction`. It executes the decisions of [`lws_core::policies::disruption::eviction`].
 //!
 //! Under a `disruptionPolicy`, a request to evict a worker pod evicts its leader pod instead, so
 //! that a PodDisruptionBudget counts whole groups.
@@ -26,9 +26,11 @@ use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
 use kube::core::Status;
 use kube::{Api, Client};
 use lws_api::names::FIELD_MANAGER;
-use lws_core::disruption::eviction::{EvictionDecision, EvictionRequest, is_draining, is_new};
 use lws_core::model::wire::{WireNode, WirePod};
 use lws_core::model::{Meta, ObjectKey, Pod, Uid};
+use lws_core::policies::disruption::eviction::{
+    EvictionDecision, EvictionRequest, is_draining, is_new,
+};
 use lws_core::runtime::error_chain;
 use parking_lot::Mutex;
 use serde::Deserialize;
@@ -194,7 +196,7 @@ impl Evictions {
             pod: ObjectKey::new(&review.namespace, &review.name),
             preconditions: options.preconditions.take().unwrap_or_default(),
             grace_period_seconds: options.grace_period_seconds,
-            skips_move: is_dry_run,
+            skips_surge_eviction: is_dry_run,
             ..EvictionRequest::default()
         };
         let decision = self.decide(&request).await;
@@ -312,7 +314,7 @@ impl Evictions {
             {
                 return Ok(Outcome::Blocked(message));
             }
-            request.skips_move = true;
+            request.skips_surge_eviction = true;
             decision = self.decide(&request).await;
         }
         if let EvictionDecision::EvictLeader { leader, uid, then } = decision {

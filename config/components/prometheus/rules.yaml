@@ -150,14 +150,14 @@ spec:
         summary: "{{ $labels.kind }} {{ $labels.namespace }}/{{ $labels.name }} has lost a node."
         description: Run `kubectl lws status {{ $labels.name }} -n {{ $labels.namespace }}` to find the node.
         runbook_url: docs/troubleshooting/alerts.md#lwsnodelost
-    - alert: LwsPartialGroups
-      expr: max by (kind, namespace, name, role) (lws_role_partial_groups) > 0
+    - alert: LwsPartiallyScheduledGroups
+      expr: max by (kind, namespace, name, role) (lws_role_partially_scheduled_groups) > 0
       for: 15m
       labels: {severity: warning}
       annotations:
         summary: "{{ $labels.kind }} {{ $labels.namespace }}/{{ $labels.name }}{{ with $labels.role }}, role {{ . }},{{ end }} has had partly scheduled groups for 15 minutes."
         description: They occupy nodes but cannot serve. Run `kubectl lws status {{ $labels.name }} -n {{ $labels.namespace }}` for the scheduler's reason.
-        runbook_url: docs/troubleshooting/alerts.md#lwspartialgroups
+        runbook_url: docs/troubleshooting/alerts.md#lwspartiallyscheduledgroups
     - alert: LwsDisruptionUnprotected
       expr: max by (kind, namespace, name) (lws_set_disruption_unprotected) > 0
       for: 10m
@@ -183,7 +183,7 @@ spec:
         description: "{{ $value | humanize }} groups are ready. Run `kubectl lws status {{ $labels.name }} -n {{ $labels.namespace }}` for the cause."
         runbook_url: docs/troubleshooting/alerts.md#leaderworkersetnotready
     - alert: LeaderWorkerSetGroupsRecreated
-      expr: sum by (namespace, name) (increase(lws_group_recreations_total{reason!="Yield"}[30m])) > 5
+      expr: sum by (namespace, name) (increase(lws_group_recreations_total{reason!="Reclaim"}[30m])) > 5
       labels: {severity: warning}
       annotations:
         summary: "Groups of {{ $labels.namespace }}/{{ $labels.name }} are failing repeatedly."

@@ -86,8 +86,8 @@ pub const MAX_NODE_FAILURES: usize = 100;
 
 /// The maximum length of `status.avoidedNodes`, and of the `nodes` of one failure.
 pub const MAX_AVOIDED_NODES: usize = 100;
-/// The maximum length of `status.workingRevisions`.
-pub const MAX_WORKING_REVISIONS: usize = 10;
+/// The maximum length of `status.everAvailableRevisions`.
+pub const MAX_EVER_AVAILABLE_REVISIONS: usize = 10;
 
 /// A failure that counts against nodes.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
@@ -135,27 +135,27 @@ impl NodeFailure {
     }
 }
 
-/// The maximum length of `status.yields.groups`.
-pub const MAX_YIELDED_GROUPS: usize = 100;
-/// The maximum length of `status.yields.avoidedDomains`.
+/// The maximum length of `status.reclaims.groups`.
+pub const MAX_RECLAIMED_GROUPS: usize = 100;
+/// The maximum length of `status.reclaims.avoidedDomains`.
 pub const MAX_AVOIDED_DOMAINS: usize = 32;
 
 /// The groups that gave up their nodes because of schedulingDeadlineSeconds.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
-pub struct YieldStatus {
+pub struct ReclaimStatus {
     /// Groups that yield in the current round. Their replacements are not scheduled until no
     /// further group in the namespace can yield, which ends the round.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = MAX_YIELDED_GROUPS), extend("x-kubernetes-list-type" = "atomic"))]
-    pub groups: Vec<YieldedGroup>,
+    #[schemars(length(max = MAX_RECLAIMED_GROUPS), extend("x-kubernetes-list-type" = "atomic"))]
+    pub groups: Vec<ReclaimedGroup>,
     /// Number of consecutive rounds during which no group was completed. Each doubles the time from
-    /// releaseTime to the next yield.
+    /// roundEndTime to the next yield.
     #[serde(skip_serializing_if = "is_zero")]
     pub unsuccessful_rounds: i32,
     /// Time at which the last round ended.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub release_time: Option<Time>,
+    pub round_end_time: Option<Time>,
     /// Topology domains that were too small for a group that must run in one. Its replacement
     /// prefers the others.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -166,7 +166,7 @@ pub struct YieldStatus {
 /// A group that gives up its nodes and its quota.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
-pub struct YieldedGroup {
+pub struct ReclaimedGroup {
     /// Index of the group, or its key with groupIdentity Hash.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub group: String,

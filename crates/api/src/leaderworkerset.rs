@@ -27,7 +27,8 @@ use serde::{Deserialize, Serialize};
 use validator::Validate;
 
 use crate::capacity::{
-    AvoidNodes, CapacityPolicy, MAX_AVOIDED_NODES, MAX_WORKING_REVISIONS, NodeFailure, YieldStatus,
+    AvoidNodes, CapacityPolicy, MAX_AVOIDED_NODES, MAX_EVER_AVAILABLE_REVISIONS, NodeFailure,
+    ReclaimStatus,
 };
 use crate::dry_run::DryRunFailure;
 use crate::failure::{FailingRevision, FailurePolicy, MAX_RECENT_FAILURES, RecentFailure, enabled};
@@ -724,12 +725,12 @@ pub struct LeaderWorkerSetStatus {
     /// revisions away from nodes, and their groups come first when room is scarce
     /// (alpha extension).
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = MAX_WORKING_REVISIONS), extend("x-kubernetes-list-type" = "atomic"))]
-    pub working_revisions: Vec<String>,
+    #[schemars(length(max = MAX_EVER_AVAILABLE_REVISIONS), extend("x-kubernetes-list-type" = "atomic"))]
+    pub ever_available_revisions: Vec<String>,
     /// Revisions whose groups have had nodes and do not start. A new revision that is failing gives
     /// way to the old one (alpha extension).
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = MAX_WORKING_REVISIONS), extend("x-kubernetes-list-type" = "atomic"))]
+    #[schemars(length(max = MAX_EVER_AVAILABLE_REVISIONS), extend("x-kubernetes-list-type" = "atomic"))]
     pub failing_revisions: Vec<FailingRevision>,
     /// Keys of the terminating groups that get no replacement, as after a scale-down, with
     /// groupIdentity Hash. No new leader waits for them (alpha extension).
@@ -745,7 +746,7 @@ pub struct LeaderWorkerSetStatus {
     /// Groups that gave up their nodes because of capacityPolicy.schedulingDeadlineSeconds
     /// (alpha extension).
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub yields: Option<YieldStatus>,
+    pub reclaims: Option<ReclaimStatus>,
 }
 
 #[cfg(test)]

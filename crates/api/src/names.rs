@@ -82,10 +82,10 @@ pub mod annotation {
     pub const ROLLOUT_STALLED: &str = "leaderworkerset.sigs.k8s.io/rollout-stalled";
     /// On the leader Deployment while a stopped rollout is scaled up: the number of groups that the
     /// ReplicaSets without a ready group may keep. An extension.
-    pub const ROLLOUT_IDLE_LIMIT: &str = "leaderworkerset.sigs.k8s.io/rollout-idle-limit";
+    pub const ROLLOUT_UNREADY_LIMIT: &str = "leaderworkerset.sigs.k8s.io/rollout-unready-limit";
     /// On the leader workload: the number of groups that were added so that others can be evicted.
     /// An extension.
-    pub const SPARE_REPLICAS: &str = "leaderworkerset.sigs.k8s.io/spare-replicas";
+    pub const SURGE_EVICTION_REPLICAS: &str = "leaderworkerset.sigs.k8s.io/surge-eviction-replicas";
     /// On the leader workload: changes whenever the controller submits the pod template again
     /// without a new revision.
     pub const TEMPLATE_RESTORED: &str = "leaderworkerset.sigs.k8s.io/template-restored";

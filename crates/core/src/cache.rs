@@ -524,7 +524,7 @@ impl Cache {
             }
             self.index_domain_lws(&delta, &mut triggers);
             self.trigger_for_lws(&delta, &mut triggers);
-            self.trigger_for_yields(&delta, &mut triggers);
+            self.trigger_for_reclaims(&delta, &mut triggers);
         }
         triggers
     }

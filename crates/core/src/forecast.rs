@@ -1,7 +1,7 @@
 //! Predicts what a drain, a rollout, a crash or a lost node would cost a set whose groups serve.
 //!
 //! `set` reduces both kinds of set to a list of units. `needs` says what a group of each unit asks
-//! of nodes, and `room` estimates whether the nodes and the `quota` have that to spare. `outcome`
+//! of nodes, and `capacity` estimates whether the nodes and the `quota` have that to spare. `outcome`
 //! derives the predictions from the limits, the policies and that room, `requests` looks at the
 //! hooks, and `remedy` chooses the advice, most of which goes into one `annotation`.
 //!
@@ -9,6 +9,7 @@
 //! [`restart`] decides whether a manifest starts a rollout.
 
 mod annotation;
+mod capacity;
 mod max_unavailable;
 mod needs;
 mod outcome;
@@ -16,22 +17,23 @@ mod quota;
 mod remedy;
 mod requests;
 pub mod restart;
-mod room;
 mod set;
 mod verdict;
 
 use serde::Serialize;
 
-pub use self::annotation::{Change, OVERRIDES_WITH_ROOM, OVERRIDES_WITHOUT_ROOM, WAIT_SECONDS};
+pub use self::annotation::{
+    Change, OVERRIDES_WITH_CAPACITY, OVERRIDES_WITHOUT_CAPACITY, WAIT_SECONDS,
+};
+use self::capacity::Capacities;
 pub use self::max_unavailable::raise_max_unavailable;
 pub use self::needs::Cluster;
 pub use self::outcome::{Outcome, Outcomes};
-pub use self::remedy::{Remedy, RoomCondition};
+pub use self::remedy::{CapacityCondition, Remedy};
 pub use self::requests::{RunningRequests, SLEEP_SECONDS};
-use self::room::Rooms;
 use self::set::Set;
 pub use self::set::Subject;
-pub use self::verdict::{Doubt, Lack, Room};
+pub use self::verdict::{Capacity, Shortfall, UnknownReason};
 
 /// The predicted cost of each event for a set, and the advice that lowers it.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -43,10 +45,10 @@ pub struct Forecast {
     /// The effect of a stop on the requests that a group is running.
     pub requests: RunningRequests,
     /// Whether one more group of each role and sub-role fits, in one slice at a time.
-    pub room: Room,
+    pub capacity: Capacity,
     /// The same for all slices that a rollout updates at once, if those are several.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub room_in_updating_slices: Option<Room>,
+    pub capacity_in_updating_slices: Option<Capacity>,
     /// The seconds that the slowest role has needed to load the model, if that is known.
     pub load_seconds: Option<i64>,
     /// The set has the annotation `overrides`, which wins over the fields in its spec.
@@ -60,7 +62,7 @@ impl Forecast {
     /// advised annotation is on the set.
     pub fn rolls_safely_once_annotated(&self) -> bool {
         let adds_surge = |remedy: &Remedy| {
-            matches!(remedy, Remedy::Annotate { when: RoomCondition::Now, changes, .. }
+            matches!(remedy, Remedy::Annotate { when: CapacityCondition::Now, changes, .. }
                 if changes.contains(&Change::Surge))
         };
         match self.outcomes.rollout {
@@ -77,14 +79,15 @@ impl Forecast {
 /// of a DisaggregatedSet.
 pub fn forecast(subject: Subject<'_>, cluster: Option<&Cluster>) -> Option<Forecast> {
     let set = Set::read(subject)?;
-    let rooms = Rooms::estimate(&set, cluster);
-    let outcomes = Outcomes::predict(&set, &rooms);
+    let capacities = Capacities::estimate(&set, cluster);
+    let outcomes = Outcomes::predict(&set, &capacities);
     Some(Forecast {
-        remedies: remedy::choose(&set, &rooms, &outcomes),
+        remedies: remedy::choose(&set, &capacities, &outcomes),
         outcomes,
         requests: RunningRequests::of(&set),
-        room: rooms.each_unit,
-        room_in_updating_slices: (set.updating_slices > 1).then_some(rooms.each_unit_at_once),
+        capacity: capacities.each_unit,
+        capacity_in_updating_slices: (set.updating_slices > 1)
+            .then_some(capacities.each_unit_at_once),
         load_seconds: set.load_seconds(),
         has_overrides: set.overrides.is_some(),
     })

@@ -56,7 +56,7 @@ pub(crate) use pod::is_positive;
 pub use pod::partial_readiness::PartialReadiness;
 pub use pod::scheduler_report::SchedulerReport;
 pub use pod::{Phase, Pod, Restart};
-pub use revision::{Revision, is_fix, is_given_up, is_rollback};
+pub use revision::{Revision, is_rollback, was_applied_after_failure, was_rolled_back};
 pub use service::Service;
 pub use values::compact::{CompactList, CompactMap};
 pub use values::field_error::{ErrorList, FieldError, FieldErrorType};

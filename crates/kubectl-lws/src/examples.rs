@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use lws_api::names::annotation::OVERRIDES;
-use lws_core::forecast::{OVERRIDES_WITH_ROOM, OVERRIDES_WITHOUT_ROOM};
+use lws_core::forecast::{OVERRIDES_WITH_CAPACITY, OVERRIDES_WITHOUT_CAPACITY};
 use lws_sim::Cluster;
 use serde_json::{Value, json};
 
@@ -274,7 +274,8 @@ fn every_copy_of_the_recommended_policies_is_current() {
     let root = examples().join("..");
     let read = |path: &Path| std::fs::read_to_string(path).unwrap();
     let parse = |yaml: &str| -> Value { serde_saphyr::from_str(yaml).unwrap() };
-    let [with_room, without_room] = [OVERRIDES_WITH_ROOM, OVERRIDES_WITHOUT_ROOM].map(parse);
+    let [with_capacity, without_capacity] =
+        [OVERRIDES_WITH_CAPACITY, OVERRIDES_WITHOUT_CAPACITY].map(parse);
 
     let mut paths = vec![root.join("README.md")];
     for dir in ["charts", "docs", "examples"] {
@@ -288,7 +289,7 @@ fn every_copy_of_the_recommended_policies_is_current() {
             let mut copy = parse(&text);
             // Only a new set can choose its identity, so no recommendation includes it.
             json_patch::merge(&mut copy, &json!({"groupIdentity": null}));
-            let is_current = copy == with_room || copy == without_room;
+            let is_current = copy == with_capacity || copy == without_capacity;
             assert!(is_current, "{}:\n{text}", path.display());
             copies += 1;
         }
@@ -297,9 +298,9 @@ fn every_copy_of_the_recommended_policies_is_current() {
 
     // These sets have the policies in their spec, beside further settings.
     for (file, policies) in [
-        ("keep-serving/policies.yaml", &with_room),
-        ("vllm/expert-parallel.yaml", &without_room),
-        ("vllm/production.yaml", &without_room),
+        ("keep-serving/policies.yaml", &with_capacity),
+        ("vllm/expert-parallel.yaml", &without_capacity),
+        ("vllm/production.yaml", &without_capacity),
     ] {
         let manifests = manifest::read(&[examples().join(file)]).unwrap();
         let spec = &manifests[0].object["spec"];
@@ -308,7 +309,7 @@ fn every_copy_of_the_recommended_policies_is_current() {
         assert_eq!(*spec, expected, "{file}");
     }
 
-    let wait = with_room["disruptionPolicy"]["waitForReplacementSeconds"].to_string();
+    let wait = with_capacity["disruptionPolicy"]["waitForReplacementSeconds"].to_string();
     for file in [
         "docs/tasks/drains.md",
         "examples/vllm/prefill-decode.yaml",

@@ -101,7 +101,7 @@ impl Section {
     ) -> Option<Self> {
         let namespace = str_at(object, "/metadata/namespace");
         let selector = format!("{}={}", kind.name_label(), str_at(object, "/metadata/name"));
-        let (pods, room) = fetch::fetch(&cluster.client, namespace, &selector).await;
+        let (pods, capacity) = fetch::fetch(&cluster.client, namespace, &selector).await;
         let subject = Subject {
             kind: kind.into(),
             object,
@@ -110,7 +110,7 @@ impl Section {
             rolls_from,
         };
         Some(Self {
-            forecast: forecast(subject, room.as_ref())?,
+            forecast: forecast(subject, capacity.as_ref())?,
             target: target(kind, object, Some(namespace)) + &connection.cluster_flags(),
             is_applied,
         })

@@ -24,8 +24,8 @@ use lws_api::names::annotation::RESTARTED_AT;
 use lws_core::admission::set::restart_time;
 use lws_core::model::decode::Lenient;
 use lws_core::status::conditions::{
-    AVAILABLE, PODS_FAILING, PODS_WAITING, RECONCILING, REPLICA_FAILURE, STALLED, WAITING_FOR_MOVE,
-    find, find_true,
+    AVAILABLE, PODS_FAILING, PODS_WAITING, RECONCILING, REPLICA_FAILURE, STALLED,
+    WAITING_FOR_SURGE_EVICTION, find, find_true,
 };
 use serde_json::{Value, json};
 
@@ -187,7 +187,7 @@ fn failed_or_stale(
         return Some(Progress::Stalled(format!("{name}: {}", stalled.message)));
     }
     if let Some(wait) = current(RECONCILING)
-        && wait.reason == WAITING_FOR_MOVE
+        && wait.reason == WAITING_FOR_SURGE_EVICTION
     {
         return Some(Progress::Waiting(format!("{name}: {}", wait.message)));
     }

@@ -109,7 +109,7 @@ pub fn number(object: &Value, pointer: &str) -> i64 {
 
 /// Returns whether a pod counts against its node and a quota. One that only a finalizer keeps does
 /// not, because a kubelet reports a terminal phase once the containers have exited.
-pub fn takes_room(pod: &Value) -> bool {
+pub fn occupies_capacity(pod: &Value) -> bool {
     is_live(pod) && pod["metadata"]["deletionGracePeriodSeconds"] != 0
 }
 

@@ -84,11 +84,11 @@ pub enum Mutant {
     /// Never lowers the partition below 1.
     SkipsLastGroup,
     /// Never deletes a group that should yield.
-    NeverYields,
+    NeverReclaims,
     /// Trusts the cache that a group that yields is still partial.
-    YieldsWithoutChecks,
+    ReclaimsWithoutChecks,
     /// Does not count the rounds of yields that completed no group, and so never backs off.
-    SkipsYieldBackoff,
+    SkipsReclaimBackoff,
     /// Starts all new groups of a rollout at once.
     IgnoresStartOrder,
     /// Denies every leader while a pod waits for a node.
@@ -134,11 +134,11 @@ pub enum Mutant {
     /// Shortens every progress deadline to 1 second.
     StallsAtOnce,
     /// Keeps a spare group although it has no room.
-    KeepsPendingSpares,
+    KeepsPendingSurgeGroups,
     /// Lets a rollout treat every leader as unready unless its workers are ready too.
     IgnoresReadyLeaders,
     /// Lets an eviction pass as soon as its move has begun.
-    EvictsBeforeTheSpareServes,
+    EvictsBeforeTheSurgeGroupServes,
 }
 
 /// The mutant that is active in a run, if any.
@@ -177,7 +177,7 @@ impl Mutation {
                 let spec = &mut Arc::make_mut(&mut snapshot.lws).spec;
                 spec.progress_deadline_seconds = spec.progress_deadline_seconds.and(Some(1));
             }
-            Some(KeepsPendingSpares) => snapshot.moves.lacks_nodes = false,
+            Some(KeepsPendingSurgeGroups) => snapshot.surge_evictions.lacks_nodes = false,
             Some(IgnoresReadyLeaders) => {
                 let sets = &snapshot.stateful_sets;
                 for leader in &mut snapshot.leaders {
@@ -340,12 +340,11 @@ fn drops(mutant: Mutant, step: &Step) -> bool {
         | (KeepsControllerRevisions, Reason::RevisionObsolete)
         | (NeverRecreates, Reason::GroupFailed)
         | (SkipsCountInheritance, Reason::CountInherited)
-        | (NeverYields, Reason::GroupYields)
+        | (NeverReclaims, Reason::GroupReclaimed)
         | (KeepsComputeDomains, Reason::ComputeDomainUnused)
         | (KeepsPodGroups, Reason::PodGroupObsolete) => true,
-        (SkipsRestartCount, Reason::GroupFailed) | (YieldsWithoutChecks, Reason::GroupYields) => {
-            is_patch
-        }
+        (SkipsRestartCount, Reason::GroupFailed)
+        | (ReclaimsWithoutChecks, Reason::GroupReclaimed) => is_patch,
         (SkipsDisruptionBudgets, _) => matches!(
             &step.intent,
             Intent::Create { target, .. } if target.kind == Kind::PodDisruptionBudget
@@ -384,8 +383,8 @@ fn mutate_step(mutant: Mutant, step: &mut Step) {
         (InflatesUpdatedReplicas, Reason::StatusDiffers, Intent::Patch { body, .. }) => {
             body["status"]["updatedReplicas"] = json!(99);
         }
-        (SkipsYieldBackoff, Reason::YieldsDiffer, Intent::Patch { body, .. }) => {
-            if let Some(rounds) = body.pointer_mut("/status/yields/unsuccessfulRounds") {
+        (SkipsReclaimBackoff, Reason::ReclaimsDiffer, Intent::Patch { body, .. }) => {
+            if let Some(rounds) = body.pointer_mut("/status/reclaims/unsuccessfulRounds") {
                 *rounds = Value::Null;
             }
         }

@@ -40,6 +40,7 @@ mod ds_safe_rollouts;
 mod ds_scaling_policy;
 mod ds_steps;
 mod ds_stopped;
+pub mod experiment;
 mod failure_policy;
 mod gang;
 mod generators;
@@ -48,7 +49,6 @@ pub mod incidents;
 mod limits;
 mod managers;
 mod min_ready;
-mod moves;
 mod node_loss;
 mod ordinal;
 mod other_writers;
@@ -57,13 +57,13 @@ mod pairs;
 mod policy_defaults;
 mod pool_upgrades;
 pub mod published;
+mod reclaims;
 mod rejections;
 mod requests;
 mod rollouts;
 mod stopped;
-pub mod story;
+mod surge_evictions;
 mod write_back;
-mod yields;
 
 pub use case::{Case, Scenario};
 
@@ -103,7 +103,7 @@ pub fn suite(name: &str) -> Vec<Scenario> {
         "gang" => gang::scenarios(),
         "disruption" => disruption::scenarios(),
         "drains" => drains::scenarios(),
-        "moves" => moves::scenarios(),
+        "surge_evictions" => surge_evictions::scenarios(),
         "managers" => managers::scenarios(),
         "node_loss" => node_loss::scenarios(),
         "policy_defaults" => policy_defaults::scenarios(),
@@ -119,7 +119,7 @@ pub fn suite(name: &str) -> Vec<Scenario> {
         "ownership" => ownership::scenarios(),
         "write_back" => write_back::scenarios(),
         "other_writers" => other_writers::scenarios(),
-        "yields" => yields::scenarios(),
+        "reclaims" => reclaims::scenarios(),
         "combined" => combined::scenarios(),
         "differential" => differential::scenarios(),
         "incidents" => incidents::scenarios(),

@@ -38,9 +38,9 @@ mod edge_cases {
 mod features {
     mod capacity {
         mod quota;
+        mod reclaims;
         mod rollouts;
         mod waiting;
-        mod yields;
     }
 
     mod ds {

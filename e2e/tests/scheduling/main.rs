@@ -8,21 +8,21 @@ mod capacity {
     mod faulty_nodes;
     mod precedence;
     mod priority;
+    mod reclaims;
     mod role_limits;
     mod rollouts;
     mod waiting;
-    mod yields;
 }
 
 mod disruption {
     mod budgets;
     mod evictions;
     mod late_failures;
-    mod moves;
     mod pause;
     mod racks;
     mod rollbacks;
     mod shared_cause;
     mod slices;
+    mod surge_evictions;
     mod two_at_once;
 }

@@ -237,7 +237,10 @@ fn later_rollout_is_no_recovery_from_the_failure_of_a_surge_or_spare_group() {
     for leader in IDENTITIES {
         let mut surging = lws("demo", 1);
         surging["status"]["replicas"] = json!(2);
-        for set in [surging, with_condition(lws("demo", 1), "Moving", "True")] {
+        for set in [
+            surging,
+            with_condition(lws("demo", 1), "SurgeEviction", "True"),
+        ] {
             let manager = Manager::new(set);
             manager.see_ready(&leader(1, 50), 100);
             manager.see_failure(&leader(1, 50), "Error", 200);

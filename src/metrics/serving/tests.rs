@@ -73,7 +73,11 @@ fn accelerators_are_idle_while_their_group_does_not_serve() {
         let scraped = scrape(&runtime_with(vec![lws("demo", 1)], pods));
         let value = |name| values(&scraped, name);
         assert_eq!(value("lws_role_idle_accelerators"), [idle], "{case}");
-        assert_eq!(value("lws_role_partial_groups"), [partial], "{case}");
+        assert_eq!(
+            value("lws_role_partially_scheduled_groups"),
+            [partial],
+            "{case}"
+        );
     }
 }
 
@@ -82,7 +86,10 @@ fn group_whose_worker_a_quota_rejects_is_partial() {
     let set = with_condition(lws("demo", 1), "QuotaExceeded", "True");
     let leader = running(pod("demo", 0, 0, 2), 1, false);
     let scraped = scrape(&runtime_with(vec![set], vec![leader]));
-    assert_eq!(values(&scraped, "lws_role_partial_groups"), [1.0]);
+    assert_eq!(
+        values(&scraped, "lws_role_partially_scheduled_groups"),
+        [1.0]
+    );
 }
 
 #[test]
@@ -146,8 +153,8 @@ fn terminating_set_desires_no_groups() {
 
 #[test]
 fn conditions_are_exported_only_with_their_alarming_status() {
-    for (type_, status, lost, unprotected, moving) in [
-        (MOVING, "True", 0.0, 0.0, 1.0),
+    for (type_, status, lost, unprotected, surge_eviction) in [
+        (SURGE_EVICTION, "True", 0.0, 0.0, 1.0),
         (NODE_LOST, "True", 1.0, 0.0, 0.0),
         (DISRUPTION_PROTECTED, "True", 0.0, 0.0, 0.0),
         (DISRUPTION_PROTECTED, "False", 0.0, 1.0, 0.0),
@@ -157,7 +164,7 @@ fn conditions_are_exported_only_with_their_alarming_status() {
         let value = |name| values(&scraped, name);
         assert_eq!(value("lws_set_node_lost"), [lost], "{type_}");
         assert_eq!(value("lws_set_disruption_unprotected"), [unprotected]);
-        assert_eq!(value("lws_set_moving"), [moving], "{type_}");
+        assert_eq!(value("lws_set_surge_eviction"), [surge_eviction], "{type_}");
     }
 }
 

@@ -252,7 +252,7 @@ async fn eviction_waits_for_a_move_unless_it_is_a_dry_run_or_the_mark_is_denied(
         (Value::Null, true, "allowed"),
     ] {
         let fixture = Fixture::new(response.clone(), |request| {
-            if request.skips_move {
+            if request.skips_surge_eviction {
                 return EvictionDecision::Allow;
             }
             EvictionDecision::MarkLeader {

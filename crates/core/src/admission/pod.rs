@@ -21,12 +21,12 @@ use serde_json::{Value, json};
 use thiserror::Error;
 pub(super) use tpu::requests_tpus;
 
-use crate::faulty_nodes::AvoidedNodes;
 use crate::model::identity::{group_key, hash_group_key, short_key, subgroup_index, subgroup_key};
 use crate::model::json::{list_at, str_at};
 use crate::model::state::{self, Annotated};
 use crate::model::{Capabilities, ObjectKey};
 use crate::plan::scheduling_gate::COST_WHILE_GATED;
+use crate::policies::faulty_nodes::AvoidedNodes;
 
 /// Maximum number of bytes that admission adds to a pod. etcd stores 1.5 MiB per object by default.
 const MAX_ADDED_BYTES: usize = 1 << 20;

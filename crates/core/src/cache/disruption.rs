@@ -97,7 +97,7 @@ impl Cache {
     }
 
     /// Triggers the owners of the budgets that count the pods of a node, if it was cordoned or
-    /// uncordoned. A budget can [release](crate::disruption::stranded) such pods.
+    /// uncordoned. A budget can [release](crate::policies::disruption::stranded) such pods.
     pub(super) fn trigger_for_cordon(&self, delta: &Delta<Node>, triggers: &mut Triggers) {
         let is_cordoned = |node: &Option<Arc<Node>>| node.as_ref().is_some_and(|it| it.is_cordoned);
         if is_cordoned(&delta.old) == is_cordoned(&delta.new) {

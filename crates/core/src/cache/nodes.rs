@@ -133,7 +133,7 @@ impl Cache {
 
     /// Returns the time from which a pod of `lws` is of no use, and keeps its name from a
     /// replacement: its node is lost, or it is [stuck](Self::stuck_at) and overdue.
-    pub(crate) fn holds_name_at(&self, lws: &Lws, pod: &Pod) -> Option<Timestamp> {
+    pub(crate) fn blocks_replacement_at(&self, lws: &Lws, pod: &Pod) -> Option<Timestamp> {
         let Some(node) = self.lost_node_of(pod) else {
             return Some(self.stuck_at(pod)?.max(pod.overdue_at()?));
         };

@@ -13,7 +13,7 @@ impl Cache {
     /// Returns the time from which a terminating pod is stuck, which may be in the future.
     ///
     /// A pod is stuck once it is [overdue](Pod::overdue_at), whatever the reason. It is stuck at
-    /// once if its node is lost, or if it [lingers](Pod::is_lingering). The pods of an exhausted
+    /// once if its node is lost, or if it [lingers](Pod::is_held_by_finalizer). The pods of an exhausted
     /// group are kept on purpose, and are never stuck.
     pub fn stuck_at(&self, pod: &Pod) -> Option<Timestamp> {
         let own = self.stuck_by_itself_at(pod)?;
@@ -35,7 +35,7 @@ impl Cache {
         if is_exhausted || pod.meta.has_finalizer(EXHAUSTED_FINALIZER) {
             return None;
         }
-        if pod.is_lingering() {
+        if pod.is_held_by_finalizer() {
             return pod.deleted_at();
         }
         match self.lost_node_of(pod) {
@@ -59,7 +59,11 @@ impl Triggers {
         let [old, new] = [&delta.old, &delta.new].map(|pod| {
             let pod = pod.as_deref()?;
             let deadline = pod.meta.deletion_timestamp?;
-            Some((deadline, pod.is_lingering(), pod.awaits_only_dependents()))
+            Some((
+                deadline,
+                pod.is_held_by_finalizer(),
+                pod.awaits_only_dependents(),
+            ))
         });
         if old != new {
             let sets = delta.versions().filter_map(|pod| pod.meta.lws_key());

@@ -340,7 +340,7 @@ impl Cache {
             triggers.lws.insert(lws_key.clone());
         }
         for peer in self.peers_of(lws) {
-            if self.pods.gated.get(peer.key()).next().is_some() || peer.is_moving() {
+            if self.pods.gated.get(peer.key()).next().is_some() || peer.has_surge_eviction() {
                 triggers.lws.insert(peer.key().clone());
             }
         }

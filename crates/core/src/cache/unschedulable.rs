@@ -7,7 +7,7 @@ use lws_api::names::{ds_label, label};
 use super::change::Delta;
 use super::pods::group_of;
 use super::{Cache, Triggers};
-use crate::model::state::yields;
+use crate::model::state::reclaims;
 use crate::model::{Lws, Pod};
 
 impl Cache {
@@ -24,9 +24,9 @@ impl Cache {
     }
 
     /// Returns whether a LeaderWorkerSet has unschedulable pods, exceeds a quota or has a record of
-    /// yields. This only saves work: `room::Shortage` says which groups lack room.
-    pub fn may_lack_room(&self, lws: &Lws) -> bool {
-        lws.status.yields.is_some()
+    /// yields. This only saves work: `capacity::Shortage` says which groups lack room.
+    pub fn may_lack_capacity(&self, lws: &Lws) -> bool {
+        lws.status.reclaims.is_some()
             || lws.exceeds_quota()
             || self.pods.unschedulable.get(lws.key()).next().is_some()
     }
@@ -40,11 +40,11 @@ impl Cache {
         }
         for pod in delta.versions() {
             if let Some(lws) = pod.meta.lws_key().and_then(|key| self.lws(&key))
-                && (pod.is_unschedulable() || self.may_lack_room(lws))
+                && (pod.is_unschedulable() || self.may_lack_capacity(lws))
             {
                 triggers.lws.insert(lws.key().clone());
                 self.trigger_waiting_peers(lws, triggers);
-                if has_moved && yields::deadline(lws).is_some() {
+                if has_moved && reclaims::deadline(lws).is_some() {
                     triggers.add_capacity(lws.key());
                 }
                 // The groups on lost nodes stay while this pod shows that there is no room.
@@ -72,11 +72,11 @@ impl Cache {
 
     /// Triggers the capacity controller, and the groups that must yield if the deadline or the
     /// record of a LeaderWorkerSet changed.
-    pub(super) fn trigger_for_yields(&self, delta: &Delta<Lws>, triggers: &mut Triggers) {
+    pub(super) fn trigger_for_reclaims(&self, delta: &Delta<Lws>, triggers: &mut Triggers) {
         let (old, new) = (delta.old.as_deref(), delta.new.as_deref());
         if let Some(lws) = new
-            && (lws.status.yields.is_some()
-                || (lws.exceeds_quota() && yields::deadline(lws).is_some()))
+            && (lws.status.reclaims.is_some()
+                || (lws.exceeds_quota() && reclaims::deadline(lws).is_some()))
         {
             triggers.add_capacity(lws.key());
         }
@@ -90,21 +90,21 @@ impl Cache {
             })
         {
             self.trigger_waiting_peers(lws, triggers);
-            if yields::deadline(lws).is_some()
-                && self.peers_of(lws).any(|it| self.may_lack_room(it))
+            if reclaims::deadline(lws).is_some()
+                && self.peers_of(lws).any(|it| self.may_lack_capacity(it))
             {
                 triggers.add_capacity(lws.key());
             }
         }
-        if old.and_then(yields::deadline) == new.and_then(yields::deadline)
-            && old.and_then(yields::read) == new.and_then(yields::read)
+        if old.and_then(reclaims::deadline) == new.and_then(reclaims::deadline)
+            && old.and_then(reclaims::read) == new.and_then(reclaims::read)
         {
             return;
         }
         for lws in delta.versions() {
             triggers.add_capacity(lws.key());
-            for yielded in lws.status.yields.iter().flat_map(|status| &status.groups) {
-                let pods = self.pods_with_index(lws.key(), &yielded.group);
+            for reclaimed in lws.status.reclaims.iter().flat_map(|status| &status.groups) {
+                let pods = self.pods_with_index(lws.key(), &reclaimed.group);
                 let leaders = pods.filter(|pod| pod.is_leader());
                 triggers
                     .groups

@@ -6,15 +6,15 @@
 //! # Reading order
 //!
 //! 1. `verdict` chooses the group that gives up its nodes, from the `snapshot`.
-//! 2. `yields` turns that verdict into the status of each set.
+//! 2. `reclaims` turns that verdict into the status of each set.
 //! 3. `failure_expiry` removes node failures, and reports the nodes that new pods avoid.
 //! 4. `reconcile` builds the writes.
 
 mod failure_expiry;
+mod reclaims;
 mod reconcile;
 mod snapshot;
 mod verdict;
-mod yields;
 
 pub use self::reconcile::plan;
 pub use self::snapshot::{CapacitySnapshot, observe};

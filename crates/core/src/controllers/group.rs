@@ -19,7 +19,7 @@
 //!
 //! `rules` selects the action of `failurePolicy` for a failure, and `exhausted` handles a group
 //! that may not be recreated. `sync` updates a group that keeps its pods, including its `children`
-//! and its `readiness_gate`. `lingering` finishes a deletion that a finalizer of another program
+//! and its `readiness_gate`. `held_by_finalizer` finishes a deletion that a finalizer of another program
 //! stalls. `snapshot`, `context`, `failure` and `steps` hold what these modules share. See
 //! `docs/design/failure-handling.md`.
 
@@ -29,8 +29,8 @@ mod context;
 mod detect;
 mod exhausted;
 mod failure;
+mod held_by_finalizer;
 mod leader_exit;
-mod lingering;
 mod node_loss;
 mod pacing;
 mod readiness_gate;

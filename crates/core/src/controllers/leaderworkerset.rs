@@ -13,7 +13,7 @@
 //! 2. `snapshot` is the input. `context` adds what all decisions derive from it: the [`limits`],
 //!    and the current revision. [`template`] selects that revision, or an earlier one to run instead.
 //! 3. [`ordinal`] and `hash` decide how far a rollout advances, one for each `groupIdentity`.
-//!    `stop` tells both whether it is paused or has missed its deadline, and `spares` how many
+//!    `stop` tells both whether it is paused or has missed its deadline, and `eviction_surge` how many
 //!    groups to add for evictions.
 //! 4. Both identities share `leader_workload`, `ownership`, `scheduling`, `restart_counts` and the
 //!    writes in `children`.
@@ -23,6 +23,7 @@
 mod children;
 pub(crate) mod context;
 mod events;
+mod eviction_surge;
 pub(crate) mod hash;
 pub(crate) mod leader_workload;
 pub mod limits;
@@ -33,7 +34,6 @@ mod reconcile;
 mod restart_counts;
 mod scheduling;
 mod snapshot;
-mod spares;
 mod start;
 mod status;
 mod steps;

@@ -8,18 +8,20 @@ use lws_api::names::{ds_label, label};
 
 use super::stored_revisions::{by_key, restore};
 use crate::cache::Cache;
-use crate::model::state::yields;
-use crate::model::{Lws, Members, Pod, Revision, is_fix};
+use crate::model::state::reclaims;
+use crate::model::{Lws, Members, Pod, Revision, was_applied_after_failure};
+use crate::policies::capacity::{
+    CapacityDemand, Lack, NonServingGroup, Shortage, Shortages, has_unusable_role, is_stalled,
+};
 use crate::resources::affinity::colocation_topology;
 use crate::resources::requests::devices;
-use crate::room::{IdleGroup, Lack, Shortage, Shortages, WantedRoom, is_set_aside, is_stalled};
 
 /// A group that lacks nodes or quota.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PendingGroup {
     pub shortage: Shortage,
-    /// See [`Members::may_yield`].
-    pub may_yield: bool,
+    /// See [`Members::is_reclaimable`].
+    pub is_reclaimable: bool,
     /// The leader's revision, if it is cached.
     pub revision: Option<Arc<Revision>>,
     /// The topology domain to which its bound pods tie the group, if its set takes part in
@@ -113,7 +115,7 @@ pub fn pending_groups(lws: &Lws, shortages: &Shortages, cache: &Cache) -> Vec<Pe
             let revision = members.leader.meta.label(label::REVISION);
             let domain = domain(lws, members, cache).filter(|_| shortage.lacks(Lack::Nodes));
             PendingGroup {
-                may_yield: members.may_yield(lws),
+                is_reclaimable: members.is_reclaimable(lws),
                 revision: by_key(&revisions, &lws.meta.uid, revision).cloned(),
                 domain,
                 shortage: shortage.clone(),
@@ -122,22 +124,25 @@ pub fn pending_groups(lws: &Lws, shortages: &Shortages, cache: &Cache) -> Vec<Pe
         .collect()
 }
 
-/// Returns the groups of `lws` that [give way](IdleGroup) by a yield, each with the name of
+/// Returns the groups of `lws` that [give way](NonServingGroup) by a yield, each with the name of
 /// a leader or set that waits for its room. That is in the same set or DisaggregatedSet.
 ///
 /// A group yields only to a revision that has worked, or to a later one in a stalled rollout. So
 /// two revisions that have never worked do not take the room from each other in turn. Test:
 /// `revision_that_cannot_serve_yields_at_once_only_to_one_that_has_worked`.
-pub fn giving_way(lws: &Lws, cache: &Cache) -> Vec<(Members, Arc<str>)> {
-    if !cache.peers_of(lws).any(|peer| cache.may_lack_room(peer)) {
+pub fn reclaimable(lws: &Lws, cache: &Cache) -> Vec<(Members, Arc<str>)> {
+    if !cache
+        .peers_of(lws)
+        .any(|peer| cache.may_lack_capacity(peer))
+    {
         return Vec::new();
     }
-    let is_set_aside = is_set_aside(lws, cache);
+    let has_unusable_role = has_unusable_role(lws, cache);
     let holders = cache
         .leaders_of(lws.key())
         .filter(|leader| cache.is_member(lws, leader))
-        .filter_map(|leader| IdleGroup::giving_way(leader, lws, is_set_aside, cache))
-        .filter(|group| group.members.may_be_recreated_for_room());
+        .filter_map(|leader| NonServingGroup::reclaimable(leader, lws, has_unusable_role, cache))
+        .filter(|group| group.members.may_be_recreated_for_capacity());
     let holders = Vec::from_iter(holders);
     if holders.is_empty() {
         return Vec::new();
@@ -145,25 +150,26 @@ pub fn giving_way(lws: &Lws, cache: &Cache) -> Vec<(Members, Arc<str>)> {
     let peers = cache.peers_of(lws);
     let waiting = Vec::from_iter(peers.flat_map(|peer| WaitingRevision::all(peer, cache)));
     let is_stalled = is_stalled(lws, cache);
-    let mut giving_way = Vec::new();
+    let mut reclaimable = Vec::new();
     for holder in holders {
         let key = holder.members.leader.meta.label(label::REVISION);
         let own = RevisionOf::new(lws, key, cache);
         // A fix keeps its room from the revision that it replaces, until it fails as well.
-        let may_be_fix = !is_stalled && !lws.is_failing(key);
+        let may_still_start = !is_stalled && !lws.is_failing(key);
         let comes_first = |other: &&WaitingRevision<'_>| {
             let revision = RevisionOf::new(other.set, &other.key, cache);
-            let is_sound = other.set.has_worked(&other.key)
-                && !(may_be_fix && is_fix(own.applied, other.set.failing_since(&other.key)));
+            let is_sound = other.set.was_ever_available(&other.key)
+                && !(may_still_start
+                    && was_applied_after_failure(own.applied, other.set.failing_since(&other.key)));
             // The roles of one revision need each other, so none gives way to another.
             revision.key != own.key && (is_sound || (is_stalled && revision.order > own.order))
         };
         let mut others = waiting.iter().filter(comes_first);
-        if let Some(other) = others.find(|other| holder.occupies(&other.room)) {
-            giving_way.push((holder.members, other.name.clone()));
+        if let Some(other) = others.find(|other| holder.occupies(&other.capacity)) {
+            reclaimable.push((holder.members, other.name.clone()));
         }
     }
-    giving_way
+    reclaimable
 }
 
 /// The groups of one revision that lack room.
@@ -172,7 +178,7 @@ struct WaitingRevision<'a> {
     key: String,
     /// The leader of one of them, or the set if a quota rejects their leaders.
     name: Arc<str>,
-    room: WantedRoom,
+    capacity: CapacityDemand,
 }
 
 impl<'a> WaitingRevision<'a> {
@@ -186,7 +192,7 @@ impl<'a> WaitingRevision<'a> {
         // A rejected leader does not exist, so its revision is unknown. It may be any that has
         // worked. Test: `group_that_cannot_serve_gives_its_quota_to_a_rejected_leader`.
         if set.exceeds_quota() && cache.lacks_leaders(set) {
-            for revision in &set.status.working_revisions {
+            for revision in &set.status.ever_available_revisions {
                 by_revision.entry(revision).or_default();
             }
         }
@@ -198,7 +204,7 @@ impl<'a> WaitingRevision<'a> {
                 set,
                 key: key.to_owned(),
                 name: first.unwrap_or(set.key()).name.clone(),
-                room: WantedRoom::new(&waiting, &spec.leader_worker_template, set, cache),
+                capacity: CapacityDemand::new(&waiting, &spec.leader_worker_template, set, cache),
             })
         };
         by_revision.into_iter().filter_map(observe).collect()
@@ -225,7 +231,7 @@ impl<'a> RevisionOf<'a> {
 }
 
 fn domain(lws: &Lws, group: &Members, cache: &Cache) -> Option<String> {
-    yields::deadline(lws)?;
+    reclaims::deadline(lws)?;
     let node = cache.node(&group.pods().find(|pod| pod.is_bound())?.node)?;
     let value = node
         .meta

@@ -44,11 +44,11 @@ pub(super) enum Removal<'a> {
     NodeLost(PodFailureCause, NodeState),
     /// The workers join another gang than their leader, as those of older upstream releases did.
     SplitGang,
-    /// The group is partial, and `status.yields` tells it to give up its room.
-    Yield(Refused<'a>, YieldPurpose<'a>),
-    /// The group [cannot serve](crate::room::cannot_serve), and `status.yields` tells it to give up
+    /// The group is partial, and `status.reclaims` tells it to give up its room.
+    Reclaim(UnscheduledPart<'a>, ReclaimPurpose<'a>),
+    /// The group [cannot serve](crate::policies::capacity::cannot_serve), and `status.reclaims` tells it to give up
     /// its nodes.
-    GivesWay {
+    ReclaimNonServing {
         /// A member that is not ready, or the leader if another role keeps the group from serving.
         unready: &'a Pod,
         /// The leader or the set that waits for the room.
@@ -67,13 +67,13 @@ pub(super) enum Removal<'a> {
     /// workers. Decided in `group::node_loss`.
     Unreachable(&'a Pod, NodeState),
     /// The leader is already terminating, and waits only for an empty StatefulSet that another
-    /// program's finalizer keeps. Decided in `group::lingering`.
-    WorkerStsLingers,
+    /// program's finalizer keeps. Decided in `group::held_by_finalizer`.
+    WorkerStsHeldByFinalizer,
 }
 
 /// The part of a partial group that has got no room.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Refused<'a> {
+pub(super) enum UnscheduledPart<'a> {
     /// This pod is unschedulable, or lacks its claim.
     Pod(&'a Pod),
     /// A quota rejects a pod of this StatefulSet.
@@ -82,7 +82,7 @@ pub(super) enum Refused<'a> {
 
 /// The reason for which a partial group yields.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum YieldPurpose<'a> {
+pub(super) enum ReclaimPurpose<'a> {
     /// The group of the leader with this name can use the room.
     Competitor(&'a str),
     /// The group is tied to a topology domain that is too small.
@@ -183,27 +183,27 @@ impl Removal<'_> {
                 deletion: Deletion::WithWorkers,
                 record: Record::Counted(Intervention::RecreationOfSplitGang),
             },
-            Self::Yield(refused, purpose) => Rule {
+            Self::Reclaim(unscheduled, purpose) => Rule {
                 guards: vec![
                     Guard::SetUnchanged,
-                    match refused {
-                        Refused::Pod(pod) => Guard::PodUnchanged(pod),
-                        Refused::WorkerOf(sts) => Guard::WorkloadUnchanged(sts),
+                    match unscheduled {
+                        UnscheduledPart::Pod(pod) => Guard::PodUnchanged(pod),
+                        UnscheduledPart::WorkerOf(sts) => Guard::WorkloadUnchanged(sts),
                     },
                 ],
                 deletion: Deletion::WithWorkers,
                 record: Record::Counted(match purpose {
-                    YieldPurpose::Competitor(_) | YieldPurpose::OtherWorkloads => {
-                        Intervention::YieldToCompetitor
+                    ReclaimPurpose::Competitor(_) | ReclaimPurpose::OtherWorkloads => {
+                        Intervention::ReclaimForCompetitor
                     }
-                    YieldPurpose::OtherDomain => Intervention::YieldOfDomain,
+                    ReclaimPurpose::OtherDomain => Intervention::ReclaimForOtherDomain,
                 }),
             },
             // The pod may have become ready since. Test: `group_that_cannot_serve_gives_way`.
-            Self::GivesWay { unready, .. } => Rule {
+            Self::ReclaimNonServing { unready, .. } => Rule {
                 guards: vec![Guard::SetUnchanged, Guard::PodUnchanged(unready)],
                 deletion: Deletion::WithWorkers,
-                record: Record::Counted(Intervention::YieldToCompetitor),
+                record: Record::Counted(Intervention::ReclaimForCompetitor),
             },
             // The reconcile also checks the spec first, as for any step of a rollout.
             Self::BlocksRollout(sts) => Rule {
@@ -237,10 +237,10 @@ impl Removal<'_> {
             },
             // The leader must be unchanged, because this deletion would override a later request to
             // orphan its dependents.
-            Self::WorkerStsLingers => Rule {
+            Self::WorkerStsHeldByFinalizer => Rule {
                 guards: vec![],
                 deletion: Deletion::IfUnchanged,
-                record: Record::Logged(Reason::WorkerStsLingering),
+                record: Record::Logged(Reason::WorkerStsHeldByFinalizer),
             },
         }
     }
@@ -333,36 +333,42 @@ impl Removal<'_> {
                 );
                 normal("RecreateGroup", note)
             }
-            Self::Yield(refused, purpose) => {
-                let (problem, room) = match refused {
-                    Refused::Pod(pod) if pod.lacks_claim() => {
+            Self::Reclaim(unscheduled, purpose) => {
+                let (problem, capacity) = match unscheduled {
+                    UnscheduledPart::Pod(pod) if pod.lacks_claim() => {
                         (format!("Pod {} gets no claim", pod.key().name), "quota")
                     }
-                    Refused::Pod(pod) => {
+                    UnscheduledPart::Pod(pod) => {
                         (format!("Pod {} is unschedulable", pod.key().name), "nodes")
                     }
-                    Refused::WorkerOf(_) => ("A quota rejects a worker".to_owned(), "quota"),
+                    UnscheduledPart::WorkerOf(_) => {
+                        ("A quota rejects a worker".to_owned(), "quota")
+                    }
                 };
                 let purpose = match purpose {
-                    YieldPurpose::Competitor(other) => {
-                        format!("free its {room} for other partial groups, such as that of {other}")
+                    ReclaimPurpose::Competitor(other) => {
+                        format!(
+                            "free its {capacity} for other partial groups, such as that of {other}"
+                        )
                     }
-                    YieldPurpose::OtherDomain => "try another topology domain".to_owned(),
-                    YieldPurpose::OtherWorkloads => {
-                        format!("free its {room} for other workloads, because it is only a spare")
+                    ReclaimPurpose::OtherDomain => "try another topology domain".to_owned(),
+                    ReclaimPurpose::OtherWorkloads => {
+                        format!(
+                            "free its {capacity} for other workloads, because it is only a spare"
+                        )
                     }
                 };
                 let note = format!(
                     "{problem}, deleted leader pod {name} so that group {index} can {purpose}"
                 );
-                normal("GroupYielded", note)
+                normal("GroupReclaimed", note)
             }
-            Self::GivesWay { waiting, .. } => {
+            Self::ReclaimNonServing { waiting, .. } => {
                 let note = format!(
                     "Group {index} cannot serve, deleted leader pod {name} to free its room for \
                      {waiting}"
                 );
-                normal("GroupYielded", note)
+                normal("GroupReclaimed", note)
             }
             Self::BlocksRollout(_) => {
                 let state = if leader.ready { "" } else { "unready, " };
@@ -391,7 +397,7 @@ impl Removal<'_> {
                 normal("GroupsProgressing", note)
             }
             // The leader is already terminating, and an earlier event has reported the cause.
-            Self::WorkerStsLingers => None,
+            Self::WorkerStsHeldByFinalizer => None,
         }
     }
 }

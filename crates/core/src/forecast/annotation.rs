@@ -11,7 +11,7 @@ use crate::model::Kind;
 use crate::model::json::raw;
 
 /// The recommended annotation `overrides` if there is room for one more group of each role.
-pub const OVERRIDES_WITH_ROOM: &str = "\
+pub const OVERRIDES_WITH_CAPACITY: &str = "\
 failurePolicy: {startupDeadlineSeconds: 3600}
 disruptionPolicy: {waitForReplacementSeconds: 720}
 capacityPolicy: {}
@@ -19,12 +19,12 @@ rolloutStrategy: {rollingUpdateConfiguration: {maxSurge: 1, maxUnavailable: 0}}
 progressDeadlineSeconds: 4200
 ";
 /// The recommended annotation `overrides` on a full cluster, and under Kueue.
-pub const OVERRIDES_WITHOUT_ROOM: &str = "\
+pub const OVERRIDES_WITHOUT_CAPACITY: &str = "\
 failurePolicy: {startupDeadlineSeconds: 3600}
 disruptionPolicy: {}
 capacityPolicy: {}
 ";
-/// The `waitForReplacementSeconds` in [`OVERRIDES_WITH_ROOM`].
+/// The `waitForReplacementSeconds` in [`OVERRIDES_WITH_CAPACITY`].
 pub const WAIT_SECONDS: i64 = 720;
 /// Its `startupDeadlineSeconds`.
 const STARTUP_SECONDS: i64 = 3600;
@@ -121,7 +121,11 @@ pub(super) fn with_changes(set: &Set<'_>, changes: &[Change]) -> String {
 /// Formats the keys of the annotation as YAML with one key per line, and without a single quote.
 pub(super) fn to_yaml(fields: &Value) -> String {
     let mut entries = Vec::from_iter(fields.as_object().into_iter().flatten());
-    entries.sort_by_key(|(key, _)| OVERRIDES_WITH_ROOM.find(key.as_str()).unwrap_or(usize::MAX));
+    entries.sort_by_key(|(key, _)| {
+        OVERRIDES_WITH_CAPACITY
+            .find(key.as_str())
+            .unwrap_or(usize::MAX)
+    });
     let lines = entries.into_iter().map(|entry| flow_entry(entry) + "\n");
     lines.collect()
 }

@@ -10,7 +10,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::set::{Set, Unit, annotation_of, label_of, name_of, node_of};
-use super::verdict::Doubt;
+use super::verdict::UnknownReason;
 use crate::model::json::{CONTAINER_LISTS, list_at, list_at_mut, raw, str_at};
 use crate::model::wire::WireNode;
 use crate::model::{MAX_CONSTRAINT_BYTES, Node, NodeFilter, PodSelector, Quantity};
@@ -126,7 +126,7 @@ pub(super) struct GroupNeeds<'a> {
     /// The leader and the workers, with the larger pod first.
     pub pods: Vec<PodNeeds<'a>>,
     /// A need that `pods` does not express.
-    pub doubt: Option<Doubt>,
+    pub unknown_reason: Option<UnknownReason>,
 }
 
 /// The needs of the pods of one template.
@@ -159,15 +159,15 @@ impl<'a> GroupNeeds<'a> {
                 workers,
             ));
         }
-        let (mut pods, mut doubt) = (Vec::new(), unit_doubt(unit));
+        let (mut pods, mut unknown_reason) = (Vec::new(), unknown_reason_of_unit(unit));
         for (count, template, pod, running) in kinds {
             let template = template.to_value();
-            doubt = doubt.or(pod_doubt(&template, pod, cluster));
+            unknown_reason = unknown_reason.or(unknown_reason_of_pod(&template, pod, cluster));
             let mut needs = PodNeeds::new(count, pod, &running);
             for device in needs.devices.keys().filter(|it| !nodes.report(it)) {
                 // A DRA driver may provide it, so its absence rules no node out.
                 needs.requests.remove(device);
-                doubt = doubt.or(Some(Doubt::Devices));
+                unknown_reason = unknown_reason.or(Some(UnknownReason::Devices));
             }
             let template = constraints(set, unit, &template, pod);
             let devices = BTreeSet::from_iter(needs.devices.keys().cloned());
@@ -183,13 +183,17 @@ impl<'a> GroupNeeds<'a> {
                     needs.pool.insert(name_of(object));
                 } else if !set.subject.is_applied && lenient.accepts(node) {
                     needs.pool.insert(name_of(object));
-                    doubt = doubt.or(Some(Doubt::Tolerations));
+                    unknown_reason = unknown_reason.or(Some(UnknownReason::Tolerations));
                 }
             }
             pods.push(needs);
         }
         pods.sort_by_key(|needs| Reverse(needs.size()));
-        Self { unit, pods, doubt }
+        Self {
+            unit,
+            pods,
+            unknown_reason,
+        }
     }
 }
 
@@ -321,12 +325,12 @@ fn repelled_domains<'a>(
     domains
 }
 
-fn unit_doubt(unit: &Unit<'_>) -> Option<Doubt> {
+fn unknown_reason_of_unit(unit: &Unit<'_>) -> Option<UnknownReason> {
     let annotated = annotation_of(&unit.leader, annotation::SUBGROUP_EXCLUSIVE_TOPOLOGY);
     if unit.is_queued || unit.spec.scheduling.is_some() {
-        Some(Doubt::Scheduler)
+        Some(UnknownReason::Scheduler)
     } else if unit.spec.subgroup_topology().or(annotated).is_some() {
-        Some(Doubt::Affinity)
+        Some(UnknownReason::Affinity)
     } else if unit
         .spec
         .leader_worker_template
@@ -335,13 +339,17 @@ fn unit_doubt(unit: &Unit<'_>) -> Option<Doubt> {
     {
         None
     } else {
-        Some(Doubt::Volumes)
+        Some(UnknownReason::Volumes)
     }
 }
 
 /// Finds a constraint that the estimate does not model. The gates and the affinity come from the
 /// `template`, because lws adds its own to each `pod`.
-fn pod_doubt(template: &Value, pod: &Value, cluster: &Cluster) -> Option<Doubt> {
+fn unknown_reason_of_pod(
+    template: &Value,
+    pod: &Value,
+    cluster: &Cluster,
+) -> Option<UnknownReason> {
     let has = |object: &Value, list: &str| !list_at(object, list).is_empty();
     let mut spread = list_at(pod, "/spec/topologySpreadConstraints").iter();
     let mut volumes = list_at(pod, "/spec/volumes").iter();
@@ -354,23 +362,23 @@ fn pod_doubt(template: &Value, pod: &Value, cluster: &Cluster) -> Option<Doubt> 
         || has(template, "/spec/schedulingGates")
         || raw(pod, "/spec/schedulingGroup").is_object()
     {
-        Some(Doubt::Scheduler)
+        Some(UnknownReason::Scheduler)
     } else if has(pod, "/spec/resourceClaims") {
-        Some(Doubt::Devices)
+        Some(UnknownReason::Devices)
     } else if has(template, AFFINITY)
         || has(template, ANTI_AFFINITY)
         || spread.any(|it| it["whenUnsatisfiable"] == "DoNotSchedule")
         || raw(pod, "/spec/affinity").to_string().len() > MAX_CONSTRAINT_BYTES
     {
-        Some(Doubt::Affinity)
+        Some(UnknownReason::Affinity)
     } else if claims.any(|name| !is_shared(name, cluster))
         || volumes.any(|it| it["ephemeral"].is_object())
     {
-        Some(Doubt::Volumes)
+        Some(UnknownReason::Volumes)
     } else if ports
         .any(|port| raw(pod, "/spec/hostNetwork") == true || port["hostPort"].is_number())
     {
-        Some(Doubt::HostPorts)
+        Some(UnknownReason::HostPorts)
     } else {
         None
     }

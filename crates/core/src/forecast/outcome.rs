@@ -6,15 +6,15 @@ use std::iter::zip;
 use lws_api::leaderworkerset::GroupIdentity;
 use serde::Serialize;
 
+use super::capacity::{Capacities, CapacityWithoutNode};
 use super::requests::grace_seconds;
-use super::room::{RoomWithoutNode, Rooms};
 use super::set::{Set, Unit};
 use crate::controllers::disaggregatedset::planner::{
     Outage, ReplicaCounts, RoleState, SliceRollout,
 };
 use crate::controllers::leaderworkerset::limits::RolloutLimits;
-use crate::disruption::budget_spec::min_available;
 use crate::model::Kind;
+use crate::policies::disruption::budget_spec::min_available;
 
 /// The seconds after which Kubernetes evicts the pods of a lost node by default.
 const EVICTION_SECONDS: i64 = 300;
@@ -39,7 +39,7 @@ pub enum Outcome {
     /// A partition holds the rollout.
     Paused,
     /// The old groups serve, and the drain or rollout does not end until there is room.
-    WaitsForRoom,
+    WaitsForCapacity,
     /// The old groups serve, and the slices may split the room so that none finishes its rollout.
     MayStall,
     /// The old groups serve, and the limits never let the drain or rollout end.
@@ -61,15 +61,15 @@ pub enum Outcome {
         seconds: Option<i64>,
     },
     /// The model is down until the node returns or another is added.
-    DownUntilRoom,
+    DownUntilCapacity,
     /// The model is down until the node returns or its Node is deleted, however much room there is.
     DownUntilNodeReturns,
     /// The room is unknown, and makes a difference.
-    DependsOnRoom {
+    DependsOnCapacity {
         /// The outcome if there is room.
-        with_room: Box<Outcome>,
+        with_capacity: Box<Outcome>,
         /// The outcome if there is none.
-        without_room: Box<Outcome>,
+        without_capacity: Box<Outcome>,
     },
 }
 
@@ -77,21 +77,23 @@ impl Outcome {
     /// Returns the outcome if the room that is unknown is as `assumed`.
     pub(super) fn given(&self, assumed: bool) -> &Self {
         match self {
-            Self::DependsOnRoom { with_room, .. } if assumed => with_room,
-            Self::DependsOnRoom { without_room, .. } => without_room,
+            Self::DependsOnCapacity { with_capacity, .. } if assumed => with_capacity,
+            Self::DependsOnCapacity {
+                without_capacity, ..
+            } => without_capacity,
             certain => certain,
         }
     }
 
     /// Calls `decide` with both assumptions about the room that is unknown.
-    fn for_any_room(decide: impl Fn(bool) -> Self) -> Self {
-        let (with_room, without_room) = (decide(true), decide(false));
-        if with_room == without_room {
-            return with_room;
+    fn for_any_capacity(decide: impl Fn(bool) -> Self) -> Self {
+        let (with_capacity, without_capacity) = (decide(true), decide(false));
+        if with_capacity == without_capacity {
+            return with_capacity;
         }
-        Self::DependsOnRoom {
-            with_room: Box::new(with_room),
-            without_room: Box::new(without_room),
+        Self::DependsOnCapacity {
+            with_capacity: Box::new(with_capacity),
+            without_capacity: Box::new(without_capacity),
         }
     }
 
@@ -120,25 +122,26 @@ pub struct Outcomes {
 }
 
 impl Outcomes {
-    pub(super) fn predict(set: &Set<'_>, rooms: &Rooms) -> Self {
+    pub(super) fn predict(set: &Set<'_>, capacities: &Capacities) -> Self {
         let critical_nodes = set.critical_nodes();
-        let units = zip(&set.units, &rooms.without_node);
-        let targets = units.map(|(unit, room)| Target::new(set, unit, room, &critical_nodes));
+        let units = zip(&set.units, &capacities.without_node);
+        let targets =
+            units.map(|(unit, capacity)| Target::new(set, unit, capacity, &critical_nodes));
         let targets = Vec::from_iter(targets);
         let has_probes = set.units.iter().all(Unit::has_probe);
         Self {
-            drain: Outcome::for_any_room(|assumed| {
+            drain: Outcome::for_any_capacity(|assumed| {
                 worst(
                     targets
                         .iter()
                         .map(|it| it.drain(assumed).unless_unprobed(it.unit.has_probe())),
                 )
             }),
-            rollout: Outcome::for_any_room(|assumed| {
-                rollout(set, rooms, assumed).unless_unprobed(has_probes)
+            rollout: Outcome::for_any_capacity(|assumed| {
+                rollout(set, capacities, assumed).unless_unprobed(has_probes)
             }),
             crash: worst(targets.iter().map(Target::crash)),
-            lost_node: Outcome::for_any_room(|assumed| {
+            lost_node: Outcome::for_any_capacity(|assumed| {
                 worst(targets.iter().map(|it| it.lost_node(assumed)))
             }),
         }
@@ -149,7 +152,7 @@ fn worst(outcomes: impl Iterator<Item = Outcome>) -> Outcome {
     outcomes.max().unwrap_or(Outcome::Serves)
 }
 
-fn rollout(set: &Set<'_>, rooms: &Rooms, assumed: bool) -> Outcome {
+fn rollout(set: &Set<'_>, capacities: &Capacities, assumed: bool) -> Outcome {
     if set.has_partition {
         return Outcome::Paused;
     }
@@ -166,15 +169,15 @@ fn rollout(set: &Set<'_>, rooms: &Rooms, assumed: bool) -> Outcome {
         }
     };
     let keeps_its_groups = |unit: &Unit<'_>| unit.limits.max_unavailable == 0 || unit.replicas == 1;
-    let has_room = rooms.rollout_at_once.fits(assumed);
+    let has_capacity = capacities.rollout_at_once.fits(assumed);
     match outage(old, set) {
         Outage::AtOnce => stopped,
-        Outage::WithoutRoom if !has_room => stopped,
+        Outage::WithoutCapacity if !has_capacity => stopped,
         _ if !set.units.iter().any(Unit::needs_added_group) => Outcome::Degraded,
-        _ if has_room && set.units.iter().all(keeps_its_groups) => Outcome::Serves,
-        _ if has_room => Outcome::Degraded,
-        _ if rooms.rollout.fits(assumed) => Outcome::MayStall,
-        _ => Outcome::WaitsForRoom,
+        _ if has_capacity && set.units.iter().all(keeps_its_groups) => Outcome::Serves,
+        _ if has_capacity => Outcome::Degraded,
+        _ if capacities.rollout.fits(assumed) => Outcome::MayStall,
+        _ => Outcome::WaitsForCapacity,
     }
 }
 
@@ -214,7 +217,7 @@ fn outage(old: &Set<'_>, new: &Set<'_>) -> Outage {
 struct Target<'a> {
     set: &'a Set<'a>,
     unit: &'a Unit<'a>,
-    room: &'a RoomWithoutNode,
+    capacity: &'a CapacityWithoutNode,
     /// The model stops with one of the unit's nodes.
     depends_on_one_node: bool,
     load_seconds: Option<i64>,
@@ -224,14 +227,14 @@ impl<'a> Target<'a> {
     fn new(
         set: &'a Set<'a>,
         unit: &'a Unit<'a>,
-        room: &'a RoomWithoutNode,
+        capacity: &'a CapacityWithoutNode,
         critical_nodes: &BTreeSet<&'a str>,
     ) -> Self {
         let is_critical = |slice: u64| !unit.shared_nodes(slice).is_disjoint(critical_nodes);
         Self {
             set,
             unit,
-            room,
+            capacity,
             depends_on_one_node: set.has_one_group_of(unit) || (0..set.slices).any(is_critical),
             load_seconds: unit.load_seconds(),
         }
@@ -252,7 +255,7 @@ impl<'a> Target<'a> {
         let stops_model = may_evict_all && self.depends_on_one_node;
         let wait = self.unit.wait_seconds();
         if let Some(wait_seconds) = wait
-            && self.room.spare.fits(assumed)
+            && self.capacity.surge_group.fits(assumed)
         {
             return match self.load_seconds {
                 _ if evictable == 0 => Outcome::Serves,
@@ -272,9 +275,9 @@ impl<'a> Target<'a> {
         } else if may_evict_all {
             Outcome::Unprotected
         } else if evictable == 0
-            || (self.depends_on_one_node && !self.room.replacement.fits(assumed))
+            || (self.depends_on_one_node && !self.capacity.replacement.fits(assumed))
         {
-            Outcome::WaitsForRoom
+            Outcome::WaitsForCapacity
         } else {
             Outcome::Degraded
         }
@@ -315,20 +318,20 @@ impl<'a> Target<'a> {
         let policy = spec.failure_policy.clone().unwrap_or_default();
         let delay = policy.node_lost_after_seconds(&spec.leader_worker_template);
         match (self.unit.wait_seconds(), delay) {
-            (Some(_), Some(delay)) if self.room.spare.fits(assumed) => {
+            (Some(_), Some(delay)) if self.capacity.surge_group.fits(assumed) => {
                 self.down_after(delay.into())
             }
-            (Some(_), Some(_)) => Outcome::DownUntilRoom,
+            (Some(_), Some(_)) => Outcome::DownUntilCapacity,
             _ => Outcome::DownUntilNodeReturns,
         }
     }
 
     /// Returns the outage if the pods of a node look for another after `delay` seconds.
     fn replaced_after(&self, delay: i64, assumed: bool) -> Outcome {
-        if self.room.replacement.fits(assumed) {
+        if self.capacity.replacement.fits(assumed) {
             self.down_after(delay)
         } else {
-            Outcome::DownUntilRoom
+            Outcome::DownUntilCapacity
         }
     }
 

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::needs::{GroupNeeds, amounts};
 use super::set::name_of;
-use super::verdict::{Doubt, Lack, Room};
+use super::verdict::{Capacity, Shortfall, UnknownReason};
 use crate::model::json::raw;
 use crate::model::numbers::count;
 
@@ -21,15 +21,15 @@ const OBJECT_COUNTS: [&str; 5] = [
 const OBJECTS_PER_GROUP: i128 = 2_000_000_000;
 
 /// Returns whether the `quotas` allow all these `groups`.
-pub(super) fn check(quotas: Option<&[Value]>, groups: &[&GroupNeeds<'_>]) -> Room {
-    let unknown = Room::Unknown {
-        reason: Doubt::Quota,
+pub(super) fn check(quotas: Option<&[Value]>, groups: &[&GroupNeeds<'_>]) -> Capacity {
+    let unknown = Capacity::Unknown {
+        reason: UnknownReason::Quota,
     };
     let Some(quotas) = quotas else {
         return unknown;
     };
     let objects = OBJECTS_PER_GROUP * i128::from(count(groups.iter()));
-    let mut room = Room::Yes;
+    let mut capacity = Capacity::Yes;
     for quota in quotas {
         let spec = &quota["spec"];
         let is_scoped = spec["scopes"].is_array() || spec["scopeSelector"].is_object();
@@ -41,16 +41,16 @@ pub(super) fn check(quotas: Option<&[Value]>, groups: &[&GroupNeeds<'_>]) -> Roo
             let is_exceeded = demand(&resource, groups) > left;
             if is_exceeded && !is_scoped {
                 let name = name_of(quota).to_owned();
-                return Room::No {
-                    lack: Lack::Quota { name, resource },
+                return Capacity::No {
+                    lack: Shortfall::Quota { name, resource },
                 };
             }
             if is_exceeded || (left < objects && OBJECT_COUNTS.contains(&resource.as_str())) {
-                room = unknown.clone();
+                capacity = unknown.clone();
             }
         }
     }
-    room
+    capacity
 }
 
 /// Returns what the pods of the `groups` add to one entry of a quota, in units of 10^-9.

@@ -6,11 +6,11 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::annotation::{Change, with_changes};
+use super::capacity::Capacities;
 use super::outcome::{Outcome, Outcomes};
 use super::requests;
-use super::room::Rooms;
 use super::set::{Set, Unit};
-use super::verdict::Room;
+use super::verdict::Capacity;
 
 /// Something that improves an outcome.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -21,7 +21,7 @@ pub enum Remedy {
     /// Add or replace the annotation `overrides`.
     Annotate {
         /// When this value is the right one.
-        when: RoomCondition,
+        when: CapacityCondition,
         /// The changes that it makes, apart from deadlines.
         changes: Vec<Change>,
         /// The value, as YAML with one key per line. It includes the keys of the current one.
@@ -30,7 +30,7 @@ pub enum Remedy {
     /// Make a change in the spec, because it does not suit every role.
     Edit(Change),
     /// Add nodes or quota.
-    AddRoom,
+    AddCapacity,
     /// Instead of adding room, set `maxSurge: 0` and `maxUnavailable: 1`, which can stop the model.
     RollInPlace {
         /// The value of the annotation that does so, if the set has one.
@@ -52,33 +52,46 @@ pub enum Remedy {
 /// The case for which an annotation is meant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub enum RoomCondition {
+pub enum CapacityCondition {
     /// It fits the estimated room.
     Now,
     /// The room is unknown, and the user knows that there is some.
-    WithRoom,
+    WithCapacity,
     /// The room is unknown, and the user knows that there is none.
-    WithoutRoom,
+    WithoutCapacity,
 }
 
-pub(super) fn choose(set: &Set<'_>, rooms: &Rooms, outcomes: &Outcomes) -> Vec<Remedy> {
+pub(super) fn choose(set: &Set<'_>, capacities: &Capacities, outcomes: &Outcomes) -> Vec<Remedy> {
     let mut all = Vec::new();
     if !set.units.iter().all(Unit::has_probe) {
         all.push(Remedy::AddReadinessProbe);
     }
     let split = |assumed: bool| -> (Vec<Change>, Vec<Change>) {
-        let changes = needed_changes(set, rooms, outcomes, assumed).into_iter();
+        let changes = needed_changes(set, capacities, outcomes, assumed).into_iter();
         changes.partition(|change| change.suits_all_roles(set))
     };
-    let ((with_room, edits), (without_room, other_edits)) = (split(true), split(false));
-    if with_room == without_room {
-        all.extend(annotate(set, RoomCondition::Now, &with_room));
+    let ((with_capacity, edits), (without_capacity, other_edits)) = (split(true), split(false));
+    if with_capacity == without_capacity {
+        all.extend(annotate(set, CapacityCondition::Now, &with_capacity));
     } else {
-        all.extend(annotate(set, RoomCondition::WithRoom, &with_room));
-        all.extend(annotate(set, RoomCondition::WithoutRoom, &without_room));
+        all.extend(annotate(
+            set,
+            CapacityCondition::WithCapacity,
+            &with_capacity,
+        ));
+        all.extend(annotate(
+            set,
+            CapacityCondition::WithoutCapacity,
+            &without_capacity,
+        ));
     }
     all.extend(edits.into_iter().chain(other_edits).map(Remedy::Edit));
-    all.extend(beyond_policies(set, rooms, outcomes, &without_room));
+    all.extend(beyond_policies(
+        set,
+        capacities,
+        outcomes,
+        &without_capacity,
+    ));
     let patch = requests::patch(set);
     if !patch.is_empty() {
         all.push(Remedy::AddPreStopHook { patch });
@@ -93,7 +106,7 @@ pub(super) fn choose(set: &Set<'_>, rooms: &Rooms, outcomes: &Outcomes) -> Vec<R
     distinct
 }
 
-fn annotate(set: &Set<'_>, when: RoomCondition, changes: &[Change]) -> Option<Remedy> {
+fn annotate(set: &Set<'_>, when: CapacityCondition, changes: &[Change]) -> Option<Remedy> {
     (!changes.is_empty()).then(|| Remedy::Annotate {
         when,
         changes: changes.to_vec(),
@@ -103,13 +116,19 @@ fn annotate(set: &Set<'_>, when: RoomCondition, changes: &[Change]) -> Option<Re
 
 /// Lists the changes that help if the room that is unknown is as `assumed`. A set without policies
 /// gets all that fit its room, and any other those against its bad outcomes.
-fn needed_changes(set: &Set<'_>, rooms: &Rooms, outcomes: &Outcomes, assumed: bool) -> Vec<Change> {
+fn needed_changes(
+    set: &Set<'_>,
+    capacities: &Capacities,
+    outcomes: &Outcomes,
+    assumed: bool,
+) -> Vec<Change> {
     let (drain, rollout) = (
         outcomes.drain.given(assumed),
         outcomes.rollout.given(assumed),
     );
     let lacks_policies = !set.all_units().any(has_policy);
-    let has_room = rooms.each_unit.fits(assumed) && !set.units.iter().any(|it| it.is_queued);
+    let has_capacity =
+        capacities.each_unit.fits(assumed) && !set.units.iter().any(|it| it.is_queued);
     let mut changes = Vec::new();
     if lacks_policies {
         changes.push(Change::AddPolicies);
@@ -119,15 +138,19 @@ fn needed_changes(set: &Set<'_>, rooms: &Rooms, outcomes: &Outcomes, assumed: bo
         changes.push(Change::AllowEviction);
     }
 
-    let spare_helps = if lacks_policies {
-        has_room
+    let surge_group_helps = if lacks_policies {
+        has_capacity
     } else {
         let can_stop = matches!(drain, Outcome::Down { .. } | Outcome::Blocked)
             || *outcomes.lost_node.given(assumed) == Outcome::DownUntilNodeReturns;
-        can_stop && rooms.without_node.iter().all(|it| it.spare.fits(assumed))
+        can_stop
+            && capacities
+                .without_node
+                .iter()
+                .all(|it| it.surge_group.fits(assumed))
     };
     let lacks_wait = |unit: &Unit<'_>| unit.can_move() && unit.wait_seconds().is_none();
-    if (spare_helps && set.units.iter().any(lacks_wait))
+    if (surge_group_helps && set.units.iter().any(lacks_wait))
         || matches!(drain, Outcome::LoadsTooLong { .. })
     {
         changes.push(Change::wait(set));
@@ -136,13 +159,13 @@ fn needed_changes(set: &Set<'_>, rooms: &Rooms, outcomes: &Outcomes, assumed: bo
     let needs_limits = lacks_policies || matches!(rollout, Outcome::Down { .. });
     if set.stalls_under_kueue() {
         changes.push(Change::RollInPlace);
-    } else if needs_limits && has_room {
+    } else if needs_limits && has_capacity {
         changes.push(Change::Surge);
     }
-    let has_room_for_all = has_room && rooms.each_unit_at_once == Room::Yes;
+    let has_capacity_for_all = has_capacity && capacities.each_unit_at_once == Capacity::Yes;
     if (needs_limits || *rollout == Outcome::MayStall)
         && set.updating_slices > 1
-        && !has_room_for_all
+        && !has_capacity_for_all
     {
         changes.push(Change::UpdateOneSlice);
     }
@@ -160,41 +183,50 @@ fn has_policy(unit: &Unit<'_>) -> bool {
 /// room that is unknown is missing.
 fn beyond_policies(
     set: &Set<'_>,
-    rooms: &Rooms,
+    capacities: &Capacities,
     outcomes: &Outcomes,
     annotated: &[Change],
 ) -> Vec<Remedy> {
-    let lacks_spare = rooms.without_node.iter().any(|it| !it.spare.fits(true));
+    let lacks_surge_capacity = capacities
+        .without_node
+        .iter()
+        .any(|it| !it.surge_group.fits(true));
     let is_queued = set.units.iter().any(|unit| unit.is_queued);
     let mut remedies = Vec::new();
     for assumed in [true, false] {
         match outcomes.drain.given(assumed) {
-            Outcome::WaitsForRoom | Outcome::DownUntilRoom => remedies.push(Remedy::AddRoom),
-            Outcome::Down { .. } if lacks_spare => remedies.push(Remedy::AddRoom),
+            Outcome::WaitsForCapacity | Outcome::DownUntilCapacity => {
+                remedies.push(Remedy::AddCapacity)
+            }
+            Outcome::Down { .. } if lacks_surge_capacity => remedies.push(Remedy::AddCapacity),
             _ => {}
         }
     }
     for assumed in [true, false] {
         match outcomes.rollout.given(assumed) {
-            Outcome::WaitsForRoom => {
+            Outcome::WaitsForCapacity => {
                 let changes = [annotated, &[Change::RollInPlace]].concat();
                 let overrides = (set.overrides.is_some()
                     && Change::RollInPlace.suits_all_roles(set))
                 .then(|| with_changes(set, &changes));
-                remedies.extend([Remedy::AddRoom, Remedy::RollInPlace { overrides }]);
+                remedies.extend([Remedy::AddCapacity, Remedy::RollInPlace { overrides }]);
             }
             Outcome::Down { .. } if set.slices > 1 => {}
             Outcome::Down { .. } if is_queued => remedies.push(Remedy::AddGroup),
-            Outcome::Down { .. } if !rooms.each_unit.fits(true) => remedies.push(Remedy::AddRoom),
+            Outcome::Down { .. } if !capacities.each_unit.fits(true) => {
+                remedies.push(Remedy::AddCapacity)
+            }
             _ => {}
         }
     }
     // A spare also takes the place of a group on a lost node.
-    let gets_spares = annotated.contains(&Change::wait(set));
+    let gets_surge_groups = annotated.contains(&Change::wait(set));
     for assumed in [true, false] {
         match outcomes.lost_node.given(assumed) {
-            Outcome::DownUntilNodeReturns if !gets_spares => remedies.push(Remedy::LeaveLostNodes),
-            Outcome::DownUntilRoom => remedies.push(Remedy::AddRoom),
+            Outcome::DownUntilNodeReturns if !gets_surge_groups => {
+                remedies.push(Remedy::LeaveLostNodes)
+            }
+            Outcome::DownUntilCapacity => remedies.push(Remedy::AddCapacity),
             _ => {}
         }
     }

@@ -44,7 +44,7 @@ pub(super) struct Set<'a> {
     /// The roles and sub-roles that are not scaled to 0. There is at least one.
     pub units: Vec<Unit<'a>>,
     /// The others, which admission checks too.
-    idle_units: Vec<Unit<'a>>,
+    empty_units: Vec<Unit<'a>>,
     pub slices: u64,
     /// The number of slices that a rollout updates at once, which is at least 1.
     pub updating_slices: u64,
@@ -96,7 +96,7 @@ impl<'a> Set<'a> {
             Self::read_lws(subject)?
         };
         let units = std::mem::take(&mut set.units).into_iter();
-        (set.units, set.idle_units) = units.partition(|unit| unit.replicas > 0);
+        (set.units, set.empty_units) = units.partition(|unit| unit.replicas > 0);
         let per_slice: u64 = set.units.iter().map(|unit| unit.replicas).sum();
         let groups = per_slice.saturating_mul(set.slices);
         (1..=MAX_GROUPS).contains(&groups).then_some(set)
@@ -114,7 +114,7 @@ impl<'a> Set<'a> {
         Some(Self {
             subject,
             units: vec![unit],
-            idle_units: Vec::new(),
+            empty_units: Vec::new(),
             slices: 1,
             updating_slices: 1,
             slice_topology: None,
@@ -173,7 +173,7 @@ impl<'a> Set<'a> {
         Some(Self {
             subject,
             units,
-            idle_units: Vec::new(),
+            empty_units: Vec::new(),
             slices,
             updating_slices: limit.unwrap_or(slices).min(slices),
             slice_topology: is_confined.then(|| topology.to_owned()),
@@ -198,7 +198,7 @@ impl<'a> Set<'a> {
 
     /// Iterates over the units, including those that are scaled to 0.
     pub fn all_units(&self) -> impl Iterator<Item = &Unit<'a>> {
-        self.units.iter().chain(&self.idle_units)
+        self.units.iter().chain(&self.empty_units)
     }
 
     /// Returns whether a rollout needs added groups, which Kueue stops too early in a

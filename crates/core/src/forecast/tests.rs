@@ -2,12 +2,12 @@ use lws_api::names::{ds_label, label};
 use serde_json::{Value, json};
 
 use super::Outcome::{
-    Blocked, Degraded, DownUntilNodeReturns, DownUntilRoom, MayStall, Serves, Unprobed,
-    Unprotected, WaitsForRoom,
+    Blocked, Degraded, DownUntilCapacity, DownUntilNodeReturns, MayStall, Serves, Unprobed,
+    Unprotected, WaitsForCapacity,
 };
 use super::{
-    Cluster, Forecast, OVERRIDES_WITH_ROOM, OVERRIDES_WITHOUT_ROOM, Outcome, Remedy, Subject,
-    forecast,
+    Cluster, Forecast, OVERRIDES_WITH_CAPACITY, OVERRIDES_WITHOUT_CAPACITY, Outcome, Remedy,
+    Subject, forecast,
 };
 use crate::model::Kind;
 use crate::testing::{at, merged};
@@ -147,9 +147,13 @@ impl Fixture {
     }
 
     /// Returns `yes`, or the name of what is missing or unknown.
-    fn room(&self) -> String {
-        let room = json!(self.forecast().room);
-        let words = [&room["lack"]["kind"], &room["reason"], &room["answer"]];
+    fn capacity(&self) -> String {
+        let capacity = json!(self.forecast().capacity);
+        let words = [
+            &capacity["lack"]["kind"],
+            &capacity["reason"],
+            &capacity["answer"],
+        ];
         words
             .into_iter()
             .find_map(Value::as_str)
@@ -203,7 +207,7 @@ fn room_counts_only_the_nodes_that_would_take_a_pod() {
         (1, "status: {allocatable: {nvidia.com/gpu: 16}}", "yes"),
     ] {
         let fixture = Fixture::lws("").with_nodes(count, node);
-        assert_eq!(fixture.room(), expected, "{count} of {node}");
+        assert_eq!(fixture.capacity(), expected, "{count} of {node}");
     }
 }
 
@@ -215,7 +219,7 @@ fn pods_of_other_namespaces_take_room() {
         .cluster
         .pods
         .push(json!({"metadata": {"namespace": "other"}, "spec": spec}));
-    assert_eq!(fixture.room(), "nodes");
+    assert_eq!(fixture.capacity(), "nodes");
 }
 
 #[test]
@@ -234,7 +238,7 @@ fn quota_must_allow_the_whole_group() {
             json!({"spec": {"hard": {resource: hard}}, "status": {"used": {resource: used}}});
         fixture.cluster.quotas = Some(vec![quota]);
         assert_eq!(
-            json!(fixture.forecast().room)["answer"],
+            json!(fixture.forecast().capacity)["answer"],
             expected,
             "{resource}"
         );
@@ -245,12 +249,12 @@ fn quota_must_allow_the_whole_group() {
 fn exclusive_placement_needs_a_whole_domain() {
     let exclusive = || Fixture::lws("placementPolicy: {type: ExclusiveTopology, topology: rack}");
     let in_used_rack = exclusive().with_nodes(2, "metadata: {labels: {rack: used}}");
-    assert_eq!(in_used_rack.room(), "domain");
+    assert_eq!(in_used_rack.capacity(), "domain");
     let split = exclusive()
         .with_nodes(1, "")
         .with_nodes(1, "metadata: {labels: {rack: other}}");
-    assert_eq!(split.room(), "domain");
-    assert_eq!(exclusive().with_nodes(2, "").room(), "yes");
+    assert_eq!(split.capacity(), "domain");
+    assert_eq!(exclusive().with_nodes(2, "").capacity(), "yes");
 }
 
 #[test]
@@ -268,7 +272,7 @@ fn anti_affinity_of_another_pod_keeps_a_group_out_of_its_domain() {
             "metadata": {"namespace": namespace},
             "spec": {"nodeName": "node-3", "affinity": {"podAntiAffinity": required}},
         }));
-        assert_eq!(fixture.room(), expected, "{namespace} {selected}");
+        assert_eq!(fixture.capacity(), expected, "{namespace} {selected}");
     }
 }
 
@@ -277,7 +281,7 @@ fn confined_slice_needs_room_in_its_own_domain() {
     for (node, expected) in [("", "nodes"), ("metadata: {labels: {rack: used}}", "yes")] {
         let mut fixture = Fixture::ds(1, ["", ""]).with_nodes(4, node);
         fixture.object["spec"]["placementPolicy"] = yaml("type: ExclusiveSlice, topology: rack");
-        assert_eq!(fixture.room(), expected);
+        assert_eq!(fixture.capacity(), expected);
     }
 }
 
@@ -289,7 +293,7 @@ fn each_sub_role_needs_room_and_gets_no_wait() {
         for (pod, sub_role) in [(0, "p"), (2, "q")] {
             fixture.cluster.pods[pod]["metadata"]["labels"][ds_label::SUBROLE] = json!(sub_role);
         }
-        assert_eq!(fixture.room(), expected);
+        assert_eq!(fixture.capacity(), expected);
         let remedies = json!(fixture.forecast().remedies).to_string();
         assert!(remedies.contains("disruptionPolicy: {}"), "{remedies}");
     }
@@ -320,14 +324,14 @@ fn room_is_unknown_for_what_the_estimate_does_not_model() {
         ),
     ] {
         assert_eq!(
-            Fixture::lws(&in_pod(pod)).with_nodes(2, "").room(),
+            Fixture::lws(&in_pod(pod)).with_nodes(2, "").capacity(),
             expected,
             "{pod}"
         );
     }
     let mut fixture = Fixture::lws("").with_nodes(2, "");
     fixture.cluster.quotas = None;
-    assert_eq!(fixture.room(), "quota");
+    assert_eq!(fixture.capacity(), "quota");
 }
 
 #[test]
@@ -345,7 +349,7 @@ fn shared_volume_counts_only_if_it_is_known_to_suit_every_node() {
         let mut fixture = Fixture::lws(&pod).with_nodes(2, "");
         fixture.cluster.claims = vec![yaml(claim)];
         fixture.cluster.volumes = vec![yaml(volume)];
-        assert_eq!(fixture.room(), expected, "{volume}");
+        assert_eq!(fixture.capacity(), expected, "{volume}");
     }
 }
 
@@ -355,7 +359,7 @@ fn node_selector_that_admission_has_added_restricts_the_pool() {
     for pod in &mut fixture.cluster.pods {
         pod["spec"]["nodeSelector"]["rack"] = json!("used");
     }
-    assert_eq!(fixture.room(), "nodes");
+    assert_eq!(fixture.capacity(), "nodes");
 }
 
 #[test]
@@ -368,14 +372,18 @@ fn outcomes_follow_from_the_spec_and_the_room() {
     };
     // The fields, the free nodes, and the outcomes of a drain, a rollout and a lost node.
     for (fields, free, expected) in [
-        ("", 0, [DownUntilRoom, down(LOAD), DownUntilNodeReturns]),
+        ("", 0, [DownUntilCapacity, down(LOAD), DownUntilNodeReturns]),
         ("", 2, [down(LOAD), down(LOAD), DownUntilNodeReturns]),
         (
             both.as_str(),
             0,
-            [DownUntilRoom, WaitsForRoom, DownUntilRoom],
+            [DownUntilCapacity, WaitsForCapacity, DownUntilCapacity],
         ),
-        (both.as_str(), 1, [down(LOAD), WaitsForRoom, DownUntilRoom]),
+        (
+            both.as_str(),
+            1,
+            [down(LOAD), WaitsForCapacity, DownUntilCapacity],
+        ),
         (both.as_str(), 2, [Serves, Serves, down(LOAD + 30)]),
         (
             "disruptionPolicy: {waitForReplacementSeconds: 100}",
@@ -412,7 +420,10 @@ fn room_on_the_drained_node_does_not_help_a_drain() {
     let mut fixture = Fixture::lws(&format!("{WAIT}, {SURGE}"));
     fixture.cluster.nodes[0]["status"]["allocatable"][GPU] = json!("24");
     let outcomes = fixture.forecast().outcomes;
-    assert_eq!([outcomes.drain, outcomes.rollout], [DownUntilRoom, Serves]);
+    assert_eq!(
+        [outcomes.drain, outcomes.rollout],
+        [DownUntilCapacity, Serves]
+    );
 }
 
 #[test]
@@ -428,7 +439,7 @@ fn rollout_of_roles_needs_room_in_each_slice_that_rolls() {
     for (slices, roles, free, expected) in [
         (1, ["", ""], 4, down(LOAD)),
         (1, ["", SURGE], 4, Serves),
-        (1, ["", SURGE], 2, WaitsForRoom),
+        (1, ["", SURGE], 2, WaitsForCapacity),
         (1, ["", "replicas: 2"], 2, Degraded),
         (1, ["", "replicas: 2"], 0, down(LOAD)),
         (3, [SURGE, SURGE], 12, Serves),
@@ -463,7 +474,7 @@ fn nothing_is_promised_without_a_probe() {
 fn manifest_needs_room_for_its_own_groups_first() {
     for (free, expected) in [(2, "nodes"), (4, "yes")] {
         let fixture = Fixture::new(Kind::LeaderWorkerSet, spec("")).with_nodes(free, "");
-        assert_eq!(fixture.room(), expected);
+        assert_eq!(fixture.capacity(), expected);
     }
 }
 
@@ -472,9 +483,9 @@ fn each_bad_outcome_has_a_remedy() {
     let both = format!("{WAIT}, {SURGE}");
     for (fields, free, expected) in [
         ("", 2, "annotate addGroup"),
-        ("", 0, "annotate addRoom leaveLostNodes addGroup"),
+        ("", 0, "annotate addCapacity leaveLostNodes addGroup"),
         (both.as_str(), 2, "addGroup"),
-        (both.as_str(), 0, "addRoom rollInPlace addGroup"),
+        (both.as_str(), 0, "addCapacity rollInPlace addGroup"),
         (
             "disruptionPolicy: {waitForReplacementSeconds: 100}",
             2,

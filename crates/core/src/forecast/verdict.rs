@@ -8,22 +8,22 @@ use serde::Serialize;
 /// node autoscalers, preemption or the pending pods of others.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(tag = "answer", rename_all = "camelCase")]
-pub enum Room {
+pub enum Capacity {
     /// They fit.
     Yes,
     /// Nothing is known to be missing, but the estimate is incomplete.
     Unknown {
         /// The case that it does not cover.
-        reason: Doubt,
+        reason: UnknownReason,
     },
     /// They do not fit.
     No {
         /// The first thing that is missing.
-        lack: Lack,
+        lack: Shortfall,
     },
 }
 
-impl Room {
+impl Capacity {
     /// Returns whether the pods fit, or `assumed` if that is unknown.
     pub(super) fn fits(&self, assumed: bool) -> bool {
         match self {
@@ -37,7 +37,7 @@ impl Room {
 /// Something that an estimate of room does not cover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Doubt {
+pub enum UnknownReason {
     /// The nodes or the pods of the cluster were not listed.
     Cluster,
     /// The quotas were not listed, or one that may not apply is full.
@@ -59,7 +59,7 @@ pub enum Doubt {
 /// An unmet need of a further group. `role` is `ROLE[/SUB-ROLE]`, and empty for a LeaderWorkerSet.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(tag = "kind", rename_all = "camelCase")]
-pub enum Lack {
+pub enum Shortfall {
     /// The usable nodes have too few free resources.
     Nodes {
         /// The role of the group.

@@ -55,9 +55,9 @@ impl Lws {
     }
 
     /// Returns whether a revision *has worked*: one of its groups has been available.
-    pub fn has_worked(&self, revision: &str) -> bool {
+    pub fn was_ever_available(&self, revision: &str) -> bool {
         self.status
-            .working_revisions
+            .ever_available_revisions
             .iter()
             .any(|it| it == revision)
     }
@@ -85,9 +85,9 @@ impl Lws {
     }
 
     /// Returns whether the one revision of a DisaggregatedSet's child [has
-    /// worked](Self::has_worked).
-    pub fn has_role_worked(&self) -> bool {
-        !self.status.working_revisions.is_empty()
+    /// worked](Self::was_ever_available).
+    pub fn was_role_ever_available(&self) -> bool {
+        !self.status.ever_available_revisions.is_empty()
     }
 
     /// Returns `waitForReplacementSeconds`.
@@ -131,9 +131,9 @@ impl Lws {
     }
 
     /// Returns whether the status reports that a spare group stands in for an evicted one.
-    pub fn is_moving(&self) -> bool {
+    pub fn has_surge_eviction(&self) -> bool {
         let mut conditions = self.status.conditions.iter();
-        conditions.any(|it| it.type_ == "Moving")
+        conditions.any(|it| it.type_ == "SurgeEviction")
     }
 
     /// Estimates the memory of the templates, labels and annotations as JSON trees, in bytes.

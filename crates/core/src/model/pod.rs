@@ -355,7 +355,7 @@ impl Pod {
     ///
     /// Nothing should wait for the removal of such a pod, because that program may be waiting too.
     /// A batch scheduler, for example, keeps each pod of a job until all of them have ended.
-    pub fn is_lingering(&self) -> bool {
+    pub fn is_held_by_finalizer(&self) -> bool {
         self.has_exited() && self.foreign_finalizer().is_some()
     }
 
@@ -373,7 +373,7 @@ impl Pod {
         self.is_leader()
             && self.awaits_only_finalizers
             && self.meta.has_finalizer(FOREGROUND_FINALIZER)
-            && !self.is_lingering()
+            && !self.is_held_by_finalizer()
     }
 
     /// Returns `terminationGracePeriodSeconds`.
@@ -555,11 +555,11 @@ fn node_preferences(spec: &wire::PodSpec) -> Option<Box<str>> {
     let affinity = spec.affinity.as_ref();
     let terms = affinity.and_then(|it| it.node_affinity.as_ref()?.preferred.as_ref());
     let terms: Vec<&RawValue> = serde_json::from_str(terms.map_or("[]", |it| it.get())).ok()?;
-    let (mut kept, mut room) = (Vec::new(), MAX_NODE_PREFERENCES_BYTES);
+    let (mut kept, mut capacity) = (Vec::new(), MAX_NODE_PREFERENCES_BYTES);
     for term in terms {
-        if let Some(rest) = room.checked_sub(term.get().len()) {
+        if let Some(rest) = capacity.checked_sub(term.get().len()) {
             kept.push(term.get());
-            room = rest;
+            capacity = rest;
         }
     }
     Some(format!("[{}]", kept.join(",")).into())

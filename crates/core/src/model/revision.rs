@@ -58,17 +58,18 @@ impl From<apps::ControllerRevision> for Revision {
 
 /// Returns whether a `revision` is *given up*: the user has returned to a `target` that is older.
 /// Both are given by their creation times.
-pub fn is_given_up(revision: Option<Timestamp>, target: Option<Timestamp>) -> bool {
+pub fn was_rolled_back(revision: Option<Timestamp>, target: Option<Timestamp>) -> bool {
     target.is_some() && revision > target
 }
 
 /// Returns whether an update is a *rollback*: it has `old` revisions, and all are
-/// [given up](is_given_up).
+/// [given up](was_rolled_back).
 pub fn is_rollback(
     old: impl Iterator<Item = Option<Timestamp>>,
     target: Option<Timestamp>,
 ) -> bool {
-    old.min().is_some_and(|oldest| is_given_up(oldest, target))
+    old.min()
+        .is_some_and(|oldest| was_rolled_back(oldest, target))
 }
 
 /// Returns whether a template may be the *fix* of a [failing](super::Lws::is_failing) revision: it
@@ -77,6 +78,9 @@ pub fn is_rollback(
 ///
 /// The two times say nothing about whether the template works. They only decide which revision has
 /// priority for nodes, and never justify the deletion of a ready old group.
-pub fn is_fix(applied: Option<Timestamp>, failing_since: Option<Timestamp>) -> bool {
+pub fn was_applied_after_failure(
+    applied: Option<Timestamp>,
+    failing_since: Option<Timestamp>,
+) -> bool {
     failing_since.is_some() && failing_since <= applied
 }

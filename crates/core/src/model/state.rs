@@ -43,9 +43,9 @@
 //! | Leader | `original-deletion-cost` | `disaggregatedset::sub_roles::saved_cost` | DS | DS | There is no cost to restore |
 //! | Leader workload | `replicas` | [`applied_replicas`] | LWS | LWS | The previous count is unknown |
 //! | Leader workload | `rollout-baseline-replicas` | [`rollout_baseline`] | LWS | LWS | No rollout has recorded one |
-//! | Leader workload | `spare-replicas` | [`spare_replicas`] | LWS | LWS, DS, webhook | The set has no spare group |
+//! | Leader workload | `surge-eviction-replicas` | [`surge_eviction_replicas`] | LWS | LWS, DS, webhook | The set has no spare group |
 //! | Leader workload | `rollout-stalled` | [`is_rollout_stalled`] | LWS | LWS | Only an unavailable new group stops a rollout after its deadline |
-//! | Leader Deployment | `rollout-idle-limit` | [`idle_limit`] | LWS | LWS | The ReplicaSets keep their sizes |
+//! | Leader Deployment | `rollout-unready-limit` | [`unready_limit`] | LWS | LWS | The ReplicaSets keep their sizes |
 //! | Leader workload | `template-restored` | [`restored_generation`] | LWS | LWS, webhook | The template was never restored |
 //! | Leader workload, worker StatefulSet | `create-retry` | [`encode_create_retry`] | LWS | LWS | The next retry is due |
 //! | Pod | `compute-domain-prefix`, `compute-domain-name` | [`compute_domain`] | LWS, webhook, group | LWS, group, webhook, plugin | The group has no ComputeDomain of its own |
@@ -58,10 +58,10 @@
 //! | LeaderWorkerSet | `group-restart-charged-leaders` | [`RestartCounts`] | group, LWS | group | One restart may be counted twice |
 //! | LeaderWorkerSet | `paused` | [`is_lws_paused`] | user, plugin | LWS, plugin | The rollout is not paused |
 //! | LeaderWorkerSet | `status.unreplacedGroups` | `leaderworkerset::hash::replacement` | LWS | LWS | Each terminating group blocks a leader |
-//! | LeaderWorkerSet | `status.workingRevisions` | `Lws::has_worked` | LWS | LWS, group | Failures steer only their own revision until a group is available |
+//! | LeaderWorkerSet | `status.everAvailableRevisions` | `Lws::was_ever_available` | LWS | LWS, group | Failures steer only their own revision until a group is available |
 //! | LeaderWorkerSet | `status.failingRevisions` | `Lws::is_failing` | LWS | all, webhook | A revision is failing once its groups show that again |
 //! | LeaderWorkerSet | `status.recentFailures` | `state::recent_failures` | LWS | LWS, group, plugin | The list starts empty |
-//! | LeaderWorkerSet | `status.yields` | [`yields`] | capacity | capacity, LWS, group, plugin | No group yields, and no replacement waits for a round |
+//! | LeaderWorkerSet | `status.reclaims` | [`reclaims`] | capacity | capacity, LWS, group, plugin | No group yields, and no replacement waits for a round |
 //! | Child, ControllerRevision | `content-hash` | [`content_hash`] | DS | DS | A child's revision label is its hash |
 //! | Child | `initial-replicas` | [`initial_replicas`] | DS | DS, LWS | DS uses `spec.replicas`; a scale-down deletes no claim |
 //! | Child | `original-created` | [`original_created`] | DS | DS | The child's own creation time counts |
@@ -87,10 +87,10 @@ mod ignored_restarts;
 mod leaderworkerset;
 mod pod_template;
 pub(crate) mod recent_failures;
+pub mod reclaims;
 mod restart_counts;
 mod unready;
 mod worker_record;
-pub mod yields;
 
 use lws_api::names::{annotation, ds_annotation};
 
@@ -108,10 +108,11 @@ pub use self::group::{
 pub use self::ignored_restarts::IgnoredRestarts;
 pub use self::leaderworkerset::{
     applied_replicas, copy_restoration, encode_applied_replicas, encode_create_retry,
-    encode_deleted_when_scaled, encode_idle_limit, encode_lws_paused, encode_records_placement,
-    encode_restoration, encode_rollout_baseline, encode_rollout_stalled, encode_spare_replicas,
-    encode_template_labeled, idle_limit, is_deleted_when_scaled, is_lws_paused, is_rollout_stalled,
-    is_template_labeled, records_placement, restored_generation, rollout_baseline, spare_replicas,
+    encode_deleted_when_scaled, encode_lws_paused, encode_records_placement, encode_restoration,
+    encode_rollout_baseline, encode_rollout_stalled, encode_surge_eviction_replicas,
+    encode_template_labeled, encode_unready_limit, is_deleted_when_scaled, is_lws_paused,
+    is_rollout_stalled, is_template_labeled, records_placement, restored_generation,
+    rollout_baseline, surge_eviction_replicas, unready_limit,
 };
 pub use self::pod_template::{
     encode_exclusive_topology, encode_group_size, encode_hash_identity, encode_leader_address,
@@ -167,7 +168,7 @@ pub fn is_stored(object: &Meta, (key, value): &Annotation) -> bool {
 /// | `ignored-restarts`, `group-unready` | The first item of the list |
 /// | `group-failure` | The JSON field `leader` |
 /// | `worker-uids` | The annotation `worker-uids-leader`, since upstream defines the value's format |
-/// | An entry of `status.yields.groups` | The field `leaderUID` |
+/// | An entry of `status.reclaims.groups` | The field `leaderUID` |
 /// | An entry of `group-restart-counts` | The same key in `group-restart-charged-leaders`, as a digest |
 ///
 /// In the last case the count outlives the pod. Only the fact that it includes this pod is bound.

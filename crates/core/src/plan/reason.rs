@@ -50,7 +50,7 @@ pub enum Reason {
     /// A PodDisruptionBudget is not needed, or users' budgets select all its pods.
     PdbObsolete,
     /// A spare group is about to be scaled down, because no eviction waits for it any more.
-    SpareUnneeded,
+    SurgeUnneeded,
     /// A group has no worker StatefulSet.
     WorkerStsMissing,
     /// All workers of a group exist, and their UIDs are recorded on the leader.
@@ -89,9 +89,9 @@ pub enum Reason {
     #[strum(serialize = "leader_stopped")]
     LeaderExited,
     /// A finalizer of another program keeps a deleted object, whose pods must stop all the same.
-    OwnerLingering,
+    OwnerHeldByFinalizer,
     /// An exited leader waits only for a StatefulSet that a finalizer of another program keeps.
-    WorkerStsLingering,
+    WorkerStsHeldByFinalizer,
     /// The finalizer that kept the pods after `maxGroupRestarts` was exceeded is removed.
     #[strum(serialize = "group_released")]
     GroupFinalized,
@@ -106,8 +106,8 @@ pub enum Reason {
     NodeBlamed,
     /// The stored failures of nodes, or the list of avoided nodes, are out of date.
     NodeFailuresDiffer,
-    /// `status.yields` is out of date.
-    YieldsDiffer,
+    /// `status.reclaims` is out of date.
+    ReclaimsDiffer,
     /// The workers of a group became ready, or no longer are.
     GroupReadyDiffers,
     /// The workers of a ready group appear unready, which is checked against the API server.
@@ -161,11 +161,11 @@ pub enum Reason {
     /// The controller of a StatefulSet is asked to retry the creation of a pod.
     CreateRetried,
     /// A partial group gives up its nodes.
-    GroupYields,
+    GroupReclaimed,
     /// A rollout replaces an old group that the StatefulSet controller would not reach.
     GroupBlocksRollout,
     /// A stopped rollout is scaled, and a ReplicaSet without a ready group gives up replicas.
-    ReplicaSetIdle,
+    ReplicaSetUnready,
 }
 
 impl Reason {

@@ -24,7 +24,7 @@ pub struct DeploymentParameters {
     /// The number of groups.
     pub replicas: u32,
     /// The groups that are added to those, so that others can be evicted.
-    pub spares: u32,
+    pub eviction_surge: u32,
     /// `maxUnavailable` in groups, or `None` for the value of the spec, which may be a percentage.
     pub max_unavailable: Option<u32>,
     /// The seconds for which a leader must be ready before it counts as available.
@@ -51,7 +51,11 @@ pub fn leader_deployment(leaders: &LeaderTemplate<'_>, parameters: DeploymentPar
         annotations.retain(|key, _| !is_read_by_kubernetes(key));
     }
     let mut spec = DeploymentSpec {
-        replicas: Some(int32(parameters.replicas.saturating_add(parameters.spares))),
+        replicas: Some(int32(
+            parameters
+                .replicas
+                .saturating_add(parameters.eviction_surge),
+        )),
         selector: match_labels(leader_selector(lws.key())),
         strategy: Some(strategy(lws, parameters.max_unavailable)),
         progress_deadline_seconds: Some(NO_DEADLINE),

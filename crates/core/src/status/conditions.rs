@@ -51,9 +51,9 @@ pub const PODS_WAITING: &str = "PodsWaiting";
 /// Groups have exceeded `unreadyDeadlineSeconds`, and wait in a queue to be recreated.
 pub const RECREATION_DELAYED: &str = "RecreationDelayed";
 /// An eviction waits for a spare group, or the set has yet to return to its size afterwards.
-pub const MOVING: &str = "Moving";
+pub const SURGE_EVICTION: &str = "SurgeEviction";
 /// The reason of [`RECONCILING`] while a rollout waits for a move before it begins.
-pub const WAITING_FOR_MOVE: &str = "WaitingForMove";
+pub const WAITING_FOR_SURGE_EVICTION: &str = "WaitingForSurgeEviction";
 /// The reason of [`PROGRESSING`] while the scheduler cannot place a pod.
 pub const UNSCHEDULABLE: &str = "GroupUnschedulable";
 
@@ -81,10 +81,10 @@ impl ConditionDetail {
         Self::new(ROLLOUT_PAUSED, message)
     }
 
-    /// Creates the detail with the reason [`WAITING_FOR_MOVE`].
-    pub(crate) fn waiting_for_move() -> Self {
+    /// Creates the detail with the reason [`WAITING_FOR_SURGE_EVICTION`].
+    pub(crate) fn waiting_for_surge_eviction() -> Self {
         let message = "The rollout waits until a group has moved to other nodes for an eviction";
-        Self::new(WAITING_FOR_MOVE, message)
+        Self::new(WAITING_FOR_SURGE_EVICTION, message)
     }
 }
 
@@ -145,18 +145,24 @@ pub(crate) const RESTART_TO_REPLACE: &str = "The old revision began to fail afte
 
 /// Returns the event for a set whose rollout begins to wait for a move. `stored` are its conditions
 /// before the status update, and `conditions` those after it.
-pub(crate) fn move_wait_event(
+pub(crate) fn surge_eviction_wait_event(
     set: impl Into<Reference>,
     stored: &[Condition],
     conditions: &[Condition],
 ) -> Option<Event> {
-    let wait =
-        |conditions| find(conditions, RECONCILING).filter(|it| it.reason == WAITING_FOR_MOVE);
+    let wait = |conditions| {
+        find(conditions, RECONCILING).filter(|it| it.reason == WAITING_FOR_SURGE_EVICTION)
+    };
     if wait(stored).is_some() {
         return None;
     }
     let message = &wait(conditions)?.message;
-    Some(Event::normal(set, WAITING_FOR_MOVE, Action::Wait, message))
+    Some(Event::normal(
+        set,
+        WAITING_FOR_SURGE_EVICTION,
+        Action::Wait,
+        message,
+    ))
 }
 
 /// Sets the condition of type `kind` to true, or removes it if `detail` is `None`.

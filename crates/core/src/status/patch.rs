@@ -6,7 +6,7 @@
 use std::num::{NonZeroI32, NonZeroI64};
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use lws_api::capacity::YieldStatus;
+use lws_api::capacity::ReclaimStatus;
 use lws_api::disaggregatedset::{DisaggregatedSetStatus, RoleStatus};
 use lws_api::dry_run::DryRunFailure;
 use lws_api::failure::{FailingRevision, RecentFailure};
@@ -34,7 +34,7 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
         replicas: Option<NonZeroI32>,
         #[serde(skip_serializing_if = "Vec::is_empty")]
         recent_failures: &'a Vec<RecentFailure>,
-        working_revisions: Option<&'a Vec<String>>,
+        ever_available_revisions: Option<&'a Vec<String>>,
         failing_revisions: Option<&'a Vec<FailingRevision>>,
         unreplaced_groups: Option<&'a Vec<String>>,
         hpa_pod_selector: Option<&'a String>,
@@ -52,13 +52,13 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
         hpa_pod_selector,
         observed_generation,
         recent_failures,
-        working_revisions,
+        ever_available_revisions,
         failing_revisions,
         unreplaced_groups,
         // The capacity controller writes these.
         node_failures: _,
         avoided_nodes: _,
-        yields: _,
+        reclaims: _,
     } = status;
     status_patch(LwsStatusPatch {
         conditions: non_empty(conditions),
@@ -70,7 +70,7 @@ pub(crate) fn lws_status_patch(status: &LeaderWorkerSetStatus) -> Value {
         updated_replicas: NonZeroI32::new(*updated_replicas),
         replicas: NonZeroI32::new(*replicas),
         recent_failures,
-        working_revisions: non_empty(working_revisions),
+        ever_available_revisions: non_empty(ever_available_revisions),
         failing_revisions: non_empty(failing_revisions),
         unreplaced_groups: non_empty(unreplaced_groups),
         hpa_pod_selector: non_empty(hpa_pod_selector),
@@ -170,17 +170,17 @@ fn dry_run_failure_patch(failure: &DryRunFailure) -> Value {
     })
 }
 
-/// Builds the patch that replaces or removes `status.yields`.
-pub(crate) fn yields_patch(yields: Option<&YieldStatus>) -> Value {
-    let yields = yields.map(|yields| {
+/// Builds the patch that replaces or removes `status.reclaims`.
+pub(crate) fn reclaims_patch(reclaims: Option<&ReclaimStatus>) -> Value {
+    let reclaims = reclaims.map(|reclaims| {
         json!({
-            "groups": non_empty(&yields.groups),
-            "unsuccessfulRounds": NonZeroI32::new(yields.unsuccessful_rounds),
-            "releaseTime": yields.release_time,
-            "avoidedDomains": non_empty(&yields.avoided_domains),
+            "groups": non_empty(&reclaims.groups),
+            "unsuccessfulRounds": NonZeroI32::new(reclaims.unsuccessful_rounds),
+            "roundEndTime": reclaims.round_end_time,
+            "avoidedDomains": non_empty(&reclaims.avoided_domains),
         })
     });
-    status_patch(json!({"yields": yields}))
+    status_patch(json!({"reclaims": reclaims}))
 }
 
 /// Builds the write that merges `status` into the set that keeps a log of node failures.

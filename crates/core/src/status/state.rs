@@ -8,8 +8,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use strum::{EnumString, IntoStaticStr};
 
 use super::conditions::{
-    AVAILABLE, ConditionDetail, MOVING, NODE_LOST, NOT_READY_IN_TIME, PAUSED, PODS_FAILING,
-    PODS_STUCK, RECONCILING, REPLACEMENT_BLOCKED, REPLICA_FAILURE, STALLED, availability,
+    AVAILABLE, ConditionDetail, NODE_LOST, NOT_READY_IN_TIME, PAUSED, PODS_FAILING, PODS_STUCK,
+    RECONCILING, REPLACEMENT_BLOCKED, REPLICA_FAILURE, STALLED, SURGE_EVICTION, availability,
     find_true, put,
 };
 use super::message::{with_detail, with_effect};
@@ -29,7 +29,7 @@ pub(crate) enum SetState {
     ReplicaFailure,
     /// The set has been available, and can answer no request. It is stalled, or no cause is known.
     NotServing,
-    Moving,
+    SurgeEviction,
     Paused,
     RollingOut,
     /// The set has yet to become available for the first time.
@@ -109,8 +109,8 @@ impl SetFacts<'_> {
             state
         } else if is_outage {
             SetState::NotServing
-        } else if is(MOVING) {
-            SetState::Moving
+        } else if is(SURGE_EVICTION) {
+            SetState::SurgeEviction
         } else if is(PAUSED) {
             SetState::Paused
         } else if self.is_scaled_to_zero {
@@ -224,7 +224,11 @@ mod tests {
             ("serving rolling", "Available=False", "RollingOut"),
             ("serving rolling", "Available=False Paused=True", "Paused"),
             ("serving", "Available=True Paused=True", "Paused"),
-            ("serving", "Available=True Moving=True", "Moving"),
+            (
+                "serving",
+                "Available=True SurgeEviction=True",
+                "SurgeEviction",
+            ),
             ("serving", "Available=True Stalled=True", "Stalled"),
             ("serving", "PodsFailing=True Stalled=True", "Stalled"),
             ("serving rolling", "PodsFailing=True", "ContainerError"),
@@ -248,17 +252,25 @@ mod tests {
             ("", "ReplicaFailure=True", "ReplicaFailure"),
             // The group on the lost node has been replaced.
             ("serving lost", "Available=True", "Available"),
-            ("serving pending", "Available=True Moving=True", "Moving"),
+            (
+                "serving pending",
+                "Available=True SurgeEviction=True",
+                "SurgeEviction",
+            ),
             ("serving", "Available=True PodsFailing=True", "Available"),
-            ("serving returning", "Available=True Moving=True", "Moving"),
+            (
+                "serving returning",
+                "Available=True SurgeEviction=True",
+                "SurgeEviction",
+            ),
             (
                 "serving returning pending",
-                "Available=True Moving=True",
+                "Available=True SurgeEviction=True",
                 "Unschedulable",
             ),
             (
                 "serving returning",
-                "Available=True Moving=True PodsFailing=True",
+                "Available=True SurgeEviction=True PodsFailing=True",
                 "ContainerError",
             ),
         ] {

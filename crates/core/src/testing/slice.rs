@@ -128,11 +128,11 @@ pub struct SliceModel {
     /// The old revisions, newest first.
     pub old: Vec<Vec<ReplicaCounts>>,
     pub is_rollback: bool,
-    pub giving_way: Option<usize>,
+    pub reclaimable: Option<usize>,
     pub has_loading_group: bool,
     pub has_exiting_pod: bool,
     pub has_queued_group: bool,
-    pub has_untried_role: bool,
+    pub has_role_awaiting_scheduler: bool,
     pub has_newly_unready_group: bool,
     /// The role whose replicas come from a scaler.
     external: Option<usize>,
@@ -155,11 +155,11 @@ impl SliceModel {
             roles: desired.as_ref().iter().map(role).collect(),
             old: Vec::new(),
             is_rollback: false,
-            giving_way: None,
+            reclaimable: None,
             has_loading_group: true,
             has_exiting_pod: false,
             has_queued_group: false,
-            has_untried_role: false,
+            has_role_awaiting_scheduler: false,
             has_newly_unready_group: false,
             external: None,
             has_target: false,
@@ -292,12 +292,12 @@ impl SliceModel {
             roles: self.roles.clone(),
             old: self.old.clone(),
             shared_children: Vec::new(),
-            given_up: if self.is_rollback { self.old.len() } else { 0 },
-            giving_way: self.giving_way,
+            rolled_back: if self.is_rollback { self.old.len() } else { 0 },
+            reclaimable: self.reclaimable,
             has_loading_group: self.has_loading_group,
             has_exiting_pod: self.has_exiting_pod,
             has_queued_group: self.has_queued_group,
-            has_untried_role: self.has_untried_role,
+            has_role_awaiting_scheduler: self.has_role_awaiting_scheduler,
             has_newly_unready_group: self.has_newly_unready_group,
         };
         if let (Some(index), ScaleDownPolicy::Deferred) = (self.external, self.policy) {
@@ -321,7 +321,7 @@ impl SliceModel {
     #[track_caller]
     pub fn next_step(&self) -> ReplicaStep {
         match self.decision() {
-            RolloutDecision::Step(step) if step.active.is_some() => step,
+            RolloutDecision::Step(step) if step.retiring.is_some() => step,
             RolloutDecision::Step(step) => ReplicaStep {
                 old: Vec::new(),
                 ..step
@@ -332,8 +332,8 @@ impl SliceModel {
 
     /// Scales the revisions. New groups are not ready yet.
     pub fn apply(&mut self, step: &ReplicaStep) {
-        if let Some(active) = step.active {
-            set_each(&mut self.old[active], &step.old, ReplicaCounts::scale);
+        if let Some(retiring) = step.retiring {
+            set_each(&mut self.old[retiring], &step.old, ReplicaCounts::scale);
         }
         set_each(&mut self.roles, &step.target, |role, replicas| {
             role.target.scale(replicas)
@@ -380,7 +380,7 @@ impl SliceModel {
 pub fn step_of_kind(kind: StepKind) -> ReplicaStep {
     ReplicaStep {
         kind,
-        active: None,
+        retiring: None,
         old: Vec::new(),
         target: Vec::new(),
     }
@@ -398,8 +398,8 @@ pub fn bootstrap() -> ReplicaStep {
     step_of_kind(StepKind::Bootstrap)
 }
 
-pub fn make_room() -> ReplicaStep {
-    step_of_kind(StepKind::MakeRoom)
+pub fn release_capacity() -> ReplicaStep {
+    step_of_kind(StepKind::ReleaseCapacity)
 }
 
 pub fn fallback() -> ReplicaStep {
@@ -413,7 +413,7 @@ pub fn grow_only() -> ReplicaStep {
 impl ReplicaStep {
     /// Makes the newest old revision the active one, with these replicas after the step.
     pub(crate) fn old(mut self, replicas: impl AsRef<[u64]>) -> Self {
-        self.active = Some(0);
+        self.retiring = Some(0);
         self.old = replicas.as_ref().to_vec();
         self
     }
@@ -421,7 +421,7 @@ impl ReplicaStep {
     /// Makes the second newest old revision the active one, with these replicas after the step.
     pub(crate) fn older(self, replicas: impl AsRef<[u64]>) -> Self {
         Self {
-            active: Some(1),
+            retiring: Some(1),
             ..self.old(replicas)
         }
     }

@@ -20,8 +20,8 @@ use lws_core::model::state::Annotated as _;
 use lws_core::model::state::compute_domain::{is_per_group, is_per_slice};
 use lws_core::model::{Ds, Meta, state};
 use lws_core::status::conditions::{
-    MOVING, NODE_LOST, PODS_FAILING, PODS_STUCK, QUOTA_EXCEEDED, RECONCILING, RECREATION_DELAYED,
-    REPLICA_FAILURE, STALLED,
+    NODE_LOST, PODS_FAILING, PODS_STUCK, QUOTA_EXCEEDED, RECONCILING, RECREATION_DELAYED,
+    REPLICA_FAILURE, STALLED, SURGE_EVICTION,
 };
 use serde_json::{Value, json};
 use x509_parser::pem::Pem;
@@ -45,7 +45,7 @@ const TRANSIENT_CONDITIONS: [&str; 9] = [
     PODS_STUCK,
     PODS_FAILING,
     RECREATION_DELAYED,
-    MOVING,
+    SURGE_EVICTION,
 ];
 /// The parts of a claim template that upstream copies to a StatefulSet.
 const UPSTREAM_CLAIM_FIELDS: [(&str, &[&str]); 2] = [
@@ -490,7 +490,7 @@ mod tests {
         for (set, expected) in [
             (condition("Available"), vec![]),
             (condition(RECONCILING), vec!["Reconciling is True"]),
-            (condition(MOVING), vec!["Moving is True"]),
+            (condition(SURGE_EVICTION), vec!["Moving is True"]),
             (
                 json!({"spec": {"placementPolicy": {}}}),
                 vec!["upstream lacks spec.placementPolicy"],

@@ -2,8 +2,8 @@
 
 use lws_api::names::annotation::OVERRIDES;
 use lws_core::forecast::{
-    Change, Doubt, Forecast, Lack, Outcome, Remedy, Room, RoomCondition, RunningRequests,
-    SLEEP_SECONDS, WAIT_SECONDS,
+    Capacity, CapacityCondition, Change, Forecast, Outcome, Remedy, RunningRequests, SLEEP_SECONDS,
+    Shortfall, UnknownReason, WAIT_SECONDS,
 };
 use serde_json::Value;
 
@@ -53,14 +53,14 @@ pub fn render(forecast: &Forecast, commands: Commands<'_>, width: usize, colors:
 
     text += &line(&format!(
         "Room for one more group of each role: {}",
-        room(&forecast.room)
+        capacity(&forecast.capacity)
     ));
-    if let Some(at_once) = &forecast.room_in_updating_slices
-        && *at_once != forecast.room
+    if let Some(at_once) = &forecast.capacity_in_updating_slices
+        && *at_once != forecast.capacity
     {
         text += &line(&format!(
             "The same in all slices that roll at once: {}",
-            room(at_once)
+            capacity(at_once)
         ));
     }
     text += &line(&match forecast.load_seconds {
@@ -93,7 +93,7 @@ fn style(outcome: &Outcome) -> Style {
         Outcome::Serves | Outcome::Degraded => Style::Success,
         Outcome::LoadsTooLong { .. }
         | Outcome::Down { .. }
-        | Outcome::DownUntilRoom
+        | Outcome::DownUntilCapacity
         | Outcome::DownUntilNodeReturns => Style::Error,
         _ => Style::Warning,
     }
@@ -108,7 +108,7 @@ fn describe(outcome: &Outcome) -> String {
         ),
         Outcome::Degraded => "Keeps serving, with fewer groups.".into(),
         Outcome::Paused => "Held by the partition.".into(),
-        Outcome::WaitsForRoom => "Waits for room; the old groups keep serving.".into(),
+        Outcome::WaitsForCapacity => "Waits for room; the old groups keep serving.".into(),
         Outcome::MayStall => {
             "May never end, because the slices can split the room; the old groups keep serving."
                 .into()
@@ -132,15 +132,15 @@ fn describe(outcome: &Outcome) -> String {
             seconds: Some(seconds),
         } => format!("Down for about {}.", age(*seconds)),
         Outcome::Down { seconds: None } => "Down until a new group has loaded the model.".into(),
-        Outcome::DownUntilRoom => "Down until the node returns or another is added.".into(),
+        Outcome::DownUntilCapacity => "Down until the node returns or another is added.".into(),
         Outcome::DownUntilNodeReturns => "Down until the node returns or is deleted.".into(),
-        Outcome::DependsOnRoom {
-            with_room,
-            without_room,
+        Outcome::DependsOnCapacity {
+            with_capacity,
+            without_capacity,
         } => format!(
             "With room: {} Without room: {}",
-            describe(with_room),
-            describe(without_room)
+            describe(with_capacity),
+            describe(without_capacity)
         ),
     }
 }
@@ -156,37 +156,37 @@ fn requests(requests: RunningRequests) -> String {
     }
 }
 
-fn room(room: &Room) -> String {
-    match room {
-        Room::Yes => "yes (estimated).".to_owned(),
-        Room::Unknown { reason } => format!("unknown. {}", doubt(*reason)),
-        Room::No { lack: missing } => format!("no (estimated). {}", lack(missing)),
+fn capacity(capacity: &Capacity) -> String {
+    match capacity {
+        Capacity::Yes => "yes (estimated).".to_owned(),
+        Capacity::Unknown { reason } => format!("unknown. {}", unknown_reason(*reason)),
+        Capacity::No { lack: missing } => format!("no (estimated). {}", lack(missing)),
     }
 }
 
-fn doubt(reason: Doubt) -> &'static str {
+fn unknown_reason(reason: UnknownReason) -> &'static str {
     match reason {
-        Doubt::Cluster => {
+        UnknownReason::Cluster => {
             "The nodes and pods of the cluster were not read. That needs permission to list them, \
              and an answer within 3s."
         }
-        Doubt::Quota => "A quota could not be read, or may be in the way.",
-        Doubt::Scheduler => "A queue, a gate or another scheduler decides.",
-        Doubt::Devices => "The nodes do not show whether its devices are free.",
-        Doubt::Affinity => "The estimate does not cover its pod affinity or spread.",
-        Doubt::Volumes => "A volume may be tied to a node or a zone.",
-        Doubt::HostPorts => "The estimate does not cover its host ports.",
-        Doubt::Tolerations => "It depends on a toleration that admission may add.",
+        UnknownReason::Quota => "A quota could not be read, or may be in the way.",
+        UnknownReason::Scheduler => "A queue, a gate or another scheduler decides.",
+        UnknownReason::Devices => "The nodes do not show whether its devices are free.",
+        UnknownReason::Affinity => "The estimate does not cover its pod affinity or spread.",
+        UnknownReason::Volumes => "A volume may be tied to a node or a zone.",
+        UnknownReason::HostPorts => "The estimate does not cover its host ports.",
+        UnknownReason::Tolerations => "It depends on a toleration that admission may add.",
     }
 }
 
-fn lack(lack: &Lack) -> String {
+fn lack(lack: &Shortfall) -> String {
     let group = |role: &str| match role {
         "" => "A group".to_owned(),
         role => format!("A group of {role}"),
     };
     match lack {
-        Lack::Nodes {
+        Shortfall::Nodes {
             role,
             pods,
             fitting,
@@ -207,13 +207,13 @@ fn lack(lack: &Lack) -> String {
                 group(role)
             )
         }
-        Lack::Domain { role, topology } => {
+        Shortfall::Domain { role, topology } => {
             format!(
                 "{} needs a whole domain of {topology}, and none is free.",
                 group(role)
             )
         }
-        Lack::Quota { name, resource } => {
+        Shortfall::Quota { name, resource } => {
             format!("It would exceed {resource} of the ResourceQuota {name}.")
         }
     }
@@ -226,11 +226,11 @@ fn advice(remedy: &Remedy, forecast: &Forecast) -> String {
         }
         Remedy::Annotate { when, changes, .. } => annotation_advice(*when, changes),
         Remedy::Edit(change) => format!("{}, so that {}.", edit(*change), purpose(*change)),
-        Remedy::AddRoom if forecast.room == Room::Yes => String::from(
+        Remedy::AddCapacity if forecast.capacity == Capacity::Yes => String::from(
             "The free room is on a node of this set, and would be lost with it. Add another \
              node, and look again.",
         ),
-        Remedy::AddRoom => {
+        Remedy::AddCapacity => {
             String::from("Add nodes or quota for one more group of each role, and look again.")
         }
         Remedy::RollInPlace { overrides } => format!(
@@ -262,15 +262,15 @@ fn advice(remedy: &Remedy, forecast: &Forecast) -> String {
     }
 }
 
-fn annotation_advice(when: RoomCondition, changes: &[Change]) -> String {
+fn annotation_advice(when: CapacityCondition, changes: &[Change]) -> String {
     let is_first = changes.contains(&Change::AddPolicies);
     let mut text = String::from(match (when, is_first) {
-        (RoomCondition::Now, true) => "Add the policies that fit this room",
-        (RoomCondition::WithRoom, true) => "If there is room, add these policies",
-        (RoomCondition::WithoutRoom, true) => "If there is no room, add these policies",
-        (RoomCondition::Now, false) => "Change the policies",
-        (RoomCondition::WithRoom, false) => "If there is room, change the policies",
-        (RoomCondition::WithoutRoom, false) => "If there is no room, change the policies",
+        (CapacityCondition::Now, true) => "Add the policies that fit this room",
+        (CapacityCondition::WithCapacity, true) => "If there is room, add these policies",
+        (CapacityCondition::WithoutCapacity, true) => "If there is no room, add these policies",
+        (CapacityCondition::Now, false) => "Change the policies",
+        (CapacityCondition::WithCapacity, false) => "If there is room, change the policies",
+        (CapacityCondition::WithoutCapacity, false) => "If there is no room, change the policies",
     });
     if !is_first {
         let purposes = Vec::from_iter(changes.iter().copied().map(purpose));

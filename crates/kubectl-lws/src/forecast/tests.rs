@@ -1,5 +1,5 @@
 use lws_api::names::annotation::OVERRIDES;
-use lws_core::forecast::{OVERRIDES_WITHOUT_ROOM, Room};
+use lws_core::forecast::{Capacity, OVERRIDES_WITHOUT_CAPACITY};
 use serde_json::{Value, json};
 
 use super::{Section, WithForecast};
@@ -76,7 +76,7 @@ fn printed_commands_have_their_effect() {
 #[test]
 fn set_with_the_annotation_gets_a_command_that_keeps_its_keys() {
     let mut manifest = lws_manifest("v1", PROBED);
-    let overrides = format!("{OVERRIDES_WITHOUT_ROOM}minReadySeconds: 90");
+    let overrides = format!("{OVERRIDES_WITHOUT_CAPACITY}minReadySeconds: 90");
     manifest.object["metadata"]["annotations"] = json!({OVERRIDES: overrides});
     let text = text(&manifest);
     let expected = "\
@@ -113,7 +113,7 @@ fn advice_to_add_nodes_says_why_the_free_room_does_not_count() {
         "{text}"
     );
 
-    report.forecast.as_mut().unwrap().forecast.room = Room::Yes;
+    report.forecast.as_mut().unwrap().forecast.capacity = Capacity::Yes;
     let text = report.render(String::new(), 200, Colors::default());
     assert!(text.contains(reason), "{text}");
 }
@@ -127,9 +127,12 @@ fn json_has_the_forecast_beside_the_report() {
         forecast["crash"],
         json!({"outcome": "down", "seconds": null})
     );
-    assert_eq!(forecast["drain"]["withoutRoom"]["outcome"], "downUntilRoom");
     assert_eq!(
-        forecast["room"],
+        forecast["drain"]["withoutCapacity"]["outcome"],
+        "downUntilCapacity"
+    );
+    assert_eq!(
+        forecast["capacity"],
         json!({"answer": "unknown", "reason": "cluster"})
     );
     assert_eq!(forecast["remedies"][0]["remedy"], "annotate");

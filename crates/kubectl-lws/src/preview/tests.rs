@@ -42,7 +42,7 @@ fn outage(old: &Manifest, new: &Manifest) -> Outage {
     assert!(rollout.is_object());
     if rollout["outcome"] == "down" {
         Outage::Always
-    } else if rollout["withoutRoom"]["outcome"] == "down" {
+    } else if rollout["withoutCapacity"]["outcome"] == "down" {
         Outage::WithoutCapacity
     } else {
         Outage::Never

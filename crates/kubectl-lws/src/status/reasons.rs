@@ -15,15 +15,15 @@ use kube::ResourceExt;
 use lws_api::leaderworkerset::{GroupIdentity, SubdomainPolicy};
 use lws_api::names::{EXHAUSTED_FINALIZER, annotation, label};
 use lws_core::controllers::awaited_domain::BLOCKED_REASONS;
-use lws_core::disruption::budget::{BUDGET_MANAGED, DISRUPTION_PROTECTED};
-use lws_core::disruption::eviction::EVICTION_REFUSED;
-use lws_core::faulty_nodes::explain_suspects;
 use lws_core::model;
-use lws_core::model::state::{compute_domain, yields};
+use lws_core::model::state::{compute_domain, reclaims};
 use lws_core::model::{Cause, GroupView, Kind, Lws, Meta, Phase, SCHEDULER_REPORT, state, wire};
 use lws_core::plan::denial::{ApiDenial, WebhookFailure};
 use lws_core::plan::ownership::{ExpectedController, Ownership, classify};
 use lws_core::plan::scheduling_gate::{DEFERRED, WAITING};
+use lws_core::policies::disruption::budget::{BUDGET_MANAGED, DISRUPTION_PROTECTED};
+use lws_core::policies::disruption::eviction::EVICTION_REFUSED;
+use lws_core::policies::faulty_nodes::explain_avoided_nodes;
 use lws_core::resources::service::explain_unusable;
 use lws_core::resources::worker_sts::worker_sts_name;
 use lws_core::status::conditions::{
@@ -103,11 +103,11 @@ pub fn lws(snapshot: &Snapshot) -> Vec<Reason> {
     {
         reasons.push(without_scheduler_report(&condition.message).into());
     }
-    let mut others = Vec::from_iter(yielding(snapshot));
+    let mut others = Vec::from_iter(reclaiming(snapshot));
     others.extend(service_conflict(snapshot));
     others.extend(groups_without_domain(snapshot));
     if let Some(status) = &snapshot.lws.status {
-        others.extend(explain_suspects(
+        others.extend(explain_avoided_nodes(
             &status.avoided_nodes,
             &status.node_failures,
         ));
@@ -138,21 +138,21 @@ pub fn without_scheduler_report(message: &str) -> String {
 }
 
 /// Explains which groups have yielded their nodes, or why none does for now.
-fn yielding(snapshot: &Snapshot) -> Option<String> {
+fn reclaiming(snapshot: &Snapshot) -> Option<String> {
     let lws = Lws::from(snapshot.lws.clone());
-    let yielded: Vec<_> = yields::in_round(&lws, snapshot.now)
-        .map(|yielded| yielded.group.as_str())
+    let reclaimed: Vec<_> = reclaims::in_round(&lws, snapshot.now)
+        .map(|reclaimed| reclaimed.group.as_str())
         .collect();
-    if !yielded.is_empty() {
+    if !reclaimed.is_empty() {
         return Some(format!(
             "group(s) {} yielded their nodes; their replacements are gated until no other group can yield",
-            yielded.join(", ")
+            reclaimed.join(", ")
         ));
     }
-    let end = yields::backoff_end(&lws, snapshot.now)?;
+    let end = reclaims::backoff_end(&lws, snapshot.now)?;
     Some(format!(
         "yielding completed no group in the last {} round(s); no group yields for {}s",
-        yields::read(&lws)?.unsuccessful_rounds,
+        reclaims::read(&lws)?.unsuccessful_rounds,
         end.duration_since(snapshot.now).as_secs()
     ))
 }
@@ -244,7 +244,7 @@ fn has_missing_leaders(snapshot: &Snapshot) -> bool {
 /// Explains why a group is exhausted or is missing pods.
 pub fn group(snapshot: &Snapshot, index: &str, pods: &[&Pod], size: usize) -> Vec<Reason> {
     let mut reasons = Vec::new();
-    reasons.extend(lingering_worker_sts(snapshot, index));
+    reasons.extend(worker_sts_held_by_finalizer(snapshot, index));
     let Some(leader) = pods
         .iter()
         .find(|pod| is_leader(pod))
@@ -284,7 +284,7 @@ pub fn group(snapshot: &Snapshot, index: &str, pods: &[&Pod], size: usize) -> Ve
 }
 
 /// Names the finalizers that keep the deleted worker StatefulSet of a group.
-fn lingering_worker_sts(snapshot: &Snapshot, index: &str) -> Option<Reason> {
+fn worker_sts_held_by_finalizer(snapshot: &Snapshot, index: &str) -> Option<Reason> {
     let name = snapshot.lws.name_any();
     snapshot
         .stateful_sets

@@ -97,8 +97,8 @@ pub fn trees(reports: &[Report], view: View) -> String {
 
 fn tree(report: &Report, causes: &mut Causes, view: View) -> String {
     let mut text = view.paragraph(Style::Plain, "", &heading(report));
-    if let Some(moving) = &report.moving {
-        text.push_str(&view.paragraph(Style::Plain, "", moving));
+    if let Some(surge_eviction) = &report.surge_eviction {
+        text.push_str(&view.paragraph(Style::Plain, "", surge_eviction));
     }
     for reason in &report.reasons {
         if let Some(reason) = view.explain(causes, &report.summary.name, reason) {
@@ -196,7 +196,7 @@ fn rows(table: &mut Table, group: &Group, is_last: bool, causes: &mut Causes, vi
         }
     };
     let (branch, indent) = tree_prefixes(is_last);
-    let role = group.move_role.map(|role| format!(" ({role})"));
+    let role = group.surge_eviction_role.map(|role| format!(" ({role})"));
     table.row(vec![
         format!("{branch} {}{}", group.title(), role.unwrap_or_default()).into(),
         Cell::styled(

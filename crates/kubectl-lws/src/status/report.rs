@@ -13,7 +13,7 @@ use lws_api::names::label;
 use lws_core::controllers::group::remaining_backoff;
 use lws_core::model::state::RestartCounts;
 use lws_core::model::{IgnoredContainers, Meta, state};
-use lws_core::status::conditions::{MOVING, find_true};
+use lws_core::status::conditions::{SURGE_EVICTION, find_true};
 use serde::Serialize;
 
 use super::reason::Reason;
@@ -60,9 +60,9 @@ pub struct Report {
     /// The partition in the spec. That of the leader StatefulSet changes in every rollout.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub partition: Option<i32>,
-    /// The reason and message of the condition `Moving`.
+    /// The reason and message of the condition `SurgeEviction`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub moving: Option<String>,
+    pub surge_eviction: Option<String>,
     /// Problems that affect the whole LeaderWorkerSet.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub reasons: Vec<Reason>,
@@ -100,7 +100,7 @@ pub struct Group {
     pub budget_left: Option<i32>,
     /// The part that the group plays in a move, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub move_role: Option<MoveRole>,
+    pub surge_eviction_role: Option<SurgeEvictionRole>,
     /// Whether the group is exhausted by `maxGroupRestarts` or a `FailGroup` rule.
     pub is_exhausted: bool,
     /// Seconds until the group is recreated.
@@ -123,11 +123,11 @@ impl Group {
 /// The part that a group plays in a move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, strum::Display)]
 #[strum(serialize_all = "lowercase")]
-pub enum MoveRole {
+pub enum SurgeEvictionRole {
     /// An eviction of the group has been requested.
     Leaving,
     /// The group was added so that another one can leave.
-    Spare,
+    Surge,
 }
 
 /// The status of a pod.
@@ -211,12 +211,14 @@ pub fn report(snapshot: &Snapshot) -> Report {
         .unwrap_or_default();
     let counts = RestartCounts::read(&Meta::filtered(&snapshot.lws.metadata)).unwrap_or_default();
     let (pods, omitted) = pods_by_group(snapshot);
-    let spares = leader_workload.map_or(0, |meta| state::spare_replicas(&Meta::filtered(meta)));
-    let roles = move_roles(snapshot, spares);
+    let eviction_surge = leader_workload.map_or(0, |meta| {
+        state::surge_eviction_replicas(&Meta::filtered(meta))
+    });
+    let roles = surge_eviction_roles(snapshot, eviction_surge);
     let groups = pods
         .into_iter()
         .map(|((_, index), pods)| Group {
-            move_role: roles.get(index.as_str()).copied(),
+            surge_eviction_role: roles.get(index.as_str()).copied(),
             ..group(snapshot, &index, pods, revision, &counts)
         })
         .collect();
@@ -224,7 +226,7 @@ pub fn report(snapshot: &Snapshot) -> Report {
         summary: summary(&snapshot.lws),
         revision: revision.to_owned(),
         partition: leader_sts.map(|_| snapshot.lws.spec.partition()),
-        moving: find_true(snapshot.conditions(), MOVING).map(|condition| {
+        surge_eviction: find_true(snapshot.conditions(), SURGE_EVICTION).map(|condition| {
             let message = reasons::without_scheduler_report(&condition.message);
             format!("{}: {message}", condition.reason)
         }),
@@ -244,10 +246,13 @@ pub fn report(snapshot: &Snapshot) -> Report {
 }
 
 /// Returns the groups that take part in a move, by their `group-index` label. The leader workload
-/// asks for `spares` additional groups.
-fn move_roles(snapshot: &Snapshot, spares: u32) -> BTreeMap<&str, MoveRole> {
+/// asks for `eviction_surge` additional groups.
+fn surge_eviction_roles(
+    snapshot: &Snapshot,
+    eviction_surge: u32,
+) -> BTreeMap<&str, SurgeEvictionRole> {
     let mut roles = BTreeMap::new();
-    if find_true(snapshot.conditions(), MOVING).is_none() {
+    if find_true(snapshot.conditions(), SURGE_EVICTION).is_none() {
         return roles;
     }
     let index = |pod| label_value(Pod::meta(pod), label::GROUP_INDEX);
@@ -264,12 +269,15 @@ fn move_roles(snapshot: &Snapshot, spares: u32) -> BTreeMap<&str, MoveRole> {
             leaders.drain(..desired.min(leaders.len()));
         }
     }
-    for spare in leaders.iter().take(spares.try_into().unwrap_or_default()) {
-        roles.insert(index(spare), MoveRole::Spare);
+    for surge_group in leaders
+        .iter()
+        .take(eviction_surge.try_into().unwrap_or_default())
+    {
+        roles.insert(index(surge_group), SurgeEvictionRole::Surge);
     }
     for pod in &snapshot.pods {
         if state::eviction_requested_at(&Meta::filtered(&pod.metadata)).is_some() {
-            roles.insert(index(pod), MoveRole::Leaving);
+            roles.insert(index(pod), SurgeEvictionRole::Leaving);
         }
     }
     roles
@@ -347,7 +355,7 @@ fn group(
         budget_left: spec
             .max_group_restarts
             .map(|limit| limit.saturating_sub(restarts).max(0)),
-        move_role: None,
+        surge_eviction_role: None,
         is_exhausted: meta.as_ref().is_some_and(state::is_exhausted),
         backoff_seconds: leader.and_then(|leader| backoff(snapshot, leader, restarts)),
         reasons: if ready < size {

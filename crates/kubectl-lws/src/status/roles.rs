@@ -5,8 +5,8 @@ use json_patch::Patch;
 use k8s_openapi::api::core::v1::Event;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lws_api::disaggregatedset::{DisaggregatedSet, ReplicaStatus};
-use lws_core::faulty_nodes::explain_suspects;
 use lws_core::plan::events::GROUP_FAILED;
+use lws_core::policies::faulty_nodes::explain_avoided_nodes;
 use lws_core::status::conditions::{
     NODE_LOST, PODS_FAILING, PODS_STUCK, PROGRESSING, REPLICA_FAILURE, STALLED, UNSCHEDULABLE,
     find_true,
@@ -86,7 +86,7 @@ impl DsReport {
                 .or_else(|| refused_eviction(events, &object.metadata, now)),
             wait: describe_wait(object),
             max_unavailable_patch: max_unavailable::patch(Kind::DisaggregatedSet, object, now),
-            avoided_nodes: explain_suspects(&status.avoided_nodes, &status.node_failures),
+            avoided_nodes: explain_avoided_nodes(&status.avoided_nodes, &status.node_failures),
             sets,
         }
     }

@@ -234,20 +234,21 @@ fn explains_a_rejected_template() {
 #[test]
 fn marks_the_spare_and_the_leaving_group_of_a_move() {
     let marked = json!({annotation::EVICTION_REQUESTED: "1970-01-01T00:00:50Z"});
-    let spares = json!({annotation::SPARE_REPLICAS: "1"});
+    let eviction_surge = json!({annotation::SURGE_EVICTION_REPLICAS: "1"});
     let young = json!({"metadata": {"creationTimestamp": "1970-01-01T00:01:00Z"}});
-    for (identity, [old, other, spare]) in [
+    for (identity, [old, other, surge_group]) in [
         (GroupIdentity::Ordinal, ["0", "1", "2"]),
         (GroupIdentity::Hash, ["b", "c", "a"]),
     ] {
         let mut snapshot = healthy();
         snapshot.lws.spec.group_identity = Some(identity);
         snapshot.lws.spec.replicas = Some(2);
-        snapshot.lws.status = from_json(json!({"conditions": [condition("Moving", "True")]}));
-        snapshot.stateful_sets[0].metadata.annotations = from_json(spares.clone());
-        snapshot.deployment = from_json(json!({"metadata": {"annotations": spares}}));
+        snapshot.lws.status =
+            from_json(json!({"conditions": [condition("SurgeEviction", "True")]}));
+        snapshot.stateful_sets[0].metadata.annotations = from_json(eviction_surge.clone());
+        snapshot.deployment = from_json(json!({"metadata": {"annotations": eviction_surge}}));
         snapshot.pods = vec![
-            pod("spare", spare, "0", young.clone()),
+            pod("spare", surge_group, "0", young.clone()),
             pod(
                 "old",
                 old,
@@ -260,7 +261,7 @@ fn marks_the_spare_and_the_leaving_group_of_a_move() {
         for title in [
             format!("group {old} (leaving)"),
             format!("group {other}  "),
-            format!("group {spare} (spare)"),
+            format!("group {surge_group} (spare)"),
         ] {
             assert!(text.contains(&title), "{text}");
         }
@@ -276,9 +277,9 @@ fn explains_partial_groups_and_yields() {
         snapshot
     };
     let time = "1970-01-01T00:01:00Z";
-    let yielded = with_status(json!({"yields": {"groups": [{"group": "0", "time": time}]}}));
-    assert_reason(&yielded, "group(s) 0 yielded their nodes");
-    let backoff = json!({"yields": {"unsuccessfulRounds": 1, "releaseTime": time}});
+    let reclaimed = with_status(json!({"reclaims": {"groups": [{"group": "0", "time": time}]}}));
+    assert_reason(&reclaimed, "group(s) 0 yielded their nodes");
+    let backoff = json!({"reclaims": {"unsuccessfulRounds": 1, "roundEndTime": time}});
     assert_reason(&with_status(backoff), "no group yields for 80s");
     let partial = json!({"type": "Progressing", "status": "True", "reason": "GroupUnschedulable",
         "message": "1 of them occupy room", "lastTransitionTime": time});
@@ -692,9 +693,10 @@ fn names_an_unhealthy_device_of_a_ready_pod() {
 #[test]
 fn shows_a_move_in_both_kinds_of_set_but_not_as_a_problem() {
     let detail = json!({"reason": "WaitingForReplacement", "message": "group llm-0"});
-    let moving = merged(condition("Moving", "True"), detail);
+    let surge_eviction = merged(condition("SurgeEviction", "True"), detail);
     let mut snapshot = healthy();
-    snapshot.lws.status = from_json(json!({"conditions": [moving], "state": "Moving"}));
+    snapshot.lws.status =
+        from_json(json!({"conditions": [surge_eviction], "state": "SurgeEviction"}));
     let report = report(&snapshot);
     assert_eq!(reasons(&report), "");
 

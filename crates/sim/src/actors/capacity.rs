@@ -1,6 +1,6 @@
 //! Limits on the number of pods in the simulated cluster.
 
-use crate::actors::scheduler::{node_name, takes_room};
+use crate::actors::scheduler::{node_name, occupies_capacity};
 use crate::apiserver::{Kind, Store};
 
 /// A limit on pods. Terminating pods count until they are gone.
@@ -19,7 +19,9 @@ pub enum Capacity {
 impl Capacity {
     /// Checks whether another pod can be created.
     pub fn can_create_pod(self, store: &Store) -> bool {
-        let pods = store.list(Kind::Pod).filter(|(_, pod)| takes_room(pod));
+        let pods = store
+            .list(Kind::Pod)
+            .filter(|(_, pod)| occupies_capacity(pod));
         match self {
             Self::Quota(limit) => pods.count() < limit,
             Self::Unlimited | Self::Nodes(_) => true,
@@ -30,7 +32,7 @@ impl Capacity {
     pub fn can_bind_pod(self, store: &Store) -> bool {
         let pods = store
             .list(Kind::Pod)
-            .filter(|(_, pod)| takes_room(pod) && node_name(pod).is_some());
+            .filter(|(_, pod)| occupies_capacity(pod) && node_name(pod).is_some());
         match self {
             Self::Nodes(limit) => pods.count() < limit,
             Self::Unlimited | Self::Quota(_) => true,

@@ -107,9 +107,9 @@ fn workload_operations(key: &Key, child: &Value, sts: &Value, store: &Store) -> 
 }
 
 /// Returns a pod's next kubelet event, or as `Err` the write that marks it unschedulable.
-pub fn kubelet(key: &Key, pod: &Value, has_room: bool) -> Result<Option<Event>, Operation> {
+pub fn kubelet(key: &Key, pod: &Value, has_capacity: bool) -> Result<Option<Event>, Operation> {
     match kubelet::next(pod) {
-        Some(Event::Bind) if !has_room => {
+        Some(Event::Bind) if !has_capacity => {
             let is_marked =
                 elements(&pod["status"]["conditions"]).any(|c| c["type"] == "PodScheduled");
             if is_marked {

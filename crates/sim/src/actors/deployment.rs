@@ -321,20 +321,20 @@ impl Sync<'_> {
         let all = || self.replica_sets.iter();
         let sum = |count: fn(&Value) -> i64| all().map(|(_, rs)| count(rs)).sum::<i64>();
         let min = self.desired_replicas() - self.rollout_limits().0;
-        let spare = sum(replicas) - min - (replicas(new) - available(new));
-        if spare <= 0 {
+        let surge_group = sum(replicas) - min - (replicas(new) - available(new));
+        if surge_group <= 0 {
             return None;
         }
         let unavailable = |rs: &Value| (replicas(rs) - available(rs)).clamp(0, replicas(rs));
         let mut old = self.old();
         if let Some((key, rs)) = old.find(|(_, rs)| unavailable(rs) > 0) {
-            return self.resize(key, rs, replicas(rs) - unavailable(rs).min(spare));
+            return self.resize(key, rs, replicas(rs) - unavailable(rs).min(surge_group));
         }
-        let spare = spare.min(sum(available) - min);
+        let surge_group = surge_group.min(sum(available) - min);
         let mut old = self.old();
         let (key, rs) = old.find(|(_, rs)| replicas(rs) > 0)?;
-        (spare > 0)
-            .then(|| self.resize(key, rs, replicas(rs) - spare.min(replicas(rs))))
+        (surge_group > 0)
+            .then(|| self.resize(key, rs, replicas(rs) - surge_group.min(replicas(rs))))
             .flatten()
     }
 

@@ -4,7 +4,7 @@
 use serde_json::Value;
 
 use super::kubelet::is_condition_true;
-use super::{label, node_name, takes_room};
+use super::{label, node_name, occupies_capacity};
 use crate::apiserver::{Key, Kind, Store};
 
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
@@ -33,7 +33,7 @@ fn meets_pod_affinity(store: &Store, key: &Key, pod: &Value, node: &str) -> bool
     };
     let others = || {
         let pods = store.list(Kind::Pod);
-        pods.filter(move |(other, pod)| *other != key && takes_room(pod))
+        pods.filter(move |(other, pod)| *other != key && occupies_capacity(pod))
             .filter_map(|(_, pod)| Some((&**pod, node_name(pod)?)))
     };
     let is_same_domain = |term: &Value, peer_node: &str| {

@@ -68,7 +68,7 @@ fn needs_victim(store: &Store, key: &Key, pod: &Value) -> bool {
     pod["spec"]["preemptionPolicy"] == "PreemptLowerPriority"
         && scheduler::is_unschedulable(pod)
         && nominated_node(pod).is_none()
-        && !scheduler::has_room_for(store, key, pod)
+        && !scheduler::has_capacity_for(store, key, pod)
 }
 
 impl Preemption {

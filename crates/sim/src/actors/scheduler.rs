@@ -12,7 +12,7 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::{Write, label, number, placement, uid};
-pub use super::{is_gated, is_live, node_name, takes_room};
+pub use super::{is_gated, is_live, node_name, occupies_capacity};
 use crate::apiserver::gang::PROTECTION_FINALIZER;
 use crate::apiserver::{Key, Kind, Store, finalizers, is_terminating, str_at, value_at};
 
@@ -146,7 +146,7 @@ pub fn next_without_gangs(store: &Store) -> Vec<Operation> {
 }
 
 /// Returns whether [`next_without_gangs`] finds a node for a pod.
-pub(super) fn has_room_for(store: &Store, key: &Key, pod: &Value) -> bool {
+pub(super) fn has_capacity_for(store: &Store, key: &Key, pod: &Value) -> bool {
     nodes(store, &Reservations::default())
         .iter()
         .any(|node| is_feasible(store, key, pod, node))
@@ -197,10 +197,10 @@ fn unschedulable_condition(pod: &Value) -> Option<&Value> {
 /// Explains why no node fits a pod. As in kube-scheduler, pod affinity is the cause only if a node
 /// passes the other filters.
 fn failure_message(store: &Store, pod: &Value, nodes: &[Node<'_>]) -> &'static str {
-    let has_room = |node: &Node<'_>| node.free > nominations_against(store, pod, node.name);
+    let has_capacity = |node: &Node<'_>| node.free > nominations_against(store, pod, node.name);
     if nodes
         .iter()
-        .any(|node| has_room(node) && placement::is_eligible(store, pod, node.name))
+        .any(|node| has_capacity(node) && placement::is_eligible(store, pod, node.name))
     {
         "0/3 nodes are available: 1 node(s) didn't match pod affinity rules."
     } else {
@@ -261,7 +261,7 @@ fn nodes<'a>(store: &'a Store, reservations: &Reservations) -> Vec<Node<'a>> {
     let taken = |name: &str| {
         let pods = store.list(Kind::Pod).filter(|(_, pod)| {
             let assigned_node = node_name(pod).or_else(|| reservations.reserved_node(pod));
-            takes_room(pod) && assigned_node == Some(name)
+            occupies_capacity(pod) && assigned_node == Some(name)
         });
         i64::try_from(pods.count()).unwrap_or(i64::MAX)
     };

@@ -23,7 +23,7 @@ pub fn check_commit(
     commit: &Commit,
     context: &WriteContext,
 ) -> Result<(), Violation> {
-    if context.reason != Some(Reason::GroupYields) || context.planned_uid.is_none() {
+    if context.reason != Some(Reason::GroupReclaimed) || context.planned_uid.is_none() {
         return Ok(());
     }
     let versions = |kind: Kind| {
@@ -62,7 +62,7 @@ pub fn check_commit(
 
 /// Checks that the manager creates and nominates no pod. A nomination would take room without the
 /// scheduler's checks.
-pub fn check_no_room_is_taken(commit: &Commit) -> Result<(), Violation> {
+pub fn check_no_capacity_is_taken(commit: &Commit) -> Result<(), Violation> {
     if commit.key.kind != Kind::Pod || !is_by_manager(commit) {
         return Ok(());
     }
@@ -76,7 +76,7 @@ pub fn check_no_room_is_taken(commit: &Commit) -> Result<(), Violation> {
 }
 
 /// Returns whether a pod is past its gates and waiting for a node.
-pub fn lacks_room(store: &Store) -> bool {
+pub fn lacks_capacity(store: &Store) -> bool {
     let mut pods = store.list(Kind::Pod);
     pods.any(|(_, pod)| is_live(pod) && !is_gated(pod) && node_name(pod).is_none())
 }
@@ -87,7 +87,7 @@ pub fn lacks_room(store: &Store) -> bool {
 /// any node of the same pool.
 pub fn check_converged(store: &Store) -> Result<(), Violation> {
     let sets = || store.list(Kind::LeaderWorkerSet);
-    if let Some((key, _)) = sets().find(|(_, lws)| lws["status"]["yields"]["groups"].is_array()) {
+    if let Some((key, _)) = sets().find(|(_, lws)| lws["status"]["reclaims"]["groups"].is_array()) {
         return Invariant::Converges.fail(format!("{key} still gates replacements"));
     }
     let pods = store.list(Kind::Pod).map(|(_, pod)| &**pod);
@@ -106,8 +106,10 @@ pub fn check_converged(store: &Store) -> Result<(), Violation> {
     let nodes = store
         .list(Kind::Node)
         .filter(|(_, node)| label(node, "pool") == pool(leaders[0]));
-    let room: i64 = nodes.map(|(_, it)| pod_capacity(it)).sum();
-    let fit = leaders.len().min(usize::try_from(room / size).unwrap_or(0));
+    let capacity: i64 = nodes.map(|(_, it)| pod_capacity(it)).sum();
+    let fit = leaders
+        .len()
+        .min(usize::try_from(capacity / size).unwrap_or(0));
     let serving = serving_groups(store);
     if serving < fit {
         return Invariant::GroupsThatFitServe.fail(format!("{serving} groups serve, {fit} fit"));

@@ -400,13 +400,13 @@ fn check_pod(
         Some(Reason::QuotaNeeded) if has_replacement_gate(pod) => Ok(()),
         Some(Reason::GroupScaledDown) if is_above_replicas(store, pod) => Ok(()),
         Some(Reason::GroupSplit) => Ok(()),
-        Some(Reason::WorkerStsLingering)
+        Some(Reason::WorkerStsHeldByFinalizer)
             if commit.before.as_deref().is_some_and(is_terminating) =>
         {
             Ok(())
         }
         // `capacity::check_commit` has verified the reason.
-        Some(Reason::GroupYields) => Ok(()),
+        Some(Reason::GroupReclaimed) => Ok(()),
         Some(Reason::NodeLost) if has_group_lost_node(store, history, uid(pod)) => Ok(()),
         Some(Reason::PodUnreachable)
             if commit.before.as_deref().is_some_and(is_terminating)

@@ -11,7 +11,7 @@ use lws_core::model::{Phase, Pod, state};
 use lws_core::plan::{Intent, Reason, Step};
 use serde_json::Value;
 
-use super::objects::{controller_uid, spares};
+use super::objects::{controller_uid, eviction_surge};
 use super::{Invariant, Violation, ds};
 use crate::actors::kubelet::is_condition_true;
 use crate::actors::number;
@@ -31,7 +31,7 @@ pub fn check_decision(
             let is_terminating = snapshot.lws.meta.is_terminating();
             check_creates(steps, snapshot.lws.meta.uid.as_str(), is_terminating)?;
             for body in steps.iter().filter_map(leader_workload) {
-                check_spares(snapshot, body)?;
+                check_eviction_surge(snapshot, body)?;
             }
             if snapshot.lws.spec.group_identity() == GroupIdentity::Hash {
                 return hash::check_lws_plan(snapshot, steps, *now);
@@ -183,8 +183,8 @@ fn group_state(snapshot: &LwsSnapshot, index: i64, revision: &str) -> Option<Gro
 }
 
 /// Returns the spare groups that a set may start: one per marked leader, up to `maxSurge` or 1.
-fn allowed_spares(snapshot: &LwsSnapshot) -> i32 {
-    if !uses_moves(snapshot) {
+fn allowed_eviction_surge(snapshot: &LwsSnapshot) -> i32 {
+    if !uses_surge_evictions(snapshot) {
         return 0;
     }
     let max_surge = RolloutLimits::from_spec(&snapshot.lws.spec).map_or(0, |it| it.max_surge);
@@ -195,21 +195,24 @@ fn allowed_spares(snapshot: &LwsSnapshot) -> i32 {
     (marked.count() as i32).min(max_surge.max(1) as i32)
 }
 
-fn uses_moves(snapshot: &LwsSnapshot) -> bool {
+fn uses_surge_evictions(snapshot: &LwsSnapshot) -> bool {
     let policy = snapshot.lws.spec.disruption_policy.as_ref();
     policy.is_some_and(|policy| policy.wait_for_replacement_seconds.is_some())
 }
 
-fn stored_spares(snapshot: &LwsSnapshot) -> i64 {
+fn stored_eviction_surge(snapshot: &LwsSnapshot) -> i64 {
     let sts = snapshot.leader_sts.as_ref().map(|it| &it.meta);
     let workload = sts.or(snapshot.deployment.as_ref().map(|it| &it.meta));
-    workload.map_or(0, state::spare_replicas).into()
+    workload.map_or(0, state::surge_eviction_replicas).into()
 }
 
-/// Checks that spares are added only as [allowed](allowed_spares). They may outlast their marks.
-fn check_spares(snapshot: &LwsSnapshot, body: &Value) -> Result<(), Violation> {
-    let (planned, allowed) = (spares(body), i64::from(allowed_spares(snapshot)));
-    if planned > allowed.max(stored_spares(snapshot)) {
+/// Checks that spares are added only as [allowed](allowed_eviction_surge). They may outlast their marks.
+fn check_eviction_surge(snapshot: &LwsSnapshot, body: &Value) -> Result<(), Violation> {
+    let (planned, allowed) = (
+        eviction_surge(body),
+        i64::from(allowed_eviction_surge(snapshot)),
+    );
+    if planned > allowed.max(stored_eviction_surge(snapshot)) {
         return Invariant::MaxSurge.fail(format!("{planned} spares, {allowed} allowed"));
     }
     Ok(())
@@ -222,7 +225,7 @@ fn check_surge(snapshot: &LwsSnapshot, body: &Value) -> Result<(), Violation> {
     };
     let desired = i64::from(limits.desired_replicas);
     let replicas = number(body, "/spec/replicas");
-    if replicas > desired + i64::from(limits.max_surge).max(spares(body)) {
+    if replicas > desired + i64::from(limits.max_surge).max(eviction_surge(body)) {
         return Invariant::MaxSurge.fail(format!("{replicas} groups, {desired} desired"));
     }
     if replicas < desired {
@@ -234,8 +237,8 @@ fn check_surge(snapshot: &LwsSnapshot, body: &Value) -> Result<(), Violation> {
     let revision = crate::actors::label(body, label::REVISION);
     let is_new = current.meta.label(label::REVISION) != revision;
     let scales = current.meta.annotation(annotation::REPLICAS) != desired.to_string();
-    let is_move = stored_spares(snapshot) > 0;
-    if is_new || scales || is_move || i64::from(current.replicas) <= replicas {
+    let is_surge_eviction = stored_eviction_surge(snapshot) > 0;
+    if is_new || scales || is_surge_eviction || i64::from(current.replicas) <= replicas {
         return Ok(());
     }
     // Surge without room gives way to replacing the groups that do not serve in place.
@@ -270,8 +273,8 @@ fn check_max_unavailable(snapshot: &LwsSnapshot, body: &Value) -> Result<(), Vio
     };
     let revision = crate::actors::label(body, label::REVISION);
     // A spare goes once the pods of its index are ready, which the status of their StatefulSet may
-    // not show yet. The suite `moves` checks that against the stored pods.
-    if stored_spares(snapshot) > 0 && current.meta.label(label::REVISION) == revision {
+    // not show yet. The suite `surge_evictions` checks that against the stored pods.
+    if stored_eviction_surge(snapshot) > 0 && current.meta.label(label::REVISION) == revision {
         return Ok(());
     }
     let serving = |replicas: i64, partition: i64| {
@@ -310,8 +313,8 @@ fn is_paused_for(snapshot: &LwsSnapshot, revision: &str) -> bool {
         .leaders
         .iter()
         .map(|it| it.meta.label(label::REVISION));
-    let removes_only_failed_groups =
-        snapshot.stable.is_some() && keys.all(|key| lws.has_worked(key) == (key == revision));
+    let removes_only_failed_groups = snapshot.stable.is_some()
+        && keys.all(|key| lws.was_ever_available(key) == (key == revision));
     lws.meta.annotation(annotation::PAUSED) == "true" && !removes_only_failed_groups
 }
 
@@ -348,7 +351,7 @@ fn sets_true(step: &Step, condition: &str) -> bool {
 /// Checks that all groups are ready in the snapshot.
 fn check_available(snapshot: &LwsSnapshot, step: &Step) -> Result<(), Violation> {
     let desired = i64::from(snapshot.lws.spec.replicas());
-    let ready = if uses_moves(snapshot) && sets_true(step, "Moving") {
+    let ready = if uses_surge_evictions(snapshot) && sets_true(step, "SurgeEviction") {
         // A spare counts too. The readiness gate makes a leader stand for its group.
         let leaders = snapshot.leaders.iter();
         leaders.filter(|pod| pod.is_running_and_ready()).count()

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use lws_api::names::{ds_label, label as labels};
 use serde_json::Value;
 
-use super::capacity::lacks_room;
+use super::capacity::lacks_capacity;
 use super::objects::{elements, group_of, group_size, is_serving, starts_deletion};
 use super::{Invariant, Violation};
 use crate::actors::eviction::EVICTION;
@@ -83,7 +83,7 @@ pub fn check_converged(store: &Store, drained: &BTreeSet<&str>) -> Result<(), Vi
         .list(Kind::LeaderWorkerSet)
         .chain(store.list(Kind::DisaggregatedSet))
     {
-        if is_condition_true(set, "Moving") && !lacks_room(store) {
+        if is_condition_true(set, "SurgeEviction") && !lacks_capacity(store) {
             return Invariant::DrainsEnd.fail(format!("{key} is still moving a group"));
         }
     }

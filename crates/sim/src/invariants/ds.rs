@@ -8,7 +8,7 @@ mod commits;
 mod convergence;
 mod decisions;
 mod history;
-pub mod promises;
+pub mod properties;
 mod read;
 pub mod rollout_step;
 mod stopped;

@@ -51,8 +51,8 @@ pub fn group_of(pod: &Value) -> (&str, &str) {
 }
 
 /// Returns the number of spare groups that is recorded on a leader StatefulSet or Deployment.
-pub fn spares(workload: &Value) -> i64 {
-    annotation(workload, annotations::SPARE_REPLICAS)
+pub fn eviction_surge(workload: &Value) -> i64 {
+    annotation(workload, annotations::SURGE_EVICTION_REPLICAS)
         .parse()
         .unwrap_or(0)
 }

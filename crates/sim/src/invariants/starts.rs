@@ -11,8 +11,8 @@ use lws_core::plan::Reason;
 use serde_json::Value;
 
 use super::objects::{
-    controller_uid, elements, group_size, has_replacement_gate, is_by_manager, is_serving, spares,
-    starts_deletion,
+    controller_uid, elements, eviction_surge, group_size, has_replacement_gate, is_by_manager,
+    is_serving, starts_deletion,
 };
 use super::updated::IMAGE;
 use super::{Invariant, Violation, WriteContext};
@@ -102,7 +102,7 @@ impl History {
         let follows_leader =
             !is_leader(pod) && !leaders(store).any(|leader| uid(leader) == self.group(pod));
         let is_justified = match context.reason {
-            Some(Reason::GroupYields) => spec(store, pod)["capacityPolicy"].is_object(),
+            Some(Reason::GroupReclaimed) => spec(store, pod)["capacityPolicy"].is_object(),
             Some(Reason::GroupBlocksRollout) => !is_updated(store, pod),
             Some(Reason::GroupScaledDown) => true,
             _ => node_name(pod).is_none() || follows_leader,
@@ -163,8 +163,8 @@ impl History {
         // After a scale-down or a failure, more than `maxUnavailable` old groups can be gone.
         let initial = self.initial_groups.get(label(started, ds_label::ROLE));
         let total = old + self.placed_groups(store, started) + unplaced.len();
-        let has_room = initial.is_some_and(|initial| total <= *initial);
-        if !has_room && unplaced.len().saturating_sub(recoveries) as i64 > limit {
+        let has_capacity = initial.is_some_and(|initial| total <= *initial);
+        if !has_capacity && unplaced.len().saturating_sub(recoveries) as i64 > limit {
             return Invariant::StartLimit.fail(format!(
                 "{unplaced:?} are past the gate without their nodes, and the limit is {limit}"
             ));
@@ -185,8 +185,8 @@ impl History {
             let placed_before = self.recovering.get(&slot(store, key, leader));
             let is_missed =
                 placed_before.is_some_and(|before| self.placed_groups(store, leader) < *before);
-            let is_old = !is_updated(store, leader) && !awaits_move(store);
-            (is_old || is_missed) && !is_hash_spare(store, leader)
+            let is_old = !is_updated(store, leader) && !awaits_surge_eviction(store);
+            (is_old || is_missed) && !is_hash_surge_group(store, leader)
         };
         if let Some((key, _)) = denied.iter().find(|(key, leader)| is_recovery(key, leader)) {
             return Invariant::RecoveryFirst.fail(format!("the pod webhook denies {key}"));
@@ -224,10 +224,10 @@ impl History {
 }
 
 /// Returns whether the rollout has yet to begin, so that an old group can also be a new spare.
-fn awaits_move(store: &Store) -> bool {
+fn awaits_surge_eviction(store: &Store) -> bool {
     let set = store.get(&ds_user::key()).or(store.get(&user::demo()));
     set.is_some_and(|set| {
-        elements(&set["status"]["conditions"]).any(|it| it["reason"] == "WaitingForMove")
+        elements(&set["status"]["conditions"]).any(|it| it["reason"] == "WaitingForSurgeEviction")
     })
 }
 
@@ -242,15 +242,16 @@ fn slot(store: &Store, key: &Key, leader: &Value) -> String {
 }
 
 /// Returns whether a waiting leader is only a spare, because all desired groups have started.
-fn is_hash_spare(store: &Store, leader: &Value) -> bool {
+fn is_hash_surge_group(store: &Store, leader: &Value) -> bool {
     let set = label(leader, labels::NAME);
     let Some(deployment) = store.get(&user::key(Kind::Deployment, set)) else {
         return false;
     };
     let started =
         leaders(store).filter(|it| label(it, labels::NAME) == set && !has_replacement_gate(it));
-    let spares = spares(deployment);
-    spares > 0 && started.count() as i64 + spares >= number(deployment, "/spec/replicas")
+    let eviction_surge = eviction_surge(deployment);
+    eviction_surge > 0
+        && started.count() as i64 + eviction_surge >= number(deployment, "/spec/replicas")
 }
 
 /// Returns whether a leader may be waiting for the pods of its predecessor or for a yield.
@@ -258,7 +259,7 @@ fn may_wait(store: &Store, leader: &Value) -> bool {
     let set = label(leader, labels::NAME);
     let mut sets = store.list(Kind::LeaderWorkerSet);
     pods(store).any(|pod| label(pod, labels::NAME) == set && is_terminating(pod))
-        || sets.any(|(_, lws)| lws["status"]["yields"]["groups"].is_array())
+        || sets.any(|(_, lws)| lws["status"]["reclaims"]["groups"].is_array())
 }
 
 /// Counts the old groups in the role of a pod whose owners have not been scaled to zero.

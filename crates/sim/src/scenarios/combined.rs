@@ -24,20 +24,20 @@ const AMPLE: NodeCapacity = [50; 3];
 pub fn scenarios() -> Vec<Scenario> {
     vec![
         Scenario::random("random", [60, 3_000], |rng| random(rng, false)),
-        Scenario::random("moves", [20, 1_000], |rng| random(rng, true)),
+        Scenario::random("surge_evictions", [20, 1_000], |rng| random(rng, true)),
     ]
 }
 
-fn random(rng: &mut Rng, has_moves: bool) -> Case {
+fn random(rng: &mut Rng, has_surge_evictions: bool) -> Case {
     let mut set = Set::random(rng);
     let has_quota = rng.random_bool(0.3);
-    let mut spare_pods = rng.choose(&[0, 0, 1]);
-    if has_moves {
+    let mut free_pods = rng.choose(&[0, 0, 1]);
+    if has_surge_evictions {
         set.role_policies["disruptionPolicy"] = json!({"waitForReplacementSeconds": 40});
-        spare_pods += rng.choose(&[0, 3, 6]);
+        free_pods += rng.choose(&[0, 3, 6]);
     }
     let termination = rng.choose(&[0, 2, 20]);
-    let mut case = on_full_cluster(&set, has_quota, spare_pods).termination_seconds(termination);
+    let mut case = on_full_cluster(&set, has_quota, free_pods).termination_seconds(termination);
     case.setup.max_unavailable_gate = rng.random_bool(0.5);
     if rng.random_bool(0.5) {
         case = case.faults(manager_faults(), 1_000 + rng.u64(..4_000));
@@ -53,8 +53,8 @@ fn random(rng: &mut Rng, has_moves: bool) -> Case {
 
     case = case.then([Wait(30)]);
     let mut incidents = Vec::new();
-    if has_moves {
-        case = case.then(start_moves(&mut set, rng));
+    if has_surge_evictions {
+        case = case.then(start_surge_evictions(&mut set, rng));
         incidents.push(Incident::Eviction);
         if rng.random_bool(0.4) {
             let scaling = rng.choose(&[Incident::ScaleUp, Incident::ScaleDown]);
@@ -79,21 +79,21 @@ fn random(rng: &mut Rng, has_moves: bool) -> Case {
 
     // A scale-up before the rollout, or while that waits for a move, adds groups of the old
     // revision. Those promises would mistake them for recoveries.
-    if has_moves && incidents.contains(&Incident::ScaleUp) {
+    if has_surge_evictions && incidents.contains(&Incident::ScaleUp) {
         case.setup.checks_starts = false;
     }
 
     // A leader that gets a node at once makes the cluster look as if it had room for its workers.
     let looks_spacious =
-        set.role_policies["startupPolicy"] == "LeaderReady" && (spare_pods > 0 || termination <= 2);
+        set.role_policies["startupPolicy"] == "LeaderReady" && (free_pods > 0 || termination <= 2);
     let may_block_groups = looks_spacious || incidents.iter().any(|it| it.may_block_groups());
     // No group yields for a quota.
-    let has_yields = set.role_policies["capacityPolicy"].is_object() && !has_quota;
+    let has_reclaims = set.role_policies["capacityPolicy"].is_object() && !has_quota;
     // Without surge, a rollout finishes if its end state fits, and every role may give up a group.
     // So it must with surge.
     let must_finish = set.roles.iter().all(|role| role.max_unavailable > 0)
         && !incidents.contains(&Incident::ScaleUp)
-        && (has_yields || !may_block_groups);
+        && (has_reclaims || !may_block_groups);
     if !must_finish {
         case = case.then(if has_quota {
             // The manager retries a rejected pod indefinitely, so the cluster would not settle.
@@ -107,7 +107,7 @@ fn random(rng: &mut Rng, has_moves: bool) -> Case {
 }
 
 /// Asks for two evictions, and repeats them once: before or after their wait is over.
-fn start_moves(set: &mut Set, rng: &mut Rng) -> Vec<UserAction> {
+fn start_surge_evictions(set: &mut Set, rng: &mut Rng) -> Vec<UserAction> {
     let mut requests = Incident::Eviction.script(set, rng);
     requests.extend(Incident::Eviction.script(set, rng));
     let mut script = requests.clone();
@@ -120,9 +120,9 @@ fn start_moves(set: &mut Set, rng: &mut Rng) -> Vec<UserAction> {
     script
 }
 
-/// Creates the set on nodes, or under a quota, with room for its replicas and `spare_pods` more.
-fn on_full_cluster(set: &Set, has_quota: bool, spare_pods: i64) -> Case {
-    let first = set.pods_in("first") + spare_pods;
+/// Creates the set on nodes, or under a quota, with room for its replicas and `free_pods` more.
+fn on_full_cluster(set: &Set, has_quota: bool, free_pods: i64) -> Case {
+    let first = set.pods_in("first") + free_pods;
     let second = set.pods_in("second");
     let mut case = set.create();
     let setup = &mut case.setup;

@@ -1,7 +1,7 @@
 //! Checks the promise of the policies: never less serving, for the set or its neighbor, and every
 //! wait names its remedy. [`TradeOff`] lists the exceptions.
 //!
-//! Each [`Story`] runs with its policies, and again as the *control*: without extensions and
+//! Each [`Experiment`] runs with its policies, and again as the *control*: without extensions and
 //! without the order of starts. No room is added. So these scenarios need no idea of what should
 //! finish. The suite `incidents` has the absolute limits.
 
@@ -13,8 +13,8 @@ use strum::IntoEnumIterator as _;
 
 pub use self::limit::{AddedLoss, Limit};
 pub use self::trade_offs::TradeOff;
+use super::experiment::{Experiment, Loss, MissingGroups, Outcome};
 use super::prelude::*;
-use super::story::{Loss, MissingGroups, Outcome, Story};
 use crate::world::{Setup, simulate};
 
 /// The numbers of schedules after which both sides are compared. Chance decides who gets scarce
@@ -31,20 +31,20 @@ const MARGIN_SECONDS: i64 = 10;
 
 pub fn scenarios() -> Vec<Scenario> {
     let mut scenarios = vec![Scenario::random("random", [200, 2_000], |rng| {
-        compared_with_trade_offs(Story::random(rng))
+        compared_with_trade_offs(Experiment::random(rng))
     })];
-    for (name, story) in examples::all() {
+    for (name, experiment) in examples::all() {
         scenarios.push(Scenario::seeded(name, [4, 24], move |seed| {
-            compared(story(seed)).seed(seed)
+            compared(experiment(seed)).seed(seed)
         }));
     }
     scenarios
 }
 
 /// Runs a story with its policies, and checks the outcome against the control.
-pub(super) fn compared(story: Story) -> Case {
-    story.with_policies().check(move |world: &World| {
-        match find_regression(&story, world, &SCHEDULES)? {
+pub(super) fn compared(experiment: Experiment) -> Case {
+    experiment.with_policies().check(move |world: &World| {
+        match find_regression(&experiment, world, &SCHEDULES)? {
             Some(regression) => Err(regression.report),
             None => Ok(()),
         }
@@ -53,18 +53,19 @@ pub(super) fn compared(story: Story) -> Case {
 
 /// Like [`compared`], but accepts a regression that one [`TradeOff`] explains, and prints its
 /// price.
-fn compared_with_trade_offs(story: Story) -> Case {
-    story.with_policies().check(move |world: &World| {
+fn compared_with_trade_offs(experiment: Experiment) -> Case {
+    experiment.with_policies().check(move |world: &World| {
         let seed = world.setup().seed;
         let mut result = Ok(());
         for schedules in [&SCHEDULES[..], &[CONFIRMING_SCHEDULES]] {
-            let Some(Regression { losses, report }) = find_regression(&story, world, schedules)?
+            let Some(Regression { losses, report }) =
+                find_regression(&experiment, world, schedules)?
             else {
                 return Ok(());
             };
-            match find_trade_off(&story, &losses, |variant| passes(variant, seed))? {
+            match find_trade_off(&experiment, &losses, |variant| passes(variant, seed))? {
                 Ok(trade_off) => {
-                    let (load, events) = (story.load_seconds, &story.events);
+                    let (load, events) = (experiment.load_seconds, &experiment.events);
                     println!(
                         "story {seed} loses {losses:?} to the trade-off {trade_off:?}, \
                          with a load of {load} s and {events:?}"
@@ -79,14 +80,19 @@ fn compared_with_trade_offs(story: Story) -> Case {
 }
 
 /// Checks only the [serving time of whole revisions](Outcome::missing_in_model) against the
-/// control, with the same margins and trade-offs. `own` is the outcome of `story` with this `seed`.
-pub(super) fn check_model_seconds(story: &Story, own: Outcome, seed: u64) -> Result<(), String> {
-    let Some(added) = added_model_seconds(story, vec![own], seed)? else {
+/// control, with the same margins and trade-offs. `own` is the outcome of `experiment` with this `seed`.
+pub(super) fn check_model_seconds(
+    experiment: &Experiment,
+    own: Outcome,
+    seed: u64,
+) -> Result<(), String> {
+    let Some(added) = added_model_seconds(experiment, vec![own], seed)? else {
         return Ok(());
     };
     let seconds = added.amount;
-    let passes = |variant: &Story| Ok(added_model_seconds(variant, Vec::new(), seed)?.is_none());
-    match find_trade_off(story, &[added], passes)? {
+    let passes =
+        |variant: &Experiment| Ok(added_model_seconds(variant, Vec::new(), seed)?.is_none());
+    match find_trade_off(experiment, &[added], passes)? {
         Ok(_) => Ok(()),
         Err(reasons) => Err(format!(
             "the policies cost {seconds:.0} s of serving\n{reasons}"
@@ -94,24 +100,24 @@ pub(super) fn check_model_seconds(story: &Story, own: Outcome, seed: u64) -> Res
     }
 }
 
-/// Returns the first trade-off whose circumstance `story` has, whose limits cover all `losses`, and
+/// Returns the first trade-off whose circumstance `experiment` has, whose limits cover all `losses`, and
 /// whose variants pass. The inner error says why the trade-offs do not apply.
 ///
 /// The outer error is that of a variant that breaks an invariant or another absolute rule.
 fn find_trade_off(
-    story: &Story,
+    experiment: &Experiment,
     losses: &[AddedLoss],
-    passes: impl Fn(&Story) -> Result<bool, String>,
+    passes: impl Fn(&Experiment) -> Result<bool, String>,
 ) -> Result<Result<TradeOff, String>, String> {
     let mut reasons = "no trade-off explains that".to_owned();
     for trade_off in TradeOff::iter() {
-        let variants = trade_off.variants(story);
+        let variants = trade_off.variants(experiment);
         if variants.is_empty() {
             continue;
         }
         let mut verdict = losses.iter().try_for_each(|added| {
-            let limit = trade_off.limit(added.loss, story);
-            limit.check(added, story.load_seconds)
+            let limit = trade_off.limit(added.loss, experiment);
+            limit.check(added, experiment.load_seconds)
         });
         for variant in &variants {
             if verdict.is_ok() && !passes(variant)? {
@@ -129,24 +135,24 @@ fn find_trade_off(
 /// Returns the mean loss against the control, if it is beyond the margins. `outcomes` has the first
 /// schedules, as far as they have been played.
 fn added_model_seconds(
-    story: &Story,
+    experiment: &Experiment,
     mut outcomes: Vec<Outcome>,
     seed: u64,
 ) -> Result<Option<AddedLoss>, String> {
-    let margin =
-        timing_margin(Loss::ServingSeconds, story) + exemption(Loss::ServingSeconds, story);
+    let margin = timing_margin(Loss::ServingSeconds, experiment)
+        + exemption(Loss::ServingSeconds, experiment);
     let lost =
         |runs: &[Outcome]| mean_and_variance(runs, |it| it.missing_in_model.seconds() as f64);
     let mut controls = Vec::new();
     for (index, seed) in (seed..seed + SCHEDULES[SCHEDULES.len() - 1]).enumerate() {
-        let play = |case: Case| run(&case.seed(seed).setup).map(|it| Outcome::of(&it, story));
+        let play = |case: Case| run(&case.seed(seed).setup).map(|it| Outcome::of(&it, experiment));
         if outcomes.len() == index {
-            outcomes.push(play(story.with_policies())?);
+            outcomes.push(play(experiment.with_policies())?);
         }
         if lost(&outcomes).0 <= margin {
             return Ok(None);
         }
-        controls.push(play(story.control(&outcomes[index].waiting_drains))?);
+        controls.push(play(experiment.control(&outcomes[index].waiting_drains))?);
         if lost(&outcomes).0 - lost(&controls).0 <= margin {
             return Ok(None);
         }
@@ -162,9 +168,9 @@ fn added_model_seconds(
     })))
 }
 
-fn passes(story: &Story, seed: u64) -> Result<bool, String> {
-    let world = run(&story.with_policies().seed(seed).setup)?;
-    Ok(find_regression(story, &world, &SCHEDULES)?.is_none())
+fn passes(experiment: &Experiment, seed: u64) -> Result<bool, String> {
+    let world = run(&experiment.with_policies().seed(seed).setup)?;
+    Ok(find_regression(experiment, &world, &SCHEDULES)?.is_none())
 }
 
 /// The losses that are higher with the policies.
@@ -173,16 +179,16 @@ struct Regression {
     report: String,
 }
 
-/// Compares `world`, a finished run of `story`, with the control. Fails if a run breaks an absolute
+/// Compares `world`, a finished run of `experiment`, with the control. Fails if a run breaks an absolute
 /// rule.
 fn find_regression(
-    story: &Story,
+    experiment: &Experiment,
     world: &World,
     schedules: &[u64],
 ) -> Result<Option<Regression>, String> {
     let mut runs = Runs::default();
-    runs.add(story, world)?;
-    if runs.is_tie(story) {
+    runs.add(experiment, world)?;
+    if runs.is_tie(experiment) {
         return Ok(None);
     }
     for &count in schedules {
@@ -190,18 +196,18 @@ fn find_regression(
             let mut setup = world.setup().clone();
             setup.seed += runs.outcomes.len() as u64;
             setup.trace = false;
-            runs.add(story, &run(&setup)?)?;
+            runs.add(experiment, &run(&setup)?)?;
         }
-        if runs.regressions(story, 0.0).is_empty() {
+        if runs.regressions(experiment, 0.0).is_empty() {
             return Ok(None);
         }
     }
-    let losses = runs.regressions(story, STANDARD_ERRORS);
+    let losses = runs.regressions(experiment, STANDARD_ERRORS);
     if losses.is_empty() {
         return Ok(None);
     }
     let report = format!(
-        "the policies add {losses:?} in {story:?}\nwith policies: {:?}\ncontrol: {:?}",
+        "the policies add {losses:?} in {experiment:?}\nwith policies: {:?}\ncontrol: {:?}",
         runs.outcomes[0], runs.controls[0]
     );
     Ok(Some(Regression { losses, report }))
@@ -229,38 +235,39 @@ struct Runs {
 impl Runs {
     /// Adds a run with the policies, and runs the control with its schedule. A node returns there
     /// only if its drain has also ended with the policies, so that the control has no more room.
-    fn add(&mut self, story: &Story, world: &World) -> Result<(), String> {
-        let (outcome, seed) = (Outcome::of(world, story), world.setup().seed);
+    fn add(&mut self, experiment: &Experiment, world: &World) -> Result<(), String> {
+        let (outcome, seed) = (Outcome::of(world, experiment), world.setup().seed);
         // This part of the promise needs no control, which would break it too.
-        if let Some(problem) = &outcome.wasted_room {
-            return Err(format!("{problem} with seed {seed} in {story:?}"));
+        if let Some(problem) = &outcome.wasted_capacity {
+            return Err(format!("{problem} with seed {seed} in {experiment:?}"));
         }
-        let mut control = story.control(&outcome.waiting_drains).seed(seed);
+        let mut control = experiment.control(&outcome.waiting_drains).seed(seed);
         control.setup.trace = world.setup().trace;
         self.controls
-            .push(Outcome::of(&run(&control.setup)?, story));
+            .push(Outcome::of(&run(&control.setup)?, experiment));
         self.outcomes.push(outcome);
         Ok(())
     }
 
     /// Returns whether the first schedule has the same losses on both sides. Further schedules are
     /// for stories in which the policies matter, where an unlucky control could hide a fault.
-    fn is_tie(&self, story: &Story) -> bool {
+    fn is_tie(&self, experiment: &Experiment) -> bool {
         let difference = |loss| self.outcomes[0].loss(loss) - self.controls[0].loss(loss);
-        Loss::iter().all(|loss| difference(loss).abs() <= timing_margin(loss, story))
+        Loss::iter().all(|loss| difference(loss).abs() <= timing_margin(loss, experiment))
     }
 
     /// Returns each loss whose mean exceeds that of the control by more than its margin and this
     /// many standard errors, with the difference of the means.
-    fn regressions(&self, story: &Story, standard_errors: f64) -> Vec<AddedLoss> {
+    fn regressions(&self, experiment: &Experiment, standard_errors: f64) -> Vec<AddedLoss> {
         let mut found = Vec::new();
         for loss in Loss::iter() {
             let [(own, own_variance), (control, control_variance)] =
                 [&self.outcomes, &self.controls]
                     .map(|runs| mean_and_variance(runs, |it| it.loss(loss)));
             let noise = ((own_variance + control_variance) / self.outcomes.len() as f64).sqrt();
-            let margin =
-                timing_margin(loss, story) + exemption(loss, story) + self.transfer(loss, story);
+            let margin = timing_margin(loss, experiment)
+                + exemption(loss, experiment)
+                + self.transfer(loss, experiment);
             if own - control > margin + standard_errors * noise {
                 found.push(match loss {
                     Loss::ServingSeconds => self.added_serving_time(loss, |run| &run.missing),
@@ -286,7 +293,7 @@ impl Runs {
 
     /// Returns what one team may lose because the other gains it. A pending group takes the next
     /// free nodes, like any pod, so the scheduler decides who gets those of a crashed neighbor.
-    fn transfer(&self, loss: Loss, story: &Story) -> f64 {
+    fn transfer(&self, loss: Loss, experiment: &Experiment) -> f64 {
         let mut runs = self.outcomes.iter().chain(&self.controls);
         if !runs.any(|run| run.is_contested) {
             return 0.0;
@@ -297,12 +304,14 @@ impl Runs {
             (control - own).max(0.0)
         };
         // The team that waits then starts on other nodes.
-        let restart = (story.termination_seconds + story.load_seconds) as f64;
+        let restart = (experiment.termination_seconds + experiment.load_seconds) as f64;
         match loss {
             Loss::ServingSeconds => gain(Loss::NeighborSeconds) + restart,
             // A spare keeps the nodes while it loads, and until it yields if they are too few.
             Loss::NeighborSeconds => {
-                gain(Loss::ServingSeconds) + restart + story.seconds_of_a_partial_spare() as f64
+                gain(Loss::ServingSeconds)
+                    + restart
+                    + experiment.seconds_of_a_partially_scheduled_surge_group() as f64
             }
             // In the end, the neighbor serves in place of one group.
             Loss::Groups => {
@@ -322,33 +331,33 @@ fn mean_and_variance(runs: &[Outcome], loss: impl Fn(&Outcome) -> f64) -> (f64, 
     (mean, squares / runs.len() as f64)
 }
 
-fn timing_margin(loss: Loss, story: &Story) -> f64 {
+fn timing_margin(loss: Loss, experiment: &Experiment) -> f64 {
     match loss {
-        Loss::ServingSeconds => (MARGIN_SECONDS * story.most_groups()) as f64,
+        Loss::ServingSeconds => (MARGIN_SECONDS * experiment.most_groups()) as f64,
         Loss::NeighborSeconds => MARGIN_SECONDS as f64,
         Loss::Groups | Loss::Drains | Loss::Rollout | Loss::ExtraPods | Loss::FalseStall => 0.0,
     }
 }
 
 /// Returns the intended differences. `docs/design/testing.md` lists the same ones.
-fn exemption(loss: Loss, story: &Story) -> f64 {
-    let termination = story.termination_seconds as i64;
+fn exemption(loss: Loss, experiment: &Experiment) -> f64 {
+    let termination = experiment.termination_seconds as i64;
     match loss {
         // Nothing tells whether a lost node will return, so a Hash group leaves it after
         // `nodeLost.afterSeconds`. The workers of an evicted group stay until its leader has
         // finished its requests. A budget keeps a group serving by draining nodes in turn, and a
         // full cluster then lacks a group during each absence.
         Loss::ServingSeconds => {
-            let early =
-                (termination + story.load_seconds as i64) * story.groups_leaving_too_early();
-            let drains = termination * story.groups_evicted_in_order()
-                + story.seconds_of_consecutive_drains();
+            let early = (termination + experiment.load_seconds as i64)
+                * experiment.groups_leaving_too_early();
+            let drains = termination * experiment.groups_evicted_in_order()
+                + experiment.seconds_of_consecutive_drains();
             // A group that is replaced in place starts only once its old pods are gone.
-            let correction = termination * i64::from(story.is_corrected_in_place());
+            let correction = termination * i64::from(experiment.is_corrected_in_place());
             (early + drains + correction) as f64
         }
         // The neighbor can be waiting for a drained node, which returns that much later.
-        Loss::NeighborSeconds => (termination * story.groups_evicted_in_order()) as f64,
+        Loss::NeighborSeconds => (termination * experiment.groups_evicted_in_order()) as f64,
         _ => 0.0,
     }
 }

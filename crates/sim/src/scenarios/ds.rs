@@ -203,7 +203,10 @@ fn lifecycle() -> Vec<Scenario> {
             .check(serving_pods(4))
             .named("ds_recreated_during_rollout"),
         started(&two_roles)
-            .then([set_finalizers(ds_user::key(), &["example.com/lingering"])])
+            .then([set_finalizers(
+                ds_user::key(),
+                &["example.com/slow-cleanup"],
+            )])
             .then([
                 delete(ds_user::key()),
                 delete(first_child(&two_roles)),

@@ -2,9 +2,9 @@
 //!
 //! Unlike the differential test, this has absolute limits, so a policy that does nothing fails.
 
+use super::experiment::Incident::{Crash, Deletion, Drain, Fault, Hang, Outage, Rollout, Scale};
+use super::experiment::{Experiment, FOREVER, Incident, Outcome};
 use super::prelude::*;
-use super::story::Incident::{Crash, Deletion, Drain, Fault, Hang, Outage, Rollout, Scale};
-use super::story::{FOREVER, Incident, Outcome, Story};
 use crate::actors::kubelet::GPU_FAULT_SECONDS;
 use crate::actors::kubelet::GpuFault::{HangsOnceReady, LeaderExits, PodExits, StartHangs};
 use crate::world::simulate;
@@ -21,9 +21,9 @@ const UNREADY_DEADLINE: u64 = 120;
 /// The default of `nodeLost.afterSeconds`.
 const NODE_LOST_DELAY: u64 = 30;
 /// The time for a yield, and a retry of the pods that a quota has rejected.
-const GIVE_WAY_SECONDS: u64 = 15 + 10;
+const RELEASE_SECONDS: u64 = 15 + 10;
 /// The default of `schedulingDeadlineSeconds`, and then that time.
-const YIELD_SECONDS: u64 = 300 + GIVE_WAY_SECONDS;
+const RECLAIM_SECONDS: u64 = 300 + RELEASE_SECONDS;
 
 /// The time of the two failed starts that, with the crash before them, reach `afterFailures`.
 const TWO_STARTS: u64 = 2 * (GPU_FAULT_SECONDS + MARGIN_SECONDS);
@@ -37,7 +37,7 @@ pub struct Row {
     pub name: &'static str,
     /// The events, each with the seconds that pass before it.
     events: Vec<(u64, Incident)>,
-    room: Room,
+    capacity: Capacity,
     /// The loads that the incident may cost.
     loads: u64,
     /// The time in which lws must notice the incident.
@@ -46,7 +46,7 @@ pub struct Row {
 
 /// The capacity of the cluster beyond the needs of the set.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Room {
+enum Capacity {
     /// Nodes for two more groups.
     Nodes,
     /// Nodes, but no quota.
@@ -56,30 +56,30 @@ enum Room {
 /// Returns the table.
 #[rustfmt::skip]
 pub fn table() -> Vec<Row> {
-    let row = |name, events: &[Incident], room, loads, notice_seconds| Row {
+    let row = |name, events: &[Incident], capacity, loads, notice_seconds| Row {
         name,
         events: events.iter().map(|incident| (60, incident.clone())).collect(),
-        room,
+        capacity,
         loads,
         notice_seconds,
     };
-    let deadline = Story::readme().policies["failurePolicy"]["startupDeadlineSeconds"].as_u64();
+    let deadline = Experiment::readme().policies["failurePolicy"]["startupDeadlineSeconds"].as_u64();
     let hung_start = UNREADY_DEADLINE + MARGIN_SECONDS + deadline.unwrap();
     vec![
-        row("good_rollout",             &[Rollout("v2")],         Room::Nodes,   0, 0),
-        row("bad_rollout",              &[Rollout(BROKEN)],       Room::Nodes,   0, 0),
-        row("drain",                    &[Drain(1, None)],        Room::Nodes,   0, 0),
-        row("crash",                    &[Crash(0, 1)],           Room::Nodes,   1, 0),
-        row("crash_under_a_full_quota", &[Scale(2), Crash(0, 1)], Room::NoQuota, 1, YIELD_SECONDS),
-        row("crash_in_a_bad_rollout",   &[Rollout(MISTYPED), Crash(0, 1)], Room::NoQuota, 1, GIVE_WAY_SECONDS),
-        row("hang",                     &[Hang(0)],               Room::Nodes,   1, UNREADY_DEADLINE),
-        row("lost_node",                &[Outage(1, FOREVER)],    Room::Nodes,   1, NODE_LOST_DELAY),
-        row("deleted_node",             &[Deletion(1)],           Room::Nodes,   1, NODE_LOST_DELAY),
-        row("node_away_for_15_seconds", &[Outage(1, 15)],         Room::Nodes,   0, 15),
-        row("faulty_gpu_ends_its_pod",  &[Fault(1, PodExits)],       Room::Nodes, 1, TWO_STARTS),
-        row("faulty_gpu_ends_leader",   &[Fault(1, LeaderExits)],    Room::Nodes, 1, TWO_STARTS),
-        row("faulty_gpu_hangs_starts",  &[Fault(1, StartHangs)],     Room::Nodes, 1, hung_start),
-        row("faulty_gpu_hangs_later",   &[Fault(1, HangsOnceReady)], Room::Nodes, 3, THREE_HANGS),
+        row("good_rollout",             &[Rollout("v2")],         Capacity::Nodes,   0, 0),
+        row("bad_rollout",              &[Rollout(BROKEN)],       Capacity::Nodes,   0, 0),
+        row("drain",                    &[Drain(1, None)],        Capacity::Nodes,   0, 0),
+        row("crash",                    &[Crash(0, 1)],           Capacity::Nodes,   1, 0),
+        row("crash_under_a_full_quota", &[Scale(2), Crash(0, 1)], Capacity::NoQuota, 1, RECLAIM_SECONDS),
+        row("crash_in_a_bad_rollout",   &[Rollout(MISTYPED), Crash(0, 1)], Capacity::NoQuota, 1, RELEASE_SECONDS),
+        row("hang",                     &[Hang(0)],               Capacity::Nodes,   1, UNREADY_DEADLINE),
+        row("lost_node",                &[Outage(1, FOREVER)],    Capacity::Nodes,   1, NODE_LOST_DELAY),
+        row("deleted_node",             &[Deletion(1)],           Capacity::Nodes,   1, NODE_LOST_DELAY),
+        row("node_away_for_15_seconds", &[Outage(1, 15)],         Capacity::Nodes,   0, 15),
+        row("faulty_gpu_ends_its_pod",  &[Fault(1, PodExits)],       Capacity::Nodes, 1, TWO_STARTS),
+        row("faulty_gpu_ends_leader",   &[Fault(1, LeaderExits)],    Capacity::Nodes, 1, TWO_STARTS),
+        row("faulty_gpu_hangs_starts",  &[Fault(1, StartHangs)],     Capacity::Nodes, 1, hung_start),
+        row("faulty_gpu_hangs_later",   &[Fault(1, HangsOnceReady)], Capacity::Nodes, 3, THREE_HANGS),
     ]
 }
 
@@ -91,16 +91,16 @@ pub fn scenarios() -> Vec<Scenario> {
 impl Row {
     /// Returns the run for a seed, optionally without one field of the manifest.
     pub fn case(&self, seed: u64, omitted: Option<&str>) -> Case {
-        let mut story = self.story(seed);
-        if let (Some(field), Some(policies)) = (omitted, story.policies.as_object_mut()) {
+        let mut experiment = self.experiment(seed);
+        if let (Some(field), Some(policies)) = (omitted, experiment.policies.as_object_mut()) {
             policies.remove(field);
         }
-        let limit = self.limit(&story);
-        assert!(limit < story.rest(), "a lasting outage would pass");
-        let case = story.with_policies().seed(seed);
+        let limit = self.limit(&experiment);
+        assert!(limit < experiment.rest(), "a lasting outage would pass");
+        let case = experiment.with_policies().seed(seed);
         case.check(move |world: &World| {
-            let lost = Outcome::of(world, &story).lost_first_seconds;
-            let message = format!("{lost} s are lost instead of {limit} in {story:?}");
+            let lost = Outcome::of(world, &experiment).lost_first_seconds;
+            let message = format!("{lost} s are lost instead of {limit} in {experiment:?}");
             ensure(lost <= limit, message)
         })
     }
@@ -111,54 +111,54 @@ impl Row {
     /// # Panics
     /// If a run violates an invariant.
     pub fn losses(&self) -> [u64; 2] {
-        let readme = self.story(0);
-        let plain = Story {
+        let readme = self.experiment(0);
+        let plain = Experiment {
             policies: json!({}),
             ..readme.clone()
         };
-        [plain, readme].map(|story| {
+        [plain, readme].map(|experiment| {
             let lost = |seed| {
-                let (world, result) = simulate(&story.with_policies().seed(seed).setup);
+                let (world, result) = simulate(&experiment.with_policies().seed(seed).setup);
                 result.unwrap();
-                Outcome::of(&world, &story).lost_first_seconds
+                Outcome::of(&world, &experiment).lost_first_seconds
             };
             (0..3).map(lost).max().unwrap_or_default()
         })
     }
 
     /// Any 3 successive seeds cover the manifest as it is, with Ordinal identity, and as two roles.
-    fn story(&self, seed: u64) -> Story {
-        let mut story = Story {
+    fn experiment(&self, seed: u64) -> Experiment {
+        let mut experiment = Experiment {
             load_seconds: LOAD_SECONDS,
             warm_load_seconds: LOAD_SECONDS,
-            has_quota: self.room == Room::NoQuota,
+            has_quota: self.capacity == Capacity::NoQuota,
             events: self.events.clone(),
             min_rest: OBSERVED_SECONDS,
-            ..Story::readme()
+            ..Experiment::readme()
         };
         match seed % 3 {
             0 => {}
             1 => {
-                story.is_hash = false;
+                experiment.is_hash = false;
                 // An Ordinal replacement needs the name of the pod on the lost node.
                 let node_lost = json!({"forceDeleteAfterSeconds": 1});
-                story.policies["failurePolicy"]["nodeLost"] = node_lost;
+                experiment.policies["failurePolicy"]["nodeLost"] = node_lost;
             }
-            _ => story.replicas.push(1),
+            _ => experiment.replicas.push(1),
         }
-        if self.room == Room::Nodes {
-            story.spare_pods = 2 * story.size;
+        if self.capacity == Capacity::Nodes {
+            experiment.free_pods = 2 * experiment.size;
         }
-        story
+        experiment
     }
 
     /// Returns the most seconds that the set may lose.
-    fn limit(&self, story: &Story) -> u64 {
+    fn limit(&self, experiment: &Experiment) -> u64 {
         let seconds = self.loads * LOAD_SECONDS + self.notice_seconds;
         match self.events[..] {
             _ if seconds == 0 => 0,
             // The force deletion waits for the grace period of the pod.
-            [(_, Outage(_, FOREVER))] if !story.is_hash => seconds + MARGIN_SECONDS + 30,
+            [(_, Outage(_, FOREVER))] if !experiment.is_hash => seconds + MARGIN_SECONDS + 30,
             _ => seconds + MARGIN_SECONDS,
         }
     }

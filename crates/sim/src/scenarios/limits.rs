@@ -160,10 +160,10 @@ impl Rollout {
 
     /// Limits the nodes or the quota to groups of `size` pods without surge, with fewer spare pods
     /// than a group has. Half of the runs have faults.
-    fn without_spare_capacity(mut self, rng: &mut Rng, size: i64) -> Self {
+    fn without_free_capacity(mut self, rng: &mut Rng, size: i64) -> Self {
         let groups: i64 = self.pools.iter().map(|pool| pool.replicas).sum();
-        let spare = rng.choose(&[0, 0, self.size - 1]);
-        let pods = usize::try_from(groups * size + spare).unwrap();
+        let surge_group = rng.choose(&[0, 0, self.size - 1]);
+        let pods = usize::try_from(groups * size + surge_group).unwrap();
         self.case.setup.capacity = rng.choose(&[Capacity::Nodes(pods), Capacity::Quota(pods)]);
         if rng.random_bool(0.5) {
             self = self.with_faults();
@@ -318,16 +318,16 @@ pub fn full_cluster_scenarios() -> Vec<Scenario> {
         scenario("lws_surge", 24, |rng| {
             let size = rng.choose(&[2, 3]);
             Rollout::lws_with_surge(rng, size)
-                .without_spare_capacity(rng, size)
+                .without_free_capacity(rng, size)
                 .then([image("v2")])
         }),
         scenario("lws_more_and_smaller_groups", 12, |rng| {
-            let rollout = Rollout::lws_with_surge(rng, 4).without_spare_capacity(rng, 4);
+            let rollout = Rollout::lws_with_surge(rng, 4).without_free_capacity(rng, 4);
             let replicas = 2 * rollout.pools[0].replicas;
             rollout.then([reshape(replicas, 2)])
         }),
         scenario("lws_larger_groups", 12, |rng| {
-            let rollout = Rollout::lws_with_surge(rng, 2).without_spare_capacity(rng, 3);
+            let rollout = Rollout::lws_with_surge(rng, 2).without_free_capacity(rng, 3);
             let replicas = rollout.pools[0].replicas;
             rollout.then([reshape(replicas, 3)])
         }),
@@ -361,7 +361,7 @@ pub fn full_cluster_scenarios() -> Vec<Scenario> {
             let pools = [(); 2].map(|()| Pool::with_surge(rng, &[2, 3]));
             let size = rng.choose(&[1, 2, 3]);
             Rollout::ds_with_real_children(rng, pools, size)
-                .without_spare_capacity(rng, size)
+                .without_free_capacity(rng, size)
                 .then([images("v2")])
         }),
         scenario("ds_role_of_one_group", 12, |rng| {
@@ -374,20 +374,20 @@ pub fn full_cluster_scenarios() -> Vec<Scenario> {
             if rng.random_bool(0.3) {
                 rollout = rollout.into_sub_roles();
             }
-            rollout.without_spare_capacity(rng, 2).then([images("v2")])
+            rollout.without_free_capacity(rng, 2).then([images("v2")])
         }),
         scenario("ds_sub_roles_surge", 6, |rng| {
             let pools = [(); 2].map(|()| Pool::with_surge(rng, &[2]));
             Rollout::ds_with_real_children(rng, pools, 2)
                 .into_sub_roles()
-                .without_spare_capacity(rng, 2)
+                .without_free_capacity(rng, 2)
                 .then([images("v2")])
         }),
         scenario("ds_slices_surge", 4, |rng| {
             let pools = [(); 2].map(|()| Pool::with_surge(rng, &[2]));
             let mut rollout = Rollout::ds_with_real_children(rng, pools, 2);
             rollout.manifest()["spec"]["slices"] = json!(2);
-            rollout.without_spare_capacity(rng, 4).then([images("v2")])
+            rollout.without_free_capacity(rng, 4).then([images("v2")])
         }),
         scenario("ds_more_and_smaller_groups", 8, |rng| {
             let pools = [(); 2].map(|()| Pool {
@@ -402,7 +402,7 @@ pub fn full_cluster_scenarios() -> Vec<Scenario> {
                 json_patch::merge(&mut role["spec"], &patch.0);
             }
             let edit = AdmittedPatch(ds_user::key(), json!({"spec": {"roles": roles}}));
-            rollout.without_spare_capacity(rng, 4).then([edit])
+            rollout.without_free_capacity(rng, 4).then([edit])
         }),
     ]
 }

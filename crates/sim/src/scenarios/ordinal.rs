@@ -63,7 +63,7 @@ fn lifecycle() -> Vec<Scenario> {
             .named("lws_deleted_with_orphaning"),
         running()
             .then([
-                set_finalizers(demo(), &["example.com/lingering"]),
+                set_finalizers(demo(), &["example.com/slow-cleanup"]),
                 delete(demo()),
             ])
             .then([delete(key(Kind::Service, "demo")), Wait(60)])

@@ -38,14 +38,15 @@ pub fn scenarios() -> Vec<Scenario> {
 
 /// Removes groups in every way while a finalizer keeps each pod until its whole group has exited.
 fn job_finalizers() -> Vec<Scenario> {
-    let lingering =
+    let held_by_finalizer =
         json!({"size": 2, "workerTemplate": {"metadata": {"finalizers": [JOB_FINALIZER]}}});
     let mut all = Vec::new();
     for (identity, spec) in [
         ("ordinal", LwsSpec::new(2, 2)),
         ("hash", LwsSpec::new(2, 2).hash()),
     ] {
-        let running = Case::running(spec.template(lingering.clone())).termination_seconds(5);
+        let running =
+            Case::running(spec.template(held_by_finalizer.clone())).termination_seconds(5);
         for (name, action, pods) in [
             ("scale_down", scale(1), 2),
             ("rollout", image("v2"), 4),
@@ -61,7 +62,7 @@ fn job_finalizers() -> Vec<Scenario> {
     let mut ds = DsSpec::uniform(&[2], (0, 1)).manifest();
     json_patch::merge(
         &mut ds["spec"]["roles"][0]["spec"]["leaderWorkerTemplate"],
-        &lingering,
+        &held_by_finalizer,
     );
     all.push(
         Case::ds_with_real_children(ds)

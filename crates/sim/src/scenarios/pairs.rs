@@ -1,15 +1,15 @@
 //! Two things at once: an [`Event`](cell::Event) meets a set in some [`State`].
 //!
 //! The expected result of a [`Cell`] follows from its nodes and images, and from no rule of lws.
-//! `docs/design/testing.md` states the promises that [`promises`] checks.
+//! `docs/design/testing.md` states the promises that [`properties`] checks.
 
 mod cell;
 mod examples;
-mod promises;
+mod properties;
 mod remedy;
 mod repeated_deletions;
 
-use self::cell::{Annotation, Cell, Room, Shape, State};
+use self::cell::{Annotation, Capacity, Cell, Shape, State};
 use super::prelude::*;
 
 pub fn scenarios() -> Vec<Scenario> {
@@ -36,19 +36,19 @@ pub fn scenarios() -> Vec<Scenario> {
 /// Returns whether a cell has one group per role, and what the guide asks for. A rollout that waits
 /// has room for one group less, and one that is half done needs more groups.
 fn is_usual(cell: &Cell) -> bool {
-    let room = match (cell.shape, cell.state) {
-        (Shape::OneGroup, State::Waiting) => Room::None,
-        (Shape::OneAndOne, State::Waiting) => Room::OneGroup,
-        (Shape::OneGroup | Shape::OneAndOne | Shape::OneAndThree, _) => Room::EachRole,
-        (Shape::FourGroups, state) if state.is_half_done() => Room::EachRole,
+    let capacity = match (cell.shape, cell.state) {
+        (Shape::OneGroup, State::Waiting) => Capacity::None,
+        (Shape::OneAndOne, State::Waiting) => Capacity::OneGroup,
+        (Shape::OneGroup | Shape::OneAndOne | Shape::OneAndThree, _) => Capacity::EachRole,
+        (Shape::FourGroups, state) if state.is_half_done() => Capacity::EachRole,
         _ => return false,
     };
-    cell.annotation == Annotation::WithRoom && cell.room == room
+    cell.annotation == Annotation::WithCapacity && cell.capacity == capacity
 }
 
 fn case(cell: Cell) -> Case {
-    let story = cell.story();
-    story
+    let experiment = cell.experiment();
+    experiment
         .with_policies()
-        .check(move |world: &World| promises::check(cell, &story, world))
+        .check(move |world: &World| properties::check(cell, &experiment, world))
 }

@@ -5,7 +5,7 @@
 use super::ds::{apply_spec, with_first_role};
 use super::failure_policy::grace_periods;
 use super::prelude::*;
-use super::yields::serving;
+use super::reclaims::serving;
 
 pub fn scenarios() -> Vec<Scenario> {
     let policies = json!({

@@ -13,12 +13,12 @@ mod forecast;
 
 use std::path::Path;
 
-use lws_core::forecast::{OVERRIDES_WITH_ROOM, OVERRIDES_WITHOUT_ROOM};
+use lws_core::forecast::{OVERRIDES_WITH_CAPACITY, OVERRIDES_WITHOUT_CAPACITY};
 
 use self::Expected::{Down, Up, Waits};
+use super::experiment::Incident::{Crash, DrainAll, Rollout, Scale};
+use super::experiment::{Experiment, HANDOVER_SECONDS, Loss, Outcome, Placement};
 use super::prelude::*;
-use super::story::Incident::{Crash, DrainAll, Rollout, Scale};
-use super::story::{HANDOVER_SECONDS, Loss, Outcome, Placement, Story};
 use crate::level::Level;
 
 /// The time that an outage may take beyond its load, for old pods to exit and new ones to start.
@@ -68,7 +68,7 @@ const OPERATIONS: [(Operation, &str); 6] = [
 
 struct Shape {
     title: &'static str,
-    set: Story,
+    set: Experiment,
     /// The results as published, with the first annotation, and with the second.
     expected: [[Expected; 6]; 3],
 }
@@ -85,7 +85,7 @@ fn table() -> Vec<Shape> {
     ];
     vec![
         shape("llm-d, prefill/decode",
-              Story { is_hash: true, ..set(&[(1, 1, DEFAULT), (1, 1, SURGE)]) }, [
+              Experiment { is_hash: true, ..set(&[(1, 1, DEFAULT), (1, 1, SURGE)]) }, [
             [Up,   Waits, Up,   Up,   Down, Down],
             [Up,   Waits, Up,   Up,   Up,   Down],
             [Up,   Waits, Up,   Up,   Down, Down],
@@ -93,20 +93,20 @@ fn table() -> Vec<Shape> {
         shape("llm-d, wide expert parallelism", pair(2), single_groups),
         shape("llm-d, the same without roles", set(&[(1, 2, DEFAULT)]), single_groups),
         shape("Upstream, basic vLLM", pair(1), single_groups),
-        shape("Upstream, vLLM in two slices", Story { slices: 2, ..pair(1) }, [
+        shape("Upstream, vLLM in two slices", Experiment { slices: 2, ..pair(1) }, [
             [Down, Down,  Down, Down, Down, Up],
             [Up,   Waits, Up,   Up,   Up,   Up],
             [Down, Down,  Down, Down, Up,   Up],
         ]),
         shape("Upstream, topology-aware vLLM",
-              Story { placement: Placement::ExclusiveSlice, ..pair(1) }, single_groups),
+              Experiment { placement: Placement::ExclusiveSlice, ..pair(1) }, single_groups),
         shape("Upstream, three roles", set(&[(4, 2, SURGE), (2, 1, SURGE), (2, 1, SURGE)]), [
             [Up,   Waits, Up,   Up,   Down, Up],
             [Up,   Waits, Up,   Up,   Up,   Up],
             [Up,   Waits, Up,   Up,   Up,   Up],
         ]),
         shape("Upstream, exclusive placement",
-              Story { placement: Placement::ExclusiveGroup, ..set(&[(3, 4, DEFAULT)]) }, [
+              Experiment { placement: Placement::ExclusiveGroup, ..set(&[(3, 4, DEFAULT)]) }, [
             [Up,   Up,    Up,   Up,   Down, Up],
             [Up,   Waits, Up,   Up,   Up,   Up],
             [Up,   Up,    Up,   Up,   Up,   Up],
@@ -121,12 +121,12 @@ fn table() -> Vec<Shape> {
 }
 
 /// Returns a set without policies, from the groups, the size and the limits of each role.
-pub(super) fn set(roles: &[(i64, i64, (i64, i64))]) -> Story {
-    Story {
+pub(super) fn set(roles: &[(i64, i64, (i64, i64))]) -> Experiment {
+    Experiment {
         replicas: roles.iter().map(|role| role.0).collect(),
         per_role: roles.iter().map(|role| (role.1, role.2)).collect(),
         policies: json!({}),
-        ..Story::default()
+        ..Experiment::default()
     }
 }
 
@@ -163,19 +163,19 @@ pub fn scenarios() -> Vec<Scenario> {
 /// crashed groups.
 fn crash_in_a_waiting_rollout(seed: u64) -> Case {
     let (decodes, size) = [(1, 1), (1, 2), (2, 2)][seed as usize % 3];
-    let story = Story {
+    let experiment = Experiment {
         is_hash: seed % 2 == 1,
         policies: json!({"capacityPolicy": {}}),
         events: vec![(60, Rollout("v2")), (100, Crash(seed as usize / 2 % 2, 0))],
         ..set(&[(1, size, SURGE), (decodes, size, SURGE)])
     };
-    let case = story.with_policies().seed(seed);
+    let case = experiment.with_policies().seed(seed);
     case.check(move |world: &World| {
-        let outcome = Outcome::of(world, &story);
-        let limit = story.load_seconds + HANDOVER_SECONDS;
+        let outcome = Outcome::of(world, &experiment);
+        let limit = experiment.load_seconds + HANDOVER_SECONDS;
         ensure(
             outcome.down_seconds <= limit,
-            format!("{outcome:?} in {story:?}"),
+            format!("{outcome:?} in {experiment:?}"),
         )
     })
 }
@@ -185,59 +185,65 @@ impl Shape {
         let cell = seed as usize % CELLS_PER_SHAPE;
         let (row, column) = (cell / OPERATIONS.len(), cell % OPERATIONS.len());
         let (operation, expected) = (OPERATIONS[column].0, self.expected[row][column]);
-        let story = Story {
+        let experiment = Experiment {
             overrides: row.checked_sub(1).map(recommended_overrides),
-            ..self.story(operation, load_seconds)
+            ..self.experiment(operation, load_seconds)
         };
         let down_seconds = match (expected, operation) {
             (Up | Waits, _) => 0..=0,
             (Down, Operation::BadImage | Operation::ScaleDown | Operation::Drains) => 1..=u64::MAX,
             (Down, _) => 1..=load_seconds + MARGIN_SECONDS,
         };
-        let case = story.with_policies().seed(seed);
+        let case = experiment.with_policies().seed(seed);
         case.check(move |world: &World| {
-            let outcome = Outcome::of(world, &story);
+            let outcome = Outcome::of(world, &experiment);
             let holds = down_seconds.contains(&outcome.down_seconds)
                 && outcome.lacks_rollout == (expected == Waits)
                 && outcome.loss(Loss::Rollout) == 0.0
                 && outcome.loss(Loss::Groups) == 0.0
                 && (expected == Waits || outcome.loss(Loss::ExtraPods) == 0.0)
                 && world.longest_drain().is_some();
-            let message = format!("{operation:?} should be {expected:?}: {outcome:?} in {story:?}");
+            let message =
+                format!("{operation:?} should be {expected:?}: {outcome:?} in {experiment:?}");
             ensure(holds, message)
         })
     }
 
-    fn story(&self, operation: Operation, load_seconds: u64) -> Story {
-        let mut story = Story {
+    fn experiment(&self, operation: Operation, load_seconds: u64) -> Experiment {
+        let mut experiment = Experiment {
             load_seconds,
             warm_load_seconds: load_seconds,
             min_rest: OBSERVED_LOADS * load_seconds,
             ..self.set.clone()
         };
         if operation != Operation::FullPool {
-            let sizes = story.per_role.iter().map(|(size, _)| size);
-            story.spare_pods = story.slices * sizes.sum::<i64>();
-            story.is_room_in_first_rack = story.placement == Placement::ExclusiveSlice;
+            let sizes = experiment.per_role.iter().map(|(size, _)| size);
+            experiment.free_pods = experiment.slices * sizes.sum::<i64>();
+            experiment.is_capacity_in_first_rack =
+                experiment.placement == Placement::ExclusiveSlice;
         }
-        let (bad, fix) = ((60, Rollout(BROKEN)), (story.min_rest, Rollout("v2")));
-        story.events = match operation {
+        let (bad, fix) = ((60, Rollout(BROKEN)), (experiment.min_rest, Rollout("v2")));
+        experiment.events = match operation {
             Operation::Rollout | Operation::FullPool => vec![(60, Rollout("v2"))],
             Operation::BadImage => vec![bad, fix],
             Operation::ScaleDown => {
-                story.replicas[0] = story.replicas[0].max(2);
-                vec![bad, (2 * load_seconds, Scale(story.replicas[0] - 1)), fix]
+                experiment.replicas[0] = experiment.replicas[0].max(2);
+                vec![
+                    bad,
+                    (2 * load_seconds, Scale(experiment.replicas[0] - 1)),
+                    fix,
+                ]
             }
             Operation::Drains => vec![(60, DrainAll)],
             Operation::Crash => vec![(60, Crash(0, 1))],
         };
-        story
+        experiment
     }
 }
 
 /// Returns the annotation for a cluster with room (0), or for one without (1).
 pub(super) fn recommended_overrides(index: usize) -> String {
-    [OVERRIDES_WITH_ROOM, OVERRIDES_WITHOUT_ROOM][index].to_owned()
+    [OVERRIDES_WITH_CAPACITY, OVERRIDES_WITHOUT_CAPACITY][index].to_owned()
 }
 
 /// Reads a page in `docs/`. With `include_str!`, each edit of it would recompile the simulator.

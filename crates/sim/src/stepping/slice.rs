@@ -98,8 +98,8 @@ fn apply(rollout: &mut SliceRollout, step: &ReplicaStep) {
         counts.ready = counts.ready.min(replicas);
         counts.committed = counts.committed.min(replicas);
     };
-    if let Some(active) = step.active.and_then(|index| rollout.old.get_mut(index)) {
-        for (counts, replicas) in zip(active, &step.old) {
+    if let Some(retiring) = step.retiring.and_then(|index| rollout.old.get_mut(index)) {
+        for (counts, replicas) in zip(retiring, &step.old) {
             resize(counts, *replicas);
         }
     }

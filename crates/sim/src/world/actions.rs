@@ -196,9 +196,9 @@ impl World {
             let action = Action::Write("namespace-controller", write);
             actions.push((action, Actor::GarbageCollector));
         }
-        let has_room = self.setup.capacity.can_bind_pod(&self.store);
+        let has_capacity = self.setup.capacity.can_bind_pod(&self.store);
         for (key, pod) in self.store.list(Kind::Pod) {
-            if let Err(mark) = child_lws::kubelet(key, pod, has_room) {
+            if let Err(mark) = child_lws::kubelet(key, pod, has_capacity) {
                 actions.push((Action::Child(key.clone(), mark), Actor::Kubelet));
             }
             let binds = |event: &Event| *event == Event::Bind && self.setup.has_scheduler();

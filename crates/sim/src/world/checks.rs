@@ -48,7 +48,7 @@ impl World {
             if commit.key.kind == Kind::ComputeDomain {
                 continue;
             }
-            capacity::check_no_room_is_taken(&commit)?;
+            capacity::check_no_capacity_is_taken(&commit)?;
             capacity::check_commit(&self.store, &commit, context)?;
             if self.setup.checks_starts {
                 let may_be_unaware = self.history.writes_may_repeat;
@@ -121,12 +121,17 @@ impl World {
         }
         disruption::check_converged(&self.store, &self.drains.nodes)?;
         compute_domains::check_converged(&self.store)?;
-        let lacks_room = self.setup.node_capacity.is_some() && capacity::lacks_room(&self.store);
+        let lacks_capacity =
+            self.setup.node_capacity.is_some() && capacity::lacks_capacity(&self.store);
         if self.setup.node_capacity.is_some() {
             capacity::check_converged(&self.store)?;
         }
         if let Some(ds) = &self.setup.ds {
-            return ds::check_converged(&self.store, &self.ds_history, ds.may_stall || lacks_room);
+            return ds::check_converged(
+                &self.store,
+                &self.ds_history,
+                ds.may_stall || lacks_capacity,
+            );
         }
         let processes = self.processes.iter().enumerate();
         let active = processes.filter(|(_, manager)| manager.as_ref().is_some_and(|m| m.is_active));
@@ -134,7 +139,7 @@ impl World {
         if self.setup.gangs.is_some() {
             return gang::check_converged(&self.store, &self.gang_history, &self.history, &active);
         }
-        if lacks_room {
+        if lacks_capacity {
             return check_deletions(&self.store, &self.history, &active);
         }
         check_converged(&self.store, &self.history, &active)

@@ -6,7 +6,7 @@ use jiff::{SignedDuration, Timestamp};
 use lws_api::names::label as names;
 use lws_api::names::{ds_label, label::NAME};
 use lws_core::admission::pod::labeled_lws;
-use lws_core::faulty_nodes::AvoidedNodes;
+use lws_core::policies::faulty_nodes::AvoidedNodes;
 use serde_json::{Value, json};
 
 use super::nodes::OutageKind;

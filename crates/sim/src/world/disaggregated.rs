@@ -25,9 +25,9 @@ impl World {
             }
             ChildMode::Real => actions.extend(self.workload_actions(true)),
         }
-        let has_room = self.setup.capacity.can_bind_pod(&self.store);
+        let has_capacity = self.setup.capacity.can_bind_pod(&self.store);
         for (key, pod) in self.store.list(Kind::Pod) {
-            match child_lws::kubelet(key, pod, has_room) {
+            match child_lws::kubelet(key, pod, has_capacity) {
                 Ok(Some(Event::Bind)) if self.setup.node_capacity.is_some() => {}
                 Ok(Some(event)) => {
                     actions.push((Action::Kubelet(key.clone(), event), Actor::Kubelet))

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use k8s_openapi::api::core::v1::NodeSpec;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Preconditions};
-use lws_core::disruption::eviction::{
+use lws_core::model::{Meta, ObjectKey};
+use lws_core::policies::disruption::eviction::{
     EvictionDecision, EvictionRequest, decide, is_draining, is_new,
 };
-use lws_core::model::{Meta, ObjectKey};
 use serde::Deserialize;
 use serde_json::json;
 
@@ -213,7 +213,10 @@ impl World {
         let is_scheduled = stored.is_some_and(|pod| node_name(pod).is_some());
         match self.ask_webhook(request) {
             EvictionDecision::Refuse(_)
-                if self.setup.mutation.is(Mutant::EvictsBeforeTheSpareServes) =>
+                if self
+                    .setup
+                    .mutation
+                    .is(Mutant::EvictsBeforeTheSurgeGroupServes) =>
             {
                 eviction::evict(&mut self.store, request)
             }

@@ -7,7 +7,7 @@ use serde_json::json;
 use super::{Action, Actor, NODES, World, wall_time};
 use crate::actors::kubelet::Event;
 use crate::actors::scheduler::{is_live, node_name};
-use crate::actors::{Write, is_ready, placement, takes_room};
+use crate::actors::{Write, is_ready, occupies_capacity, placement};
 use crate::apiserver::{Cascade, Key, Kind, is_terminating};
 use crate::invariants::{Violation, WriteContext};
 
@@ -133,7 +133,7 @@ impl World {
         let pods = self.store.list(Kind::Pod).filter(|(_, pod)| {
             let is_handled = match outage.kind {
                 OutageKind::Partition | OutageKind::Shutdown => is_terminating(pod),
-                OutageKind::Deletion => !takes_room(pod),
+                OutageKind::Deletion => !occupies_capacity(pod),
             };
             node_name(pod) == Some(outage.node) && is_live(pod) && !is_handled
         });

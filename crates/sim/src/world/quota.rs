@@ -13,7 +13,7 @@ use crate::actors::capacity::Capacity;
 use crate::actors::kubelet::FORBIDDEN;
 use crate::actors::{annotation, is_leader, label, number};
 use crate::apiserver::{Commit, Key};
-use crate::invariants::capacity::lacks_room;
+use crate::invariants::capacity::lacks_capacity;
 use crate::invariants::objects::controller_uid;
 use crate::mutants::Mutant;
 
@@ -47,7 +47,7 @@ impl World {
     /// Asks the webhook of a manager, whose cache may be stale.
     pub(super) fn webhook_denies(&self, key: &Key, pod: &Value) -> bool {
         if self.setup.mutation.is(Mutant::DeniesAllLeaders) {
-            return is_leader(pod) && lacks_room(&self.store);
+            return is_leader(pod) && lacks_capacity(&self.store);
         }
         if self.setup.mutation.is(Mutant::IgnoresStartOrder) {
             return false;

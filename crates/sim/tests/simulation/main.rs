@@ -32,9 +32,9 @@ mod suites {
 
     suite_tests! {
         ordinal, hash, disruption, drains, failure_policy, rejections, gang, managers, node_loss,
-        policy_defaults, moves,
+        policy_defaults, surge_evictions,
         ds, ds_safe_rollouts, ds_scaling_policy, ds_steps, rollouts, min_ready, stopped, limits,
-        full_cluster, ownership, other_writers, write_back, yields, avoidance, combined,
+        full_cluster, ownership, other_writers, write_back, reclaims, avoidance, combined,
         differential, incidents, corrections, pool_upgrades, compute_domains, requests, crashes,
         published, pairs
     }

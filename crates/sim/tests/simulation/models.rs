@@ -5,7 +5,7 @@ mod autoscaler;
 mod conformance_view;
 mod deployment;
 mod ds_convergence;
-mod ds_promises;
+mod ds_properties;
 mod gang_api;
 mod gang_invariants;
 mod go_client;

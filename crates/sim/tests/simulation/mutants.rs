@@ -50,10 +50,10 @@ const DETECTIONS: &[(Mutant, Invariant, &str)] = &[
     (ExtraGroup, MaxSurge, "ordinal/rollout"),
     (ExtraGroup, MaxSurge, "hash/rollout_without_surge"),
     (SkipsLastGroup, RolloutCompletes, "ordinal/rollout"),
-    (NeverYields, GroupsThatFitServe, "yields/ordinal_leader_ready"),
-    (YieldsWithoutChecks, JustifiedPodDeletion, "yields/ordinal_room_appears_while_the_pod_watch_stalls"),
-    (SkipsYieldBackoff, NoRepeatedDeletion, "yields/ordinal_no_rack_fits"),
-    (SkipsYieldBackoff, NoRepeatedDeletion, "yields/hash_no_rack_fits"),
+    (NeverReclaims, GroupsThatFitServe, "reclaims/ordinal_leader_ready"),
+    (ReclaimsWithoutChecks, JustifiedPodDeletion, "reclaims/ordinal_room_appears_while_the_pod_watch_stalls"),
+    (SkipsReclaimBackoff, NoRepeatedDeletion, "reclaims/ordinal_no_rack_fits"),
+    (SkipsReclaimBackoff, NoRepeatedDeletion, "reclaims/hash_no_rack_fits"),
     (IgnoresStartOrder, StartLimit, "combined/random"),
     (DeniesAllLeaders, RecoveryFirst, "combined/random"),
     (SkipsDisruptionBudgets, DisruptionBudget, "drains/two_drains_at_once"),
@@ -83,8 +83,8 @@ const REGRESSIONS: &[(Mutant, &str)] = &[
     (RecreatesLate, "differential/young_group_is_recreated_at_once"),
     (IgnoresNodePools, "differential/group_stays_on_the_only_node_of_its_pool"),
     (StallsAtOnce, "differential/deadline_does_not_stop_a_rollout_that_advances"),
-    (KeepsPendingSpares, "differential/spare_leaves_the_quota_to_a_crashed_group"),
-    (EvictsBeforeTheSpareServes, "incidents/drain"),
+    (KeepsPendingSurgeGroups, "differential/spare_leaves_the_quota_to_a_crashed_group"),
+    (EvictsBeforeTheSurgeGroupServes, "incidents/drain"),
 ];
 
 #[test]

@@ -113,10 +113,10 @@ fn predicted_outage(kind: Kind, old: Value, new: Value) -> [bool; 2] {
     };
     let is_down = |outcome: &Outcome| matches!(outcome, Outcome::Down { .. });
     match forecast(subject, None).unwrap().outcomes.rollout {
-        Outcome::DependsOnRoom {
-            with_room,
-            without_room,
-        } => [is_down(&with_room), is_down(&without_room)],
+        Outcome::DependsOnCapacity {
+            with_capacity,
+            without_capacity,
+        } => [is_down(&with_capacity), is_down(&without_capacity)],
         certain => [is_down(&certain); 2],
     }
 }

@@ -34,7 +34,7 @@ pub fn objects(state: &NamespaceState) -> impl Iterator<Item = (Kind, &Object)> 
 /// too, because the status leaves out its spare group.
 pub fn first_unavailable(state: &NamespaceState) -> Option<&Object> {
     let (mut lws, mut ds) = (state.all(Kind::Lws), state.all(Kind::DisaggregatedSet));
-    lws.find(|lws| !state.is_available(lws.name()) || lws.is("Moving"))
+    lws.find(|lws| !state.is_available(lws.name()) || lws.is("SurgeEviction"))
         .or_else(|| ds.find(|ds| !state.is_ds_available(ds.name())))
 }
 

@@ -96,7 +96,7 @@ async fn drain_starts_the_replacement_first() -> Result<()> {
         let [_, worker] = start(ctx, &in_pool(ctx)?, 2).await?;
         let since = ctx.history_position();
         let is_shown = async {
-            wait_for_state(ctx, "Moving").await?;
+            wait_for_state(ctx, "SurgeEviction").await?;
             ctx.wait_for_pods("llm", 2 * SIZE).await?;
             ctx.plugin(&["status", "llm"]).await
         };
@@ -195,7 +195,7 @@ async fn half_scheduled_groups_stop_blocking_each_other() -> Result<()> {
             state.serving_groups().len() == 1
         })
         .await?;
-        ctx.wait_for_event("Normal", "GroupYielded", "").await
+        ctx.wait_for_event("Normal", "GroupReclaimed", "").await
     })
     .await
 }

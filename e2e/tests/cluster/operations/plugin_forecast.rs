@@ -28,7 +28,7 @@ async fn status_knows_whether_there_is_room() -> Result<()> {
         Obstacle::Quota,
         Obstacle::NoFreeDomain,
     ];
-    on_shared_cluster(async |ctx| ctx.for_every_case(6, cases, lose_room).await).await
+    on_shared_cluster(async |ctx| ctx.for_every_case(6, cases, lose_capacity).await).await
 }
 
 #[tokio::test]
@@ -38,13 +38,13 @@ async fn room_is_unknown_with_resource_claims() -> Result<()> {
         ctx.add_gpu_nodes("a", 2, 8).await?;
         ctx.create_and_wait(LwsBuilder::new("demo", 1, 1).pod(ctx.gpu_pod(8)))
             .await?;
-        wait_for_room(ctx, "/reason", "devices").await
+        wait_for_capacity(ctx, "/reason", "devices").await
     })
     .await
 }
 
 /// Starts with room, so that only the obstacle can explain its absence.
-async fn lose_room(ctx: &TestContext, obstacle: Obstacle) -> Result<()> {
+async fn lose_capacity(ctx: &TestContext, obstacle: Obstacle) -> Result<()> {
     let mut set = LwsBuilder::new("demo", 1, 2).pod(ctx.gpu_pod(8));
     if obstacle == Obstacle::NoFreeDomain {
         set = set.metadata(json!({"annotations": {EXCLUSIVE_TOPOLOGY: "rack"}}));
@@ -52,7 +52,7 @@ async fn lose_room(ctx: &TestContext, obstacle: Obstacle) -> Result<()> {
     ctx.add_gpu_nodes("used", 2, 8).await?;
     ctx.create_and_wait(set).await?;
     let free = ctx.add_gpu_nodes("free", 2, 8).await?.join(" ");
-    wait_for_room(ctx, "/answer", "yes").await?;
+    wait_for_capacity(ctx, "/answer", "yes").await?;
 
     let lack = match obstacle {
         Obstacle::FullPool => {
@@ -91,7 +91,7 @@ async fn lose_room(ctx: &TestContext, obstacle: Obstacle) -> Result<()> {
             "domain"
         }
     };
-    wait_for_room(ctx, "/lack/kind", lack).await?;
+    wait_for_capacity(ctx, "/lack/kind", lack).await?;
     let output = ctx.plugin(&["status", "demo"]).await?;
     ensure!(output.success, "{output:?}");
     ensure!(output.mentions("kubectl annotate lws/demo"), "{output:?}");
@@ -99,13 +99,13 @@ async fn lose_room(ctx: &TestContext, obstacle: Obstacle) -> Result<()> {
 }
 
 /// Waits until the room in the forecast has the `expected` value at a JSON pointer.
-async fn wait_for_room(ctx: &TestContext, pointer: &str, expected: &str) -> Result<()> {
+async fn wait_for_capacity(ctx: &TestContext, pointer: &str, expected: &str) -> Result<()> {
     wait_for(
         &format!("{pointer} of the room is {expected}"),
         async || {
             let output = ctx.plugin(&["status", "demo", "-o", "json"]).await?;
             let report: Value = serde_json::from_str(&output.stdout)?;
-            let found = report["forecast"]["room"].pointer(pointer);
+            let found = report["forecast"]["capacity"].pointer(pointer);
             Ok(found.and_then(Value::as_str) == Some(expected))
         },
     )

@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::PersistentVolume;
 use kube::Api;
 use lws_api::names::{annotation, label};
 use lws_e2e::fixtures::node_loss::{
-    FAST_DETECTION, LOST, SETS, SPARE, create_sets, live_pods, lws, wait_for_endpoints,
+    FAST_DETECTION, FREE_NODE, LOST, SETS, create_sets, live_pods, lws, wait_for_endpoints,
     wait_for_reason,
 };
 use lws_e2e::{DsBuilder, Kind, LwsBuilder, TestContext, on_own_cluster_with};
@@ -52,7 +52,7 @@ async fn groups_on_a_lost_node_are_replaced() -> Result<()> {
         let ds = DsBuilder::new("llm", &[]).role("prefill", role(slow_leader));
         ctx.create(ds.role("decode", role(slow_worker))).await?;
         wait_for_endpoints(ctx, "leaders", 9).await?;
-        ctx.kubectl(&["uncordon", SPARE]).await?;
+        ctx.kubectl(&["uncordon", FREE_NODE]).await?;
         let old = live_pods(ctx);
 
         ctx.set_heartbeats(LOST, false).await?;

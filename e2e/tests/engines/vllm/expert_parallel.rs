@@ -25,7 +25,7 @@ fn failed_requests(vllm: &Vllm, objects: &[Value]) -> Result<Vec<String>> {
         Stop::LeaderEviction,
         Stop::Rollout,
         Stop::ScaleDown,
-        Stop::Move,
+        Stop::SurgeEviction,
     ];
     SET.failed_requests(vllm, &stops)
 }

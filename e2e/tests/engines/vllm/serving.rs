@@ -115,7 +115,7 @@ struct Expected {
 }
 
 /// Evicts group 0 without a cordon, and waits until it has returned and the spare group is gone.
-pub(crate) fn move_only_group(vllm: &Vllm, set: &str) -> Result<()> {
+pub(crate) fn evict_only_group(vllm: &Vllm, set: &str) -> Result<()> {
     let patch = json!({"spec": {"disruptionPolicy": {"waitForReplacementSeconds": 720}}});
     kubectl(vllm, &format!("patch lws/{set} --type=merge -p={patch}"))?;
     vllm.evict(&format!("{set}-0"))?;
@@ -178,7 +178,7 @@ async fn production_example_serves_through_disruptions_and_recovers_from_failure
         let scale = || kubectl(vllm, "scale lws/vllm --replicas=1").map(drop);
         check_serving_during(vllm, Expected { groups: 1, kept: 1 }, scale).context("scale-down")?;
 
-        let evict = || move_only_group(vllm, "vllm");
+        let evict = || evict_only_group(vllm, "vllm");
         check_serving_during(vllm, Expected { groups: 1, kept: 0 }, evict).context("move")?;
 
         // Both containers exit when a rank dies, and the kubelet may report either one first.

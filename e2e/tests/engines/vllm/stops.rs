@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use lws_testenv::{Traffic, Vllm};
 use serde_json::{Value, json};
 
-use super::serving::{kubectl, move_only_group};
+use super::serving::{evict_only_group, kubectl};
 
 const SIZE: usize = 2;
 /// Each poll starts kubectl, which competes with the engines.
@@ -23,7 +23,7 @@ pub(super) enum Stop {
     Rollout,
     ScaleDown,
     /// The eviction of the only group, after adding `waitForReplacementSeconds`.
-    Move,
+    SurgeEviction,
 }
 
 /// A LeaderWorkerSet with Ordinal identity and groups of [`SIZE`] pods.
@@ -54,7 +54,7 @@ impl Set {
         kept: usize,
         old: &[String],
     ) -> Result<()> {
-        let spare = format!("{}-{groups}", self.name);
+        let surge_group = format!("{}-{groups}", self.name);
         vllm.wait_until("the desired groups serve", || {
             thread::sleep(POLL_INTERVAL);
             let pods = vllm.pods()?;
@@ -63,7 +63,7 @@ impl Set {
             Ok(survivors == kept * SIZE
                 && pods.len() == groups * SIZE
                 && vllm.endpoints()?.len() == groups * self.serving_pods
-                && !kubectl(vllm, "get pods -oname")?.contains(&spare))
+                && !kubectl(vllm, "get pods -oname")?.contains(&surge_group))
         })
     }
 
@@ -102,8 +102,8 @@ impl Set {
                 patch(json!({"replicas": others}))?;
                 (others, others)
             }
-            Stop::Move => {
-                move_only_group(vllm, name)?;
+            Stop::SurgeEviction => {
+                evict_only_group(vllm, name)?;
                 (1, 0)
             }
         };

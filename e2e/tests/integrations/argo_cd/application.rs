@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use lws_api::names::annotation::OVERRIDES;
-use lws_core::forecast::OVERRIDES_WITH_ROOM;
+use lws_core::forecast::OVERRIDES_WITH_CAPACITY;
 use lws_e2e::{
     Application, ArgoCd, DsBuilder, Kind, LwsBuilder, NamespaceState, Object, TestContext,
     on_own_cluster,
@@ -157,7 +157,7 @@ async fn deletion_stops_leaders_before_workers(
 /// Builds a set with the recommended annotation, and with limits of its own that differ from it.
 /// The DisaggregatedSet has the limits and the identity of llm-d's prefill/decode manifest.
 fn set(kind: Kind, image: &str) -> Value {
-    let metadata = json!({"annotations": {OVERRIDES: OVERRIDES_WITH_ROOM}});
+    let metadata = json!({"annotations": {OVERRIDES: OVERRIDES_WITH_CAPACITY}});
     let mut pod = json!({"spec": {"containers": [{"name": "c", "image": image}]}});
     if image == BAD {
         pod["metadata"] = json!({"annotations": {MANUAL_STATUS: "true"}});

@@ -211,7 +211,7 @@ impl Scenario {
         pool.consolidate().await?;
         pool.wait_for_nodes("one node is left, or the group moves again", |nodes| {
             let state = ctx.state();
-            (nodes.len() == 1 && self.is_at_rest(&state)) || moves(&state) > 1
+            (nodes.len() == 1 && self.is_at_rest(&state)) || surge_evictions(&state) > 1
         })
         .await?;
         // An Ordinal spare takes the room that Karpenter meant for the group, and frees it once
@@ -241,7 +241,7 @@ impl Scenario {
     fn is_at_rest(self, state: &NamespaceState) -> bool {
         state.serving_groups().len() == 1
             && state.pods_of("llm").count() == self.size as usize
-            && !state.lws("llm").is("Moving")
+            && !state.lws("llm").is("SurgeEviction")
     }
 
     /// Builds the set. A group would stop for good if its eviction counted as a restart.
@@ -302,15 +302,15 @@ fn check_moved_without_a_gap(
     let fewest = state.fewest_whole_groups(since, |_| true);
     ensure!(fewest == 1, "no group served for a while");
     ensure!(
-        expected.contains(&moves(&state)),
+        expected.contains(&surge_evictions(&state)),
         "{} moves were requested",
-        moves(&state)
+        surge_evictions(&state)
     );
     Ok(())
 }
 
 /// Counts the groups whose eviction has waited for a replacement.
-fn moves(state: &NamespaceState) -> usize {
+fn surge_evictions(state: &NamespaceState) -> usize {
     let leaders = state
         .versions(Kind::Pod)
         .filter(|pod| pod.annotation(annotation::EVICTION_REQUESTED).is_some());

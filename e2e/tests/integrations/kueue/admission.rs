@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
 use lws_api::names::{annotation, label};
-use lws_core::forecast::OVERRIDES_WITHOUT_ROOM;
+use lws_core::forecast::OVERRIDES_WITHOUT_CAPACITY;
 use lws_e2e::fixtures::capacity::{NEW, OLD, wait_for_only};
 use lws_e2e::{
     DsBuilder, Kind, Kueue, LwsBuilder, NamespaceState, Object, QUEUE, TOPOLOGY_QUEUE, TestContext,
@@ -209,7 +209,7 @@ async fn kueue_admits_whole_groups() -> Result<()> {
 async fn recommended_annotation_works_under_kueue() -> Result<()> {
     on_own_cluster("kueue-overrides", async |ctx| {
         let kueue = Kueue::start(ctx, 0).await?;
-        let metadata = json!({"annotations": {annotation::OVERRIDES: OVERRIDES_WITHOUT_ROOM}});
+        let metadata = json!({"annotations": {annotation::OVERRIDES: OVERRIDES_WITHOUT_CAPACITY}});
         let set = queued_with_leader("demo", 1).group(json!({"maxGroupRestarts": 1}));
         ctx.create(set.metadata(metadata)).await?;
         let names_the_gate = |state: &NamespaceState| {

@@ -66,12 +66,12 @@ async fn every_dashboard_query_returns_data_from_a_real_scrape() -> Result<()> {
             changes.push((recoveries, 1.0));
         }
         let partial = labels("LeaderWorkerSet", "partial", "");
-        changes.push((format!("lws_role_partial_groups{partial}"), 1.0));
+        changes.push((format!("lws_role_partially_scheduled_groups{partial}"), 1.0));
         changes.push((format!("lws_role_idle_accelerators{partial}"), 8.0));
         let namespace = ctx.namespace();
         let evicted =
             format!(r#"{{kind="LeaderWorkerSet",name="evicted",namespace="{namespace}"}}"#);
-        changes.push((format!("lws_set_moving{evicted}"), 1.0));
+        changes.push((format!("lws_set_surge_eviction{evicted}"), 1.0));
         for (sample, expected) in changes {
             assert_eq!(before.get(&sample), Some(&0.0), "{sample}");
             wait_for(&format!("{sample} is {expected}"), async || {

@@ -86,7 +86,7 @@ async fn one_of_two_leaders_yields(ctx: &TestContext, shape: Shape) -> Result<()
     .await?;
     ctx.add_gpu_nodes("a", 4, 1).await?;
     wait_for_one_group(ctx).await?;
-    ctx.wait_for_event("Normal", "GroupYielded", "free its quota")
+    ctx.wait_for_event("Normal", "GroupReclaimed", "free its quota")
         .await?;
 
     let (_, worker) = first_group(ctx)?;

@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Node;
 use kube::Api;
 use lws_api::names::{annotation, label};
-use lws_e2e::fixtures::capacity::yields::DEADLINE;
+use lws_e2e::fixtures::capacity::reclaims::DEADLINE;
 use lws_e2e::fixtures::capacity::{NEW, OLD, TIMEOUT, pod, wait_for_bound_pods, wait_for_only};
 use lws_e2e::{
     Kind, LwsBuilder, NamespaceState, Object, RESERVED_TAINT, Shape, TestContext,
@@ -226,8 +226,8 @@ impl<'a> Run<'a> {
     }
 
     /// Waits until the status lists exactly the nodes that `holds` accepts as a whole.
-    async fn wait_for_suspects(&self, holds: impl Fn(&BTreeSet<&str>) -> bool) -> Result<()> {
-        let has_suspects = |state: &NamespaceState| {
+    async fn wait_for_avoided_nodes(&self, holds: impl Fn(&BTreeSet<&str>) -> bool) -> Result<()> {
+        let has_avoided_nodes = |state: &NamespaceState| {
             let avoided = state
                 .get(self.shape.kind(), "llm")
                 .at("/status/avoidedNodes");
@@ -235,7 +235,7 @@ impl<'a> Run<'a> {
             holds(&avoided.filter_map(Value::as_str).collect())
         };
         self.ctx
-            .wait_for_within(TIMEOUT, "the suspects are as expected", has_suspects)
+            .wait_for_within(TIMEOUT, "the suspects are as expected", has_avoided_nodes)
             .await
     }
 
@@ -347,7 +347,7 @@ async fn search(ctx: &TestContext, (shape, (fault, sizes, most)): (Shape, Search
         ensure!(workers <= 3, "{workers} workers have exited on {faulty}");
     }
     let serving = run.serving_nodes()?;
-    run.wait_for_suspects(|it| {
+    run.wait_for_avoided_nodes(|it| {
         it.contains(&*faulty) && !it.iter().any(|node| serving.contains(*node))
     })
     .await?;
@@ -429,7 +429,7 @@ async fn node_that_rejects_every_pod_is_left(ctx: &TestContext, shape: Shape) ->
         ensure!(rejections < 4, "a fifth pod is sent to {faulty}");
         reject(ctx, &pods[0]).await;
     }
-    run.wait_for_suspects(|it| it.len() == 1 && it.contains(&*faulty))
+    run.wait_for_avoided_nodes(|it| it.len() == 1 && it.contains(&*faulty))
         .await?;
     ctx.wait_for_event("Warning", "NodeAvoided", "failure(s) began")
         .await
@@ -496,9 +496,9 @@ async fn beside_a_small_rack(ctx: &TestContext, shape: Shape, mut spec: Value) -
 }
 
 /// Fails if more than `most` leaders have been in the small rack, which only a yield ends.
-fn ensure_yields(ctx: &TestContext, most: usize) -> Result<()> {
-    let yields = count_pods(ctx, |pod| pod.is_leader() && node(pod).contains("-b-"));
-    ensure!(yields <= most, "{yields} groups have yielded");
+fn ensure_reclaims(ctx: &TestContext, most: usize) -> Result<()> {
+    let reclaims = count_pods(ctx, |pod| pod.is_leader() && node(pod).contains("-b-"));
+    ensure!(reclaims <= most, "{reclaims} groups have yielded");
     Ok(())
 }
 
@@ -507,7 +507,7 @@ async fn two_failures_cost_no_yield(ctx: &TestContext, shape: Shape) -> Result<(
     run.crash().await?;
     run.fail_starts(1).await?;
     run.serve().await?;
-    ensure_yields(ctx, 0)
+    ensure_reclaims(ctx, 0)
 }
 
 async fn three_crashes_cost_one_yield(ctx: &TestContext, shape: Shape) -> Result<()> {
@@ -516,8 +516,8 @@ async fn three_crashes_cost_one_yield(ctx: &TestContext, shape: Shape) -> Result
         run.crash().await?;
         run.serve().await?;
     }
-    run.wait_for_suspects(|it| it.len() == 4).await?;
-    ensure_yields(ctx, 1)
+    run.wait_for_avoided_nodes(|it| it.len() == 4).await?;
+    ensure_reclaims(ctx, 1)
 }
 
 /// The template prefers the whole pool, and above all the small rack.
@@ -530,8 +530,8 @@ async fn small_rack_outweighs_suspects_and_own_preferences(
     let mut run = beside_a_small_rack(ctx, shape, spec).await?;
     run.crash().await?;
     run.serve().await?;
-    run.wait_for_suspects(|it| it.len() == 4).await?;
-    ensure_yields(ctx, 1)
+    run.wait_for_avoided_nodes(|it| it.len() == 4).await?;
+    ensure_reclaims(ctx, 1)
 }
 
 #[tokio::test]
@@ -554,7 +554,7 @@ async fn suspects_are_used_if_no_other_node_fits(ctx: &TestContext, shape: Shape
     ctx.wait_for_event("Warning", "NodeAvoided", "One of these nodes")
         .await?;
     run.serve().await?;
-    run.wait_for_suspects(|it| it.is_empty()).await
+    run.wait_for_avoided_nodes(|it| it.is_empty()).await
 }
 
 /// The template also prefers the whole pool.
@@ -564,8 +564,10 @@ async fn earlier_outage_does_not_prolong_the_search(ctx: &TestContext, shape: Sh
     run.fail_starts(6).await?;
     run.serve().await?;
     let serving = run.serving_nodes()?;
-    run.wait_for_suspects(|it| it.len() == 2 && !it.iter().any(|node| serving.contains(*node)))
-        .await?;
+    run.wait_for_avoided_nodes(|it| {
+        it.len() == 2 && !it.iter().any(|node| serving.contains(*node))
+    })
+    .await?;
     ctx.wait_for_steady_state().await?;
     run.break_node(Fault::LeaderExits, 2).await.map(drop)
 }
@@ -574,7 +576,7 @@ async fn bad_image_steers_no_other_revision(ctx: &TestContext, shape: Shape) -> 
     let mut run = Run::start(ctx, shape, [2, 2], after_one_failure()).await?;
     run.apply("nginx:bad").await?;
     run.fail_starts(2).await?;
-    run.wait_for_suspects(|it| it.len() == 4).await?;
+    run.wait_for_avoided_nodes(|it| it.len() == 4).await?;
     ctx.wait_for_event("Warning", "NodeAvoided", "check its template")
         .await?;
     run.next_start().await?;
@@ -582,7 +584,7 @@ async fn bad_image_steers_no_other_revision(ctx: &TestContext, shape: Shape) -> 
     run.serve().await?;
     let pods = run.serving()?;
     ensure!(pods.iter().all(|pod| pod.at("/spec/affinity").is_null()));
-    run.wait_for_suspects(|it| it.is_empty()).await
+    run.wait_for_avoided_nodes(|it| it.is_empty()).await
 }
 
 #[tokio::test]

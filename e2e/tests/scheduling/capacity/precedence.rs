@@ -21,10 +21,10 @@ enum Case {
     StalledSurgeAndDrain(Shape),
     StalledSurgeAndLostNode(Shape),
     CancelledDrain(Shape),
-    LostDuringMove(Shape),
+    LostDuringSurgeEviction(Shape),
     DeletedNode(Shape),
-    DeletedDuringMove(Shape),
-    PartialSpare(Shape),
+    DeletedDuringSurgeEviction(Shape),
+    PartiallyScheduledSurgeGroup(Shape),
     UnusableNode(Shape),
     /// A DisaggregatedSet whose roles have this identity.
     PoolsByAffinity(&'static str),
@@ -38,7 +38,7 @@ async fn room_goes_to_the_groups_that_can_serve() -> Result<()> {
         Case::MistypedSelector,
         Case::StalledSurgeAndDrain,
         Case::CancelledDrain,
-        Case::PartialSpare,
+        Case::PartiallyScheduledSurgeGroup,
         Case::UnusableNode,
     ] {
         cases.extend(Shape::ALL.map(case));
@@ -46,9 +46,9 @@ async fn room_goes_to_the_groups_that_can_serve() -> Result<()> {
     // An Ordinal group stays on its lost node.
     for case in [
         Case::StalledSurgeAndLostNode,
-        Case::LostDuringMove,
+        Case::LostDuringSurgeEviction,
         Case::DeletedNode,
-        Case::DeletedDuringMove,
+        Case::DeletedDuringSurgeEviction,
     ] {
         cases.extend([Shape::Hash, Shape::Disaggregated].map(case));
     }
@@ -66,10 +66,16 @@ async fn room_goes_to_the_groups_that_can_serve() -> Result<()> {
             wait_for_recovery(ctx, &leader, roles(shape)).await
         }
         Case::CancelledDrain(shape) => pending_spare_ends_with_its_drain(ctx, shape).await,
-        Case::LostDuringMove(shape) => move_ends_if_the_drained_node_is_lost(ctx, shape).await,
+        Case::LostDuringSurgeEviction(shape) => {
+            move_ends_if_the_drained_node_is_lost(ctx, shape).await
+        }
         Case::DeletedNode(shape) => deleted_node_delays_no_replacement(ctx, shape).await,
-        Case::DeletedDuringMove(shape) => spare_stays_if_the_node_is_deleted(ctx, shape).await,
-        Case::PartialSpare(shape) => partial_spare_yields_to_a_plain_pod(ctx, shape).await,
+        Case::DeletedDuringSurgeEviction(shape) => {
+            spare_stays_if_the_node_is_deleted(ctx, shape).await
+        }
+        Case::PartiallyScheduledSurgeGroup(shape) => {
+            partial_spare_yields_to_a_plain_pod(ctx, shape).await
+        }
         Case::UnusableNode(shape) => group_yields_a_node_that_it_cannot_use(ctx, shape).await,
         Case::PoolsByAffinity(identity) => role_moves_beside_a_pending_one(ctx, identity).await,
     };
@@ -95,7 +101,7 @@ fn set(ctx: &TestContext, groups: usize, image: &str) -> LwsBuilder {
         }))
 }
 
-fn yielding_soon(set: LwsBuilder) -> LwsBuilder {
+fn reclaiming_soon(set: LwsBuilder) -> LwsBuilder {
     set.spec(json!({"capacityPolicy": {"schedulingDeadlineSeconds": 5}}))
 }
 
@@ -113,11 +119,11 @@ async fn start_set(ctx: &TestContext, shape: Shape, set: LwsBuilder) -> Result<(
 async fn time_out_a_drain(ctx: &TestContext, node: &str) -> Result<()> {
     let drain = format!("drain {node} --timeout=4s");
     ensure!(ctx.kubectl_line(&drain).await.is_err(), "nothing waited");
-    ctx.wait_for("a group moves", is_moving).await
+    ctx.wait_for("a group moves", has_surge_eviction).await
 }
 
-fn is_moving(state: &NamespaceState) -> bool {
-    state.all(Kind::Lws).any(|lws| lws.is("Moving"))
+fn has_surge_eviction(state: &NamespaceState) -> bool {
+    state.all(Kind::Lws).any(|lws| lws.is("SurgeEviction"))
 }
 
 async fn corrected_image_starts_at_once(ctx: &TestContext, shape: Shape) -> Result<()> {
@@ -180,7 +186,7 @@ async fn pending_spare_ends_with_its_drain(ctx: &TestContext, shape: Shape) -> R
     wait_for_unschedulable(ctx, 2).await?;
     ctx.kubectl(&["uncordon", node]).await?;
     wait_for_only(ctx, OLD, pods + 2).await?;
-    ctx.wait_for("the move has ended", |state| !is_moving(state))
+    ctx.wait_for("the move has ended", |state| !has_surge_eviction(state))
         .await?;
 
     let crashed = ctx.state().pod("neighbor-0-1").clone();
@@ -198,7 +204,7 @@ async fn move_ends_if_the_drained_node_is_lost(ctx: &TestContext, shape: Shape) 
         let mut pods = state.all(Kind::Pod);
         state.pod(leader.name()).is_terminating()
             && state.serving_groups().len() == roles(shape)
-            && !is_moving(state)
+            && !has_surge_eviction(state)
             && !pods.any(|pod| pod.has_scheduling_gate(REPLACEMENT_GATE))
     })
     .await?;
@@ -235,15 +241,15 @@ async fn spare_stays_if_the_node_is_deleted(ctx: &TestContext, shape: Shape) -> 
     let node = leader.str_at("/spec/nodeName");
     time_out_a_drain(ctx, node).await?;
     wait_for_unschedulable(ctx, 2).await?;
-    let is_spare = |pod: &&Object| pod.is_leader() && !pod.is("PodScheduled");
-    let spare = ctx.state().all(Kind::Pod).find(is_spare).cloned();
-    let spare = spare.context("no spare exists")?;
+    let is_surge_group = |pod: &&Object| pod.is_leader() && !pod.is("PodScheduled");
+    let surge_group = ctx.state().all(Kind::Pod).find(is_surge_group).cloned();
+    let surge_group = surge_group.context("no spare exists")?;
     ctx.block_termination(&[leader.name()]).await?;
     ctx.kubectl(&["delete", "node", node]).await?;
     ctx.wait_for_removal(Kind::Pod, leader.name()).await?;
     ctx.add_gpu_nodes("b", 1, 1).await?;
     wait_for_recovery(ctx, &leader, roles(shape)).await?;
-    let has_stayed = ctx.state().serving_uids().contains(spare.uid());
+    let has_stayed = ctx.state().serving_uids().contains(surge_group.uid());
     ensure!(has_stayed, "the spare was withdrawn");
     Ok(())
 }
@@ -251,7 +257,7 @@ async fn spare_stays_if_the_node_is_deleted(ctx: &TestContext, shape: Shape) -> 
 async fn partial_spare_yields_to_a_plain_pod(ctx: &TestContext, shape: Shape) -> Result<()> {
     let pods = 2 * roles(shape);
     ctx.add_gpu_nodes("a", pods, 1).await?;
-    start_set(ctx, shape, yielding_soon(set(ctx, roles(shape), OLD))).await?;
+    start_set(ctx, shape, reclaiming_soon(set(ctx, roles(shape), OLD))).await?;
     let (leader, _) = first_group(ctx)?;
     time_out_a_drain(ctx, leader.str_at("/spec/nodeName")).await?;
     let since = ctx.history_position();
@@ -265,7 +271,7 @@ async fn partial_spare_yields_to_a_plain_pod(ctx: &TestContext, shape: Shape) ->
         state.pod("neighbor").is_ready() && pending.count() == 2
     })
     .await?;
-    ctx.wait_for_event("Normal", "GroupYielded", "only a spare")
+    ctx.wait_for_event("Normal", "GroupReclaimed", "only a spare")
         .await?;
     let fewest = ctx.state().fewest_whole_groups(since, is_member);
     ensure!(fewest == roles(shape), "only {fewest} groups served");
@@ -277,7 +283,7 @@ async fn group_yields_a_node_that_it_cannot_use(ctx: &TestContext, shape: Shape)
     let node = ctx.add_gpu_nodes("a", 1, 1).await?.remove(0);
     let set = |name, workers: Value| {
         let leader = json!({"leaderTemplate": pod(ctx, OLD, 1)});
-        let lws = yielding_soon(set(ctx, 1, OLD)).metadata(json!({"name": name}));
+        let lws = reclaiming_soon(set(ctx, 1, OLD)).metadata(json!({"name": name}));
         shape.build(
             lws.group(leader)
                 .pod(json!({"spec": {"nodeSelector": workers}})),

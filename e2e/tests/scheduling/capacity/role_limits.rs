@@ -78,10 +78,10 @@ async fn rollout_stops_a_model_only_without_room_and_if_no_role_forbids_it() -> 
         match case {
             Case::FreeNodes => serves_throughout(run).await,
             Case::BadImage => old_revision_outlasts_a_bad_image(run).await,
-            Case::OneNode => serves_until_there_is_room(run, 8, 1).await,
-            Case::ScaleUpOnFullNode => serves_until_there_is_room(run, 5, 2).await,
+            Case::OneNode => serves_until_there_is_capacity(run, 8, 1).await,
+            Case::ScaleUpOnFullNode => serves_until_there_is_capacity(run, 5, 2).await,
             Case::HungPrefillInFullRack => hung_prefill_makes_room_for_its_replacement(run).await,
-            Case::HungPrefillOnSharedNode => decode_gets_the_free_room_first(run).await,
+            Case::HungPrefillOnSharedNode => decode_gets_the_free_capacity_first(run).await,
             Case::DeadPrefill(gpus) => {
                 fix_of_a_dead_prefill_waits_for_the_printed_command(run, gpus).await
             }
@@ -225,7 +225,7 @@ async fn old_revision_outlasts_a_bad_image(run: Run<'_>) -> Result<()> {
 }
 
 /// The only node has `gpus` GPUs. One apply changes the image and sets the groups of `prefill`.
-async fn serves_until_there_is_room(run: Run<'_>, gpus: u32, prefill: usize) -> Result<()> {
+async fn serves_until_there_is_capacity(run: Run<'_>, gpus: u32, prefill: usize) -> Result<()> {
     let ctx = run.ctx;
     ctx.add_gpu_nodes("a", 1, gpus).await?;
     let since = run.roll_out(OLD).await?;
@@ -267,7 +267,7 @@ async fn hung_prefill_makes_room_for_its_replacement(run: Run<'_>) -> Result<()>
 }
 
 /// Four GPUs are free. If the new prefill took one of them, the new decode would never fit.
-async fn decode_gets_the_free_room_first(run: Run<'_>) -> Result<()> {
+async fn decode_gets_the_free_capacity_first(run: Run<'_>) -> Result<()> {
     let ctx = run.ctx;
     ctx.add_gpu_nodes("a", 1, 9).await?;
     run.roll_out(OLD).await?;

@@ -137,7 +137,7 @@ async fn makes_room_beside_routers(ctx: &TestContext, identity: &str) -> Result<
             .any(|pod| is_new(pod) && pod.is_ready())
     })
     .await?;
-    ctx.wait_for_event("Warning", "MakingRoom", "").await
+    ctx.wait_for_event("Warning", "ReleasingCapacity", "").await
 }
 
 #[tokio::test]

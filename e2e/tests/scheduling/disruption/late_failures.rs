@@ -51,11 +51,11 @@ async fn crash_loop_shows_while_an_ordinal_spare_serves() -> Result<()> {
             ctx.make_ready(&name).await?;
             wait_for_state(ctx, shape, "Available").await?;
             ctx.wait_for_steady_state().await?;
-            let spare_serves = async {
-                let spare = live_pod(ctx, |pod| pod.name() != name).await?;
-                ctx.make_ready(spare.name()).await
+            let surge_group_serves = async {
+                let surge_group = live_pod(ctx, |pod| pod.name() != name).await?;
+                ctx.make_ready(surge_group.name()).await
             };
-            futures::try_join!(ctx.drain_node_of(&leader), spare_serves)?;
+            futures::try_join!(ctx.drain_node_of(&leader), surge_group_serves)?;
 
             let successor = async |old: Object| {
                 live_pod(ctx, |pod| pod.name() == name && pod.uid() != old.uid()).await
@@ -64,7 +64,7 @@ async fn crash_loop_shows_while_an_ordinal_spare_serves() -> Result<()> {
                 leader = successor(leader).await?;
                 // Two failures of a pod within one second would count as one.
                 ctx.wait_for_steady_state().await?;
-                wait_for_state(ctx, shape, "Moving").await?;
+                wait_for_state(ctx, shape, "SurgeEviction").await?;
                 ctx.restart_container(&name, "c").await?;
             }
             successor(leader).await?;
@@ -187,12 +187,12 @@ async fn failed_probe_does_not_end_the_wait_of_a_drain() -> Result<()> {
             ctx.make_ready(leader.name()).await?;
             wait_for_state(ctx, shape, "Available").await?;
             ctx.wait_for_steady_state().await?;
-            let spare_loads = async {
-                let spare = live_pod(ctx, |pod| pod.uid() != leader.uid()).await?;
+            let surge_group_loads = async {
+                let surge_group = live_pod(ctx, |pod| pod.uid() != leader.uid()).await?;
                 check_recovery_from_failed_probe(ctx, &leader).await?;
-                ctx.make_ready(spare.name()).await
+                ctx.make_ready(surge_group.name()).await
             };
-            futures::try_join!(ctx.drain_node_of(&leader), spare_loads).map(drop)
+            futures::try_join!(ctx.drain_node_of(&leader), surge_group_loads).map(drop)
         })
         .await
     })

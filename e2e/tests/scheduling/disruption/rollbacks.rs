@@ -71,7 +71,7 @@ fn templates(state: &NamespaceState) -> Vec<Value> {
         .collect()
 }
 
-async fn wait_for_working_revision(ctx: &TestContext) -> Result<()> {
+async fn wait_for_ever_available_revision(ctx: &TestContext) -> Result<()> {
     ctx.wait_for("only the working revision runs", |state| {
         let mut sets = state.all(Kind::Lws);
         state.all(Kind::Pod).count() == 3
@@ -89,7 +89,7 @@ async fn rolls_back(ctx: &TestContext, (shape, change): (Shape, &str)) -> Result
         shape.build(failing.manual_readiness()),
     );
     ctx.apply(working.clone()).await?;
-    wait_for_working_revision(ctx).await?;
+    wait_for_ever_available_revision(ctx).await?;
     let stored = templates(&ctx.state());
 
     // The first write after the creation changes which fields the controller owns.
@@ -111,7 +111,7 @@ async fn rolls_back(ctx: &TestContext, (shape, change): (Shape, &str)) -> Result
         } else {
             ctx.apply(working.clone()).await?;
         }
-        wait_for_working_revision(ctx).await?;
+        wait_for_ever_available_revision(ctx).await?;
         let state = ctx.state();
         let restored = templates(&state);
         ensure!(

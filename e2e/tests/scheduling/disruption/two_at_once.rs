@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use lws_api::names::{annotation, ds_label, label};
-use lws_core::forecast::OVERRIDES_WITH_ROOM;
+use lws_core::forecast::OVERRIDES_WITH_CAPACITY;
 use lws_e2e::fixtures::capacity::{NEW, OLD, is_new, pod, wait_for_bound_pods, wait_for_only};
 use lws_e2e::fixtures::starts::{Start, has_failed, run_kubelets};
 use lws_e2e::{
@@ -66,7 +66,7 @@ async fn play<Variant: Copy + Debug>(
             cases.extend(["Ordinal", "Hash"].map(|identity| (identity, roles, variant)));
         }
     }
-    let recommended: Value = serde_saphyr::from_str(OVERRIDES_WITH_ROOM)?;
+    let recommended: Value = serde_saphyr::from_str(OVERRIDES_WITH_CAPACITY)?;
     let run = async |ctx: &TestContext, (identity, roles, variant): (_, Roles, _)| {
         let (old, new) = (&Cell::new(Start::Loads), &Cell::new(Start::Loads));
         let mut overrides = recommended.clone();
@@ -145,10 +145,11 @@ impl Model<'_> {
         self.ctx.apply(set).await.map(drop)
     }
 
-    /// Starts the old revision with `room` for more groups. Returns a leader of the first role.
-    async fn start(&self, room: usize) -> Result<Object> {
+    /// Starts the old revision with `capacity` for more groups. Returns a leader of the first role.
+    async fn start(&self, capacity: usize) -> Result<Object> {
         let ctx = self.ctx;
-        ctx.add_gpu_nodes("a", self.pods() + 2 * room, 1).await?;
+        ctx.add_gpu_nodes("a", self.pods() + 2 * capacity, 1)
+            .await?;
         self.apply(OLD).await?;
         wait_for_only(ctx, OLD, self.pods()).await?;
         ctx.wait_for_steady_state().await?;
@@ -480,9 +481,9 @@ async fn crashed_group_returns_beside_a_bad_rollout_after_old_failures() -> Resu
 /// The image `NEW` runs first, and is gone when the user returns to it. The variant is the room.
 #[tokio::test]
 async fn drained_group_returns_after_a_revert_to_a_deleted_tag() -> Result<()> {
-    play(BOTH, &[0, 1], async |mut model, room| {
+    play(BOTH, &[0, 1], async |mut model, capacity| {
         let ctx = model.ctx;
-        let nodes = model.pods() + 2 * room * model.roles.len();
+        let nodes = model.pods() + 2 * capacity * model.roles.len();
         ctx.add_gpu_nodes("a", nodes, 1).await?;
         let recommended = model.overrides.clone();
         let in_place = json!({"maxSurge": 0, "maxUnavailable": 1});

@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 
 use super::{leader, worker, worker_sts};
 use crate::cache::{Cache, TOMBSTONE_TTL};
-use crate::faulty_nodes::AvoidedNodes;
 use crate::model::{Ds, KUEUE_TIMEOUT, Lws, Pod};
+use crate::policies::faulty_nodes::AvoidedNodes;
 use crate::testing::{self, Builder, CacheExt, NOW, at, disaggregated_set, key, lws, node, secs};
 
 const REJECTION: &str = "UnexpectedAdmissionError";
@@ -19,7 +19,7 @@ fn policy() -> Value {
 fn avoiding() -> Builder<Lws> {
     lws("x")
         .spec(policy())
-        .status(json!({"workingRevisions": ["r"]}))
+        .status(json!({"everAvailableRevisions": ["r"]}))
 }
 
 /// Builds a cache in which four groups are starting.
@@ -42,7 +42,7 @@ fn failed(pod: Builder<Pod>, reason: &str) -> Builder<Pod> {
 
 fn avoided_by(cache: &Cache, name: &str, second: i64) -> Vec<String> {
     let avoided = AvoidedNodes::of(cache.lws(&key(name)).unwrap(), "r", cache, at(second));
-    let nodes = avoided.suspects.iter().flatten();
+    let nodes = avoided.ranking.iter().flatten();
     nodes.map(|node| node.meta.key.name.to_string()).collect()
 }
 

@@ -91,10 +91,10 @@ fn worker_sts_status_triggers_only_when_readiness_changes() {
     assert!(is_triggered(with_available(1).version(4)), "unready again");
     let terminating_sts = with_available(1).version(5).terminating();
     assert!(is_triggered(terminating_sts.clone()), "terminating");
-    let lingering =
+    let held_by_finalizer =
         terminating_sts.metadata(serde_json::json!({"finalizers": ["example.com/hold"]}));
     assert!(
-        is_triggered(lingering.version(6)),
+        is_triggered(held_by_finalizer.version(6)),
         "kept by another program"
     );
 }

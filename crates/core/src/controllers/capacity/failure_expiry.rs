@@ -1,5 +1,5 @@
 //! Removes the failures that no longer count from `status.nodeFailures`, and reports the
-//! [`Suspects`] in `status.avoidedNodes`, for both kinds of set.
+//! [`NodeRanking`] in `status.avoidedNodes`, for both kinds of set.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,12 +12,12 @@ use lws_api::names::label;
 use serde_json::{Value, json};
 
 use crate::cache::Cache;
-use crate::faulty_nodes::{Suspects, explain_suspects, has_expired};
 use crate::model::availability::until_next;
 use crate::model::state::failure_log::FailureLog;
 use crate::model::{IgnoredContainers, Kind, Lws, Pod, clock};
 use crate::plan::events::{Action, Event, Reference};
 use crate::plan::{OnError, Reason, Step};
+use crate::policies::faulty_nodes::{NodeRanking, explain_avoided_nodes, has_expired};
 use crate::status::patch::patch_failure_log;
 
 /// The number of node names in all stored failures together.
@@ -30,7 +30,7 @@ pub struct LogSnapshot {
     /// For each node of a failed start, the times at which the ready groups on it become available.
     pub good_starts: BTreeMap<String, Vec<Timestamp>>,
     /// The revisions that have worked.
-    pub working_revisions: BTreeSet<String>,
+    pub ever_available_revisions: BTreeSet<String>,
     /// The revisions that have a leader or can get one.
     pub used_revisions: BTreeSet<String>,
 }
@@ -62,10 +62,12 @@ impl LogSnapshot {
             let users = leaders.chain(cache.leader_workload(set));
             used_revisions.extend(users.map(|it| it.label(label::REVISION)));
         }
-        let working = sets.iter().flat_map(|set| &set.status.working_revisions);
+        let working = sets
+            .iter()
+            .flat_map(|set| &set.status.ever_available_revisions);
         Self {
             good_starts: good_starts.collect(),
-            working_revisions: working.cloned().collect(),
+            ever_available_revisions: working.cloned().collect(),
             used_revisions: used_revisions.into_iter().map(str::to_owned).collect(),
             log,
         }
@@ -107,15 +109,15 @@ pub(super) fn update(snapshot: &LogSnapshot, now: Timestamp) -> Option<Step> {
             changes.insert(uid, next.map_or(Value::Null, replacement));
         }
     }
-    let suspects = Suspects::of(&next, None, now).names();
-    let avoided = Vec::from_iter(suspects.into_iter().map(str::to_owned));
+    let ranking = NodeRanking::of(&next, None, now).names();
+    let avoided = Vec::from_iter(ranking.into_iter().map(str::to_owned));
     if changes.is_empty() && avoided == log.reported {
         return None;
     }
     let mut events = Vec::new();
     if avoided != log.reported {
-        let notes = explain_suspects(&avoided, &next.failures).into_iter();
-        let known = explain_suspects(&log.reported, &next.failures);
+        let notes = explain_avoided_nodes(&avoided, &next.failures).into_iter();
+        let known = explain_avoided_nodes(&log.reported, &next.failures);
         events.extend(
             notes
                 .filter(|it| !known.contains(it))
@@ -150,7 +152,10 @@ fn remaining(snapshot: &LogSnapshot, now: Timestamp) -> Vec<(&String, NodeFailur
     for (uid, stored) in &log.failures {
         let mut failure = stored.clone();
         let time = failure.time.get_or_insert(Time(now)).0;
-        if snapshot.working_revisions.contains(&failure.revision) {
+        if snapshot
+            .ever_available_revisions
+            .contains(&failure.revision)
+        {
             failure.revision.clear();
         }
         // Otherwise a short outage of the model store would mark the whole pool. A group that was
@@ -183,8 +188,8 @@ fn within_limits(mut failures: Vec<(&String, NodeFailure)>) -> BTreeMap<String, 
     let mut counts: BTreeMap<&str, i32> = BTreeMap::new();
     for (uid, failure) in &failures {
         let nodes = failure.against();
-        let has_room = |node: &String| counts.get(&**node) < Some(&MAX_AFTER_FAILURES);
-        if nodes.iter().any(has_room)
+        let has_capacity = |node: &String| counts.get(&**node) < Some(&MAX_AFTER_FAILURES);
+        if nodes.iter().any(has_capacity)
             && kept.len() < MAX_NODE_FAILURES
             && names + nodes.len() <= MAX_STORED_NAMES
         {

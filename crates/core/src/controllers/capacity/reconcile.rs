@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
-use lws_api::capacity::YieldStatus;
+use lws_api::capacity::ReclaimStatus;
 
 use super::snapshot::CapacitySnapshot;
-use super::verdict::{self, YieldVerdict};
-use super::{failure_expiry, yields};
+use super::verdict::{self, ReclaimVerdict};
+use super::{failure_expiry, reclaims};
 use crate::model::{Kind, Lws, Target};
 use crate::plan::{Intent, OnError, Plan, Precondition, Reason, Step};
-use crate::status::patch::yields_patch;
+use crate::status::patch::reclaims_patch;
 
 /// The longest requeue delay while a set lacks room. Revisions, StatefulSets and nodes trigger no
 /// reconcile.
@@ -22,24 +22,24 @@ pub fn plan(snapshot: &CapacitySnapshot, now: Timestamp) -> Plan {
 
     let mut plan = Plan::default();
     for set in &snapshot.pending_sets {
-        let status = yields::next_status(snapshot, set, &verdict, now);
-        if status != set.lws.status.yields {
-            plan.steps.push(write_yields(&set.lws, status.as_ref()));
+        let status = reclaims::next_status(snapshot, set, &verdict, now);
+        if status != set.lws.status.reclaims {
+            plan.steps.push(write_reclaims(&set.lws, status.as_ref()));
         }
         plan.requeue(RECHECK_INTERVAL);
     }
     for lws in &snapshot.opted_out {
-        plan.steps.push(write_yields(lws, None));
+        plan.steps.push(write_reclaims(lws, None));
     }
-    if let YieldVerdict::Wait { until }
-    | YieldVerdict::Ungate {
+    if let ReclaimVerdict::Wait { until }
+    | ReclaimVerdict::Ungate {
         recheck_at: Some(until),
     } = verdict
     {
         plan.requeue(until.duration_since(now).unsigned_abs());
     }
     // Node failures are written last, because that changes the resource version that the writes of
-    // `status.yields` require.
+    // `status.reclaims` require.
     for log in &snapshot.failure_logs {
         plan.steps.extend(failure_expiry::update(log, now));
         if let Some(delay) = failure_expiry::requeue_after(log, now) {
@@ -49,11 +49,11 @@ pub fn plan(snapshot: &CapacitySnapshot, now: Timestamp) -> Plan {
     plan
 }
 
-fn write_yields(lws: &Lws, status: Option<&YieldStatus>) -> Step {
+fn write_reclaims(lws: &Lws, status: Option<&ReclaimStatus>) -> Step {
     let intent = Intent::patch_status(
         Target::of(Kind::LeaderWorkerSet, &lws.meta),
         Precondition::unchanged(&lws.meta),
-        yields_patch(status),
+        reclaims_patch(status),
     );
-    Step::new(Reason::YieldsDiffer, intent).on_error(OnError::Continue)
+    Step::new(Reason::ReclaimsDiffer, intent).on_error(OnError::Continue)
 }

@@ -4,21 +4,21 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use lws_api::capacity::YieldedGroup;
+use lws_api::capacity::ReclaimedGroup;
 
 use super::failure_expiry::LogSnapshot;
 use crate::cache::Cache;
-use crate::controllers::pending_groups::{PendingGroup, giving_way, pending_groups};
-use crate::model::state::{self, yields};
+use crate::controllers::pending_groups::{PendingGroup, pending_groups, reclaimable};
+use crate::model::state::{self, reclaims};
 use crate::model::{Lws, Members, Placement, Pod};
-use crate::room::{Shortages, Starvation, WantedRoom};
+use crate::policies::capacity::{CapacityDemand, Shortages, UnscheduledRole};
 
 /// The state of `capacityPolicy` in one namespace.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CapacitySnapshot {
     /// The sets that take part in yielding, and lack room or have to give some up.
     pub pending_sets: Vec<PendingSet>,
-    /// The sets that no longer take part, but still have `status.yields`.
+    /// The sets that no longer take part, but still have `status.reclaims`.
     pub opted_out: Vec<Arc<Lws>>,
     /// The last time at which a group of a set that takes part was completely bound. It is observed
     /// only while one of those sets keeps replacements gated.
@@ -36,22 +36,22 @@ pub struct PendingSet {
     pub lws: Arc<Lws>,
     pub pending: Vec<PendingGroup>,
     /// The room that the `pending` groups wait for.
-    pub wanted: WantedRoom,
+    pub wanted: CapacityDemand,
     /// The set has added spares for a drain, and its desired number of groups is bound.
-    pub has_spares: bool,
+    pub has_eviction_surge: bool,
     /// The groups that give way, each with the name of a leader or set that waits for its room.
-    pub giving_way: Vec<(Members, Arc<str>)>,
-    /// Whether the set is a child of a DisaggregatedSet, and is [starved](Starvation).
-    pub is_starved_role: bool,
+    pub reclaimable: Vec<(Members, Arc<str>)>,
+    /// Whether the set is a child of a DisaggregatedSet, and is [starved](UnscheduledRole).
+    pub is_unscheduled_role: bool,
     /// Whether the desired groups and all others, such as surge groups, exist and are bound.
     pub is_placed: bool,
-    /// The stage of each entry of `status.yields.groups`, by the UID of its leader.
-    pub stages: BTreeMap<String, YieldStage>,
+    /// The stage of each entry of `status.reclaims.groups`, by the UID of its leader.
+    pub stages: BTreeMap<String, ReclaimStage>,
 }
 
 /// The progress of one yield.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum YieldStage {
+pub enum ReclaimStage {
     /// The group controller has yet to delete the leader.
     Due,
     /// The group was not deleted and may no longer yield, for example because it found room.
@@ -71,15 +71,18 @@ pub fn observe(namespace: &str, cache: &Cache) -> Option<CapacitySnapshot> {
     };
     let (participants, others): (Vec<_>, Vec<_>) = cache
         .leader_worker_sets_in(namespace)
-        .partition(|lws| yields::deadline(lws).is_some());
+        .partition(|lws| reclaims::deadline(lws).is_some());
     for lws in &participants {
-        let giving_way = giving_way(lws, cache);
-        if cache.may_lack_room(lws) || !giving_way.is_empty() {
-            let set = PendingSet::observe(lws, giving_way, cache);
+        let reclaimable = reclaimable(lws, cache);
+        if cache.may_lack_capacity(lws) || !reclaimable.is_empty() {
+            let set = PendingSet::observe(lws, reclaimable, cache);
             snapshot.pending_sets.push(set);
         }
     }
-    for lws in others.into_iter().filter(|lws| lws.status.yields.is_some()) {
+    for lws in others
+        .into_iter()
+        .filter(|lws| lws.status.reclaims.is_some())
+    {
         snapshot.opted_out.push(lws.clone());
     }
     if snapshot
@@ -95,68 +98,83 @@ pub fn observe(namespace: &str, cache: &Cache) -> Option<CapacitySnapshot> {
 }
 
 impl PendingSet {
-    fn observe(lws: &Arc<Lws>, giving_way: Vec<(Members, Arc<str>)>, cache: &Cache) -> Self {
+    fn observe(lws: &Arc<Lws>, reclaimable: Vec<(Members, Arc<str>)>, cache: &Cache) -> Self {
         let shortages = Shortages::observe(lws, cache);
         let pending = pending_groups(lws, &shortages, cache);
         let template = &lws.spec.leader_worker_template;
-        let yielded = yields::read(lws).into_iter().flat_map(|it| &it.groups);
+        let reclaimed = reclaims::read(lws).into_iter().flat_map(|it| &it.groups);
         let partial = pending
             .iter()
-            .filter(|group| group.may_yield)
+            .filter(|group| group.is_reclaimable)
             .map(PendingGroup::members);
-        let may_yield = Vec::from_iter(partial.chain(giving_way.iter().map(|(group, _)| group)));
+        let is_reclaimable =
+            Vec::from_iter(partial.chain(reclaimable.iter().map(|(group, _)| group)));
         let desired = usize::try_from(lws.spec.replicas()).unwrap_or_default();
         let existing = cache.leaders_of(lws.key()).count();
         let placed = completions(lws, cache).count();
         Self {
-            stages: yielded
+            stages: reclaimed
                 .map(|group| {
                     (
                         group.leader_uid.clone(),
-                        stage(lws, group, &may_yield, cache),
+                        stage(lws, group, &is_reclaimable, cache),
                     )
                 })
                 .collect(),
-            is_starved_role: lws.meta.controller_ref.is_some()
+            is_unscheduled_role: lws.meta.controller_ref.is_some()
                 && lws.meta.ds_key().is_some()
-                && Starvation::of(lws, cache).is_some(),
+                && UnscheduledRole::of(lws, cache).is_some(),
             is_placed: placed >= desired.max(existing) && !cache.lacks_leaders(lws),
-            wanted: WantedRoom::new(&Vec::from_iter(&shortages.groups), template, lws, cache),
-            has_spares: cache.leader_workload(lws).map_or(0, state::spare_replicas) > 0
+            wanted: CapacityDemand::new(&Vec::from_iter(&shortages.groups), template, lws, cache),
+            has_eviction_surge: cache
+                .leader_workload(lws)
+                .map_or(0, state::surge_eviction_replicas)
+                > 0
                 && placed >= desired,
             lws: lws.clone(),
             pending,
-            giving_way,
+            reclaimable,
         }
     }
 
     /// Returns the yields whose replacements stay gated, with their stages.
-    pub fn in_round(&self, now: Timestamp) -> impl Iterator<Item = (&YieldedGroup, YieldStage)> {
-        yields::in_round(&self.lws, now)
+    pub fn in_round(
+        &self,
+        now: Timestamp,
+    ) -> impl Iterator<Item = (&ReclaimedGroup, ReclaimStage)> {
+        reclaims::in_round(&self.lws, now)
             .filter_map(|group| Some((group, *self.stages.get(&group.leader_uid)?)))
-            .filter(|(_, stage)| *stage != YieldStage::Withdrawn)
+            .filter(|(_, stage)| *stage != ReclaimStage::Withdrawn)
     }
 }
 
-fn stage(lws: &Lws, yielded: &YieldedGroup, may_yield: &[&Members], cache: &Cache) -> YieldStage {
-    let is_yielded = |pod: &Pod| yields::is_about(yielded, &pod.meta);
-    let pods = || cache.pods_with_index(lws.key(), &yielded.group);
-    if pods().any(|pod| is_yielded(pod) && !pod.meta.is_terminating()) {
+fn stage(
+    lws: &Lws,
+    reclaimed: &ReclaimedGroup,
+    is_reclaimable: &[&Members],
+    cache: &Cache,
+) -> ReclaimStage {
+    let is_reclaimed = |pod: &Pod| reclaims::is_about(reclaimed, &pod.meta);
+    let pods = || cache.pods_with_index(lws.key(), &reclaimed.group);
+    if pods().any(|pod| is_reclaimed(pod) && !pod.meta.is_terminating()) {
         // The group may have found room since it was chosen. Test:
         // `yield_is_withdrawn_if_the_group_finds_room_first`.
-        if may_yield.iter().any(|group| is_yielded(&group.leader)) {
-            return YieldStage::Due;
+        if is_reclaimable
+            .iter()
+            .any(|group| is_reclaimed(&group.leader))
+        {
+            return ReclaimStage::Due;
         }
-        return YieldStage::Withdrawn;
+        return ReclaimStage::Withdrawn;
     }
     // After a failover, a manager with a stale cache may have admitted the replacement too early.
     // Its pods have the same group index, and the round must not wait for them to leave.
     // Test: `group_has_left_once_its_replacement_is_admitted`.
-    let is_replaced = pods().any(|pod| pod.is_leader() && !is_yielded(pod) && !pod.is_gated());
+    let is_replaced = pods().any(|pod| pod.is_leader() && !is_reclaimed(pod) && !pod.is_gated());
     if !is_replaced && pods().any(|pod| pod.is_bound() && !pod.is_terminal()) {
-        return YieldStage::Leaving;
+        return ReclaimStage::Leaving;
     }
-    YieldStage::Vacated
+    ReclaimStage::Vacated
 }
 
 /// Returns [`Members::placed_at`] for each completely bound group of a set.

@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use jiff::Timestamp;
-use lws_api::capacity::MAX_YIELDED_GROUPS;
+use lws_api::capacity::MAX_RECLAIMED_GROUPS;
 use lws_api::leaderworkerset::GroupIdentity;
 
-use super::snapshot::{CapacitySnapshot, PendingSet, YieldStage};
+use super::snapshot::{CapacitySnapshot, PendingSet, ReclaimStage};
 use crate::controllers::pending_groups::{Amounts, DeviceRequests, PendingGroup, Share};
-use crate::model::state::{self, yields};
+use crate::model::state::{self, reclaims};
 use crate::model::{Lws, Members, Pod, Uid};
-use crate::room::{Lack, WantedRoom};
+use crate::policies::capacity::{CapacityDemand, Lack};
 
 /// The time that the scheduler gets to use free room. By default, kube-scheduler retries a pod
 /// within 10 seconds.
@@ -20,9 +20,9 @@ const SETTLE_TIME: Duration = Duration::from_secs(15);
 
 /// The next step for all groups of a namespace that take part in yielding.
 #[derive(Debug)]
-pub(super) enum YieldVerdict<'a> {
+pub(super) enum ReclaimVerdict<'a> {
     /// A group yields now.
-    Yield(Choice<'a>),
+    Reclaim(Choice<'a>),
     /// A yield is in progress or imminent, so replacements stay gated.
     Wait { until: Timestamp },
     /// No yield is possible, so all replacements are ungated.
@@ -45,30 +45,30 @@ pub(super) struct Choice<'a> {
 }
 
 /// Decides the next step from stored objects alone, so a new manager continues the round.
-pub(super) fn decide(snapshot: &CapacitySnapshot, now: Timestamp) -> YieldVerdict<'_> {
+pub(super) fn decide(snapshot: &CapacitySnapshot, now: Timestamp) -> ReclaimVerdict<'_> {
     let sets = &snapshot.pending_sets;
 
     // One group yields at a time, because its room may be enough for all others. Test:
     // `groups_yield_one_at_a_time_and_are_ungated_together`.
-    if let Some(until) = yield_awaited_until(snapshot, now) {
-        return YieldVerdict::Wait { until };
+    if let Some(until) = reclaim_awaited_until(snapshot, now) {
+        return ReclaimVerdict::Wait { until };
     }
 
     // A group that cannot serve has nothing to gain from a deadline. Test:
     // `revision_that_cannot_serve_yields_at_once_only_to_one_that_has_worked`.
-    if let Some(choice) = choose_giving_way(sets, now) {
+    if let Some(choice) = choose_non_serving_group(sets, now) {
         // While the scheduler is binding pods, the waiting group may find room without a yield.
         // Test: `revision_that_cannot_serve_yields_at_once_only_to_one_that_has_worked`.
         return match settle_ends(sets, now).into_iter().max() {
-            Some(until) if until > now => YieldVerdict::Wait { until },
-            _ => YieldVerdict::Yield(choice),
+            Some(until) if until > now => ReclaimVerdict::Wait { until },
+            _ => ReclaimVerdict::Reclaim(choice),
         };
     }
 
     // Groups that start together reach their deadlines moments apart. The choice waits for the last
     // of them, so that it does not depend on which deadline happened to come first. Test:
     // `choice_waits_for_a_deadline_that_is_about_to_end`.
-    let (competitors, later): (Vec<_>, Vec<_>) = partial_groups(sets, now)
+    let (competitors, later): (Vec<_>, Vec<_>) = partially_scheduled_groups(sets, now)
         .into_iter()
         .partition(|it| it.deadline <= after(now, settle_time(it.set)));
     let choice = choose_for_competitor(&competitors)
@@ -76,13 +76,13 @@ pub(super) fn decide(snapshot: &CapacitySnapshot, now: Timestamp) -> YieldVerdic
         .or_else(|| choose_alone(&competitors));
     let Some(choice) = choice else {
         if let Some(until) = start_awaited_until(snapshot, now) {
-            return YieldVerdict::Wait { until };
+            return ReclaimVerdict::Wait { until };
         }
         let deadlines = later.iter().map(|group| group.deadline);
         let backoffs = sets
             .iter()
-            .filter_map(|set| yields::backoff_end(&set.lws, now));
-        return YieldVerdict::Ungate {
+            .filter_map(|set| reclaims::backoff_end(&set.lws, now));
+        return ReclaimVerdict::Ungate {
             recheck_at: deadlines.chain(backoffs).min(),
         };
     };
@@ -91,32 +91,32 @@ pub(super) fn decide(snapshot: &CapacitySnapshot, now: Timestamp) -> YieldVerdic
     // Test: `deadline_starts_with_the_first_binding_and_waits_for_the_scheduler`.
     let deadlines = competitors.iter().map(|group| group.deadline);
     match deadlines.chain(settle_ends(sets, now)).max() {
-        Some(until) if until > now => YieldVerdict::Wait { until },
-        _ => YieldVerdict::Yield(choice),
+        Some(until) if until > now => ReclaimVerdict::Wait { until },
+        _ => ReclaimVerdict::Reclaim(choice),
     }
 }
 
 /// Returns the time until which an earlier yield is waited for, or `None` if all have finished.
 /// Test: `short_deadline_ends_the_wait_for_the_scheduler_only_once_it_has_bound_a_pod`.
-fn yield_awaited_until(snapshot: &CapacitySnapshot, now: Timestamp) -> Option<Timestamp> {
+fn reclaim_awaited_until(snapshot: &CapacitySnapshot, now: Timestamp) -> Option<Timestamp> {
     let sets = &snapshot.pending_sets;
     let last_binding = last_binding(snapshot);
-    let is_room_wanted = is_room_wanted(sets);
+    let is_capacity_wanted = is_capacity_wanted(sets);
     let mut ends = Vec::new();
     for set in sets {
         for (group, stage) in set.in_round(now) {
-            let Some(timeout) = yields::timeout(group, now) else {
+            let Some(timeout) = reclaims::timeout(group, now) else {
                 continue;
             };
             match (stage, &group.vacated_time) {
                 // No group wants the room, so there is nothing to wait for. Test:
                 // `replacement_is_ungated_if_the_yield_is_stuck_or_pointless`.
-                (YieldStage::Vacated, _) if !is_room_wanted => {}
-                (YieldStage::Vacated, Some(vacated)) => {
+                (ReclaimStage::Vacated, _) if !is_capacity_wanted => {}
+                (ReclaimStage::Vacated, Some(vacated)) => {
                     // A short deadline must not end the wait before the scheduler has retried a pod
                     // that is in its backoff, or the replacement would get the room back.
-                    let is_room_used = last_binding > group.time.as_ref().map(|time| time.0);
-                    let wait = if is_room_used {
+                    let is_capacity_used = last_binding > group.time.as_ref().map(|time| time.0);
+                    let wait = if is_capacity_used {
                         settle_time(set)
                     } else {
                         SETTLE_TIME
@@ -154,12 +154,12 @@ fn last_binding(snapshot: &CapacitySnapshot) -> Option<Timestamp> {
 /// `round_waits_for_a_starting_leader_only_while_that_can_help`.
 fn start_awaited_until(snapshot: &CapacitySnapshot, now: Timestamp) -> Option<Timestamp> {
     let sets = &snapshot.pending_sets;
-    if snapshot.last_start? < round_start(sets, now)? || !is_room_wanted(sets) {
+    if snapshot.last_start? < round_start(sets, now)? || !is_capacity_wanted(sets) {
         return None;
     }
     sets.iter()
         .flat_map(|set| set.in_round(now))
-        .filter_map(|(group, _)| yields::timeout(group, now))
+        .filter_map(|(group, _)| reclaims::timeout(group, now))
         .max()
 }
 
@@ -173,9 +173,9 @@ fn round_start(sets: &[PendingSet], now: Timestamp) -> Option<Timestamp> {
 
 /// Returns whether anything may wait for freed room. That includes a leader that a quota rejects,
 /// and the workload of another team, whose nodes a spare may have taken.
-fn is_room_wanted(sets: &[PendingSet]) -> bool {
+fn is_capacity_wanted(sets: &[PendingSet]) -> bool {
     sets.iter()
-        .any(|set| !set.pending.is_empty() || set.lws.exceeds_quota() || set.has_spares)
+        .any(|set| !set.pending.is_empty() || set.lws.exceeds_quota() || set.has_eviction_surge)
 }
 
 /// Returns, for each recent binding of a pod in a pending group, when the scheduler has had time
@@ -199,8 +199,8 @@ struct Competitor<'a> {
     group: &'a PendingGroup,
     /// The time from which the group competes.
     deadline: Timestamp,
-    /// See [`can_yield`].
-    can_yield: bool,
+    /// See [`can_reclaim`].
+    can_reclaim: bool,
     /// The devices that its pods request.
     devices: Amounts,
 }
@@ -218,15 +218,15 @@ enum Resource<'a> {
 
 /// The room that groups compete in.
 #[derive(Clone, Copy)]
-enum Room<'a> {
+enum Contended<'a> {
     /// The nodes for which some groups wait.
-    Nodes(&'a WantedRoom),
+    Nodes(&'a CapacityDemand),
     /// The quotas of the namespace.
     Quota,
 }
 
 impl<'a> Competitor<'a> {
-    fn yielding_to(&self, competitor: Option<&'a str>) -> Choice<'a> {
+    fn reclaim_for(&self, competitor: Option<&'a str>) -> Choice<'a> {
         Choice {
             set: &self.set.lws,
             leader: &self.group.members().leader,
@@ -235,35 +235,35 @@ impl<'a> Competitor<'a> {
         }
     }
 
-    /// Returns what the group occupies of `room`, and what it lacks there, by resource.
-    fn shares(&self, room: Room<'_>) -> Vec<(Resource<'_>, Share)> {
+    /// Returns what the group occupies of `capacity`, and what it lacks there, by resource.
+    fn shares(&self, capacity: Contended<'_>) -> Vec<(Resource<'_>, Share)> {
         let devices = self.devices.iter();
         let mut amounts = Vec::from_iter(devices.map(|(name, it)| (Resource::Device(name), *it)));
-        match room {
-            Room::Nodes(_) if !self.competes_for_nodes() => return Vec::new(),
-            Room::Nodes(_) if amounts.is_empty() => {
+        match capacity {
+            Contended::Nodes(_) if !self.competes_for_nodes() => return Vec::new(),
+            Contended::Nodes(_) if amounts.is_empty() => {
                 amounts.push((Resource::PodsOf(top_level_owner(&self.set.lws)), [1, 1]));
             }
-            Room::Nodes(_) => {}
-            Room::Quota => amounts.push((Resource::Pods, [1, 1])),
+            Contended::Nodes(_) => {}
+            Contended::Quota => amounts.push((Resource::Pods, [1, 1])),
         }
         let shares = amounts.into_iter();
-        Vec::from_iter(shares.map(|(resource, amounts)| (resource, self.share(amounts, room))))
+        Vec::from_iter(shares.map(|(resource, amounts)| (resource, self.share(amounts, capacity))))
     }
 
     /// A group competes by the nodes that it holds, even if its other pods could not use them.
     /// Test: `group_yields_a_wanted_node_although_its_workers_select_others`.
-    fn share(&self, amounts: [u64; 2], room: Room<'_>) -> Share {
+    fn share(&self, amounts: [u64; 2], capacity: Contended<'_>) -> Share {
         let (group, shortage) = (self.group, &self.group.shortage);
-        let (share, is_lacking) = match room {
-            Room::Nodes(wanted) => (
+        let (share, is_lacking) = match capacity {
+            Contended::Nodes(wanted) => (
                 Share {
                     occupied: group.share(amounts, |it| wanted.has_node_of(it)).occupied,
                     missing: group.share(amounts, Pod::is_bound).missing,
                 },
                 shortage.lacks(Lack::Nodes) && self.set.wanted.competes_with(wanted),
             ),
-            Room::Quota => (
+            Contended::Quota => (
                 group.share(amounts, |pod| !pod.lacks_claim()),
                 shortage.lacks(Lack::Quota),
             ),
@@ -286,22 +286,22 @@ impl<'a> Competitor<'a> {
 
     /// Returns whether the group is a spare. With Hash identity, any group beyond the desired number
     /// is one.
-    fn is_spare(&self) -> bool {
+    fn is_surge_group(&self) -> bool {
         let (lws, members) = (&self.set.lws, self.group.members());
         let is_added = lws.spec.group_identity() == GroupIdentity::Hash
             || members.leader.meta.group_index() >= u32::try_from(lws.spec.replicas()).ok();
-        self.set.has_spares && is_added
+        self.set.has_eviction_surge && is_added
     }
 }
 
-fn partial_groups(sets: &[PendingSet], now: Timestamp) -> Vec<Competitor<'_>> {
+fn partially_scheduled_groups(sets: &[PendingSet], now: Timestamp) -> Vec<Competitor<'_>> {
     let round_start = round_start(sets, now);
     let mut competitors = Vec::new();
     for set in sets {
-        let can_yield = can_yield(set, now);
+        let can_reclaim = can_reclaim(set, now);
         let mut requests = DeviceRequests::new(&set.lws);
         for group in &set.pending {
-            if group.may_yield
+            if group.is_reclaimable
                 && !is_listed(set, &group.members().leader, now)
                 && let Some(deadline) = deadline(set, group, round_start)
                 && let Some(devices) = requests.of(group)
@@ -310,7 +310,7 @@ fn partial_groups(sets: &[PendingSet], now: Timestamp) -> Vec<Competitor<'_>> {
                     set,
                     group,
                     deadline,
-                    can_yield,
+                    can_reclaim,
                     devices: devices.clone(),
                 });
             }
@@ -322,22 +322,23 @@ fn partial_groups(sets: &[PendingSet], now: Timestamp) -> Vec<Competitor<'_>> {
 /// Returns false if the set is in backoff or has too many gated replacements. Tests:
 /// `rounds_that_help_nobody_back_off_exponentially`,
 /// `no_group_yields_if_the_status_has_no_room_to_record_it`.
-fn can_yield(set: &PendingSet, now: Timestamp) -> bool {
-    yields::backoff_end(&set.lws, now).is_none() && set.in_round(now).count() < MAX_YIELDED_GROUPS
+fn can_reclaim(set: &PendingSet, now: Timestamp) -> bool {
+    reclaims::backoff_end(&set.lws, now).is_none()
+        && set.in_round(now).count() < MAX_RECLAIMED_GROUPS
 }
 
 /// A group that could not be deleted in time is not chosen again in the same round. Test:
 /// `replacement_is_ungated_if_the_yield_is_stuck_or_pointless`.
 fn is_listed(set: &PendingSet, leader: &Pod, now: Timestamp) -> bool {
     set.in_round(now)
-        .any(|(yielded, _)| yields::is_about(yielded, &leader.meta))
+        .any(|(reclaimed, _)| reclaims::is_about(reclaimed, &leader.meta))
 }
 
-/// Chooses a group that [gives way](PendingSet::giving_way).
-fn choose_giving_way(sets: &[PendingSet], now: Timestamp) -> Option<Choice<'_>> {
+/// Chooses a group that [gives way](PendingSet::reclaimable).
+fn choose_non_serving_group(sets: &[PendingSet], now: Timestamp) -> Option<Choice<'_>> {
     for set in sets {
-        for (group, waiting) in &set.giving_way {
-            let may_go = can_yield(set, now) || may_have_new_room(set, group);
+        for (group, waiting) in &set.reclaimable {
+            let may_go = can_reclaim(set, now) || may_have_new_capacity(set, group);
             if may_go && !is_listed(set, &group.leader, now) {
                 return Some(Choice {
                     set: &set.lws,
@@ -354,11 +355,11 @@ fn choose_giving_way(sets: &[PendingSet], now: Timestamp) -> Option<Choice<'_>> 
 /// Returns whether a group may have a node that no earlier round has offered. The backoff does not
 /// apply then, because it is for nodes that were offered in vain. Test:
 /// `mistyped_surge_gives_up_room_that_appears_later`.
-fn may_have_new_room(set: &PendingSet, group: &Members) -> bool {
-    let Some(status) = yields::read(&set.lws).filter(|status| status.groups.is_empty()) else {
+fn may_have_new_capacity(set: &PendingSet, group: &Members) -> bool {
+    let Some(status) = reclaims::read(&set.lws).filter(|status| status.groups.is_empty()) else {
         return false;
     };
-    let Some(released) = &status.release_time else {
+    let Some(released) = &status.round_end_time else {
         return false;
     };
     // A node that became free just after a round looks like one that was offered, so one more round
@@ -378,28 +379,28 @@ fn deadline(
 ) -> Option<Timestamp> {
     let (leader, members) = (&group.members().leader, group.members());
     let shortage = &group.shortage;
-    let refused = shortage.unschedulable_since.or(shortage.over_quota_since)?;
+    let lacking_since = shortage.unschedulable_since.or(shortage.over_quota_since)?;
     let start = match round_start {
         None => {
             // Outside a round, the deadline starts no earlier than the first binding, because a
             // group without any node is not partial. Test:
             // `deadline_starts_with_the_first_binding_and_waits_for_the_scheduler`.
             let bindings = members.pods().filter_map(|it| it.conditions.scheduled_at());
-            bindings.min().unwrap_or(refused).max(refused)
+            bindings.min().unwrap_or(lacking_since).max(lacking_since)
         }
         // A leader that was bound during the round has waited since its creation, or since a quota
         // first rejected it. Its conditions no longer show that, and its workers may be new. Tests:
         // `leader_that_takes_the_freed_room_yields_in_the_same_round`,
         // `rejected_leader_that_takes_the_freed_quota_yields_in_the_same_round`.
         Some(round_start) if leader.conditions.scheduled_at() >= Some(round_start) => {
-            let created = leader.meta.creation_timestamp.unwrap_or(refused);
+            let created = leader.meta.creation_timestamp.unwrap_or(lacking_since);
             created.min(set.lws.over_quota_since().unwrap_or(created))
         }
         // A late first binding does not postpone the deadline, or the round could end without this
         // group. Test: `deadline_includes_the_time_without_a_node_during_a_round`.
-        Some(_) => refused,
+        Some(_) => lacking_since,
     };
-    Some(after(start, yields::deadline(&set.lws)?))
+    Some(after(start, reclaims::deadline(&set.lws)?))
 }
 
 /// Returns the UID of the DisaggregatedSet that controls `lws`, or else its own.
@@ -420,16 +421,16 @@ fn choose_for_rejected_set<'a>(
 ) -> Option<Choice<'a>> {
     let rejected = sets.iter().find(|set| {
         set.lws.exceeds_quota()
-            && !set.pending.iter().any(|group| group.may_yield)
+            && !set.pending.iter().any(|group| group.is_reclaimable)
             && set.in_round(now).next().is_none()
     })?;
     let chosen = competitors
         .iter()
-        .filter(|it| it.can_yield && it.group.shortage.lacks(Lack::Quota))
+        .filter(|it| it.can_reclaim && it.group.shortage.lacks(Lack::Quota))
         .max_by_key(|it| it.deadline)?;
     Some(Choice {
         domain: None,
-        ..chosen.yielding_to(Some(&rejected.lws.key().name))
+        ..chosen.reclaim_for(Some(&rejected.lws.key().name))
     })
 }
 
@@ -442,9 +443,9 @@ fn choose_for_rejected_set<'a>(
 fn choose_alone<'a>(competitors: &[Competitor<'a>]) -> Option<Choice<'a>> {
     let chosen = competitors
         .iter()
-        .filter(|it| it.can_yield && (it.group.domain.is_some() || it.is_spare()))
+        .filter(|it| it.can_reclaim && (it.group.domain.is_some() || it.is_surge_group()))
         .min_by_key(|it| it.deadline)?;
-    Some(chosen.yielding_to(None))
+    Some(chosen.reclaim_for(None))
 }
 
 /// Chooses a group that yields to a competitor. It uses the first room and resource of which the
@@ -452,11 +453,14 @@ fn choose_alone<'a>(competitors: &[Competitor<'a>]) -> Option<Choice<'a>> {
 fn choose_for_competitor<'a>(competitors: &[Competitor<'a>]) -> Option<Choice<'a>> {
     let mut wanted = Vec::from_iter(competitors.iter().map(|it| &it.set.wanted));
     wanted.dedup();
-    let mut rooms = wanted.into_iter().map(Room::Nodes).chain([Room::Quota]);
-    rooms.find_map(|room| {
+    let mut capacities = wanted
+        .into_iter()
+        .map(Contended::Nodes)
+        .chain([Contended::Quota]);
+    capacities.find_map(|capacity| {
         let mut by_resource: BTreeMap<Resource<'_>, Vec<GroupShare<'_, 'a>>> = BTreeMap::new();
         for competitor in competitors {
-            for (resource, share) in competitor.shares(room) {
+            for (resource, share) in competitor.shares(capacity) {
                 let shares = by_resource.entry(resource).or_default();
                 shares.push(GroupShare { competitor, share });
             }
@@ -479,7 +483,7 @@ impl<'a> GroupShare<'_, 'a> {
 
     /// Returns the amount that a yield would free.
     fn freeable(&self) -> u64 {
-        if self.competitor.can_yield {
+        if self.competitor.can_reclaim {
             self.share.occupied
         } else {
             0
@@ -510,15 +514,15 @@ fn choose<'a>(shares: &[GroupShare<'_, 'a>]) -> Option<Choice<'a>> {
         .filter(|it| (1..=freeable.saturating_sub(it.freeable())).contains(&it.share.missing))
         .collect();
     completable.sort_by_key(|it| it.share.missing);
-    let yielding_last = yielding_last(shares);
+    let reclaimed_last = reclaimed_last(shares);
     let mut candidates: Vec<_> = shares.iter().filter(|it| it.freeable() > 0).collect();
-    candidates.sort_by_key(|it| (yielding_last.contains(&it.leader().meta.uid), it.cost()));
+    candidates.sort_by_key(|it| (reclaimed_last.contains(&it.leader().meta.uid), it.cost()));
     candidates.iter().find_map(|cheapest| {
         let candidate = highest_index(cheapest, &candidates);
         let mut leaders = completable.iter().map(|it| it.leader());
         let competitor = leaders.find(|leader| leader.meta.uid != candidate.leader().meta.uid)?;
         let name = &competitor.key().name;
-        Some(candidate.competitor.yielding_to(Some(name)))
+        Some(candidate.competitor.reclaim_for(Some(name)))
     })
 }
 
@@ -558,9 +562,12 @@ enum Need {
 
 /// Returns the leaders of the groups that yield last, because their DisaggregatedSet can give up
 /// one that it needs less. Test: `role_without_a_placed_group_yields_last`.
-fn yielding_last<'a>(shares: &[GroupShare<'_, 'a>]) -> BTreeSet<&'a Uid> {
+fn reclaimed_last<'a>(shares: &[GroupShare<'_, 'a>]) -> BTreeSet<&'a Uid> {
     let mut most_advanced: BTreeMap<&Uid, &GroupShare<'_, 'a>> = BTreeMap::new();
-    for group in shares.iter().filter(|it| it.competitor.set.is_starved_role) {
+    for group in shares
+        .iter()
+        .filter(|it| it.competitor.set.is_unscheduled_role)
+    {
         let role = &group.competitor.set.lws.meta.uid;
         let best = most_advanced.entry(role).or_insert(group);
         if group.cost() > best.cost() {
@@ -593,7 +600,7 @@ fn yielding_last<'a>(shares: &[GroupShare<'_, 'a>]) -> BTreeSet<&'a Uid> {
 
 /// Returns [`SETTLE_TIME`], or the deadline of `set` if that is shorter.
 fn settle_time(set: &PendingSet) -> Duration {
-    yields::deadline(&set.lws).map_or(SETTLE_TIME, |deadline| deadline.min(SETTLE_TIME))
+    reclaims::deadline(&set.lws).map_or(SETTLE_TIME, |deadline| deadline.min(SETTLE_TIME))
 }
 
 fn after(start: Timestamp, delay: Duration) -> Timestamp {

@@ -78,7 +78,7 @@ pub(super) fn availability_fallback(
     Event::warning(ds, "AvailabilityFallback", Action::ReleaseCapacity, message)
 }
 
-pub(super) fn making_room(
+pub(super) fn releasing_capacity(
     ds: &Ds,
     slice: u32,
     retired: &[String],
@@ -99,7 +99,7 @@ pub(super) fn making_room(
         "Slice {slice}: new pods find no room{other_cause}, so {groups} groups are removed for: {}",
         roles.join(", ")
     );
-    Event::warning(ds, "MakingRoom", Action::ReleaseCapacity, message)
+    Event::warning(ds, "ReleasingCapacity", Action::ReleaseCapacity, message)
 }
 
 pub(super) fn drain_blocked(ds: &Ds, slice: u32, reason: &str) -> Event {

@@ -25,7 +25,7 @@ pub use self::outage::Outage;
 use self::rename::Renames;
 pub use self::scale_down::deferred_replicas;
 pub use self::state::{
-    DoubtfulGroups, ReplicaCounts, ReplicaStep, RoleState, SharedChild, SharedSubRole,
+    LeaderOnlyReadyGroups, ReplicaCounts, ReplicaStep, RoleState, SharedChild, SharedSubRole,
     SliceRollout, StepKind, SubRoleGroups,
 };
 pub use self::stopped::{RunningLimits, RunningRevision, RunningSlice, StoppedSize};
@@ -86,7 +86,7 @@ pub fn needed_max_unavailable(rollout: &SliceRollout) -> Vec<(usize, u64)> {
         roles.filter(|(index, role)| role.desired > 0 && rollout.old_replicas(*index) > 0)
     };
     let strict = || replaced().filter(|(_, role)| role.max_unavailable == 0);
-    if rollout.lacks_room() && strict().next().is_some() {
+    if rollout.lacks_capacity() && strict().next().is_some() {
         return strict().map(|(index, _)| (index, 1)).collect();
     }
     // A new group that has its nodes may still wait for the volume of an old one. That looks like

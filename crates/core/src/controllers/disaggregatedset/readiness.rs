@@ -13,11 +13,11 @@ use lws_api::leaderworkerset::GroupIdentity;
 
 pub use self::group::ChildGroup;
 use self::workload::ChildWorkload;
-use super::planner::DoubtfulGroups;
+use super::planner::LeaderOnlyReadyGroups;
 use crate::cache::Cache;
 use crate::model::numbers::{count, unsigned};
 use crate::model::{Health, IgnoredContainers, Lws, Placement, Pod};
-use crate::room::{Pool, Shortages, Starvation, cannot_serve};
+use crate::policies::capacity::{Pool, Shortages, UnscheduledRole, cannot_serve};
 
 /// The observed groups of one child.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -29,13 +29,13 @@ pub struct Observation {
     /// The child's `spec.replicas`.
     pub replicas: u32,
     /// The groups that the child has added so that others can be evicted.
-    pub spares: u32,
+    pub eviction_surge: u32,
     /// The cache shows fewer ready groups than the child's status guarantees.
     pub is_stale: bool,
     /// The earliest time at which a pod became unschedulable or was rejected by a quota.
     pub unschedulable_since: Option<Timestamp>,
-    /// The child is [starved](Starvation).
-    pub is_starved: bool,
+    /// The child is [starved](UnscheduledRole).
+    pub is_unscheduled_role: bool,
     /// The pool of the child, while it or another child of its set lacks room or is queued.
     pub pool: Pool,
     /// The nodes of its pods, observed like `pool`.
@@ -60,11 +60,11 @@ impl Observation {
     /// For example, an Ordinal child was scaled from 4 to 3, group 1 is unready, and the pods of
     /// group 3 still run. 3 groups are ready, but only 0 and 2 are committed. A retirement that
     /// relied on group 3 would fall below `maxUnavailable` a moment later.
-    pub fn committed(&self, is_soaking: impl Fn(&ChildGroup) -> bool) -> u32 {
+    pub fn committed(&self, awaits_min_ready: impl Fn(&ChildGroup) -> bool) -> u32 {
         if !self.is_observed {
             return 0;
         }
-        let stays = |it: &&ChildGroup| it.is_ready && it.will_remain && !is_soaking(it);
+        let stays = |it: &&ChildGroup| it.is_ready && it.will_remain && !awaits_min_ready(it);
         count(self.groups.iter().filter(stays)).min(self.replicas)
     }
 
@@ -90,12 +90,12 @@ impl Observation {
         self.tail(identity, |group| group.is_ready)
     }
 
-    /// Counts the [doubtful groups](DoubtfulGroups) that no scale-down is about to remove.
-    pub fn doubtful(&self, identity: GroupIdentity) -> DoubtfulGroups {
+    /// Counts the [doubtful groups](LeaderOnlyReadyGroups) that no scale-down is about to remove.
+    pub fn leader_only_ready(&self, identity: GroupIdentity) -> LeaderOnlyReadyGroups {
         let has_ready_leader = |group: &ChildGroup| group.view().is_ready_in_deployment();
-        DoubtfulGroups {
+        LeaderOnlyReadyGroups {
             count: self
-                .count_desired(Health::Doubtful)
+                .count_desired(Health::LeaderOnlyReady)
                 .min(self.unready())
                 .into(),
             tail: self.tail(identity, has_ready_leader).into(),
@@ -114,7 +114,7 @@ impl Observation {
                 .filter(|group| is_kept(group))
                 .filter_map(|group| group.ordinal)
                 // A spare that serves is removed with the index that it stands in for.
-                .filter(|ordinal| *ordinal < self.replicas.saturating_add(self.spares))
+                .filter(|ordinal| *ordinal < self.replicas.saturating_add(self.eviction_surge))
                 .max()
                 .map_or(0, |highest| highest + 1),
             GroupIdentity::Hash => count(self.groups.iter().filter(|group| group.leader.ready)),
@@ -163,7 +163,7 @@ pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
     };
     let is_scarce = cache
         .peers_of(child)
-        .any(|set| cache.may_lack_room(set) || is_queued(set));
+        .any(|set| cache.may_lack_capacity(set) || is_queued(set));
     let is_broken = |group: &ChildGroup| {
         !group.is_ready && cannot_serve(&cache.members(&group.leader), child, cache)
     };
@@ -173,8 +173,8 @@ pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
     let mut observation = Observation {
         is_observed,
         unschedulable_since: Shortages::observe(child, cache).since(),
-        is_starved: Starvation::of(child, cache).is_some(),
-        cannot_serve: !child.has_role_worked()
+        is_unscheduled_role: UnscheduledRole::of(child, cache).is_some(),
+        cannot_serve: !child.was_role_ever_available()
             && !groups.is_empty()
             && groups.iter().all(is_broken),
         terminating_until: cache
@@ -184,7 +184,7 @@ pub fn observe(child: &Lws, cache: &Cache) -> Result<Observation, String> {
             .max(),
         groups,
         replicas,
-        spares: workload.spares(),
+        eviction_surge: workload.eviction_surge(),
         ..Observation::default()
     };
     if is_scarce {
@@ -217,14 +217,17 @@ fn read_group(leader: &Arc<Pod>, child: &Lws, cache: &Cache) -> Result<ChildGrou
     }
     let view = cache.group_view(leader);
     let members = cache.members(leader);
-    let (placement, is_partial) = (members.placement(child), members.is_partial(child));
+    let (placement, is_partially_scheduled) = (
+        members.placement(child),
+        members.is_partially_scheduled(child),
+    );
     let workers = members.workers;
     let ignored = IgnoredContainers::of(child.spec.failure_policy.as_ref());
     Ok(ChildGroup {
         leader: leader.clone(),
         ordinal: ordinal(&key.name, &child.key().name),
         placement,
-        is_partial,
+        is_partially_scheduled,
         is_ready: view.are_all_pods_ready(&workers, &ignored),
         will_remain: view.is_stable(&workers),
         workers,

@@ -4,6 +4,7 @@
 //! API write.
 
 mod actions;
+mod concurrency;
 mod creation;
 mod revisions;
 mod rollout;
@@ -12,16 +13,15 @@ mod scaling;
 mod state;
 mod stopped;
 mod sync;
-mod turns;
 mod units;
 
 pub use self::actions::{
     MissingChild, Scale, SliceAction, SliceError, SliceEvent, SlicePlan, SliceVerdict,
 };
+pub use self::concurrency::{SliceConcurrency, SlicePacing};
 pub use self::creation::DeferredCreations;
 use self::revisions::Revisions;
 pub use self::state::{ChildSummary, Slice, SliceStop};
-pub use self::turns::{SlicePacing, SliceTurns};
 use super::planner::{SliceRollout, needed_max_unavailable};
 use super::targets::ScalingUnit;
 use crate::plan::batch::truncate_messages;
@@ -54,11 +54,11 @@ pub(crate) fn planner_input(slice: &Slice) -> (Vec<ScalingUnit>, Option<SliceRol
 }
 
 /// Checks whether the new groups of several slices each hold some room, and lack the rest.
-pub fn have_split_room(slices: &[Slice]) -> bool {
-    let holds_room = |child: &ChildSummary| {
+pub fn have_split_capacity(slices: &[Slice]) -> bool {
+    let holds_capacity = |child: &ChildSummary| {
         child.counts.is_some_and(|it| it.ready > 0)
             || child.has_loading_group
-            || child.holds_unused_room
+            || child.holds_unused_capacity
     };
     let has_a_part = |slice: &Slice| {
         let new = || {
@@ -67,14 +67,14 @@ pub fn have_split_room(slices: &[Slice]) -> bool {
                 .iter()
                 .filter(|it| it.revision == slice.revision)
         };
-        new().any(holds_room) && new().any(|it| it.has_unschedulable_pod)
+        new().any(holds_capacity) && new().any(|it| it.has_unschedulable_pod)
     };
     slices.iter().filter(|slice| has_a_part(slice)).count() > 1
 }
 
 /// Names the limits that keep a blocked rollout from replacing groups in place, if there are any.
-/// If the slices [have split the room](have_split_room), it may suffice for one at a time.
-pub fn remedy(slice: &Slice, is_room_split: bool) -> Option<String> {
+/// If the slices [have split the room](have_split_capacity), it may suffice for one at a time.
+pub fn remedy(slice: &Slice, is_capacity_split: bool) -> Option<String> {
     let (units, rollout) = planner_input(slice);
     let rollout = rollout?;
     let mut changes: Vec<String> = needed_max_unavailable(&rollout)
@@ -88,7 +88,7 @@ pub fn remedy(slice: &Slice, is_room_split: bool) -> Option<String> {
     }
     // If no old revision serves, an undo does not help, and higher limits interrupt nothing.
     // Test: `fix_of_a_dead_role_in_two_slices`.
-    if is_room_split && rollout.old_revision_serves() {
+    if is_capacity_split && rollout.old_revision_serves() {
         // A lower limit does not stop the slices that have begun.
         let remedy = "If the slices wait for each other because they have split the free room, add \
                       capacity, or undo the rollout and repeat it with maxConcurrentSliceUpdates: 1";

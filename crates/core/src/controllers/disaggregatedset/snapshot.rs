@@ -15,9 +15,9 @@ use super::scale_delay::ScaleDelays;
 use super::services::DsServices;
 use super::targets::external_units;
 use crate::cache::Cache;
-use crate::disruption::budget::DisruptionBudgets;
-use crate::disruption::moves::Moves;
 use crate::model::{DomainSupport, Ds, Lws, ObjectKey, Revision, RoleScaler, state};
+use crate::policies::disruption::budget::DisruptionBudgets;
+use crate::policies::disruption::surge_evictions::SurgeEvictions;
 use crate::resources::{child_lws, role_scaler};
 
 /// The input of one reconcile.
@@ -42,7 +42,7 @@ pub struct DsSnapshot {
     /// The PodDisruptionBudgets, if any exists or a `disruptionPolicy` requires one.
     pub pdbs: Option<DisruptionBudgets>,
     /// The moves of each child that reports one.
-    pub moves: Vec<Moves>,
+    pub surge_evictions: Vec<SurgeEvictions>,
     /// Scalers that are labeled with the DisaggregatedSet's name, sorted by name.
     pub scalers: Vec<Arc<RoleScaler>>,
     /// Scalers that have a name that the DisaggregatedSet needs, regardless of owner.
@@ -84,9 +84,11 @@ impl DsSnapshot {
 
     /// Checks whether a rollout has not begun, and waits for the move of a child. All slices wait,
     /// because a new group in any of them ends the moves of all.
-    pub(super) fn awaits_move(&self, now: Timestamp) -> bool {
+    pub(super) fn awaits_surge_eviction(&self, now: Timestamp) -> bool {
         let conditions = &self.ds.status.conditions;
-        let is_awaited = |moves: &Moves| moves.rollout_wait(conditions, now).is_some();
+        let is_awaited = |surge_evictions: &SurgeEvictions| {
+            surge_evictions.rollout_wait(conditions, now).is_some()
+        };
         let may_serve = |role: &DsChild| {
             let mut groups = self.observation(role).into_iter().flat_map(|it| &it.groups);
             role.replicas() == 0
@@ -100,7 +102,7 @@ impl DsSnapshot {
                 .all(may_serve)
         };
         let children = &self.children.list;
-        self.moves.iter().any(is_awaited)
+        self.surge_evictions.iter().any(is_awaited)
             && !children.iter().any(|child| self.is_target(child))
             && children
                 .iter()
@@ -179,11 +181,11 @@ pub(crate) fn capture(key: &ObjectKey, cache: &Cache) -> Option<DsSnapshot> {
             .map(|lws| (lws.key().name.clone(), lws.clone()))
             .collect(),
         pdbs: DisruptionBudgets::for_ds(&ds, cache),
-        moves: children
+        surge_evictions: children
             .list
             .iter()
-            .filter(|child| child.lws.is_moving())
-            .map(|child| Moves::observe(&child.lws, cache))
+            .filter(|child| child.lws.has_surge_eviction())
+            .map(|child| SurgeEvictions::observe(&child.lws, cache))
             .collect(),
         orphans: cache
             .children_of(key)
@@ -209,7 +211,10 @@ fn children_to_observe<'a>(ds: &Ds, children: &'a DsChildren) -> Vec<&'a DsChild
     // yet whether that is the target.
     let progress = ds.status.rollout_progress.as_ref();
     if state::is_ds_paused(&ds.meta)
-        || children.list.iter().any(|child| child.lws.is_moving())
+        || children
+            .list
+            .iter()
+            .any(|child| child.lws.has_surge_eviction())
         || ds.spec.max_concurrent_slice_updates.is_some()
         || progress.is_some_and(|progress| progress.last_progress_time.is_some())
     {

@@ -15,11 +15,11 @@ use super::events;
 use super::output::DsPlan;
 use super::snapshot::DsSnapshot;
 use super::targets::DesiredRole;
-use crate::disruption::budget;
 use crate::model::{Kind, Target};
 use crate::plan::outcome::Outcome;
 use crate::plan::{Intent, Precondition, Purpose, Reason, Step};
-use crate::status::conditions::{ConditionDetail, move_wait_event};
+use crate::policies::disruption::budget;
+use crate::status::conditions::{ConditionDetail, surge_eviction_wait_event};
 use crate::status::patch::ds_status_patch;
 use crate::status::template_check;
 
@@ -145,7 +145,7 @@ fn ds_status_step(
         .events_on_success(ignored_policy)
         .events_on_success(event)
         .events_on_success(rejection)
-        .events_on_success(move_wait_event(
+        .events_on_success(surge_eviction_wait_event(
             ds,
             &ds.status.conditions,
             &status.conditions,

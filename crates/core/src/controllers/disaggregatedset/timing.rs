@@ -25,7 +25,7 @@ use crate::status::progress::{ObservedRollout, exceeded, time_left};
 /// Old groups count as soon as they are ready. Otherwise a revision that has just started would be
 /// retired all at once, or one that crashes repeatedly would block its own replacement.
 /// Test: `only_ready_groups_of_the_target_wait_for_min_ready_seconds`.
-pub(super) fn is_soaking(
+pub(super) fn awaits_min_ready(
     snapshot: &DsSnapshot,
     child: &DsChild,
     group: &ChildGroup,
@@ -37,8 +37,8 @@ pub(super) fn is_soaking(
 }
 
 /// Checks whether all new groups of a slice are ready and some are soaking.
-pub(super) fn is_slice_soaking(snapshot: &DsSnapshot, slice: u32, now: Timestamp) -> bool {
-    let mut has_soaking = false;
+pub(super) fn slice_awaits_min_ready(snapshot: &DsSnapshot, slice: u32, now: Timestamp) -> bool {
+    let mut has_not_yet_available = false;
     for child in snapshot.children.in_slice(slice) {
         if !snapshot.is_target(child) {
             continue;
@@ -49,12 +49,12 @@ pub(super) fn is_slice_soaking(snapshot: &DsSnapshot, slice: u32, now: Timestamp
         if observation.unready() > 0 {
             return false;
         }
-        has_soaking |= observation
+        has_not_yet_available |= observation
             .groups
             .iter()
-            .any(|group| is_soaking(snapshot, child, group, now));
+            .any(|group| awaits_min_ready(snapshot, child, group, now));
     }
-    has_soaking
+    has_not_yet_available
 }
 
 /// Returns the next `status.rolloutProgress`, or `None` if no role has a deadline. A pause or the
@@ -64,7 +64,7 @@ pub(super) fn track(
     is_complete: bool,
     now: Timestamp,
 ) -> Option<RolloutProgress> {
-    if (snapshot.is_paused() || snapshot.awaits_move(now)) && !is_complete {
+    if (snapshot.is_paused() || snapshot.awaits_surge_eviction(now)) && !is_complete {
         return None;
     }
     let ds = &snapshot.ds;

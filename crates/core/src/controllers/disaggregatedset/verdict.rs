@@ -144,7 +144,7 @@ impl<'a> DsDecisions<'a> {
     pub fn waiting_slices(&self) -> Vec<i32> {
         self.slices
             .iter()
-            .filter(|slice| slice.awaits_turn)
+            .filter(|slice| slice.awaits_other_slices)
             .filter_map(|slice| i32::try_from(slice.index).ok())
             .collect()
     }

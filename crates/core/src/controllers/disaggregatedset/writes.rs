@@ -19,12 +19,12 @@ use super::scalers::Scalers;
 use super::targets::{DesiredRole, RoleTarget, ScalingUnit};
 use super::verdict::{DsOrphans, MissingScaler};
 use super::{events, revision, scalers};
-use crate::disruption::budget::PdbWrite;
 use crate::model::{Kind, Meta, RoleScaler, state};
 use crate::plan::events::{Action, Event};
 use crate::plan::metadata_patch::MetadataPatch;
 use crate::plan::ownership::{adopt, check_owner, controller_reference};
 use crate::plan::{Intent, OnError, PlanError, Purpose, Reason, Step};
+use crate::policies::disruption::budget::PdbWrite;
 use crate::resources;
 
 impl DsWrites<'_> {

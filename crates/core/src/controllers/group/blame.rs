@@ -2,7 +2,7 @@
 //!
 //! The [cache](crate::cache::Cache::failure_log_for) counts the pods that a kubelet rejects, and
 //! the groups that Kueue gives up on.
-//! The [suspects](crate::faulty_nodes) follow from both.
+//! The [suspects](crate::policies::faulty_nodes) follow from both.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;

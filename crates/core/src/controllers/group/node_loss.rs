@@ -3,7 +3,7 @@
 //! Every deletion is preceded by a read of the Node from the API server, because a stalled watch
 //! would hide that it is Ready again. Nothing is deleted while most nodes are lost: the likely
 //! cause is then the control plane or the network, and the pods are still serving. For the same
-//! reason, a group that has not failed stays while its [pool](crate::room::node_pool) is
+//! reason, a group that has not failed stays while its [pool](crate::policies::capacity::node_pool) is
 //! lost, and by default while its replacement [would wait](LostPod::blocks_replacement) for the
 //! same node.
 
@@ -20,7 +20,7 @@ use crate::controllers::removal::{Removal, verify_node};
 use crate::model::membership::{is_leader, is_worker};
 use crate::model::{FOREGROUND_FINALIZER, Lws, NodeState, Phase, Pod, StatefulSet};
 use crate::plan::{OnError, PodFailureCause, PodFailureKind, Reason, Requirement, Step};
-use crate::room::node_pool::has_explicit_delay;
+use crate::policies::capacity::node_pool::has_explicit_delay;
 
 /// The reason of a failure whose cause is a lost node.
 pub(super) const NODE_LOST: &str = "NodeLost";

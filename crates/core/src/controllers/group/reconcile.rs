@@ -14,7 +14,8 @@ use super::respond::Response;
 use super::snapshot::GroupSnapshot;
 use super::verdict::{Assessment, GroupVerdict, assess};
 use super::{
-    blame, exhausted, leader_exit, lingering, node_loss, readiness_gate, recreate, respond, steps,
+    blame, exhausted, held_by_finalizer, leader_exit, node_loss, readiness_gate, recreate, respond,
+    steps,
 };
 use crate::cache::Cache;
 use crate::controllers::removal::Removal;
@@ -74,7 +75,7 @@ pub fn plan(snapshot: &GroupSnapshot, now: Timestamp) -> GroupPlan {
     let failed_leader = leader_exit::handled_leader(snapshot, is_kept, &mut timers);
     handled_tombstones.extend(failed_leader);
     let stuck_pods = node_loss::stuck_pods(snapshot, &mut timers);
-    let stalled = lingering::stalled_deletions(snapshot, &mut timers);
+    let stalled = held_by_finalizer::stalled_deletions(snapshot, &mut timers);
     let failure = recent_failure(snapshot, &verdict, now);
     let creates_workers_for = match &verdict {
         GroupVerdict::Keep(group, sync) if sync.children.creates_workers() => {
@@ -255,7 +256,7 @@ fn recent_failure(
 fn disruption_entry(lws: &Lws, leader: &Pod, time: Timestamp) -> Option<RecentFailure> {
     let mut cause = PodFailure::new(leader, FailureKind::Deleted).cause();
     if &*leader.reason == EVICTED && lws.spec.disruption_policy.is_some() {
-        // The condition `Moving` and its events report a move.
+        // The condition `SurgeEviction` and its events report a move.
         if state::eviction_requested_at(&leader.meta).is_some() {
             return None;
         }

@@ -9,7 +9,6 @@ use lws_api::names::label;
 use super::pacing::PacingSnapshot;
 use crate::cache::{Cache, LostNodes, Tombstone, WorkerStsDeletions};
 use crate::controllers::stored_revisions::by_key;
-use crate::disruption::groups::is_evictable;
 use crate::gang_scheduling::GangSnapshot;
 use crate::model::state::failure_log::FailureLog;
 use crate::model::{
@@ -19,9 +18,10 @@ use crate::model::{
 use crate::plan::ownership::{
     has_foreign_workload, is_orphan, is_worker_sts, orphaned_service_group,
 };
+use crate::policies::capacity::node_pool::NodePools;
+use crate::policies::capacity::{NonServingGroup, has_unusable_role};
+use crate::policies::disruption::groups::is_evictable;
 use crate::resources::worker_sts::worker_sts_name;
-use crate::room::node_pool::NodePools;
-use crate::room::{IdleGroup, is_set_aside};
 
 /// The pods of one group and their related objects.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -77,7 +77,7 @@ pub struct GroupSnapshot {
     pub nodes_ready_since: Option<Timestamp>,
     /// Whether the pods on lost nodes could be scheduled on other nodes.
     pub pools: NodePools,
-    /// The group [cannot serve](crate::room::cannot_serve). This is observed only while its set has
+    /// The group [cannot serve](crate::policies::capacity::cannot_serve). This is observed only while its set has
     /// yields.
     pub cannot_serve: bool,
     /// The other groups, if this one may be recreated for a deadline.
@@ -173,9 +173,10 @@ fn observe_leader(leader: &Arc<Pod>, cache: &Cache, snapshot: &mut GroupSnapshot
         if !snapshot.lost_nodes.is_empty() {
             snapshot.pools = NodePools::observe(lws, cache);
         }
-        if lws.status.yields.is_some() {
+        if lws.status.reclaims.is_some() {
             snapshot.cannot_serve =
-                IdleGroup::giving_way(leader, lws, is_set_aside(lws, cache), cache).is_some();
+                NonServingGroup::reclaimable(leader, lws, has_unusable_role(lws, cache), cache)
+                    .is_some();
         }
         snapshot.pacing = PacingSnapshot::observe(lws, leader, &snapshot.workers, cache);
         // A manager that may not evict deletes the leader instead.

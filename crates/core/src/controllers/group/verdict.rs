@@ -15,9 +15,9 @@ use super::respond::{self, Response};
 use super::snapshot::GroupSnapshot;
 use super::sync::{self, GroupSync};
 use super::{detect, node_loss, rejection};
-use crate::controllers::removal::{Refused, Removal, YieldPurpose};
+use crate::controllers::removal::{ReclaimPurpose, Removal, UnscheduledPart};
 use crate::model::membership::is_leader;
-use crate::model::state::{RestartCounts, yields};
+use crate::model::state::{RestartCounts, reclaims};
 use crate::model::{FOREGROUND_FINALIZER, Lws, Members, Pod, StatefulSet, Uid, state};
 use crate::plan::{PlanError, Reason, RecordedFailure};
 use crate::resources::affinity::colocation_topology;
@@ -281,7 +281,7 @@ fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'
 
     // 6. The group yields, because it is partial beyond `capacityPolicy.schedulingDeadlineSeconds`,
     //    or cannot serve and has room that another one needs.
-    if let Some(removal) = due_yield(&group, timers.now) {
+    if let Some(removal) = due_reclaim(&group, timers.now) {
         return GroupVerdict::Recreate(group, removal).handling(handled);
     }
 
@@ -304,18 +304,18 @@ fn assess_live<'a>(group: GroupContext<'a>, timers: &mut Timers) -> Assessment<'
 /// room or may not yield for another reason by now. Tests:
 /// `group_is_kept_if_the_yield_no_longer_applies`,
 /// `group_does_not_give_way_unless_it_is_told_to_and_still_cannot_serve`.
-fn due_yield<'a>(group: &GroupContext<'a>, now: Timestamp) -> Option<Removal<'a>> {
-    let entry = yields::due(group.lws, &group.leader.meta, now)?;
+fn due_reclaim<'a>(group: &GroupContext<'a>, now: Timestamp) -> Option<Removal<'a>> {
+    let entry = reclaims::due(group.lws, &group.leader.meta, now)?;
     let pods = group.snapshot.pods_with_index.iter();
     let members = Members {
         leader: group.leader.clone(),
         workers: pods.filter(|pod| group.has_worker(pod)).cloned().collect(),
     };
-    if !members.may_yield(group.lws) {
-        if !group.snapshot.cannot_serve || !members.may_be_recreated_for_room() {
+    if !members.is_reclaimable(group.lws) {
+        if !group.snapshot.cannot_serve || !members.may_be_recreated_for_capacity() {
             return None;
         }
-        return Some(Removal::GivesWay {
+        return Some(Removal::ReclaimNonServing {
             unready: group
                 .members()
                 .find(|pod| !pod.containers_ready)
@@ -324,16 +324,18 @@ fn due_yield<'a>(group: &GroupContext<'a>, now: Timestamp) -> Option<Removal<'a>
         });
     }
     let mut pods = group.members();
-    let refused = match pods.find(|pod| pod.is_unschedulable() || pod.lacks_claim()) {
-        Some(pod) => Refused::Pod(pod),
-        None => Refused::WorkerOf(group.snapshot.owned_worker_sts()?),
+    let unscheduled = match pods.find(|pod| pod.is_unschedulable() || pod.lacks_claim()) {
+        Some(pod) => UnscheduledPart::Pod(pod),
+        None => UnscheduledPart::WorkerOf(group.snapshot.owned_worker_sts()?),
     };
     let purpose = match entry.competitor.as_deref() {
-        Some(leader) => YieldPurpose::Competitor(leader),
-        None if colocation_topology(group.lws, group.leader).is_some() => YieldPurpose::OtherDomain,
-        None => YieldPurpose::OtherWorkloads,
+        Some(leader) => ReclaimPurpose::Competitor(leader),
+        None if colocation_topology(group.lws, group.leader).is_some() => {
+            ReclaimPurpose::OtherDomain
+        }
+        None => ReclaimPurpose::OtherWorkloads,
     };
-    Some(Removal::Yield(refused, purpose))
+    Some(Removal::Reclaim(unscheduled, purpose))
 }
 
 /// Decides about a failure that no earlier reconcile has recorded.
@@ -403,7 +405,7 @@ fn workers_to_stop<'a>(
     // A kubelet keeps an exited pod until it has cleaned up, which a stuck volume can prevent. A
     // foreground deletion already stops the workers.
     let awaits_kubelet = leader.is_terminal() && !leader.meta.has_finalizer(FOREGROUND_FINALIZER);
-    if awaits_kubelet || leader.is_lingering() {
+    if awaits_kubelet || leader.is_held_by_finalizer() {
         return Some((sts, Reason::LeaderExited));
     }
     // On a lost node the leader may still serve, so `node_loss` decides with its own guards. Test:

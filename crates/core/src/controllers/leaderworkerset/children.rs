@@ -12,13 +12,13 @@ use super::steps::{LEFTOVER_REQUEUE_DELAY, report_blocked};
 use super::template::revisions::RevisionObject;
 use crate::controllers::claim_retention::RetentionPolicy;
 use crate::controllers::removal::Removal;
-use crate::disruption::budget::PdbWrite;
 use crate::model::{Kind, Lws, Target};
 use crate::plan::events::Event;
 use crate::plan::ownership::{Ownership, check_owner, classify, controller};
 use crate::plan::{
     Intent, OnAlreadyExists, OnError, Plan, Precondition, Purpose, Reason, Step, WriteId,
 };
+use crate::policies::disruption::budget::PdbWrite;
 use crate::resources;
 use crate::resources::leader_sts::on_delete_patch;
 use crate::resources::service::{
@@ -89,7 +89,7 @@ pub(super) fn workaround_steps(lws: &Lws, workaround: &Workaround<'_>) -> Vec<St
         Workaround::ShrinkReplicaSet(replica_set, replicas) => {
             let body = json!({"spec": {"replicas": replicas}});
             let intent = Intent::patch_unchanged(Kind::ReplicaSet, &replica_set.meta, body);
-            let step = Step::new(Reason::ReplicaSetIdle, intent);
+            let step = Step::new(Reason::ReplicaSetUnready, intent);
             vec![step.purpose(Purpose::LwsChild).warn_on_failure(lws)]
         }
     };

@@ -176,10 +176,10 @@ pub(super) fn record_baseline(workload: &mut Value, baseline: Option<u32>) {
 }
 
 /// Records the number of spare groups in the desired leader workload.
-pub(super) fn record_spares(workload: &mut Value, spares: u32) {
-    let patch = match spares {
-        0 => MetadataPatch::annotation(annotation::SPARE_REPLICAS, None),
-        groups => MetadataPatch::annotations([state::encode_spare_replicas(groups)]),
+pub(super) fn record_eviction_surge(workload: &mut Value, eviction_surge: u32) {
+    let patch = match eviction_surge {
+        0 => MetadataPatch::annotation(annotation::SURGE_EVICTION_REPLICAS, None),
+        groups => MetadataPatch::annotations([state::encode_surge_eviction_replicas(groups)]),
     };
     json_patch::merge(workload, &patch.body());
 }

@@ -60,7 +60,7 @@ impl LwsStatusInput {
     }
 
     /// Returns whether the rollout has not begun, because it waits for a move.
-    pub fn awaits_move(&self) -> bool {
+    pub fn awaits_surge_eviction(&self) -> bool {
         matches!(self.template, TemplateSource::PreviousDuringEviction { .. })
     }
 }

@@ -77,7 +77,7 @@ impl Corrections {
 /// Tests: `deleted_child_stops_its_groups_while_only_another_program_keeps_it`,
 /// `deleted_child_keeps_a_workload_that_is_orphaned_or_terminating_or_owns_a_claim`,
 /// `deleted_set_without_a_parent_keeps_its_groups`.
-pub(super) fn stop_lingering_child(snapshot: &LwsSnapshot) -> Option<Step> {
+pub(super) fn stop_child_held_by_finalizer(snapshot: &LwsSnapshot) -> Option<Step> {
     let lws = &*snapshot.lws;
     let is_child = lws
         .meta
@@ -99,7 +99,7 @@ pub(super) fn stop_lingering_child(snapshot: &LwsSnapshot) -> Option<Step> {
     }
     // The cached workload may still show an owner that has orphaned it.
     let intent = Intent::delete_unchanged(workload_kind(lws), workload);
-    Some(Step::new(Reason::OwnerLingering, intent))
+    Some(Step::new(Reason::OwnerHeldByFinalizer, intent))
 }
 
 /// Removes what the upstream controller (kubernetes-sigs/lws) copied from the LWS: the claim

@@ -36,7 +36,7 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
     // Whether the pods are deleted or orphaned is up to the garbage collector, unless a finalizer
     // stalls it. Once the leaders are deleted, the group controller applies `podTerminationPolicy`.
     if lws.meta.is_terminating() {
-        let steps = ownership::stop_lingering_child(snapshot)
+        let steps = ownership::stop_child_held_by_finalizer(snapshot)
             .into_iter()
             .collect();
         return LwsPlan::without_status(Plan {
@@ -87,13 +87,13 @@ pub fn plan(snapshot: &LwsSnapshot, now: Timestamp) -> LwsPlan {
         unreplaced_groups,
     };
 
-    let move_wait = match template.source {
+    let surge_eviction_wait = match template.source {
         TemplateSource::PreviousDuringEviction { recheck_after } => Some(recheck_after),
         _ => None,
     };
     let delays = [
         next_timer(snapshot, now),
-        move_wait,
+        surge_eviction_wait,
         mutated_write::requeue_delay(&context, now),
     ];
     let mut plan = Plan {
@@ -165,7 +165,7 @@ fn emit(
         for workaround in &workload.workarounds {
             workarounds.extend(children::workaround_steps(context.lws, workaround));
         }
-        for leader in &workload.unneeded_spares {
+        for leader in &workload.unneeded_surge_groups {
             plan.steps.extend(lower_deletion_cost(leader));
         }
         children::write_workload(context, plan, workload);
@@ -250,7 +250,7 @@ fn next_timer(snapshot: &LwsSnapshot, now: Timestamp) -> Option<Duration> {
     let (spec, status) = (&snapshot.lws.spec, &snapshot.lws.status);
     let delays = [
         snapshot.availability.requeue_after(now),
-        snapshot.moves.requeue_after(now),
+        snapshot.surge_evictions.requeue_after(now),
         snapshot.starts.requeue_after(now),
         until_next(
             snapshot
@@ -259,7 +259,7 @@ fn next_timer(snapshot: &LwsSnapshot, now: Timestamp) -> Option<Duration> {
                 .flat_map(|it| it.ends_at.into_iter().chain([it.due_at])),
             now,
         ),
-        snapshot.idle_groups.requeue_after(now),
+        snapshot.non_serving_groups.requeue_after(now),
         snapshot.stuck_pods.requeue_after(now),
         snapshot.pdbs.as_ref().and_then(|it| it.requeue_after(now)),
         causes::requeue_after(snapshot, now),

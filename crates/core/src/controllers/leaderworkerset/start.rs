@@ -25,7 +25,7 @@ use self::order::OrderLimit;
 use super::snapshot::LwsSnapshot;
 use crate::controllers::awaited_domain::AwaitedDomain;
 use crate::controllers::hash_leaders::LeaderState;
-use crate::model::state::yields;
+use crate::model::state::reclaims;
 use crate::model::{Pod, state};
 use crate::plan::RecordedFailure;
 
@@ -68,7 +68,7 @@ pub(crate) enum WaitReason {
     RestartBackoff,
     /// The previous group has yielded, and its replacement would take the same nodes back.
     /// Test: `replacement_of_a_yielded_group_waits_until_the_entry_or_the_policy_ends`.
-    Yielded,
+    Reclaimed,
     /// The replaced group still has its nodes, so the new group would need additional ones. With
     /// Hash identity, this applies under `groupReplacementPolicy: PostTermination`.
     /// Test: `leader_waits_for_the_workers_of_its_index_unless_nothing_deletes_them`.
@@ -100,14 +100,14 @@ pub(crate) type Starts<'a> = Vec<(&'a Arc<Pod>, Start)>;
 
 /// Decides which gated leaders start now.
 ///
-/// `places` says whether the place of each leader in the set is free. That is the only part that
-/// depends on `groupIdentity`: see [`ordinal_places`] and `hash::replacement::places`.
-pub(super) fn decide<'a>(snapshot: &LwsSnapshot, places: Starts<'a>) -> Starts<'a> {
+/// `start_decisions` says whether the place of each leader in the set is free. That is the only part that
+/// depends on `groupIdentity`: see [`ordinal_start_decisions`] and `hash::replacement::start_decisions`.
+pub(super) fn decide<'a>(snapshot: &LwsSnapshot, start_decisions: Starts<'a>) -> Starts<'a> {
     let gates = &snapshot.gates;
     let mut order = gates.order.clone();
     let mut batches: BTreeMap<&str, usize> = BTreeMap::new();
     let mut starts = Starts::new();
-    for (leader, place) in places {
+    for (leader, place) in start_decisions {
         let uid = &leader.meta.uid;
         let revision = leader.meta.label(label::REVISION);
         let batch_size = batches.entry(revision).or_default();
@@ -156,11 +156,11 @@ pub(crate) fn starting<'a>(starts: &Starts<'a>) -> Vec<&'a Arc<Pod>> {
 }
 
 /// Returns whether the index of each gated Ordinal leader is free.
-pub(super) fn ordinal_places(snapshot: &LwsSnapshot, now: Timestamp) -> Starts<'_> {
+pub(super) fn ordinal_start_decisions(snapshot: &LwsSnapshot, now: Timestamp) -> Starts<'_> {
     let (lws, gates) = (&snapshot.lws, &snapshot.gates);
     let workload_replicas = snapshot.leader_sts.as_ref().map_or(0, |sts| sts.replicas);
     let replicas = u32::try_from(workload_replicas.max(lws.spec.replicas())).ok();
-    let mut places = Starts::new();
+    let mut start_decisions = Starts::new();
     for leader in &snapshot.leaders {
         if LeaderState::from_pod(leader) != LeaderState::Gated {
             continue;
@@ -170,24 +170,24 @@ pub(super) fn ordinal_places(snapshot: &LwsSnapshot, now: Timestamp) -> Starts<'
             Start::Wait(WaitReason::Surplus)
         } else if gates.after_failure.contains(uid) || RecordedFailure::read(leader).is_some() {
             Start::Wait(WaitReason::RestartBackoff)
-        } else if yields::gates_replacement(lws, &leader.meta, now) {
-            Start::Wait(WaitReason::Yielded)
+        } else if reclaims::gates_replacement(lws, &leader.meta, now) {
+            Start::Wait(WaitReason::Reclaimed)
         } else if gates.with_old_workers.contains(uid) {
             Start::Wait(WaitReason::OldGroupTerminating { groups: 1 })
         } else {
             Start::Now
         };
-        places.push((leader, place));
+        start_decisions.push((leader, place));
     }
     // Existing indexes start from the highest down, because a rollout updates the highest first,
     // and it may already have served. Added indexes follow from the lowest up, because a scale-down
     // removes the highest. Test: `index_that_was_updated_first_recovers_first`.
     let reused = gates.order.as_ref().map_or(0, |order| order.reused_indexes);
-    places.sort_by_key(|(leader, _)| match leader.meta.group_index() {
+    start_decisions.sort_by_key(|(leader, _)| match leader.meta.group_index() {
         Some(index) if index < reused => Some(reused - 1 - index),
         index => index,
     });
-    places
+    start_decisions
 }
 
 /// Completes the sentence "Leader pod NAME waits ...".
@@ -204,7 +204,7 @@ impl fmt::Display for WaitReason {
             Self::RestartBackoff => {
                 f.write_str("for restartBackoff, because the previous leader has failed")
             }
-            Self::Yielded => f.write_str("until other groups have used the yielded room"),
+            Self::Reclaimed => f.write_str("until other groups have used the yielded room"),
             // The wording is that of the upstream Go controller.
             Self::OldGroupTerminating { groups } => write!(
                 f,

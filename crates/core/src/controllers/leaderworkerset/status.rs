@@ -5,14 +5,14 @@
 
 pub(super) mod causes;
 mod delayed_recreation;
+mod ever_available_revisions;
 mod failing_pods;
 pub(super) mod health;
-mod moves;
 mod results;
 pub(super) mod summary;
+mod surge_evictions;
 mod unschedulable;
 pub(super) mod update;
-mod working_revisions;
 
 use std::collections::BTreeSet;
 
@@ -32,14 +32,14 @@ use super::snapshot::{LwsSnapshot, ReportedWrite};
 use super::steps::write_restart_counts;
 use super::{events, hash, ordinal, stop};
 use crate::controllers::stored_revisions::by_key;
-use crate::disruption::budget;
 use crate::model::state::{RestartCounts, is_lws_paused, recent_failures};
 use crate::model::{Deployment, Kind, Lws, Revision, StatefulSet, Target, wire};
 use crate::plan::events::{Action, Event};
 use crate::plan::outcome::Outcome;
 use crate::plan::ownership::check_owner;
 use crate::plan::{FailedWrite, Intent, Precondition, Purpose, Reason, Step, WriteId};
-use crate::status::conditions::move_wait_event;
+use crate::policies::disruption::budget;
+use crate::status::conditions::surge_eviction_wait_event;
 use crate::status::patch::lws_status_patch;
 use crate::status::{history, template_check};
 
@@ -74,9 +74,9 @@ pub fn plan_status(
     let mut counted = summarize(snapshot, status_input, response, now);
     counted.causes = Causes::find(snapshot, key, now);
     counted.unschedulable = unschedulable::describe(snapshot, &counted.causes);
-    let mut summary = moves::summarize(counted, snapshot, key, now);
-    if status_input.awaits_move() {
-        summary.await_move();
+    let mut summary = surge_evictions::summarize(counted, snapshot, key, now);
+    if status_input.awaits_surge_eviction() {
+        summary.await_surge_eviction();
     }
     summary.is_paused = is_lws_paused(&lws.meta);
     summary.is_update_done &= plan.rejection.is_none() && !status_input.has_old_template();
@@ -177,7 +177,7 @@ fn track_progress(
     let (lws, key) = (&snapshot.lws, &status_input.revision_key);
     let deadline = lws.spec.progress_deadline_seconds?;
     // The deadline starts with the rollout. The previous one stays complete, in case of an undo.
-    if status_input.awaits_move() {
+    if status_input.awaits_surge_eviction() {
         let previous = lws.status.rollout_progress.clone();
         return previous.filter(|it| it.last_progress_time.is_none());
     }
@@ -205,8 +205,8 @@ fn desired_status(
 ) -> StatusUpdate {
     let lws = &*snapshot.lws;
     let mut update = build_status(lws, summary, is_observed, now);
-    update.status.working_revisions =
-        working_revisions::list(snapshot, &status_input.revision_key, now);
+    update.status.ever_available_revisions =
+        ever_available_revisions::list(snapshot, &status_input.revision_key, now);
     update.status.recent_failures =
         recent_failures::merge(&update.status.recent_failures, &snapshot.failures);
     update.status.failing_revisions = snapshot.starts.failing_revisions(
@@ -230,21 +230,23 @@ fn desired_status(
     let node_lost = snapshot.node_loss.report(lws, conditions, now);
     let stuck = snapshot.stuck_pods.report(lws, conditions, now);
     let delayed = delayed_recreation::report(lws, &snapshot.leaders, conditions, now);
-    let moving = moves::report(lws, summary, conditions, now);
+    let surge_eviction = surge_evictions::report(lws, summary, conditions, now);
     let unsupported = lws
         .unsupported
         .report(lws, lws.meta.generation, conditions, now);
     update.other_events.extend(rejection);
-    update
-        .other_events
-        .extend(move_wait_event(lws, &lws.status.conditions, conditions));
+    update.other_events.extend(surge_eviction_wait_event(
+        lws,
+        &lws.status.conditions,
+        conditions,
+    ));
     update.other_events.extend(scheduling_event);
     update.other_events.extend(unsupported);
     update.other_events.extend(ignored_policy);
     update.other_events.extend(node_lost);
     update.other_events.extend(stuck);
     update.other_events.extend(delayed);
-    update.other_events.extend(moving);
+    update.other_events.extend(surge_eviction);
     let status = &mut update.status;
     let failing = failing_pods::report(snapshot, summary, &status_input.revision_key, status, now);
     let failed = failing_pods::new_failure_events(lws, &status.recent_failures);

@@ -50,5 +50,5 @@ pub(super) fn lower_deletion_cost(leader: &Pod) -> Option<Step> {
         Precondition::same_object(&leader.meta),
         MetadataPatch::annotations([cost]).body(),
     );
-    Some(Step::new(Reason::SpareUnneeded, intent).on_error(OnError::Continue))
+    Some(Step::new(Reason::SurgeUnneeded, intent).on_error(OnError::Continue))
 }

@@ -1,7 +1,7 @@
 //! Decides whether the rollout of a LeaderWorkerSet (LWS) is stopped, whatever its `groupIdentity`.
 
 pub(super) mod cause;
-pub(super) mod parking;
+pub(super) mod old_template;
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;

@@ -14,8 +14,8 @@ use super::scheduling;
 use super::start::{self, Starts};
 use super::template::revisions::{RevisionObject, RevisionReason};
 use super::template::template_check;
-use crate::disruption::budget::PdbWrite;
 use crate::gang_scheduling::{GangReadiness, LwsGangPlan};
+use crate::policies::disruption::budget::PdbWrite;
 
 /// All decisions of one reconcile, in the order in which they are carried out.
 pub(super) struct LwsVerdict<'a> {
@@ -58,12 +58,12 @@ impl<'a> LwsVerdict<'a> {
         let snapshot = context.snapshot;
         let (starts, counts, next_step) = match rollout {
             LeaderRollout::Ordinal(rollout) => {
-                let starts = start::decide(snapshot, start::ordinal_places(snapshot, now));
+                let starts = start::decide(snapshot, start::ordinal_start_decisions(snapshot, now));
                 let counts = CountsVerdict::for_ordinal(context, rollout.next.replicas);
                 (starts, counts, Some(rollout.next))
             }
             LeaderRollout::Hash(rollout) => {
-                let starts = start::decide(snapshot, rollout.places(context, now));
+                let starts = start::decide(snapshot, rollout.start_decisions(context, now));
                 let counts = CountsVerdict::for_hash(context, &start::starting(&starts));
                 (starts, counts, None)
             }

@@ -30,7 +30,7 @@ fn each_removal_checks_its_guards_before_it_deletes() {
         container: None,
         message: Box::default(),
     };
-    let yielding = |refused| Removal::Yield(refused, YieldPurpose::OtherDomain);
+    let reclaiming = |unscheduled| Removal::Reclaim(unscheduled, ReclaimPurpose::OtherDomain);
     for (removal, expected) in [
         (Removal::PodFailed(cause()), "Foreground"),
         (Removal::WorkerReplaced(cause()), "Eviction"),
@@ -42,11 +42,11 @@ fn each_removal_checks_its_guards_before_it_deletes() {
         ),
         (Removal::SplitGang, "Foreground"),
         (
-            yielding(Refused::Pod(&worker)),
+            reclaiming(UnscheduledPart::Pod(&worker)),
             "LeaderWorkerSet, Pod, Foreground",
         ),
         (
-            yielding(Refused::WorkerOf(&sts)),
+            reclaiming(UnscheduledPart::WorkerOf(&sts)),
             "LeaderWorkerSet, StatefulSet, Foreground",
         ),
         (
@@ -62,7 +62,7 @@ fn each_removal_checks_its_guards_before_it_deletes() {
             Removal::Unreachable(&leader, NodeState::Deleted),
             "PersistentVolumeClaim, LeaderWorkerSet, Node, Background",
         ),
-        (Removal::WorkerStsLingers, "Background if unchanged"),
+        (Removal::WorkerStsHeldByFinalizer, "Background if unchanged"),
     ] {
         let steps = Vec::from_iter(removal.steps(&lws, &[&leader]).iter().map(describe));
         assert_eq!(steps.join(", "), expected, "{removal:?}");

@@ -63,8 +63,8 @@ const CAUSES: &[Causes] = &[
                 "Deletes the claims of a scaled-down group",
             ),
             ("ClaimReplaced", "Deletes the claims of an old child"),
-            ("SpareUnneeded", "Removes a spare"),
-            ("SpareUnneeded", "Removes a group in place of its spare"),
+            ("SurgeUnneeded", "Removes a spare"),
+            ("SurgeUnneeded", "Removes a group in place of its spare"),
             (
                 "GroupCrashed",
                 "Shortens the grace period of a failed group",
@@ -96,10 +96,10 @@ const CAUSES: &[Causes] = &[
             ),
             ("LeaderExited", "Deletes the workers during a backoff"),
             (
-                "OwnerLingering",
+                "OwnerHeldByFinalizer",
                 "Deletes the workers of a leader that does not go",
             ),
-            ("OwnerLingering", "Deletes an old child"),
+            ("OwnerHeldByFinalizer", "Deletes an old child"),
             (
                 "ChildMissing",
                 "Scales or creates a slice on the old revision",
@@ -111,20 +111,23 @@ const CAUSES: &[Causes] = &[
             ("GroupSplit", "Recreates a group with two gangs"),
             ("QuotaNeeded", "Deletes a leader that has not started"),
             ("GroupScaledDown", "Deletes a scaled-down group"),
-            ("GroupYields", "Recreates a partial group for another group"),
+            (
+                "GroupReclaimed",
+                "Recreates a partial group for another group",
+            ),
             (
                 "GroupBlocksRollout",
                 "Replaces an unready old group out of order",
             ),
-            ("ReplicaSetIdle", "Scales the old revision"),
+            ("ReplicaSetUnready", "Scales the old revision"),
         ],
         without_row: "RevisionMissing RevisionDiffers RevisionObsolete LeaderWorkloadMissing \
             OwnerCheck OrphanAdopted WorkerStsDiffers TemplateChanged ServiceMissing \
             ServiceDiffers ServiceTransferred ServiceUnused PdbMissing PdbDiffers \
             PdbObsolete WorkerStsMissing WorkersRecorded StartupCompleted \
             UnreadyRecordDiffers RestartIgnored FailureRecorded BackoffStarted \
-            WorkerStsLingering GroupFinalized CountsObsolete CountInherited \
-            GateRemoved NodeBlamed NodeFailuresDiffer YieldsDiffer GroupReadyDiffers \
+            WorkerStsHeldByFinalizer GroupFinalized CountsObsolete CountInherited \
+            GateRemoved NodeBlamed NodeFailuresDiffer ReclaimsDiffer GroupReadyDiffers \
             WorkersUnready StatusDiffers SliceRemoved ChildAdopted AnnotationsOutdated \
             ScalerMissing ScalerObsolete GroupReassigned WorkloadMissing \
             WorkloadDiffers PodGroupMissing PodGroupDiffers PodGroupObsolete \
@@ -144,10 +147,10 @@ const CAUSES: &[Causes] = &[
             ("LeaderExited", "Recreates a group whose leader has exited"),
             ("NodeLost", "Recreates a group on a lost node"),
             ("SplitGang", "Recreates a group with two gangs"),
-            ("Yield", "Recreates a partial group for another group"),
-            ("GivesWay", "Recreates a group that cannot serve"),
+            ("Reclaim", "Recreates a partial group for another group"),
+            ("ReclaimNonServing", "Recreates a group that cannot serve"),
             (
-                "GivesWay",
+                "ReclaimNonServing",
                 "Recreates a ready group of an incomplete revision",
             ),
             (
@@ -158,11 +161,11 @@ const CAUSES: &[Causes] = &[
             ("QuotaNeeded", "Deletes a leader that has not started"),
             ("Unreachable", "Force-deletes a pod on an unreachable node"),
         ],
-        without_row: "WorkerStsLingers",
+        without_row: "WorkerStsHeldByFinalizer",
     },
     Causes {
         file: "controllers/removal.rs",
-        name: "YieldPurpose",
+        name: "ReclaimPurpose",
         rows: &[
             ("Competitor", "Recreates a partial group for another group"),
             ("OtherDomain", "Recreates a partial group in another domain"),
@@ -238,7 +241,7 @@ const CAUSES: &[Causes] = &[
         rows: &[
             ("Paused", "Scales the old revision"),
             (
-                "AwaitingTurn",
+                "AwaitingOtherSlices",
                 "Scales or creates a slice on the old revision",
             ),
             (
@@ -260,7 +263,7 @@ const CAUSES: &[Causes] = &[
             ("Unblock", "Adds new groups and removes old ones"),
             ("GrowOnly", "Adds new groups and removes old ones"),
             ("Bootstrap", "Adds a group above `maxSurge`"),
-            ("MakeRoom", "Removes old groups early"),
+            ("ReleaseCapacity", "Removes old groups early"),
             ("Fallback", "Removes one old group beyond `maxUnavailable`"),
         ],
         without_row: "",

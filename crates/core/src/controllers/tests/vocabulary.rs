@@ -11,9 +11,9 @@ use crate::controllers::disaggregatedset::readiness;
 use crate::controllers::disaggregatedset::slice::planner_input;
 use crate::controllers::leaderworkerset::tests::fixture::{reconcile, revision, without_children};
 use crate::controllers::leaderworkerset::{self, ordinal};
-use crate::disruption::groups::is_evictable;
 use crate::model::{Lws, Pod};
-use crate::room::cannot_serve;
+use crate::policies::capacity::cannot_serve;
+use crate::policies::disruption::groups::is_evictable;
 use crate::testing::slice::{SliceModel, ready};
 use crate::testing::*;
 
@@ -48,9 +48,9 @@ fn group_whose_worker_a_quota_rejects_is_partial() {
         let members = cache.members(cache.pod(&key("demo-0")).unwrap());
         let pending = leaderworkerset::observe(set.key(), &cache).unwrap().pending;
         let answers = [
-            members.is_partial(&set),
-            pending.iter().any(|group| group.may_yield),
-            readiness::observe(&set, &cache).unwrap().groups[0].is_partial,
+            members.is_partially_scheduled(&set),
+            pending.iter().any(|group| group.is_reclaimable),
+            readiness::observe(&set, &cache).unwrap().groups[0].is_partially_scheduled,
         ];
         assert_eq!(answers, [expected; 3], "{conditions}");
     }
@@ -75,7 +75,7 @@ fn failed_group_whose_containers_are_ready_again_does_not_serve() {
         let role = readiness::observe(&set, &cache).unwrap();
         let answers = [
             is_evictable(&set, &pod.build(), &cache),
-            reconcile(&snapshot).status()["workingRevisions"] == json!(["v1"]),
+            reconcile(&snapshot).status()["everAvailableRevisions"] == json!(["v1"]),
             ordinal::groups::states(&groups, 1)[&0].is_ready,
             role.committed(|_| false) == 1,
             role.unready() == 0,
@@ -101,7 +101,7 @@ fn role_is_starved_only_while_no_group_has_its_nodes_and_a_queue_makes_no_group_
         "lastTransitionTime": NOW.to_string(),
     }));
     let queued = decode(0).scheduling_gates(&["kueue.x-k8s.io/admission"]);
-    for (leaders, is_starved, yields) in [
+    for (leaders, is_unscheduled_role, reclaims) in [
         (vec![refused.clone()], true, true),
         (vec![refused, decode(1).on_node("b")], false, false),
         (vec![queued], true, false),
@@ -114,13 +114,16 @@ fn role_is_starved_only_while_no_group_has_its_nodes_and_a_queue_makes_no_group_
         );
         add(&mut cache, &role("decode"), leaders);
         let planned = readiness::observe(&role("decode"), &cache).unwrap();
-        assert_eq!(planned.is_starved, is_starved);
+        assert_eq!(planned.is_unscheduled_role, is_unscheduled_role);
         let loading = cache.members(cache.pod(&key("prefill-0")).unwrap());
-        assert_eq!(cannot_serve(&loading, &role("prefill"), &cache), yields);
+        assert_eq!(cannot_serve(&loading, &role("prefill"), &cache), reclaims);
         // The capacity controller does not look at a set that is only queued.
         let competing = capacity::observe(&key("decode").namespace, &cache).unwrap_or_default();
-        let has_precedence = competing.pending_sets.iter().any(|it| it.is_starved_role);
-        assert_eq!(has_precedence, yields);
+        let has_precedence = competing
+            .pending_sets
+            .iter()
+            .any(|it| it.is_unscheduled_role);
+        assert_eq!(has_precedence, reclaims);
     }
 }
 
@@ -145,7 +148,7 @@ fn only_a_revision_that_is_newer_than_the_target_is_given_up() {
     // A Hash rollout reads this directly.
     let rollback = set.rollback("2");
     assert!(!rollback.is_rollback);
-    assert_eq!(Vec::from_iter(rollback.given_up), ["3"]);
+    assert_eq!(Vec::from_iter(rollback.rolled_back), ["3"]);
 
     let mut roles = SliceModel::desired([3])
         .old(ready([1]))
@@ -154,11 +157,11 @@ fn only_a_revision_that_is_newer_than_the_target_is_given_up() {
         .with_children();
     roles.revision = roles.child("2-a").revision.clone();
     for child in &mut roles.children {
-        child.counts.as_mut().unwrap().doubtful.count = 1;
+        child.counts.as_mut().unwrap().leader_only_ready.count = 1;
     }
     let newest_first = planner_input(&roles).1.unwrap().old;
     assert_eq!(
-        [1, 0].map(|index| newest_first[index][0].doubtful.count),
+        [1, 0].map(|index| newest_first[index][0].leader_only_ready.count),
         [1, 0]
     );
 }

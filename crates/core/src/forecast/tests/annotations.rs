@@ -141,7 +141,10 @@ fn every_annotation_is_admitted_without_a_warning_and_restarts_no_pod() {
 
 #[test]
 fn set_without_policies_gets_the_recommended_annotation() {
-    for (free, expected) in [(0, OVERRIDES_WITHOUT_ROOM), (4, OVERRIDES_WITH_ROOM)] {
+    for (free, expected) in [
+        (0, OVERRIDES_WITHOUT_CAPACITY),
+        (4, OVERRIDES_WITH_CAPACITY),
+    ] {
         for fixture in [Fixture::lws(""), Fixture::ds(1, ["", ""])] {
             assert_eq!(fixture.with_nodes(free, "").annotations(), [expected]);
         }
@@ -151,12 +154,12 @@ fn set_without_policies_gets_the_recommended_annotation() {
 #[test]
 fn added_room_changes_the_annotation_and_keeps_its_other_keys() {
     let others = "groupIdentity: \"Hash\"\nrevisionHistoryLimit: 5\n";
-    let overrides = format!("{OVERRIDES_WITHOUT_ROOM}{others}");
+    let overrides = format!("{OVERRIDES_WITHOUT_CAPACITY}{others}");
     let full = Fixture::lws("").stored(Some(&overrides));
     assert!(full.annotations().is_empty());
 
     let mut fixture = full.with_nodes(2, "");
-    let expected = format!("{OVERRIDES_WITH_ROOM}{others}");
+    let expected = format!("{OVERRIDES_WITH_CAPACITY}{others}");
     assert_eq!(fixture.annotations(), [expected.as_str()]);
     let (admitted, warnings) = fixture.admit(&expected);
     assert!(warnings.is_empty(), "{warnings:?}");
@@ -172,11 +175,11 @@ fn wait_and_deadlines_cover_a_long_load() {
         (960, ["1260", "3600", "4200"]),
         (3000, ["3780", "3780", "4380"]),
     ] {
-        let expected = OVERRIDES_WITH_ROOM
+        let expected = OVERRIDES_WITH_CAPACITY
             .replace("720", wait)
             .replace("3600", startup)
             .replace("4200", progress);
-        for overrides in [None, Some(OVERRIDES_WITH_ROOM)] {
+        for overrides in [None, Some(OVERRIDES_WITH_CAPACITY)] {
             let fixture = Fixture::lws("").stored(overrides).with_nodes(2, "");
             let mut fixture = fixture.loading_for(load);
             let advised = fixture.annotations().concat();
@@ -189,16 +192,16 @@ fn wait_and_deadlines_cover_a_long_load() {
 
 #[test]
 fn slices_that_may_split_the_room_get_a_limit_in_their_annotation() {
-    let fixture = Fixture::ds(3, ["", ""]).stored(Some(OVERRIDES_WITH_ROOM));
-    let expected = format!("{OVERRIDES_WITH_ROOM}maxConcurrentSliceUpdates: 1\n");
+    let fixture = Fixture::ds(3, ["", ""]).stored(Some(OVERRIDES_WITH_CAPACITY));
+    let expected = format!("{OVERRIDES_WITH_CAPACITY}maxConcurrentSliceUpdates: 1\n");
     assert_eq!(fixture.with_nodes(4, "").annotations(), [expected]);
 }
 
 #[test]
 fn rolling_in_place_is_a_separate_remedy() {
-    let fixture = Fixture::lws("").stored(Some(OVERRIDES_WITH_ROOM));
-    assert_eq!(fixture.remedies()[..2], ["addRoom", "rollInPlace"]);
-    let in_place = OVERRIDES_WITH_ROOM.replace("1, maxUnavailable: 0", "0, maxUnavailable: 1");
+    let fixture = Fixture::lws("").stored(Some(OVERRIDES_WITH_CAPACITY));
+    assert_eq!(fixture.remedies()[..2], ["addCapacity", "rollInPlace"]);
+    let in_place = OVERRIDES_WITH_CAPACITY.replace("1, maxUnavailable: 0", "0, maxUnavailable: 1");
     assert_eq!(fixture.annotations(), [in_place]);
 }
 

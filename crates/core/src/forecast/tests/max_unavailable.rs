@@ -77,10 +77,10 @@ fn patch_lets_a_leader_worker_set_roll_in_place() {
     let only_surge = "rolloutStrategy: {rollingUpdateConfiguration: {maxSurge: 2}}";
     for (fields, overrides) in [
         (SURGE, None),
-        (SURGE, Some(OVERRIDES_WITHOUT_ROOM)),
+        (SURGE, Some(OVERRIDES_WITHOUT_CAPACITY)),
         (SURGE, Some(only_surge)),
-        ("", Some(OVERRIDES_WITH_ROOM)),
-        ("groupIdentity: Hash", Some(OVERRIDES_WITH_ROOM)),
+        ("", Some(OVERRIDES_WITH_CAPACITY)),
+        ("groupIdentity: Hash", Some(OVERRIDES_WITH_CAPACITY)),
     ] {
         let old = stored(&Fixture::lws(fields), overrides, "Test", LWS_ADVICE);
         let in_place =
@@ -96,7 +96,10 @@ fn patch_lets_a_leader_worker_set_roll_in_place() {
 
 #[test]
 fn patch_raises_the_limit_of_every_role_that_the_status_names() {
-    let (with_limits, without_limits) = (Some(OVERRIDES_WITH_ROOM), Some(OVERRIDES_WITHOUT_ROOM));
+    let (with_limits, without_limits) = (
+        Some(OVERRIDES_WITH_CAPACITY),
+        Some(OVERRIDES_WITHOUT_CAPACITY),
+    );
     for (fields, overrides, advice, expected) in [
         (SURGE, None, &[("a", 1), ("b", 1)][..], [1, 1]),
         (SURGE, None, &[("b", 12)], [0, 12]),
@@ -150,7 +153,7 @@ fn patch_extends_a_missed_progress_deadline() {
         (&ds, "Test", 4200, Some(5000)),
         (&ds, "ProgressDeadlineExceeded", 16_800, Some(15_000)),
     ] {
-        let old = stored(fixture, Some(OVERRIDES_WITH_ROOM), reason, &advice);
+        let old = stored(fixture, Some(OVERRIDES_WITH_CAPACITY), reason, &advice);
         let spec = admitted_spec(fixture.kind, &old);
         assert_eq!(spec["progressDeadlineSeconds"], deadline, "{reason}");
         assert_eq!(

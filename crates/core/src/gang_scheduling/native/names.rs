@@ -52,8 +52,8 @@ pub(crate) fn pod_group_name(
 
 /// Appends `suffix`, truncating `base` to keep the name valid.
 fn join_truncated(base: &str, suffix: &str) -> String {
-    let room = MAX_NAME_LENGTH.saturating_sub(suffix.len());
-    let base: String = base.chars().take(room).collect();
+    let capacity = MAX_NAME_LENGTH.saturating_sub(suffix.len());
+    let base: String = base.chars().take(capacity).collect();
     format!("{base}{suffix}")
 }
 

@@ -15,7 +15,7 @@ pub enum Health {
     /// The group is ready. Only such a group justifies the removal of another.
     Serving,
     /// The group is unready, but its leader is Ready and so gets requests.
-    Doubtful,
+    LeaderOnlyReady,
     /// The leader is not Ready.
     Down,
 }
@@ -42,7 +42,7 @@ impl GroupView<'_> {
         } else if is_ready {
             Health::Serving
         } else if self.leader.ready {
-            Health::Doubtful
+            Health::LeaderOnlyReady
         } else {
             Health::Down
         }

@@ -124,7 +124,7 @@ impl Members {
 
     /// Returns whether this group of `lws` is *partial*: it holds some of the nodes or of the quota
     /// that it needs, and is refused the rest.
-    pub fn is_partial(&self, lws: &Lws) -> bool {
+    pub fn is_partially_scheduled(&self, lws: &Lws) -> bool {
         if self.placement(lws) == Placement::OverQuota {
             return !self.pods().all(Pod::lacks_claim);
         }
@@ -136,7 +136,7 @@ impl Members {
 
     /// Returns whether this group of `lws` is partial and may *yield*: be recreated so that others
     /// can use what it holds.
-    pub fn may_yield(&self, lws: &Lws) -> bool {
+    pub fn is_reclaimable(&self, lws: &Lws) -> bool {
         let can_help = match self.placement(lws) {
             Placement::OverQuota => true,
             // The scheduler of a gang controls its placement, but not its use of a quota.
@@ -144,7 +144,7 @@ impl Members {
             Placement::Unschedulable => !self.is_gang(lws),
             _ => false,
         };
-        can_help && self.is_partial(lws) && self.may_be_recreated_for_room()
+        can_help && self.is_partially_scheduled(lws) && self.may_be_recreated_for_capacity()
     }
 
     /// Returns whether this group of `lws` is scheduled as a gang.
@@ -154,7 +154,7 @@ impl Members {
 
     /// Returns whether a workload would recreate the group, no queue holds it, and it has not
     /// failed. For a failed group, a yield would bypass `restartBackoff` and `maxGroupRestarts`.
-    pub fn may_be_recreated_for_room(&self) -> bool {
+    pub fn may_be_recreated_for_capacity(&self) -> bool {
         let is_leaving = |pod: &Pod| pod.meta.is_terminating() || pod.is_terminal();
         self.leader.meta.controller_ref.is_some()
             && !self.leader.is_recreate_pending()

@@ -60,7 +60,7 @@ impl FailureLog {
 
 /// Describes a failed start of `pod` that counts only against its node, and is not stored yet.
 pub(crate) fn failed_start_of(pod: &Pod, lws: &Lws, reason: &str) -> NodeFailure {
-    let revision = Some(pod.meta.label(label::REVISION)).filter(|it| !lws.has_worked(it));
+    let revision = Some(pod.meta.label(label::REVISION)).filter(|it| !lws.was_ever_available(it));
     NodeFailure {
         node: pod.node.to_string(),
         pod: pod.key().name.to_string(),

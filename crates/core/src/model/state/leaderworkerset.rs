@@ -30,14 +30,14 @@ pub fn encode_rollout_baseline(groups: u32) -> Annotation {
 
 /// Returns the number of groups that a leader workload has added so that others can be evicted.
 /// Its replicas cannot tell, because they also include the surge at the end of a rollout.
-pub fn spare_replicas(workload: &Meta) -> u32 {
-    let value = workload.annotation(annotation::SPARE_REPLICAS);
+pub fn surge_eviction_replicas(workload: &Meta) -> u32 {
+    let value = workload.annotation(annotation::SURGE_EVICTION_REPLICAS);
     value.parse().unwrap_or(0)
 }
 
-/// Encodes [`spare_replicas`].
-pub fn encode_spare_replicas(groups: u32) -> Annotation {
-    (annotation::SPARE_REPLICAS, groups.to_string())
+/// Encodes [`surge_eviction_replicas`].
+pub fn encode_surge_eviction_replicas(groups: u32) -> Annotation {
+    (annotation::SURGE_EVICTION_REPLICAS, groups.to_string())
 }
 
 /// Returns whether the user has paused the rollouts of a LeaderWorkerSet.
@@ -64,14 +64,14 @@ pub fn encode_rollout_stalled() -> Annotation {
 /// Returns the number of groups that the ReplicaSets without a ready group had before the scale-up
 /// of a stopped rollout, until the leader Deployment has completed that scale-up.
 /// If all have a ready group, it is the number that the new one had.
-pub fn idle_limit(deployment: &Meta) -> Option<u32> {
-    let value = deployment.annotation(annotation::ROLLOUT_IDLE_LIMIT);
+pub fn unready_limit(deployment: &Meta) -> Option<u32> {
+    let value = deployment.annotation(annotation::ROLLOUT_UNREADY_LIMIT);
     value.parse().ok()
 }
 
-/// Encodes [`idle_limit`].
-pub fn encode_idle_limit(groups: u32) -> Annotation {
-    (annotation::ROLLOUT_IDLE_LIMIT, groups.to_string())
+/// Encodes [`unready_limit`].
+pub fn encode_unready_limit(groups: u32) -> Annotation {
+    (annotation::ROLLOUT_UNREADY_LIMIT, groups.to_string())
 }
 
 /// Returns the generation that the LeaderWorkerSet had when the controller last restored the pod

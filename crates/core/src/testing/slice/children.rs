@@ -44,7 +44,7 @@ impl SliceModel {
                     has_unschedulable_pod: role.is_unschedulable,
                     is_unscheduled: role.is_unscheduled,
                     has_loading_group: self.has_loading_group,
-                    holds_unused_room: role.holds_unused_room,
+                    holds_unused_capacity: role.holds_unused_capacity,
                     is_in_other_pool: role.is_in_other_pool,
                     has_exiting_pod: self.has_exiting_pod,
                     ..child(target, name, role.target)
@@ -71,7 +71,7 @@ impl SliceModel {
             roles,
             max_unavailable: Arc::default(),
             children,
-            is_soaking: false,
+            awaits_min_ready: false,
             stop: None,
         }
     }

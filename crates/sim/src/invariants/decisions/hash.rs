@@ -12,7 +12,7 @@ use lws_core::controllers::leaderworkerset::limits::RolloutLimits;
 use lws_core::model::{Kind, Pod};
 use lws_core::plan::{Intent, Reason, Step};
 
-use super::{Invariant, Violation, allowed_spares, leader_workload, spares};
+use super::{Invariant, Violation, allowed_eviction_surge, eviction_surge, leader_workload};
 use crate::actors::number;
 
 /// Checks a LeaderWorkerSet plan.
@@ -31,7 +31,7 @@ pub(super) fn check_lws_plan(
             .as_ref()
             .map(|it| i64::from(it.replicas));
         let delays_scale_down = is_paused && replicas > desired && Some(replicas) == stored;
-        if replicas != desired + spares(body) && !delays_scale_down {
+        if replicas != desired + eviction_surge(body) && !delays_scale_down {
             return Invariant::MaxSurge.fail(format!("{replicas} groups, {desired} desired"));
         }
         let revision = crate::actors::label(body, label::REVISION);
@@ -89,7 +89,7 @@ fn check_ungating(
     ungated: &[&Arc<Pod>],
     now: Timestamp,
 ) -> Result<(), Violation> {
-    let desired_replicas = snapshot.lws.spec.replicas() + allowed_spares(snapshot);
+    let desired_replicas = snapshot.lws.spec.replicas() + allowed_eviction_surge(snapshot);
     let reject = |message: String| Invariant::ReplacementGate.fail(message);
     let desired = snapshot.deployment.as_ref();
     let desired = desired.map_or("", |deployment| deployment.meta.label(label::REVISION));

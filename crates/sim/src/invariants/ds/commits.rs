@@ -45,7 +45,7 @@ pub fn check_commit(
     }
     if matches!(
         context.reason,
-        Some(Reason::QuotaNeeded | Reason::GroupYields)
+        Some(Reason::QuotaNeeded | Reason::GroupReclaimed)
     ) && commit.key.kind == Kind::Pod
     {
         history.displaced.insert(uid(&commit.object).to_owned());
@@ -112,7 +112,7 @@ fn check_leader_stops_first(
             .find(|(_, owner)| reference["uid"] == uid(owner))
     };
     // The containers of such a leader have exited, and only another program keeps the object.
-    let is_lingering = |leader: &Value| {
+    let is_held_by_finalizer = |leader: &Value| {
         leader["metadata"]["deletionGracePeriodSeconds"] == 0
             && finalizers(leader)
                 .iter()
@@ -125,7 +125,7 @@ fn check_leader_stops_first(
         deadline.is_some_and(|time| commit.at.duration_since(time).as_secs() >= 60)
     };
     match owner(pod, Kind::StatefulSet).and_then(|(_, workers)| owner(workers, Kind::Pod)) {
-        Some((_, leader)) if is_lingering(leader) || is_overdue(leader) => Ok(()),
+        Some((_, leader)) if is_held_by_finalizer(leader) || is_overdue(leader) => Ok(()),
         Some((_, leader)) if history.displaced.contains(uid(leader)) => Ok(()),
         Some((leader, _)) => {
             Invariant::LeaderStopsFirst.fail(format!("{} stops while {leader} exists", commit.key))
@@ -367,7 +367,7 @@ fn check_update(
     if is_stopped {
         return check_sub_role_sum(key, child);
     }
-    // Added groups can be withdrawn on a full cluster. `promises` checks how far.
+    // Added groups can be withdrawn on a full cluster. `properties` checks how far.
     let mut observations = snapshot.observations.values().flatten();
     let lacks_capacity = observations.any(|observed| observed.unschedulable_since.is_some());
     let is_excused = is_immediate || lacks_capacity;

@@ -77,7 +77,7 @@ impl Converged<'_> {
             // The limits of a stalled rollout were checked at each step.
             return Ok(());
         }
-        if may_stall && is_condition_true(self.ds, "Moving") {
+        if may_stall && is_condition_true(self.ds, "SurgeEviction") {
             // A spare keeps the set available while the evicted index lacks room.
             return Ok(());
         }

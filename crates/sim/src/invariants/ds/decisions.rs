@@ -1,6 +1,6 @@
 //! The promises that are checked for every plan of a DisaggregatedSet, against its snapshot.
 //!
-//! Those about the replica counts of a rollout are in [`promises`].
+//! Those about the replica counts of a rollout are in [`properties`].
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use lws_core::plan::events::Event;
 use lws_core::plan::{Intent, Reason, Step, Subresource};
 use serde_json::Value;
 
-use super::{promises, read, stopped};
+use super::{properties, read, stopped};
 use crate::actors::kubelet::is_condition_true;
 use crate::invariants::objects::elements;
 use crate::invariants::{Invariant, Violation};
@@ -44,7 +44,7 @@ pub fn check_decision(
             plan.new_children_start_empty()?;
             plan.revisions_are_retired_before_deletion()?;
             plan.last_old_revision_stays_until_the_new_one_is_ready()?;
-            plan.rollout_step_keeps_its_promises(events, now)?;
+            plan.rollout_step_keeps_its_properties(events, now)?;
         } else {
             plan.roles_scale_directly()?;
         }
@@ -202,11 +202,11 @@ impl<'a> SlicePlan<'a> {
     }
 
     /// A rollout changes replicas only when it knows which groups are ready, and then keeps the
-    /// [`promises`].
+    /// [`properties`].
     ///
     /// Slices with sub-roles are skipped, because one of their steps takes several reconciles. The
     /// suite `limits` checks them against the stored pods.
-    fn rollout_step_keeps_its_promises(
+    fn rollout_step_keeps_its_properties(
         &self,
         events: &[Event],
         now: Timestamp,
@@ -229,7 +229,7 @@ impl<'a> SlicePlan<'a> {
             Some(step) if read::is_paused(self.snapshot) && step.running().next().is_some() => {
                 Invariant::RoleLimits.fail(format!("a paused rollout continues: {step:?}"))
             }
-            Some(step) => promises::check(&step),
+            Some(step) => properties::check(&step),
             None => Invariant::RoleLimits.fail(format!(
                 "scaling to {replicas:?} although the cache is incomplete"
             )),

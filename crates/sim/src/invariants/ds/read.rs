@@ -104,7 +104,7 @@ pub fn may_stop(snapshot: &DsSnapshot) -> bool {
     let mut children = snapshot.children.list.iter();
     let has_begun = children.any(|child| !is_old(snapshot, child));
     is_paused(snapshot)
-        || (!snapshot.moves.is_empty() && !has_begun)
+        || (!snapshot.surge_evictions.is_empty() && !has_begun)
         || snapshot.ds.spec.max_concurrent_slice_updates.is_some()
         || progress.is_some_and(|progress| progress.last_progress_time.is_some())
 }
@@ -174,7 +174,7 @@ pub fn rollout_step(
         lacks_capacity,
         announces_bootstrap: has_warning(events, "BootstrapSurge", slice),
         announces_fallback: has_warning(events, "AvailabilityFallback", slice),
-        makes_room: has_warning(events, "MakingRoom", slice),
+        releases_capacity: has_warning(events, "ReleasingCapacity", slice),
     })
 }
 

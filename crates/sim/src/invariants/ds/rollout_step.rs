@@ -23,8 +23,8 @@ pub struct RolloutStep {
     pub announces_bootstrap: bool,
     /// The step comes with the Warning event `AvailabilityFallback`.
     pub announces_fallback: bool,
-    /// The step comes with the Warning event `MakingRoom`.
-    pub makes_room: bool,
+    /// The step comes with the Warning event `ReleasingCapacity`.
+    pub releases_capacity: bool,
 }
 
 /// The desired size and the rollout limits of a role, in groups.

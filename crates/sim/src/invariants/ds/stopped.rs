@@ -12,7 +12,7 @@ use crate::invariants::Violation;
 /// The first broken promise.
 pub fn check(step: &RolloutStep, desired: impl Fn(&str) -> Option<i64>) -> Result<(), Violation> {
     for role in &step.roles {
-        if let Some(message) = broken_promise(step, role, desired(&role.name)) {
+        if let Some(message) = violated_property(step, role, desired(&role.name)) {
             return RoleLimits.fail(format!(
                 "stopped rollout: {} {message}: {step:?}",
                 role.name
@@ -22,7 +22,11 @@ pub fn check(step: &RolloutStep, desired: impl Fn(&str) -> Option<i64>) -> Resul
     Ok(())
 }
 
-fn broken_promise(step: &RolloutStep, role: &Role, desired: Option<i64>) -> Option<&'static str> {
+fn violated_property(
+    step: &RolloutStep,
+    role: &Role,
+    desired: Option<i64>,
+) -> Option<&'static str> {
     let total = step.replicas(role);
     let desired = desired.unwrap_or(total.before);
     // An old revision that lacks the role gets it, if necessary from the new revision.

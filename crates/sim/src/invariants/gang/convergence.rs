@@ -27,7 +27,7 @@ pub fn check_converged(
     lws_history: &invariants::History,
     active_managers: &BTreeSet<usize>,
 ) -> Result<(), Violation> {
-    check_no_partial_gang(store, history)?;
+    check_no_gang_is_partially_scheduled(store, history)?;
     let mut is_stuck = false;
     for (key, lws) in store.list(Kind::LeaderWorkerSet) {
         let gang_lws = GangLws {
@@ -52,7 +52,7 @@ pub fn check_converged(
 }
 
 /// Checks that no gang was scheduled partially.
-fn check_no_partial_gang(store: &Store, history: &History) -> Result<(), Violation> {
+fn check_no_gang_is_partially_scheduled(store: &Store, history: &History) -> Result<(), Violation> {
     for (key, group) in store.list(Kind::PodGroup) {
         let pods = members(store, &key.namespace, &key.name);
         let bound = pods.filter(|(_, pod)| node_name(pod).is_some()).count();

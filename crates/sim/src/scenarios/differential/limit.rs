@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::scenarios::story::{Loss, MissingGroups};
+use crate::scenarios::experiment::{Loss, MissingGroups};
 
 /// The amount by which one loss is higher with the policies than in the control.
 #[derive(Clone)]

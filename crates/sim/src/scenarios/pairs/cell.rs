@@ -4,9 +4,9 @@ use serde_json::Value;
 use strum::{EnumIter, IntoEnumIterator as _};
 
 use crate::actors::kubelet::{BROKEN, CRASHING, ImageFault, MISTYPED};
+use crate::scenarios::experiment::Experiment;
+use crate::scenarios::experiment::Incident::{self, *};
 use crate::scenarios::published::{DEFAULT, SURGE, recommended_overrides, set};
-use crate::scenarios::story::Incident::{self, *};
-use crate::scenarios::story::Story;
 
 /// The seconds to load the model, on any node.
 pub const LOAD: u64 = 120;
@@ -21,7 +21,7 @@ pub struct Cell {
     pub shape: Shape,
     pub is_hash: bool,
     pub annotation: Annotation,
-    pub room: Room,
+    pub capacity: Capacity,
 }
 
 /// The situation of the set before the event.
@@ -29,7 +29,7 @@ pub struct Cell {
 pub enum State {
     AtRest,
     /// The drain of the first node has just begun.
-    Moving,
+    SurgeEviction,
     /// The first groups of a good rollout are loading.
     Loading,
     /// A good rollout lacks room for its first groups.
@@ -76,14 +76,14 @@ pub enum Shape {
 /// The annotations of `recommended_overrides`, in its order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, EnumIter)]
 pub enum Annotation {
-    WithRoom,
+    WithCapacity,
     ForFullClusters,
     None,
 }
 
 /// The groups that fit on the free nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, EnumIter)]
-pub enum Room {
+pub enum Capacity {
     None,
     OneGroup,
     EachRole,
@@ -102,7 +102,7 @@ impl State {
     fn cause(self, shape: Shape) -> Option<(Incident, u64)> {
         Some(match self {
             Self::AtRest => return None,
-            Self::Moving => (Drain(0, Some(REPAIR)), LOAD / 4),
+            Self::SurgeEviction => (Drain(0, Some(REPAIR)), LOAD / 4),
             Self::Loading => (Rollout("v2"), LOAD / 4),
             Self::Waiting => (Rollout("v2"), 2 * LOAD),
             Self::HalfDone | Self::HalfDoneAtNewGroup => {
@@ -129,14 +129,14 @@ impl Event {
 
 impl Shape {
     /// Returns the set without any annotation, on a full pool.
-    fn set(self) -> Story {
+    fn set(self) -> Experiment {
         match self {
             Self::OneGroup => set(&[(1, 2, DEFAULT)]),
             Self::FourGroups => set(&[(4, 2, DEFAULT)]),
             Self::OneAndOne => set(&[(1, 2, DEFAULT); 2]),
             Self::OneAndTwo => set(&[(1, 2, DEFAULT), (2, 2, DEFAULT)]),
             Self::OneAndThree => set(&[(1, 2, DEFAULT), (3, 2, DEFAULT)]),
-            Self::LlmD => Story {
+            Self::LlmD => Experiment {
                 size: 1,
                 ..set(&[(1, 1, DEFAULT), (1, 1, SURGE)])
             },
@@ -152,13 +152,13 @@ impl Cell {
             for state in State::iter() {
                 for event in Event::iter() {
                     for annotation in Annotation::iter() {
-                        cells.extend(Room::iter().map(|room| Self {
+                        cells.extend(Capacity::iter().map(|capacity| Self {
                             state,
                             event,
                             shape,
                             is_hash,
                             annotation,
-                            room,
+                            capacity,
                         }));
                     }
                 }
@@ -171,24 +171,24 @@ impl Cell {
     fn has_meaning(self) -> bool {
         let is_rolling = matches!(self.state.cause(self.shape), Some((Rollout(_), _)));
         if (self.event == Event::Undo && !is_rolling)
-            || (self.room == Room::OneGroup && self.roles() == 1)
+            || (self.capacity == Capacity::OneGroup && self.roles() == 1)
             || (self.shape == Shape::OneAndThree && !self.state.is_half_done())
         {
             return false;
         }
         match self.state {
-            State::Moving => self.annotation == Annotation::WithRoom,
+            State::SurgeEviction => self.annotation == Annotation::WithCapacity,
             State::Loading => self.rollout_fits(),
             State::Waiting => !self.rollout_fits(),
             // Without a surge, a role of one group takes its whole old revision down at once.
             State::HalfDone => {
-                (self.roles() == 1 || self.annotation == Annotation::WithRoom)
+                (self.roles() == 1 || self.annotation == Annotation::WithCapacity)
                     && self.rollout_fits()
                     && self.has_several_steps()
             }
             // Only a surge is certain to put a new group on the free nodes.
             State::HalfDoneAtNewGroup => {
-                self.annotation == Annotation::WithRoom
+                self.annotation == Annotation::WithCapacity
                     && self.rollout_fits()
                     && self.has_several_steps()
                     && self.event.hits_a_node()
@@ -214,61 +214,61 @@ impl Cell {
 
     /// Returns whether a new revision has room, or its limits let it replace the old one in place.
     pub fn rollout_fits(self) -> bool {
-        self.room == Room::EachRole
-            || (self.annotation != Annotation::WithRoom && self.shape != Shape::LlmD)
+        self.capacity == Capacity::EachRole
+            || (self.annotation != Annotation::WithCapacity && self.shape != Shape::LlmD)
     }
 
     /// Returns the set and its cluster, without events.
-    pub fn set(self) -> Story {
-        let mut story = Story {
+    pub fn set(self) -> Experiment {
+        let mut experiment = Experiment {
             is_hash: self.is_hash,
             load_seconds: LOAD,
             warm_load_seconds: LOAD,
             ..self.shape.set()
         };
-        story.spare_pods = match self.room {
-            Room::None => 0,
-            Room::OneGroup => story.size,
-            Room::EachRole => story.size * self.roles() as i64,
+        experiment.free_pods = match self.capacity {
+            Capacity::None => 0,
+            Capacity::OneGroup => experiment.size,
+            Capacity::EachRole => experiment.size * self.roles() as i64,
         };
         if self.annotation != Annotation::None {
             let text = recommended_overrides(self.annotation as usize);
             // The margins and the length of the run follow from the policies.
-            story.policies = serde_saphyr::from_str::<Value>(&text).unwrap();
-            story.overrides = Some(text);
+            experiment.policies = serde_saphyr::from_str::<Value>(&text).unwrap();
+            experiment.overrides = Some(text);
         }
-        story
+        experiment
     }
 
-    pub fn story(self) -> Story {
-        let mut story = self.set();
+    pub fn experiment(self) -> Experiment {
+        let mut experiment = self.set();
         let mut delay = 10;
         if let Some((cause, seconds)) = self.state.cause(self.shape) {
-            story.events.push((delay, cause));
+            experiment.events.push((delay, cause));
             delay = seconds;
         }
         let (leader_node, node) = if self.state == State::HalfDoneAtNewGroup {
             // The first new groups have started on the nodes that were free.
-            (story.pods() as usize, story.pods() as usize)
+            (experiment.pods() as usize, experiment.pods() as usize)
         } else {
-            (0, story.size as usize - 1)
+            (0, experiment.size as usize - 1)
         };
         // A second drain needs another node than the first.
-        let drained = if self.state == State::Moving {
-            story.pods() as usize - 1
+        let drained = if self.state == State::SurgeEviction {
+            experiment.pods() as usize - 1
         } else {
             node
         };
-        story.events.extend(match self.event {
+        experiment.events.extend(match self.event {
             Event::Drain => vec![(delay, Drain(drained, Some(REPAIR)))],
             Event::DrainForGood => vec![(delay, Drain(drained, None))],
             Event::LostNode => vec![(delay, LostNode(node))],
             Event::Crash => vec![(delay, CrashOn(node))],
             Event::CrashWithStuckPod => vec![(delay, Unkillable(node)), (0, CrashOn(leader_node))],
-            Event::ScaleUp => vec![(delay, Scale(story.replicas[0] + 1))],
+            Event::ScaleUp => vec![(delay, Scale(experiment.replicas[0] + 1))],
             Event::ScaleDown => {
-                story.replicas[0] = story.replicas[0].max(2);
-                vec![(delay, Scale(story.replicas[0] / 2))]
+                experiment.replicas[0] = experiment.replicas[0].max(2);
+                vec![(delay, Scale(experiment.replicas[0] / 2))]
             }
             Event::Fix if self.state.is_old_broken() => {
                 vec![(delay, CrashOn(node)), (2 * LOAD, Rollout("v3"))]
@@ -276,6 +276,6 @@ impl Cell {
             Event::Fix => vec![(delay, Rollout("v3"))],
             Event::Undo => vec![(delay, Rollout("v1"))],
         });
-        story
+        experiment
     }
 }

@@ -4,18 +4,18 @@ use std::collections::BTreeSet;
 
 use lws_api::names::annotation::OVERRIDES;
 use lws_api::names::ds_label;
-use lws_core::forecast::OVERRIDES_WITH_ROOM;
+use lws_core::forecast::OVERRIDES_WITH_CAPACITY;
 use serde_json::{Value, json};
 
-use super::cell::{Annotation, Cell, Event, LOAD, REPAIR, Room, Shape, State};
-use super::promises::DELAYS;
+use super::cell::{Annotation, Capacity, Cell, Event, LOAD, REPAIR, Shape, State};
+use super::properties::DELAYS;
 use crate::actors::kubelet::ImageFault::{Crashes, CrashesTimes, Unpullable};
 use crate::actors::scheduler::node_name;
 use crate::actors::{is_leader, label, uid};
 use crate::invariants::updated::IMAGE;
+use crate::scenarios::experiment::Incident::{self, *};
+use crate::scenarios::experiment::{Experiment, Outcome};
 use crate::scenarios::prelude::{BROKEN, Kind, MISTYPED, Scenario, World, commits, ensure, str_at};
-use crate::scenarios::story::Incident::{self, *};
-use crate::scenarios::story::{Outcome, Story};
 
 /// The wait and the deadlines of the first annotation, in seconds.
 const WAIT: u64 = 720;
@@ -27,7 +27,7 @@ const SCHEDULING_DEADLINE: u64 = 300;
 struct Example {
     shapes: &'static [Shape],
     annotation: Annotation,
-    room: Room,
+    capacity: Capacity,
     /// The groups that fit beyond that room.
     added_groups: i64,
     load: u64,
@@ -42,11 +42,11 @@ struct Example {
     loads_of_last_image: usize,
 }
 
-fn story(events: &[(u64, Incident)]) -> Example {
+fn experiment(events: &[(u64, Incident)]) -> Example {
     Example {
         shapes: &[Shape::OneGroup, Shape::OneAndOne],
-        annotation: Annotation::WithRoom,
-        room: Room::EachRole,
+        annotation: Annotation::WithCapacity,
+        capacity: Capacity::EachRole,
         added_groups: 0,
         load: LOAD,
         events: events.to_vec(),
@@ -68,7 +68,7 @@ fn next_starts_fail(image: &'static str, times: u32) -> Incident {
 /// Changes the limits in the first annotation.
 fn limits(max_surge: u32, max_unavailable: u32) -> Incident {
     let limits = format!("maxSurge: {max_surge}, maxUnavailable: {max_unavailable}");
-    let text = OVERRIDES_WITH_ROOM.replace("maxSurge: 1, maxUnavailable: 0", &limits);
+    let text = OVERRIDES_WITH_CAPACITY.replace("maxSurge: 1, maxUnavailable: 0", &limits);
     MergePatch(json!({"metadata": {"annotations": {OVERRIDES: text}}}))
 }
 
@@ -79,12 +79,12 @@ pub fn scenarios() -> Vec<Scenario> {
             Example {
                 load: WAIT * 3 / 2,
                 down: WAIT / 2 + DELAYS,
-                ..story(&[(10, Drain(0, None))])
+                ..experiment(&[(10, Drain(0, None))])
             },
         ),
         (
             "bad_rollout_and_undo_while_a_node_is_away",
-            story(&[
+            experiment(&[
                 (10, Drain(0, None)),
                 (3 * WAIT, Rollout(MISTYPED)),
                 (300, Rollout("v1")),
@@ -94,7 +94,7 @@ pub fn scenarios() -> Vec<Scenario> {
             "spare_crashes_in_a_bad_rollout_while_a_node_is_away",
             Example {
                 down: LOAD + DELAYS,
-                ..story(&[
+                ..experiment(&[
                     (10, Drain(0, None)),
                     (3 * WAIT, Rollout(MISTYPED)),
                     (300, Crash(0, 0)),
@@ -103,13 +103,13 @@ pub fn scenarios() -> Vec<Scenario> {
         ),
         (
             "drain_after_the_progress_deadline",
-            story(&[(10, Rollout(BROKEN)), (DEADLINE + 60, Drain(0, None))]),
+            experiment(&[(10, Rollout(BROKEN)), (DEADLINE + 60, Drain(0, None))]),
         ),
         (
             "scaling_beside_a_mistyped_tag",
             Example {
                 shapes: &[Shape::FourGroups],
-                ..story(&[
+                ..experiment(&[
                     (10, Rollout(MISTYPED)),
                     (100, Scale(2)),
                     (100, Scale(4)),
@@ -119,7 +119,7 @@ pub fn scenarios() -> Vec<Scenario> {
         ),
         (
             "rollout_goes_on_once_its_image_is_pushed",
-            story(&[
+            experiment(&[
                 (0, gone("v2")),
                 (10, Rollout("v2")),
                 (100, Drain(0, Some(60))),
@@ -132,12 +132,12 @@ pub fn scenarios() -> Vec<Scenario> {
             "old_revision_returns_from_0_replicas_beside_a_mistyped_tag",
             Example {
                 down: 300 + LOAD + DELAYS,
-                ..story(&[(10, Rollout(MISTYPED)), (30, Scale(0)), (300, Scale(1))])
+                ..experiment(&[(10, Rollout(MISTYPED)), (30, Scale(0)), (300, Scale(1))])
             },
         ),
         (
             "fix_that_fails_one_pull_replaces_a_spare_that_cannot_start",
-            story(&[
+            experiment(&[
                 (0, gone("v1")),
                 (0, gone("v2")),
                 (10, Drain(0, Some(60))),
@@ -147,14 +147,14 @@ pub fn scenarios() -> Vec<Scenario> {
         ),
         (
             "fix_replaces_a_spare_that_cannot_start",
-            story(&[(0, gone("v1")), (10, Drain(0, None)), (100, Rollout("v2"))]),
+            experiment(&[(0, gone("v1")), (10, Drain(0, None)), (100, Rollout("v2"))]),
         ),
         (
             "old_group_outlasts_an_outage_of_its_registry",
             Example {
-                room: Room::None,
+                capacity: Capacity::None,
                 down: 130 + LOAD + DELAYS,
-                ..story(&[
+                ..experiment(&[
                     (10, Rollout(MISTYPED)),
                     (200, gone("v1")),
                     (0, CrashOn(0)),
@@ -165,18 +165,18 @@ pub fn scenarios() -> Vec<Scenario> {
         (
             "bad_rollout_while_the_old_group_restarts",
             Example {
-                room: Room::None,
+                capacity: Capacity::None,
                 down: 2 * (LOAD + DELAYS),
-                ..story(&[(10, CrashOn(0)), (30, Rollout(MISTYPED))])
+                ..experiment(&[(10, CrashOn(0)), (30, Rollout(MISTYPED))])
             },
         ),
         (
             "hang_while_the_old_group_restarts",
             Example {
-                room: Room::None,
+                capacity: Capacity::None,
                 // The new template may be the fix, and a hang looks like a slow load.
                 down: DEADLINE + 2 * (LOAD + DELAYS),
-                ..story(&[
+                ..experiment(&[
                     (10, CrashOn(0)),
                     (30, Rollout(BROKEN)),
                     (DEADLINE, Scale(1)),
@@ -185,7 +185,7 @@ pub fn scenarios() -> Vec<Scenario> {
         ),
         (
             "spare_fails_one_pull_beside_a_mistyped_tag",
-            story(&[
+            experiment(&[
                 (10, Rollout(MISTYPED)),
                 (100, gone("v1")),
                 (0, Drain(0, None)),
@@ -197,7 +197,7 @@ pub fn scenarios() -> Vec<Scenario> {
             Example {
                 load: WAIT - DELAYS,
                 finishes: false,
-                ..story(&[
+                ..experiment(&[
                     (10, Rollout(MISTYPED)),
                     (100, Drain(0, None)),
                     (400, Rollout("v3")),
@@ -209,9 +209,9 @@ pub fn scenarios() -> Vec<Scenario> {
             Example {
                 shapes: &[Shape::OneAndTwo],
                 annotation: Annotation::ForFullClusters,
-                room: Room::None,
+                capacity: Capacity::None,
                 down: 2 * (LOAD + DELAYS),
-                ..story(&[
+                ..experiment(&[
                     (10, Rollout(BROKEN)),
                     (300, CrashOn(0)),
                     (60, CrashOn(0)),
@@ -224,7 +224,7 @@ pub fn scenarios() -> Vec<Scenario> {
             Example {
                 load: WAIT * 3 / 2,
                 finishes: false,
-                ..story(&[(10, Rollout("v2")), (WAIT + 60, Drain(0, None))])
+                ..experiment(&[(10, Rollout("v2")), (WAIT + 60, Drain(0, None))])
             },
         ),
         (
@@ -233,20 +233,20 @@ pub fn scenarios() -> Vec<Scenario> {
                 shapes: &[Shape::FourGroups],
                 added_groups: 2,
                 loads: 4 + 7,
-                ..story(&[(10, Rollout("v2")), (30, Scale(6))])
+                ..experiment(&[(10, Rollout("v2")), (30, Scale(6))])
             },
         ),
         (
             "spare_and_index_do_not_split_a_full_pool",
             Example {
-                room: Room::None,
+                capacity: Capacity::None,
                 down: 600 + LOAD + DELAYS,
-                ..story(&[(10, Outage(1, 600))])
+                ..experiment(&[(10, Outage(1, 600))])
             },
         ),
         (
             "one_failed_start_does_not_stop_a_rollout",
-            story(&[
+            experiment(&[
                 (10, Rollout("v2")),
                 (30, FailedStart),
                 (10, Drain(0, Some(60))),
@@ -257,9 +257,9 @@ pub fn scenarios() -> Vec<Scenario> {
             Example {
                 shapes: &[Shape::OneAndTwo],
                 annotation: Annotation::ForFullClusters,
-                room: Room::None,
+                capacity: Capacity::None,
                 down: LOAD + DELAYS,
-                ..story(&[
+                ..experiment(&[
                     (10, Rollout(BROKEN)),
                     (300, CrashOn(0)),
                     (900, Rollout("v1")),
@@ -278,10 +278,14 @@ pub fn scenarios() -> Vec<Scenario> {
 /// The old revision fails some starts, or all of them.
 fn failing_old_revision() -> Vec<(&'static str, Example)> {
     let failed_start = LOAD / 2 + DELAYS;
-    let beside_a_hang = |failures_before: u32, failures_after: u32, room| {
+    let beside_a_hang = |failures_before: u32, failures_after: u32, capacity| {
         let first_outage = u64::from(failures_before) * (failed_start + LOAD + DELAYS);
         // A group that hangs looks as if it were loading, and keeps its nodes for one wait.
-        let waits = if room == Room::None { 2 * WAIT } else { 0 };
+        let waits = if capacity == Capacity::None {
+            2 * WAIT
+        } else {
+            0
+        };
         let second_outage = REPAIR + u64::from(failures_after) * failed_start + LOAD + DELAYS;
         let mut events = vec![(0, next_starts_fail("v1", failures_before))];
         if failures_before > 0 {
@@ -295,9 +299,9 @@ fn failing_old_revision() -> Vec<(&'static str, Example)> {
             (1_000, Scale(1)),
         ]);
         Example {
-            room,
+            capacity,
             down: first_outage + waits + second_outage,
-            ..story(&events)
+            ..experiment(&events)
         }
     };
     let fix_without_its_image = |shapes, last_events: &[(u64, Incident)]| {
@@ -310,9 +314,9 @@ fn failing_old_revision() -> Vec<(&'static str, Example)> {
         ];
         Example {
             shapes,
-            room: Room::None,
+            capacity: Capacity::None,
             down: 300 + SCHEDULING_DEADLINE + 2 * (LOAD + DELAYS),
-            ..story(&[&events, last_events].concat())
+            ..experiment(&[&events, last_events].concat())
         }
     };
     vec![
@@ -326,27 +330,27 @@ fn failing_old_revision() -> Vec<(&'static str, Example)> {
         ),
         (
             "old_group_fails_a_start_before_and_during_a_hang",
-            beside_a_hang(1, 1, Room::EachRole),
+            beside_a_hang(1, 1, Capacity::EachRole),
         ),
         (
             "old_group_fails_a_start_before_and_during_a_hang_on_a_full_pool",
-            beside_a_hang(1, 1, Room::None),
+            beside_a_hang(1, 1, Capacity::None),
         ),
         (
             "old_group_fails_two_starts_during_a_hang",
-            beside_a_hang(0, 2, Room::EachRole),
+            beside_a_hang(0, 2, Capacity::EachRole),
         ),
         (
             "old_group_fails_two_starts_during_a_hang_on_a_full_pool",
-            beside_a_hang(0, 2, Room::None),
+            beside_a_hang(0, 2, Capacity::None),
         ),
         (
             "crashing_old_role_does_not_take_the_nodes_of_its_fix",
             Example {
-                room: Room::None,
+                capacity: Capacity::None,
                 down: 2 * LOAD + 1_500 + 2 * (LOAD + DELAYS),
                 loads_of_last_image: 2,
-                ..story(&[
+                ..experiment(&[
                     (0, Image("v1", Some(Crashes))),
                     (10, CrashOn(0)),
                     (2 * LOAD, Rollout("v2")),
@@ -359,7 +363,7 @@ fn failing_old_revision() -> Vec<(&'static str, Example)> {
 
 /// After a finished rollout, the user returns to a revision that no longer starts.
 fn failing_earlier_revision() -> Vec<(&'static str, Example)> {
-    let reverted = |fault, room, drained_nodes: usize| {
+    let reverted = |fault, capacity, drained_nodes: usize| {
         let mut events = vec![
             (0, limits(0, 1)),
             (10, Rollout("v2")),
@@ -369,23 +373,23 @@ fn failing_earlier_revision() -> Vec<(&'static str, Example)> {
         ];
         events.extend((0..drained_nodes).map(|node| (4 * LOAD, Drain(node, Some(REPAIR)))));
         Example {
-            room,
+            capacity,
             // The first rollout replaces the groups in place.
             down: LOAD + DELAYS,
             finishes: false,
-            ..story(&events)
+            ..experiment(&events)
         }
     };
     let on_a_full_pool = |fault| Example {
         down: 2 * (LOAD + DELAYS) + REPAIR + SCHEDULING_DEADLINE,
-        ..reverted(fault, Room::None, 1)
+        ..reverted(fault, Capacity::None, 1)
     };
     vec![
         (
             "drains_after_a_revert_to_a_deleted_tag",
             Example {
                 shapes: &[Shape::OneGroup],
-                ..reverted(Unpullable, Room::EachRole, 4)
+                ..reverted(Unpullable, Capacity::EachRole, 4)
             },
         ),
         (
@@ -405,7 +409,7 @@ fn unfinished_rollout() -> Vec<(&'static str, Example)> {
     let half_done = |fault| Example {
         shapes: &[Shape::OneAndThree],
         finishes: false,
-        ..story(&[(10, Rollout("v2")), (2 * LOAD + LOAD / 2, fault)])
+        ..experiment(&[(10, Rollout("v2")), (2 * LOAD + LOAD / 2, fault)])
     };
     vec![
         (
@@ -420,22 +424,22 @@ fn unfinished_rollout() -> Vec<(&'static str, Example)> {
             "spare_keeps_the_nodes_that_a_new_revision_has_yielded",
             Example {
                 shapes: &[Shape::OneAndOne],
-                room: Room::OneGroup,
+                capacity: Capacity::OneGroup,
                 finishes: false,
-                ..story(&[(10, Rollout("v2")), (2 * LOAD, Drain(1, Some(REPAIR)))])
+                ..experiment(&[(10, Rollout("v2")), (2 * LOAD, Drain(1, Some(REPAIR)))])
             },
         ),
         (
             "pause_while_a_drain_waits_beside_a_mistyped_tag",
-            story(&[(10, Rollout(MISTYPED)), (100, Drain(0, None)), (30, Pause)]),
+            experiment(&[(10, Rollout(MISTYPED)), (100, Drain(0, None)), (30, Pause)]),
         ),
         (
             "pause_right_after_a_drain_begins_beside_a_mistyped_tag",
-            story(&[(10, Rollout(MISTYPED)), (100, Drain(0, None)), (1, Pause)]),
+            experiment(&[(10, Rollout(MISTYPED)), (100, Drain(0, None)), (1, Pause)]),
         ),
         (
             "pause_while_a_drain_waits_beside_a_stalled_rollout",
-            story(&[
+            experiment(&[
                 (10, Rollout(BROKEN)),
                 (DEADLINE + 60, Drain(0, None)),
                 (60, Pause),
@@ -443,7 +447,7 @@ fn unfinished_rollout() -> Vec<(&'static str, Example)> {
         ),
         (
             "drain_beside_a_paused_rollout_of_a_mistyped_tag",
-            story(&[(10, Rollout(MISTYPED)), (100, Pause), (30, Drain(0, None))]),
+            experiment(&[(10, Rollout(MISTYPED)), (100, Pause), (30, Drain(0, None))]),
         ),
         (
             "new_group_finishes_its_third_start_while_the_old_group_restarts",
@@ -451,7 +455,7 @@ fn unfinished_rollout() -> Vec<(&'static str, Example)> {
                 added_groups: 1,
                 // Each failed start takes half a load, so the third ends soon after the crash.
                 down: LOAD / 2,
-                ..story(&[
+                ..experiment(&[
                     (0, next_starts_fail("v2", 2)),
                     (10, Rollout("v2")),
                     (2 * LOAD - 10, Crash(0, 0)),
@@ -471,11 +475,11 @@ impl Example {
                 shape: self.shapes[seed as usize / 2 % self.shapes.len()],
                 is_hash: seed % 2 == 1,
                 annotation: self.annotation,
-                room: self.room,
+                capacity: self.capacity,
             };
             let set = cell.set();
-            let story = Story {
-                spare_pods: set.spare_pods + self.added_groups * set.size,
+            let experiment = Experiment {
+                free_pods: set.free_pods + self.added_groups * set.size,
                 load_seconds: self.load,
                 warm_load_seconds: self.load,
                 events: self.events.clone(),
@@ -483,15 +487,15 @@ impl Example {
             };
             let (down, finishes, loads) = (self.down, self.finishes, self.loads);
             let loads_of_last_image = self.loads_of_last_image;
-            story
+            experiment
                 .with_policies()
                 .seed(seed)
                 .check(move |world: &World| {
-                    let outcome = Outcome::of(world, &story);
+                    let outcome = Outcome::of(world, &experiment);
                     let started = count_started(world, |_| true);
                     ensure(started <= loads, format!("{started} groups have loaded"))?;
                     let started = count_started(world, |leader| {
-                        str_at(leader, IMAGE) == Some(story.final_image())
+                        str_at(leader, IMAGE) == Some(experiment.final_image())
                             && matches!(label(leader, ds_label::ROLE), "" | "a")
                     });
                     ensure(

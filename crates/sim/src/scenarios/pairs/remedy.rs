@@ -3,12 +3,12 @@
 use lws_core::forecast::raise_max_unavailable;
 use lws_core::model;
 
-use super::cell::{Annotation, Cell, Event, LOAD, Room, Shape, State};
+use super::cell::{Annotation, Capacity, Cell, Event, LOAD, Shape, State};
 use crate::actors::kubelet::ImageFault;
 use crate::invariants::objects::elements;
+use crate::scenarios::experiment::{Experiment, Incident, Outcome};
 use crate::scenarios::prelude::{Scenario, World, ensure, json};
 use crate::scenarios::published::MARGIN_SECONDS;
-use crate::scenarios::story::{Incident, Outcome, Story};
 use crate::world::simulate;
 
 /// The first role is down in both slices, and up to two more groups fit. The fix must either finish,
@@ -17,7 +17,7 @@ pub fn in_two_slices() -> Scenario {
     Scenario::seeded("fix_of_a_dead_role_in_two_slices", [12, 36], |seed| {
         let (shape, annotation) = match seed / 2 % 2 {
             0 => (Shape::LlmD, Annotation::None),
-            _ => (Shape::OneAndOne, Annotation::WithRoom),
+            _ => (Shape::OneAndOne, Annotation::WithCapacity),
         };
         let cell = Cell {
             state: State::OldUnpullable,
@@ -25,12 +25,12 @@ pub fn in_two_slices() -> Scenario {
             shape,
             is_hash: seed % 2 == 1,
             annotation,
-            room: Room::None,
+            capacity: Capacity::None,
         };
         let one_slice = cell.set();
-        let story = Story {
+        let experiment = Experiment {
             slices: 2,
-            spare_pods: (seed / 4 % 3) as i64 * one_slice.size,
+            free_pods: (seed / 4 % 3) as i64 * one_slice.size,
             events: vec![
                 (10, Incident::Image("v1", Some(ImageFault::Unpullable))),
                 (1, Incident::CrashOn(0)),
@@ -39,10 +39,10 @@ pub fn in_two_slices() -> Scenario {
             ],
             ..one_slice
         };
-        let case = story.with_policies().seed(seed);
+        let case = experiment.with_policies().seed(seed);
         case.check(move |world: &World| {
-            if Outcome::of(world, &story).lacks_rollout {
-                check(&story, world)
+            if Outcome::of(world, &experiment).lacks_rollout {
+                check(&experiment, world)
             } else {
                 Ok(())
             }
@@ -50,11 +50,14 @@ pub fn in_two_slices() -> Scenario {
     })
 }
 
-/// Checks a finished run of `story`, at whose end a DisaggregatedSet waits for a higher
+/// Checks a finished run of `experiment`, at whose end a DisaggregatedSet waits for a higher
 /// `maxUnavailable`. The status must say so. After the command of `kubectl lws status`, the last
 /// image must serve within one load per role.
-pub fn check(story: &Story, world: &World) -> Result<(), String> {
-    let set = world.store.get(&story.key()).ok_or("the set is gone")?;
+pub fn check(experiment: &Experiment, world: &World) -> Result<(), String> {
+    let set = world
+        .store
+        .get(&experiment.key())
+        .ok_or("the set is gone")?;
     let status = &set["status"];
     let mut messages = elements(&status["conditions"]).filter_map(|it| it["message"].as_str());
     ensure(
@@ -71,19 +74,19 @@ pub fn check(story: &Story, world: &World) -> Result<(), String> {
     });
 
     // With the same seed, the longer story repeats the run, and then applies the command.
-    let mut longer = story.clone();
+    let mut longer = experiment.clone();
     longer
         .events
-        .push((story.rest(), Incident::MergePatch(patch)));
+        .push((experiment.rest(), Incident::MergePatch(patch)));
     let (world, result) = simulate(&longer.with_policies().seed(world.setup().seed).setup);
     result.map_err(|violation| format!("after the command {command}: {violation:?}"))?;
     let outcome = Outcome::of(&world, &longer);
     let seconds = outcome
         .last_image_serves_from
-        .saturating_sub(story.seconds());
+        .saturating_sub(experiment.seconds());
     println!("the fix serves {seconds} s after the command");
     // The margin is the time for old pods to exit and for new ones to start.
-    let limit = story.replicas.len() as u64 * story.load_seconds + MARGIN_SECONDS;
+    let limit = experiment.replicas.len() as u64 * experiment.load_seconds + MARGIN_SECONDS;
     ensure(
         seconds <= limit,
         format!("the fix serves {seconds} s after the command {command}, instead of {limit} s"),

@@ -1,11 +1,11 @@
 //! A story in which two rules of lws could delete each other's group again and again.
 
-use super::cell::{Annotation, Cell, Event, Room, Shape, State};
-use super::promises::DELAYS;
+use super::cell::{Annotation, Capacity, Cell, Event, Shape, State};
+use super::properties::DELAYS;
 use crate::actors::kubelet::{GPU_FAULT_SECONDS, GpuFault};
+use crate::scenarios::experiment::Incident::{Crash, Deletion, Fault, Rollout};
+use crate::scenarios::experiment::{Experiment, LOAD_SECONDS, Outcome};
 use crate::scenarios::prelude::{BROKEN, MISTYPED, Scenario, World, ensure};
-use crate::scenarios::story::Incident::{Crash, Deletion, Fault, Rollout};
-use crate::scenarios::story::{LOAD_SECONDS, Outcome, Story};
 
 /// Three groups fill a pool. One group fails to start twice on a node, which is then removed. Later
 /// a bad image is applied, and a healthy group crashes. That group must be back after one load. An
@@ -32,10 +32,10 @@ fn scenario(name: &str, image: &'static str) -> Scenario {
             event: Event::Crash,
             shape: Shape::OneGroup,
             is_hash: seed % 2 == 1,
-            annotation: Annotation::WithRoom,
-            room: Room::None,
+            annotation: Annotation::WithCapacity,
+            capacity: Capacity::None,
         };
-        let story = Story {
+        let experiment = Experiment {
             replicas: if seed % 4 < 2 { vec![3] } else { vec![3, 1] },
             size: if seed % 8 < 4 { 2 } else { 1 },
             per_role: Vec::new(),
@@ -49,11 +49,11 @@ fn scenario(name: &str, image: &'static str) -> Scenario {
             ],
             ..cell.set()
         };
-        let case = story.with_policies().seed(seed);
+        let case = experiment.with_policies().seed(seed);
         case.check(move |world: &World| {
-            let missing = Outcome::of(world, &story).missing;
-            let crash = story.seconds() - story.rest();
-            let wait = story.wait().filter(|_| image == BROKEN).unwrap_or(0);
+            let missing = Outcome::of(world, &experiment).missing;
+            let crash = experiment.seconds() - experiment.rest();
+            let wait = experiment.wait().filter(|_| image == BROKEN).unwrap_or(0);
             let mut later = missing
                 .0
                 .iter()

@@ -3,12 +3,12 @@
 //! Each cell plays one event. The forecast is made from the objects as they were before it.
 
 use jiff::SignedDuration;
-use lws_core::forecast::{self, Cluster, Forecast, Outcome as Predicted, Room, Subject};
+use lws_core::forecast::{self, Capacity, Cluster, Forecast, Outcome as Predicted, Subject};
 
 use super::{DEFAULT, MARGIN_SECONDS, OBSERVED_LOADS, recommended_overrides, set, table};
 use crate::level::Level;
+use crate::scenarios::experiment::{Experiment, HANDOVER_SECONDS, Incident, Outcome, Placement};
 use crate::scenarios::prelude::*;
-use crate::scenarios::story::{HANDOVER_SECONDS, Incident, Outcome, Placement, Story};
 
 /// The seconds before the event.
 const DELAY: u64 = 60;
@@ -42,9 +42,9 @@ pub fn scenarios() -> Vec<Scenario> {
 }
 
 /// Returns each set with the number of its slices for which a cell with room has that room.
-fn shapes() -> Vec<(i64, Story)> {
+fn shapes() -> Vec<(i64, Experiment)> {
     let mut shapes = Vec::from_iter(table().into_iter().map(|it| (it.set.slices, it.set)));
-    let three_slices = Story {
+    let three_slices = Experiment {
         slices: 3,
         ..set(&[(1, 1, DEFAULT); 2])
     };
@@ -53,21 +53,21 @@ fn shapes() -> Vec<(i64, Story)> {
 }
 
 fn case(cell: usize, load_seconds: u64) -> Case {
-    let (slices_with_room, shape) = shapes().swap_remove(cell / CELLS_PER_SHAPE);
+    let (slices_with_capacity, shape) = shapes().swap_remove(cell / CELLS_PER_SHAPE);
     let event = EVENTS[cell % EVENTS.len()].clone();
     let variant = cell % CELLS_PER_SHAPE / EVENTS.len();
-    let (has_room, annotation) = (variant.is_multiple_of(2), variant / 2);
+    let (has_capacity, annotation) = (variant.is_multiple_of(2), variant / 2);
     let one_of_each: i64 = shape.per_role.iter().map(|(size, _)| size).sum();
-    let story = Story {
+    let experiment = Experiment {
         overrides: annotation.checked_sub(1).map(recommended_overrides),
         load_seconds,
         warm_load_seconds: load_seconds,
-        spare_pods: if has_room {
-            slices_with_room * one_of_each
+        free_pods: if has_capacity {
+            slices_with_capacity * one_of_each
         } else {
             0
         },
-        is_room_in_first_rack: shape.placement == Placement::ExclusiveSlice,
+        is_capacity_in_first_rack: shape.placement == Placement::ExclusiveSlice,
         min_rest: match event {
             Incident::Rollout(_) => OBSERVED_LOADS * load_seconds,
             _ => 2 * (WAIT + load_seconds),
@@ -75,8 +75,8 @@ fn case(cell: usize, load_seconds: u64) -> Case {
         events: vec![(DELAY, event.clone())],
         ..shape
     };
-    story.with_policies().check(move |world: &World| {
-        let forecast = forecast_before_event(world, &story).ok_or("there is no forecast")?;
+    experiment.with_policies().check(move |world: &World| {
+        let forecast = forecast_before_event(world, &experiment).ok_or("there is no forecast")?;
         let (predicted, margin) = match event {
             Incident::Drain(..) => (&forecast.outcomes.drain, MARGIN_SECONDS),
             Incident::Rollout(_) => (&forecast.outcomes.rollout, MARGIN_SECONDS),
@@ -84,15 +84,15 @@ fn case(cell: usize, load_seconds: u64) -> Case {
             // The forecast leaves out the time in which the loss is noticed.
             _ => (&forecast.outcomes.lost_node, HANDOVER_SECONDS),
         };
-        let actual = Outcome::of(world, &story);
-        let holds = (forecast.room == Room::Yes) == has_room
+        let actual = Outcome::of(world, &experiment);
+        let holds = (forecast.capacity == Capacity::Yes) == has_capacity
             && forecast
                 .load_seconds
                 .is_some_and(|it| is_near(it, load_seconds, MARGIN_SECONDS))
             && comes_true(predicted, &actual, margin);
         ensure(
             holds,
-            format!("{predicted:?} of {forecast:?} differs from {actual:?} in {story:?}"),
+            format!("{predicted:?} of {forecast:?} differs from {actual:?} in {experiment:?}"),
         )
     })
 }
@@ -105,7 +105,7 @@ fn comes_true(predicted: &Predicted, actual: &Outcome, margin: u64) -> bool {
         Predicted::Degraded | Predicted::Unprotected => {
             stays_up && has_lost_a_group && !actual.lacks_rollout
         }
-        Predicted::WaitsForRoom => {
+        Predicted::WaitsForCapacity => {
             stays_up && (actual.lacks_rollout || !actual.waiting_drains.is_empty())
         }
         Predicted::MayStall => stays_up,
@@ -115,7 +115,7 @@ fn comes_true(predicted: &Predicted, actual: &Outcome, margin: u64) -> bool {
         | Predicted::LoadsTooLong { seconds, .. } => {
             is_near(seconds, actual.down_seconds, margin) && !actual.ends_down
         }
-        Predicted::DownUntilRoom | Predicted::DownUntilNodeReturns => actual.ends_down,
+        Predicted::DownUntilCapacity | Predicted::DownUntilNodeReturns => actual.ends_down,
         // Everything is known here, so the forecast must commit itself.
         _ => false,
     }
@@ -127,8 +127,9 @@ fn is_near(predicted: i64, actual: u64, margin: u64) -> bool {
 
 /// Makes the forecast, with the two things that the simulator only implies: each pod has a
 /// readiness probe, and a node has a GPU for each pod that it can hold.
-fn forecast_before_event(world: &World, story: &Story) -> Option<Forecast> {
-    let time = world.store.now() - SignedDuration::from_secs((story.seconds() - DELAY / 2) as i64);
+fn forecast_before_event(world: &World, experiment: &Experiment) -> Option<Forecast> {
+    let time =
+        world.store.now() - SignedDuration::from_secs((experiment.seconds() - DELAY / 2) as i64);
     let version = world.store.log().iter().rfind(|it| it.at <= time)?.version;
     let list = |kind: Kind| {
         let objects = world.store.list_at(kind, version).into_values();
@@ -142,9 +143,9 @@ fn forecast_before_event(world: &World, story: &Story) -> Option<Forecast> {
     for pod in &mut pods {
         pod["spec"]["containers"][0]["readinessProbe"] = json!({});
     }
-    let object = list(story.key().kind).pop()?;
+    let object = list(experiment.key().kind).pop()?;
     let subject = Subject {
-        kind: if story.replicas.len() > 1 {
+        kind: if experiment.replicas.len() > 1 {
             lws_core::model::Kind::DisaggregatedSet
         } else {
             lws_core::model::Kind::LeaderWorkerSet

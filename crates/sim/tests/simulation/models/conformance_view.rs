@@ -30,10 +30,10 @@ fn revisions_are_ignored_during_foreground_deletion() {
         terminating["StatefulSet s"].pointer("/status/currentRevision"),
         None
     );
-    let lingering = view("example.com/hold");
-    assert_eq!(lingering.len(), 2);
+    let held_by_finalizer = view("example.com/hold");
+    assert_eq!(held_by_finalizer.len(), 2);
     assert_eq!(
-        lingering["StatefulSet s"]["status"]["currentRevision"],
+        held_by_finalizer["StatefulSet s"]["status"]["currentRevision"],
         "s@1"
     );
 }

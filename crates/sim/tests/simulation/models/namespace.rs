@@ -12,8 +12,10 @@ fn terminating_namespace_rejects_creates_and_is_removed_when_empty() {
     let mut store = Store::new(Timestamp::UNIX_EPOCH);
     let namespace = Key::new(Kind::Namespace, "", "default");
     let service = |name| Key::new(Kind::Service, "default", name);
-    let lingering = json!({"metadata": {"finalizers": [FINALIZER]}});
-    store.create("user", namespace.clone(), lingering).unwrap();
+    let held_by_finalizer = json!({"metadata": {"finalizers": [FINALIZER]}});
+    store
+        .create("user", namespace.clone(), held_by_finalizer)
+        .unwrap();
     store.create("user", service("a"), json!({})).unwrap();
     assert!(next(&store).is_empty(), "the namespace is active");
     let deletion = Deletion::default();

@@ -2,7 +2,7 @@
 
 use lws_sim::random::Rng;
 use lws_sim::scenarios::differential::{AddedLoss, Limit, TradeOff};
-use lws_sim::scenarios::story::{Incident, Loss, MissingGroups, Story};
+use lws_sim::scenarios::experiment::{Experiment, Incident, Loss, MissingGroups};
 use strum::IntoEnumIterator as _;
 
 const LOAD: u64 = 100;
@@ -90,12 +90,12 @@ fn only_the_lasting_groups_may_be_missing_in_the_end() {
 #[test]
 fn limits_ignore_the_length_of_the_run_and_allow_one_lasting_group_per_fault() {
     for seed in 0..500 {
-        let story = Story::random(&mut Rng::new(seed));
-        let longer = Story {
-            min_rest: 10 * story.rest(),
-            ..story.clone()
+        let experiment = Experiment::random(&mut Rng::new(seed));
+        let longer = Experiment {
+            min_rest: 10 * experiment.rest(),
+            ..experiment.clone()
         };
-        let faults = story.incidents().filter(|it| {
+        let faults = experiment.incidents().filter(|it| {
             matches!(
                 it,
                 Incident::Fault(..) | Incident::Hang(_) | Incident::NeighborCrash
@@ -104,9 +104,9 @@ fn limits_ignore_the_length_of_the_run_and_allow_one_lasting_group_per_fault() {
         let faults = faults.count() as i64;
         for trade_off in TradeOff::iter() {
             for loss in Loss::iter() {
-                let limit = trade_off.limit(loss, &story);
+                let limit = trade_off.limit(loss, &experiment);
                 assert_eq!(limit, trade_off.limit(loss, &longer), "{trade_off:?}");
-                assert!(limit.groups <= faults, "{trade_off:?} in {story:?}");
+                assert!(limit.groups <= faults, "{trade_off:?} in {experiment:?}");
             }
         }
     }

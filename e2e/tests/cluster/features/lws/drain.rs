@@ -22,7 +22,7 @@ fn documented_budget() -> Result<Value> {
 #[tokio::test]
 async fn draining_a_node_of_workers_disrupts_one_group_at_a_time() -> Result<()> {
     on_shared_cluster(async |ctx| {
-        let [drained, spare] =
+        let [drained, surge_group] =
             ["drained", "spare"].map(|name| format!("{name}-{}", ctx.namespace()));
         let pool = json!({"type": "kwok", "pool": ctx.namespace()});
         let tolerations = json!([{"key": RESERVED_TAINT, "operator": "Exists"}]);
@@ -33,7 +33,7 @@ async fn draining_a_node_of_workers_disrupts_one_group_at_a_time() -> Result<()>
         ctx.create(set).await?;
         ctx.create(documented_budget()?).await?;
         ctx.wait_for_available("llm").await?;
-        ctx.add_node(&spare, pool).await?;
+        ctx.add_node(&surge_group, pool).await?;
         ctx.wait_for_steady_state().await?;
 
         let since = ctx.history_position();
@@ -44,7 +44,7 @@ async fn draining_a_node_of_workers_disrupts_one_group_at_a_time() -> Result<()>
         ctx.wait_for("all workers run on the spare node", |state| {
             let moved = state
                 .pods_of("llm")
-                .filter(|pod| pod.str_at("/spec/nodeName") == spare);
+                .filter(|pod| pod.str_at("/spec/nodeName") == surge_group);
             moved.filter(|pod| pod.is_ready()).count() == 4
         })
         .await?;

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::{Pod, PodRequest, mutate};
-use crate::faulty_nodes::AvoidedNodes;
 use crate::model::{Capabilities, Node};
+use crate::policies::faulty_nodes::AvoidedNodes;
 use crate::testing::node;
 
 const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";
@@ -17,8 +17,8 @@ fn admit(pod: Value) -> Value {
     admit_with(pod, &avoiding(vec![avoided]))
 }
 
-fn avoiding(suspects: Vec<Vec<Arc<Node>>>) -> AvoidedNodes {
-    AvoidedNodes { suspects }
+fn avoiding(ranking: Vec<Vec<Arc<Node>>>) -> AvoidedNodes {
+    AvoidedNodes { ranking }
 }
 
 fn admit_with(mut pod: Value, avoided_nodes: &AvoidedNodes) -> Value {

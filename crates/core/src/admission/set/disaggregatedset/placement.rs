@@ -7,9 +7,9 @@ use super::role::RoleView;
 use crate::admission::set::lws::{
     GROUP_PLACEMENT_PATH, SUBGROUP_PLACEMENT_PATH, check_topology_key,
 };
-use crate::disruption::budget_spec::min_available;
 use crate::model::ErrorList;
 use crate::model::numbers::unsigned;
+use crate::policies::disruption::budget_spec::min_available;
 use crate::resources::affinity::{has_own_affinity, places_subgroups};
 
 const TOPOLOGY_PATH: &str = "spec.placementPolicy.topology";

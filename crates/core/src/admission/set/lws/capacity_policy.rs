@@ -15,12 +15,12 @@ pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
     }
     // A default without an effect is no mistake of the user.
     if policy.scheduling_deadline_seconds > Some(0) {
-        warn_if_never_partial(lws, errors);
+        warn_if_never_partially_scheduled(lws, errors);
     }
 }
 
 /// Warns if `schedulingDeadlineSeconds` does not apply to the groups.
-fn warn_if_never_partial(lws: &LwsView<'_>, errors: &mut ErrorList) {
+fn warn_if_never_partially_scheduled(lws: &LwsView<'_>, errors: &mut ErrorList) {
     let path = format!("{PATH}.schedulingDeadlineSeconds");
     if lws.spec.scheduling.is_some() {
         errors.warn(format!(

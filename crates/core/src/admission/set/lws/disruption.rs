@@ -5,8 +5,8 @@ use serde_json::Value;
 
 use super::rollout::check_limit;
 use super::view::LwsView;
-use crate::disruption::budget_spec::min_available;
 use crate::model::ErrorList;
+use crate::policies::disruption::budget_spec::min_available;
 
 const PATH: &str = "spec.disruptionPolicy";
 
@@ -17,7 +17,7 @@ pub(super) fn check(lws: &LwsView<'_>, groups: Option<i32>, errors: &mut ErrorLi
         return;
     };
     errors.check_bounds(PATH, policy);
-    let starts_spares = match policy.wait_for_replacement_seconds {
+    let starts_surge_groups = match policy.wait_for_replacement_seconds {
         Some(1..) => check_wait(lws, errors),
         Some(_) | None => false,
     };
@@ -40,7 +40,7 @@ pub(super) fn check(lws: &LwsView<'_>, groups: Option<i32>, errors: &mut ErrorLi
     if replicas == 0 || required < Some(replicas) {
         return;
     }
-    if starts_spares && required == Some(replicas) {
+    if starts_surge_groups && required == Some(replicas) {
         errors.warn(format!(
             "{PATH}.{field} allows an eviction only while a spare group is ready, so a drain waits \
              for one without a time limit, and node autoscalers never request the eviction"

@@ -44,13 +44,13 @@ pub(super) fn check(lws: &LwsView<'_>, errors: &mut ErrorList) {
         }
     }
     let disruption = lws.spec.disruption_policy.as_ref();
-    let gets_spare = disruption.is_some_and(|it| it.wait_for_replacement_seconds.is_some());
+    let gets_surge_group = disruption.is_some_and(|it| it.wait_for_replacement_seconds.is_some());
     // By default, a group that cannot be replaced keeps its pods. Only an explicit value stops it.
     if let Some(node_lost) = &policy.node_lost
         && node_lost.after_seconds > Some(0)
         && node_lost.force_delete_after_seconds.is_none()
         && lws.spec.group_identity() == GroupIdentity::Ordinal
-        && !gets_spare
+        && !gets_surge_group
     {
         errors.warn(format!(
             "{PATH}.nodeLost.afterSeconds stops an Ordinal group that cannot be replaced until its \

@@ -117,7 +117,7 @@ fn failure_of_a_new_revision_counts_for_all_once_it_works_and_for_none_once_it_i
     assert_eq!(removed(&snapshot, 0), ["000"]);
     snapshot.used_revisions.insert("v2".to_owned());
     assert_eq!(status_patch(&snapshot, 0), Value::Null);
-    snapshot.working_revisions.insert("v2".to_owned());
+    snapshot.ever_available_revisions.insert("v2".to_owned());
     let patch = status_patch(&snapshot, 0);
     assert_eq!(
         patch["nodeFailures"]["000"].get("revision"),

@@ -33,36 +33,39 @@ pub(super) enum Relax {
 #[derive(Clone, Debug)]
 pub(super) struct Bounds {
     /// Position of the active revision in [`SliceRollout::old`].
-    pub active: Option<usize>,
-    /// The active revision is [given up](SliceRollout::given_up).
-    pub is_given_up: bool,
+    pub retiring: Option<usize>,
+    /// The active revision is [given up](SliceRollout::rolled_back).
+    pub was_rolled_back: bool,
     /// One row per role, indexed like [`SliceRollout::roles`].
     pub rows: Vec<RoleBounds>,
     /// The active revision may stop serving. Each role still keeps its own floor of ready groups.
     pub allows_outage: bool,
-    /// The number of roles that are [owed room](RoleBounds::is_owed_room).
-    pub owed_roles: usize,
+    /// The number of roles that are [owed room](RoleBounds::needs_capacity_from_other_roles).
+    pub roles_needing_capacity: usize,
     /// Whether the groups that a role lacks over all revisions wait for the rollout.
     pub scale_up_policy: ScaleUpPolicy,
 }
 
 impl Bounds {
-    /// Computes the bounds for retiring the old revision at index `active`, if any.
-    pub fn new(rollout: &SliceRollout, active: Option<usize>) -> Self {
-        let rows = RoleBounds::rows(rollout, active);
+    /// Computes the bounds for retiring the old revision at index `retiring`, if any.
+    pub fn new(rollout: &SliceRollout, retiring: Option<usize>) -> Self {
+        let rows = RoleBounds::rows(rollout, retiring);
         Self {
-            active,
-            is_given_up: active.is_some_and(|index| index < rollout.given_up),
-            allows_outage: Outage::of_active(rollout, &rows) == Outage::AtOnce,
-            owed_roles: rows.iter().filter(|row| row.is_owed_room()).count(),
+            retiring,
+            was_rolled_back: retiring.is_some_and(|index| index < rollout.rolled_back),
+            allows_outage: Outage::of_retiring(rollout, &rows) == Outage::AtOnce,
+            roles_needing_capacity: rows
+                .iter()
+                .filter(|row| row.needs_capacity_from_other_roles())
+                .count(),
             scale_up_policy: rollout.scale_up_policy,
             rows,
         }
     }
 
     /// Computes the bounds with relaxed limits, which are applied in order.
-    pub fn relaxed(rollout: &SliceRollout, active: Option<usize>, relaxes: &[Relax]) -> Self {
-        let mut bounds = Self::new(rollout, active);
+    pub fn relaxed(rollout: &SliceRollout, retiring: Option<usize>, relaxes: &[Relax]) -> Self {
+        let mut bounds = Self::new(rollout, retiring);
         for relax in relaxes {
             match relax {
                 Relax::FloorToOldSize => bounds.base_floors_on_old_size(),
@@ -70,13 +73,15 @@ impl Bounds {
                     bounds.lower_floors(RoleBounds::has_unschedulable_surge)
                 }
                 Relax::AllFloorsByOne => bounds.lower_floors(|_| true),
-                Relax::Outage => bounds.allows_outage = outage::without_room(rollout, &bounds.rows),
+                Relax::Outage => {
+                    bounds.allows_outage = outage::without_capacity(rollout, &bounds.rows)
+                }
                 Relax::BrokenRoles => {
                     bounds.allows_outage = true;
                     for row in bounds
                         .rows
                         .iter_mut()
-                        .filter(|row| row.is_broken(bounds.is_given_up))
+                        .filter(|row| row.is_broken(bounds.was_rolled_back))
                     {
                         row.floor = 0;
                     }
@@ -120,15 +125,15 @@ impl Bounds {
         for (row, relaxed) in bounds.rows.iter_mut().zip(&self.rows) {
             row.floor = relaxed.floor;
             row.baseline = row.role.desired;
-            row.active = std::mem::take(&mut row.target);
-            row.active_serving = std::mem::take(&mut row.target_serving);
+            row.retiring = std::mem::take(&mut row.target);
+            row.retiring_serving = std::mem::take(&mut row.target_serving);
         }
         bounds
     }
 
     /// Returns the current replicas of the active revision.
-    pub fn active_replicas(&self) -> Vec<u64> {
-        self.rows.iter().map(|row| row.active.replicas).collect()
+    pub fn retiring_replicas(&self) -> Vec<u64> {
+        self.rows.iter().map(|row| row.retiring.replicas).collect()
     }
 
     /// Returns the current replicas of the target.

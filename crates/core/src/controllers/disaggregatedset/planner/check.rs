@@ -47,7 +47,7 @@ pub(super) fn check(
         rollout,
         step,
         relaxes,
-        bounds: Bounds::relaxed(rollout, step.active, relaxes),
+        bounds: Bounds::relaxed(rollout, step.retiring, relaxes),
     };
     let require = |holds: bool, violation| if holds { Ok(()) } else { Err(violation) };
     require(step.has_all_counts(), Violation::Direction)?;
@@ -76,13 +76,13 @@ struct StepChecker<'a> {
 impl StepChecker<'_> {
     fn has_all_counts(&self) -> bool {
         let (step, roles) = (self.step, self.bounds.rows.len());
-        let has_no_old_revision = step.active.is_none() && step.old.is_empty();
+        let has_no_old_revision = step.retiring.is_none() && step.old.is_empty();
         step.target.len() == roles && (step.old.len() == roles || has_no_old_revision)
     }
 
     /// Checks that old revisions only shrink, and that the target shrinks only as far as permitted.
     fn keeps_direction(&self) -> bool {
-        if self.old().any(|(row, count)| count > row.active.replicas) {
+        if self.old().any(|(row, count)| count > row.retiring.replicas) {
             return false;
         }
         if self.retires() {
@@ -125,7 +125,7 @@ impl StepChecker<'_> {
 
     /// Checks that the active revision keeps a group of every required role, or of none.
     fn keeps_complete(&self) -> bool {
-        let running = || self.old().filter(|(row, _)| row.active.replicas > 0);
+        let running = || self.old().filter(|(row, _)| row.retiring.replicas > 0);
         self.bounds.allows_outage
             || running().all(|(_, count)| count == 0)
             || running().all(|(_, count)| count > 0)
@@ -165,7 +165,7 @@ impl StepChecker<'_> {
     }
 
     fn retires(&self) -> bool {
-        self.old().any(|(row, count)| count < row.active.replicas)
+        self.old().any(|(row, count)| count < row.retiring.replicas)
     }
 
     fn grows(&self) -> bool {

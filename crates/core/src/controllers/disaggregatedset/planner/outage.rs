@@ -16,7 +16,7 @@ pub enum Outage {
     /// Every role keeps a group, or some role has `maxUnavailable: 0`.
     Never,
     /// Only some roles may lose all their groups, so the rollout first looks for room.
-    WithoutRoom,
+    WithoutCapacity,
     /// Every role may lose all its groups, or there is no service left to protect.
     AtOnce,
 }
@@ -28,16 +28,16 @@ impl Outage {
         rollout
             .candidates()
             .into_iter()
-            .map(|old| Self::of_active(&rollout, &RoleBounds::rows(&rollout, Some(old))))
+            .map(|old| Self::of_retiring(&rollout, &RoleBounds::rows(&rollout, Some(old))))
             .min()
             .unwrap_or(Self::Never)
     }
 
     /// Returns when the active revision may stop serving.
-    pub(super) fn of_active(rollout: &SliceRollout, rows: &[RoleBounds]) -> Self {
+    pub(super) fn of_retiring(rollout: &SliceRollout, rows: &[RoleBounds]) -> Self {
         // Only replicas show that a revision is lost, because an unready group may recover.
         // Test: `old_revision_outlasts_an_unready_group_while_the_target_does_not_serve`.
-        let is_retired = |row: &RoleBounds| row.baseline > 0 && row.active.replicas == 0;
+        let is_retired = |row: &RoleBounds| row.baseline > 0 && row.retiring.replicas == 0;
         if !kept_roles(rows).any(may_stop) {
             Self::Never
         } else if rows.iter().any(is_retired)
@@ -46,12 +46,12 @@ impl Outage {
             Self::AtOnce
         } else if kept_roles(rows).any(|row| row.role.max_unavailable == 0) {
             Self::Never
-        } else if rollout.lacks_room() && rows.iter().any(|row| has_failed(rollout, row)) {
+        } else if rollout.lacks_capacity() && rows.iter().any(|row| has_failed(rollout, row)) {
             // Waiting for the groups that load would only prolong the outage.
             // Test: `slice_that_is_down_does_not_wait_for_loading_groups`.
             Self::AtOnce
         } else {
-            Self::WithoutRoom
+            Self::WithoutCapacity
         }
     }
 }
@@ -71,20 +71,20 @@ fn may_stop(row: &RoleBounds) -> bool {
 fn has_failed(rollout: &SliceRollout, row: &RoleBounds) -> bool {
     row.baseline > 0
         && may_stop(row)
-        && row.active.with_doubtful().ready == 0
+        && row.retiring.with_leader_only_ready().ready == 0
         && !rollout.has_newly_unready_group
 }
 
 /// Checks whether an outage is allowed in a rollout that lacks room, and that waiting cannot help.
-pub(super) fn without_room(rollout: &SliceRollout, rows: &[RoleBounds]) -> bool {
+pub(super) fn without_capacity(rollout: &SliceRollout, rows: &[RoleBounds]) -> bool {
     // A role that grows from one group gives it up only for its own new groups.
     let needs_stop = |row: &RoleBounds| {
         row.role.may_lose_all_groups() || (may_stop(row) && row.role.is_unschedulable)
     };
-    match Outage::of_active(rollout, rows) {
+    match Outage::of_retiring(rollout, rows) {
         Outage::AtOnce => true,
-        _ if rollout.has_untried_role => false,
-        Outage::WithoutRoom => kept_roles(rows).any(needs_stop),
+        _ if rollout.has_role_awaiting_scheduler => false,
+        Outage::WithoutCapacity => kept_roles(rows).any(needs_stop),
         Outage::Never => lacks_only_failed_roles(rollout, rows),
     }
 }

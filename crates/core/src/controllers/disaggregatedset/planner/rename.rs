@@ -49,7 +49,7 @@ impl Renames {
 
     /// Translates a step of that rollout to the names that the old groups really have.
     pub fn with_old_names(&self, mut step: ReplicaStep) -> ReplicaStep {
-        for (old, new) in self.in_revision(step.active) {
+        for (old, new) in self.in_revision(step.retiring) {
             step.old.swap(old, new);
         }
         step

@@ -32,7 +32,7 @@ pub(super) fn next_replicas(rollout: &SliceRollout, bounds: &Bounds) -> Vec<u64>
     if is_safe(bounds, &counts) {
         counts
     } else {
-        bounds.active_replicas()
+        bounds.retiring_replicas()
     }
 }
 
@@ -55,9 +55,9 @@ pub(super) fn lowest_safe(bounds: &Bounds) -> Vec<u64> {
             needed_serving(row)
         };
         let ready = required_ready(row).saturating_sub(row.committed_elsewhere());
-        min_replicas(row.active, row.active_serving, serving)
-            .max(min_replicas(row.active, row.active.committed, ready))
-            .max(lowest_with_doubtful(row))
+        min_replicas(row.retiring, row.retiring_serving, serving)
+            .max(min_replicas(row.retiring, row.retiring.committed, ready))
+            .max(lowest_with_leader_only_ready(row))
     };
     bounds.rows.iter().map(lowest).collect()
 }
@@ -78,15 +78,15 @@ fn required_ready(row: &RoleBounds) -> u64 {
 
 /// Returns the lowest count at which a role has its floor of Ready leaders, or loses none.
 /// Test: `old_groups_with_a_ready_leader_are_retired_only_down_to_the_floor`.
-fn lowest_with_doubtful(row: &RoleBounds) -> u64 {
-    if row.active.doubtful.count == 0 {
+fn lowest_with_leader_only_ready(row: &RoleBounds) -> u64 {
+    if row.retiring.leader_only_ready.count == 0 {
         return 0;
     }
-    let active = row.active.with_doubtful();
-    let elsewhere = row.committed_elsewhere() + row.inactive_doubtful;
+    let retiring = row.retiring.with_leader_only_ready();
+    let elsewhere = row.committed_elsewhere() + row.other_old_leader_only_ready;
     min_replicas(
-        active,
-        active.committed,
+        retiring,
+        retiring.committed,
         row.floor.saturating_sub(elsewhere),
     )
 }
@@ -97,12 +97,12 @@ fn lowest_with_doubtful(row: &RoleBounds) -> u64 {
 /// each is ready. To leave 2 ready groups of 3 replicas with 2 ready, the count is therefore 2 if
 /// the unready group has the highest ordinal, and 3 otherwise.
 /// Test: `role_below_its_floor_retires_only_its_unready_tail_and_only_in_a_rollback`.
-fn min_replicas(active: ReplicaCounts, ready: u64, needed: u64) -> u64 {
+fn min_replicas(retiring: ReplicaCounts, ready: u64, needed: u64) -> u64 {
     if needed == 0 {
         return 0;
     }
-    let removable = active.unready_tail + ready.saturating_sub(needed);
-    active.replicas.saturating_sub(removable)
+    let removable = retiring.unready_tail + ready.saturating_sub(needed);
+    retiring.replicas.saturating_sub(removable)
 }
 
 /// The treatment of unready old groups that a role would need for its floor if they were ready.
@@ -126,17 +126,17 @@ fn unready_old_groups(rollout: &SliceRollout, bounds: &Bounds) -> UnreadyOldGrou
         return UnreadyOldGroups::Retire;
     }
     let target_serves = rollout.target_serves();
-    let stays_down = bounds.is_given_up && !rollout.has_newly_unready_group;
+    let stays_down = bounds.was_rolled_back && !rollout.has_newly_unready_group;
     if (target_serves || stays_down) && rollout.is_unschedulable() {
         // The target is known to work, and needs their capacity.
         // Test: `pending_rollback_waits_for_a_role_that_has_just_become_unready`.
         return UnreadyOldGroups::Retire;
     }
-    if bounds.is_given_up && target_serves {
+    if bounds.was_rolled_back && target_serves {
         // After a rollback, the old revision is the broken one.
         return UnreadyOldGroups::Retire;
     }
-    if bounds.is_given_up
+    if bounds.was_rolled_back
         && roles.iter().any(|role| role.target.committed > 0)
         && rollout.old.iter().flatten().all(|old| old.ready == 0)
     {
@@ -156,9 +156,10 @@ pub(super) fn awaits_recovery(rollout: &SliceRollout) -> bool {
     if !rollout.has_newly_unready_group || rollout.target_serves() {
         return false;
     }
-    rollout.candidates().into_iter().any(|active| {
-        let bounds = Bounds::new(rollout, Some(active));
-        if bounds.is_given_up || unready_old_groups(rollout, &bounds) == UnreadyOldGroups::Keep {
+    rollout.candidates().into_iter().any(|retiring| {
+        let bounds = Bounds::new(rollout, Some(retiring));
+        if bounds.was_rolled_back || unready_old_groups(rollout, &bounds) == UnreadyOldGroups::Keep
+        {
             return false;
         }
         let counts = next_replicas(rollout, &bounds);
@@ -174,7 +175,7 @@ fn keep_unready(bounds: &Bounds, counts: &mut [u64]) {
     let is_complete = bounds
         .rows
         .iter()
-        .all(|row| row.baseline == 0 || row.active.replicas > 0);
+        .all(|row| row.baseline == 0 || row.retiring.replicas > 0);
     for (row, count) in zip(&bounds.rows, counts) {
         let replacements = if is_complete && !bounds.allows_outage {
             // The old groups could serve again, so only groups that serve replace them.
@@ -182,9 +183,9 @@ fn keep_unready(bounds: &Bounds, counts: &mut [u64]) {
         } else {
             row.target.committed
         };
-        let inactive = row.old_replicas.saturating_sub(row.active.replicas);
+        let inactive = row.old_replicas.saturating_sub(row.retiring.replicas);
         let needed = row.floor.saturating_sub(inactive + replacements);
-        *count = (*count).max(needed.min(row.active.replicas));
+        *count = (*count).max(needed.min(row.retiring.replicas));
     }
 }
 
@@ -194,7 +195,7 @@ fn keep_within_window(bounds: &Bounds, counts: &mut [u64]) {
     let window = window(bounds, counts);
     for (row, count) in zip(&bounds.rows, counts) {
         let in_window = lowest_in_window(window, row, row.excess);
-        *count = (*count).max(in_window).min(row.active.replicas);
+        *count = (*count).max(in_window).min(row.retiring.replicas);
     }
 }
 
@@ -210,7 +211,7 @@ pub(super) fn lowest_in_window(window: Option<Window>, row: &RoleBounds, exempt:
     let max_retired = window.map_or(0, |window| window.max_progress(row.baseline));
     u64::min(
         row.baseline.saturating_sub(max_retired),
-        row.active.replicas.saturating_sub(exempt),
+        row.retiring.replicas.saturating_sub(exempt),
     )
 }
 
@@ -222,7 +223,7 @@ fn keep_complete(bounds: &Bounds, counts: &mut [u64]) {
         return;
     }
     for (row, count) in zip(&bounds.rows, counts) {
-        *count = (*count).max(row.active.replicas.min(1));
+        *count = (*count).max(row.retiring.replicas.min(1));
     }
 }
 
@@ -233,22 +234,22 @@ fn keep_complete(bounds: &Bounds, counts: &mut [u64]) {
 /// Tests: `terminating_groups_do_not_justify_a_retirement`,
 /// `uncommitted_target_groups_do_not_justify_a_retirement`.
 pub(super) fn is_safe(bounds: &Bounds, counts: &[u64]) -> bool {
-    if zip(&bounds.rows, counts).any(|(row, count)| *count < lowest_with_doubtful(row)) {
+    if zip(&bounds.rows, counts).any(|(row, count)| *count < lowest_with_leader_only_ready(row)) {
         return false;
     }
-    if zip(&bounds.rows, counts).all(|(row, count)| row.active.lost_at(*count) == 0) {
+    if zip(&bounds.rows, counts).all(|(row, count)| row.retiring.lost_at(*count) == 0) {
         return true;
     }
     let serving = serving_after(bounds, counts);
     zip(zip(&bounds.rows, counts), serving).all(|((row, count), serving)| {
-        let lost = row.active.lost_at(*count);
+        let lost = row.retiring.lost_at(*count);
         keeps_ready(row, lost) && (bounds.allows_outage || keeps_serving(row, lost, serving))
     })
 }
 
 /// Checks whether a role has enough ready groups after the active revision has `lost` some.
 fn keeps_ready(row: &RoleBounds, lost: u64) -> bool {
-    let left = row.active.committed.saturating_sub(lost);
+    let left = row.retiring.committed.saturating_sub(lost);
     lost == 0 || row.committed_elsewhere() + left >= required_ready(row)
 }
 
@@ -266,8 +267,10 @@ fn keeps_serving(row: &RoleBounds, lost: u64, left: u64) -> bool {
 /// loses its last ready group.
 /// Test: `retirement_that_takes_the_last_ready_group_of_a_required_role_is_unsafe`.
 fn serving_after(bounds: &Bounds, counts: &[u64]) -> Vec<u64> {
-    let left =
-        |row: &RoleBounds, count| row.active_serving.saturating_sub(row.active.lost_at(count));
+    let left = |row: &RoleBounds, count| {
+        row.retiring_serving
+            .saturating_sub(row.retiring.lost_at(count))
+    };
     let roles = || zip(&bounds.rows, counts.iter().copied());
     let after = roles().map(|(row, count)| (row.baseline > 0, count > 0 && left(row, count) > 0));
     if !revision_serves(after) {
@@ -289,7 +292,7 @@ mod tests {
         let mut bounds = Bounds::new(&slice.rollout(), Some(0));
         assert!(!is_safe(&bounds, &[1, 2]));
         // A role without replicas has no ready group, whichever groups are known to be unready.
-        bounds.rows[0].active.unready_tail = 2;
+        bounds.rows[0].retiring.unready_tail = 2;
         bounds.rows[1].floor = 1;
         assert!(is_safe(&bounds, &[1, 1]));
         assert!(!is_safe(&bounds, &[0, 1]));

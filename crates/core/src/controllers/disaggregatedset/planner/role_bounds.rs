@@ -21,15 +21,15 @@ pub(super) struct RoleBounds {
     pub excess: u64,
 
     /// Groups of the active revision.
-    pub active: ReplicaCounts,
+    pub retiring: ReplicaCounts,
     /// Full size in the active revision.
     pub baseline: u64,
     /// Committed serving groups of the active revision.
-    pub active_serving: u64,
+    pub retiring_serving: u64,
     /// Committed groups of the inactive revisions, whether or not they serve.
-    pub inactive_committed: u64,
+    pub other_old_committed: u64,
     /// Committed serving groups of the inactive revisions.
-    pub inactive_serving: u64,
+    pub other_old_serving: u64,
     /// Groups of the target.
     pub target: ReplicaCounts,
     /// Committed serving groups of the target.
@@ -41,18 +41,18 @@ pub(super) struct RoleBounds {
     pub old_size: u64,
     /// Ready groups of all revisions, whether or not they serve or are committed.
     pub total_ready: u64,
-    /// [Doubtful](super::DoubtfulGroups) groups of the inactive revisions.
-    pub inactive_doubtful: u64,
+    /// [Doubtful](super::LeaderOnlyReadyGroups) groups of the inactive revisions.
+    pub other_old_leader_only_ready: u64,
     /// Serving groups of all revisions, whether or not they are committed.
     pub total_serving: u64,
 }
 
 impl RoleBounds {
-    /// Computes one row per role, for retiring the old revision at index `active`, if any.
-    pub fn rows(rollout: &SliceRollout, active: Option<usize>) -> Vec<Self> {
+    /// Computes one row per role, for retiring the old revision at index `retiring`, if any.
+    pub fn rows(rollout: &SliceRollout, retiring: Option<usize>) -> Vec<Self> {
         let mut rows = target_rows(rollout);
         for (index, revision) in rollout.old.iter().enumerate() {
-            add_old_revision(&mut rows, revision, Some(index) == active);
+            add_old_revision(&mut rows, revision, Some(index) == retiring);
         }
         set_ceilings(&mut rows, rollout.policy);
         rows
@@ -60,16 +60,16 @@ impl RoleBounds {
 
     /// Returns the committed serving groups outside the active revision.
     pub fn serving_elsewhere(&self) -> u64 {
-        self.inactive_serving + self.target_serving
+        self.other_old_serving + self.target_serving
     }
 
     /// Returns the committed groups outside the active revision, whether or not they serve.
     pub fn committed_elsewhere(&self) -> u64 {
         if self.role.desired == 0 {
             // The target is about to lose its groups of this role.
-            return self.inactive_committed;
+            return self.other_old_committed;
         }
-        self.inactive_committed + self.target.committed
+        self.other_old_committed + self.target.committed
     }
 
     /// Returns the replicas of all revisions.
@@ -81,7 +81,7 @@ impl RoleBounds {
     /// are unschedulable, and it has either freed the room for them or has no ready new group,
     /// without which the target cannot serve.
     // Test: `surge_group_is_withdrawn_for_a_role_without_a_ready_new_group`.
-    pub fn is_owed_room(&self) -> bool {
+    pub fn needs_capacity_from_other_roles(&self) -> bool {
         self.role.is_unschedulable && self.target.committed < self.freed().max(1)
     }
 
@@ -100,8 +100,8 @@ impl RoleBounds {
 
     /// Checks whether the role has no Ready leader in the active revision. In a revision that is
     /// given up, every role counts as broken.
-    pub fn is_broken(&self, is_given_up: bool) -> bool {
-        is_given_up || self.active.with_doubtful().ready == 0
+    pub fn is_broken(&self, was_rolled_back: bool) -> bool {
+        was_rolled_back || self.retiring.with_leader_only_ready().ready == 0
     }
 
     /// Checks whether the role has groups above its ceiling and cannot schedule its new pods.
@@ -137,17 +137,17 @@ fn target_rows(rollout: &SliceRollout) -> Vec<RoleBounds> {
 }
 
 /// Adds the groups of one old revision to the sums.
-fn add_old_revision(rows: &mut [RoleBounds], revision: &[ReplicaCounts], is_active: bool) {
+fn add_old_revision(rows: &mut [RoleBounds], revision: &[ReplicaCounts], is_retiring: bool) {
     let has_replicas = revision.iter().any(|counts| counts.replicas > 0);
     let serving = zip(
         ReplicaCounts::serving(revision, |counts| counts.ready),
         ReplicaCounts::serving(revision, |counts| counts.committed),
     );
     for ((row, counts), (serving, committed_serving)) in zip(zip(rows, revision), serving) {
-        if is_active {
-            row.active = *counts;
+        if is_retiring {
+            row.retiring = *counts;
             row.baseline = counts.baseline();
-            row.active_serving = committed_serving;
+            row.retiring_serving = committed_serving;
         }
         if has_replicas {
             row.old_replicas += counts.replicas;
@@ -159,10 +159,10 @@ fn add_old_revision(rows: &mut [RoleBounds], revision: &[ReplicaCounts], is_acti
         }
         row.total_ready += counts.ready;
         row.total_serving += serving;
-        if !is_active {
-            row.inactive_committed += counts.committed;
-            row.inactive_doubtful += counts.doubtful.count;
-            row.inactive_serving += committed_serving;
+        if !is_retiring {
+            row.other_old_committed += counts.committed;
+            row.other_old_leader_only_ready += counts.leader_only_ready.count;
+            row.other_old_serving += committed_serving;
         }
     }
 }

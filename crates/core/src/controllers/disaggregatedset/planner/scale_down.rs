@@ -34,11 +34,11 @@ pub(super) fn towards(
     if goals == bounds.target_replicas() {
         return None;
     }
-    let as_active = bounds.for_target(rollout);
-    let counts: Vec<u64> = zip(goals, retire::lowest_safe(&as_active))
+    let as_retiring = bounds.for_target(rollout);
+    let counts: Vec<u64> = zip(goals, retire::lowest_safe(&as_retiring))
         .map(|(goal, lowest)| goal.max(lowest))
         .collect();
-    if !retire::is_safe(&as_active, &counts) {
+    if !retire::is_safe(&as_retiring, &counts) {
         return None;
     }
     Some(counts)
@@ -60,14 +60,14 @@ pub(super) fn scaled_down(policy: ScaleDownPolicy, row: &RoleBounds) -> u64 {
 }
 
 /// Returns the size to which a role of the target shrinks, to free room for a role that is
-/// [owed room](RoleBounds::is_owed_room).
+/// [owed room](RoleBounds::needs_capacity_from_other_roles).
 ///
 /// Groups that are pending occupy nothing. They stay, so that a node autoscaler sees them.
 /// Test: `surge_group_gives_back_the_room_that_another_role_freed`.
 pub(super) fn withdrawn(bounds: &Bounds, row: &RoleBounds) -> u64 {
     match scale_up::growth_limit(bounds, row) {
         Some(_) if row.role.is_in_other_pool => row.target.replicas,
-        Some(limit) if row.target.committed > limit || row.role.holds_unused_room => {
+        Some(limit) if row.target.committed > limit || row.role.holds_unused_capacity => {
             limit.min(row.target.replicas)
         }
         Some(_) | None => row.target.replicas,

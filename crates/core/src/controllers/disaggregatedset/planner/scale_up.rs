@@ -49,7 +49,7 @@ pub(super) fn needed_replicas(row: &RoleBounds) -> u64 {
     let desired = row.role.desired;
     // The groups of inactive revisions keep serving for now, so they need no replacement yet.
     // Test: `target_grows_only_to_replace_the_active_revision`.
-    let needed = desired.saturating_sub(row.inactive_serving);
+    let needed = desired.saturating_sub(row.other_old_serving);
     needed.max(desired.min(1)).max(row.target.replicas)
 }
 
@@ -73,7 +73,9 @@ fn immediate_replicas(bounds: &Bounds, row: &RoleBounds) -> u64 {
 /// `None` if no other is. Without this limit, withdrawn groups would come back at once.
 /// Test: `surge_group_gives_back_the_room_that_another_role_freed`.
 pub(super) fn growth_limit(bounds: &Bounds, row: &RoleBounds) -> Option<u64> {
-    if bounds.owed_roles <= usize::from(row.is_owed_room()) || row.role.desired == 0 {
+    if bounds.roles_needing_capacity <= usize::from(row.needs_capacity_from_other_roles())
+        || row.role.desired == 0
+    {
         return None;
     }
     // A role that may lose no group needs one surge group to advance. While the target does not

@@ -27,12 +27,12 @@ pub struct SliceRollout {
     pub old: Vec<Vec<ReplicaCounts>>,
     /// The children of old revisions that have sub-roles.
     pub shared_children: Vec<SharedChild>,
-    /// The number of old revisions that are [given up](crate::model::is_given_up), which come
+    /// The number of old revisions that are [given up](crate::model::was_rolled_back), which come
     /// first.
-    pub given_up: usize,
+    pub rolled_back: usize,
     /// The position of an old revision that has room which the target lacks, and a role that
-    /// cannot serve. No group of that role [may be serving](DoubtfulGroups).
-    pub giving_way: Option<usize>,
+    /// cannot serve. No group of that role [may be serving](LeaderOnlyReadyGroups).
+    pub reclaimable: Option<usize>,
     /// A group of the target has all the capacity that it needs, but is not committed yet.
     pub has_loading_group: bool,
     /// A pod of any revision is about to exit, and so to free capacity.
@@ -41,7 +41,7 @@ pub struct SliceRollout {
     pub has_queued_group: bool,
     /// A role of the target is *untried*: none of its groups has nodes, or has waited 60 seconds
     /// for them.
-    pub has_untried_role: bool,
+    pub has_role_awaiting_scheduler: bool,
     /// An old role has no ready group, but a [newly unready](crate::model::recovery) one.
     pub has_newly_unready_group: bool,
 }
@@ -53,7 +53,7 @@ impl SliceRollout {
     }
 
     /// Checks whether the target is unschedulable, or waits in a queue that may be full.
-    pub(super) fn lacks_room(&self) -> bool {
+    pub(super) fn lacks_capacity(&self) -> bool {
         self.is_unschedulable() || self.has_queued_group
     }
 
@@ -139,7 +139,7 @@ pub struct RoleState {
     /// startup progress.
     pub is_unscheduled: bool,
     /// A group of the target occupies capacity although it lacks pods or nodes.
-    pub holds_unused_room: bool,
+    pub holds_unused_capacity: bool,
     /// No role of the target that lacks room could use the nodes or the quota of this one.
     pub is_in_other_pool: bool,
     /// Groups of the target. Its full size is `desired`, whatever `initial` records.
@@ -183,14 +183,14 @@ pub struct ReplicaCounts {
     /// A StatefulSet removes its highest ordinals first, whether or not they are ready.
     pub unready_tail: u64,
     /// The unready groups that may be serving. The target has none.
-    pub doubtful: DoubtfulGroups,
+    pub leader_only_ready: LeaderOnlyReadyGroups,
 }
 
 /// The *doubtful* groups of a role are unready, but their leader is Ready and so gets requests. An
 /// unready sidecar of a worker, for example, does not keep them from answering. The floor protects
 /// such a group like a ready one, but it does not justify the retirement of a ready one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct DoubtfulGroups {
+pub struct LeaderOnlyReadyGroups {
     /// Their number.
     pub count: u64,
     /// If there are any, the groups that a scale-down removes before it reaches a Ready leader.
@@ -210,8 +210,8 @@ impl ReplicaCounts {
     }
 
     /// Returns the counts as they would be if the doubtful groups were ready.
-    pub(super) fn with_doubtful(self) -> Self {
-        let DoubtfulGroups { count, tail } = self.doubtful;
+    pub(super) fn with_leader_only_ready(self) -> Self {
+        let LeaderOnlyReadyGroups { count, tail } = self.leader_only_ready;
         if count == 0 {
             return self;
         }
@@ -320,8 +320,8 @@ pub struct ReplicaStep {
     /// The limit that the step may exceed, if any.
     pub kind: StepKind,
     /// Position of the active revision in [`SliceRollout::old`]; `None` once all are retired.
-    pub active: Option<usize>,
-    /// Replicas of the active revision per role. Not meaningful if `active` is `None`.
+    pub retiring: Option<usize>,
+    /// Replicas of the active revision per role. Not meaningful if `retiring` is `None`.
     pub old: Vec<u64>,
     /// Replicas of the target per role.
     pub target: Vec<u64>,
@@ -338,7 +338,7 @@ pub enum StepKind {
     Bootstrap,
     /// Retires old groups or withdraws added ones, because new pods find no room. The floor of a
     /// growing role is based on its old size, and there can be an [outage](super::Outage).
-    MakeRoom,
+    ReleaseCapacity,
     /// Retires one group beyond `maxUnavailable`, because new pods cannot be scheduled.
     Fallback,
     /// Scales the target to its full size once no old replicas remain.

@@ -10,17 +10,17 @@ use super::{retire, scale_down, scale_up};
 /// The next replicas of the active revision, and those of the target.
 pub(super) type Proposal = (Vec<u64>, Vec<u64>);
 
-/// Retires the broken roles of the revision that [gives way](SliceRollout::giving_way). Its other
+/// Retires the broken roles of the revision that [gives way](SliceRollout::reclaimable). Its other
 /// roles stay, because a router may use them alone, as llm-d does with decode groups.
 /// Test: `only_the_roles_without_a_ready_leader_give_way`.
 pub(super) fn retire_broken_roles(rollout: &SliceRollout, bounds: &Bounds) -> Option<Proposal> {
-    let serving = ReplicaCounts::serving(rollout.old.get(bounds.active?)?, |counts| counts.ready);
-    if bounds.active != rollout.giving_way || serving.iter().any(|groups| *groups > 0) {
+    let serving = ReplicaCounts::serving(rollout.old.get(bounds.retiring?)?, |counts| counts.ready);
+    if bounds.retiring != rollout.reclaimable || serving.iter().any(|groups| *groups > 0) {
         return None;
     }
-    let mut old = bounds.active_replicas();
+    let mut old = bounds.retiring_replicas();
     for (row, count) in zip(&bounds.rows, &mut old) {
-        if row.is_broken(bounds.is_given_up) {
+        if row.is_broken(bounds.was_rolled_back) {
             *count = 0;
         }
     }
@@ -50,7 +50,7 @@ pub(super) fn ordinary(rollout: &SliceRollout, bounds: &Bounds) -> Option<Propos
     // A retirement relies on the target's ready groups, so the target shrinks only without one.
     // Test: `immediate_policy_retires_before_it_shrinks_the_target`.
     let goal = |row: &RoleBounds| scale_down::scaled_down(rollout.policy, row);
-    if old == bounds.active_replicas()
+    if old == bounds.retiring_replicas()
         && let Some(shrunk) = scale_down::towards(rollout, bounds, goal)
     {
         for ((count, shrunk), row) in zip(zip(&mut target, shrunk), &bounds.rows) {
@@ -69,7 +69,7 @@ pub(super) fn unblock(rollout: &SliceRollout, bounds: &Bounds) -> Option<Proposa
     // Test: `unblock_retires_the_last_old_group_of_a_role_only_if_an_outage_is_allowed`.
     let kept = if bounds.allows_outage { 0 } else { 1 };
     let eligible = zip(&bounds.rows, grown)
-        .map(|(row, count)| count > row.target.replicas && row.active.replicas > kept);
+        .map(|(row, count)| count > row.target.replicas && row.retiring.replicas > kept);
     retire_one(bounds, eligible)
 }
 
@@ -88,14 +88,15 @@ pub(super) fn bootstrap(rollout: &SliceRollout, bounds: &Bounds) -> Option<Propo
         .rows
         .iter()
         .all(|row| row.target.committed >= row.target.replicas.max(row.role.desired.min(1)));
-    let awaits_room = rollout.has_untried_role || (rollout.lacks_room() && rollout.has_exiting_pod);
+    let awaits_capacity = rollout.has_role_awaiting_scheduler
+        || (rollout.lacks_capacity() && rollout.has_exiting_pod);
     let mut limits = scale_up::limits(bounds);
     for (row, limit) in zip(&bounds.rows, &mut limits) {
         if *limit > row.target.replicas {
             // The role has room, and waits only for the others.
             continue;
         }
-        if awaits_room && row.role.may_lose_all_groups() {
+        if awaits_capacity && row.role.may_lose_all_groups() {
             // This role can be replaced in place, so it must not take the only room that suits
             // another. Test: `groups_within_max_surge_get_their_room_first`.
             continue;
@@ -109,7 +110,7 @@ pub(super) fn bootstrap(rollout: &SliceRollout, bounds: &Bounds) -> Option<Propo
         }
     }
     let target = scale_up::next_replicas(bounds, &limits);
-    Some((bounds.active_replicas(), target))
+    Some((bounds.retiring_replicas(), target))
 }
 
 /// Retires one old group of a role that has more ready groups than it would have in place.
@@ -118,14 +119,14 @@ pub(super) fn retire_replaced_group(_: &SliceRollout, bounds: &Bounds) -> Option
     // The revision stops serving with the last group of a role, so that group stays.
     // Test: `last_old_group_of_a_role_is_not_retired_ahead_of_the_other_roles`.
     let is_eligible =
-        |row: &RoleBounds| row.total_ready > row.size_in_place() && row.active.replicas > 1;
+        |row: &RoleBounds| row.total_ready > row.size_in_place() && row.retiring.replicas > 1;
     retire_one(bounds, bounds.rows.iter().map(is_eligible))
 }
 
 /// Removes new groups that have taken the room of another role.
 pub(super) fn withdraw(rollout: &SliceRollout, bounds: &Bounds) -> Option<Proposal> {
     let target = scale_down::towards(rollout, bounds, |row| scale_down::withdrawn(bounds, row))?;
-    Some((bounds.active_replicas(), target))
+    Some((bounds.retiring_replicas(), target))
 }
 
 /// Retires down to the floors.
@@ -139,14 +140,14 @@ pub(super) fn retire_to_floors(rollout: &SliceRollout, bounds: &Bounds) -> Optio
 pub(super) fn retire_for_surge(rollout: &SliceRollout, bounds: &Bounds) -> Option<Proposal> {
     retire_to_floors(rollout, bounds).filter(|(old, _)| {
         zip(&bounds.rows, old)
-            .any(|(row, count)| *count < row.active.replicas && row.has_unschedulable_surge())
+            .any(|(row, count)| *count < row.retiring.replicas && row.has_unschedulable_surge())
     })
 }
 
 /// Retires one group of the first `eligible` role for which that is safe.
 fn retire_one(bounds: &Bounds, eligible: impl Iterator<Item = bool>) -> Option<Proposal> {
     for (index, _) in eligible.enumerate().filter(|(_, is_eligible)| *is_eligible) {
-        let mut old = bounds.active_replicas();
+        let mut old = bounds.retiring_replicas();
         *old.get_mut(index)? -= 1;
         if retire::is_safe(bounds, &old) {
             return Some((old, bounds.target_replicas()));

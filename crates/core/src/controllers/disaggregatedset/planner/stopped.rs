@@ -173,8 +173,8 @@ impl RunningSlice {
             }
         }
         let floor = desired.saturating_sub(limit.max_unavailable);
-        let room = (desired + limit.max_surge).saturating_sub(total);
-        floor.saturating_sub(usable).min(room)
+        let capacity = (desired + limit.max_surge).saturating_sub(total);
+        floor.saturating_sub(usable).min(capacity)
     }
 
     /// Checks whether the user has lowered the replicas of `role`. The total does not show that,
@@ -196,7 +196,10 @@ impl RunningSlice {
     /// its ready groups while its other roles run.
     /// Test: `both_planners_need_a_role_at_0_only_in_an_old_revision`.
     fn kept_at_0(&self, revision: &RunningRevision, role: usize) -> u64 {
-        let counts = revision.role(role).unwrap_or_default().with_doubtful();
+        let counts = revision
+            .role(role)
+            .unwrap_or_default()
+            .with_leader_only_ready();
         let keeps_running = zip(&self.desired, &revision.roles)
             .any(|(desired, other)| *desired > Some(0) && other.is_some_and(|it| it.replicas > 0));
         if revision.is_target || !keeps_running || counts.ready == 0 {

@@ -17,7 +17,7 @@ use super::state::{ReplicaStep, SharedChild, SharedSubRole, SliceRollout};
 pub(super) fn safe_replicas(rollout: &SliceRollout, step: &ReplicaStep) -> Vec<u64> {
     let mut counts = step.old.clone();
     for child in &rollout.shared_children {
-        if Some(child.revision) != step.active
+        if Some(child.revision) != step.retiring
             || !exceeds_max_unavailable(rollout, child, &step.old)
         {
             continue;

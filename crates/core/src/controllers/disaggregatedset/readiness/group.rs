@@ -19,8 +19,8 @@ pub struct ChildGroup {
     pub ordinal: Option<u32>,
     /// Where the group stands with the scheduler.
     pub placement: Placement,
-    /// See [`Members::is_partial`](crate::model::Members::is_partial).
-    pub is_partial: bool,
+    /// See [`Members::is_partially_scheduled`](crate::model::Members::is_partially_scheduled).
+    pub is_partially_scheduled: bool,
     /// See [`GroupView::are_all_pods_ready`].
     pub is_ready: bool,
     /// The group is [stable](GroupView::is_stable), and no scale-down is about to remove it.

@@ -156,8 +156,8 @@ fn unready_groups_that_a_scale_down_removes_first_depend_on_the_identity() {
 #[test]
 fn evicted_index_is_not_in_the_unready_tail_while_its_spare_serves() {
     for (leaders, expected) in [("1 unready, 1 ready", 0), ("2 unready", 1)] {
-        let spare = annotated(annotation::SPARE_REPLICAS, "1");
-        let fixture = Fixture::with(1, 2, json!({}), spare).leaders(leaders);
+        let surge_group = annotated(annotation::SURGE_EVICTION_REPLICAS, "1");
+        let fixture = Fixture::with(1, 2, json!({}), surge_group).leaders(leaders);
         let tail = fixture.observed().unready_tail(GroupIdentity::Ordinal);
         assert_eq!(tail, expected, "{leaders}");
     }

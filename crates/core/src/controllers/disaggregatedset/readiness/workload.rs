@@ -50,11 +50,11 @@ impl<'a> ChildWorkload<'a> {
         }
     }
 
-    /// Returns the number of its [spare groups](state::spare_replicas).
-    pub fn spares(&self) -> u32 {
+    /// Returns the number of its [spare groups](state::surge_eviction_replicas).
+    pub fn eviction_surge(&self) -> u32 {
         match self {
-            Self::Ordinal(owner) => state::spare_replicas(&owner.meta),
-            Self::Hash(deployment, _) => state::spare_replicas(&deployment.meta),
+            Self::Ordinal(owner) => state::surge_eviction_replicas(&owner.meta),
+            Self::Hash(deployment, _) => state::surge_eviction_replicas(&deployment.meta),
         }
     }
 
@@ -70,8 +70,8 @@ impl<'a> ChildWorkload<'a> {
                     && owner.is_observed()
             }
             Self::Hash(deployment, replica_sets) => {
-                let with_spares = replicas.saturating_add(self.spares());
-                let is_desired = |number: i64| number == i64::from(with_spares);
+                let with_eviction_surge = replicas.saturating_add(self.eviction_surge());
+                let is_desired = |number: i64| number == i64::from(with_eviction_surge);
                 let has_observed =
                     |owner: &&Arc<ReplicaSet>| owner.observed_generation >= owner.meta.generation;
                 let sum = replica_sets

@@ -147,7 +147,7 @@ pub enum SliceEvent {
         roles: Vec<String>,
     },
     /// The step removes groups because new pods find no room.
-    MakingRoom {
+    ReleasingCapacity {
         /// The roles of an old revision that shrink, as `role` or `role/subRole`.
         retired: Vec<String>,
         /// The roles of the target that shrink.

@@ -22,7 +22,7 @@ pub(super) fn missing(slice: &Slice, revisions: &Revisions<'_>) -> Vec<MissingCh
     // The first child of the target begins the rollout, and takes a turn.
     // Test: `only_a_missed_deadline_lets_the_first_new_child_be_created`.
     let may_begin = match slice.stop {
-        Some(SliceStop::Paused | SliceStop::AwaitingTurn) => false,
+        Some(SliceStop::Paused | SliceStop::AwaitingOtherSlices) => false,
         Some(SliceStop::AwaitingTarget) | None => true,
     };
     if revisions.target.is_empty() && !may_begin {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::state::{ChildSummary, Slice};
-use crate::model::is_given_up;
+use crate::model::was_rolled_back;
 
 /// One child per role.
 pub(super) type ByRole<'a> = BTreeMap<&'a Arc<str>, &'a ChildSummary>;
@@ -63,13 +63,13 @@ impl<'a> Revisions<'a> {
         }
     }
 
-    /// Counts the old revisions that are [given up](is_given_up), which come first.
-    pub fn given_up(&self) -> usize {
+    /// Counts the old revisions that are [given up](was_rolled_back), which come first.
+    pub fn rolled_back(&self) -> usize {
         let target = self.target.values().filter_map(|child| child.created).max();
         self.old.partition_point(|old| {
             old.children
                 .iter()
-                .any(|child| is_given_up(child.created, target))
+                .any(|child| was_rolled_back(child.created, target))
         })
     }
 

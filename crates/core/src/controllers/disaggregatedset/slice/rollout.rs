@@ -109,7 +109,7 @@ fn assess<'a>(
 
 impl RolloutStage<'_> {
     fn verdict(&self, slice: &Slice) -> SliceVerdict {
-        let blocked = if slice.is_soaking {
+        let blocked = if slice.awaits_min_ready {
             SliceVerdict::AwaitingMinReady
         } else {
             SliceVerdict::Blocked
@@ -222,9 +222,9 @@ impl<'a> RolloutWrites<'a> {
     /// Retires the active revision and resizes the target.
     fn take_step(&mut self, rollout: &SliceRollout, step: &ReplicaStep) {
         let revisions = self.revisions;
-        let active = step.active.and_then(|index| revisions.old.get(index));
+        let retiring = step.retiring.and_then(|index| revisions.old.get(index));
         let growth = self.resize(&revisions.target, &step.target);
-        let retirement = match active {
+        let retirement = match retiring {
             Some(old) => self.resize(&old.by_role, &step.old),
             None => RevisionResize::default(),
         };
@@ -238,14 +238,14 @@ impl<'a> RolloutWrites<'a> {
         };
         self.actions.extend(in_order.into_iter().flatten());
 
-        match (step.kind, active) {
+        match (step.kind, retiring) {
             (StepKind::Bootstrap, _) => self.events.push(SliceEvent::BootstrapSurge {
                 roles: growth.units,
             }),
-            (StepKind::MakeRoom, _) => self.events.push(SliceEvent::MakingRoom {
+            (StepKind::ReleaseCapacity, _) => self.events.push(SliceEvent::ReleasingCapacity {
                 retired: retirement.units,
                 withdrawn: growth.units,
-                cannot_serve: active.is_some() && step.active == rollout.giving_way,
+                cannot_serve: retiring.is_some() && step.retiring == rollout.reclaimable,
             }),
             (StepKind::Fallback, Some(old)) => self.events.push(SliceEvent::AvailabilityFallback {
                 revision: old.revision.clone(),

@@ -31,7 +31,7 @@ pub(super) fn by_age<'a>(slice: &'a Slice, revisions: &Revisions<'a>) -> Vec<Rev
     if !by_role.is_empty() {
         // After a rollback, the target is older than the revisions that it replaces.
         // Test: `scale_up_uses_the_longest_running_revision_that_serves`.
-        let position = list.len() - revisions.given_up();
+        let position = list.len() - revisions.rolled_back();
         let revision = &slice.revision;
         list.insert(position, RevisionChildren { revision, by_role });
     }

@@ -32,7 +32,7 @@ pub struct Slice {
     pub children: Vec<ChildSummary>,
     /// All groups of the target are ready, but some have not been for `minReadySeconds`. Only a
     /// rollout reads this, so it is false outside of one.
-    pub is_soaking: bool,
+    pub awaits_min_ready: bool,
     /// The reason why its rollout does not continue for now, if there is one.
     pub stop: Option<SliceStop>,
 }
@@ -44,7 +44,7 @@ pub enum SliceStop {
     /// The user has paused the DisaggregatedSet.
     Paused,
     /// Other slices must finish or recover, or a move must end, before this one begins.
-    AwaitingTurn,
+    AwaitingOtherSlices,
     /// The target is past its progress deadline, or gives way to the old revision.
     AwaitingTarget,
 }
@@ -79,7 +79,7 @@ pub struct ChildSummary {
     /// A group has all the capacity that it needs for now, but is not committed yet.
     pub has_loading_group: bool,
     /// A group occupies capacity although it lacks pods or nodes.
-    pub holds_unused_room: bool,
+    pub holds_unused_capacity: bool,
     /// No child of the target that lacks room could use the nodes or the quota of this one.
     pub is_in_other_pool: bool,
     /// A pod is terminating, and is not stuck in that state.
@@ -87,12 +87,12 @@ pub struct ChildSummary {
     /// A group has waited in a queue for at least 60 seconds.
     pub has_queued_group: bool,
     /// It has replicas, but no group has nodes or has waited 60 seconds for them.
-    pub is_untried: bool,
+    pub awaits_scheduler: bool,
     /// It or a sub-role has no ready group, but a [newly unready](crate::model::recovery) one, or
     /// its groups are restarting.
     pub has_newly_unready_group: bool,
     /// It is old, cannot serve or has a fix, and the target lacks room that its revision has.
-    pub gives_way: bool,
+    pub must_release_capacity: bool,
     /// Sub-role state; `None` if the child neither has nor needs sub-roles.
     pub sub_role_state: Option<Result<SubRoleState, SubRoleCountsError>>,
 }

@@ -68,7 +68,7 @@ pub(super) fn plan(
         SliceVerdict::Blocked
     } else {
         SliceVerdict::Scaling {
-            is_unfinished: scaling.is_unsettled || stop == SliceStop::AwaitingTurn,
+            is_unfinished: scaling.is_unsettled || stop == SliceStop::AwaitingOtherSlices,
         }
     };
 

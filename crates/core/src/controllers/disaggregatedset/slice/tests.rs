@@ -1,10 +1,10 @@
 //! The actions and events of one slice, in the notation of [`crate::testing::slice`].
 
+mod concurrency;
 mod rollout;
 mod scaling;
 mod stopped;
 mod sub_roles;
-mod turns;
 
 use super::*;
 use crate::testing::slice::{SliceModel, ready, replicas};

@@ -9,7 +9,7 @@ use lws_api::disaggregatedset::ScaleDownPolicy;
 use super::revisions::{ByRole, Revisions};
 use super::state::{ChildSummary, Slice};
 use crate::controllers::disaggregatedset::planner::{
-    DoubtfulGroups, ReplicaCounts, RoleState, SharedChild, SliceRollout, deferred_replicas,
+    LeaderOnlyReadyGroups, ReplicaCounts, RoleState, SharedChild, SliceRollout, deferred_replicas,
 };
 use crate::controllers::disaggregatedset::sub_roles::SubRoleCounts;
 use crate::controllers::disaggregatedset::targets::{RoleLimits, ScalingUnit, UnitTarget};
@@ -80,15 +80,15 @@ pub(super) fn planner_input(
     revisions: &Revisions<'_>,
     units: &[RolloutUnit<'_>],
 ) -> Option<SliceRollout> {
-    let given_up = revisions.given_up();
-    let mut giving_way = None;
+    let rolled_back = revisions.rolled_back();
+    let mut reclaimable = None;
     let mut old = Vec::new();
     let mut shared_children = Vec::new();
     for (index, revision) in revisions.old.iter().enumerate() {
         // The unready groups of a revision that is given up go even if they may be serving.
         let old_counts = |mut counts: ReplicaCounts| {
-            if index < given_up {
-                counts.doubtful = DoubtfulGroups::default();
+            if index < rolled_back {
+                counts.leader_only_ready = LeaderOnlyReadyGroups::default();
             }
             counts
         };
@@ -98,12 +98,12 @@ pub(super) fn planner_input(
         };
         old.push(units.iter().map(counts).collect::<Option<_>>()?);
         for child in revision.by_role.values() {
-            if child.gives_way
+            if child.must_release_capacity
                 && child
                     .counts
-                    .is_some_and(|it| old_counts(it).doubtful.count == 0)
+                    .is_some_and(|it| old_counts(it).leader_only_ready.count == 0)
             {
-                giving_way.get_or_insert(index);
+                reclaimable.get_or_insert(index);
             }
             shared_children.extend(shared_child(index, child, units));
         }
@@ -118,11 +118,11 @@ pub(super) fn planner_input(
             .collect::<Option<_>>()?,
         old,
         shared_children,
-        given_up,
-        giving_way,
+        rolled_back,
+        reclaimable,
         has_loading_group: target().any(|child| child.has_loading_group),
         has_queued_group: target().any(|child| child.has_queued_group),
-        has_untried_role: target().any(|child| child.is_untried),
+        has_role_awaiting_scheduler: target().any(|child| child.awaits_scheduler),
         has_newly_unready_group: revisions
             .old_children()
             .any(|child| child.has_newly_unready_group),
@@ -154,8 +154,8 @@ impl RolloutUnit<'_> {
             is_unschedulable: is_starting
                 && self.target.is_some_and(|child| child.has_unschedulable_pod),
             is_unscheduled: self.target.is_some_and(|child| child.is_unscheduled),
-            holds_unused_room: is_starting
-                && self.target.is_some_and(|child| child.holds_unused_room),
+            holds_unused_capacity: is_starting
+                && self.target.is_some_and(|child| child.holds_unused_capacity),
             is_in_other_pool: self.target.is_some_and(|child| child.is_in_other_pool),
             target,
         })

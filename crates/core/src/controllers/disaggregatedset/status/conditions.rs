@@ -15,9 +15,10 @@ use crate::controllers::disaggregatedset::timing;
 use crate::model::state;
 use crate::plan::batch::truncate_messages;
 use crate::status::conditions::{
-    AVAILABLE, ConditionDetail, MOVING, NODE_LOST, PAUSED, PODS_FAILING, PODS_STUCK, PODS_WAITING,
+    AVAILABLE, ConditionDetail, NODE_LOST, PAUSED, PODS_FAILING, PODS_STUCK, PODS_WAITING,
     PROGRESSING, RECONCILING, RECREATION_DELAYED, REPLICA_FAILURE, ROLLOUT_PAUSED, STALLED,
-    UNSCHEDULABLE, WORKERS_NOT_READY, find, find_true, has_been_available, put, waiting_for,
+    SURGE_EVICTION, UNSCHEDULABLE, WORKERS_NOT_READY, find, find_true, has_been_available, put,
+    waiting_for,
 };
 use crate::status::message::{MAX_SENTENCES, sentences, with_detail, with_effect};
 use crate::status::progress::exceeded;
@@ -70,8 +71,8 @@ impl DsHealth {
             .or_else(|| awaiting_min_ready(snapshot, entries))
             .or_else(|| stalled.clone())
             .or_else(|| child_failure.clone());
-        let pending = if snapshot.awaits_move(now) && !snapshot.is_paused() {
-            Some(ConditionDetail::waiting_for_move())
+        let pending = if snapshot.awaits_surge_eviction(now) && !snapshot.is_paused() {
+            Some(ConditionDetail::waiting_for_surge_eviction())
         } else {
             pending.map(|detail| with_remedy(detail, remedy))
         };
@@ -137,9 +138,9 @@ pub(super) fn conditions(
     let node_lost = first_condition(snapshot.children.list.iter(), NODE_LOST);
     let stuck = first_condition(snapshot.children.list.iter(), PODS_STUCK);
     let delayed = first_condition(snapshot.children.list.iter(), RECREATION_DELAYED);
-    let moving = match held_up_move(snapshot) {
+    let surge_eviction = match blocked_surge_eviction(snapshot) {
         Some((_, held_up)) => Some(held_up),
-        None => first_condition(snapshot.children.list.iter(), MOVING),
+        None => first_condition(snapshot.children.list.iter(), SURGE_EVICTION),
     };
     // The failure of an old child must not be reported for the rollout that fixes it.
     let failing = first_condition(snapshot.target_children(), PODS_FAILING);
@@ -156,7 +157,7 @@ pub(super) fn conditions(
         (PODS_STUCK, while_true(stuck.as_ref())),
         (PODS_FAILING, while_true(failing.as_ref())),
         (RECREATION_DELAYED, while_true(delayed.as_ref())),
-        (MOVING, while_true(moving.as_ref())),
+        (SURGE_EVICTION, while_true(surge_eviction.as_ref())),
         (PAUSED, paused(snapshot)),
     ] {
         match desired {
@@ -182,7 +183,7 @@ pub(super) fn report_state(
     let needed = children.filter(|child| snapshot.is_paused() || snapshot.is_target(child));
     let unschedulable =
         child_report(needed, PROGRESSING, UNSCHEDULABLE).map(|it| with_remedy(it, remedy));
-    let held_up = held_up_move(snapshot);
+    let held_up = blocked_surge_eviction(snapshot);
     let facts = SetFacts {
         is_scaled_to_zero: entries.iter().all(|it| it.desired_replicas == Some(0)),
         // A group is available only if its revision has a ready group of every role.
@@ -202,14 +203,14 @@ pub(super) fn report_state(
     facts.report(conditions, snapshot.ds.meta.generation, now)
 }
 
-/// Returns the state and the condition `Moving` of a child that
+/// Returns the state and the condition `SurgeEviction` of a child that
 /// [awaits a returning group](SetFacts::awaits_returning_group) which has a problem.
-fn held_up_move(snapshot: &DsSnapshot) -> Option<(SetState, ConditionDetail)> {
+fn blocked_surge_eviction(snapshot: &DsSnapshot) -> Option<(SetState, ConditionDetail)> {
     snapshot.target_children().find_map(|child| {
         find_true(&child.lws.status.conditions, AVAILABLE)?;
         match child.lws.status.state.parse().ok()? {
-            SetState::Moving | SetState::Stalled => None,
-            state => Some((state, quote_condition(child, MOVING)?)),
+            SetState::SurgeEviction | SetState::Stalled => None,
+            state => Some((state, quote_condition(child, SURGE_EVICTION)?)),
         }
     })
 }
@@ -395,11 +396,12 @@ fn child_condition(snapshot: &DsSnapshot, kind: &str) -> Option<ConditionDetail>
         !child.is_terminating() && child.lws.status.observed_generation >= child.lws.meta.generation
     });
     // A spare group that a quota rejects takes nothing from the set.
-    let is_available_and_moving = |child: &DsChild| {
-        child.lws.is_moving() && find_true(&child.lws.status.conditions, AVAILABLE).is_some()
+    let is_available_during_surge_eviction = |child: &DsChild| {
+        child.lws.has_surge_eviction()
+            && find_true(&child.lws.status.conditions, AVAILABLE).is_some()
     };
     first_condition(
-        current.filter(|child| !is_available_and_moving(child)),
+        current.filter(|child| !is_available_during_surge_eviction(child)),
         kind,
     )
 }

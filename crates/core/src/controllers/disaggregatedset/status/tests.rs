@@ -271,11 +271,11 @@ fn sub_roles_assigned_condition_is_removed_with_the_sub_roles() {
 #[test]
 fn deleted_child_that_only_another_program_keeps_is_not_counted() {
     let spec = json!({"roles": [role("a", json!({"scaling": {"mode": "External"}}))]});
-    let mut lingering = ready("old", "a", 1);
-    let meta = &mut std::sync::Arc::make_mut(&mut lingering.lws).meta;
+    let mut held_by_finalizer = ready("old", "a", 1);
+    let meta = &mut std::sync::Arc::make_mut(&mut held_by_finalizer.lws).meta;
     meta.deletion_timestamp = Some(NOW);
     meta.finalizers = ["example.com/hold"].into_iter().collect();
-    let children = vec![lingering, ready("new", "a", 2)];
+    let children = vec![held_by_finalizer, ready("new", "a", 2)];
     let observed = snapshot(ds_with("pd", spec, json!({})), children);
     let unit = ScalingUnit::new("a", None);
     let status = scaler_status(&observed, &unit, &scaler("pd", "a", "", 2), NOW);
@@ -560,31 +560,31 @@ fn available_has_the_state_and_the_cause_of_a_child() {
 
 #[test]
 fn available_set_shows_what_holds_up_a_move_if_its_child_does() {
-    let moving = |role, state, reason| {
+    let surge_eviction = |role, state, reason| {
         let conditions = [
             condition("Available", "True", "AllGroupsReady", 1),
-            condition("Moving", "True", reason, 1),
+            condition("SurgeEviction", "True", reason, 1),
             condition("PodsFailing", "True", "ImagePullError", 1),
         ];
         let reported = json!({"observedGeneration": 1, "state": state, "conditions": conditions, "availableReplicas": 2});
         patched(&ready("new", role, 2), json!({"status": reported}))
     };
     for (of_child, state, reason) in [
-        ("Moving", "Moving", "FinishingMove"),
-        ("Stalled", "Moving", "FinishingMove"),
+        ("SurgeEviction", "SurgeEviction", "FinishingReplacement"),
+        ("Stalled", "SurgeEviction", "FinishingReplacement"),
         ("ImagePullError", "ImagePullError", "ReplacementTimedOut"),
         ("Unschedulable", "Unschedulable", "ReplacementTimedOut"),
         ("ReplicaFailure", "ReplicaFailure", "ReplacementTimedOut"),
     ] {
         let children = vec![
-            moving("a", "Moving", "FinishingMove"),
-            moving("b", of_child, "ReplacementTimedOut"),
+            surge_eviction("a", "SurgeEviction", "FinishingReplacement"),
+            surge_eviction("b", of_child, "ReplacementTimedOut"),
         ];
         let spec = json!({"roles": [role("a", json!({})), role("b", json!({}))]});
         let status = status(spec, json!({}), children);
         assert!(find_true(&status.conditions, "Available").is_some());
         assert_eq!(status.state, state);
-        let quoted = find_true(&status.conditions, "Moving").unwrap();
+        let quoted = find_true(&status.conditions, "SurgeEviction").unwrap();
         assert_eq!(quoted.reason, reason, "{of_child}");
     }
 }

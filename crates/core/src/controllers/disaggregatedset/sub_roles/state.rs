@@ -10,7 +10,7 @@ use super::counts::{SubRoleCounts, SubRoleCountsError};
 use super::saved_cost::SavedCost;
 use crate::controllers::disaggregatedset::children::DsChild;
 use crate::controllers::disaggregatedset::planner::{
-    DoubtfulGroups, ReplicaCounts, SharedChild, SharedSubRole, SubRoleGroups,
+    LeaderOnlyReadyGroups, ReplicaCounts, SharedChild, SharedSubRole, SubRoleGroups,
 };
 use crate::controllers::disaggregatedset::readiness::{ChildGroup, Observation};
 
@@ -49,7 +49,7 @@ pub struct SubRoleState {
     /// removes it first.
     pub marked: BTreeSet<u64>,
     /// Ready groups that a rollout cannot rely on yet, because of `minReadySeconds`.
-    pub soaking: BTreeSet<u64>,
+    pub not_yet_available: BTreeSet<u64>,
     /// The child and its leader StatefulSet or Deployment have observed `spec.replicas`.
     pub is_observed: bool,
     /// The groups, by the key of [`SubRoleState::keyed`].
@@ -94,7 +94,7 @@ impl SubRoleState {
             is_observed: observation.is_observed,
             ready_floor: ready_floor.flatten(),
             is_hash: child.lws.spec.group_identity() == GroupIdentity::Hash,
-            soaking: BTreeSet::new(),
+            not_yet_available: BTreeSet::new(),
             marked: marked.map(|(key, _)| key).collect(),
             groups: Self::keyed(child, observation)
                 .map(|(key, group)| (key, LabeledGroup::new(group, observation)))
@@ -196,8 +196,8 @@ impl SubRoleState {
             committed: self.available(name),
             unready,
             // The same goes for the doubtful groups.
-            doubtful: DoubtfulGroups {
-                count: unready.min(whole.doubtful.count),
+            leader_only_ready: LeaderOnlyReadyGroups {
+                count: unready.min(whole.leader_only_ready.count),
                 tail: 0,
             },
             unready_tail: replicas.saturating_sub(ready + outside_tail),
@@ -272,7 +272,7 @@ impl SubRoleState {
     pub fn available(&self, sub_role: &str) -> u64 {
         self.groups
             .iter()
-            .filter(|(key, _)| !self.soaking.contains(key))
+            .filter(|(key, _)| !self.not_yet_available.contains(key))
             .map(|(_, group)| u64::from(group.is_ready_in(sub_role) && group.will_remain))
             .sum()
     }
@@ -464,7 +464,7 @@ mod tests {
     #[test]
     fn soaking_and_leaving_groups_are_not_available() {
         let mut state = three_groups();
-        state.soaking.insert(0);
+        state.not_yet_available.insert(0);
         state.groups.get_mut(&1).unwrap().will_remain = false;
         assert_eq!(state.available("x"), 1);
     }

@@ -276,12 +276,12 @@ fn converge(state: &SubRoleState, counts: &SubRoleCounts) -> SyncResult {
     // Relabel one group at a time. Groups that will be removed keep their label until the last
     // relabeling.
     let mut changes = relabel(state, desired);
-    let moves: Vec<u64> = changes
+    let surge_evictions: Vec<u64> = changes
         .iter()
         .filter(|(_, to)| to.is_some())
         .map(|(key, _)| *key)
         .collect();
-    if let [first, _, ..] = moves[..] {
+    if let [first, _, ..] = surge_evictions[..] {
         changes.retain(|key, _| *key == first);
     }
     if !changes.is_empty() {

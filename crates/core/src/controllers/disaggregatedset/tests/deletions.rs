@@ -9,11 +9,11 @@ use super::reconcile::{HASH, Ready, planned, rolling, status_steps};
 use crate::cache::Cache;
 use crate::controllers::disaggregatedset::claims::DsClaims;
 use crate::controllers::disaggregatedset::{DsSnapshot, plan};
-use crate::disruption::budget::DisruptionBudgets;
 use crate::model::unsupported::Unsupported;
 use crate::model::{Ds, Kind};
 use crate::plan::{Intent, Propagation, Reason};
-use crate::room::Pool;
+use crate::policies::capacity::Pool;
+use crate::policies::disruption::budget::DisruptionBudgets;
 use crate::testing::{CacheExt, StepExt, at, leader_claim, node};
 
 fn default_ds() -> Ds {
@@ -93,8 +93,10 @@ fn broken_revision_is_retired_for_room_only_if_the_target_can_use_its_nodes() {
             }
         }
         let events = plan(&observed, at(0)).plan.events;
-        let makes_room = events.iter().any(|event| event.reason == "MakingRoom");
-        assert_eq!(makes_room, expected, "{cannot_serve} {old_node}");
+        let releases_capacity = events
+            .iter()
+            .any(|event| event.reason == "ReleasingCapacity");
+        assert_eq!(releases_capacity, expected, "{cannot_serve} {old_node}");
         let names_cause = events.iter().any(|it| it.note.contains("cannot serve"));
         assert_eq!(names_cause, expected, "{events:?}");
     }
@@ -219,7 +221,7 @@ fn failing_old_role_is_retired_only_once_the_target_serves() {
             } else if is_decode {
                 let failing = json!([{"revision": "r", "time": at(failing_since).to_string()}]);
                 lws.status.failing_revisions = serde_json::from_value(failing).unwrap();
-                lws.status.working_revisions = vec!["r".to_owned()];
+                lws.status.ever_available_revisions = vec!["r".to_owned()];
                 observation.nodes = vec!["in-pool".into()];
             }
             for group in &mut observation.groups {
@@ -227,7 +229,9 @@ fn failing_old_role_is_retired_only_once_the_target_serves() {
             }
         }
         let events = plan(&observed, at(900)).plan.events;
-        let makes_room = events.iter().any(|event| event.reason == "MakingRoom");
-        assert_eq!(makes_room, expected, "{failing_since} {available}");
+        let releases_capacity = events
+            .iter()
+            .any(|event| event.reason == "ReleasingCapacity");
+        assert_eq!(releases_capacity, expected, "{failing_since} {available}");
     }
 }

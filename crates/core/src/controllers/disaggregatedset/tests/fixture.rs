@@ -208,7 +208,7 @@ pub(crate) fn snapshot(ds: Ds, children: Vec<DsChild>) -> DsSnapshot {
         domain_support: Default::default(),
         name_conflicts: Default::default(),
         pdbs: None,
-        moves: Vec::new(),
+        surge_evictions: Vec::new(),
         orphans: Vec::new(),
         scalers: Vec::new(),
         scalers_by_name: Default::default(),
@@ -249,7 +249,7 @@ pub(crate) fn labeled_group(child: &str, ordinal: u32, labels: &[&str]) -> Child
         leader: pods.next().expect("a leader"),
         workers: pods.collect(),
         ordinal: Some(ordinal),
-        is_partial: false,
+        is_partially_scheduled: false,
         is_ready: true,
         will_remain: true,
     }

@@ -11,10 +11,10 @@ use super::fixture::{
 use super::reconcile::{Ready, planned, rolling, status_steps};
 use crate::controllers::disaggregatedset::revision::{history, undo_patch};
 use crate::controllers::disaggregatedset::{DsSnapshot, plan, plan_status};
-use crate::disruption::moves::Moves;
-use crate::disruption::moves::tests::{cluster, movable};
 use crate::model::Ds;
 use crate::plan::outcome::Outcome;
+use crate::policies::disruption::surge_evictions::SurgeEvictions;
+use crate::policies::disruption::surge_evictions::tests::{cluster, with_surge_eviction};
 use crate::testing::{StepExt, at, format_steps, leader};
 
 /// Builds the `nginx` fixture with a merge patch.
@@ -147,8 +147,8 @@ fn no_slice_begins_during_a_move_unless_nothing_serves() {
             }
         }
         let mut observed = snapshot(ds_with("nginx-disagg", json!(new.spec), patch), children);
-        let set = movable(1).build();
-        observed.moves = vec![Moves::observe(&set, &cluster(&set, 1, groups))];
+        let set = with_surge_eviction(1).build();
+        observed.surge_evictions = vec![SurgeEvictions::observe(&set, &cluster(&set, 1, groups))];
         for child in &observed.children.list {
             if let (Some(seconds), "decode") = (decodes_unready_for, child.role()) {
                 let pod = leader("x", 0).created_at(at(-900));
@@ -171,7 +171,10 @@ fn no_slice_begins_during_a_move_unless_nothing_serves() {
         assert_eq!(status["rolloutProgress"].is_null(), waits);
         let conditions = status["conditions"].as_array().unwrap();
         let reconciling = conditions.iter().find(|it| it["type"] == "Reconciling");
-        assert_eq!(reconciling.unwrap()["reason"] == "WaitingForMove", waits);
+        assert_eq!(
+            reconciling.unwrap()["reason"] == "WaitingForSurgeEviction",
+            waits
+        );
     }
 }
 

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::fixture::{built_child, labeled_group, nginx, patched, snapshot};
 use super::reconcile::{HASH, Ready, planned, rolling};
 use crate::controllers::disaggregatedset::readiness::ChildGroup;
-use crate::controllers::disaggregatedset::timing::is_soaking;
+use crate::controllers::disaggregatedset::timing::awaits_min_ready;
 use crate::controllers::disaggregatedset::{DsSnapshot, plan, plan_status};
 use crate::model::{Ds, Phase, Placement};
 use crate::plan::outcome::Outcome;
@@ -179,7 +179,7 @@ fn group_that_another_role_needs_stays_until_it_has_been_unready_for_a_minute() 
 /// The role `prefill` stands for a router: it has nodes, but is not ready without `decode`.
 #[test]
 fn room_is_made_although_a_role_on_other_nodes_waits_for_the_starved_one() {
-    for (decode_nodes, ready_decode_groups, makes_room) in [
+    for (decode_nodes, ready_decode_groups, releases_capacity) in [
         (json!({"pool": "gpu"}), 0, true),
         (json!({"pool": "gpu"}), 1, false),
         (Value::Null, 0, false),
@@ -200,15 +200,18 @@ fn room_is_made_although_a_role_on_other_nodes_waits_for_the_starved_one() {
                 let template = json!({"workerTemplate": {"spec": {"nodeSelector": decode_nodes}}});
                 *child = patched(child, json!({"spec": {"leaderWorkerTemplate": template}}));
                 observation.unschedulable_since = Some(at(0));
-                observation.is_starved = ready_decode_groups == 0;
+                observation.is_unscheduled_role = ready_decode_groups == 0;
                 for group in observation.groups.iter_mut().skip(ready_decode_groups) {
                     (group.is_ready, group.placement) = (false, Placement::Unschedulable);
                 }
             }
-            observation.pool = crate::room::Pool::of(&child.lws, &Default::default());
+            observation.pool = crate::policies::capacity::Pool::of(&child.lws, &Default::default());
         }
         let retires = retires_at(&observed, 60);
-        assert_eq!(retires, makes_room, "{decode_nodes} {ready_decode_groups}");
+        assert_eq!(
+            retires, releases_capacity,
+            "{decode_nodes} {ready_decode_groups}"
+        );
     }
 }
 
@@ -279,11 +282,13 @@ fn crash_loop_exceeds_the_deadline_until_groups_are_available() {
         );
         assert!(has_condition(&ds, "Progressing") && !has_condition(&ds, "Available"));
     }
-    let soaking = [with_ready(1), with_ready(2).available(0)];
-    let requeue = plan(&reporting(&ds, soaking), at(45)).plan.requeue_after;
+    let not_yet_available = [with_ready(1), with_ready(2).available(0)];
+    let requeue = plan(&reporting(&ds, not_yet_available), at(45))
+        .plan
+        .requeue_after;
     assert_eq!(requeue, Some(Duration::from_secs(15)));
     assert_eq!(
-        reconcile(&mut ds, soaking, 60),
+        reconcile(&mut ds, not_yet_available, 60),
         ["ProgressDeadlineExceeded"]
     );
     assert!(reconcile(&mut ds, [with_ready(1), with_ready(0)], 79).is_empty());
@@ -337,7 +342,7 @@ fn only_ready_groups_of_the_target_wait_for_min_ready_seconds() {
         let mut group = labeled_group("x", 0, &[""]);
         group.is_ready = is_ready;
         assert_eq!(
-            is_soaking(&observed, &child, &group, at(0)),
+            awaits_min_ready(&observed, &child, &group, at(0)),
             expected,
             "{revision} {is_ready}"
         );

@@ -51,14 +51,14 @@ impl<'a> DsWrites<'a> {
         let Some(current) = entries.last().and_then(|entry| entry.object.as_ref()) else {
             return;
         };
-        let mut room = BATCH_SIZE.saturating_sub(missing.len());
-        if room > 0
+        let mut capacity = BATCH_SIZE.saturating_sub(missing.len());
+        if capacity > 0
             && let Some(renumbering) = promote(&snapshot.revisions, current, &ds.meta)
         {
             self.push_change(history_step(renumbering));
-            room -= 1;
+            capacity -= 1;
         }
-        for revision in self.obsolete_revisions(&entries).into_iter().take(room) {
+        for revision in self.obsolete_revisions(&entries).into_iter().take(capacity) {
             self.push_change(history_step(delete(revision)));
         }
     }

@@ -151,11 +151,11 @@ impl<'a> DsWrites<'a> {
                 events::initial_replicas_missing(ds, child, value, *replicas)
             }
             SliceEvent::BootstrapSurge { roles } => events::bootstrap_surge(ds, slice, roles),
-            SliceEvent::MakingRoom {
+            SliceEvent::ReleasingCapacity {
                 retired,
                 withdrawn,
                 cannot_serve,
-            } => events::making_room(ds, slice, retired, withdrawn, *cannot_serve),
+            } => events::releasing_capacity(ds, slice, retired, withdrawn, *cannot_serve),
             SliceEvent::AvailabilityFallback { revision, roles } => {
                 events::availability_fallback(ds, slice, revision, roles)
             }

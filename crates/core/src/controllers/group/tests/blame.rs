@@ -13,7 +13,7 @@ const PODS: [&str; 3] = ["x-0", "x-0-1", "x-0-2"];
 fn avoiding(spec: Value) -> Fixture {
     let policy = json!({"capacityPolicy": {"avoidNodes": {}}});
     let mut fixture = Fixture::running(merged(policy, spec));
-    set_status(&mut fixture, json!({"workingRevisions": [REVISION]}));
+    set_status(&mut fixture, json!({"everAvailableRevisions": [REVISION]}));
     for (pod, name) in PODS.into_iter().zip(["a", "b", "c"]) {
         fixture.cache.put(node(name));
         fixture.edit_pod(pod, json!({"spec": {"nodeName": name}}));
@@ -230,7 +230,7 @@ fn crash_counts_against_every_node_of_the_group() {
 fn failure_says_whether_the_group_had_been_ready_and_its_revision_had_worked() {
     for (was_ready, working, revision) in [(true, REVISION, ""), (false, "older", REVISION)] {
         let mut fixture = avoiding(json!({}));
-        set_status(&mut fixture, json!({"workingRevisions": [working]}));
+        set_status(&mut fixture, json!({"everAvailableRevisions": [working]}));
         if was_ready {
             for pod in PODS {
                 set_readiness(&mut fixture, pod, "True");

@@ -332,7 +332,7 @@ fn deleted_leader_is_a_recent_failure_only_if_it_was_disrupted() {
 
 #[test]
 fn leader_that_is_evicted_for_its_group_does_not_name_its_node() {
-    for (policy, reason, is_move, expected) in [
+    for (policy, reason, is_surge_eviction, expected) in [
         (Value::Null, EVICTED, false, Some(Some("n"))),
         (json!({}), "PreemptionByScheduler", true, Some(Some("n"))),
         (json!({}), EVICTED, false, Some(None)),
@@ -340,7 +340,7 @@ fn leader_that_is_evicted_for_its_group_does_not_name_its_node() {
         (json!({}), EVICTED, true, None),
     ] {
         let mut fixture = Fixture::running(json!({"disruptionPolicy": policy}));
-        if is_move {
+        if is_surge_eviction {
             fixture.annotate("x-0", annotation::EVICTION_REQUESTED, &time(1).to_string());
         }
         let disrupted = json!({"type": "DisruptionTarget", "status": "True", "reason": reason,
@@ -349,7 +349,7 @@ fn leader_that_is_evicted_for_its_group_does_not_name_its_node() {
         fixture.terminate(Kind::Pod, "x-0");
         let failure = fixture.reconcile("x-0").plan.failure;
         let node = failure.as_ref().map(|failure| failure.node.as_deref());
-        assert_eq!(node, expected, "{policy} {reason} {is_move}");
+        assert_eq!(node, expected, "{policy} {reason} {is_surge_eviction}");
     }
 }
 

@@ -159,8 +159,9 @@ fn workers_are_not_terminated_early_while_their_deletion_would_delete_claims() {
     for policy in ["Sequential", "Parallel"] {
         let mut fixture = group(policy);
         fixture.terminate(Kind::Pod, "x-0");
-        let lingering = json!({"finalizers": ["example.com/job"], "deletionGracePeriodSeconds": 0});
-        fixture.edit_pod("x-0", json!({"metadata": lingering}));
+        let held_by_finalizer =
+            json!({"finalizers": ["example.com/job"], "deletionGracePeriodSeconds": 0});
+        fixture.edit_pod("x-0", json!({"metadata": held_by_finalizer}));
         fixture.endanger_claims();
         let result = fixture.reconcile("x-0");
         assert!(result.writes().is_empty(), "{policy}");

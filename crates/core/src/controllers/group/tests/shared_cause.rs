@@ -393,7 +393,7 @@ fn on_gpu_pool() -> Fixture {
 #[test]
 fn group_leaves_its_lost_nodes_only_if_it_has_somewhere_to_go() {
     // The lost, the additional and the cordoned nodes of the pool.
-    for (lost, spare, cordoned, moves) in [
+    for (lost, surge_group, cordoned, surge_evictions) in [
         ("x-0-1 x-0-2", "", "", false),
         ("x-0-1 x-0-2", "a", "", false),
         ("x-0-1 x-0-2", "a b", "", true),
@@ -406,7 +406,7 @@ fn group_leaves_its_lost_nodes_only_if_it_has_somewhere_to_go() {
         for name in lost.split_whitespace() {
             set_gpu_node(&mut fixture, name, "Unknown", 0);
         }
-        for name in spare.split_whitespace() {
+        for name in surge_group.split_whitespace() {
             set_gpu_node(&mut fixture, name, "True", -1000);
         }
         for name in cordoned.split_whitespace() {
@@ -416,7 +416,10 @@ fn group_leaves_its_lost_nodes_only_if_it_has_somewhere_to_go() {
         fixture.now_seconds = 100;
         fixture.reconcile("x-0");
         let is_deleted = fixture.is_terminating(Kind::Pod, "x-0");
-        assert_eq!(is_deleted, moves, "{lost} / {spare} / {cordoned}");
+        assert_eq!(
+            is_deleted, surge_evictions,
+            "{lost} / {surge_group} / {cordoned}"
+        );
     }
 }
 
@@ -509,7 +512,7 @@ fn with_lost_pool() -> Fixture {
 #[test]
 fn terminating_or_foreign_pod_on_another_lost_node_does_not_hold_a_group_back() {
     let other = || worker("x", 1, 1).on_node("a").ready();
-    for (case, pod, moves) in [
+    for (case, pod, surge_evictions) in [
         ("member", other(), false),
         ("terminating", other().terminating_at(time(0)), true),
         ("not a member", other().name("copy"), true),
@@ -521,7 +524,11 @@ fn terminating_or_foreign_pod_on_another_lost_node_does_not_hold_a_group_back() 
         }
         fixture.now_seconds = 100;
         fixture.reconcile("x-0");
-        assert_eq!(fixture.is_terminating(Kind::Pod, "x-0"), moves, "{case}");
+        assert_eq!(
+            fixture.is_terminating(Kind::Pod, "x-0"),
+            surge_evictions,
+            "{case}"
+        );
     }
 }
 

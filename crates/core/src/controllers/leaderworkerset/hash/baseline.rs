@@ -66,7 +66,7 @@ fn is_rolling(snapshot: &LwsSnapshot, deployment: &Deployment, revision: &Curren
 }
 
 /// Returns the number of groups that the Deployment must keep available. It is `floor`, unless that
-/// would keep failed old groups. `unconfirmed` of the ready groups are not available yet.
+/// would keep failed old groups. `not_yet_available` of the ready groups are not available yet.
 ///
 /// For example, of 4 groups with a floor of 3, 2 are restored and available, and 2 still run the
 /// failed revision. The floor is lowered to 2, so that the failed groups make room.
@@ -74,7 +74,7 @@ pub(super) fn lowered_floor(
     snapshot: &LwsSnapshot,
     revision: &CurrentRevision,
     floor: u32,
-    unconfirmed: usize,
+    not_yet_available: usize,
     now: Timestamp,
 ) -> u32 {
     let key = &revision.key;
@@ -83,20 +83,21 @@ pub(super) fn lowered_floor(
     // The Deployment compares the floor with its available groups, so a floor that included the
     // unconfirmed ones would keep failed groups until `minReadySeconds` has passed.
     // Test: `rollback_lowers_the_floor_to_the_groups_that_are_available`.
-    let available = u32::try_from(ready.clone().count().saturating_sub(unconfirmed)).unwrap_or(0);
+    let available =
+        u32::try_from(ready.clone().count().saturating_sub(not_yet_available)).unwrap_or(0);
     // Only the restored revision works, so no old group is worth waiting for.
     // Test: `rollback_lowers_the_floor_if_only_the_restored_revision_has_ready_groups`.
     if is_rollback && available > 0 && !ready.clone().any(|leader| is_old(leader, key)) {
         return floor.min(available);
     }
-    let giving_way = count(snapshot.giving_way(key, now).iter());
-    if giving_way == 0 {
+    let reclaimable = count(snapshot.reclaimable(key, now).iter());
+    if reclaimable == 0 {
         return floor;
     }
     // Some old groups give way to a new one, so the floor drops to the groups that are ready or
     // still loading. Old groups without a node are not counted either, because a ReplicaSet removes
     // those first. Test: `rollback_removes_failed_groups_for_a_restored_one_that_has_no_room`.
-    let loading = snapshot.idle_groups.count_old(key) - giving_way;
+    let loading = snapshot.non_serving_groups.count_old(key) - reclaimable;
     floor.min(count(ready).saturating_add(loading))
 }
 

@@ -19,12 +19,12 @@ use crate::resources::group_size;
 /// The limit keeps one flapping leader from blocking the rollout indefinitely.
 const OUTAGE_MARGIN_SECONDS: i32 = 120;
 
-/// Returns `minReadySeconds` for the Deployment, so that no `unconfirmed` leader is available.
+/// Returns `minReadySeconds` for the Deployment, so that no `not_yet_available` leader is available.
 ///
 /// For example, with `minReadySeconds: 30`, a new leader becomes ready at second 0, and a worker is
 /// briefly unready until second 20. The group is available at second 50, so the Deployment gets
 /// 30 + 120 + 20 seconds. The reconcile at second 50 restores 30, and the rollout continues.
-pub(super) fn seconds(snapshot: &LwsSnapshot, unconfirmed: &[&Pod], now: Timestamp) -> i32 {
+pub(super) fn seconds(snapshot: &LwsSnapshot, not_yet_available: &[&Pod], now: Timestamp) -> i32 {
     let spec = &snapshot.lws.spec;
     let mut seconds = spec.min_ready_seconds();
     // Without `minReadySeconds`, a ready group is available at once, so there is no period for a
@@ -35,8 +35,8 @@ pub(super) fn seconds(snapshot: &LwsSnapshot, unconfirmed: &[&Pod], now: Timesta
     }
     // A group without workers needs no margin, because the Deployment sees its only pod.
     // Test: `min_ready_seconds_is_raised_only_for_a_live_ready_leader_with_workers`.
-    if !unconfirmed.is_empty() && group_size(spec) > 1 {
-        let delays = unconfirmed
+    if !not_yet_available.is_empty() && group_size(spec) > 1 {
+        let delays = not_yet_available
             .iter()
             .filter_map(|leader| worker_delay(snapshot, leader, now));
         seconds = seconds
@@ -50,7 +50,7 @@ pub(super) fn seconds(snapshot: &LwsSnapshot, unconfirmed: &[&Pod], now: Timesta
 /// pods have been ready for `minReadySeconds`. A leader that is leaving is left out, because the
 /// Deployment does not count it.
 /// Test: `min_ready_seconds_is_raised_only_for_a_live_ready_leader_with_workers`.
-pub(super) fn unconfirmed<'a>(
+pub(super) fn not_yet_available<'a>(
     snapshot: &'a LwsSnapshot,
     revision_key: &str,
     now: Timestamp,

@@ -32,7 +32,7 @@ pub(super) struct ReplacementInput<'a> {
     /// Determines whether a replacement waits until the group it replaces is gone.
     pub policy: GroupReplacementPolicy,
     /// The revisions of the groups that have yielded, by key. Their replacements stay gated.
-    pub yielded: BTreeMap<&'a str, &'a str>,
+    pub reclaimed: BTreeMap<&'a str, &'a str>,
     /// The stored result of [`unreplaced_groups`].
     pub unreplaced: &'a [String],
 }
@@ -42,7 +42,7 @@ pub(super) struct ReplacementInput<'a> {
 ///
 /// For example, with 4 replicas and `PostTermination`, 2 groups run, 1 is terminating and 2 leaders
 /// are gated. Both have a slot. The terminating group delays one of them, so the older one starts.
-pub(super) fn places<'a>(
+pub(super) fn start_decisions<'a>(
     input: &ReplacementInput<'a>,
     is_shrinking: impl Fn(&Pod) -> bool,
 ) -> Starts<'a> {
@@ -55,34 +55,34 @@ pub(super) fn places<'a>(
     let free = ranked.len().saturating_sub(groups);
     // A group that has yielded keeps the last leader of its revision gated. Tests:
     // `each_yielded_group_blocks_one_leader`, `yield_delays_only_a_leader_of_its_revision`.
-    let mut revisions = yielded_revisions(input);
-    let mut yielded = Vec::new();
+    let mut revisions = reclaimed_revisions(input);
+    let mut reclaimed = Vec::new();
     for (rank, (leader, _)) in ranked.iter().enumerate().take(free).rev() {
         let revision = leader.meta.label(label::REVISION);
         if let Some(position) = revisions.iter().position(|it| *it == revision) {
             revisions.swap_remove(position);
-            yielded.push(rank);
+            reclaimed.push(rank);
         }
     }
-    let mut places = Starts::new();
+    let mut start_decisions = Starts::new();
     for (rank, (leader, slot)) in ranked.into_iter().enumerate() {
         let place = if slot == Slot::None {
             Start::Wait(WaitReason::Surplus)
         } else if rank >= free {
             Start::Wait(WaitReason::OldGroupTerminating { groups })
-        } else if yielded.contains(&rank) {
-            Start::Wait(WaitReason::Yielded)
+        } else if reclaimed.contains(&rank) {
+            Start::Wait(WaitReason::Reclaimed)
         } else if is_shrinking(leader) {
             Start::Wait(WaitReason::ReplicaSetScaling)
         } else {
             Start::Now
         };
-        places.push((leader, place));
+        start_decisions.push((leader, place));
     }
     for leader in in_backoff {
-        places.push((leader, Start::Wait(WaitReason::RestartBackoff)));
+        start_decisions.push((leader, Start::Wait(WaitReason::RestartBackoff)));
     }
-    places
+    start_decisions
 }
 
 /// The replica slot available to a gated leader, in order of priority.
@@ -198,14 +198,17 @@ fn blocking_groups(input: &ReplacementInput<'_>) -> usize {
     }
 }
 
-/// Returns the keys of the terminating groups that get no replacement, in a set that has `places`
+/// Returns the keys of the terminating groups that get no replacement, in a set that has `start_decisions`
 /// for groups. They block no leader.
 ///
 /// The result is stored in the status, because it cannot be derived later. For example, a set is
 /// scaled from 3 groups to 1, and the remaining group fails. Once its pods are gone, its
 /// replacement would seem to replace one of the two groups that are still terminating, and would
 /// wait for it. Test: `replacement_waits_only_for_the_group_that_it_replaces`.
-pub(super) fn unreplaced_groups(input: &ReplacementInput<'_>, places: usize) -> Vec<String> {
+pub(super) fn unreplaced_groups(
+    input: &ReplacementInput<'_>,
+    start_decisions: usize,
+) -> Vec<String> {
     if input.policy == GroupReplacementPolicy::Immediate {
         return Vec::new();
     }
@@ -217,7 +220,7 @@ pub(super) fn unreplaced_groups(input: &ReplacementInput<'_>, places: usize) -> 
             && leader.meta.controller_ref.is_some()
             && !leader.is_terminal()
     });
-    let vacancies = places.saturating_sub(admitted.count());
+    let vacancies = start_decisions.saturating_sub(admitted.count());
     // More groups may be terminating than there are vacant places. Those that have failed get the
     // places first, and then those that were deleted last. The rest get no replacement.
     // Test: `group_whose_place_is_vacant_gets_a_replacement`.
@@ -251,8 +254,8 @@ fn is_exhausted(members: &[&Pod]) -> bool {
 
 /// Returns the revision of each yielded group that its ReplicaSet replaces, because its leader was
 /// deleted.
-fn yielded_revisions<'a>(input: &ReplacementInput<'a>) -> Vec<&'a str> {
-    let mut replaced = input.yielded.clone();
+fn reclaimed_revisions<'a>(input: &ReplacementInput<'a>) -> Vec<&'a str> {
+    let mut replaced = input.reclaimed.clone();
     for leader in leaders(input.pods) {
         if LeaderState::from_pod(leader).is_live() {
             replaced.remove(leader.meta.label(label::GROUP_INDEX));
@@ -295,7 +298,7 @@ impl GroupId<'_> {
 }
 
 /// Returns the pods of each group that has no live leader, except for stuck pods.
-/// [`yielded_revisions`] lists the groups that have yielded.
+/// [`reclaimed_revisions`] lists the groups that have yielded.
 /// Test: `replacement_waits_for_containers_but_not_for_stuck_pods`.
 fn terminating_groups<'a>(input: &ReplacementInput<'a>) -> BTreeMap<GroupId<'a>, Vec<&'a Pod>> {
     let pods = input.pods;
@@ -320,7 +323,7 @@ fn terminating_groups<'a>(input: &ReplacementInput<'a>) -> BTreeMap<GroupId<'a>,
     for pod in pods.iter().filter(|pod| !input.stuck.contains(pod.key())) {
         present.entry(group(pod)).or_default().push(pod);
     }
-    for &index in input.yielded.keys() {
+    for &index in input.reclaimed.keys() {
         present.remove(&GroupId::Index(index));
     }
     present.retain(|id, _| !live.contains(id));

@@ -2,7 +2,7 @@
 //!
 //! Kubernetes scales the ReplicaSets of a paused Deployment in proportion to their sizes, whether
 //! they serve or not. It also keeps their sum constant: what one of them gives up goes to the
-//! largest. So the controller shrinks the [idle](ReplicaSetShare::is_idle) ones, before a
+//! largest. So the controller shrinks the [idle](ReplicaSetShare::is_unready) ones, before a
 //! scale-down and after a scale-up, and Kubernetes moves those replicas to one that serves.
 //!
 //! For example, with 3 ready old groups and a new one that fails:
@@ -85,9 +85,9 @@ impl<'a> HashStop<'a> {
 
     /// Returns whether a leader keeps its gate, because its ReplicaSet may be about to shrink.
     pub fn defers(&self, leader: &Pod) -> bool {
-        self.scaling.idle_limit.is_some()
+        self.scaling.unready_limit.is_some()
             && self.replica_sets.iter().any(|(replica_set, share)| {
-                (share.is_idle() || share.is_new)
+                (share.is_unready() || share.is_new)
                     && leader.meta.is_controlled_by(&replica_set.meta.uid)
             })
     }
@@ -95,8 +95,8 @@ impl<'a> HashStop<'a> {
     /// Records the stop in the annotations of the desired Deployment.
     pub fn record(&self, deployment: &mut Value) {
         self.cause.record(deployment);
-        if let Some(groups) = self.scaling.idle_limit {
-            let patch = MetadataPatch::annotations([state::encode_idle_limit(groups)]);
+        if let Some(groups) = self.scaling.unready_limit {
+            let patch = MetadataPatch::annotations([state::encode_unready_limit(groups)]);
             json_patch::merge(deployment, &patch.body());
         }
     }
@@ -170,7 +170,7 @@ impl ReplicaSetShare {
     }
 
     /// Returns whether the ReplicaSet is *idle*: none of its groups serves.
-    fn is_idle(self) -> bool {
+    fn is_unready(self) -> bool {
         self.ready == 0
     }
 }
@@ -179,8 +179,8 @@ impl ReplicaSetShare {
 #[derive(Clone, Copy, Debug)]
 struct StoredScale {
     replicas: u32,
-    /// See [`state::idle_limit`].
-    idle_limit: Option<u32>,
+    /// See [`state::unready_limit`].
+    unready_limit: Option<u32>,
     /// The Deployment is paused, and Kubernetes has distributed its replicas.
     is_settled: bool,
 }
@@ -196,7 +196,7 @@ impl StoredScale {
         let distributed = sum(shares.iter().map(|share| share.replicas));
         Self {
             replicas,
-            idle_limit: state::idle_limit(&deployment.meta),
+            unready_limit: state::unready_limit(&deployment.meta),
             is_settled: deployment.is_paused
                 && deployment.status.observed_generation >= deployment.meta.generation
                 && distributed == replicas.saturating_add(surge),
@@ -215,8 +215,8 @@ fn max_surge(deployment: &Deployment) -> Option<u32> {
 struct Scaling {
     /// `spec.replicas` of the Deployment.
     replicas: u32,
-    /// The next [`state::idle_limit`].
-    idle_limit: Option<u32>,
+    /// The next [`state::unready_limit`].
+    unready_limit: Option<u32>,
     shrink: Option<Shrink>,
 }
 
@@ -232,7 +232,7 @@ impl Scaling {
     fn to(replicas: u32) -> Self {
         Self {
             replicas,
-            idle_limit: None,
+            unready_limit: None,
             shrink: None,
         }
     }
@@ -241,35 +241,35 @@ impl Scaling {
         let desired = limits.desired_replicas;
         // If no group stays, or none serves, there is no serving group to prefer to an idle one.
         // Test: `nothing_shrinks_without_scaling_or_without_a_serving_group`.
-        if desired == 0 || shares.iter().all(|share| share.is_idle()) {
+        if desired == 0 || shares.iter().all(|share| share.is_unready()) {
             return Self::to(desired);
         }
         // Kubernetes spreads a scale-up over all ReplicaSets. Record the size to which the idle
         // ones return afterwards.
         // Test: `scale_up_gives_the_added_groups_to_a_replica_set_that_serves`.
         if desired > stored.replicas {
-            let idle_limit = match idle_replicas(shares) {
-                0 => canary(shares).map(|(_, new)| stored.idle_limit.unwrap_or(new.replicas)),
-                idle => stored.idle_limit.or(Some(idle)),
+            let unready_limit = match unready_replicas(shares) {
+                0 => canary(shares).map(|(_, new)| stored.unready_limit.unwrap_or(new.replicas)),
+                unready => stored.unready_limit.or(Some(unready)),
             };
             return Self {
-                idle_limit,
+                unready_limit,
                 ..Self::to(desired)
             };
         }
-        let mut limit = stored.idle_limit;
+        let mut limit = stored.unready_limit;
         // In a scale-down, idle groups keep only the places that no serving group needs.
         // Test: `scale_down_keeps_idle_groups_that_displace_no_serving_one`.
         if desired < stored.replicas {
             let serving = sum(shares.iter().map(|share| share.ready)).min(desired);
-            let room = limits.max_replicas().saturating_sub(serving);
-            limit = Some(limit.map_or(room, |limit| limit.min(room)));
+            let capacity = limits.max_replicas().saturating_sub(serving);
+            limit = Some(limit.map_or(capacity, |limit| limit.min(capacity)));
         }
         let Some(limit) = limit else {
             return Self::to(desired);
         };
         let waiting = Self {
-            idle_limit: stored.idle_limit,
+            unready_limit: stored.unready_limit,
             ..Self::to(stored.replicas)
         };
         // Wait until Kubernetes has distributed the previous change, or it could distribute the
@@ -279,7 +279,7 @@ impl Scaling {
             return waiting;
         }
         match Shrink::decide(shares, limit)
-            .or_else(|| Shrink::of_canary(shares, stored.idle_limit?))
+            .or_else(|| Shrink::of_canary(shares, stored.unready_limit?))
         {
             None => Self::to(desired),
             shrink @ Some(_) => Self { shrink, ..waiting },
@@ -304,22 +304,22 @@ impl Shrink {
     /// Returns `None` if the idle ReplicaSets have at most `limit` replicas. Otherwise the oldest
     /// shrinks first, so that the revision that is rolled out keeps a group if it can.
     fn decide(shares: &[ReplicaSetShare], limit: u32) -> Option<Self> {
-        let excess = idle_replicas(shares).saturating_sub(limit);
+        let excess = unready_replicas(shares).saturating_sub(limit);
         if excess == 0 {
             return None;
         }
-        let serving = shares.iter().filter(|share| !share.is_idle());
+        let serving = shares.iter().filter(|share| !share.is_unready());
         let largest = serving.map(|share| share.replicas).max()?;
-        let (position, idle) = shares
+        let (position, unready) = shares
             .iter()
             .enumerate()
-            .find(|(_, share)| share.is_idle())?;
+            .find(|(_, share)| share.is_unready())?;
         Some(Self {
             position,
             // The ReplicaSet must end up smaller than one that serves, because Kubernetes gives the
             // freed replicas to the largest.
             // Test: `oldest_idle_replica_set_shrinks_to_below_the_largest_that_serves`.
-            replicas: idle
+            replicas: unready
                 .replicas
                 .saturating_sub(excess)
                 .min(largest.saturating_sub(1)),
@@ -329,15 +329,15 @@ impl Shrink {
 
 /// Returns the new ReplicaSet with its position, if it serves beside old ones that all serve.
 fn canary(shares: &[ReplicaSetShare]) -> Option<(usize, &ReplicaSetShare)> {
-    if idle_replicas(shares) > 0 || shares.iter().all(|share| share.is_new) {
+    if unready_replicas(shares) > 0 || shares.iter().all(|share| share.is_new) {
         return None;
     }
     shares.iter().enumerate().find(|(_, share)| share.is_new)
 }
 
-fn idle_replicas(shares: &[ReplicaSetShare]) -> u32 {
-    let idle = shares.iter().filter(|share| share.is_idle());
-    sum(idle.map(|share| share.replicas))
+fn unready_replicas(shares: &[ReplicaSetShare]) -> u32 {
+    let unready = shares.iter().filter(|share| share.is_unready());
+    sum(unready.map(|share| share.replicas))
 }
 
 fn sum(numbers: impl Iterator<Item = u32>) -> u32 {
@@ -357,7 +357,7 @@ mod tests {
         }
     }
 
-    fn idle(replicas: u32) -> ReplicaSetShare {
+    fn unready(replicas: u32) -> ReplicaSetShare {
         ReplicaSetShare {
             replicas,
             ready: 0,
@@ -368,7 +368,7 @@ mod tests {
     fn settled(replicas: u32) -> StoredScale {
         StoredScale {
             replicas,
-            idle_limit: None,
+            unready_limit: None,
             is_settled: true,
         }
     }
@@ -385,21 +385,21 @@ mod tests {
         let decide =
             |stored, shares: &[ReplicaSetShare]| Scaling::decide(limits_for(2), stored, shares);
         assert_eq!(
-            decide(settled(4), &[serving(3), idle(1)]),
+            decide(settled(4), &[serving(3), unready(1)]),
             shrinking(4, 1, 0)
         );
         let unsettled = StoredScale {
             is_settled: false,
             ..settled(4)
         };
-        assert_eq!(decide(unsettled, &[serving(3), idle(1)]), Scaling::to(4));
+        assert_eq!(decide(unsettled, &[serving(3), unready(1)]), Scaling::to(4));
         assert_eq!(decide(unsettled, &[serving(3)]), Scaling::to(4));
         assert_eq!(decide(settled(4), &[serving(4)]), Scaling::to(2));
     }
 
     #[test]
     fn scale_down_keeps_idle_groups_that_displace_no_serving_one() {
-        let shares = [serving(4), idle(1)];
+        let shares = [serving(4), unready(1)];
         let surging = RolloutLimits {
             max_surge: 1,
             ..limits_for(2)
@@ -408,7 +408,7 @@ mod tests {
             Scaling::decide(surging, settled(4), &shares),
             Scaling::to(2)
         );
-        let shares = [serving(3), idle(3)];
+        let shares = [serving(3), unready(3)];
         assert_eq!(
             Scaling::decide(limits_for(5), settled(6), &shares),
             shrinking(6, 1, 2)
@@ -420,22 +420,22 @@ mod tests {
         let decide =
             |stored, shares: &[ReplicaSetShare]| Scaling::decide(limits_for(8), stored, shares);
         let limited = |scaling| Scaling {
-            idle_limit: Some(1),
+            unready_limit: Some(1),
             ..scaling
         };
         assert_eq!(
-            decide(settled(4), &[serving(3), idle(1)]),
+            decide(settled(4), &[serving(3), unready(1)]),
             limited(Scaling::to(8))
         );
         let scaled = StoredScale {
-            idle_limit: Some(1),
+            unready_limit: Some(1),
             ..settled(8)
         };
         assert_eq!(
-            decide(scaled, &[serving(6), idle(2)]),
+            decide(scaled, &[serving(6), unready(2)]),
             limited(shrinking(8, 1, 1))
         );
-        assert_eq!(decide(scaled, &[serving(7), idle(1)]), Scaling::to(8));
+        assert_eq!(decide(scaled, &[serving(7), unready(1)]), Scaling::to(8));
     }
 
     #[test]
@@ -446,7 +446,7 @@ mod tests {
             is_new: true,
         };
         let first = Scaling::decide(limits_for(8), settled(4), &[serving(3), new(1, 1)]);
-        assert_eq!(first.idle_limit, Some(1));
+        assert_eq!(first.unready_limit, Some(1));
         for (shares, limit, expected) in [
             ([serving(6), new(2, 1)], 1, Some(1)),
             ([serving(7), new(1, 1)], 1, None),
@@ -455,7 +455,7 @@ mod tests {
             ([serving(2), new(6, 3)], 3, None),
         ] {
             let stored = StoredScale {
-                idle_limit: Some(limit),
+                unready_limit: Some(limit),
                 ..settled(8)
             };
             let shrink = Scaling::decide(limits_for(8), stored, &shares).shrink;
@@ -465,7 +465,7 @@ mod tests {
 
     #[test]
     fn oldest_idle_replica_set_shrinks_to_below_the_largest_that_serves() {
-        let shrink = Shrink::decide(&[serving(2), idle(4), idle(1)], 4);
+        let shrink = Shrink::decide(&[serving(2), unready(4), unready(1)], 4);
         assert_eq!(
             shrink,
             Some(Shrink {
@@ -478,10 +478,10 @@ mod tests {
     #[test]
     fn nothing_shrinks_without_scaling_or_without_a_serving_group() {
         for (desired, shares) in [
-            (4, [serving(2), idle(2)]),
-            (0, [serving(2), idle(2)]),
-            (2, [idle(3), idle(1)]),
-            (8, [idle(3), idle(1)]),
+            (4, [serving(2), unready(2)]),
+            (0, [serving(2), unready(2)]),
+            (2, [unready(3), unready(1)]),
+            (8, [unready(3), unready(1)]),
         ] {
             let scaling = Scaling::decide(limits_for(desired), settled(4), &shares);
             assert_eq!(scaling, Scaling::to(desired));

@@ -5,21 +5,23 @@ use lws_api::names::label;
 
 use super::baseline::{baseline, lowered_floor};
 use super::min_ready;
-use super::replacement::{ReplacementInput, places, unreplaced_groups};
+use super::replacement::{ReplacementInput, start_decisions, unreplaced_groups};
 use super::status::HashStatusInput;
 use super::stopped::{HashStop, has_old_replicas};
 use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::controllers::leaderworkerset::events::scaled_while_stopped;
+use crate::controllers::leaderworkerset::eviction_surge::{self, HashEvictionSurge};
 use crate::controllers::leaderworkerset::leader_workload::create_retry::CreateRetry;
 use crate::controllers::leaderworkerset::leader_workload::verdict::{
     WorkloadVerdict, assess_workload,
 };
-use crate::controllers::leaderworkerset::leader_workload::{record_baseline, record_spares};
-use crate::controllers::leaderworkerset::spares::{self, HashSpares};
+use crate::controllers::leaderworkerset::leader_workload::{
+    record_baseline, record_eviction_surge,
+};
 use crate::controllers::leaderworkerset::start::Starts;
 use crate::controllers::leaderworkerset::template::stored_template::TemplateWrite;
 use crate::model::numbers::unsigned;
-use crate::model::state::yields;
+use crate::model::state::reclaims;
 use crate::model::{Pod, PodGroupRef};
 use crate::plan::events::{Action, Event};
 use crate::resources::leader_deployment::{self, DeploymentParameters, leader_deployment};
@@ -30,10 +32,10 @@ pub(crate) struct HashRollout<'a> {
     baseline: Option<u32>,
     /// The number of groups that the Deployment must keep available.
     floor: u32,
-    /// See [`min_ready::unconfirmed`].
-    unconfirmed: Vec<&'a Pod>,
+    /// See [`min_ready::not_yet_available`].
+    not_yet_available: Vec<&'a Pod>,
     stop: Option<HashStop<'a>>,
-    spares: HashSpares<'a>,
+    eviction_surge: HashEvictionSurge<'a>,
 }
 
 impl<'a> HashRollout<'a> {
@@ -41,26 +43,26 @@ impl<'a> HashRollout<'a> {
     pub fn decide(context: &LwsContext<'a>, now: Timestamp) -> Self {
         let (snapshot, limits, revision) = (context.snapshot, context.limits, &context.revision);
         let baseline = baseline(snapshot, limits, revision).or(context.pending_baseline());
-        let unconfirmed = min_ready::unconfirmed(snapshot, &revision.key, now);
+        let not_yet_available = min_ready::not_yet_available(snapshot, &revision.key, now);
         let floor = lowered_floor(
             snapshot,
             revision,
             limits.floor(baseline),
-            unconfirmed.len(),
+            not_yet_available.len(),
             now,
         );
         let stop = HashStop::decide(context, now);
-        let spares = if baseline.is_some() || stop.is_some() {
-            HashSpares::default()
+        let eviction_surge = if baseline.is_some() || stop.is_some() {
+            HashEvictionSurge::default()
         } else {
-            spares::for_hash(&snapshot.moves, limits, now)
+            eviction_surge::for_hash(&snapshot.surge_evictions, limits, now)
         };
         Self {
             baseline,
             floor,
-            unconfirmed,
+            not_yet_available,
             stop,
-            spares,
+            eviction_surge,
         }
     }
 
@@ -77,12 +79,12 @@ impl<'a> HashRollout<'a> {
         }
         // During a rollout, a terminating group can be replaced by a surge group, which has to wait
         // for it. Test: `surge_place_counts_as_vacant_only_during_a_rollout`.
-        let places = if self.baseline.is_some() || has_old_replicas(context) {
+        let start_decisions = if self.baseline.is_some() || has_old_replicas(context) {
             input.max_groups
         } else {
             input.replicas
         };
-        unreplaced_groups(&input, places)
+        unreplaced_groups(&input, start_decisions)
     }
 
     pub fn status_input(context: &LwsContext<'_>) -> HashStatusInput {
@@ -93,9 +95,9 @@ impl<'a> HashRollout<'a> {
     }
 
     /// Returns whether the place of each gated leader is free, in the order in which they start.
-    pub fn places<'s>(&self, context: &LwsContext<'s>, now: Timestamp) -> Starts<'s> {
+    pub fn start_decisions<'s>(&self, context: &LwsContext<'s>, now: Timestamp) -> Starts<'s> {
         let is_shrinking = |leader: &Pod| self.stop.as_ref().is_some_and(|it| it.defers(leader));
-        places(&self.replacement_input(context, now), is_shrinking)
+        start_decisions(&self.replacement_input(context, now), is_shrinking)
     }
 
     /// Returns all settings of the Deployment that decide its next step.
@@ -113,15 +115,15 @@ impl<'a> HashRollout<'a> {
         };
         // A higher `minReadySeconds` is needed only during a rollout.
         // Test: `min_ready_seconds_is_raised_until_all_pods_of_a_new_group_are_available`.
-        let unconfirmed: &[&Pod] = match self.baseline {
-            Some(_) => &self.unconfirmed,
+        let not_yet_available: &[&Pod] = match self.baseline {
+            Some(_) => &self.not_yet_available,
             None => &[],
         };
         DeploymentParameters {
             replicas: stop.map_or(limits.desired_replicas, HashStop::replicas),
-            spares: self.spares.replicas,
+            eviction_surge: self.eviction_surge.replicas,
             max_unavailable,
-            min_ready_seconds: min_ready::seconds(context.snapshot, unconfirmed, now),
+            min_ready_seconds: min_ready::seconds(context.snapshot, not_yet_available, now),
             is_paused: stop.is_some(),
         }
     }
@@ -138,7 +140,7 @@ impl<'a> HashRollout<'a> {
         let template = TemplateWrite::decide(context, &leader_deployment::template(&leaders), now);
         let mut desired = leader_deployment(&leaders, self.parameters(context, now));
         record_baseline(&mut desired, self.baseline);
-        record_spares(&mut desired, self.spares.replicas);
+        record_eviction_surge(&mut desired, self.eviction_surge.replicas);
         if let Some(stop) = &self.stop {
             stop.record(&mut desired);
         }
@@ -157,7 +159,7 @@ impl<'a> HashRollout<'a> {
             // Test: `stale_spec_removes_no_group`.
             removes_groups: scales_down || was_paused || self.baseline.is_some(),
             on_update: Vec::from_iter(self.update_event(context)),
-            unneeded_spares: self.spares.unneeded.clone(),
+            unneeded_surge_groups: self.eviction_surge.unneeded.clone(),
             workarounds: Vec::from_iter(self.stop.as_ref().and_then(HashStop::shrink)),
             ..assess_workload(context, desired, template, now)
         }
@@ -195,19 +197,21 @@ impl<'a> HashRollout<'a> {
             // The Deployment does not count new groups that are ready but not yet available, so it
             // keeps one more old group for each.
             // Test: `failed_old_group_is_replaced_while_the_new_one_is_not_available`.
-            groups(self.floor).saturating_add(self.unconfirmed.len())
+            groups(self.floor).saturating_add(self.not_yet_available.len())
         };
-        let (limits, spares) = (context.limits, &self.spares);
-        let with_spares = limits.desired_replicas.saturating_add(spares.replicas);
+        let (limits, eviction_surge) = (context.limits, &self.eviction_surge);
+        let with_eviction_surge = limits
+            .desired_replicas
+            .saturating_add(eviction_surge.replicas);
         ReplacementInput {
             pods: &context.snapshot.pods,
             stuck: context.snapshot.stuck_pods.at(now),
             revision: deployment.map_or("", |found| found.meta.label(label::REVISION)),
-            replicas: groups(limits.desired_replicas.saturating_add(spares.slots)),
-            max_groups: groups(limits.max_replicas().max(with_spares)),
+            replicas: groups(limits.desired_replicas.saturating_add(eviction_surge.slots)),
+            max_groups: groups(limits.max_replicas().max(with_eviction_surge)),
             min_ready,
             policy: context.lws.spec.group_replacement_policy(),
-            yielded: yields::in_round(context.lws, now)
+            reclaimed: reclaims::in_round(context.lws, now)
                 .map(|it| (it.group.as_str(), it.revision.as_str()))
                 .collect(),
             unreplaced: &context.lws.status.unreplaced_groups,

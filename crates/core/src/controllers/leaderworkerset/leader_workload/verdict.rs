@@ -25,7 +25,7 @@ pub(crate) struct WorkloadVerdict<'a> {
     /// An apply lets Kubernetes delete groups, even if the template is unchanged.
     pub removes_groups: bool,
     /// The Hash leaders that get a low deletion cost before the write scales them down.
-    pub unneeded_spares: Vec<&'a Pod>,
+    pub unneeded_surge_groups: Vec<&'a Pod>,
     pub workarounds: Vec<Workaround<'a>>,
 }
 
@@ -138,7 +138,7 @@ pub(crate) fn assess_workload<'a>(
         desired,
         on_update: Vec::new(),
         removes_groups: false,
-        unneeded_spares: Vec::new(),
+        unneeded_surge_groups: Vec::new(),
         workarounds: Vec::new(),
     }
 }

@@ -14,7 +14,7 @@ use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::model::numbers::{count, unsigned};
 use crate::model::{Health, Pod, StatefulSet, Uid};
 use crate::plan::denial::WebhookFailure;
-use crate::room::Shortage;
+use crate::policies::capacity::Shortage;
 use crate::status::conditions::{FAILED_CREATE, REPLICA_FAILURE, find_true};
 
 /// The state of a group that has a leader pod, relative to one revision and one point in time.
@@ -40,10 +40,10 @@ pub(crate) struct OrdinalGroup {
     pub is_updated: bool,
     /// See [`Pod::is_exhausted`].
     pub is_exhausted: bool,
-    /// Its revision [is given up](crate::model::is_given_up).
-    pub is_given_up: bool,
-    /// See [`GroupState::gives_way`].
-    pub gives_way: bool,
+    /// Its revision [is given up](crate::model::was_rolled_back).
+    pub was_rolled_back: bool,
+    /// See [`GroupState::must_release_capacity`].
+    pub must_release_capacity: bool,
 }
 
 /// Returns a group for each leader with a valid index. `is_waiting` tells whether a leader's group
@@ -55,9 +55,9 @@ pub(crate) fn groups(
     now: Timestamp,
 ) -> Vec<OrdinalGroup> {
     let leader_sts = up_to_date_sts(snapshot, revision_key);
-    let given_up = snapshot.rollback(revision_key).given_up;
-    let giving_way = snapshot.giving_way(revision_key, now).into_iter();
-    let giving_way: BTreeSet<&Uid> = giving_way.map(|leader| &leader.meta.uid).collect();
+    let rolled_back = snapshot.rollback(revision_key).rolled_back;
+    let reclaimable = snapshot.reclaimable(revision_key, now).into_iter();
+    let reclaimable: BTreeSet<&Uid> = reclaimable.map(|leader| &leader.meta.uid).collect();
     let group = |leader: &Arc<Pod>| {
         let index = leader.meta.group_index()?;
         let view = snapshot.group(leader);
@@ -77,8 +77,8 @@ pub(crate) fn groups(
             health: view.health(view.is_ready()),
             is_updated: view.is_updated(revision_key, leader_sts),
             is_exhausted: leader.is_exhausted(),
-            is_given_up: given_up.contains(leader.meta.label(label::REVISION)),
-            gives_way: giving_way.contains(&leader.meta.uid),
+            was_rolled_back: rolled_back.contains(leader.meta.label(label::REVISION)),
+            must_release_capacity: reclaimable.contains(&leader.meta.uid),
         })
     };
     snapshot.leaders.iter().filter_map(group).collect()
@@ -99,17 +99,17 @@ pub(crate) fn states(groups: &[OrdinalGroup], replicas: u32) -> GroupStates {
             // `minReadySeconds` does not apply to an old group: it serves as soon as it is ready,
             // so deleting it would cost capacity. Test:
             // `partition_is_lowered_only_once_the_new_group_is_available`.
-            let is_soaking = group.has_updated_leader && !group.is_available;
+            let awaits_min_ready = group.has_updated_leader && !group.is_available;
             let state = GroupState {
-                is_ready: group.health.is_serving() && !is_soaking && !is_mixed,
+                is_ready: group.health.is_serving() && !awaits_min_ready && !is_mixed,
                 is_updated: group.has_updated_leader,
-                may_be_serving: matches!(group.health, Health::Doubtful | Health::Failed)
+                may_be_serving: matches!(group.health, Health::LeaderOnlyReady | Health::Failed)
                     && !group.has_updated_leader
-                    && !group.is_given_up,
+                    && !group.was_rolled_back,
                 // An idle group can be ready here, such as one whose worker StatefulSet was scaled
                 // down. The floor relies on it then. Test:
                 // `group_that_counts_as_ready_does_not_give_way`.
-                gives_way: group.gives_way && !group.is_ready,
+                must_release_capacity: group.must_release_capacity && !group.is_ready,
             };
             (group.index, state)
         })
@@ -139,12 +139,14 @@ pub(crate) fn sts_state(
         // A surge can wait for room for days. One failed probe in that time must not get an old
         // group replaced in place.
         // Test: `old_group_keeps_its_nodes_during_its_first_unready_minute`.
-        surge_lacks_room: may_replace
-            && surge_lacks_room(snapshot, limits, revision_key)
-            && !snapshot.idle_groups.may_all_recover(revision_key, now),
-        are_idle_groups_broken: may_replace
+        surge_lacks_capacity: may_replace
+            && surge_lacks_capacity(snapshot, limits, revision_key)
+            && !snapshot
+                .non_serving_groups
+                .may_all_recover(revision_key, now),
+        are_non_serving_groups_broken: may_replace
             && snapshot
-                .idle_groups
+                .non_serving_groups
                 .are_all_broken(revision_key, limits.desired_replicas),
         rejects_old_leaders: rejects_old_leaders(snapshot, sts, revision_key),
         is_rollback: snapshot.rollback(revision_key).is_rollback,
@@ -156,21 +158,22 @@ pub(crate) fn sts_state(
 /// An old surge group does not show that, because the new template may fit. Neither does a missing
 /// one, unless a ResourceQuota rejects pods: a rejected leader does not exist. Test:
 /// `surge_lacks_room_only_if_its_new_groups_were_refused`.
-fn surge_lacks_room(snapshot: &LwsSnapshot, limits: RolloutLimits, revision_key: &str) -> bool {
+fn surge_lacks_capacity(snapshot: &LwsSnapshot, limits: RolloutLimits, revision_key: &str) -> bool {
     let shortages = &snapshot.shortages;
     // A claim is also missing if the name of its template is mistyped. That must not cost a good
     // group its place. Test: `missing_claim_of_the_surge_replaces_no_revision_that_has_worked`.
     let may_be_mistyped = |shortage: &Shortage| {
-        shortage.members.pods().any(Pod::lacks_claim) && has_other_worked(snapshot, revision_key)
+        shortage.members.pods().any(Pod::lacks_claim)
+            && was_other_revision_available(snapshot, revision_key)
     };
-    let lacks_room = |leader: &Pod| shortages.of(leader).is_some_and(|it| !may_be_mistyped(it));
+    let lacks_capacity = |leader: &Pod| shortages.of(leader).is_some_and(|it| !may_be_mistyped(it));
     let mut surge = snapshot
         .leaders
         .iter()
         .filter(|leader| leader.meta.group_index() >= Some(limits.desired_replicas))
         .peekable();
     (shortages.over_quota_since.is_some() || surge.peek().is_some())
-        && surge.all(|it| it.meta.label(label::REVISION) == revision_key && lacks_room(it))
+        && surge.all(|it| it.meta.label(label::REVISION) == revision_key && lacks_capacity(it))
 }
 
 /// Returns whether a leader is missing and rejected, and waiting is unlikely to change that.
@@ -190,11 +193,11 @@ fn rejects_old_leaders(snapshot: &LwsSnapshot, sts: &StatefulSet, revision_key: 
     let partition = unsigned(effective_partition(sts).min(sts.replicas));
     let leaders = snapshot.leaders.iter();
     let existing = count(leaders.filter(|leader| leader.meta.group_index() < Some(partition)));
-    existing < partition && !(may_pass && has_other_worked(snapshot, revision_key))
+    existing < partition && !(may_pass && was_other_revision_available(snapshot, revision_key))
 }
 
-fn has_other_worked(snapshot: &LwsSnapshot, revision_key: &str) -> bool {
-    let mut revisions = snapshot.lws.status.working_revisions.iter();
+fn was_other_revision_available(snapshot: &LwsSnapshot, revision_key: &str) -> bool {
+    let mut revisions = snapshot.lws.status.ever_available_revisions.iter();
     revisions.any(|it| it != revision_key)
 }
 

@@ -46,10 +46,10 @@ pub struct StsState {
     pub is_rollback: bool,
     /// Every surge group is unschedulable, or lacks pods because of a ResourceQuota. This is false
     /// while all old groups that are down are [newly unready](crate::model::recovery).
-    pub surge_lacks_room: bool,
-    /// A desired group [cannot serve](crate::room::cannot_serve), and no unready one is merely
+    pub surge_lacks_capacity: bool,
+    /// A desired group [cannot serve](crate::policies::capacity::cannot_serve), and no unready one is merely
     /// loading or has a Ready leader.
-    pub are_idle_groups_broken: bool,
+    pub are_non_serving_groups_broken: bool,
     /// It tries to create leaders from an old template, which admission rejects.
     pub rejects_old_leaders: bool,
 }
@@ -78,8 +78,8 @@ pub struct GroupState {
     /// It is old and unready, but its leader is Ready and so gets requests. An unready sidecar of
     /// a worker, for example, does not keep it from answering them.
     pub may_be_serving: bool,
-    /// It is old and unready, and [gives way](crate::room::IdleGroup) to a new group.
-    pub gives_way: bool,
+    /// It is old and unready, and [gives way](crate::policies::capacity::NonServingGroup) to a new group.
+    pub must_release_capacity: bool,
 }
 
 impl GroupState {
@@ -185,7 +185,7 @@ pub fn replaceable(limits: RolloutLimits, applied: RolloutStep, groups: &GroupSt
         let candidates = groups.range(range).rev();
         candidates
             .filter(|(_, group)| group.is_old() && matches(**group))
-            .filter(|(index, group)| !group.gives_way || **index >= partition)
+            .filter(|(index, group)| !group.must_release_capacity || **index >= partition)
             .map(|(index, _)| *index)
             .take(usize::try_from(limit).unwrap_or(usize::MAX))
             .collect::<Vec<u32>>()
@@ -195,8 +195,8 @@ pub fn replaceable(limits: RolloutLimits, applied: RolloutStep, groups: &GroupSt
     // A group may have failed since the partition was lowered, so check the floor again.
     // Test: `unready_group_is_replaced_before_an_exposed_group_that_the_floor_needs`.
     let serving = rollout.serving(replicas);
-    let mut spare = serving.at_most.saturating_sub(rollout.floor);
-    let mut doubtful = old(partition..replicas, |it| it.may_be_serving, spare);
+    let mut surge_group = serving.at_most.saturating_sub(rollout.floor);
+    let mut leader_only_ready = old(partition..replicas, |it| it.may_be_serving, surge_group);
     if on_delete {
         // A missing group is already being replaced, so it counts against the limit. A group that
         // gives way is deleted regardless of the limit, because a new group needs its room.
@@ -207,25 +207,25 @@ pub fn replaceable(limits: RolloutLimits, applied: RolloutStep, groups: &GroupSt
         indexes.extend(
             groups
                 .range(below.clone())
-                .filter(|(_, group)| group.gives_way)
+                .filter(|(_, group)| group.must_release_capacity)
                 .map(|(index, _)| *index),
         );
-        let spare_kept = rollout.kept(partition).saturating_sub(rollout.min_kept());
-        let spare_kept = spare_kept.saturating_sub(missing);
-        let down = old(below.clone(), GroupState::is_down, spare_kept);
+        let kept_above_minimum = rollout.kept(partition).saturating_sub(rollout.min_kept());
+        let kept_above_minimum = kept_above_minimum.saturating_sub(missing);
+        let down = old(below.clone(), GroupState::is_down, kept_above_minimum);
         let limit = u32::min(
-            spare_kept - numbers::count(down.iter()),
-            spare - numbers::count(doubtful.iter()),
+            kept_above_minimum - numbers::count(down.iter()),
+            surge_group - numbers::count(leader_only_ready.iter()),
         );
-        doubtful.extend(old(below, |it| it.may_be_serving, limit));
+        leader_only_ready.extend(old(below, |it| it.may_be_serving, limit));
         indexes.extend(down);
     }
-    spare = u32::min(
-        spare - numbers::count(doubtful.iter()),
+    surge_group = u32::min(
+        surge_group - numbers::count(leader_only_ready.iter()),
         serving.ready.saturating_sub(rollout.floor),
     );
-    indexes.extend(doubtful);
-    indexes.extend(old(partition..replicas, |it| it.is_ready, spare));
+    indexes.extend(leader_only_ready);
+    indexes.extend(old(partition..replicas, |it| it.is_ready, surge_group));
     indexes
 }
 
@@ -270,7 +270,7 @@ impl Rollout<'_> {
         let replicas = if self.replicas < desired {
             desired
         } else if self.has_only_old_surge()
-            || (current.are_idle_groups_broken && self.floor >= desired)
+            || (current.are_non_serving_groups_broken && self.floor >= desired)
         {
             // In the second case, the old groups cannot serve and `maxUnavailable` is 0. They are
             // replaced [in place](Self::replaces_in_place), so no surge group is added.
@@ -371,7 +371,7 @@ impl Rollout<'_> {
         if self.replicas == desired {
             return count_except(self.groups, updatable, |group| !group.is_down()) > 0;
         }
-        current.surge_lacks_room
+        current.surge_lacks_capacity
             && count(self.groups, desired..self.replicas, |group| group.is_ready) == 0
             && count(self.groups, updatable, |group| {
                 group.is_old() && group.is_down()
@@ -473,7 +473,7 @@ impl Rollout<'_> {
         // Test: `unready_group_is_replaced_before_an_exposed_group_that_the_floor_needs`.
         let partition = partition.max(self.safe_partition());
         let below = || user_partition..partition;
-        if count(self.groups, below(), |group| group.gives_way) > 0 {
+        if count(self.groups, below(), |group| group.must_release_capacity) > 0 {
             return true;
         }
         // A StatefulSet creates its leaders in order, and stops at the first that is rejected. No
@@ -481,9 +481,9 @@ impl Rollout<'_> {
         if current.rejects_old_leaders && count_except(self.groups, below(), |_| true) > 0 {
             return true;
         }
-        let has_spare_leader = self.serving(self.replicas).at_most > self.floor;
+        let has_leader_above_floor = self.serving(self.replicas).at_most > self.floor;
         let broken = count_except(self.groups, below(), |group| {
-            group.is_ready || group.is_updated || (group.may_be_serving && !has_spare_leader)
+            group.is_ready || group.is_updated || (group.may_be_serving && !has_leader_above_floor)
         });
         broken > 0 && self.kept(partition) > self.min_kept()
     }
@@ -504,7 +504,7 @@ impl Rollout<'_> {
     /// A missing group counts as old because the StatefulSet recreates it from the old template.
     fn kept(self, partition: u32) -> u32 {
         count_except(self.groups, 0..partition, |group| {
-            group.is_updated || group.gives_way
+            group.is_updated || group.must_release_capacity
         })
         .saturating_add(self.done())
     }

@@ -10,14 +10,16 @@ use super::rollout::{self, GroupStates, RolloutStep, StsState, stopped};
 use super::status::OrdinalStatusInput;
 use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::controllers::leaderworkerset::events::scaled_while_stopped;
+use crate::controllers::leaderworkerset::eviction_surge;
 use crate::controllers::leaderworkerset::leader_workload::create_retry::CreateRetry;
 use crate::controllers::leaderworkerset::leader_workload::mutated_write::{self, UPDATE_STRATEGY};
 use crate::controllers::leaderworkerset::leader_workload::verdict::{
     Workaround, WorkloadChange, WorkloadVerdict, assess_workload,
 };
-use crate::controllers::leaderworkerset::leader_workload::{record_baseline, record_spares};
+use crate::controllers::leaderworkerset::leader_workload::{
+    record_baseline, record_eviction_surge,
+};
 use crate::controllers::leaderworkerset::ownership::claims;
-use crate::controllers::leaderworkerset::spares;
 use crate::controllers::leaderworkerset::stop::cause::StopCause;
 use crate::controllers::leaderworkerset::template::stored_template::TemplateWrite;
 use crate::model::numbers::{count, unsigned};
@@ -34,8 +36,8 @@ pub(crate) struct OrdinalRollout<'a> {
     /// The step that `sts` is in.
     current: Option<StsState>,
     stop: Option<StopCause>,
-    /// The [`spares`] among the replicas of `next`.
-    spares: u32,
+    /// The [`eviction_surge`] among the replicas of `next`.
+    eviction_surge: u32,
     pub next: RolloutStep,
 }
 
@@ -67,21 +69,24 @@ impl<'a> OrdinalRollout<'a> {
         };
         // The surge of a rollout outlasts its old groups, and only the rollout may remove it.
         // Test: `surge_group_stays_until_the_last_new_group_is_ready`.
-        let has_surge = step.replicas > limits.desired_replicas && snapshot.moves.spares == 0;
-        let (next, spares) = if changed || stop.is_some() || step.baseline.is_some() || has_surge {
-            (step, 0)
-        } else {
-            let mut spares = spares::for_ordinal(&snapshot.moves, limits, now);
-            // A spare that the pod cache has yet to show may be the only group that serves.
-            // Test: `ordinal_spare_stays_while_the_pod_cache_lacks_it`.
-            if sts.is_some_and(|sts| unsigned(sts.status.replicas) > count(groups.iter())) {
-                spares = spares.max(snapshot.moves.spares);
-            }
-            let replicas = limits.desired_replicas.saturating_add(spares);
-            (RolloutStep { replicas, ..step }, spares)
-        };
+        let has_surge =
+            step.replicas > limits.desired_replicas && snapshot.surge_evictions.eviction_surge == 0;
+        let (next, eviction_surge) =
+            if changed || stop.is_some() || step.baseline.is_some() || has_surge {
+                (step, 0)
+            } else {
+                let mut eviction_surge =
+                    eviction_surge::for_ordinal(&snapshot.surge_evictions, limits, now);
+                // A spare that the pod cache has yet to show may be the only group that serves.
+                // Test: `ordinal_spare_stays_while_the_pod_cache_lacks_it`.
+                if sts.is_some_and(|sts| unsigned(sts.status.replicas) > count(groups.iter())) {
+                    eviction_surge = eviction_surge.max(snapshot.surge_evictions.eviction_surge);
+                }
+                let replicas = limits.desired_replicas.saturating_add(eviction_surge);
+                (RolloutStep { replicas, ..step }, eviction_surge)
+            };
         Self {
-            spares,
+            eviction_surge,
             sts,
             groups,
             states,
@@ -132,7 +137,7 @@ impl<'a> OrdinalRollout<'a> {
             on_update.extend(claims::keep_templates(context.lws, sts, &mut desired));
         }
         record_baseline(&mut desired, next.baseline.or(context.pending_baseline()));
-        record_spares(&mut desired, self.spares);
+        record_eviction_surge(&mut desired, self.eviction_surge);
         if let Some(cause) = self.stop {
             cause.record(&mut desired);
         }

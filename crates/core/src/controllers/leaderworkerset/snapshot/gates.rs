@@ -32,8 +32,8 @@ pub struct GateSnapshot {
     pub order: Option<StartOrder>,
     /// See [`quota::is_quota_needed`].
     pub(crate) is_quota_needed: bool,
-    /// See [`quota::has_yielded_quota`].
-    pub(crate) has_yielded_quota: bool,
+    /// See [`quota::has_reclaimed_quota`].
+    pub(crate) has_reclaimed_quota: bool,
 }
 
 impl GateSnapshot {
@@ -59,7 +59,7 @@ impl GateSnapshot {
             }),
             after_failure: select(&|leader| limits_restarts && follows_failure(leader, cache)),
             is_quota_needed: order.is_some() && quota::is_quota_needed(lws, cache),
-            has_yielded_quota: quota::has_yielded_quota(lws, cache),
+            has_reclaimed_quota: quota::has_reclaimed_quota(lws, cache),
             order,
         }
     }

@@ -9,7 +9,7 @@ use lws_api::leaderworkerset::GroupIdentity;
 use crate::cache::Cache;
 use crate::model::{Lws, NodeState, Pod};
 use crate::plan::events::{Action, Event};
-use crate::room::node_pool::{NodePools, PoolState};
+use crate::policies::capacity::node_pool::{NodePools, PoolState};
 use crate::status::conditions::{ConditionDetail, NODE_LOST, announce, set_or_remove};
 
 /// The number of nodes that a message names.

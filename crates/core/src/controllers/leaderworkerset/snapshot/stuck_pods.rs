@@ -45,7 +45,7 @@ impl StuckPods {
             let reported_at = if cache.lost_node_of(pod).is_some() || pod.awaits_only_dependents() {
                 // The cause is a node, which `NodeLost` names, or a worker.
                 None
-            } else if pod.is_lingering() {
+            } else if pod.is_held_by_finalizer() {
                 // A queue keeps each pod until its whole group has ended, which is no fault.
                 group_ends
                     .get(pod.meta.label(label::GROUP_INDEX))

@@ -8,7 +8,7 @@ use lws_api::names::label;
 use super::{STARTS_PER_REVISION, Start, Starts, WaitReason, starting};
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::removal::Removal;
-use crate::model::state::yields;
+use crate::model::state::reclaims;
 use crate::model::{Lws, Pod};
 use crate::plan::batch::{BATCH_SIZE, NEXT_BATCH_DELAY};
 use crate::plan::events::{Action, Event};
@@ -51,7 +51,7 @@ pub(crate) fn emit(snapshot: &LwsSnapshot, starts: &Starts<'_>, plan: &mut Plan,
 }
 
 fn admit(lws: &Lws, leader: &Pod, now: Timestamp) -> Step {
-    let avoided = yields::avoided_domains(lws, now);
+    let avoided = reclaims::avoided_domains(lws, now);
     let topology = match avoided {
         [] => None,
         _ => colocation_topology(lws, leader),
@@ -76,10 +76,10 @@ fn wastes_quota(snapshot: &LwsSnapshot, leader: &Pod, reason: &WaitReason, now: 
     let is_needed = match reason {
         WaitReason::Order(_) => snapshot.gates.is_quota_needed,
         // A leader of another revision would not be denied, and so return at once.
-        WaitReason::Yielded => {
-            let mut yielded = yields::in_round(&snapshot.lws, now);
-            snapshot.gates.has_yielded_quota
-                && yielded.any(|group| group.revision == leader.meta.label(label::REVISION))
+        WaitReason::Reclaimed => {
+            let mut reclaimed = reclaims::in_round(&snapshot.lws, now);
+            snapshot.gates.has_reclaimed_quota
+                && reclaimed.any(|group| group.revision == leader.meta.label(label::REVISION))
         }
         _ => false,
     };

@@ -14,8 +14,8 @@ use crate::model::state::recent_failures::describe;
 use crate::model::{EVICTED, Lws, is_voluntary_disruption};
 use crate::plan::events::{Action, Event, GROUP_FAILED};
 use crate::status::conditions::{
-    ConditionDetail, MOVING, PODS_FAILING, RESTART_TO_REPLACE, announce, availability, find,
-    set_or_remove,
+    ConditionDetail, PODS_FAILING, RESTART_TO_REPLACE, SURGE_EVICTION, announce, availability,
+    find, set_or_remove,
 };
 use crate::status::state::SetState;
 
@@ -44,7 +44,7 @@ pub(super) fn report(
     let failing = failing_revision(snapshot, summary, revision_key, &status.failing_revisions);
     let detail = match (detail, failing) {
         // A first revision has none to return to.
-        (Some(cause), Some((_, remedy))) if lws.has_role_worked() => {
+        (Some(cause), Some((_, remedy))) if lws.was_role_ever_available() => {
             let message = format!("{}. {remedy}", cause.message.trim_end_matches('.'));
             Some(ConditionDetail::new(&cause.reason, message))
         }
@@ -79,13 +79,13 @@ fn failing_revision<'a>(
     failing: &'a [FailingRevision],
 ) -> Option<(&'a FailingRevision, String)> {
     let lws = &snapshot.lws;
-    let may_give_way = lws.spec.scheduling_deadline().is_some() || snapshot.stable.is_some();
+    let may_be_reclaimed = lws.spec.scheduling_deadline().is_some() || snapshot.stable.is_some();
     if let Some(new) = failing.iter().find(|it| it.revision == key)
-        && may_give_way
-        && !lws.has_worked(key)
+        && may_be_reclaimed
+        && !lws.was_ever_available(key)
     {
         let mut remedy = format!("Revision {key} is failing; fix or undo it");
-        if snapshot.moves.is_beside_failed_rollout {
+        if snapshot.surge_evictions.is_beside_failed_rollout {
             remedy.push_str(", or end the evictions so that it is tried again");
         }
         return Some((new, remedy));
@@ -115,8 +115,8 @@ fn crash_loop(
     conditions: &[Condition],
 ) -> Option<ConditionDetail> {
     let unavailable_since = match availability(conditions) {
-        Some(_) if summary.relies_on_spare => {
-            Some(find(conditions, MOVING)?.last_transition_time.0)
+        Some(_) if summary.relies_on_surge_group => {
+            Some(find(conditions, SURGE_EVICTION)?.last_transition_time.0)
         }
         Some(available) if available.status == "True" => return None,
         Some(available) => Some(available.last_transition_time.0),
@@ -132,22 +132,24 @@ fn crash_loop(
     if pending > 0 && unready.len() <= pending && !snapshot.shortfall.lacks_leaders {
         return None;
     }
-    let moves = &snapshot.moves;
-    let ready_spares: BTreeSet<&str> = moves
+    let surge_evictions = &snapshot.surge_evictions;
+    let ready_surge_groups: BTreeSet<&str> = surge_evictions
         .groups
         .iter()
-        .filter(|it| it.index >= Some(moves.desired) && snapshot.is_group_ready(&it.leader))
+        .filter(|it| {
+            it.index >= Some(surge_evictions.desired) && snapshot.is_group_ready(&it.leader)
+        })
         .map(|it| it.leader.meta.label(label::GROUP_INDEX))
         .collect();
     let recovered_at = ready
         .iter()
-        .filter(|leader| !ready_spares.contains(leader.meta.label(label::GROUP_INDEX)))
+        .filter(|leader| !ready_surge_groups.contains(leader.meta.label(label::GROUP_INDEX)))
         .filter(|leader| leader.meta.label(label::REVISION) == revision_key)
         .filter_map(|leader| leader.ready_transition.max(leader.meta.creation_timestamp))
         .max();
     let mut crashes = failures.iter().filter(|failure| {
         !is_disruption(failure)
-            && !ready_spares.contains(failure.group.as_str())
+            && !ready_surge_groups.contains(failure.group.as_str())
             && failure.revision == revision_key
             && failure.time.as_ref().map(|time| time.0) > unavailable_since.max(recovered_at)
     });

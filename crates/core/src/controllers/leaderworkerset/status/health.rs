@@ -137,7 +137,7 @@ pub(super) fn facts<'a>(
         is_serving: summary.ready > 0,
         is_first_start: is_new_child(snapshot, status),
         is_rolling_out: summary.conditions.contains(&UPDATING) || awaits_last_group,
-        awaits_returning_group: summary.relies_on_spare
+        awaits_returning_group: summary.relies_on_surge_group
             && (is_failing || summary.has_waiting_eviction),
         cause_of_child: None,
         is_node_lost: snapshot.node_loss.has_unreplaced_group,
@@ -252,8 +252,8 @@ fn reconciling(summary: &StatusSummary) -> Option<ConditionDetail> {
     if summary.stalled.is_some() || summary.conditions.contains(&AVAILABLE) {
         return None;
     }
-    if summary.awaits_move {
-        return Some(ConditionDetail::waiting_for_move());
+    if summary.awaits_surge_eviction {
+        return Some(ConditionDetail::waiting_for_surge_eviction());
     }
     if let Some(failure) = &summary.failure {
         return Some(failure.clone());

@@ -30,7 +30,7 @@ pub(crate) struct StatusSummary {
     /// The user has paused the rollouts of the set.
     pub is_paused: bool,
     /// The rollout has not begun, because it waits for a move.
-    pub awaits_move: bool,
+    pub awaits_surge_eviction: bool,
     /// Conditions to set, in order; `Degraded` is the last one.
     pub conditions: Vec<DesiredCondition>,
     /// The rollout is complete, so old revisions can be deleted.
@@ -45,10 +45,10 @@ pub(crate) struct StatusSummary {
     pub exceeds_quota: bool,
     /// The leaders of the updated groups that are not ready, unless the set is new.
     pub awaited: Vec<Arc<str>>,
-    /// The reason and message of the `Moving` condition.
-    pub moving: Option<(&'static str, String)>,
+    /// The reason and message of the `SurgeEviction` condition.
+    pub surge_eviction: Option<(&'static str, String)>,
     /// The set is available only because an Ordinal spare serves in place of a desired group.
-    pub relies_on_spare: bool,
+    pub relies_on_surge_group: bool,
     /// The eviction of an available group has been refused, and may be retried.
     pub has_waiting_eviction: bool,
     /// The next `status.dryRunFailure`.
@@ -62,8 +62,8 @@ pub(crate) struct StatusSummary {
 impl StatusSummary {
     /// Reports a rollout that waits for a move as incomplete, but without `UpdateInProgress`, which
     /// would end that move. Test: `new_template_waits_for_a_move_without_a_deadline`.
-    pub fn await_move(&mut self) {
-        self.awaits_move = true;
+    pub fn await_surge_eviction(&mut self) {
+        self.awaits_surge_eviction = true;
         self.is_update_done = false;
         self.conditions.retain(|it| it.kind == DEGRADED.kind);
         self.conditions.insert(0, PROGRESSING);
@@ -72,7 +72,7 @@ impl StatusSummary {
     /// Returns `cause` unless a running rollout replaces its pod. After a user has corrected a
     /// template, the state is thus that of the new revision.
     pub fn current<'a>(&self, cause: Option<&'a PodCause>) -> Option<&'a PodCause> {
-        let is_stopped = self.is_paused || self.awaits_move || self.stalled.is_some();
+        let is_stopped = self.is_paused || self.awaits_surge_eviction || self.stalled.is_some();
         cause.filter(|it| !it.is_outdated || is_stopped)
     }
 

@@ -7,9 +7,9 @@ use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::pending_groups::{DeviceRequests, PendingGroup};
 use crate::model::{Cause, Kind, Lws, Pod};
+use crate::policies::capacity::Lack;
 use crate::resources::affinity::ties_groups;
 use crate::resources::requests::CLAIMED_DEVICES;
-use crate::room::Lack;
 
 /// The remedy for a rollout that waits for quota.
 pub(super) const ROLLOUT_WITHOUT_QUOTA: &str =
@@ -21,10 +21,12 @@ pub(super) fn describe(snapshot: &LwsSnapshot, causes: &Causes) -> Option<String
     let (lws, quoted) = (&*snapshot.lws, causes.scheduling.as_ref()?);
     let has_surge = RolloutLimits::from_spec(&lws.spec).is_ok_and(|limits| limits.max_surge > 0);
     // The spare of a move looks like a surge group, but no limit of a rollout applies to it.
-    let only_moves = !snapshot.moves.groups.is_empty() && !snapshot.moves.is_rolling;
+    let only_surge_evictions =
+        !snapshot.surge_evictions.groups.is_empty() && !snapshot.surge_evictions.is_rolling;
     // A DisaggregatedSet has its own remedy, which considers all roles and slices.
     let parent = lws.meta.controller_of_kind(Kind::DisaggregatedSet);
-    let is_surging = has_surge && snapshot.shortfall.is_rolling && !only_moves && parent.is_none();
+    let is_surging =
+        has_surge && snapshot.shortfall.is_rolling && !only_surge_evictions && parent.is_none();
     // More capacity is no remedy for a missing claim.
     if matches!(quoted.cause, Cause::Claim(_)) {
         let mut message = quoted.message.clone();
@@ -38,7 +40,7 @@ pub(super) fn describe(snapshot: &LwsSnapshot, causes: &Causes) -> Option<String
     let mut message = format!("{} group(s) cannot be scheduled", pending.len());
     let partial: Vec<_> = pending
         .into_iter()
-        .filter(|group| group.members().is_partial(lws))
+        .filter(|group| group.members().is_partially_scheduled(lws))
         .collect();
     if !partial.is_empty() {
         message.push_str(&format!(
@@ -52,7 +54,7 @@ pub(super) fn describe(snapshot: &LwsSnapshot, causes: &Causes) -> Option<String
     } else if partial.is_empty() {
         "Add capacity, or check the requests and constraints of their pods"
     } else {
-        partial_remedy(lws)
+        partially_scheduled_remedy(lws)
     };
     Some(format!("{message}. {remedy}. {}", quoted.message))
 }
@@ -93,7 +95,7 @@ fn surge_remedy(lws: &Lws) -> &'static str {
     }
 }
 
-fn partial_remedy(lws: &Lws) -> &'static str {
+fn partially_scheduled_remedy(lws: &Lws) -> &'static str {
     if lws.spec.scheduling.is_some() {
         "Add capacity, or schedule each group as one gang"
     } else if lws.spec.scheduling_deadline().is_some() {
@@ -117,6 +119,6 @@ mod tests {
         let lws = Lws::from(LeaderWorkerSet::new("llm", Default::default()));
         assert!(advises_rollout_in_place(surge_remedy(&lws)));
         assert!(advises_rollout_in_place(ROLLOUT_WITHOUT_QUOTA));
-        assert!(!advises_rollout_in_place(partial_remedy(&lws)));
+        assert!(!advises_rollout_in_place(partially_scheduled_remedy(&lws)));
     }
 }

@@ -66,11 +66,11 @@ pub(crate) fn build_status(
         available_replicas: summary.available,
         avoided_nodes: lws.status.avoided_nodes.clone(),
         node_failures: lws.status.node_failures.clone(),
-        working_revisions: lws.status.working_revisions.clone(),
+        ever_available_revisions: lws.status.ever_available_revisions.clone(),
         failing_revisions: lws.status.failing_revisions.clone(),
         unreplaced_groups: lws.status.unreplaced_groups.clone(),
         recent_failures: lws.status.recent_failures.clone(),
-        yields: lws.status.yields.clone(),
+        reclaims: lws.status.reclaims.clone(),
         conditions,
         // The caller derives it, once all conditions are set.
         state: String::new(),

@@ -265,10 +265,10 @@ pub(crate) fn rollback<'a>(
         .collect();
     let target = created(revision_key);
     let is_rollback = model::is_rollback(old.iter().map(|key| created(key)), target);
-    old.retain(|key| model::is_given_up(created(key), target));
+    old.retain(|key| model::was_rolled_back(created(key), target));
     Rollback {
         is_rollback,
-        given_up: old,
+        rolled_back: old,
     }
 }
 
@@ -276,8 +276,8 @@ pub(crate) fn rollback<'a>(
 pub(crate) struct Rollback<'a> {
     /// See [`model::is_rollback`].
     pub is_rollback: bool,
-    /// The keys of the revisions that [are given up](model::is_given_up).
-    pub given_up: BTreeSet<&'a str>,
+    /// The keys of the revisions that [are given up](model::was_rolled_back).
+    pub rolled_back: BTreeSet<&'a str>,
 }
 
 /// Returns whether an [`eligible`] revision is an orphan that the LWS adopts.

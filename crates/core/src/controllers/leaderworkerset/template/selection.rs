@@ -13,7 +13,7 @@ use super::template_check::{self, with_previous_template, with_template_of};
 use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
 use crate::controllers::leaderworkerset::stop::cause::StopCause;
-use crate::controllers::leaderworkerset::stop::parking;
+use crate::controllers::leaderworkerset::stop::old_template;
 use crate::status::template_check::Rejection;
 
 /// The template that a reconcile applies, and the reason. If several variants apply, the first wins.
@@ -23,7 +23,7 @@ pub(crate) enum TemplateSource {
     PreviousBecauseUnsupported,
     /// The old template of a stopped rollout, so that a scale-up from 0 replicas starts old groups.
     OldAtZeroReplicas(StopCause),
-    /// The template of the [stable revision](crate::room::StableRevision), which needs a group
+    /// The template of the [stable revision](crate::policies::capacity::StableRevision), which needs a group
     /// while the revision of the spec is failing.
     Stable,
     /// The previous template, because the rollout waits until an eviction has its replacement.
@@ -102,7 +102,7 @@ impl SelectedTemplate {
 }
 
 fn old_at_zero_replicas(context: &LwsContext<'_>, now: Timestamp) -> Option<SelectedTemplate> {
-    let (key, cause) = parking::decide(context, now)?;
+    let (key, cause) = old_template::decide(context, now)?;
     SelectedTemplate::reverted_if(
         TemplateSource::OldAtZeroReplicas(cause),
         with_template_of(context.snapshot, key)?,
@@ -117,8 +117,8 @@ fn stable(context: &LwsContext<'_>, now: Timestamp) -> Option<SelectedTemplate> 
     let snapshot = context.snapshot;
     let stable = snapshot.stable.as_ref()?;
     // One failed pull must not undo a scale-up, whereas a drain has no time to lose.
-    let is_needed =
-        (stable.lacks_groups && stable.due_at <= now) || snapshot.moves.needs_spare(now);
+    let is_needed = (stable.lacks_groups && stable.due_at <= now)
+        || snapshot.surge_evictions.needs_surge_group(now);
     let has_ended = stable.ends_at.is_some_and(|time| time <= now);
     if stable.target != context.revision.key || !is_needed || has_ended {
         return None;
@@ -137,7 +137,7 @@ fn previous_during_eviction(context: &LwsContext<'_>, now: Timestamp) -> Option<
     }
     let snapshot = context.snapshot;
     let conditions = &context.lws.status.conditions;
-    let recheck_after = snapshot.moves.rollout_wait(conditions, now)?;
+    let recheck_after = snapshot.surge_evictions.rollout_wait(conditions, now)?;
     SelectedTemplate::reverted_if(
         TemplateSource::PreviousDuringEviction { recheck_after },
         with_previous_template(snapshot)?,

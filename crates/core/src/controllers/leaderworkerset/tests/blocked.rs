@@ -162,7 +162,10 @@ fn deleted_child_stops_its_groups_while_only_another_program_keeps_it() {
     let other = "example.com/other";
     for (identity, kind) in [("Ordinal", "StatefulSet"), ("Hash", "Deployment")] {
         let result = reconcile(&deleted_child(identity, &[other]));
-        assert_eq!(result.writes(), [format!("delete {kind} owner_lingering")]);
+        assert_eq!(
+            result.writes(),
+            [format!("delete {kind} owner_held_by_finalizer")]
+        );
         assert!(deletes_only_if_unchanged(&result.plan.plan.steps[0]));
         for finalizer in ["orphan", "foregroundDeletion"] {
             let result = reconcile(&deleted_child(identity, &[other, finalizer]));
@@ -173,16 +176,16 @@ fn deleted_child_stops_its_groups_while_only_another_program_keeps_it() {
 
 #[test]
 fn deleted_child_keeps_a_workload_that_is_orphaned_or_terminating_or_owns_a_claim() {
-    let lingering = || deleted_child("Ordinal", &["example.com/other"]);
+    let held_by_finalizer = || deleted_child("Ordinal", &["example.com/other"]);
     for sts in [
         leader_sts("demo").orphaned(),
         leader_sts("demo").terminating(),
     ] {
-        let mut snapshot = lingering();
+        let mut snapshot = held_by_finalizer();
         snapshot.leader_sts = Some(Arc::new(sts.build()));
         assert!(reconcile(&snapshot).writes().is_empty());
     }
-    let mut snapshot = lingering();
+    let mut snapshot = held_by_finalizer();
     let claim = leader_claim("demo").controlled_by("StatefulSet", "demo", "leaders");
     snapshot.claims = vec![Arc::new(claim.build())];
     assert!(reconcile(&snapshot).writes().is_empty());

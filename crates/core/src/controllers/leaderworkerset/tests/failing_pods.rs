@@ -9,10 +9,10 @@ use serde_json::{Value, json};
 use super::fixture::{Reconciled, Replicas, key_of, reconcile, running, store_status};
 use crate::cache::Cache;
 use crate::controllers::leaderworkerset::{LwsSnapshot, observe};
-use crate::disruption::moves::Moves;
-use crate::disruption::moves::tests::{cluster, movable};
 use crate::model::Pod;
 use crate::plan::events::EventType;
+use crate::policies::disruption::surge_evictions::SurgeEvictions;
+use crate::policies::disruption::surge_evictions::tests::{cluster, with_surge_eviction};
 use crate::status::conditions::{PODS_FAILING, RECONCILING, find};
 use crate::testing::{Builder, CacheExt, NOW, at, default_lws, demo, key, worker};
 
@@ -168,23 +168,25 @@ fn crashes_are_a_loop_only_if_the_current_revision_repeats_them_without_recoveri
 fn ordinal_spare_does_not_hide_the_crashes_of_a_desired_group() {
     let conditions = [
         condition("Available", "True", -800),
-        condition("Moving", "True", -50),
+        condition("SurgeEviction", "True", -50),
     ];
-    let set = movable(1).status(json!({"conditions": conditions})).build();
+    let set = with_surge_eviction(1)
+        .status(json!({"conditions": conditions}))
+        .build();
     for (groups, crashed, seconds, expected) in [
         ("loading ready", "0", [-20, -10], "CrashLoop"),
         ("loading just-ready", "0", [-20, -10], "CrashLoop"),
         // One crash is from before the move.
-        ("loading ready", "0", [-60, -10], "Moving"),
+        ("loading ready", "0", [-60, -10], "SurgeEviction"),
         // The group that crashed has recovered, or is only the spare.
-        ("just-ready ready", "0", [-20, -10], "Moving"),
-        ("loading just-ready", "1", [-20, -10], "Moving"),
-        ("ready@-50 loading", "1", [-20, -10], "Moving"),
+        ("just-ready ready", "0", [-20, -10], "SurgeEviction"),
+        ("loading just-ready", "1", [-20, -10], "SurgeEviction"),
+        ("ready@-50 loading", "1", [-20, -10], "SurgeEviction"),
     ] {
         let cache = cluster(&set, 1, groups);
         let mut snapshot = running(set.clone(), Replicas(2).partition(0), "");
         snapshot.leaders = cache.leaders_of(set.key()).cloned().collect();
-        snapshot.moves = Moves::observe(&set, &cache);
+        snapshot.surge_evictions = SurgeEvictions::observe(&set, &cache);
         for second in seconds {
             let mut failure = crash(&key_of(&set), second);
             failure["group"] = json!(crashed);
@@ -274,11 +276,14 @@ fn seconds_ago(seconds: i64) -> jiff::Timestamp {
 #[test]
 fn stuck_pod_is_named_a_minute_after_its_deadline_and_warned_of_once() {
     let running = worker("demo", 1, 2).on_node("n");
-    let lingering = running
+    let held_by_finalizer = running
         .clone()
         .phase("Failed")
         .metadata(json!({"finalizers": ["a.io/job"]}));
-    for (pod, remedy) in [(running, "reboot the node"), (lingering, "a.io/job")] {
+    for (pod, remedy) in [
+        (running, "reboot the node"),
+        (held_by_finalizer, "a.io/job"),
+    ] {
         let mut cache = Cache::default();
         cache.put(default_lws());
         cache.put(pod.clone());
@@ -329,7 +334,7 @@ fn failing_revision_is_named_with_its_remedy_if_an_older_one_has_worked() {
         let failing = json!([{"revision": key, "reason": "ImagePullError", "time": at(0)}]);
         let lws = demo()
             .spec(json!({"capacityPolicy": {}}))
-            .status(json!({"workingRevisions": working, "failingRevisions": failing}));
+            .status(json!({"everAvailableRevisions": working, "failingRevisions": failing}));
         let mut snapshot = running(lws.build(), Replicas(2).partition(0), "nn");
         snapshot.blocked_pods = vec![waiting("containerStatuses", "ImagePullBackOff").shared()];
 

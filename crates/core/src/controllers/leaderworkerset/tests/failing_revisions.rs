@@ -12,20 +12,20 @@ use crate::controllers::leaderworkerset::context::LwsContext;
 use crate::controllers::leaderworkerset::stop::cause::StopCause;
 use crate::controllers::leaderworkerset::template::selection::{TemplateSource, select};
 use crate::controllers::leaderworkerset::{LwsSnapshot, observe};
-use crate::disruption::moves::Moves;
-use crate::disruption::moves::tests::{cluster, movable};
 use crate::model::unsupported::Unsupported;
 use crate::model::{Lws, Pod, StatefulSet};
+use crate::policies::disruption::surge_evictions::SurgeEvictions;
+use crate::policies::disruption::surge_evictions::tests::{cluster, with_surge_eviction};
 use crate::status::template_check::Rejection;
 use crate::testing::*;
 
 fn set(failing: Value) -> Builder<Lws> {
-    movable(1)
+    with_surge_eviction(1)
         .max_surge(1)
         .max_unavailable(0)
         .spec(json!({"progressDeadlineSeconds": 900, "capacityPolicy": {}}))
         .status(json!({
-            "workingRevisions": ["old"], "failingRevisions": failing,
+            "everAvailableRevisions": ["old"], "failingRevisions": failing,
         }))
 }
 
@@ -138,17 +138,17 @@ fn slow_load_is_not_failing_while_a_quota_rejects_only_new_groups() {
 
 #[test]
 fn blocked_container_is_no_evidence_if_it_is_ignored_or_another_group_has_pulled_it() {
-    let untried = || set(json!([]));
-    let worked = untried().status(json!({"workingRevisions": ["new"]}));
+    let not_yet_scheduled = || set(json!([]));
+    let was_available = not_yet_scheduled().status(json!({"everAvailableRevisions": ["new"]}));
     let rule = json!({"action": "Ignore", "containerNames": ["c"]});
-    let ignoring = untried().spec(json!({"failurePolicy": {"rules": [rule]}}));
+    let ignoring = not_yet_scheduled().spec(json!({"failurePolicy": {"rules": [rule]}}));
     for (set, groups, expected) in [
-        (untried(), "new:unpullable new:pulling", true),
-        (untried(), "new:unpullable new:loading", false),
-        (untried(), "new:unpullable new:ready", false),
-        (untried(), "new:crashing new:loading", true),
-        (worked, "new:unpullable new:loading", true),
-        (untried(), "new:half-pulled", true),
+        (not_yet_scheduled(), "new:unpullable new:pulling", true),
+        (not_yet_scheduled(), "new:unpullable new:loading", false),
+        (not_yet_scheduled(), "new:unpullable new:ready", false),
+        (not_yet_scheduled(), "new:crashing new:loading", true),
+        (was_available, "new:unpullable new:loading", true),
+        (not_yet_scheduled(), "new:half-pulled", true),
         (ignoring, "new:half-pulled", false),
     ] {
         let is_failing = is_new_failing(&observed(set, groups), 0);
@@ -204,7 +204,7 @@ fn groups_that_were_ready_before_the_fault_end_it_once_no_other_group_can_start(
     for (ready, conditions, groups, expected) in [
         (1, "", "new:ready@5", false),
         (0, "", "new:ready@5", true),
-        (1, "Moving=True", "new:ready@5", true),
+        (1, "SurgeEviction=True", "new:ready@5", true),
         (1, "", "new:ready@5 new:loading", true),
         (1, "", "", true),
     ] {
@@ -233,7 +233,7 @@ fn failed_start_from_before_the_set_was_available_is_not_in_the_row() {
     for (unavailable_since, expected) in [(40, true), (41, false)] {
         let mut conditions = parse_conditions("Available=False");
         conditions[0].last_transition_time.0 = at(unavailable_since);
-        let status = json!({"workingRevisions": ["new"], "conditions": conditions});
+        let status = json!({"everAvailableRevisions": ["new"], "conditions": conditions});
         let set = set(json!([entry("other", "CrashLoop", 0)])).status(status);
         let mut snapshot = observed(set, "new:loading");
         for second in [50, 40] {
@@ -267,7 +267,7 @@ fn hung_group_releases_its_nodes_unless_the_old_revision_failed_first() {
 #[test]
 fn loading_old_group_is_not_broken_because_a_later_template_follows_its_failure() {
     let set = set(json!([entry("old", "CrashLoop", -1)]));
-    let idle = observed(set, "old:loading new:refused").idle_groups;
+    let idle = observed(set, "old:loading new:refused").non_serving_groups;
     assert!(!idle.are_all_broken("new", 1));
 }
 
@@ -302,7 +302,8 @@ fn old_group_that_goes_down_during_a_rollout_keeps_its_revision() {
 fn old_template_is_restored_only_for_a_sound_revision_that_lacks_groups() {
     let [old, new] = ["old", "new"].map(|it| entry(it, "CrashLoop", 0));
     let failing = || set(json!([new]));
-    let worked = |revisions: [&str; 2]| failing().status(json!({"workingRevisions": revisions}));
+    let was_available =
+        |revisions: [&str; 2]| failing().status(json!({"everAvailableRevisions": revisions}));
     let paused = failing().annotation(annotation::PAUSED, "true");
     for (case, set, groups, expected) in [
         ("whole", failing(), "old:ready", Some(false)),
@@ -311,10 +312,15 @@ fn old_template_is_restored_only_for_a_sound_revision_that_lacks_groups() {
         ("scaled up", failing().replicas(2), "old:ready", Some(true)),
         ("nothing fails", set(json!([])), "old:leaving", None),
         ("both fail", set(json!([old, new])), "old:leaving", None),
-        ("has worked", worked(["old", "new"]), "old:leaving", None),
+        (
+            "has worked",
+            was_available(["old", "new"]),
+            "old:leaving",
+            None,
+        ),
         (
             "two serve",
-            worked(["old", "other"]),
+            was_available(["old", "other"]),
             "old:leaving other:ready",
             None,
         ),
@@ -384,7 +390,7 @@ fn old_template_is_restored_for_a_spare_or_a_lasting_fault_until_it_fails_too() 
         entry("old", "CrashLoop", 10)
     ]));
     let other_target = set(json!([entry("other", "CrashLoop", 0)]));
-    for (set, template, spares, groups, second, expected) in [
+    for (set, template, eviction_surge, groups, second, expected) in [
         (failing(), "new", 0, "new:loading", 60, true),
         (failing(), "new", 0, "new:loading", 59, false),
         (other_target, "new", 0, "new:loading", 60, false),
@@ -396,11 +402,11 @@ fn old_template_is_restored_for_a_spare_or_a_lasting_fault_until_it_fails_too() 
         (both, "old", 0, "new:loading", 70, false),
     ] {
         let workload = leader_sts("demo").revision(template);
-        let workload = workload.annotation(annotation::SPARE_REPLICAS, spares);
+        let workload = workload.annotation(annotation::SURGE_EVICTION_REPLICAS, eviction_surge);
         let snapshot = observed_with(set, workload, groups);
         let context = LwsContext::new(&snapshot).unwrap();
         let is_restored = select(&context, None, at(second)).source == TemplateSource::Stable;
-        assert_eq!(is_restored, expected, "{spares} {groups} {second}");
+        assert_eq!(is_restored, expected, "{eviction_surge} {groups} {second}");
     }
 }
 
@@ -413,14 +419,14 @@ fn first_reason_that_applies_selects_the_template() {
     enum Reason {
         Unsupported,
         PausedAtZero,
-        FailingBesideSpare,
+        FailingBesideSurgeGroup,
         EvictionWaits,
         Rejected,
     }
     let precedence = [
         (Reason::Unsupported, PreviousBecauseUnsupported),
         (Reason::PausedAtZero, OldAtZeroReplicas(StopCause::Paused)),
-        (Reason::FailingBesideSpare, Stable),
+        (Reason::FailingBesideSurgeGroup, Stable),
         (
             Reason::EvictionWaits,
             PreviousDuringEviction {
@@ -436,7 +442,7 @@ fn first_reason_that_applies_selects_the_template() {
         let has = |reason| reasons.contains(&reason);
         let mut set = set(json!([]));
         let mut workload = leader_sts("demo").revision("old");
-        if has(Reason::FailingBesideSpare) {
+        if has(Reason::FailingBesideSurgeGroup) {
             set = set.status(json!({"failingRevisions": [entry("new", "CrashLoop", 0)]}));
         }
         if has(Reason::PausedAtZero) {
@@ -445,8 +451,9 @@ fn first_reason_that_applies_selects_the_template() {
         }
         let mut snapshot = observed_with(set, workload, "old:ready");
         if has(Reason::EvictionWaits) {
-            let set = movable(1).build();
-            snapshot.moves = Moves::observe(&set, &cluster(&set, 1, "ready@0 loading"));
+            let set = with_surge_eviction(1).build();
+            snapshot.surge_evictions =
+                SurgeEvictions::observe(&set, &cluster(&set, 1, "ready@0 loading"));
         }
         if has(Reason::Unsupported) {
             let stored = json!({"leaderWorkerTemplate": {"restartPolicy": "Future"}});

@@ -217,7 +217,10 @@ fn surge_lacks_room_only_if_its_new_groups_were_refused() {
         let snapshot = observe(&key("demo"), &cache).unwrap();
         let sts = snapshot.leader_sts.as_deref().unwrap();
         let state = sts_state(&snapshot, sts, limits_for(2), "new", NOW);
-        assert_eq!(state.surge_lacks_room, expected, "{pod:?} {conditions:?}");
+        assert_eq!(
+            state.surge_lacks_capacity, expected,
+            "{pod:?} {conditions:?}"
+        );
     }
 }
 
@@ -232,34 +235,40 @@ fn old_group_keeps_its_nodes_during_its_first_unready_minute() {
         let snapshot = observe(&key("demo"), &cache).unwrap();
         let sts = snapshot.leader_sts.as_deref().unwrap();
         let state = sts_state(&snapshot, sts, limits_for(2), "new", at(now));
-        assert_eq!(state.surge_lacks_room, wait.is_none(), "{created} {now}");
-        let delay = snapshot.idle_groups.requeue_after(at(now));
+        assert_eq!(
+            state.surge_lacks_capacity,
+            wait.is_none(),
+            "{created} {now}"
+        );
+        let delay = snapshot.non_serving_groups.requeue_after(at(now));
         assert_eq!(delay.map(|it| it.as_secs()), wait);
     }
 }
 
 #[test]
 fn missing_claim_of_the_surge_replaces_no_revision_that_has_worked() {
-    for (worked, expected) in [("old", false), ("new", true)] {
+    for (was_available, expected) in [("old", false), ("new", true)] {
         let mut cache = cluster("bbb bbb", &[("ReplicaFailure", "True", "ClaimMissing")]);
         let claims = json!({"resourceClaims": [{"name": "c", "resourceClaimTemplateName": "t"}]});
         cache.put(owned_leader(2).revision("new").spec(claims));
         let mut snapshot = observe(&key("demo"), &cache).unwrap();
-        Arc::make_mut(&mut snapshot.lws).status.working_revisions = vec![worked.to_owned()];
+        Arc::make_mut(&mut snapshot.lws)
+            .status
+            .ever_available_revisions = vec![was_available.to_owned()];
         let sts = snapshot.leader_sts.as_deref().unwrap();
         let state = sts_state(&snapshot, sts, limits_for(2), "new", NOW);
-        assert_eq!(state.surge_lacks_room, expected, "{worked}");
+        assert_eq!(state.surge_lacks_capacity, expected, "{was_available}");
     }
 }
 
 #[test]
 fn surge_group_without_room_is_reported_with_the_remedy() {
-    let moves = json!({"disruptionPolicy": {"waitForReplacementSeconds": 100}});
+    let surge_evictions = json!({"disruptionPolicy": {"waitForReplacementSeconds": 100}});
     for (replicas, spec, has_remedy) in [
         (1, json!({}), true),
         (2, json!({}), false),
         // Without a rollout, the second group is a spare.
-        (1, moves, false),
+        (1, surge_evictions, false),
     ] {
         let mut cache = cluster("bbb uuu", &[]);
         cache.put(demo().replicas(replicas).max_surge(1).spec(spec));
@@ -278,7 +287,7 @@ fn surge_group_without_room_is_reported_with_the_remedy() {
 #[test]
 fn only_a_lasting_rejection_moves_a_missing_leader_to_the_new_template() {
     let unreachable = "failed calling webhook \"policy\": timeout";
-    for (groups, conditions, message, worked, expected) in [
+    for (groups, conditions, message, was_available, expected) in [
         ("--- ---", vec![FAILING], "denied", "old", true),
         ("--- ---", vec![], "", "old", false),
         ("bbb ---", vec![FAILING], "denied", "old", false),
@@ -291,7 +300,7 @@ fn only_a_lasting_rejection_moves_a_missing_leader_to_the_new_template() {
         cache.put(leader_sts("demo").replicas(2).spec(strategy));
         let mut snapshot = observe(&key("demo"), &cache).unwrap();
         let status = &mut Arc::make_mut(&mut snapshot.lws).status;
-        status.working_revisions = vec![worked.to_owned()];
+        status.ever_available_revisions = vec![was_available.to_owned()];
         for condition in &mut status.conditions {
             condition.message = message.to_owned();
         }

@@ -293,10 +293,16 @@ fn group_that_counts_as_ready_does_not_give_way() {
     let snapshot = running(default_lws(), Replicas(2).partition(2), "Oo");
     let mut groups = groups::groups(&snapshot, &key_of(&snapshot.lws), |_| false, NOW);
     for group in &mut groups {
-        group.gives_way = true;
+        group.must_release_capacity = true;
     }
     let states = groups::states(&groups, 2);
-    assert_eq!([states[&0].gives_way, states[&1].gives_way], [false, true]);
+    assert_eq!(
+        [
+            states[&0].must_release_capacity,
+            states[&1].must_release_capacity
+        ],
+        [false, true]
+    );
 }
 
 #[test]

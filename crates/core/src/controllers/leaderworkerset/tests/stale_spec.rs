@@ -8,9 +8,9 @@ use super::fixture::{Replicas, reconcile, revision, running, steady_state, two_r
 use super::rollouts::applied;
 use crate::cache::Cache;
 use crate::controllers::leaderworkerset::LwsSnapshot;
-use crate::disruption::budget::DisruptionBudgets;
 use crate::model::Kind;
 use crate::plan::Reason;
+use crate::policies::disruption::budget::DisruptionBudgets;
 use crate::testing::{
     CacheExt, StepExt, assert_requires_current, default_lws, demo_with, executed,
 };

@@ -99,8 +99,8 @@ impl<'a> Completion<'a> {
         }
         // The target may only be restarting a group, so it makes room for no more than one.
         // Test: `paused_target_gives_up_at_most_one_group_while_its_router_is_down`.
-        let room = self.ceiling(role).saturating_sub(1);
-        needed.max(self.target_replicas(role).min(room))
+        let capacity = self.ceiling(role).saturating_sub(1);
+        needed.max(self.target_replicas(role).min(capacity))
     }
 
     /// Returns the groups of an empty role without which the target could not recover.

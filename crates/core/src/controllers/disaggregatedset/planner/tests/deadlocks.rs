@@ -2,7 +2,7 @@
 
 use crate::controllers::disaggregatedset::planner::RolloutDecision::Blocked;
 use crate::testing::slice::{
-    SliceModel, bootstrap, fallback, make_room, ordinary, ready, replicas, unblock,
+    SliceModel, bootstrap, fallback, ordinary, ready, release_capacity, replicas, unblock,
 };
 
 #[test]
@@ -91,7 +91,10 @@ fn only_group_of_a_role_is_retired_for_its_unschedulable_replacement() {
         .target(replicas([1, 1]).ready([0, 1]))
         .unschedulable_role(0)
         .at_standstill();
-    assert_eq!(slice.next_step(), make_room().old([0, 3]).target([1, 1]));
+    assert_eq!(
+        slice.next_step(),
+        release_capacity().old([0, 3]).target([1, 1])
+    );
 }
 
 #[test]

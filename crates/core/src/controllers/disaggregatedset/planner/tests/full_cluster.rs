@@ -5,8 +5,8 @@ use std::iter::zip;
 use fastrand::Rng;
 
 use crate::controllers::disaggregatedset::planner::RolloutDecision::{self, Blocked};
-use crate::controllers::disaggregatedset::planner::{DoubtfulGroups, StepKind};
-use crate::testing::slice::{SliceModel, make_room, ready, replicas};
+use crate::controllers::disaggregatedset::planner::{LeaderOnlyReadyGroups, StepKind};
+use crate::testing::slice::{SliceModel, ready, release_capacity, replicas};
 
 #[test]
 fn only_the_roles_without_a_ready_leader_give_way() {
@@ -15,18 +15,30 @@ fn only_the_roles_without_a_ready_leader_give_way() {
         .old(replicas([3, 1]).ready([3, 0]))
         .target(replicas([1, 1]));
     assert_eq!(slice.decision(), Blocked);
-    slice.giving_way = Some(0);
-    assert_eq!(slice.next_step(), make_room().old([3, 0]).target([1, 1]));
+    slice.reclaimable = Some(0);
+    assert_eq!(
+        slice.next_step(),
+        release_capacity().old([3, 0]).target([1, 1])
+    );
 
     let mut undone = slice.clone();
     undone.is_rollback = true;
-    assert_eq!(undone.next_step(), make_room().old([0, 0]).target([1, 1]));
+    assert_eq!(
+        undone.next_step(),
+        release_capacity().old([0, 0]).target([1, 1])
+    );
 
     let mut unready = slice.clone();
     unready.old[0][0].set_ready(0);
-    assert_eq!(unready.next_step(), make_room().old([0, 0]).target([1, 1]));
-    unready.old[0][0].doubtful.count = 3;
-    assert_eq!(unready.next_step(), make_room().old([3, 0]).target([1, 1]));
+    assert_eq!(
+        unready.next_step(),
+        release_capacity().old([0, 0]).target([1, 1])
+    );
+    unready.old[0][0].leader_only_ready.count = 3;
+    assert_eq!(
+        unready.next_step(),
+        release_capacity().old([3, 0]).target([1, 1])
+    );
 
     // A revision that serves is kept, whatever was observed about its pods.
     slice.old[0][1].set_ready(1);
@@ -38,7 +50,7 @@ fn old_groups_with_a_ready_leader_are_retired_only_down_to_the_floor() {
     // The role has 4 unready groups and a floor of 3.
     for (count, tail, expected) in [(0, 0, 0), (4, 0, 3), (2, 2, 2), (2, 1, 3)] {
         let mut slice = SliceModel::desired([4]).old(replicas([4]));
-        slice.old[0][0].doubtful = DoubtfulGroups { count, tail };
+        slice.old[0][0].leader_only_ready = LeaderOnlyReadyGroups { count, tail };
         assert_eq!(slice.next_step().old, [expected], "{count} {tail}");
     }
 }
@@ -48,16 +60,16 @@ fn only_old_group_makes_room_for_several_smaller_ones_if_the_limits_let_it_go() 
     let slice = SliceModel::desired([2, 2])
         .old(ready([1, 1]).baseline([1, 1]))
         .target(replicas([1, 1]));
-    let starved = slice.clone().unschedulable_role(0).unschedulable_role(1);
+    let unscheduled = slice.clone().unschedulable_role(0).unschedulable_role(1);
     assert_eq!(
-        starved.clone().at_standstill().next_step(),
-        make_room().old([0, 0]).target([1, 1])
+        unscheduled.clone().at_standstill().next_step(),
+        release_capacity().old([0, 0]).target([1, 1])
     );
     for waits in [
         slice.at_standstill(),
-        starved.clone(),
-        starved.clone().at_standstill().with_exiting_pod(),
-        starved.at_standstill().surge_only(1),
+        unscheduled.clone(),
+        unscheduled.clone().at_standstill().with_exiting_pod(),
+        unscheduled.at_standstill().surge_only(1),
     ] {
         assert_eq!(waits.decision(), Blocked, "{waits:?}");
     }
@@ -75,7 +87,7 @@ fn surge_group_gives_back_the_room_that_another_role_freed() {
     };
     assert_eq!(
         with_target(replicas([2, 2]).ready([2, 0])).next_step(),
-        make_room().old([2, 2]).target([1, 2])
+        release_capacity().old([2, 2]).target([1, 2])
     );
     let withdrawn = with_target(replicas([1, 2]).ready([1, 0]));
     assert_eq!(withdrawn.decision(), Blocked, "it does not come back");
@@ -101,7 +113,7 @@ fn surge_group_is_withdrawn_for_a_role_without_a_ready_new_group() {
     };
     assert_eq!(
         with_target(replicas([1, 3]).ready([0, 3])).next_step(),
-        make_room().old([1, 1]).target([1, 2])
+        release_capacity().old([1, 1]).target([1, 2])
     );
     let mut in_other_pool = with_target(replicas([1, 3]).ready([0, 3]));
     in_other_pool.roles[1].is_in_other_pool = true;

@@ -2,7 +2,7 @@
 
 use crate::controllers::disaggregatedset::planner::RolloutDecision::Blocked;
 use crate::controllers::disaggregatedset::planner::needed_max_unavailable;
-use crate::testing::slice::{SliceModel, bootstrap, make_room, ordinary, ready, replicas};
+use crate::testing::slice::{SliceModel, bootstrap, ordinary, ready, release_capacity, replicas};
 
 /// Builds one prefill group with the default limits, and one decode group that must stay available.
 fn llm_d() -> SliceModel {
@@ -30,23 +30,26 @@ fn role_of_one_group_exceeds_max_surge_to_keep_another_role_serving() {
 #[test]
 fn groups_within_max_surge_get_their_room_first() {
     let slice = llm_d().old(ready([1, 1])).target(replicas([0, 1]));
-    let mut untried = slice.clone();
-    untried.has_untried_role = true;
-    assert_eq!(untried.decision(), Blocked);
-    let starved = slice.unschedulable_role(1);
-    assert_eq!(starved.next_step(), bootstrap().old([1, 1]).target([1, 1]));
-    assert_eq!(starved.with_exiting_pod().decision(), Blocked);
+    let mut not_yet_scheduled = slice.clone();
+    not_yet_scheduled.has_role_awaiting_scheduler = true;
+    assert_eq!(not_yet_scheduled.decision(), Blocked);
+    let unscheduled = slice.unschedulable_role(1);
+    assert_eq!(
+        unscheduled.next_step(),
+        bootstrap().old([1, 1]).target([1, 1])
+    );
+    assert_eq!(unscheduled.with_exiting_pod().decision(), Blocked);
 }
 
 #[test]
 fn max_unavailable_of_zero_keeps_all_roles_serving_on_a_full_cluster() {
     for prefill in [1, 2] {
-        for (starved, new_ready) in [(0, [0, 1]), (1, [1, 0]), (0, [0, 0])] {
+        for (unscheduled, new_ready) in [(0, [0, 1]), (1, [1, 0]), (0, [0, 0])] {
             let slice = llm_d()
                 .old(ready([1, 1]))
                 .scaled_to([prefill, 1])
                 .target(replicas([1, 1]).ready(new_ready))
-                .unschedulable_role(starved)
+                .unschedulable_role(unscheduled)
                 .at_standstill();
             assert_eq!(slice.decision(), Blocked, "{slice:?}");
         }
@@ -67,19 +70,22 @@ fn old_revision_outlasts_an_unready_group_while_the_target_does_not_serve() {
 
 #[test]
 fn slice_stops_serving_only_once_waiting_cannot_bring_room() {
-    let starved = one_and_two().unschedulable_role(0).at_standstill();
+    let unscheduled = one_and_two().unschedulable_role(0).at_standstill();
     let mut queued = one_and_two().at_standstill();
     queued.has_queued_group = true;
-    for slice in [&starved, &queued] {
-        assert_eq!(slice.next_step(), make_room().old([0, 0]).target([1, 1]));
+    for slice in [&unscheduled, &queued] {
+        assert_eq!(
+            slice.next_step(),
+            release_capacity().old([0, 0]).target([1, 1])
+        );
     }
-    let mut untried = starved.clone();
-    untried.has_untried_role = true;
+    let mut not_yet_scheduled = unscheduled.clone();
+    not_yet_scheduled.has_role_awaiting_scheduler = true;
     for slice in [
         one_and_two().at_standstill(),
         one_and_two().unschedulable_role(0),
-        starved.with_exiting_pod(),
-        untried,
+        unscheduled.with_exiting_pod(),
+        not_yet_scheduled,
     ] {
         assert_eq!(slice.decision(), Blocked, "{slice:?}");
     }
@@ -116,14 +122,17 @@ fn failed_role_is_replaced_once_the_target_lacks_nothing_else() {
             .at_standstill()
     };
     let failed = with_ready([0, 1], [0, 1]);
-    assert_eq!(failed.next_step(), make_room().old([0, 0]).target([1, 1]));
+    assert_eq!(
+        failed.next_step(),
+        release_capacity().old([0, 0]).target([1, 1])
+    );
 
-    let (mut busy, mut doubtful) = (failed.clone(), failed);
+    let (mut busy, mut leader_only_ready) = (failed.clone(), failed);
     busy.has_newly_unready_group = true;
-    doubtful.old[0][0].doubtful.count = 1;
+    leader_only_ready.old[0][0].leader_only_ready.count = 1;
     for slice in [
         busy,
-        doubtful,
+        leader_only_ready,
         with_ready([0, 1], [0, 0]),
         with_ready([0, 1], [1, 0]),
         with_ready([1, 0], [1, 0]),
@@ -153,11 +162,11 @@ fn added_and_removed_roles_do_not_prevent_an_outage() {
 #[test]
 fn blocked_rollout_goes_on_with_the_max_unavailable_that_it_names() {
     let started = llm_d().old(ready([1, 1])).target(replicas([1, 1]));
-    let starved = started.clone().unschedulable_role(1).at_standstill();
+    let unscheduled = started.clone().unschedulable_role(1).at_standstill();
     for (mut slice, expected) in [
         (started.clone(), vec![(1, 1)]),
-        (starved.clone(), vec![(1, 1)]),
-        (starved.surge_only(1), vec![(0, 1), (1, 1)]),
+        (unscheduled.clone(), vec![(1, 1)]),
+        (unscheduled.surge_only(1), vec![(0, 1), (1, 1)]),
         (one_and_two(), vec![(1, 2)]),
     ] {
         assert_eq!(slice.decision(), Blocked, "{slice:?}");

@@ -103,7 +103,7 @@ fn broken_target_preserves_availability_and_can_be_replaced() {
         slice.old.truncate(1);
         let old_serving = |slice: &SliceModel| {
             let rows = Bounds::new(&slice.rollout(), None).rows;
-            Vec::from_iter(rows.iter().map(|row| row.inactive_serving))
+            Vec::from_iter(rows.iter().map(|row| row.other_old_serving))
         };
         let before = old_serving(&slice);
         let bounds = Bounds::new(&slice.rollout(), Some(0));
@@ -445,7 +445,7 @@ fn assert_invariants(before: &SliceModel, step: &ReplicaStep, seed: u64) {
             "seed {seed}: {before:?} {step:?}"
         );
     }
-    if Bounds::new(&rollout, step.active).allows_outage {
+    if Bounds::new(&rollout, step.retiring).allows_outage {
         return;
     }
     for (now, was) in zip(&after.old, &before.old) {
@@ -466,15 +466,15 @@ fn is_incomplete(revision: &[ReplicaCounts]) -> bool {
 /// Asserts that no newer revision could have been retired instead. Revisions with ready groups are
 /// compared only with each other, and so are those without.
 fn assert_retirement_order(rollout: &SliceRollout, step: &ReplicaStep, seed: u64) {
-    let Some(active) = step.active else {
+    let Some(retiring) = step.retiring else {
         return;
     };
     let has_ready = |index: usize| rollout.old[index].iter().any(|old| old.ready > 0);
-    for newer in (0..active).filter(|newer| has_ready(*newer) == has_ready(active)) {
+    for newer in (0..retiring).filter(|newer| has_ready(*newer) == has_ready(retiring)) {
         let bounds = Bounds::new(rollout, Some(newer));
         assert_eq!(
             retire::next_replicas(rollout, &bounds),
-            bounds.active_replicas(),
+            bounds.retiring_replicas(),
             "wrong retirement order, seed {seed}: {rollout:?} {step:?}"
         );
     }
@@ -483,11 +483,14 @@ fn assert_retirement_order(rollout: &SliceRollout, step: &ReplicaStep, seed: u64
 /// Asserts that, once new groups are ready, each role is at its floor or no worse off than before.
 fn assert_available(before: &SliceModel, mut after: SliceModel, step: &ReplicaStep, seed: u64) {
     mark_all_ready(&mut after);
-    let [was, now] = [before, &after].map(|slice| Bounds::new(&slice.rollout(), step.active).rows);
+    let [was, now] =
+        [before, &after].map(|slice| Bounds::new(&slice.rollout(), step.retiring).rows);
     for (was, now) in zip(was, now) {
-        let required = was.floor.min(was.active_serving + was.serving_elsewhere());
+        let required = was
+            .floor
+            .min(was.retiring_serving + was.serving_elsewhere());
         assert!(
-            now.active_serving + now.serving_elsewhere() >= required,
+            now.retiring_serving + now.serving_elsewhere() >= required,
             "too few serving groups, seed {seed}: {before:?} {step:?}"
         );
     }

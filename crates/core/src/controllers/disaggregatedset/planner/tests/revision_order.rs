@@ -28,7 +28,7 @@ fn old_revision_without_ready_groups_retires_before_a_newer_one() {
         .max_unavailable(1)
         .old(ready([1]))
         .old(replicas([1]));
-    assert_eq!(slice.next_step().active, Some(1));
+    assert_eq!(slice.next_step().retiring, Some(1));
 }
 
 #[test]

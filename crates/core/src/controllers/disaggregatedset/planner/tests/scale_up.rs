@@ -3,7 +3,7 @@
 use crate::controllers::disaggregatedset::planner::RolloutDecision::Blocked;
 use crate::controllers::disaggregatedset::planner::Violation;
 use crate::controllers::disaggregatedset::planner::check::check;
-use crate::testing::slice::{SliceModel, make_room, ordinary, ready, replicas};
+use crate::testing::slice::{SliceModel, ordinary, ready, release_capacity, replicas};
 
 #[test]
 fn only_an_immediate_scale_up_adds_groups_while_new_ones_are_unready() {
@@ -65,7 +65,7 @@ fn immediate_scale_up_gives_back_the_room_that_another_role_freed() {
     };
     assert_eq!(
         with_target(replicas([7, 1]).ready([7, 0])).next_step(),
-        make_room().old([1, 2]).target([2, 1])
+        release_capacity().old([1, 2]).target([2, 1])
     );
     let withdrawn = with_target(replicas([2, 1]).ready([2, 0]));
     assert_eq!(withdrawn.decision(), Blocked, "they do not come back");

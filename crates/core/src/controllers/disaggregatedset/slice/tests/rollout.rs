@@ -221,7 +221,7 @@ fn making_room_emits_an_event() {
         []
     );
     let slice_plan = plan(&slice.at_standstill().with_children());
-    let event = SliceEvent::MakingRoom {
+    let event = SliceEvent::ReleasingCapacity {
         retired: Vec::new(),
         withdrawn: vec!["a".to_owned()],
         cannot_serve: false,
@@ -317,7 +317,7 @@ fn terminating_old_child_is_not_deleted_again() {
 #[test]
 fn target_without_children_is_not_a_rollback() {
     let slice = surging([2]).old(ready([2])).with_children();
-    assert_eq!(planner_input(&slice).1.unwrap().given_up, 0);
+    assert_eq!(planner_input(&slice).1.unwrap().rolled_back, 0);
 }
 
 #[test]

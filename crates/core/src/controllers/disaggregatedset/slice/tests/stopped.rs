@@ -38,7 +38,7 @@ fn slice_that_is_not_scaled_keeps_its_groups_and_needs_no_requeue() {
 fn only_a_missed_deadline_lets_the_first_new_child_be_created() {
     for (stop, expected) in [
         (SliceStop::Paused, vec![]),
-        (SliceStop::AwaitingTurn, vec![]),
+        (SliceStop::AwaitingOtherSlices, vec![]),
         (SliceStop::AwaitingTarget, vec![create("a", 0, 4)]),
     ] {
         let slice = stopped(SliceModel::template_change([4]), stop);

@@ -149,8 +149,10 @@ fn paused_set_shrinks_its_idle_replica_set_before_its_deployment() {
     assert_eq!(shrinking.body("ReplicaSet")["spec"]["replicas"], 0);
     assert_eq!(shrinking.body("Deployment")["spec"]["replicas"], 4);
     let steps = shrinking.plan.plan.steps;
-    assert_requires_current(Kind::LeaderWorkerSet, &steps, Reason::ReplicaSetIdle);
-    let shrink = steps.iter().find(|it| it.reason == Reason::ReplicaSetIdle);
+    assert_requires_current(Kind::LeaderWorkerSet, &steps, Reason::ReplicaSetUnready);
+    let shrink = steps
+        .iter()
+        .find(|it| it.reason == Reason::ReplicaSetUnready);
     assert!(matches!(
         &shrink.unwrap().intent,
         Intent::Patch { precondition, .. } if precondition.resource_version.is_some()

@@ -17,11 +17,11 @@ use super::*;
 use crate::cache::Cache;
 use crate::controllers::hash_leaders::LeaderState;
 use crate::controllers::leaderworkerset::hash::replacement::{
-    ReplacementInput, places, unreplaced_groups,
+    ReplacementInput, start_decisions, unreplaced_groups,
 };
 use crate::controllers::leaderworkerset::start::Start::{self, Now, Wait};
 use crate::controllers::leaderworkerset::start::WaitReason::{
-    OldGroupTerminating, RestartBackoff, Surplus, Yielded,
+    OldGroupTerminating, Reclaimed, RestartBackoff, Surplus,
 };
 use crate::controllers::leaderworkerset::tests::fixture;
 use crate::testing::{CacheExt, NOW};
@@ -46,10 +46,10 @@ fn decide_by_name(
         min_ready: replicas.saturating_sub(2),
         stuck: stuck.map(|pod| pod.key()).collect(),
         policy,
-        yielded: [].into(),
+        reclaimed: [].into(),
         unreplaced: &[],
     };
-    let mut decisions: Vec<_> = places(&input, |_| false)
+    let mut decisions: Vec<_> = start_decisions(&input, |_| false)
         .into_iter()
         .map(|(leader, decision)| (leader.key().name.to_string(), decision))
         .collect();
@@ -120,7 +120,7 @@ fn one_replica<'a>(pods: &'a [Arc<Pod>], unreplaced: &'a [String]) -> Replacemen
         min_ready: 0,
         stuck: [].into(),
         policy: PostTermination,
-        yielded: [].into(),
+        reclaimed: [].into(),
         unreplaced,
     }
 }
@@ -141,7 +141,7 @@ fn replacement_waits_only_for_the_group_that_it_replaces() {
     ] {
         let pods = [leaving(), rest].concat();
         let input = one_replica(&pods, &unreplaced);
-        assert_eq!(places(&input, |_| false)[0].1, expected);
+        assert_eq!(start_decisions(&input, |_| false)[0].1, expected);
         assert_eq!(unreplaced_groups(&input, 1), unreplaced);
     }
     assert!(unreplaced_groups(&one_replica(&[ready("c")], &unreplaced), 1).is_empty());
@@ -153,13 +153,13 @@ fn group_whose_place_is_vacant_gets_a_replacement() {
         .terminating()
         .metadata(serde_json::json!({"finalizers": ["foregroundDeletion"]}))
         .shared();
-    for (pods, places, expected) in [
+    for (pods, start_decisions, expected) in [
         (vec![terminating("a")], 1, ""),
         (vec![terminating("a"), ready("b")], 2, ""),
         (vec![exhausted("a", 0), ready("b")], 1, ""),
         (vec![failed, terminating("b"), terminating("c")], 1, "b c"),
     ] {
-        let keys = unreplaced_groups(&one_replica(&pods, &[]), places);
+        let keys = unreplaced_groups(&one_replica(&pods, &[]), start_decisions);
         assert_eq!(keys.join(" "), expected, "{pods:?}");
     }
 }
@@ -241,10 +241,10 @@ fn leader_removed_from_its_replica_set_is_replaced() {
             min_ready: 2,
             stuck: [].into(),
             policy: PostTermination,
-            yielded: [].into(),
+            reclaimed: [].into(),
             unreplaced: &[],
         };
-        places(&input, |_| false).remove(0).1
+        start_decisions(&input, |_| false).remove(0).1
     };
     assert_eq!(decision(detached.shared()), Now);
     assert_eq!(decision(admitted("c")), Wait(Surplus));
@@ -253,22 +253,26 @@ fn leader_removed_from_its_replica_set_is_replaced() {
 #[test]
 fn each_yielded_group_blocks_one_leader() {
     let (live, leaving) = (admitted("yielded"), terminating("yielded"));
-    let lingering = hash_leader("yielded")
+    let held_by_finalizer = hash_leader("yielded")
         .terminating()
         .phase("Failed")
         .metadata(serde_json::json!({"finalizers": ["example.com/job"]}))
         .shared();
     let gated = [gated("first", 1), gated("second", 2)];
-    for (policy, yielded_leader, expected) in [
+    for (policy, reclaimed_leader, expected) in [
         (PostTermination, Some(&live), [Now, Now]),
-        (PostTermination, Some(&leaving), [Now, Wait(Yielded)]),
-        (PostTermination, Some(&lingering), [Now, Wait(Yielded)]),
-        (PostTermination, None, [Now, Wait(Yielded)]),
+        (PostTermination, Some(&leaving), [Now, Wait(Reclaimed)]),
+        (
+            PostTermination,
+            Some(&held_by_finalizer),
+            [Now, Wait(Reclaimed)],
+        ),
+        (PostTermination, None, [Now, Wait(Reclaimed)]),
         (Immediate, Some(&live), [Now, Now]),
-        (Immediate, Some(&leaving), [Now, Wait(Yielded)]),
-        (Immediate, None, [Now, Wait(Yielded)]),
+        (Immediate, Some(&leaving), [Now, Wait(Reclaimed)]),
+        (Immediate, None, [Now, Wait(Reclaimed)]),
     ] {
-        let pods: Vec<_> = gated.iter().chain(yielded_leader).cloned().collect();
+        let pods: Vec<_> = gated.iter().chain(reclaimed_leader).cloned().collect();
         let input = ReplacementInput {
             pods: &pods,
             revision: REVISION,
@@ -277,14 +281,14 @@ fn each_yielded_group_blocks_one_leader() {
             min_ready: 3,
             stuck: [].into(),
             policy,
-            yielded: [("yielded", REVISION)].into(),
+            reclaimed: [("yielded", REVISION)].into(),
             unreplaced: &[],
         };
-        let decisions: Vec<_> = places(&input, |_| false)
+        let decisions: Vec<_> = start_decisions(&input, |_| false)
             .into_iter()
             .map(|(_, it)| it)
             .collect();
-        assert_eq!(decisions, expected, "{policy:?} {yielded_leader:?}");
+        assert_eq!(decisions, expected, "{policy:?} {reclaimed_leader:?}");
     }
 }
 
@@ -310,11 +314,11 @@ fn failed_old_group_is_replaced_while_the_rollout_is_stuck() {
             min_ready: 3,
             stuck: [].into(),
             policy: PostTermination,
-            yielded: [].into(),
+            reclaimed: [].into(),
             unreplaced: &[],
         };
         assert_eq!(
-            places(&input, |_| false)[0].1,
+            start_decisions(&input, |_| false)[0].1,
             decision,
             "new group ready: {is_new_ready}"
         );
@@ -327,16 +331,19 @@ fn yield_delays_only_a_leader_of_its_revision() {
         gated("new", 1),
         labeled(gated("old", 2), label::REVISION, "r0"),
     ];
-    for (revision, new, old) in [(REVISION, Wait(Yielded), Now), ("r0", Now, Wait(Yielded))] {
+    for (revision, new, old) in [
+        (REVISION, Wait(Reclaimed), Now),
+        ("r0", Now, Wait(Reclaimed)),
+    ] {
         let input = ReplacementInput {
             max_groups: 2,
             min_ready: 1,
             stuck: [].into(),
-            yielded: [("yielded", revision)].into(),
+            reclaimed: [("yielded", revision)].into(),
             ..one_replica(&pods, &[])
         };
         assert_eq!(
-            places(&input, |_| false),
+            start_decisions(&input, |_| false),
             [(&pods[0], new), (&pods[1], old)]
         );
     }

@@ -6,9 +6,9 @@ use super::reconcile::{hash_lws, running};
 use super::*;
 use crate::cache::Cache;
 use crate::controllers::leaderworkerset::LwsSnapshot;
-use crate::controllers::leaderworkerset::snapshot::idle_groups::IdleGroups;
+use crate::controllers::leaderworkerset::snapshot::non_serving_groups::NonServingGroups;
 use crate::controllers::leaderworkerset::tests::fixture::{reconcile, revision};
-use crate::room::Shortages;
+use crate::policies::capacity::Shortages;
 use crate::testing::{CacheExt, node};
 
 /// Returns the Deployment's `maxUnavailable` for an LWS with 4 replicas and `maxUnavailable: 25%`.
@@ -111,7 +111,8 @@ fn rollback_removes_failed_groups_for_a_restored_one_that_has_no_room() {
             cache.put(pod);
         }
         let shortages = Shortages::observe(&snapshot.lws, &cache);
-        snapshot.idle_groups = IdleGroups::observe(&snapshot.lws, &shortages, &[], &cache);
+        snapshot.non_serving_groups =
+            NonServingGroups::observe(&snapshot.lws, &shortages, &[], &cache);
         let actual = max_unavailable(&snapshot);
         assert_eq!(actual, expected, "{pods} {unschedulable}");
     }
@@ -119,11 +120,16 @@ fn rollback_removes_failed_groups_for_a_restored_one_that_has_no_room() {
 
 #[test]
 fn rollback_lowers_the_floor_to_the_groups_that_are_available() {
-    for (unconfirmed, expected) in [(vec!["g0"], json!(3)), (vec!["g0", "g1"], json!("25%"))] {
+    for (not_yet_available, expected) in [(vec!["g0"], json!(3)), (vec!["g0", "g1"], json!("25%"))]
+    {
         let mut snapshot = with_two_revisions("2 ready, 1 unready, 1 unready-outdated", 2);
-        for &group in &unconfirmed {
+        for &group in &not_yet_available {
             snapshot.availability.0.insert(group.into(), None);
         }
-        assert_eq!(max_unavailable(&snapshot), expected, "{unconfirmed:?}");
+        assert_eq!(
+            max_unavailable(&snapshot),
+            expected,
+            "{not_yet_available:?}"
+        );
     }
 }

@@ -32,8 +32,8 @@ fn groups(codes: &str, exhausted: &[u32]) -> Vec<OrdinalGroup> {
                 (false, _) => Health::Down,
             },
             is_exhausted: exhausted.contains(&index),
-            is_given_up: false,
-            gives_way: false,
+            was_rolled_back: false,
+            must_release_capacity: false,
         })
         .collect()
 }

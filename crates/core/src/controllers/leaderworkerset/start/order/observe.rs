@@ -16,8 +16,8 @@ use crate::cache::Cache;
 use crate::controllers::leaderworkerset::limits::RolloutLimits;
 use crate::model::numbers::{count, unsigned};
 use crate::model::{Ds, GroupView, IntOrPercent, Lws, Members, Placement, Pod, Round, state};
+use crate::policies::capacity::{Lack, Shortage};
 use crate::resources::requests::devices;
-use crate::room::{Lack, Shortage};
 use crate::status::conditions::{UPDATE_IN_PROGRESS, find_true};
 
 /// A leader that is bound this soon after the start of a rollout did not wait for an old pod's
@@ -96,8 +96,11 @@ impl Scope {
                 let sts = cache.stateful_set(lws.key())?;
                 // A move is not a rollout, so its spares must not delay the recovery of a group.
                 // Test: `spare_groups_delay_no_recovery`.
-                let is_move = state::spare_replicas(&sts.meta) > 0;
-                (&sts.meta, !is_move && sts.replicas > lws.spec.replicas())
+                let is_surge_eviction = state::surge_eviction_replicas(&sts.meta) > 0;
+                (
+                    &sts.meta,
+                    !is_surge_eviction && sts.replicas > lws.spec.replicas(),
+                )
             }
             GroupIdentity::Hash => (&cache.deployment(lws.key())?.meta, false),
         };
@@ -138,7 +141,7 @@ impl Scope {
             freed: freed_by_role(child, &old, cache),
             reused_indexes: 0,
             role_limit: other_roles
-                .filter(|other| needs_room(other, &old, cache))
+                .filter(|other| needs_capacity(other, &old, cache))
                 .filter_map(|other| {
                     let limit = limit_from_role(child, other, cache)?;
                     Some((limit, other.meta.label(ds_label::ROLE).into()))
@@ -168,7 +171,7 @@ fn freed_by_role(child: &Lws, old: &[&Lws], cache: &Cache) -> u32 {
 
 /// Returns whether a new child lacks groups. One that has them all may be waiting for another role
 /// to catch up. Test: `role_waits_neither_for_one_that_is_ready_nor_for_another_slice`.
-fn needs_room(child: &Lws, old: &[&Lws], cache: &Cache) -> bool {
+fn needs_capacity(child: &Lws, old: &[&Lws], cache: &Cache) -> bool {
     match child.spec.replicas() {
         // The children are scaled one after the other, so its first groups are about to follow.
         // Test: `role_leaves_the_room_of_one_that_has_yet_to_be_scaled_up`.
@@ -349,7 +352,7 @@ impl StartedGroups {
                 }
             }
         }
-        if awaiting_leader > 0 && had_spare_room(lws, groups) {
+        if awaiting_leader > 0 && had_free_capacity(lws, groups) {
             counts.placed += awaiting_leader;
         } else {
             counts.pending += awaiting_leader;
@@ -368,7 +371,7 @@ impl StartedGroups {
 /// loaded. Always waiting for that would cancel the surge. Never waiting would let the leaders take
 /// the nodes of each other's workers.
 /// Test: `loading_leader_delays_the_next_group_only_on_a_full_cluster`.
-fn had_spare_room(lws: &Lws, groups: &[Members]) -> bool {
+fn had_free_capacity(lws: &Lws, groups: &[Members]) -> bool {
     let began = match find_true(&lws.status.conditions, UPDATE_IN_PROGRESS) {
         Some(updating) => Some(updating.last_transition_time.0),
         // The child of a DisaggregatedSet is created for its rollout.
@@ -378,12 +381,12 @@ fn had_spare_room(lws: &Lws, groups: &[Members]) -> bool {
         (Some(began), Some(bound)) => bound.duration_since(began).abs() <= IMMEDIATE_BINDING,
         _ => false,
     };
-    groups.iter().any(is_immediate) && leader_needs_worker_room(lws)
+    groups.iter().any(is_immediate) && leader_needs_worker_capacity(lws)
 }
 
 /// Returns whether the leader requests every kind of device that the workers do. Otherwise it
 /// finds a node on a full cluster too, and its binding says nothing about spare room.
-fn leader_needs_worker_room(lws: &Lws) -> bool {
+fn leader_needs_worker_capacity(lws: &Lws) -> bool {
     let template = &lws.spec.leader_worker_template;
     let leader = devices(template.leader_template());
     let mut needed = devices(&template.worker_template).into_keys();

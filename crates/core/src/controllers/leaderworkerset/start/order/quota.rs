@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::StartOrder;
 use super::observe::NewTemplate;
 use crate::cache::Cache;
-use crate::model::state::yields;
+use crate::model::state::reclaims;
 use crate::model::{Lws, Placement};
 use crate::plan::denial::LEADER_DENIAL;
 
@@ -37,11 +37,11 @@ fn lacks_startable_leader(lws: &Lws, cache: &Cache) -> bool {
 
 /// Returns whether `lws` has yielded while a set that takes part in yielding exceeds a quota.
 /// Test: `replacement_of_a_yielded_group_is_denied_while_a_quota_is_exceeded`.
-pub(crate) fn has_yielded_quota(lws: &Lws, cache: &Cache) -> bool {
-    yields::read(lws).is_some_and(|status| !status.groups.is_empty())
+pub(crate) fn has_reclaimed_quota(lws: &Lws, cache: &Cache) -> bool {
+    reclaims::read(lws).is_some_and(|status| !status.groups.is_empty())
         && cache
             .leader_worker_sets_in(&lws.key().namespace)
-            .any(|set| set.exceeds_quota() && yields::deadline(set).is_some())
+            .any(|set| set.exceeds_quota() && reclaims::deadline(set).is_some())
 }
 
 /// The pod webhook's denial of leaders that would only wait, and use quota that others need.
@@ -50,16 +50,16 @@ pub struct LeaderDenial {
     /// The template of a rollout whose next group waits for its order.
     in_order: Option<NewTemplate>,
     /// The revisions of the groups that have yielded their quota.
-    yielded: Vec<String>,
+    reclaimed: Vec<String>,
 }
 
 impl LeaderDenial {
     /// Returns the denial that is in force for `lws` at `now`.
     pub fn of(lws: &Lws, cache: &Cache, now: Timestamp) -> Self {
         let mut denial = Self::default();
-        if has_yielded_quota(lws, cache) {
-            let groups = yields::in_round(lws, now);
-            denial.yielded = groups.map(|group| group.revision.clone()).collect();
+        if has_reclaimed_quota(lws, cache) {
+            let groups = reclaims::in_round(lws, now);
+            denial.reclaimed = groups.map(|group| group.revision.clone()).collect();
         }
         // If the next group may start, or a started one lacks a volume and can be overtaken, a
         // missing leader may be the only one that can use the room.
@@ -85,7 +85,7 @@ impl LeaderDenial {
         let is_controller = |owner: &Value| owner.get("controller") == Some(&Value::Bool(true));
         let label = |key: &str| labels.get(key).and_then(Value::as_str).unwrap_or_default();
         let would_wait = self.in_order.as_ref().is_some_and(|it| it.matches(label))
-            || self.yielded.iter().any(|it| it == label(label::REVISION));
+            || self.reclaimed.iter().any(|it| it == label(label::REVISION));
         (would_wait && owners.iter().any(is_controller)).then_some(LEADER_DENIAL)
     }
 }

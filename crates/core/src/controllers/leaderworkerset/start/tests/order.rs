@@ -220,7 +220,7 @@ fn spare_groups_delay_no_recovery() {
     let mut cache = cluster(set("a", 1, 1), "g bbu bbb bbb bbb");
     assert_eq!(started(&cache), "");
     let workload = leader_sts("a").revision("new").replicas(5);
-    cache.put(workload.annotation(annotation::SPARE_REPLICAS, 1));
+    cache.put(workload.annotation(annotation::SURGE_EVICTION_REPLICAS, 1));
     assert_eq!(started(&cache), "0");
 }
 

@@ -167,14 +167,17 @@ fn leader_waits_while_the_leader_workload_is_deleted() {
     );
 }
 
-fn with_yields(yields: Value) -> Builder<Lws> {
+fn with_reclaims(reclaims: Value) -> Builder<Lws> {
     let policy = json!({"capacityPolicy": {"schedulingDeadlineSeconds": 60}});
-    only_group().spec(policy).status(json!({"yields": yields}))
+    only_group()
+        .spec(policy)
+        .status(json!({"reclaims": reclaims}))
 }
 
 #[test]
 fn replacement_of_a_yielded_group_waits_until_the_entry_or_the_policy_ends() {
-    let set = with_yields(json!({"groups": [{"group": "0", "leaderUID": "earlier", "time": NOW}]}));
+    let set =
+        with_reclaims(json!({"groups": [{"group": "0", "leaderUID": "earlier", "time": NOW}]}));
     let cache = cluster(set.clone(), "g");
     assert_waits(&cache, "yielded room");
     // The entry has expired, or its time is implausible.
@@ -192,13 +195,14 @@ fn domain_that_was_too_small_meets_no_preference_of_the_replacement() {
     const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";
     let not = |key: &str, value: &str| json!({"key": key, "operator": "NotIn", "values": [value]});
     let (zone, rack) = (not("zone", "z"), not("rack", "r1"));
-    let suspect = not("metadata.name", "a");
+    let avoided_node = not("metadata.name", "a");
     let term = |preference: serde_json::Value| json!({"weight": 100, "preference": preference});
     let own = term(json!({"matchExpressions": [zone]}));
     let own_elsewhere = term(json!({"matchExpressions": [zone, rack]}));
-    let healthy = term(json!({"matchFields": [suspect]}));
-    let healthy_elsewhere = term(json!({"matchFields": [suspect], "matchExpressions": [rack]}));
-    let too_large = term(json!({"matchFields": vec![suspect; 100]}));
+    let healthy = term(json!({"matchFields": [avoided_node]}));
+    let healthy_elsewhere =
+        term(json!({"matchFields": [avoided_node], "matchExpressions": [rack]}));
+    let too_large = term(json!({"matchFields": vec![avoided_node; 100]}));
     let elsewhere = json!({"weight": 50, "preference": {"matchExpressions": [rack]}});
     for (terms, seconds, patched) in [
         (json!(null), 0, json!([elsewhere])),
@@ -214,7 +218,7 @@ fn domain_that_was_too_small_meets_no_preference_of_the_replacement() {
         ),
         (json!([own]), 600, json!(null)),
     ] {
-        let set = with_yields(json!({"releaseTime": NOW, "avoidedDomains": ["r1"]}));
+        let set = with_reclaims(json!({"roundEndTime": NOW, "avoidedDomains": ["r1"]}));
         let mut cache = cluster(set, "g");
         let leader = gated().annotation(annotation::EXCLUSIVE_TOPOLOGY, "rack");
         cache.put(leader.spec(json!({"affinity": {"nodeAffinity": {PREFERRED: terms}}})));
@@ -227,7 +231,7 @@ fn domain_that_was_too_small_meets_no_preference_of_the_replacement() {
 #[test]
 fn replacement_of_a_yielded_group_is_denied_while_a_quota_is_exceeded() {
     let entry = json!({"group": "0", "revision": "new", "leaderUID": "earlier", "time": NOW});
-    let set = with_yields(json!({"groups": [entry]}));
+    let set = with_reclaims(json!({"groups": [entry]}));
     let is_denied = |cache: &Cache, leader: Builder<Pod>, seconds| {
         let denial = LeaderDenial::of(cache.lws(&key("a")).unwrap(), cache, at(seconds));
         denial.message_for(&leader.json()).is_some()

@@ -152,7 +152,7 @@ fn unready_updated_group_needs_no_on_delete() {
 
 #[test]
 fn unready_old_groups_are_replaced_in_place_if_the_surge_lacks_room() {
-    for (groups, partition, surge_lacks_room, expected) in [
+    for (groups, partition, surge_lacks_capacity, expected) in [
         ("oooon", 4, false, (5, vec![])),
         ("oooon", 4, true, (4, vec![3])),
         ("oooo-", 4, true, (4, vec![3])),
@@ -166,7 +166,7 @@ fn unready_old_groups_are_replaced_in_place_if_the_surge_lacks_room() {
     ] {
         let current = StsState {
             replicas: u32::try_from(groups.len()).unwrap(),
-            surge_lacks_room,
+            surge_lacks_capacity,
             ..four_groups(partition)
         };
         let (limits, states) = (config(4, 0, 1).limits(), states(groups));
@@ -178,14 +178,14 @@ fn unready_old_groups_are_replaced_in_place_if_the_surge_lacks_room() {
 
 #[test]
 fn only_a_group_that_gives_way_is_replaced_below_the_floor() {
-    for (groups, giving_way, expected) in [
+    for (groups, reclaimable, expected) in [
         ("ooon", None, vec![]),
         ("ooon", Some(0), vec![0]),
         ("OoOn", Some(1), vec![1]),
     ] {
         let (limits, mut states) = (config(4, 0, 1).limits(), states(groups));
-        if let Some(group) = giving_way.and_then(|index| states.get_mut(&index)) {
-            group.gives_way = true;
+        if let Some(group) = reclaimable.and_then(|index| states.get_mut(&index)) {
+            group.must_release_capacity = true;
         }
         let current = StsState {
             replicas: 4,
@@ -198,9 +198,9 @@ fn only_a_group_that_gives_way_is_replaced_below_the_floor() {
 
 #[test]
 fn rollout_of_broken_groups_begins_without_surge() {
-    for (are_idle_groups_broken, replicas) in [(false, 5), (true, 4)] {
+    for (are_non_serving_groups_broken, replicas) in [(false, 5), (true, 4)] {
         let current = StsState {
-            are_idle_groups_broken,
+            are_non_serving_groups_broken,
             ..four_groups(0)
         };
         let limits = config(4, 0, 1).limits();
@@ -230,7 +230,7 @@ fn old_group_with_a_ready_leader_is_replaced_only_within_the_limits() {
     ] {
         let current = StsState {
             replicas: u32::try_from(groups.len()).unwrap(),
-            surge_lacks_room: groups.len() == 5 && groups.ends_with('n'),
+            surge_lacks_capacity: groups.len() == 5 && groups.ends_with('n'),
             ..four_groups(partition)
         };
         let (limits, states) = (config(4, max_unavailable, 1).limits(), states(groups));

@@ -1,0 +1,361 @@
+//! Decides, over all slices, whose rollout may continue.
+//!
+//! `maxConcurrentSliceUpdates` gives out that many *turns*. A slice takes one when it gets children
+//! of the target revision, and returns it once only the target is left and serves. A pause or a
+//! missed deadline also stops slices that have their turn.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::iter::zip;
+use std::sync::Arc;
+
+use jiff::Timestamp;
+use lws_api::disaggregatedset::DisaggregatedSetSpec;
+
+use super::revisions::Revisions;
+use super::running;
+use super::state::{Slice, SliceStop};
+use super::units;
+use crate::model::{IntOrPercent, Round, is_rollback};
+
+/// The settings and the state that can stop a rollout. The default stops none.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct SlicePacing {
+    /// The user has paused the rollout.
+    pub is_paused: bool,
+    /// See [`SliceStop::AwaitingTarget`].
+    pub awaits_target: bool,
+    /// No slice has begun, and none may until a move has ended.
+    pub awaits_surge_eviction: bool,
+    /// `maxConcurrentSliceUpdates`, in slices; `None` if there is no limit.
+    pub max_updating: Option<usize>,
+}
+
+impl SlicePacing {
+    /// Returns the pacing that follows from the spec alone. A limit is at least 1, also if it is
+    /// malformed.
+    pub fn from_spec(spec: &DisaggregatedSetSpec) -> Self {
+        let slices = u32::try_from(spec.slices()).unwrap_or_default();
+        let max_updating = spec.max_concurrent_slice_updates.as_ref().map(|value| {
+            let limit = IntOrPercent::resolve(value, slices, Round::Down).unwrap_or_default();
+            usize::try_from(limit.max(1)).unwrap_or(usize::MAX)
+        });
+        Self {
+            max_updating,
+            ..Self::default()
+        }
+    }
+}
+
+/// The decision for all slices. They are named by their position in the input.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SliceConcurrency {
+    /// The reason why the rollout of a slice is stopped, for those where it is.
+    pub stops: BTreeMap<usize, SliceStop>,
+    /// The slices that wait for their turn, in the order in which they will get it.
+    pub queue: Vec<usize>,
+    /// The slice and the old revision from which a stopped slice copies the children that it lacks.
+    pub copy_source: Option<(usize, Arc<str>)>,
+}
+
+impl SliceConcurrency {
+    /// Decides for `slices`, whose `stop` is ignored.
+    pub fn decide(slices: &[Slice], pacing: SlicePacing) -> Self {
+        if pacing == SlicePacing::default() {
+            return Self::default();
+        }
+        let first_created = first_created(slices);
+        let all_progress: Vec<SliceProgress> = slices
+            .iter()
+            .map(|slice| SliceProgress::new(slice, &first_created))
+            .collect();
+        let copy_source = copy_source(slices, &all_progress, &first_created);
+        let queue = if pacing.is_paused || pacing.awaits_surge_eviction {
+            Vec::new()
+        } else {
+            queue(&all_progress, pacing)
+        };
+
+        let serves_anywhere = all_progress.iter().any(|slice| slice.target_serves);
+        let mut stops = BTreeMap::new();
+        for (index, slice) in all_progress.iter().enumerate() {
+            if slice.has_nothing_to_replace() || (slice.is_empty() && copy_source.is_none()) {
+                continue;
+            }
+            let stop = if pacing.is_paused {
+                SliceStop::Paused
+            } else if pacing.awaits_surge_eviction
+                || queue.contains(&index)
+                || (pacing.awaits_target && slice.is_empty())
+            {
+                SliceStop::AwaitingOtherSlices
+            } else if pacing.awaits_target && slice.may_be_broken(serves_anywhere) {
+                SliceStop::AwaitingTarget
+            } else {
+                continue;
+            };
+            stops.insert(index, stop);
+        }
+        Self {
+            stops,
+            queue,
+            copy_source,
+        }
+    }
+}
+
+/// The progress of one slice in the rollout.
+struct SliceProgress {
+    target_children: TargetChildren,
+    target_groups: TargetGroups,
+    /// The target serves in this slice.
+    target_serves: bool,
+    /// The number of its old revisions.
+    old_revisions: usize,
+    /// An old revision has replicas.
+    has_old_groups: bool,
+    direction: Direction,
+    /// The revisions that serve; `None` while that is unknown.
+    serving: Option<BTreeSet<Arc<str>>>,
+}
+
+/// The roles for which a slice has a child of the target revision.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum TargetChildren {
+    NoRole,
+    SomeRoles,
+    AllRoles,
+}
+
+impl TargetChildren {
+    fn of(slice: &Slice, revisions: &Revisions<'_>) -> Self {
+        let mut roles = slice.roles.iter();
+        if revisions.target.is_empty() {
+            Self::NoRole
+        } else if roles.all(|role| revisions.target.contains_key(&role.role)) {
+            Self::AllRoles
+        } else {
+            Self::SomeRoles
+        }
+    }
+}
+
+/// The state of the groups that those children ask for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum TargetGroups {
+    /// All are available, or there are no such children.
+    Settled,
+    /// One is not known to be available, or a stopped rollout has lost all of them to a scale-down.
+    /// Either way, the target has yet to show that it works.
+    Starting,
+    /// Some find no room, and none is loading.
+    WaitingForCapacity,
+}
+
+impl TargetGroups {
+    fn of(revisions: &Revisions<'_>) -> Self {
+        let target = || revisions.target.values();
+        let is_scaled_away = !revisions.target.is_empty()
+            && !revisions.old.is_empty()
+            && target().all(|child| child.replicas == 0 && child.initial == Some(0));
+        let are_available =
+            target().all(|child| child.counts.map_or(0, |it| it.committed) >= child.replicas);
+        if are_available && !is_scaled_away {
+            Self::Settled
+        } else if target().any(|child| child.has_unschedulable_pod)
+            && !target().any(|child| child.has_loading_group)
+        {
+            Self::WaitingForCapacity
+        } else {
+            Self::Starting
+        }
+    }
+}
+
+#[derive(Clone, Copy)]
+enum Direction {
+    Forward,
+    /// See [`is_rollback`].
+    Rollback {
+        /// `maxUnavailable` lets the rollback stop all groups of a role.
+        may_go_down: bool,
+    },
+}
+
+impl SliceProgress {
+    fn new(slice: &Slice, first_created: &FirstCreated<'_>) -> Self {
+        let revisions = Revisions::new(slice);
+        let by_age = running::by_age(slice, &revisions);
+        let units = units::list(slice, &revisions);
+        let serving: Option<BTreeSet<Arc<str>>> =
+            running::count(slice, &by_age, &units).map(|running| {
+                zip(&by_age, &running.revisions)
+                    .filter(|(_, counts)| running.serves(counts))
+                    .map(|(children, _)| children.revision.clone())
+                    .collect()
+            });
+        let created = |revision| first_created.get(revision).copied().flatten();
+        let old = revisions.old.iter().map(|old| created(old.revision));
+        let direction = if is_rollback(old, created(&slice.revision)) {
+            let may_go_down = units
+                .iter()
+                .any(|unit| (1..=unit.limits.max_unavailable).contains(&unit.desired));
+            Direction::Rollback { may_go_down }
+        } else {
+            Direction::Forward
+        };
+        Self {
+            target_children: TargetChildren::of(slice, &revisions),
+            target_groups: TargetGroups::of(&revisions),
+            old_revisions: revisions.old.len(),
+            has_old_groups: revisions.old.iter().any(|old| !old.is_retired()),
+            direction,
+            target_serves: serving
+                .as_ref()
+                .is_some_and(|serving| serving.contains(&slice.revision)),
+            serving,
+        }
+    }
+
+    fn has_begun(&self) -> bool {
+        self.target_children != TargetChildren::NoRole
+    }
+
+    /// Checks whether the slice was just added.
+    fn is_empty(&self) -> bool {
+        !self.has_begun() && self.old_revisions == 0
+    }
+
+    fn wants_to_update(&self) -> bool {
+        !self.has_begun() && self.old_revisions > 0
+    }
+
+    /// Checks whether the slice counts against `maxConcurrentSliceUpdates`. An updated slice counts
+    /// while it cannot serve. Otherwise a revision that fails late would take down one slice after
+    /// another. Test: `slices_wait_while_others_use_all_turns`.
+    fn is_updating(&self) -> bool {
+        !self.wants_to_update() && (self.old_revisions > 0 || !self.target_serves)
+    }
+
+    /// Checks whether the target has taken over, so that a stop would protect nothing.
+    /// Test: `pause_stops_every_slice_that_has_something_to_replace`.
+    fn has_nothing_to_replace(&self) -> bool {
+        self.has_begun()
+            && (self.old_revisions == 0 || (!self.has_old_groups && self.target_serves))
+    }
+
+    /// Checks whether the target itself may be why the slice makes no progress. A target that
+    /// serves in some slice and only lacks room is not broken, and would never get that room if it
+    /// were stopped.
+    /// Test: `missed_deadline_does_not_stop_a_revision_that_serves_and_only_lacks_room`.
+    fn may_be_broken(&self, serves_anywhere: bool) -> bool {
+        if self.target_children != TargetChildren::AllRoles {
+            return true;
+        }
+        match self.target_groups {
+            TargetGroups::Settled => false,
+            TargetGroups::Starting => true,
+            TargetGroups::WaitingForCapacity => !serves_anywhere,
+        }
+    }
+
+    fn is_down(&self) -> bool {
+        self.serving.as_ref().is_some_and(BTreeSet::is_empty)
+    }
+}
+
+/// Returns the slices that must wait before they begin, in the order in which they will.
+fn queue(slices: &[SliceProgress], pacing: SlicePacing) -> Vec<usize> {
+    let mut candidates: Vec<(usize, &SliceProgress)> = slices
+        .iter()
+        .enumerate()
+        .filter(|(_, slice)| slice.wants_to_update())
+        .collect();
+    // Slices that do not serve come first, then those of an interrupted rollout.
+    candidates.sort_by_key(|(_, slice)| (!slice.is_down(), slice.old_revisions == 1));
+
+    let starts_anywhere = slices
+        .iter()
+        .any(|it| it.target_groups != TargetGroups::Settled);
+    let serves_anywhere = slices.iter().any(|slice| slice.target_serves);
+    let updating = slices.iter().filter(|slice| slice.is_updating()).count();
+    let limit = pacing.max_updating.unwrap_or(usize::MAX);
+    let mut free = limit.saturating_sub(updating);
+    let mut intact = candidates
+        .iter()
+        .filter(|(_, slice)| !slice.is_down())
+        .count();
+    let mut queue = Vec::new();
+    for (index, slice) in candidates {
+        // After a missed deadline the target may be broken, so no slice begins while groups of the
+        // target are starting.
+        // Test: `missed_deadline_stops_a_slice_until_its_new_groups_are_ready`.
+        let may_begin = if pacing.awaits_target && starts_anywhere {
+            false
+        } else if let Direction::Rollback { may_go_down } = slice.direction
+            && (serves_anywhere || slice.is_down() || !may_go_down || intact > 1)
+        {
+            // A rollback begins without a turn. Only the last slice that serves waits, until the
+            // restored revision serves elsewhere.
+            // Test: `rollback_waits_only_if_it_would_stop_the_last_slice_that_serves`.
+            true
+        } else if slice.is_down() && (serves_anywhere || !starts_anywhere) {
+            // A slice that does not serve begins without a turn, unless the target is still
+            // starting and serves nowhere. The target may then be broken, and a slice that has only
+            // lost a pod would give up the revision with which it can recover.
+            // Test: `slice_that_cannot_serve_needs_no_turn_unless_the_target_is_on_trial`.
+            true
+        } else {
+            free > 0
+        };
+        if may_begin {
+            free = free.saturating_sub(1);
+            intact -= usize::from(!slice.is_down());
+        } else {
+            queue.push(index);
+        }
+    }
+    queue
+}
+
+/// The creation time of the first child of each revision.
+type FirstCreated<'a> = BTreeMap<&'a Arc<str>, Option<Timestamp>>;
+
+fn first_created(slices: &[Slice]) -> FirstCreated<'_> {
+    let mut times = FirstCreated::new();
+    for child in slices.iter().flat_map(|slice| &slice.children) {
+        let first = times.entry(&child.revision).or_insert(child.created);
+        *first = (*first).min(child.created);
+    }
+    times
+}
+
+/// Picks the slice and revision from which missing children are copied: the longest-running
+/// revision that serves, or else the longest-running one, in the slice that has most of its
+/// children. Returns `None` if that is the target.
+fn copy_source(
+    slices: &[Slice],
+    all_progress: &[SliceProgress],
+    first_created: &FirstCreated<'_>,
+) -> Option<(usize, Arc<str>)> {
+    let mut candidates = Vec::new();
+    for (index, (slice, progress)) in zip(slices, all_progress).enumerate() {
+        let mut sizes: BTreeMap<&Arc<str>, usize> = BTreeMap::new();
+        for child in slice.children.iter().filter(|child| !child.is_terminating) {
+            *sizes.entry(&child.revision).or_default() += 1;
+        }
+        for (revision, children) in sizes {
+            let serving = progress.serving.as_ref();
+            let is_down = serving.is_some_and(|serving| !serving.contains(revision));
+            let created = first_created.get(revision).copied().flatten();
+            let is_target = *revision == slice.revision;
+            let rank = (is_down, created, is_target, Reverse(children));
+            candidates.push((rank, index, revision));
+        }
+    }
+    let ((_, _, is_target, _), index, revision) = candidates.into_iter().min()?;
+    if is_target {
+        return None;
+    }
+    Some((index, revision.clone()))
+}

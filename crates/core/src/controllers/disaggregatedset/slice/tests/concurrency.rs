@@ -1,0 +1,210 @@
+//! The slices whose rollout may continue.
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+use serde_json::json;
+
+use super::*;
+
+/// Builds a slice of two roles with one group each for every word:
+///
+/// - `empty` has no children.
+/// - `old` serves with the old revision, and `down` has lost a group of it.
+/// - `trial` has replaced its groups with new ones that do not serve.
+/// - `unscheduled` is like `trial`, but the new groups find no room. In `loading`, only one finds none.
+/// - `ready` has new groups that serve, next to the old ones.
+/// - `updated` serves with the target alone, and `failed` has lost a group of it.
+fn slices(states: &str) -> Vec<Slice> {
+    let slice = |state: &str| {
+        let (serving, broken) = (ready([1, 1]), replicas([1, 1]).ready([0, 1]));
+        let model = SliceModel::desired([1, 1]);
+        let mut slice = match state {
+            "empty" | "old" => model.old(serving),
+            "down" => model.old(broken),
+            "trial" | "failed" => model.old(ready([0, 0])).target(broken),
+            "loading" => model
+                .old(ready([0, 0]))
+                .target(broken)
+                .unschedulable_role(0),
+            "starved" => model
+                .old(ready([0, 0]))
+                .target(broken)
+                .unschedulable_role(0)
+                .at_standstill(),
+            "ready" | "updated" => model.old(serving.clone()).target(serving),
+            _ => panic!("unknown state {state}"),
+        }
+        .with_children();
+        if matches!(state, "empty" | "updated" | "failed") {
+            slice.children.retain(|child| &*child.revision == "2");
+        }
+        slice
+    };
+    states.split(' ').map(slice).collect()
+}
+
+fn at_most(slices: usize) -> SlicePacing {
+    SlicePacing {
+        max_updating: Some(slices),
+        ..SlicePacing::default()
+    }
+}
+
+#[test]
+fn slices_wait_while_others_use_all_turns() {
+    for (states, limit, waiting) in [
+        ("old old old", 1, vec![1, 2]),
+        ("old old old", 2, vec![2]),
+        ("trial old old", 1, vec![1, 2]),
+        ("ready old old", 1, vec![1, 2]),
+        ("updated old old", 1, vec![2]),
+        ("failed old old", 1, vec![1, 2]),
+        ("old old empty", 1, vec![0, 1]),
+        ("trial trial old", 1, vec![2]),
+    ] {
+        let concurrency = SliceConcurrency::decide(&slices(states), at_most(limit));
+        assert_eq!(concurrency.queue, waiting, "{states}");
+        assert_eq!(
+            Vec::from_iter(concurrency.stops.into_keys()),
+            waiting,
+            "{states}"
+        );
+    }
+}
+
+#[test]
+fn room_is_split_if_several_slices_hold_a_part_and_lack_the_rest() {
+    for (states, expected) in [
+        ("starved starved old", true),
+        ("starved old", false),
+        ("starved trial", false),
+    ] {
+        assert_eq!(have_split_capacity(&slices(states)), expected, "{states}");
+    }
+}
+
+#[test]
+fn slice_that_cannot_serve_needs_no_turn_unless_the_target_is_on_trial() {
+    for (states, waiting) in [
+        ("down down down", vec![]),
+        ("old down down", vec![0]),
+        ("ready old down", vec![1]),
+        ("trial old down", vec![2, 1]),
+    ] {
+        let concurrency = SliceConcurrency::decide(&slices(states), at_most(1));
+        assert_eq!(concurrency.queue, waiting, "{states}");
+    }
+}
+
+#[test]
+fn rollback_waits_only_if_it_would_stop_the_last_slice_that_serves() {
+    for (states, max_unavailable, waiting) in [
+        ("old old updated", 1, vec![]),
+        ("down down trial", 1, vec![]),
+        ("old old trial", 0, vec![]),
+        ("old old trial", 1, vec![1]),
+        ("trial old trial", 1, vec![1]),
+    ] {
+        let mut slices = slices(states);
+        slices[2].child("2-a").created = Some(Timestamp::UNIX_EPOCH);
+        for role in slices.iter_mut().flat_map(|slice| &mut slice.roles) {
+            role.units[0].limits.max_unavailable = max_unavailable;
+        }
+        let concurrency = SliceConcurrency::decide(&slices, at_most(1));
+        assert_eq!(concurrency.queue, waiting, "{states}");
+    }
+}
+
+#[test]
+fn return_to_an_earlier_bad_revision_is_no_rollback_for_slices_that_never_left_the_good_one() {
+    let mut slices = slices("trial old old");
+    let mut later = slices[0].child("2-a").clone();
+    (later.name, later.revision) = ("3-a".into(), "3".into());
+    later.created = Some(Timestamp::MAX);
+    slices[0].children.push(later);
+    assert_eq!(SliceConcurrency::decide(&slices, at_most(1)).queue, [1, 2]);
+}
+
+#[test]
+fn pause_stops_every_slice_that_has_something_to_replace() {
+    let pacing = SlicePacing {
+        is_paused: true,
+        ..SlicePacing::default()
+    };
+    let concurrency =
+        SliceConcurrency::decide(&slices("updated ready trial old down empty"), pacing);
+    let expected: BTreeMap<_, _> = (1..=5).map(|index| (index, SliceStop::Paused)).collect();
+    assert_eq!(concurrency.stops, expected);
+    assert_eq!(concurrency.copy_source, Some((1, "1".into())));
+}
+
+#[test]
+fn missed_deadline_stops_a_slice_until_its_new_groups_are_ready() {
+    let pacing = SlicePacing {
+        awaits_target: true,
+        ..SlicePacing::default()
+    };
+    let concurrency = SliceConcurrency::decide(&slices("trial ready old empty"), pacing);
+    let expected = [
+        (0, SliceStop::AwaitingTarget),
+        (2, SliceStop::AwaitingOtherSlices),
+        (3, SliceStop::AwaitingOtherSlices),
+    ];
+    assert_eq!(concurrency.stops, BTreeMap::from(expected));
+}
+
+#[test]
+fn missed_deadline_does_not_stop_a_revision_that_serves_and_only_lacks_room() {
+    let pacing = SlicePacing {
+        awaits_target: true,
+        ..SlicePacing::default()
+    };
+    for (states, is_stopped) in [
+        ("starved updated", false),
+        ("starved failed", true),
+        ("loading updated", true),
+    ] {
+        let concurrency = SliceConcurrency::decide(&slices(states), pacing);
+        assert_eq!(concurrency.stops.contains_key(&0), is_stopped, "{states}");
+    }
+}
+
+#[test]
+fn limit_rounds_down_but_is_at_least_one() {
+    for (value, expected) in [
+        (json!(null), None),
+        (json!(2), Some(2)),
+        (json!("50%"), Some(2)),
+        (json!("1%"), Some(1)),
+        (json!("many"), Some(1)),
+    ] {
+        let spec = json!({"slices": 5, "maxConcurrentSliceUpdates": value});
+        let pacing = SlicePacing::from_spec(&serde_json::from_value(spec).unwrap());
+        assert_eq!(pacing.max_updating, expected, "{value}");
+    }
+}
+
+#[test]
+fn rollout_that_missed_its_deadline_returns_from_0_replicas_on_the_old_revision() {
+    let pacing = SlicePacing {
+        awaits_target: true,
+        ..SlicePacing::default()
+    };
+    let mut slice = SliceModel::desired([4])
+        .old(ready([3]))
+        .target(replicas([1]))
+        .with_children();
+    for (desired, expected) in [(0, [0, 0]), (0, [0, 0]), (4, [4, 0]), (4, [4, 0])] {
+        slice.roles[0].replicas = desired;
+        slice.roles[0].units[0].replicas = desired;
+        let concurrency = SliceConcurrency::decide(std::slice::from_ref(&slice), pacing);
+        slice.stop = concurrency.stops.get(&0).copied();
+        assert_eq!(slice.stop, Some(SliceStop::AwaitingTarget));
+        slice.reconcile();
+        assert_eq!(
+            ["1-a", "2-a"].map(|name| slice.child(name).replicas),
+            expected
+        );
+    }
+}

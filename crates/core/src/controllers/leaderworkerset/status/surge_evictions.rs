@@ -1,0 +1,244 @@
+//! Reports the [moves](crate::policies::disruption::surge_evictions) of a LeaderWorkerSet.
+
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use lws_api::names::label;
+
+use super::summary::{AVAILABLE, NOT_DEGRADED, StatusSummary, UPDATING};
+use crate::controllers::leaderworkerset::snapshot::LwsSnapshot;
+use crate::model::numbers::count;
+use crate::model::{Cause, Lws};
+use crate::plan::events::{Action, Event};
+use crate::policies::disruption::surge_evictions::{
+    EvictionCandidate, SurgeEvictionStage, SurgeEvictions,
+};
+use crate::resources::int32;
+use crate::status::conditions::{ConditionDetail, SURGE_EVICTION, announce, set_or_remove};
+use crate::status::message::with_detail;
+
+const TIMED_OUT: &str = "ReplacementTimedOut";
+
+/// Adds the moves to `summary`.
+///
+/// A move is not a fault. While enough groups are available, the set therefore has exactly its
+/// desired counts, which deployment tools, autoscalers and a DisaggregatedSet compare with the
+/// spec.
+pub(super) fn summarize(
+    summary: StatusSummary,
+    snapshot: &LwsSnapshot,
+    revision_key: &str,
+    now: Timestamp,
+) -> StatusSummary {
+    let surge_evictions = &snapshot.surge_evictions;
+    let desired = int32(summary.desired);
+    let updated = surge_evictions
+        .available(now)
+        .filter(|group| group.leader.meta.label(label::REVISION) == revision_key);
+    let has_enough_available = count(updated) >= summary.desired.max(1)
+        && !summary.is_degraded
+        && !summary.conditions.contains(&UPDATING);
+    // The counts still include a spare for a while after the workload was scaled down.
+    let is_settled = summary.conditions.contains(&AVAILABLE)
+        && [summary.replicas, summary.ready, summary.updated] == [desired; 3];
+    let is_finishing = surge_evictions.eviction_surge > 0
+        || (snapshot.lws.has_surge_eviction() && has_enough_available && !is_settled);
+    let oldest = surge_evictions
+        .marked(now)
+        .find_map(|it| describe(surge_evictions, it, now));
+    let has_waiting_eviction = surge_evictions
+        .marked(now)
+        .any(|it| it.is_available(now) && !it.has_drain_ended);
+    // More nodes are no remedy for a missing claim, which the message names below.
+    let scheduling = summary.causes.scheduling.as_ref();
+    let lacks_claim = scheduling.is_some_and(|pod| matches!(pod.cause, Cause::Claim(_)));
+    let (reason, mut message) = match oldest {
+        // The missing group uses up a user's own budget, so the eviction can wait for good. Test:
+        // `drain_that_a_pending_index_holds_up_is_reported`.
+        Some((reason, message)) => match describe_stand_in(surge_evictions, now) {
+            Some(stand_in) if has_waiting_eviction && !lacks_claim => {
+                (reason, with_detail(&message, &stand_in))
+            }
+            Some(_) | None => (reason, message),
+        },
+        None if is_finishing => ("FinishingReplacement", describe_end(surge_evictions, now)),
+        None => return summary,
+    };
+    if let Some(pod) = scheduling {
+        message = with_detail(&message, &pod.message);
+    }
+    let surge_eviction = Some((reason, message));
+    if !has_enough_available {
+        return StatusSummary {
+            surge_eviction,
+            ..summary
+        };
+    }
+    // A Hash group has no index, and any of them can stay.
+    let staying = surge_evictions
+        .available(now)
+        .filter(|group| group.index < Some(surge_evictions.desired));
+    StatusSummary {
+        relies_on_surge_group: count(staying) < surge_evictions.desired,
+        has_waiting_eviction,
+        replicas: desired,
+        ready: desired,
+        available: desired,
+        updated: desired,
+        conditions: vec![AVAILABLE, NOT_DEGRADED],
+        surge_eviction,
+        ..summary
+    }
+}
+
+/// Returns the reason and message for a marked group, or `None` if it has left as planned.
+fn describe(
+    surge_evictions: &SurgeEvictions,
+    group: &EvictionCandidate,
+    now: Timestamp,
+) -> Option<(&'static str, String)> {
+    let (name, wait) = (&group.leader.key().name, surge_evictions.wait.as_secs());
+    let is_waiting = surge_evictions.time_left(group, now)?.is_positive();
+    if group.has_drain_ended && surge_evictions.eviction_surge == 0 {
+        return None;
+    }
+    // An eviction can follow the end of the wait before a reconcile has reported that.
+    if group.leader.meta.is_terminating()
+        && (is_waiting || count(surge_evictions.available(now)) >= surge_evictions.desired)
+    {
+        return None;
+    }
+    Some(
+        if surge_evictions.stage(&group.leader, now) == Some(SurgeEvictionStage::Replaced) {
+            let message = format!("A replacement of group {name} is available");
+            ("ReplacementReady", message)
+        } else if is_waiting {
+            (
+                "WaitingForReplacement",
+                describe_wait(surge_evictions, group)?,
+            )
+        } else if group.leader.meta.is_terminating() {
+            let mut message = format!(
+                "Group {name} was evicted, because no replacement became available within {wait}s"
+            );
+            if is_down(surge_evictions) {
+                message.push_str(", and no group is serving");
+            }
+            (TIMED_OUT, message)
+        } else if let Some(reason) = surge_evictions.reason_to_stay(&group.leader) {
+            (TIMED_OUT, format!("An eviction waits, because {reason}"))
+        } else {
+            let message = format!(
+                "No replacement of group {name} became available within {wait}s, so only the \
+             disruption budget protects the group"
+            );
+            (TIMED_OUT, message)
+        },
+    )
+}
+
+/// Describes the wait of a marked group. It names the end as a time, which needs no updates. Test:
+/// `drain_without_room_is_reported_with_its_cost`.
+fn describe_wait(surge_evictions: &SurgeEvictions, group: &EvictionCandidate) -> Option<String> {
+    let (name, wait) = (&group.leader.key().name, surge_evictions.wait.as_secs());
+    let Some(capacity) = surge_evictions.surge_group_lacks() else {
+        return Some(format!(
+            "The eviction of group {name} waits up to {wait}s for a replacement"
+        ));
+    };
+    let end = group.marked_at?.checked_add(surge_evictions.wait).ok()?;
+    let cost = if surge_evictions.depends_on_surge_group {
+        format!("the eviction of group {name} waits without a time limit")
+    } else if surge_evictions.has_one_group {
+        format!("the model stops at {end:.0}, when its only group {name} is evicted")
+    } else {
+        format!("group {name} can be evicted without a replacement from {end:.0}")
+    };
+    Some(format!(
+        "The spare has no {capacity}, so {cost}. Add {capacity} for one group, or cancel the drain"
+    ))
+}
+
+fn is_down(surge_evictions: &SurgeEvictions) -> bool {
+    surge_evictions.desired > 0
+        && surge_evictions
+            .groups
+            .iter()
+            .all(|it| it.available_at.is_none())
+}
+
+/// Describes a move for which no eviction waits. Test: `end_of_a_move_says_what_serves_and_why`.
+fn describe_end(surge_evictions: &SurgeEvictions, now: Timestamp) -> String {
+    if is_down(surge_evictions) {
+        // A group that can load is the first to serve again.
+        let next = surge_evictions
+            .groups
+            .iter()
+            .min_by_key(|it| (it.cannot_return_at.is_some(), !it.is_placed));
+        return match next {
+            Some(group) => format!("No group is serving, because {}", why_down(group, now)),
+            None => "No group is serving, because none has been created yet".to_owned(),
+        };
+    }
+    if let Some(message) = describe_stand_in(surge_evictions, now) {
+        return message;
+    }
+    let is_lost =
+        |group: &&EvictionCandidate| group.cannot_return_at.is_some_and(|time| time <= now);
+    match surge_evictions.groups.iter().find(is_lost) {
+        Some(group) => format!("The set needs a spare, because {}", why_down(group, now)),
+        None => "The set is returning to its desired replicas after a move".to_owned(),
+    }
+}
+
+/// Says why an Ordinal spare serves in place of a desired group, or returns `None` if none does.
+fn describe_stand_in(surge_evictions: &SurgeEvictions, now: Timestamp) -> Option<String> {
+    let is_surge_group = |group: &EvictionCandidate| group.index >= Some(surge_evictions.desired);
+    if !surge_evictions.available(now).any(is_surge_group) {
+        return None;
+    }
+    let mut down = surge_evictions
+        .groups
+        .iter()
+        .filter(|it| it.available_at.is_none());
+    let group = down.find(|it| !is_surge_group(it))?;
+    Some(format!("A spare serves, because {}", why_down(group, now)))
+}
+
+/// Says why a group is not serving, with the remedy if it needs one.
+fn why_down(group: &EvictionCandidate, now: Timestamp) -> String {
+    let state = if group.leader.is_exhausted() {
+        "has exhausted its restart budget. Run `kubectl lws recover`"
+    } else if group.cannot_return_at.is_some_and(|time| time <= now) {
+        "has a pod that is stuck or on a lost node. See the condition PodsStuck or NodeLost"
+    } else if group.leader.meta.is_terminating() {
+        "is terminating"
+    } else if group.is_unschedulable {
+        "has no nodes. Add nodes, or uncordon the drained ones"
+    } else {
+        "is not ready"
+    };
+    format!("group {} {state}", group.leader.key().name)
+}
+
+/// Sets or removes the `SurgeEviction` condition. Returns an event if it has changed.
+pub(super) fn report(
+    lws: &Lws,
+    summary: &StatusSummary,
+    conditions: &mut Vec<Condition>,
+    now: Timestamp,
+) -> Option<Event> {
+    let generation = lws.meta.generation;
+    let Some((reason, message)) = &summary.surge_eviction else {
+        set_or_remove(conditions, SURGE_EVICTION, None, generation, now);
+        return None;
+    };
+    let detail = ConditionDetail::new(reason, message);
+    if !announce(conditions, SURGE_EVICTION, true, &detail, generation, now) {
+        return None;
+    }
+    Some(if *reason == TIMED_OUT {
+        Event::warning(lws, reason, Action::Wait, detail.message)
+    } else {
+        Event::normal(lws, reason, Action::Wait, detail.message)
+    })
+}

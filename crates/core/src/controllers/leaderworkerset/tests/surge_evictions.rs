@@ -1,0 +1,516 @@
+//! The spare groups and the status of a set with `waitForReplacementSeconds`. See [`cluster`] for
+//! the notation of groups.
+
+use lws_api::leaderworkerset::GroupIdentity;
+use lws_api::names::{annotation, ds_label, label};
+use serde_json::json;
+
+use super::fixture::{Reconciled, as_stored, key_of, reconcile, running};
+use crate::controllers::leaderworkerset::eviction_surge::{for_hash, for_ordinal};
+use crate::controllers::leaderworkerset::limits::RolloutLimits;
+use crate::controllers::leaderworkerset::{LwsSnapshot, observe};
+use crate::model::Lws;
+use crate::model::numbers::unsigned;
+use crate::plan::Reason;
+use crate::policies::disruption::surge_evictions::SurgeEvictions;
+use crate::policies::disruption::surge_evictions::tests::{
+    cluster, reporting, with_surge_eviction,
+};
+use crate::resources::leader_deployment::{DeploymentParameters, leader_deployment};
+use crate::resources::leader_template::LeaderTemplate;
+use crate::status::conditions::{AVAILABLE, SURGE_EVICTION, UPDATE_IN_PROGRESS, find_true};
+use crate::testing::{Builder, CacheExt, NOW, at, leader, lws, node, secs, step_reasons};
+
+fn observed(
+    set: Builder<Lws>,
+    eviction_surge: u32,
+    groups: &str,
+) -> (SurgeEvictions, RolloutLimits) {
+    let set = set.build();
+    let surge_evictions = SurgeEvictions::observe(&set, &cluster(&set, eviction_surge, groups));
+    (
+        surge_evictions,
+        RolloutLimits::from_spec(&set.spec).unwrap(),
+    )
+}
+
+fn reconciled(set: Builder<Lws>, eviction_surge: u32, groups: &str) -> Reconciled {
+    reconcile(&surge_eviction(set, eviction_surge, groups))
+}
+
+fn surge_eviction(set: Builder<Lws>, eviction_surge: u32, groups: &str) -> LwsSnapshot {
+    let set = set.build();
+    let cache = cluster(&set, eviction_surge, groups);
+    let desired = unsigned(set.spec.replicas());
+    let replicas = desired + eviction_surge;
+    let mut snapshot = running(set.clone(), (replicas, 0), "");
+    snapshot.leaders = cache.leaders_of(set.key()).cloned().collect();
+    snapshot.surge_evictions = SurgeEvictions::observe(&set, &cache);
+    if set.spec.group_identity() == GroupIdentity::Hash {
+        let parameters = DeploymentParameters::new(desired);
+        let object = leader_deployment(&LeaderTemplate::new(&set, &key_of(&set)), parameters);
+        let status = json!({"replicas": replicas, "updatedReplicas": replicas});
+        let stored = Builder::from_json(as_stored(object)).replicas(replicas);
+        snapshot.deployment = Some(stored.status(status).observed_generation(1).shared());
+        snapshot.leader_sts = None;
+    }
+    snapshot
+}
+
+#[test]
+fn each_mark_gets_a_spare_within_max_surge_and_none_during_a_rollout() {
+    for (set, groups, expected) in [
+        (with_surge_eviction(2), "ready ready", 0),
+        (with_surge_eviction(2), "ready@0 ready@0", 1),
+        (with_surge_eviction(2).max_surge(2), "ready@0 ready", 1),
+        (with_surge_eviction(2).max_surge(2), "ready@0 ready@0", 2),
+        (with_surge_eviction(0), "ready@0", 0),
+        (
+            with_surge_eviction(1).patch(reporting(UPDATE_IN_PROGRESS)),
+            "ready@0",
+            0,
+        ),
+    ] {
+        let (surge_evictions, limits) = observed(set.clone(), 0, groups);
+        assert_eq!(
+            for_ordinal(&surge_evictions, limits, NOW),
+            expected,
+            "{groups}"
+        );
+        let (surge_evictions, limits) = observed(set.hash_identity(), 0, groups);
+        assert_eq!(
+            for_hash(&surge_evictions, limits, NOW).replicas,
+            expected,
+            "{groups}"
+        );
+    }
+}
+
+#[test]
+fn spare_without_nodes_is_requested_only_while_its_eviction_waits_and_no_other_group_needs_room() {
+    let closed = || with_surge_eviction(2).spec(json!({"disruptionPolicy": {"maxUnavailable": 0}}));
+    for (set, groups, expected) in [
+        (with_surge_eviction(2), "ready@-99 ready pending", 1),
+        (with_surge_eviction(2), "ready@-100 ready pending", 0),
+        (with_surge_eviction(2), "ready@-100 ready loading", 1),
+        (with_surge_eviction(2), "ready@0 pending pending", 0),
+        (with_surge_eviction(2), "ready@0 evicted pending", 0),
+        (with_surge_eviction(2), "ready@0 loading pending", 1),
+        (with_surge_eviction(2), "ready@0 exhausted pending", 1),
+        (with_surge_eviction(2), "ready@-100 exhausted ready", 1),
+        (
+            with_surge_eviction(2).max_surge(2),
+            "ready@-100 ready@0 pending",
+            1,
+        ),
+        (
+            with_surge_eviction(2).max_surge(2),
+            "ready@-100 ready@0 loading",
+            2,
+        ),
+        // Only a spare can end this drain.
+        (closed(), "ready@-100 ready pending", 1),
+        (closed(), "ready@-100 pending pending", 0),
+    ] {
+        let (surge_evictions, limits) = observed(set.clone(), 1, groups);
+        assert_eq!(
+            for_ordinal(&surge_evictions, limits, NOW),
+            expected,
+            "{groups}"
+        );
+        let (surge_evictions, limits) = observed(set.hash_identity(), 1, groups);
+        assert_eq!(
+            for_hash(&surge_evictions, limits, NOW).replicas,
+            expected,
+            "{groups}"
+        );
+    }
+}
+
+#[test]
+fn spare_leaves_the_room_to_another_role_that_uses_the_same_nodes() {
+    let child = |set: Builder<Lws>| {
+        set.label(ds_label::NAME, "ds")
+            .controlled_by("DisaggregatedSet", "ds", "ds-uid")
+    };
+    let elsewhere = json!({"leaderWorkerTemplate": {"workerTemplate": {"spec": {"nodeSelector": {"pool": "gpu"}}}}});
+    for (replicas, spec, expected) in [(0, json!({}), 1), (1, json!({}), 0), (1, elsewhere, 1)] {
+        let set = child(with_surge_eviction(1)).build();
+        let mut cache = cluster(&set, 0, "ready@0");
+        cache.put(child(lws("peer").replicas(replicas).spec(spec)));
+        let limits = RolloutLimits::from_spec(&set.spec).unwrap();
+        let surge_evictions = SurgeEvictions::observe(&set, &cache);
+        assert_eq!(
+            for_ordinal(&surge_evictions, limits, NOW),
+            expected,
+            "{replicas}"
+        );
+    }
+}
+
+#[test]
+fn hash_replicas_stay_until_the_evicted_leader_is_gone() {
+    for (desired, eviction_surge, groups, expected) in [
+        (1, 1, "ready@-99 pending", (1, 1, "")),
+        (1, 1, "pending ready@-100", (0, 0, "demo-0")),
+        (1, 1, "evicted@0 ready gated", (1, 0, "")),
+        (1, 1, "ready gated", (0, 0, "")),
+        (1, 0, "evicted@0 gated", (0, 0, "")),
+        (0, 1, "evicted@0 gated", (0, 0, "")),
+        // The gated leader becomes the spare of the next group.
+        (2, 1, "evicted@-1 ready@0 ready gated", (1, 1, "")),
+        // Only a withdrawn spare, and no scale-down, chooses the group to remove.
+        (1, 1, "ready@-200 ready", (0, 0, "demo-1")),
+        (1, 0, "ready ready", (0, 0, "")),
+    ] {
+        let (surge_evictions, limits) = observed(
+            with_surge_eviction(desired).hash_identity(),
+            eviction_surge,
+            groups,
+        );
+        let next = for_hash(&surge_evictions, limits, NOW);
+        let unneeded: String = next.unneeded.iter().map(|pod| &*pod.key().name).collect();
+        let actual = (next.replicas, next.slots, unneeded.as_str());
+        assert_eq!(actual, expected, "{desired}+{eviction_surge}: {groups}");
+    }
+}
+
+#[test]
+fn group_on_a_cordoned_node_goes_instead_of_its_available_spare() {
+    for (groups, is_cordoned, expected) in [
+        ("ready@-200 ready", true, "demo-0"),
+        ("ready@-200 ready", false, "demo-1"),
+        ("ready@-200 loading", true, "demo-1"),
+        ("ready@-199 ready", true, ""),
+    ] {
+        let set = with_surge_eviction(1).hash_identity().build();
+        let mut cache = cluster(&set, 1, groups);
+        cache.put(node("n").spec(json!({"unschedulable": is_cordoned})));
+        let (surge_evictions, limits) = (
+            SurgeEvictions::observe(&set, &cache),
+            RolloutLimits::from_spec(&set.spec),
+        );
+        let unneeded = for_hash(&surge_evictions, limits.unwrap(), NOW).unneeded;
+        let names: String = unneeded.iter().map(|pod| &*pod.key().name).collect();
+        assert_eq!(names, expected, "{groups} {is_cordoned}");
+    }
+}
+
+#[test]
+fn ordinal_spare_with_nodes_stays_until_the_evicted_index_is_available_or_late() {
+    for (desired, eviction_surge, groups, expected) in [
+        (1, 1, "evicted@0 ready", 1),
+        (1, 1, "gated ready", 1),
+        (1, 1, "pending unready", 1),
+        (1, 1, "just-unschedulable ready", 1),
+        (1, 1, "unschedulable ready", 1),
+        (1, 1, "unschedulable busy", 1),
+        (1, 1, "just-unschedulable loading", 1),
+        (1, 1, "unschedulable loading", 0),
+        (1, 1, "loading ready", 1),
+        // A returning index that has its nodes gains nothing from those of the spare.
+        (1, 1, "loading-long ready", 1),
+        // A group that is older than the spare has only the wait, from the time that it got nodes.
+        (1, 1, "placed-late ready", 1),
+        (1, 1, "unready ready", 1),
+        (1, 1, "unready loading", 0),
+        (1, 1, "exhausted ready", 1),
+        (1, 1, "exhausted loading", 0),
+        (1, 1, "just-ready ready", 1),
+        (1, 1, "evicted@-100 pending", 0),
+        (1, 1, "ready ready", 0),
+        (1, 1, "ready ready@0", 0),
+        (1, 1, "ready@-200 ready", 0),
+        // A scale-down removes the last group.
+        (1, 0, "unready ready", 0),
+        (0, 1, "ready", 0),
+        (2, 2, "loading ready ready ready", 1),
+        (2, 2, "loading ready unready ready", 2),
+        (2, 2, "loading ready@0 ready ready", 2),
+    ] {
+        let set = with_surge_eviction(desired).spec(json!({"minReadySeconds": 10}));
+        let (surge_evictions, limits) = observed(set, eviction_surge, groups);
+        let actual = for_ordinal(&surge_evictions, limits, NOW);
+        assert_eq!(actual, expected, "{desired}+{eviction_surge}: {groups}");
+    }
+}
+
+#[test]
+fn index_that_cannot_return_gets_a_spare() {
+    let pod = || leader("demo", 0).size(1).unready();
+    for (case, pod, lost_nodes, second, expected) in [
+        (
+            "terminating",
+            pod().on_node("c").terminating_at(NOW),
+            0,
+            59,
+            0,
+        ),
+        ("stuck", pod().on_node("c").terminating_at(NOW), 0, 60, 1),
+        (
+            "exhausted",
+            pod().on_node("c").terminating_at(NOW).exhausted(),
+            0,
+            60,
+            0,
+        ),
+        ("short outage", pod().on_node("a"), 1, 29, 0),
+        ("lost node", pod().on_node("a"), 1, 30, 1),
+        ("most nodes lost", pod().on_node("a"), 3, 600, 0),
+    ] {
+        let set = with_surge_eviction(1).build();
+        let mut cache = cluster(&set, 0, "");
+        for (index, name) in ["a", "b", "c"].into_iter().enumerate().rev() {
+            let status = if index < lost_nodes {
+                "Unknown"
+            } else {
+                "True"
+            };
+            let ready =
+                json!({"type": "Ready", "status": status, "lastTransitionTime": NOW.to_string()});
+            cache.put(node(name).status(json!({"conditions": [ready]})));
+        }
+        cache.put(pod);
+        let limits = RolloutLimits::from_spec(&set.spec).unwrap();
+        assert_eq!(
+            for_ordinal(&SurgeEvictions::observe(&set, &cache), limits, at(second)),
+            expected,
+            "{case}"
+        );
+    }
+}
+
+#[test]
+fn workload_records_its_spare_and_is_reconciled_when_the_wait_ends() {
+    for (set, kind, groups) in [
+        (with_surge_eviction(1), "StatefulSet", "ready@-99"),
+        (
+            with_surge_eviction(1).hash_identity(),
+            "Deployment",
+            "ready@-99",
+        ),
+    ] {
+        let result = reconciled(set, 0, groups);
+        let body = result.body(kind);
+        assert_eq!(body["spec"]["replicas"], 2, "{kind}");
+        let annotations = &body["metadata"]["annotations"];
+        assert_eq!(
+            annotations[annotation::SURGE_EVICTION_REPLICAS],
+            "1",
+            "{kind}"
+        );
+        assert_eq!(result.plan.plan.requeue_after, Some(secs(1)), "{kind}");
+    }
+}
+
+#[test]
+fn set_is_reconciled_when_a_mark_expires_or_an_index_becomes_late() {
+    for groups in ["ready@-199 ready", "just-unschedulable ready"] {
+        let result = reconciled(with_surge_eviction(1), 1, groups);
+        assert_eq!(result.plan.plan.requeue_after, Some(secs(1)), "{groups}");
+    }
+}
+
+#[test]
+fn ordinal_spare_stays_while_the_pod_cache_lacks_it() {
+    for (groups, expected) in [("ready", 2), ("ready ready", 1)] {
+        let result = reconciled(with_surge_eviction(1), 1, groups);
+        assert_eq!(result.body("StatefulSet")["spec"]["replicas"], expected);
+    }
+}
+
+#[test]
+fn unneeded_spare_gets_its_deletion_cost_before_the_scale_down() {
+    let result = reconciled(
+        with_surge_eviction(1).hash_identity(),
+        1,
+        "ready@-200 ready",
+    );
+    let expected = [Reason::SurgeUnneeded, Reason::LeaderWorkloadDiffers];
+    let mut reasons = step_reasons(&result.plan.plan.steps);
+    reasons.retain(|reason| expected.contains(reason));
+    assert_eq!(reasons, expected);
+    let annotations = &result.body("Pod")["metadata"]["annotations"];
+    assert_eq!(annotations[annotation::POD_DELETION_COST], "-1");
+    assert_eq!(result.body("Deployment")["spec"]["replicas"], 1);
+}
+
+#[test]
+fn move_is_reported_and_the_set_stays_available_while_enough_groups_are() {
+    for (groups, type_, reason, is_available) in [
+        ("ready@0 unready", "Normal", "WaitingForReplacement", true),
+        ("ready@0 ready", "Normal", "ReplacementReady", true),
+        ("ready@-100 pending", "Warning", "ReplacementTimedOut", true),
+        ("unready ready", "Normal", "FinishingReplacement", true),
+        ("unready unready", "Normal", "FinishingReplacement", false),
+    ] {
+        for set in [
+            with_surge_eviction(1),
+            with_surge_eviction(1).hash_identity(),
+        ] {
+            let result = reconciled(set, 1, groups);
+            assert_eq!(
+                result.condition(SURGE_EVICTION),
+                Some(format!("True {reason}"))
+            );
+            let events = &result.status_plan.steps[0].on_success;
+            let event = events.iter().find(|event| event.reason == reason).unwrap();
+            assert_eq!(event.type_.as_str(), type_, "{groups}");
+            let available = result.condition(AVAILABLE).unwrap_or_default();
+            assert_eq!(available.starts_with("True"), is_available, "{groups}");
+            for count in [
+                "replicas",
+                "readyReplicas",
+                "availableReplicas",
+                "updatedReplicas",
+            ] {
+                let is_desired = result.status()[count] == 1;
+                assert_eq!(is_desired, is_available, "{groups}: {count}");
+            }
+        }
+    }
+}
+
+fn message_of_surge_eviction(set: Builder<Lws>, groups: &str) -> String {
+    let conditions = reconciled(set, 1, groups).conditions();
+    find_true(&conditions, SURGE_EVICTION)
+        .unwrap()
+        .message
+        .clone()
+}
+
+#[test]
+fn drain_without_room_is_reported_with_its_cost() {
+    let closed = with_surge_eviction(1).spec(json!({"disruptionPolicy": {"maxUnavailable": 0}}));
+    let stops = "the model stops at 1970-01-01T00:01:40Z, when its only group demo-0 is evicted";
+    for (set, groups, expected) in [
+        (with_surge_eviction(1), "ready@0 unschedulable", stops),
+        (
+            with_surge_eviction(2),
+            "ready@0 ready unschedulable",
+            "can be evicted",
+        ),
+        (closed, "ready@0 unschedulable", "without a time limit"),
+        (
+            with_surge_eviction(1),
+            "ready@0 loading",
+            "waits up to 100s",
+        ),
+    ] {
+        for set in [set.clone(), set.hash_identity()] {
+            let message = message_of_surge_eviction(set, groups);
+            assert!(message.contains(expected), "{groups}: {message}");
+        }
+    }
+}
+
+#[test]
+fn eviction_that_waits_beside_a_serving_spare_names_the_missing_group() {
+    let remedy = "A spare serves, because group demo-1 has no nodes. Add nodes";
+    for (replicas, groups, state, has_remedy) in [
+        (2, "ready@0 unschedulable ready", "Unschedulable", true),
+        (2, "ready@-100 unschedulable ready", "Unschedulable", true),
+        // The spare itself is drained.
+        (2, "ready unschedulable ready@0", "Unschedulable", true),
+        // No eviction waits, or the group is about to return.
+        (2, "ready unschedulable ready", "SurgeEviction", true),
+        (2, "ready@0 loading ready", "SurgeEviction", false),
+        // The evicted group has lost a pod, and its leader has yet to follow.
+        (1, "unschedulable@0 ready", "SurgeEviction", false),
+        // Only the spare lacks nodes.
+        (2, "ready@0 ready unschedulable", "SurgeEviction", false),
+    ] {
+        let set = with_surge_eviction(replicas).build();
+        let mut snapshot = surge_eviction(with_surge_eviction(replicas), 1, groups);
+        let observed = observe(set.key(), &cluster(&set, 1, groups)).unwrap();
+        (snapshot.pending, snapshot.blocked_pods) = (observed.pending, observed.blocked_pods);
+        let result = reconcile(&snapshot);
+        assert_eq!(result.status()["state"], state, "{groups}");
+        assert!(result.condition(AVAILABLE).unwrap().starts_with("True"));
+        let conditions = result.conditions();
+        let message = &find_true(&conditions, SURGE_EVICTION).unwrap().message;
+        assert_eq!(message.contains(remedy), has_remedy, "{groups}: {message}");
+    }
+}
+
+#[test]
+fn end_of_a_move_says_what_serves_and_why() {
+    let (ordinal, hash) = (
+        || with_surge_eviction(1),
+        || with_surge_eviction(1).hash_identity(),
+    );
+    let loads = "No group is serving, because group demo-1 is not ready";
+    for (set, groups, expected) in [
+        (ordinal(), "unschedulable loading", loads),
+        (hash(), "unschedulable loading", loads),
+        (hash(), "evicted@-100 loading", "and no group is serving"),
+        (
+            ordinal(),
+            "unschedulable ready",
+            "A spare serves, because group demo-0 has no nodes",
+        ),
+        (ordinal(), "ready ready", "returning to its desired"),
+        (hash(), "unschedulable ready", "returning to its desired"),
+    ] {
+        let message = message_of_surge_eviction(set, groups);
+        assert!(message.contains(expected), "{groups}: {message}");
+    }
+
+    let mut snapshot = surge_eviction(with_surge_eviction(1), 1, "unready ready");
+    snapshot.surge_evictions.groups[0].cannot_return_at = Some(NOW);
+    let conditions = reconcile(&snapshot).conditions();
+    let message = &find_true(&conditions, SURGE_EVICTION).unwrap().message;
+    assert!(message.contains("stuck or on a lost node"), "{message}");
+}
+
+#[test]
+fn spare_for_an_index_that_cannot_return_is_reported_with_its_cause() {
+    let mut snapshot = surge_eviction(with_surge_eviction(2), 1, "unready ready loading");
+    snapshot.surge_evictions.groups[0].cannot_return_at = Some(NOW);
+    let result = reconcile(&snapshot);
+    let events = &result.status_plan.steps[0].on_success;
+    let event = events
+        .iter()
+        .find(|it| it.reason == "FinishingReplacement")
+        .unwrap();
+    let start = "The set needs a spare, because group demo-0 has a pod";
+    assert!(event.note.starts_with(start), "{event:?}");
+}
+
+#[test]
+fn new_template_waits_for_a_move_without_a_deadline() {
+    for (set, kind) in [
+        (with_surge_eviction(1), "StatefulSet"),
+        (with_surge_eviction(1).hash_identity(), "Deployment"),
+    ] {
+        let set = set.spec(json!({"progressDeadlineSeconds": 60}));
+        let old = key_of(&set.clone().build());
+        let edited = |groups: &str| {
+            let mut snapshot = surge_eviction(set.clone(), 1, groups);
+            snapshot.lws = set.clone().size(2).shared();
+            reconcile(&snapshot)
+        };
+
+        let waiting = edited("ready@0 loading");
+        let body = waiting.body(kind);
+        assert_eq!(body["metadata"]["labels"][label::REVISION], old, "{kind}");
+        assert_eq!(body["spec"]["replicas"], 2, "{kind}");
+        assert_eq!(
+            waiting.condition("Reconciling").unwrap(),
+            "True WaitingForSurgeEviction"
+        );
+        let events = waiting.events();
+        assert!(
+            events
+                .iter()
+                .any(|it| it.contains("WaitingForSurgeEviction")),
+            "{events:?}"
+        );
+        assert!(!waiting.condition(AVAILABLE).unwrap().starts_with("True"));
+        assert_eq!(waiting.condition(UPDATE_IN_PROGRESS), None, "{kind}");
+        assert!(waiting.status()["rolloutProgress"].is_null(), "{kind}");
+
+        let body = edited("ready@0 pending").body(kind);
+        assert_ne!(body["metadata"]["labels"][label::REVISION], old, "{kind}");
+    }
+}

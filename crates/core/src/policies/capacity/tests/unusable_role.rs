@@ -1,0 +1,168 @@
+//! When the new revision of a DisaggregatedSet gives way. Its old revision was applied at second 0
+//! and serves. The new one was applied at second 100.
+
+use lws_api::names::{ds_annotation, ds_label};
+use serde_json::{Value, json};
+
+use crate::cache::Cache;
+use crate::model::Lws;
+use crate::policies::capacity::{
+    cannot_serve, follows_failure_of, has_unusable_role, old_group_lacks_capacity_at,
+};
+use crate::testing::*;
+
+/// Caches the set `llm` and its children. Each patch applies to the names that start with its key.
+fn cluster(patches: &[(&str, Value)]) -> Cache {
+    let patch = |name: &str| {
+        let matching = patches.iter().filter(|it| name.starts_with(it.0));
+        matching.fold(json!({}), |all, it| merged(all, it.1.clone()))
+    };
+    let mut cache = Cache::default();
+    cache.put(disaggregated_set("llm").patch(patch("llm")));
+    for name in ["old-prefill", "old-decode", "new-prefill", "new-decode"] {
+        let (revision, role) = name.split_once('-').unwrap();
+        let child = lws(name)
+            .replicas(1)
+            .label(ds_label::NAME, "llm")
+            .label(ds_label::SLICE, 0)
+            .label(ds_label::REVISION, revision)
+            .label(ds_label::ROLE, role)
+            .controlled_by("DisaggregatedSet", "llm", "llm-uid");
+        let child = match revision {
+            "old" => child
+                .patch(created(0))
+                .patch(was_available())
+                .patch(ready(1)),
+            _ => child.patch(created(100)),
+        };
+        cache.put(child.patch(patch(name)));
+    }
+    cache
+}
+
+fn new_prefill(cache: &Cache) -> &Lws {
+    cache.lws(&key("new-prefill")).unwrap()
+}
+
+fn created(second: i64) -> Value {
+    json!({"metadata": {"creationTimestamp": at(second).to_string()}})
+}
+
+fn was_available() -> Value {
+    json!({"status": {"everAvailableRevisions": ["v1"]}})
+}
+
+fn ready(groups: i32) -> Value {
+    json!({"status": {"readyReplicas": groups}})
+}
+
+fn failing(since: i64) -> Value {
+    json!({"status": {"failingRevisions": [{"revision": "v1", "time": at(since).to_string()}]}})
+}
+
+fn reports(kind: &str, status: &str, reason: &str, since: i64) -> Value {
+    json!({"status": {"conditions": [{
+        "type": kind, "status": status, "reason": reason, "message": "",
+        "lastTransitionTime": at(since).to_string(),
+    }]}})
+}
+
+fn over_quota() -> Value {
+    reports("QuotaExceeded", "True", "r", 150)
+}
+
+#[test]
+fn revision_is_set_aside_only_for_a_role_without_a_ready_group_that_is_not_just_loading() {
+    let stalled = reports("Stalled", "True", "ProgressDeadlineExceeded", 900);
+    let at_0 = json!({"spec": {"replicas": 0}});
+    for (case, decode, set, expected) in [
+        ("loads", json!({}), json!({}), false),
+        ("fails", failing(150), json!({}), true),
+        ("serves", merged(failing(150), ready(1)), json!({}), false),
+        ("at 0", merged(failing(150), at_0), json!({}), false),
+        ("refused", over_quota(), json!({}), true),
+        ("stalled", json!({}), stalled.clone(), true),
+        ("stalled, has worked", was_available(), stalled, false),
+    ] {
+        let prefill = ("new-prefill", merged(was_available(), ready(1)));
+        let cache = cluster(&[prefill, ("new-decode", decode), ("llm", set)]);
+        let has_unusable = has_unusable_role(new_prefill(&cache), &cache);
+        assert_eq!(has_unusable, expected, "{case}");
+    }
+    let mut cache = cluster(&[]);
+    let queued = leader("new-decode", 0).size(1).phase("Pending");
+    cache.put(queued.scheduling_gates(&["kueue.x-k8s.io/admission"]));
+    assert!(!has_unusable_role(new_prefill(&cache), &cache));
+}
+
+#[test]
+fn revision_is_set_aside_only_for_an_earlier_one_of_its_slice_whose_roles_are_all_intact() {
+    let elsewhere = json!({"metadata": {"labels": {ds_label::SLICE: "1"}}});
+    let at_0 = json!({"spec": {"replicas": 0}});
+    let retired = annotated(ds_annotation::INITIAL_REPLICAS, "1");
+    let retired = merged(retired, at_0.clone());
+    let not_yet_scheduled = json!({"status": {"everAvailableRevisions": []}});
+    for (case, children, patch, expected) in [
+        ("intact", "old", json!({}), true),
+        ("in another slice", "old", elsewhere, false),
+        ("not older", "old", created(100), false),
+        ("without replicas", "old", at_0.clone(), false),
+        ("role is retired", "old-decode", retired, false),
+        ("role is not required", "old-decode", at_0, true),
+        (
+            "role has never worked",
+            "old-decode",
+            not_yet_scheduled,
+            false,
+        ),
+        ("role failed before", "old-decode", failing(100), false),
+        ("role fails later", "old-decode", failing(101), true),
+    ] {
+        let cache = cluster(&[("new-decode", failing(150)), (children, patch)]);
+        let has_unusable = has_unusable_role(new_prefill(&cache), &cache);
+        assert_eq!(has_unusable, expected, "{case}");
+    }
+}
+
+/// The new group gets its nodes at second 130.
+#[test]
+fn loading_group_cannot_serve_if_it_took_the_nodes_of_an_old_role() {
+    let down = |since| merged(reports("Available", "False", "r", since), ready(0));
+    for (case, old, decode, expected) in [
+        ("took them", down(120), json!({}), true),
+        ("down before the rollout", down(99), json!({}), false),
+        ("down afterwards", down(131), json!({}), false),
+        ("serves", merged(down(120), ready(1)), json!({}), false),
+        ("fix", merged(down(120), failing(90)), json!({}), false),
+        ("ends the outage", down(120), was_available(), false),
+    ] {
+        let cache = cluster(&[("old-prefill", old), ("new-decode", decode)]);
+        let pod = leader("new-prefill", 0).size(1).revision("v1").on_node("a");
+        let group = cache.members(&pod.created_at(at(130)).unready().shared());
+        let must_release_capacity = cannot_serve(&group, new_prefill(&cache), &cache);
+        assert_eq!(must_release_capacity, expected, "{case}");
+    }
+}
+
+#[test]
+fn quota_of_another_child_is_a_lack_of_room_only_if_that_has_worked() {
+    for (child, expected) in [("old-decode", true), ("new-decode", false)] {
+        let mut cache = cluster(&[(child, over_quota())]);
+        cache.put(leader("new-prefill", 0).size(1).revision("v1").on_node("a"));
+        let since = old_group_lacks_capacity_at(new_prefill(&cache), &cache);
+        assert_eq!(since.is_some(), expected, "{child}");
+    }
+}
+
+#[test]
+fn return_to_an_earlier_revision_is_a_fix_only_of_one_that_is_failing() {
+    for (case, applied, status, expected) in [
+        ("undo", 99, failing(150), true),
+        ("nothing fails", 99, json!({}), false),
+        ("newer, but before the fault", 101, failing(150), false),
+    ] {
+        let target = lws("target").patch(created(applied)).build();
+        let left = lws("left").patch(created(100)).patch(status).build();
+        assert_eq!(follows_failure_of(&target, &left), expected, "{case}");
+    }
+}

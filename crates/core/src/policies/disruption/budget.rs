@@ -1,0 +1,469 @@
+//! Reconciles the PodDisruptionBudgets that enforce `disruptionPolicy`, for both kinds of set.
+//!
+//! [`DisruptionBudgets`] is the snapshot. `coverage` classifies the budget of each scope, `writes`
+//! decides what to change, `step` builds those writes, and `update_condition` reports the result.
+//! `scope` computes the spec of a budget, and `user_budgets` the pods that it must not select. See
+//! `docs/design/evictions.md`.
+
+mod scope;
+mod user_budgets;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use k8s_openapi::api::policy::v1::PodDisruptionBudgetSpec;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use lws_api::names::{ds_label, label};
+
+use self::scope::Scope;
+use self::user_budgets::UserBudgets;
+use crate::cache::Cache;
+use crate::model::availability::until_next;
+use crate::model::{Creator, Ds, Kind, Lws, Meta, Pdb, Target};
+use crate::plan::batch::BATCH_SIZE;
+use crate::plan::events::{Action, Event, Reference};
+use crate::plan::ownership::{
+    ExpectedController, Ownership, adopt, check_owner, classify, controller_reference,
+};
+use crate::plan::{Intent, OnAlreadyExists, OnError, Precondition, Reason, Step};
+use crate::policies::disruption::budget_spec;
+use crate::resources::string_map;
+use crate::status::conditions::{ConditionDetail, announce};
+
+/// The condition that is true while exactly one PodDisruptionBudget covers each pod.
+pub const DISRUPTION_PROTECTED: &str = "DisruptionProtected";
+/// The reason of [`DISRUPTION_PROTECTED`] if the policy is enforced as specified.
+pub const BUDGET_MANAGED: &str = "BudgetManaged";
+
+/// The PodDisruptionBudgets that an *owner*, a LeaderWorkerSet or a DisaggregatedSet, needs, and
+/// the existing ones that may select its pods.
+#[derive(Clone, Debug, PartialEq)]
+pub struct DisruptionBudgets {
+    owner_kind: Kind,
+    owner: Meta,
+    /// Scopes by the name of their budget.
+    scopes: BTreeMap<String, Scope>,
+    /// The budgets that the owner controls, by name.
+    owned: BTreeMap<Arc<str>, Arc<Pdb>>,
+    /// The other budgets of the namespace. Empty if there is no scope.
+    others: Vec<Arc<Pdb>>,
+}
+
+/// The budget that a scope currently has.
+enum Coverage<'a> {
+    Missing(UserBudgets<'a>),
+    Owned(&'a Pdb, UserBudgets<'a>),
+    /// A restore or an orphaning deletion left the budget without an owner.
+    Orphaned(&'a Pdb),
+    /// The budget of a deleted owner with the same name awaits garbage collection.
+    Leftover,
+    /// Users' budgets select every pod, which leaves none for the controller's.
+    UserProvided(UserBudgets<'a>),
+    /// An unrelated budget has the name.
+    NameConflict,
+}
+
+/// A write that the budgets of an owner need.
+pub(crate) enum PdbWrite<'a> {
+    /// Creates the budget with this name and these labels.
+    Create(
+        &'a str,
+        &'a BTreeMap<String, String>,
+        PodDisruptionBudgetSpec,
+    ),
+    /// Checks that the cached owner is current. It precedes each adoption.
+    CheckOwner,
+    Adopt(&'a Pdb),
+    Update(&'a Pdb, PodDisruptionBudgetSpec),
+    Delete(&'a Pdb),
+}
+
+impl<'a> PdbWrite<'a> {
+    fn update(pdb: &'a Pdb, desired: PodDisruptionBudgetSpec) -> Option<Self> {
+        if pdb.spec.unpack() == desired {
+            return None;
+        }
+        Some(Self::Update(pdb, desired))
+    }
+
+    fn delete(pdb: &'a Pdb) -> Option<Self> {
+        if pdb.meta.is_terminating() {
+            return None;
+        }
+        Some(Self::Delete(pdb))
+    }
+}
+
+impl DisruptionBudgets {
+    /// Reads the state of a LeaderWorkerSet. Returns `None` if it neither has nor needs a budget.
+    pub(crate) fn for_lws(lws: &Arc<Lws>, cache: &Cache) -> Option<Self> {
+        let controller = lws.meta.controller_ref.as_ref();
+        let is_child = controller.is_some_and(|owner| owner.kind == Kind::DisaggregatedSet.name());
+        let mut scopes = BTreeMap::new();
+        // The budgets of a DisaggregatedSet cover its children. Test:
+        // `child_of_a_disaggregated_set_has_no_pdb_of_its_own`.
+        if !is_child && let Some(policy) = &lws.spec.disruption_policy {
+            let labels = string_map([(label::NAME, &lws.key().name)]);
+            let scope = Scope::observe("", policy, labels, vec![lws.clone()], cache);
+            scopes.insert(format!("{}-groups", lws.key().name), scope);
+        }
+        Self::new(Kind::LeaderWorkerSet, &lws.meta, scopes, cache)
+    }
+
+    /// Reads the state of a DisaggregatedSet. Returns `None` if it neither has nor needs a budget.
+    pub(crate) fn for_ds(ds: &Ds, cache: &Cache) -> Option<Self> {
+        let name = &*ds.key().name;
+        let mut roles = BTreeMap::new();
+        for lws in cache.children_of(ds.key()) {
+            // If a child is being deleted, it is left out, because its groups are going away. The
+            // budget of a removed role is therefore deleted with its last child. Test:
+            // `removed_role_keeps_its_budget_while_it_has_children`.
+            if let Some(policy) = ds.disruption_policy_of(lws)
+                && !lws.meta.is_terminating()
+            {
+                let role = lws.meta.label(ds_label::ROLE);
+                let (_, children) = roles.entry(role).or_insert((policy, Vec::new()));
+                children.push(lws.clone());
+            }
+        }
+        let mut scopes = BTreeMap::new();
+        for (role, (policy, children)) in roles {
+            let labels = string_map([(ds_label::NAME, name), (ds_label::ROLE, role)]);
+            let scope = Scope::observe(role, policy, labels, children, cache);
+            scopes.insert(format!("{name}-{role}-groups"), scope);
+        }
+        Self::new(Kind::DisaggregatedSet, &ds.meta, scopes, cache)
+    }
+
+    fn new(
+        owner_kind: Kind,
+        owner: &Meta,
+        scopes: BTreeMap<String, Scope>,
+        cache: &Cache,
+    ) -> Option<Self> {
+        let owned: BTreeMap<_, _> = cache
+            .pdbs_controlled_by(&owner.uid)
+            .filter(|pdb| pdb.meta.key.namespace == owner.key.namespace)
+            .map(|pdb| (pdb.meta.key.name.clone(), pdb.clone()))
+            .collect();
+        if scopes.is_empty() && owned.is_empty() {
+            return None;
+        }
+        let others = if scopes.is_empty() {
+            Vec::new()
+        } else {
+            cache
+                .pdbs_in(&owner.key.namespace)
+                .filter(|pdb| !pdb.meta.is_controlled_by(&owner.uid))
+                .cloned()
+                .collect()
+        };
+        Some(Self {
+            owner_kind,
+            owner: owner.clone(),
+            scopes,
+            owned,
+            others,
+        })
+    }
+
+    fn controller(&self) -> ExpectedController {
+        ExpectedController::of(self.owner_kind, &self.owner)
+    }
+
+    fn reference(&self) -> Reference {
+        Reference::of(self.owner_kind, &self.owner)
+    }
+
+    /// Classifies the budget of `scope`, which is to have this `name`.
+    ///
+    /// Orphans and leftovers are checked first, because they also select the pods and would be
+    /// mistaken for a user's budget. If users' budgets select every pod, they take precedence over
+    /// the owned budget, which is then deleted. Tests:
+    /// `repairs_only_its_own_pdb_and_adopts_only_an_orphan`,
+    /// `own_pdb_is_deleted_if_a_users_pdb_selects_all_pods`.
+    fn coverage<'a>(&'a self, name: &str, scope: &'a Scope) -> Coverage<'a> {
+        let same_name = self.others.iter().find(|pdb| *pdb.meta.key.name == *name);
+        if let Some(pdb) = same_name {
+            let is_labeled = scope
+                .labels
+                .iter()
+                .all(|(key, value)| pdb.meta.label(key) == value);
+            let selects_scope = pdb
+                .selector()
+                .is_some_and(|selector| selector.requires(&scope.labels));
+            let is_ours = pdb.meta.creator != Creator::OtherTool;
+            if pdb.meta.is_adoptable() && is_ours && is_labeled && selects_scope {
+                return Coverage::Orphaned(pdb);
+            }
+            if classify(&pdb.meta, &self.controller()) == Ownership::Leftover {
+                return Coverage::Leftover;
+            }
+        }
+        let users = UserBudgets::find(scope, &self.others);
+        if users.own_members.is_none() {
+            return Coverage::UserProvided(users);
+        }
+        match self.owned.get(name) {
+            Some(pdb) => Coverage::Owned(pdb, users),
+            None if same_name.is_some() => Coverage::NameConflict,
+            None => Coverage::Missing(users),
+        }
+    }
+
+    /// Decides on the writes. `replicas` maps a role to its desired groups in all slices, if they
+    /// are known.
+    pub(crate) fn writes(
+        &self,
+        replicas: impl Fn(&str) -> Option<u32>,
+        now: Timestamp,
+    ) -> Vec<PdbWrite<'_>> {
+        let mut writes = Vec::new();
+        let mut needed = BTreeSet::new();
+        for (name, scope) in &self.scopes {
+            let desired = |users: &UserBudgets<'_>| {
+                let is_excluded = |group: &_| users.is_excluded(group);
+                scope.spec(replicas(&scope.role)?, users.own_members?, is_excluded, now)
+            };
+            match self.coverage(name, scope) {
+                Coverage::Missing(users) => {
+                    if let Some(spec) = desired(&users) {
+                        writes.push(PdbWrite::Create(name, &scope.labels, spec));
+                    }
+                }
+                Coverage::Owned(pdb, users) => {
+                    needed.insert(name.as_str());
+                    // While the desired size is unknown, the last limit stays in force.
+                    if let Some(spec) = desired(&users) {
+                        writes.extend(PdbWrite::update(pdb, spec));
+                    }
+                }
+                Coverage::Orphaned(pdb) => {
+                    writes.extend([PdbWrite::CheckOwner, PdbWrite::Adopt(pdb)]);
+                }
+                Coverage::Leftover | Coverage::UserProvided(_) | Coverage::NameConflict => {}
+            }
+        }
+        let obsolete = self
+            .managed()
+            .filter(|pdb| !needed.contains(&*pdb.meta.key.name));
+        writes.extend(obsolete.filter_map(PdbWrite::delete));
+        // The watch events of these writes trigger the reconcile that does the rest.
+        writes.truncate(BATCH_SIZE);
+        writes
+    }
+
+    /// Returns the delay until a budget can change without an event.
+    pub(crate) fn requeue_after(&self, now: Timestamp) -> Option<Duration> {
+        let scopes = self.scopes.values();
+        until_next(scopes.flat_map(|scope| scope.slices.deadlines()), now)
+    }
+
+    /// Returns the budgets that this controller created. Another controller may give its own budget
+    /// the same owner, so this checks the name and a label. Test:
+    /// `only_a_pdb_that_the_controller_created_is_deleted_with_the_policy`.
+    fn managed(&self) -> impl Iterator<Item = &Pdb> {
+        let name_label = match self.owner_kind {
+            Kind::DisaggregatedSet => ds_label::NAME,
+            _ => label::NAME,
+        };
+        self.owned.values().map(Arc::as_ref).filter(move |pdb| {
+            pdb.meta.key.name.ends_with("-groups")
+                && *pdb.meta.label(name_label) == *self.owner.key.name
+        })
+    }
+
+    /// Builds the step that carries out `write`.
+    pub(crate) fn step(&self, write: PdbWrite<'_>) -> Step {
+        let kind = Kind::PodDisruptionBudget;
+        let (pdb, step) = match write {
+            PdbWrite::CheckOwner => return check_owner(self.owner_kind, &self.owner),
+            PdbWrite::Create(name, labels, spec) => return self.create(name, labels, spec),
+            PdbWrite::Adopt(pdb) => {
+                let owner = controller_reference(self.owner_kind, &self.owner);
+                (pdb, adopt(kind, &pdb.meta, vec![owner]))
+            }
+            PdbWrite::Update(pdb, spec) => {
+                // The patch requires no resourceVersion. It would conflict most of the time,
+                // because the pod events that cause an update also change the budget's status.
+                let precondition = Precondition::same_object(&pdb.meta);
+                let body = budget_spec::patch(&pdb.spec.unpack(), &spec);
+                let intent = Intent::patch(Target::of(kind, &pdb.meta), precondition, body);
+                (pdb, Step::new(Reason::PdbDiffers, intent))
+            }
+            PdbWrite::Delete(pdb) => {
+                let intent = Intent::delete_unchanged(kind, &pdb.meta);
+                (pdb, Step::new(Reason::PdbObsolete, intent))
+            }
+        };
+        let warning = self.warning("FailedUpdate", Action::Update, &pdb.meta.key.name);
+        step.event_on_failure(warning).on_error(OnError::Continue)
+    }
+
+    fn create(
+        &self,
+        name: &str,
+        labels: &BTreeMap<String, String>,
+        spec: PodDisruptionBudgetSpec,
+    ) -> Step {
+        let body = budget_spec::pdb(name, labels, spec, self.owner_kind, &self.owner);
+        let target = Target::new(Kind::PodDisruptionBudget, self.owner.key.sibling(name));
+        let on_already_exists = OnAlreadyExists::AcceptIfControlled {
+            controller: self.controller(),
+            foreign: name_conflict(name),
+        };
+        let intent = Intent::create(target, body, on_already_exists);
+        Step::new(Reason::PdbMissing, intent)
+            .event_on_failure(self.warning("FailedCreate", Action::Create, name))
+            .on_error(OnError::Continue)
+    }
+
+    /// Builds the event for a failed write of the budget `name`.
+    fn warning(&self, reason: &'static str, action: Action, name: &str) -> Event {
+        let note = format!("Failed to reconcile PodDisruptionBudget {name}");
+        Event::warning(self.reference(), reason, action, note)
+    }
+
+    /// Returns the condition reason and message of the least protected scope, or `None` if there is
+    /// no scope.
+    fn protection(&self) -> Option<(Protection, String)> {
+        self.scopes
+            .iter()
+            .map(|(name, scope)| self.protection_of(name, scope))
+            .min()
+    }
+
+    fn protection_of(&self, name: &str, scope: &Scope) -> (Protection, String) {
+        if budget_spec::min_available(&scope.policy, 0).is_none() {
+            let message = "disruptionPolicy allows a number or percentage in at most one field";
+            return (Protection::InvalidPolicy, message.to_owned());
+        }
+        let pending = |name: &str, state: &str| {
+            let message = format!("PodDisruptionBudget {name} is not {state} yet");
+            (Protection::BudgetPending, message)
+        };
+        let users = match self.coverage(name, scope) {
+            Coverage::NameConflict => return (Protection::NameConflict, name_conflict(name)),
+            Coverage::Missing(_) | Coverage::Leftover => return pending(name, "created"),
+            Coverage::Orphaned(_) => return pending(name, "adopted"),
+            Coverage::Owned(pdb, users) if has_wrong_selector(pdb, scope, &users) => {
+                return pending(name, "updated");
+            }
+            Coverage::UserProvided(_) if self.owned.contains_key(name) => {
+                return pending(name, "deleted");
+            }
+            Coverage::Owned(_, users) | Coverage::UserProvided(users) => users,
+        };
+        let Some(user) = users.name else {
+            let message = "Evictions are limited by disruptionPolicy";
+            return (Protection::BudgetManaged, message.to_owned());
+        };
+        let selects = format!("PodDisruptionBudget {user} selects pods of this set");
+        match users.miscovered_pod(scope) {
+            None => (
+                Protection::BudgetUserProvided,
+                format!("{selects}, so its limit applies to them instead of disruptionPolicy"),
+            ),
+            Some((pod, 0)) => (
+                Protection::BudgetConflict,
+                format!(
+                    "{selects} but only part of a group, which leaves pod {} without a budget",
+                    pod.key().name
+                ),
+            ),
+            Some((pod, budgets)) => (
+                Protection::BudgetConflict,
+                format!(
+                    "{selects}, and pod {} cannot be evicted because {budgets} budgets select it",
+                    pod.key().name
+                ),
+            ),
+        }
+    }
+}
+
+/// Returns whether the stored `pdb` selects a pod of a user's budget, or misses one that is left
+/// for it. The groups that it leaves out by key do not count, because those change all the time.
+fn has_wrong_selector(pdb: &Pdb, scope: &Scope, users: &UserBudgets<'_>) -> bool {
+    let Some(selector) = pdb.selector() else {
+        return true;
+    };
+    let for_any_group = selector.without_expressions_on(label::GROUP_KEY);
+    scope.members().any(|pod| {
+        let labels = &pod.meta.labels;
+        if users.count(pod) > 0 {
+            return selector.matches(|key| labels.get(key));
+        }
+        users.is_own_member(pod) && !for_any_group.matches(|key| labels.get(key))
+    })
+}
+
+/// The reasons of [`DISRUPTION_PROTECTED`], from worst to best.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr)]
+enum Protection {
+    InvalidPolicy,
+    NameConflict,
+    BudgetConflict,
+    BudgetPending,
+    BudgetUserProvided,
+    BudgetManaged,
+}
+
+impl Protection {
+    /// Returns whether a budget is in force, even if it is not the one that the policy asks for.
+    fn limits_evictions(self) -> bool {
+        matches!(self, Self::BudgetUserProvided | Self::BudgetManaged)
+    }
+
+    /// Returns whether `disruptionPolicy` does not apply in full until the user changes something.
+    fn ignores_policy(self) -> bool {
+        matches!(
+            self,
+            Self::InvalidPolicy
+                | Self::NameConflict
+                | Self::BudgetConflict
+                | Self::BudgetUserProvided
+        )
+    }
+}
+
+fn name_conflict(name: &str) -> String {
+    format!("PodDisruptionBudget {name} already exists and is not controlled by this set")
+}
+
+/// Updates [`DISRUPTION_PROTECTED`]. Returns a warning if it changed and the policy is ignored.
+pub(crate) fn update_condition(
+    budgets: Option<&DisruptionBudgets>,
+    conditions: &mut Vec<Condition>,
+    now: Timestamp,
+) -> Option<Event> {
+    let (Some(budgets), Some((protection, message))) =
+        (budgets, budgets.and_then(DisruptionBudgets::protection))
+    else {
+        conditions.retain(|condition| condition.type_ != DISRUPTION_PROTECTED);
+        return None;
+    };
+    let detail = ConditionDetail::new(protection.into(), message);
+    let is_new = announce(
+        conditions,
+        DISRUPTION_PROTECTED,
+        protection.limits_evictions(),
+        &detail,
+        budgets.owner.generation,
+        now,
+    );
+    if !is_new || !protection.ignores_policy() {
+        return None;
+    }
+    Some(Event::warning(
+        budgets.reference(),
+        "DisruptionPolicyIgnored",
+        Action::Ignore,
+        detail.message,
+    ))
+}
+
+#[cfg(test)]
+mod tests;

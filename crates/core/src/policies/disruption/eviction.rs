@@ -1,0 +1,566 @@
+//! Turns the eviction of a worker into the eviction of its leader.
+//!
+//! The API server then counts the group against its PodDisruptionBudget atomically, and the
+//! leader finishes its requests while its workers still run. See `docs/design/evictions.md`.
+
+mod budgets;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::api::core::v1::NodeSpec;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Preconditions;
+use lws_api::leaderworkerset::GroupIdentity;
+use lws_api::names::{EXHAUSTED_FINALIZER, ds_label};
+use serde_json::{Value, json};
+
+use self::budgets::{Budgets, Counting};
+use super::groups::{self, SliceLoss};
+use super::stranded;
+use super::surge_evictions::{SurgeEvictionStage, SurgeEvictions};
+use crate::cache::{Cache, leader_name};
+use crate::model::identity::parse_ordinal;
+use crate::model::{
+    DRAIN_TAINTS, GroupView, Health, Kind, Lws, MemberLabels, Members, Meta, ObjectKey, Pod, Uid,
+    state,
+};
+use crate::plan::events::{Action, Event, Reference};
+use crate::plan::ownership::has_foreign_workload;
+
+/// The pod age up to which an eviction may be a retry that was meant for the previous pod of the
+/// same name. `kubectl drain` retries every 5 s.
+const RETRY_WINDOW: SignedDuration = SignedDuration::from_secs(30);
+/// The age up to which a pod [is new](is_new).
+const NEW_POD_AGE: SignedDuration = SignedDuration::from_secs(30);
+/// The reason of the event for an eviction that a PodDisruptionBudget refuses.
+pub const EVICTION_REFUSED: &str = "EvictionRefused";
+
+/// An eviction to admit.
+#[derive(Clone, Debug, Default)]
+pub struct EvictionRequest {
+    /// The namespace and name of the pod to evict.
+    pub pod: ObjectKey,
+    /// `deleteOptions.preconditions`. Without a UID, the request applies to whichever pod has the
+    /// name.
+    pub preconditions: Preconditions,
+    /// `deleteOptions.gracePeriodSeconds`.
+    pub grace_period_seconds: Option<i64>,
+    /// Whether the pod's node [is being drained](is_draining), after a
+    /// [`EvictionDecision::ReadNode`].
+    pub is_node_draining: Option<bool>,
+    /// All labels of the pod, after a [`EvictionDecision::ReadLabels`].
+    pub labels: Option<BTreeMap<String, String>>,
+    /// Whether the caller has followed a [`EvictionDecision::Delay`].
+    pub is_delayed: bool,
+    /// Whether the eviction does not wait for a replacement, because it is a dry run, or follows a
+    /// [`EvictionDecision::MarkLeader`] that has failed or has no refusal.
+    pub skips_surge_eviction: bool,
+}
+
+impl EvictionRequest {
+    /// Returns whether the garbage collector would give `pod` another grace period than requested.
+    fn overrides_grace_period(&self, pod: &Pod) -> bool {
+        self.grace_period_seconds
+            .is_some_and(|seconds| seconds != i64::from(pod.grace_period_seconds))
+    }
+
+    /// Returns whether the request for `pod` shortens a grace period of its `group`, which suggests
+    /// that the node is about to go. Cluster Autoscaler only repeats the pod's own grace period.
+    /// Test: `eviction_of_a_worker_marks_the_leader_and_waits_unless_it_is_urgent_or_a_dry_run`.
+    fn is_urgent(&self, pod: &Pod, group: &Members) -> bool {
+        let longest = group.pods().map(|it| it.grace_period_seconds).max();
+        self.overrides_grace_period(pod) && self.grace_period_seconds < longest.map(i64::from)
+    }
+
+    /// Returns the decision to read the node of `pod`, unless it has been read or there is none.
+    fn read_node(&self, pod: &Pod) -> Option<EvictionDecision> {
+        if self.is_node_draining.is_some() || !pod.is_bound() {
+            return None;
+        }
+        Some(EvictionDecision::ReadNode {
+            node: pod.node.clone(),
+            created: pod.meta.creation_timestamp?,
+        })
+    }
+
+    /// Returns whether `pod` meets the preconditions.
+    pub fn matches(&self, pod: &Meta) -> bool {
+        let uid = self.preconditions.uid.as_deref();
+        let version = self.preconditions.resource_version.as_deref();
+        uid.is_none_or(|uid| uid == pod.uid.as_str())
+            && version.is_none_or(|version| *version == *pod.resource_version)
+    }
+}
+
+/// The response to an eviction, or the API request that determines it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum EvictionDecision {
+    /// Leave the eviction to the API server.
+    Allow,
+    /// Respond with 429, because the group is already terminating, or the controllers have to
+    /// act first.
+    Wait,
+    /// The cached pod does not match a precondition. Respond with 409 only if the stored one does
+    /// not either, because Karpenter never retries after that.
+    Conflict,
+    /// Read the pod from the API server, because it is not cached. Allowing the eviction could
+    /// evict a replacement pod that is created meanwhile.
+    Uncached,
+    /// Respond with 404. The pod has just replaced an evicted one, and clients that retry by name
+    /// would otherwise evict the group again and again.
+    Replaced {
+        /// Whether the cache shows the pod on a node. If not, respond with 429 if the stored pod
+        /// has one, because that node may be being drained.
+        is_bound: bool,
+    },
+    /// Respond with 404, because only the object of the pod is left, which is
+    /// [retained](Pod::is_exhausted). After any other answer, a drain would wait for its removal.
+    Exited,
+    /// Respond with 429 and this message.
+    Refuse(String),
+    /// Read the labels of the pod from the API server, and decide again.
+    ReadLabels,
+    /// Read the pod's node from the API server, and decide again. A drain evicts right after its
+    /// cordon, which the cache may not show yet.
+    ReadNode {
+        /// The name of the node.
+        node: Box<str>,
+        /// The pod's creation time.
+        created: Timestamp,
+    },
+    /// Decide again in a moment, when the cache shows the evictions that arrived with this one.
+    Delay,
+    /// Start a [move](super::surge_evictions), or keep it from expiring.
+    MarkLeader {
+        /// The namespace and name of the leader.
+        leader: ObjectKey,
+        /// The merge patch. It conflicts if the cache is stale, so it never overwrites a mark.
+        patch: Value,
+        /// The message for a 429. With `None`, the wait is over, so decide again without the move.
+        refusal: Option<String>,
+    },
+    /// Evict the leader of the pod.
+    EvictLeader {
+        /// The namespace and name of the leader.
+        leader: ObjectKey,
+        /// Its UID.
+        uid: Uid,
+        /// The decision for the pod itself, once that has succeeded.
+        then: Box<Self>,
+    },
+    /// Delete the worker with this UID with the requested grace period, and allow its eviction. Its
+    /// leader is terminating, so the budget has counted the group.
+    DeleteWorker(Uid),
+}
+
+/// Decides an eviction. It is always allowed unless the pod belongs to a LeaderWorkerSet with a
+/// disruption policy, or to an [exhausted](Pod::is_exhausted) group.
+///
+/// For example, `kubectl drain` evicts the worker `llm-0-1` and retries after each 429:
+///
+/// 1. The group is running, so the leader `llm-0` is evicted instead
+///    ([`EvictionDecision::EvictLeader`]).
+/// 2. While the leader or the worker terminates, the retries [wait](EvictionDecision::Wait).
+/// 3. The group is recreated under the same names. A retry that arrives now was meant for the
+///    previous `llm-0-1` ([`EvictionDecision::Replaced`]).
+pub fn decide(request: &EvictionRequest, cache: &Cache, now: Timestamp) -> EvictionDecision {
+    let Some(pod) = cache.pod(&request.pod) else {
+        return if has_member_name(&request.pod, cache) {
+            EvictionDecision::Uncached
+        } else {
+            EvictionDecision::Allow
+        };
+    };
+    let is_requested = request.matches(&pod.meta);
+    if is_requested && let Some(decision) = decide_retained(pod, cache, now) {
+        return decision;
+    }
+    let lws = pod
+        .meta
+        .lws_key()
+        .and_then(|key| protected_lws(&key, cache));
+    let Some(lws) = lws else {
+        return EvictionDecision::Allow;
+    };
+    // A pod that only copies the labels must not get a group evicted. Test:
+    // `eviction_of_a_pod_that_no_protected_leader_controls_is_allowed`.
+    if !cache.is_member(lws, pod) {
+        return EvictionDecision::Allow;
+    }
+    // The API server never sees an eviction that is redirected, so its preconditions are checked
+    // here. Test: `leader_is_evicted_only_if_the_resource_version_of_the_worker_matches`.
+    if !is_requested {
+        return EvictionDecision::Conflict;
+    }
+    let uid = request.preconditions.uid.as_deref();
+    if pod.meta.is_terminating() {
+        // The pod is already terminating. An eviction without a UID waits, because the API server
+        // could apply it to the replacement pod. One with its own grace period takes that risk,
+        // because the node is about to go. Tests: `terminating_worker_does_not_evict_its_leader`,
+        // `requested_grace_period_reaches_the_worker_once_its_leader_is_evicted`.
+        return if uid.is_some() || request.overrides_grace_period(pod) {
+            EvictionDecision::Allow
+        } else {
+            wait_for(pod, now)
+        };
+    }
+    let leader = match leader_of(pod, cache, now) {
+        Ok(leader) => leader,
+        Err(decision) => return decision,
+    };
+    // The pod has just replaced an evicted one, so the request is probably a retry for that one,
+    // and must not evict the group again. It does apply if it names this pod's UID, or if this
+    // pod's node is being drained too. Tests: `retried_eviction_never_evicts_the_replacement_pod`,
+    // `replacement_on_a_draining_node_is_evicted_again`.
+    if uid.is_none()
+        && !leader.meta.is_terminating()
+        && request.is_node_draining != Some(true)
+        && (cache.replaces_evicted_pod(lws, leader) || cache.replaces_evicted_pod(lws, pod))
+        && let Some(created) = pod.meta.creation_timestamp
+        && now.duration_since(created) < RETRY_WINDOW
+    {
+        return request
+            .read_node(pod)
+            .unwrap_or(EvictionDecision::Replaced {
+                is_bound: pod.is_bound(),
+            });
+    }
+    decide_for_group(request, lws, &cache.members(leader), pod, cache, now)
+}
+
+/// Decides the eviction of `pod`, a member of `group` that is not terminating.
+fn decide_for_group(
+    request: &EvictionRequest,
+    lws: &Lws,
+    group: &Members,
+    pod: &Pod,
+    cache: &Cache,
+    now: Timestamp,
+) -> EvictionDecision {
+    let leader = &group.leader;
+    let budgets = Budgets::of(lws, cache);
+    if !pod.is_leader() && request.labels.is_none() && budgets.need_labels() {
+        return EvictionDecision::ReadLabels;
+    }
+    let recovery_deadline = groups::newly_unready_until(lws, group, cache).filter(|it| *it > now);
+    let is_newly_unready = recovery_deadline.is_some();
+    let counting = budgets.counting(group, pod, request.labels.as_ref(), is_newly_unready);
+    let after_leader = match counting {
+        Counting::Pod | Counting::LeaderThenPod => EvictionDecision::Allow,
+        // If the request has its own grace period, the worker is deleted directly, because the
+        // garbage collector would use that of the pod. Test:
+        // `requested_grace_period_reaches_the_worker_once_its_leader_is_evicted`.
+        Counting::Leader if request.overrides_grace_period(pod) => {
+            EvictionDecision::DeleteWorker(pod.meta.uid.clone())
+        }
+        Counting::Leader | Counting::Blocked(_) => wait_for(leader, now),
+    };
+    if leader.meta.is_terminating() {
+        return after_leader;
+    }
+
+    let slices = stranded::Slices::observe(lws, cache);
+    let is_released = slices.released(now).contains(&leader);
+    // A move comes first, because its spare group also opens a closed budget. It is skipped if the
+    // node is about to go, the group is due for recreation anyway, or the spare would find no node.
+    // Tests: `group_with_a_replaced_worker_does_not_wait`, `released_group_waits_for_no_spare`.
+    if !request.skips_surge_eviction
+        && !request.is_urgent(pod, group)
+        && !groups::has_replaced_worker(group)
+        && !is_released
+        && let Some(decision) = await_replacement(request, lws, group, pod, cache, now)
+    {
+        return decision;
+    }
+
+    // The other reasons to keep the group, apart from the budget that the API server consults.
+    // The budget leaves out a released group, so that group need not wait for its correction.
+    // Test: `released_group_waits_for_no_update_of_the_budget`.
+    if leader.ready && !is_released && has_unreserved_worker(lws, cache, now) {
+        return EvictionDecision::Wait;
+    }
+    if let Counting::Blocked(budget) = counting {
+        return EvictionDecision::Refuse(format!(
+            "PodDisruptionBudget {budget} protects another pod of the group"
+        ));
+    }
+    // The budget lets every unready group go, so its limit is applied here to one that may only be
+    // busy. Test: `newly_unready_group_is_refused_only_where_a_ready_one_would_be`.
+    if let Some(deadline) = recovery_deadline
+        && !is_released
+        && !budgets.is_left_to_user(leader)
+        && groups::is_below_minimum(lws, cache)
+    {
+        return EvictionDecision::Refuse(format!(
+            "disruptionPolicy needs group {}, which has just become unready; waiting at most {}s \
+             for it to recover",
+            leader.key().name,
+            deadline.duration_since(now).as_secs_f64().ceil()
+        ));
+    }
+    let loss = SliceLoss::of(lws, leader, cache, now);
+    if loss == SliceLoss::Last {
+        let message = "no other slice has a ready group of every role yet; to evict anyway, \
+                       set disruptionPolicy.maxUnavailable of this role to 100%";
+        return EvictionDecision::Refuse(message.to_owned());
+    }
+
+    if !pod.is_leader() && counting != Counting::Pod {
+        return EvictionDecision::EvictLeader {
+            leader: leader.key().clone(),
+            uid: leader.meta.uid.clone(),
+            then: Box::new(after_leader),
+        };
+    }
+    // A drain evicts all pods of a node at once, and each of two slices would rely on the other. So
+    // the highest slice is decided a moment later, when the cache shows the other evictions. Test:
+    // `last_slice_that_serves_is_kept_while_another_is_on_its_way_back`.
+    if loss == SliceLoss::Highest && !request.is_delayed {
+        return EvictionDecision::Delay;
+    }
+    EvictionDecision::Allow
+}
+
+/// Starts or continues the move of a group. Returns `None` if its eviction need not wait.
+fn await_replacement(
+    request: &EvictionRequest,
+    lws: &Lws,
+    group: &Members,
+    pod: &Pod,
+    cache: &Cache,
+    now: Timestamp,
+) -> Option<EvictionDecision> {
+    let (leader, surge_evictions) = (&group.leader, SurgeEvictions::observe(lws, cache));
+    let message = |left: SignedDuration| {
+        let wait = format!(
+            "waiting at most {}s for a replacement of group {} to become available",
+            left.as_secs_f64().ceil(),
+            leader.key().name
+        );
+        match surge_evictions.surge_group_lacks() {
+            Some(capacity) => {
+                format!("{wait}; the spare has no {capacity}, so add {capacity} for one group")
+            }
+            None => wait,
+        }
+    };
+    let (time, refusal) = match surge_evictions.stage(leader, now)? {
+        SurgeEvictionStage::Waiting(left) => return Some(EvictionDecision::Refuse(message(left))),
+        SurgeEvictionStage::Unmarked => (now, Some(message(surge_evictions.wait))),
+        SurgeEvictionStage::Replaced => (surge_evictions.renewal(leader, now)?, None),
+        SurgeEvictionStage::TimedOut => match (
+            surge_evictions.renewal(leader, now),
+            surge_evictions.reason_to_stay(leader),
+        ) {
+            (Some(time), refusal) => (time, refusal),
+            (None, refusal) => return refusal.map(EvictionDecision::Refuse),
+        },
+    };
+    // Unless the mark names the drain, a pending spare outlasts its cancellation. Test:
+    // `mark_names_a_drain_that_the_cache_does_not_show_yet`.
+    let is_drain = request.is_node_draining == Some(true) || groups::is_drained(group, cache);
+    if !is_drain && let Some(decision) = request.read_node(pod) {
+        return Some(decision);
+    }
+    let (key, value) = state::encode_eviction_request(time, is_drain);
+    Some(EvictionDecision::MarkLeader {
+        leader: leader.key().clone(),
+        patch: json!({"metadata": {
+            "resourceVersion": &*leader.meta.resource_version,
+            "annotations": {key: value},
+        }}),
+        refusal,
+    })
+}
+
+/// Returns the LeaderWorkerSet of `pod` and an event, if a closed PodDisruptionBudget is about to
+/// refuse an eviction that is left to the API server. Only the client learns the actual response.
+///
+/// The event is about the LeaderWorkerSet or DisaggregatedSet that has the disruption policy.
+pub fn refusal(pod: &ObjectKey, cache: &Cache) -> Option<(Arc<Lws>, Event)> {
+    let pod = cache.pod(pod)?;
+    let lws = cache.lws(&pod.meta.lws_key()?)?;
+    if !cache.has_disruption_policy(lws) || !pod.is_running_and_ready() || pod.meta.is_terminating()
+    {
+        return None;
+    }
+    let labels = MemberLabels::of(lws);
+    let pdb = cache.pdbs_in(&pod.key().namespace).find(|pdb| {
+        pdb.is_closed()
+            && pdb
+                .selector()
+                .is_some_and(|selector| selector.matches(|key| labels.of_pod(pod, key)))
+    })?;
+    let regarding = Reference::parent_of(lws).unwrap_or_else(|| Reference::from(&**lws));
+    // The note names no pod, so that all retries of a drain form one series.
+    let note = format!(
+        "PodDisruptionBudget {} refuses evictions until more groups are ready",
+        pdb.meta.key.name
+    );
+    let event = Event::warning(regarding, EVICTION_REFUSED, Action::Wait, note);
+    Some((lws.clone(), event))
+}
+
+/// Returns whether a pod is so new that the cache or a controller may not have caught up with it.
+/// An eviction waits for them no longer than that.
+pub fn is_new(pod: &Meta, now: Timestamp) -> bool {
+    pod.creation_timestamp
+        .is_some_and(|created| now.duration_since(created) < NEW_POD_AGE)
+}
+
+/// Decides the eviction of a pod that an exhausted group retains, with or without a policy. Test:
+/// `retained_pod_counts_as_gone_once_it_has_exited`.
+fn decide_retained(pod: &Arc<Pod>, cache: &Cache, now: Timestamp) -> Option<EvictionDecision> {
+    if !pod.meta.has_finalizer(EXHAUSTED_FINALIZER) {
+        return None;
+    }
+    if pod.has_exited() {
+        return Some(EvictionDecision::Exited);
+    }
+    if pod.meta.is_terminating() {
+        return Some(wait_for(pod, now));
+    }
+    // The garbage collector is about to delete the workers of a terminating leader.
+    let leader = leader_of(pod, cache, now).ok()?;
+    if leader.meta.is_terminating() {
+        return Some(wait_for(leader, now));
+    }
+    None
+}
+
+/// Returns whether the budget of `lws` may allow a disruption only because it selects a new worker
+/// of a group that is still starting. The controller's next update corrects that. Test:
+/// `eviction_waits_while_an_open_budget_selects_a_new_worker_of_a_starting_group`.
+fn has_unreserved_worker(lws: &Lws, cache: &Cache, now: Timestamp) -> bool {
+    let ds = lws.meta.controller_of_kind(Kind::DisaggregatedSet);
+    let selectors: Vec<_> = cache
+        .pdbs_controlled_by(ds.map_or(&lws.meta.uid, |ds| &ds.uid))
+        .filter(|pdb| pdb.meta.key.namespace == lws.key().namespace)
+        .filter(|pdb| !pdb.is_closed() && !pdb.is_unlimited())
+        .filter_map(|pdb| pdb.selector())
+        .collect();
+    let role = lws.meta.label(ds_label::ROLE);
+    cache
+        .peers_of(lws)
+        .filter(|set| set.meta.label(ds_label::ROLE) == role)
+        .flat_map(|set| cache.leaders_of(set.key()))
+        .filter(|leader| Health::of_leader(leader) == Health::Down)
+        .flat_map(|leader| cache.workers_of(cache.group_view(leader)))
+        .filter(|worker| is_new(&worker.meta, now))
+        .any(|worker| {
+            selectors
+                .iter()
+                .any(|selector| selector.matches(|key| worker.meta.labels.get(key)))
+        })
+}
+
+/// Returns whether the node is being drained of a pod that was created at `created`. A pod that is
+/// younger than the drain's taint tolerates it, and would return to the node after each eviction.
+/// Test: `node_drain_applies_only_to_pods_that_are_older_than_its_taint`.
+pub fn is_draining(node: &NodeSpec, created: Timestamp) -> bool {
+    let mut taints = node.taints.iter().flatten();
+    match taints.find(|taint| DRAIN_TAINTS.contains(&taint.key.as_str())) {
+        Some(taint) => taint
+            .time_added
+            .as_ref()
+            .is_none_or(|added| created <= added.0),
+        None => node.unschedulable == Some(true),
+    }
+}
+
+/// Returns the LeaderWorkerSet if it has a disruption policy and recreates its groups as a whole.
+fn protected_lws<'a>(key: &ObjectKey, cache: &'a Cache) -> Option<&'a Lws> {
+    let lws = cache.lws(key)?;
+    let sts = cache.stateful_set(key).map(|sts| &**sts);
+    let deployment = cache.deployment(key).map(|deployment| &**deployment);
+    // If the set is being deleted, its policy no longer applies, because all its groups are going
+    // away. Test: `eviction_of_a_pod_that_no_protected_leader_controls_is_allowed`.
+    if !cache.has_disruption_policy(lws) || lws.meta.is_terminating() {
+        return None;
+    }
+    // The group survives the loss of a worker, so evicting its leader would do more harm. Test:
+    // `worker_eviction_evicts_the_leader_only_with_a_disruption_policy`.
+    if !lws.spec.leader_worker_template.recreates_groups() {
+        return None;
+    }
+    // The pods of an unrelated workload can have the names and labels of members. Test:
+    // `leader_of_an_unrelated_workload_is_not_evicted`.
+    if has_foreign_workload(lws, sts, deployment) {
+        return None;
+    }
+    Some(lws)
+}
+
+/// Returns whether `pod` is named like a leader or worker of a [`protected_lws`] with
+/// `groupIdentity: Ordinal`. Only such a name can return with a replacement. Test:
+/// `uncached_pod_is_read_only_if_its_name_can_return`.
+fn has_member_name(pod: &ObjectKey, cache: &Cache) -> bool {
+    let parents = std::iter::successors(parse_ordinal(&pod.name), |(parent, _)| {
+        parse_ordinal(parent)
+    });
+    parents
+        .take(2)
+        .filter_map(|(parent, _)| protected_lws(&pod.sibling(parent), cache))
+        .any(|lws| lws.spec.group_identity() == GroupIdentity::Ordinal)
+}
+
+/// Returns the leader whose deletion removes `pod`, or the decision for `pod` if there is no such
+/// leader.
+fn leader_of<'a>(
+    pod: &'a Arc<Pod>,
+    cache: &'a Cache,
+    now: Timestamp,
+) -> Result<&'a Arc<Pod>, EvictionDecision> {
+    if pod.is_leader() {
+        return Ok(pod);
+    }
+    // The garbage collector may never delete a pod with an invented owner, so only a new pod waits
+    // for an unknown one. The budget still applies to the pod itself. Test:
+    // `pod_with_an_invented_owner_waits_only_while_it_is_new`.
+    let without_owner = || {
+        if is_new(&pod.meta, now) {
+            EvictionDecision::Wait
+        } else {
+            EvictionDecision::Allow
+        }
+    };
+    // If the pod or its StatefulSet has no owner reference, the deletion of a leader does not
+    // remove the pod, so its own eviction is allowed.
+    // Test: `eviction_of_a_pod_that_no_protected_leader_controls_is_allowed`.
+    let mut owner = pod
+        .meta
+        .controller_ref
+        .as_ref()
+        .ok_or(EvictionDecision::Allow)?;
+    let sts = cache.stateful_set_by_uid(&owner.uid).map(|sts| &**sts);
+    if owner.kind == Kind::StatefulSet.name() {
+        let sts = sts.ok_or_else(without_owner)?;
+        owner = sts
+            .meta
+            .controller_ref
+            .as_ref()
+            .ok_or(EvictionDecision::Allow)?;
+    }
+    let leader = leader_name(pod)
+        .and_then(|name| cache.pod(&pod.key().sibling(name)))
+        .filter(|leader| leader.meta.uid == owner.uid)
+        .ok_or_else(without_owner)?;
+    if leader.is_leader() && GroupView::new(leader, sts).has_worker_name(pod) {
+        Ok(leader)
+    } else {
+        Err(EvictionDecision::Allow)
+    }
+}
+
+/// Waits for a terminating pod until it is [overdue](Pod::overdue_at). It may never go. Test:
+/// `terminating_worker_does_not_evict_its_leader`.
+fn wait_for(pod: &Pod, now: Timestamp) -> EvictionDecision {
+    match pod.overdue_at() {
+        Some(overdue_at) if now >= overdue_at => EvictionDecision::Allow,
+        _ => EvictionDecision::Wait,
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,229 @@
+//! Decides which groups are serving, and protects the last slice of a DisaggregatedSet that serves.
+//! A PodDisruptionBudget cannot do that, because it knows only one role.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use jiff::Timestamp;
+use lws_api::names::{ds_label, label};
+
+use crate::cache::{Cache, RoleScope};
+use crate::model::numbers::{count, unsigned};
+use crate::model::serving::scarcest_role;
+use crate::model::{GroupView, IgnoredContainers, Lws, Members, Phase, Pod, recovery, state};
+use crate::policies::disruption::budget_spec;
+use crate::status::conditions::has_been_available;
+
+/// A `disruptionPolicy`, resolved for the groups of one LeaderWorkerSet or role.
+struct Limit {
+    desired: u32,
+    min_available: u32,
+}
+
+impl Limit {
+    /// Returns `None` without a valid policy.
+    /// Test: `limit_of_a_role_follows_its_current_policy_and_desired_groups`.
+    fn of(lws: &Lws, cache: &Cache) -> Option<Self> {
+        let RoleScope { role, mut sets } = RoleScope::of(lws, cache);
+        // The budget does not count the groups of a deleted child either.
+        sets.retain(|set| !set.meta.is_terminating());
+        let mut policy = lws.spec.disruption_policy.as_ref();
+        let mut desired = None;
+        if let Some((ds, role)) = role {
+            policy = ds.disruption_policy_of(lws);
+            // During a rollout, the replicas of the children do not add up to those of the role.
+            let mut statuses = ds.status.role_statuses.iter();
+            desired = statuses
+                .find(|status| status.total.name == role)
+                .and_then(|status| status.total.desired_replicas);
+        }
+        let replicas = sets.iter().map(|set| set.spec.replicas());
+        let desired = unsigned(desired.unwrap_or_else(|| replicas.fold(0, i32::saturating_add)));
+        Some(Self {
+            min_available: budget_spec::min_available(policy?, desired)?,
+            desired,
+        })
+    }
+}
+
+/// Returns whether a group is serving, and its `disruptionPolicy` lets it go sooner or later. Test:
+/// `group_is_deleted_without_a_policy_or_if_its_budget_can_never_open`.
+pub(crate) fn is_evictable(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
+    lws.spec.disruption_policy.is_some()
+        && is_serving(lws, leader, cache)
+        && max_unavailable(lws, cache) > 0
+}
+
+/// Returns the number of groups that the `disruptionPolicy` lets go at a time.
+pub(super) fn max_unavailable(lws: &Lws, cache: &Cache) -> u32 {
+    Limit::of(lws, cache).map_or(0, |limit| limit.desired.saturating_sub(limit.min_available))
+}
+
+/// Returns whether a group [is serving](crate::model::Health::is_serving).
+pub(super) fn is_serving(lws: &Lws, leader: &Pod, cache: &Cache) -> bool {
+    let members: Vec<&Pod> = cache
+        .pods_with_index(lws.key(), leader.meta.label(label::GROUP_INDEX))
+        .map(|pod| &**pod)
+        .filter(|pod| cache.is_member(lws, pod))
+        .collect();
+    let ignored = IgnoredContainers::of(lws.spec.failure_policy.as_ref());
+    let view = GroupView::of_leader(leader);
+    view.health_by_labels(&members, &ignored).is_serving()
+}
+
+/// Returns the time until which a group that is not serving is [newly unready](recovery), and so
+/// counts as serving for its own eviction. Returns `None` if more is wrong than its readiness.
+/// Test: `unready_group_that_will_not_recover_is_evicted_at_once`.
+pub(super) fn newly_unready_until(lws: &Lws, group: &Members, cache: &Cache) -> Option<Timestamp> {
+    let deadline = recovery::eviction_deadline(lws, group)?;
+    let is_running = |pod: &Pod| {
+        pod.phase == Phase::Running
+            && !pod.meta.is_terminating()
+            && cache.lost_node_of(pod).is_none()
+    };
+    if is_serving(lws, &group.leader, cache)
+        || group.leader.has_failed_group()
+        || has_replaced_worker(group)
+        || group.lacks_pods()
+        || !group.pods().all(is_running)
+    {
+        return None;
+    }
+    Some(deadline)
+}
+
+/// Returns whether fewer groups serve than the `disruptionPolicy` of `lws` or its role requires.
+pub(super) fn is_below_minimum(lws: &Lws, cache: &Cache) -> bool {
+    let sets = RoleScope::of(lws, cache).sets.into_iter();
+    let live = sets.filter(|set| !set.meta.is_terminating());
+    let serving = count(live.flat_map(|set| serving_groups(set, cache)));
+    Limit::of(lws, cache).is_some_and(|limit| serving < limit.min_available)
+}
+
+/// Returns whether a pod of the group is on a cordoned or deleted node.
+pub(super) fn is_drained(group: &Members, cache: &Cache) -> bool {
+    group.pods().any(|pod| cache.is_on_drained_node(pod))
+}
+
+/// Returns whether a worker was replaced while no manager was watching. The group controller evicts
+/// such a group, which may be ready but is unlikely to work. Test:
+/// `group_with_a_replaced_worker_does_not_wait`.
+pub(super) fn has_replaced_worker(group: &Members) -> bool {
+    let workers: Vec<&Pod> = group.workers.iter().map(Arc::as_ref).collect();
+    state::WorkerRecord::read(&group.leader.meta)
+        .is_some_and(|record| record.count == workers.len() && !record.matches(&workers))
+}
+
+/// Returns the leaders of the groups that are [serving](is_serving).
+pub(super) fn serving_groups<'a>(
+    lws: &'a Lws,
+    cache: &'a Cache,
+) -> impl Iterator<Item = &'a Arc<Pod>> {
+    let leaders = cache.leaders_of(lws.key());
+    leaders.filter(move |leader| is_serving(lws, leader, cache))
+}
+
+/// Whether a group, or several groups together, are serving. Ordered from worst to best.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Serving {
+    No,
+    /// A group is [newly unready](newly_unready_until). It stays protected until this time, but
+    /// nothing relies on it.
+    Until(Timestamp),
+    Yes,
+}
+
+impl Serving {
+    fn of(lws: &Lws, leader: &Arc<Pod>, cache: &Cache) -> Self {
+        if is_serving(lws, leader, cache) {
+            return Self::Yes;
+        }
+        newly_unready_until(lws, &cache.members(leader), cache).map_or(Self::No, Self::Until)
+    }
+
+    /// Returns whether at least this number of `groups` of `lws` serve.
+    pub fn of_at_least(groups: i32, lws: &Lws, cache: &Cache) -> Self {
+        let Ok(rank) = usize::try_from(groups.saturating_sub(1)) else {
+            return Self::Yes;
+        };
+        if serving_groups(lws, cache).nth(rank).is_some() {
+            return Self::Yes;
+        }
+        let leaders = cache.leaders_of(lws.key());
+        let mut states: Vec<Self> = leaders.map(|it| Self::of(lws, it, cache)).collect();
+        states.sort_unstable();
+        states.into_iter().nth_back(rank).unwrap_or(Self::No)
+    }
+
+    /// Returns whether the revision with these `roles` [serves](crate::model::serving).
+    pub fn of_revision(roles: &[&Lws], cache: &Cache) -> Self {
+        let states = roles
+            .iter()
+            .map(|role| (role.full_size() > 0, Self::of_at_least(1, role, cache)));
+        scarcest_role(states).unwrap_or(Self::No)
+    }
+
+    /// Returns whether the groups are serving or still newly unready.
+    pub fn counts_at(self, now: Timestamp) -> bool {
+        self > Self::Until(now)
+    }
+}
+
+/// The effect of a group's eviction on whether some slice of its DisaggregatedSet
+/// [serves](Serving::of_revision).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum SliceLoss {
+    /// The set keeps serving, the policy lets all groups go, or waiting would not help.
+    Acceptable,
+    /// The highest slice that serves would stop, and the set would rely on a lower one.
+    Highest,
+    /// The last slice that serves would stop, while another is on its way back.
+    Last,
+}
+
+impl SliceLoss {
+    /// Returns the effect of evicting the group of `leader`. Test:
+    /// `last_slice_that_serves_is_kept_while_another_is_on_its_way_back`.
+    pub fn of(lws: &Lws, leader: &Arc<Pod>, cache: &Cache, now: Timestamp) -> Self {
+        let mut slices: BTreeMap<_, Vec<&Lws>> = BTreeMap::new();
+        for child in cache.peers_of(lws) {
+            // A role that a rollout has retired, or has yet to start, is required all the same,
+            // because the other roles cannot serve without it.
+            // Test: `last_slice_that_serves_is_kept_while_another_is_on_its_way_back`.
+            if child.full_size() > 0 && !child.meta.is_terminating() {
+                slices
+                    .entry(slice_and_revision(child))
+                    .or_default()
+                    .push(child);
+            }
+        }
+        let own = slice_and_revision(lws);
+        let own_roles = slices.remove(&own).unwrap_or_default();
+        if !Serving::of(lws, leader, cache).counts_at(now)
+            || serving_groups(lws, cache).any(|other| other.meta.uid != leader.meta.uid)
+            || !Serving::of_revision(&own_roles, cache).counts_at(now)
+            || Limit::of(lws, cache).is_some_and(|limit| limit.min_available == 0)
+        {
+            return Self::Acceptable;
+        }
+        let will_return = |role: &&Lws| {
+            let exhausted = cache
+                .leaders_of(role.key())
+                .filter(|leader| leader.is_exhausted());
+            has_been_available(&role.status.conditions)
+                && unsigned(role.spec.replicas()) > count(exhausted)
+        };
+        match slices
+            .iter()
+            .rfind(|(_, roles)| Serving::of_revision(roles, cache) == Serving::Yes)
+        {
+            Some((other, _)) if *other < own => Self::Highest,
+            None if slices.values().any(|roles| roles.iter().all(will_return)) => Self::Last,
+            Some(_) | None => Self::Acceptable,
+        }
+    }
+}
+
+fn slice_and_revision(child: &Lws) -> [&str; 2] {
+    [ds_label::SLICE, ds_label::REVISION].map(|key| child.meta.label(key))
+}
